@@ -27,6 +27,8 @@ TS_SOURCES := $(wildcard pkg/package.json pkg/package-lock.json pkg/tsconfig*.js
 # What rustc's wasm32-unknown-unknown and wasm-bindgen use by themselves, in every browser since 2022; wasm-opt is to add no more.
 WASM_FEATURES := mutable-globals sign-ext nontrapping-float-to-int bulk-memory multivalue reference-types
 WASM_OPT := -O1 $(WASM_FEATURES:%=--enable-%) --strip-debug --strip-producers --strip-target-features
+# Panic locations of dependencies are absolute paths, which would publish the builder's home directory.
+REMAP = --remap-path-prefix=$(CARGO_BIN:/bin=)=cargo --remap-path-prefix=$(shell rustc --print sysroot)=rust
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -43,7 +45,7 @@ build: $(DIST) ## the wasm and the npm package, in pkg/
 # The package says itself where its wasm is (pkg/src/load.ts): a second place in the glue would make bundlers copy the file twice.
 $(WASM): $(RUST_SOURCES)
 	@.ci/tools wasm-target wasm-bindgen npm-pkg
-	cargo build --lib --profile npm --target $(WASM32)
+	RUSTFLAGS="$(RUSTFLAGS) $(REMAP)" cargo build --lib --profile npm --target $(WASM32)
 	wasm-bindgen --target web --no-typescript --omit-default-module-path --remove-name-section --remove-producers-section --out-dir $(TARGET)/bindgen \
 		$(TARGET)/$(WASM32)/npm/pocket_broker.wasm
 	mkdir -p pkg/wasm
