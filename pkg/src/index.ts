@@ -15,10 +15,12 @@ export { decodeBody, encodeBody } from "./encode.js";
 export { BrokerError, isBrokerError } from "./errors.js";
 export { RetryLater, UnrecoverableError } from "./handlers.js";
 export { MessageStatus, SystemMessage } from "./messages.js";
+export { watch } from "./watch.js";
 
 export type { EncodedBody } from "./encode.js";
 export type { BrokerErrorInit } from "./errors.js";
 export type { BrokerErrorCode } from "./types/errors.js";
+export type { Live } from "./types/live.js";
 export type { Activation, ActivationOptions, Handler, Recoverability } from "./types/activation.js";
 export type { Broker, BrokerEvents, Clock, OpenOptions, Transaction, Views, WasmSource } from "./types/broker.js";
 export type { DelayedDeliverySettings, DelayedFilter, DelayedMessage, DelayedMessages, DelayedMessageStore, TransactionMode } from "./types/delayed.js";

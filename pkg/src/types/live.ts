@@ -1,0 +1,14 @@
+/**
+ * A value that follows the database: what `watch` gives. It costs nothing while nobody subscribes, so it needs no disposal.
+ *
+ * `for await` yields the current value and then each new one; a slow consumer skips to the newest. The loop throws when a read fails and
+ * ends when the broker closes.
+ */
+export interface Live<T> extends AsyncIterable<T> {
+  /** The last value that was read, the same object until there is another; undefined before the first. Needs no `this`. */
+  getSnapshot(): T | undefined;
+  /** Calls `listener` whenever the snapshot or `error` has changed. Returns the function that unsubscribes. Needs no `this`. */
+  subscribe(listener: () => void): () => void;
+  /** What the last read rejected with; undefined if it succeeded. The snapshot stays as it was, and the next commit tries again. */
+  readonly error: unknown;
+}
