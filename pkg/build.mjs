@@ -1,11 +1,27 @@
 // Bundles the package's entries into dist/, one file each. The declarations come from tsc.
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { resolve } from "node:path";
+import { gzipSync } from "node:zlib";
 import { build } from "esbuild";
+import { thirdPartyLicenses } from "./licenses.mjs";
 
-/** Entries beside the main one import it by its address, so that there is one wasm instance and one class BrokerError. */
-const beside = (...peers) => ({ external: ["./index.js", ...peers] });
+/** Turns imports of src/index.ts into imports of a file in dist/, so that there is one wasm instance and one class BrokerError. */
+const apiFrom = (file) => ({
+  name: "api",
+  setup: ({ onResolve }) => onResolve({ filter: /\/index\.js$/ }, ({ resolveDir, path }) =>
+    resolve(resolveDir, path) === resolve("src/index.js") ? { path: file, external: true } : undefined),
+});
+
+/** An entry that is handed a broker. One that opens its own needs `apiFrom("./index.js")`: shared.js does not know where the wasm is. */
+const beside = (...peers) => ({ plugins: [apiFrom("./shared.js")], external: peers });
+
+const wasm = gzipSync(readFileSync("wasm/pocket_broker_bg.wasm"), { level: 9 }).toString("base64");
 
 const ENTRIES = {
-  index: {},
+  shared: { entryPoints: ["src/entries/shared.ts"] },
+  // Minifying would drop the annotations that let bundlers remove an unused wasm.
+  index: { entryPoints: ["src/entries/file.ts"], external: ["./shared.js"], minify: false },
+  inline: { entryPoints: ["src/entries/inline.ts"], external: ["./shared.js"], minify: false, define: { WASM_GZIP_BASE64: `"${wasm}"` } },
   classic: { format: "iife", globalName: "PocketBroker", logOverride: { "empty-import-meta": "silent" } },
   http: beside(),
   nats: beside("@nats-io/jetstream"),
@@ -13,7 +29,7 @@ const ENTRIES = {
   testing: beside(),
 };
 
-await Promise.all(Object.entries(ENTRIES).map(([name, options]) => build({
+const results = await Promise.all(Object.entries(ENTRIES).map(([name, options]) => build({
   entryPoints: [`src/${name}.ts`],
   outfile: `dist/${name}.js`,
   bundle: true,
@@ -22,5 +38,10 @@ await Promise.all(Object.entries(ENTRIES).map(([name, options]) => build({
   minify: true,
   legalComments: "none",
   logLevel: "warning",
+  metafile: true,
   ...options,
 })));
+
+// index.d.ts describes these entries.
+rmSync("dist/entries", { recursive: true, force: true });
+writeFileSync("LICENSE-THIRD-PARTY", thirdPartyLicenses(results.flatMap(({ metafile }) => Object.keys(metafile.inputs))));

@@ -1,6 +1,9 @@
 /**
- * The whole package as a classic script, for service workers that are no modules: `importScripts("classic.js")` makes the global `PocketBroker`, which has what
- * `pocket-broker`, `pocket-broker/http` and `pocket-broker/service-worker` export. The .wasm file is looked for beside the worker's own script, unless `openBroker` is told where it is.
+ * The package as a classic script, for `<script src>` and `importScripts`. It defines the global `PocketBroker`, with the exports of
+ * `pocket-broker`, `pocket-broker/http` and `pocket-broker/service-worker`.
+ *
+ * A page that loads it as `…/dist/classic.js` finds the .wasm file in the package. Otherwise the file is expected beside the page or the
+ * worker's own script, unless `init` or `openBroker` is given its URL.
  *
  * @packageDocumentation
  */
@@ -10,5 +13,9 @@ export * from "./index.js";
 export * from "./http.js";
 export * from "./service-worker.js";
 
-// A script that was imported can't see its own address, but that of the worker.
-wasmIsAt(() => new URL("pocket_broker_bg.wasm", globalThis.location.href));
+// Only a page tells a script its own URL, and only during the script's first run.
+const script = typeof HTMLScriptElement === "undefined" ? undefined : (document.currentScript as HTMLScriptElement | null)?.src;
+
+wasmIsAt(() => script?.includes("/dist/classic.js")
+  ? new URL("../wasm/pocket_broker_bg.wasm", script)
+  : new URL("pocket_broker_bg.wasm", globalThis.location.href));

@@ -4,16 +4,30 @@ import { BrokerError, invalid } from "./errors.js";
 import type { Glue } from "./raw.js";
 import type { WasmSource } from "./types/broker.js";
 
+const SERVE_IT = "Serve the package's wasm/pocket_broker_bg.wasm and pass its URL to init(url) or openBroker(name, { wasm }), "
+  + 'or import from "pocket-broker/inline", which needs no separate file.';
+const ALLOW_IT = "Add 'wasm-unsafe-eval' to script-src in the Content-Security-Policy of the page or, in a worker, of the worker's script.";
+const REPLACE_IT = "The file is damaged or belongs to another version of pocket-broker. "
+  + "Serve wasm/pocket_broker_bg.wasm of the installed package, and clear any cached copy.";
+
 const glue = generated as unknown as Glue;
 let loading: Promise<Glue> | undefined;
-let whereItIs = (): URL => new URL("../wasm/pocket_broker_bg.wasm", import.meta.url);
+/** Set by the entry point before it calls anything that loads. */
+let locate: () => WasmSource;
 
-/** Says where the wasm is, for a build that has no `import.meta`. */
-export function wasmIsAt(address: () => URL): void {
-  whereItIs = address;
+/** Sets where the wasm comes from when the caller does not say. */
+export function wasmIsAt(source: () => WasmSource): void {
+  locate = source;
 }
 
-/** Loads the wasm ahead of time. Idempotent; may be called again after a failure. Errors: LoadFailed, InvalidArgument. */
+/**
+ * Loads the wasm ahead of time; otherwise the first `openBroker` does. Once a load has started, further calls share it and ignore their
+ * argument. After a failure, the next call tries again.
+ *
+ * Errors: LoadFailed, InvalidArgument.
+ *
+ * @param wasm - A URL, a Response or a promise of one, the bytes, or a compiled module. Default: the package's own copy.
+ */
 export async function init(wasm?: WasmSource): Promise<void> {
   await load(wasm);
 }
@@ -36,35 +50,48 @@ function isSource(source: unknown): source is WasmSource {
 }
 
 async function start(source: WasmSource | undefined): Promise<Glue> {
-  let from = "what was given as `wasm`";
+  let from = source === undefined ? "the package" : "what was given as `wasm`";
   try {
-    let given: unknown = source ?? whereItIs();
+    let given: unknown = source ?? locate();
     if (typeof given === "string" || tagOf(given as object) === "URL") {
       from = String(given);
       given = fetch(given as URL | string);
     }
     given = await given;
-    const module = tagOf(Object(given)) === "Response" ? await fromResponse(given as Response, from) : given;
-    if (ArrayBuffer.isView(module) || tagOf(Object(module)).endsWith("ArrayBuffer")) checkBytes(module as BufferSource, from);
+    const module = await compile(given, from);
+    // The glue keeps the first module that instantiates, even a foreign one, and no later attempt could replace it.
+    if (!WebAssembly.Module.exports(module).some(({ name }) => name === "deleteBroker")) {
+      throw new WebAssembly.LinkError("the module lacks the package's exports");
+    }
     await glue.default({ module_or_path: module });
     return glue;
   } catch (cause) {
-    throw cause instanceof BrokerError ? cause : failed(from, `${String(cause)}`, cause);
+    throw cause instanceof BrokerError ? cause : failed(from, String(cause).replace(/\.$/, ""), cause);
   }
 }
 
-/** The response itself when the browser can compile it as it streams in, else its bytes. */
-async function fromResponse(response: Response, asked: string): Promise<Response | ArrayBuffer> {
+async function compile(given: unknown, from: string): Promise<WebAssembly.Module> {
+  const tag = tagOf(Object(given));
+  if (tag === "WebAssembly.Module") return given as WebAssembly.Module;
+  if (tag === "Response") return fromResponse(given as Response, from);
+  checkBytes(given as BufferSource, from);
+  return WebAssembly.compile(given as BufferSource);
+}
+
+/** Compiles while it downloads, where the content type allows that. */
+async function fromResponse(response: Response, asked: string): Promise<WebAssembly.Module> {
   const from = response.url === "" ? asked : response.url;
   const type = response.headers.get("content-type") ?? "";
   const mime = type.split(";", 1)[0]?.trim().toLowerCase() ?? "";
   const page = mime === "text/html" ? `an HTML page (${mime})` : undefined;
   if (!response.ok) throw failed(from, `got ${response.status} ${response.statusText}${page === undefined ? "" : ` and ${page}`}`.trim());
   if (page !== undefined) throw failed(from, `got ${page} instead of application/wasm: the server answers with a page where the .wasm file should be`);
-  if (mime === "application/wasm" && typeof WebAssembly.instantiateStreaming === "function") return response;
-  const bytes = await response.arrayBuffer();
-  checkBytes(bytes, mime === "" ? from : `${from} (${mime})`);
-  return bytes;
+  if (type !== "application/wasm" || typeof WebAssembly.compileStreaming !== "function") {
+    return compile(await response.arrayBuffer(), mime === "" ? from : `${from} (${mime})`);
+  }
+  // Some hosts label a fallback page by the extension that was asked for, so only the bytes tell what came.
+  const copy = response.clone();
+  return WebAssembly.compileStreaming(response).catch(async () => compile(await copy.arrayBuffer(), from));
 }
 
 /** WebAssembly begins with "\0asm". */
@@ -77,7 +104,13 @@ function checkBytes(source: BufferSource, from: string): void {
 }
 
 function failed(from: string, problem: string, cause?: unknown): BrokerError {
-  return new BrokerError("LoadFailed",
-    `The WebAssembly of pocket-broker could not be loaded from ${from}: ${problem}. Serve wasm/pocket_broker_bg.wasm of the package there, or say where it is: openBroker(name, { wasm }) or init(wasm).`,
-    { retryable: true, cause, details: { from } });
+  const message = `The WebAssembly of pocket-broker could not be loaded from ${from}: ${problem}. ${adviceFor(cause)}`;
+  return new BrokerError("LoadFailed", message, { retryable: true, cause, details: { from } });
+}
+
+function adviceFor(cause: unknown): string {
+  if (typeof WebAssembly === "undefined") return "WebAssembly is turned off in this browser. Enable it for this site.";
+  // Browsers report a policy violation as a CompileError too, so only the text tells it from a bad file.
+  if (/Content.Security.Policy|\bCSP\b/i.test(String(cause))) return ALLOW_IT;
+  return cause instanceof WebAssembly.CompileError || cause instanceof WebAssembly.LinkError ? REPLACE_IT : SERVE_IT;
 }
