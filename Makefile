@@ -5,7 +5,7 @@ SHELL := /bin/bash
 MAKEFLAGS += --no-builtin-rules --no-print-directory
 .DELETE_ON_ERROR:
 .DEFAULT_GOAL := help
-.PHONY: help demo test build test-native test-browser test-js simulate bench lint size clean
+.PHONY: help demo test build test-native test-browser test-js test-packaging simulate bench lint size clean
 
 CARGO_BIN := $(or $(CARGO_HOME),$(HOME)/.cargo)/bin
 export PATH := $(CARGO_BIN):$(PATH)
@@ -22,7 +22,7 @@ DIST := pkg/dist/index.js
 
 # Folders are among the sources because a deleted file changes nothing else.
 RUST_SOURCES := Cargo.toml Cargo.lock $(shell find src -name '*.rs' -o -type d)
-TS_SOURCES := $(wildcard pkg/build.mjs pkg/package.json pkg/package-lock.json pkg/tsconfig*.json) $(shell find pkg/src -name '*.ts*' -o -type d)
+TS_SOURCES := $(wildcard pkg/*.mjs pkg/package.json pkg/package-lock.json pkg/tsconfig*.json) $(shell find pkg/src -name '*.ts*' -o -type d)
 
 # What rustc's wasm32-unknown-unknown and wasm-bindgen use by themselves, in every browser since 2022; wasm-opt is to add no more.
 WASM_FEATURES := mutable-globals sign-ext nontrapping-float-to-int bulk-memory multivalue reference-types
@@ -31,7 +31,7 @@ WASM_OPT := -O1 $(WASM_FEATURES:%=--enable-%) --strip-debug --strip-producers --
 REMAP = --remap-path-prefix=$(CARGO_BIN:/bin=)=cargo --remap-path-prefix=$(shell rustc --print sysroot)=rust
 
 help: ## this list
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 demo: build ## build and serve the demo pages (PORT=8080; PORT=0 picks a free one; ONCE=1 checks the first in headless Chromium and exits)
 	@.ci/tools npm-js $(if $(ONCE),chromium)
@@ -77,6 +77,11 @@ test-js: build ## the packed package in Chromium, Firefox and WebKit, or in BROW
 	@.ci/tools npm-js nats $(or $(BROWSER:firefox=firefox-alone),chromium firefox-alone webkit)
 	node tests/js/support/run.mjs $(or $(BROWSER),chromium firefox webkit)
 
+test-packaging: build ## the tarball in fresh projects (bundlers, workers, CSP) and the examples, in Chromium (FILES=name narrows it down)
+	@.ci/tools npm-js npm-packaging chromium
+	node --test --test-concurrency=1 --test-timeout=600000 --test-reporter=spec --test-reporter-destination=stdout \
+		--test-reporter=./tests/packaging/support/count.mjs --test-reporter-destination=stdout tests/packaging/*$(FILES)*.test.mjs
+
 bench: build ## speed, as ratios to bare IndexedDB or to less of the same
 	@.ci/tools npm-js chromium firefox-alone
 	node bench/run.mjs
@@ -96,4 +101,4 @@ size: build ## what a page downloads, gzip, against the budget
 	@node .ci/size.mjs
 
 clean: ## remove everything that was built
-	rm -rf target pkg/dist pkg/wasm pkg/node_modules tests/js/node_modules
+	rm -rf target pkg/dist pkg/wasm pkg/node_modules tests/*/node_modules

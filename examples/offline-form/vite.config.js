@@ -1,0 +1,14 @@
+// pocket-broker needs no configuration. This only stands in for your server, and prints what it receives.
+function api(server) {
+  server.middlewares.use("/api/feedback", async (request, response, next) => {
+    try {
+      const form = await new Response(request, { headers: request.headers }).formData();
+      console.log(`received ${request.headers["idempotency-key"]}: ${form.get("message")}`);
+      response.writeHead(204).end();
+    } catch (error) {
+      next(error);
+    }
+  });
+}
+
+export default { plugins: [{ name: "api", configureServer: api, configurePreviewServer: api }] };
