@@ -79,9 +79,8 @@ withServer("a server that is killed and started again loses nothing and delivers
 
 /** The lists of docs/nats.md, and somebody who may do everything. */
 async function documentedUsers() {
-  const text = await readFile(join(ROOT, "docs/nats.md"), "utf8");
-  const lists = [...text.matchAll(/```text\n# user: a (\w+)\n([^`]*)```/g)].map(([, name, permissions]) => `{ user: ${name}, password: secret, permissions: { ${permissions} } }`);
-  assert.equal(lists.length, 2, "docs/nats.md shows two users");
+  const user = async (name, file) => `{ user: ${name}, password: secret, permissions: { ${await readFile(join(ROOT, "tests/js/fixtures", file), "utf8")} } }`;
+  const lists = [await user("customer", "nats-customer.conf"), await user("kitchen", "nats-kitchen.conf")];
   return `authorization { users: [ { user: admin, password: secret }\n${lists.join("\n")} ] }`;
 }
 

@@ -9,7 +9,7 @@ import { promisify } from "node:util";
 import { ROOT } from "./paths.mjs";
 
 const DEBIANS = "/usr/sbin/nats-server";
-const PROGRAM = process.env.NATS_SERVER ?? (existsSync(DEBIANS) ? DEBIANS : "nats-server");
+export const PROGRAM = process.env.NATS_SERVER ?? (existsSync(DEBIANS) ? DEBIANS : "nats-server");
 const START_LIMIT = 30_000;
 
 /** What browsers say of connections that break or can't be made. Chromium does not like how nats-server 2.9 closes a websocket, either. */

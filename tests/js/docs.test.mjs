@@ -1,0 +1,70 @@
+/** Every code block of the documentation is run here, or is an excerpt of a file that another test runs. PAGE=text picks pages. */
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { mkdir, mkdtemp, rm, symlink, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, before, test } from "node:test";
+import { promisify } from "node:util";
+import { launch } from "./support/browsers.mjs";
+import { blocks, pages, plan, read, statedOutput } from "./support/code-blocks.mjs";
+import { runExample } from "./support/example.mjs";
+import { ROOT } from "./support/paths.mjs";
+
+let browser;
+before(async () => { browser = await launch(process.env.BROWSER || "chromium"); });
+after(() => browser?.close());
+
+async function check(code) {
+  const stated = statedOutput(code);
+  assert.deepEqual(await runExample(browser, code, stated.length), stated);
+}
+
+/** Runs commands in an empty project beside the repository; afterwards the package must be importable there. */
+async function install(commands) {
+  const folder = await mkdtemp(join(tmpdir(), "pocket-broker-docs-"));
+  try {
+    const cwd = join(folder, "app");
+    await mkdir(cwd);
+    await writeFile(join(cwd, "package.json"), "{}");
+    await symlink(ROOT, join(folder, "pocket-broker"));
+    const script = [...commands, `node --input-type=module -e 'import { openBroker } from "pocket-broker"'`].join("\n");
+    await promisify(execFile)("bash", ["-ec", script], { cwd, env: { ...process.env, npm_config_audit: "false" } });
+  } finally {
+    await rm(folder, { recursive: true, force: true });
+  }
+}
+
+for (const page of pages().filter((path) => path.includes(process.env.PAGE ?? ""))) {
+  if (blocks(read(page)).length === 0) continue;
+  const { programs, shell, problems } = plan(read(page));
+  test(`${page}: every block is accounted for`, () => assert.deepEqual(problems, []));
+  for (const { line, code } of programs) test(`${page}:${line} runs and prints what it states`, () => check(code));
+  if (shell.length > 0) test(`${page}: its commands install the package`, () => install(shell));
+}
+
+test("the quick start is ten lines at most, and the same in the package", () => {
+  const first = (page) => blocks(read(page)).find(({ language }) => language === "js").code;
+  assert.ok(first("README.md").trim().split("\n").length <= 10);
+  assert.equal(first("pkg/README.md"), first("README.md"));
+});
+
+test("a block that nothing runs is noticed, and so is an excerpt that has drifted", () => {
+  const file = "tests/js/fixtures/sync-push.js";
+  const excerpt = (marker, code) => `<!-- from: ${marker} -->\n~~~js\n${code}\n~~~`;
+  for (const [page, problem] of [
+    ["~~~html\n<p>\n~~~", /no test runs/],
+    ["    indented()", /no test runs/],
+    ["- item\n\n  ~~~sh\n  make nothing\n  ~~~", /no test runs/],
+    ["<!-- skip -->\n~~~js\n1\n~~~", /no test runs/],
+    [excerpt(`${file}, run by: tests/js/service-worker.test.mjs`, "other()"), /differs/],
+    [excerpt(`${file}, run by: tests/js/send.test.mjs`, read(file)), /does not mention/],
+    [excerpt(file, read(file)), /is not a test/],
+  ]) assert.match(plan(page).problems.join(), problem, page);
+});
+
+test("wrong output, unstated output and an exception are noticed", async () => {
+  await assert.rejects(check("console.log(1); // → 2"), assert.AssertionError);
+  await assert.rejects(check("console.log(1);"), assert.AssertionError);
+  await assert.rejects(check('throw new Error("broken");'), /broken/);
+});
