@@ -94,7 +94,7 @@ lint: build ## formatting, clippy and rustdoc (native and wasm32), TypeScript an
 	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps
 	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --target $(WASM32)
 	npm --prefix pkg run --silent check
-	tests/js/node_modules/.bin/tsc -p tests/js/types --noEmit --strict --skipLibCheck false
+	node --test --test-reporter=spec tests/js/types/compile.mjs
 	node .ci/docs.mjs
 
 size: build ## what a page downloads, gzip, against the budget

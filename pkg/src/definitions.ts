@@ -2,12 +2,13 @@
 import { amount, describe, flag, member, oneOf, options, plain, text, whole } from "./check.js";
 import { invalid } from "./errors.js";
 import type { RawDefinitions, RawPriority, RawQueueOptions, RawService, RawServiceChange, RawValidation } from "./raw.js";
+import type { Consistent } from "./types/consistent.js";
 import type { Definitions, StandardSchemaV1 } from "./types/definitions.js";
 import { bodyKey, markedValidation } from "./validation.js";
 
 /** Returns its argument: checks definitions that stand in a file of their own and keeps their literal types. */
-export function defineBroker<D extends Definitions>(definitions: D): D {
-  return definitions;
+export function defineBroker<const D extends Definitions>(definitions: Consistent<D>): D {
+  return definitions as D;
 }
 
 export interface Normalised {
@@ -93,7 +94,7 @@ export function serviceChange(value: unknown, path: string): RawServiceChange {
 }
 
 function serviceOptions(value: unknown, path: string): RawService {
-  const { queue, contracts } = options(value, path, { queue: text, contracts: contractNames });
+  const { queue, contracts } = options(value, path, { queue: text, contracts: contractNames, initiates: contractNames });
   if (queue === undefined) throw invalid(member(path, "queue"), "is missing: a service needs a queue");
   return { queue, ...(contracts !== undefined && { contracts }) };
 }

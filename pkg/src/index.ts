@@ -21,11 +21,14 @@ export type { EncodedBody } from "./encode.js";
 export type { BrokerErrorInit } from "./errors.js";
 export type { BrokerErrorCode } from "./types/errors.js";
 export type { Live } from "./types/live.js";
-export type { Activation, ActivationOptions, Handler, Recoverability } from "./types/activation.js";
-export type { Broker, BrokerEvents, Clock, OpenOptions, Transaction, Views, WasmSource } from "./types/broker.js";
+export type { Activation, ActivationOptions, Handler, HandlerOf, Recoverability } from "./types/activation.js";
+export type { BodyCodec, Broker, BrokerEvents, Clock, OpenOptions, Transaction, Views, WasmSource } from "./types/broker.js";
 export type { DelayedDeliverySettings, DelayedFilter, DelayedMessage, DelayedMessages, DelayedMessageStore, TransactionMode } from "./types/delayed.js";
-export type { Definitions, PriorityRule, QueueOptions, SentBy, ServiceChange, StandardSchemaV1, Validation } from "./types/definitions.js";
+export type { Definitions, PriorityRule, QueueOptions, SentBy, ServiceChange, ServiceOptions, StandardSchemaV1, Validation } from "./types/definitions.js";
 export type { BrokerStats, ConversationEndpoint, ConversationGroup, ConversationState, FailedFilter, FailedMessage, Message, QueueInfo, RowFilter, Rows, TransmissionRow } from "./types/messages.js";
+export type { NamesOf } from "./types/names.js";
+export type { Received, Selected, SystemMessages } from "./types/receiving.js";
+export type { BodyOf, QueueBodyOf, Sends } from "./types/sending.js";
 export type { Acknowledgement, Delivery, Envelope, MessageEnvelope, Route, SendResult, Transport } from "./types/transmission.js";
 export type {
   BeginDialog, Conversation, ConversationRef, EndOptions, EndResult, EnqueueOptions, GroupId, GroupRef, Handle, MessageId, OutgoingMessage, ReceiveOptions, SendOptions, TimerOptions,

@@ -7,6 +7,7 @@ import { load } from "./load.js";
 import { unlessAborted } from "./abort.js";
 import type { CloseReason, Notice, RawBroker, RawOpenOptions } from "./raw.js";
 import type { Broker, Clock, OpenOptions } from "./types/broker.js";
+import type { Definitions } from "./types/definitions.js";
 import type { DelayedDeliverySettings, DelayedMessageStore } from "./types/delayed.js";
 
 const DURABILITIES = ["strict", "relaxed"] as const;
@@ -23,6 +24,7 @@ const MAX_MESSAGE_BYTES = 128 * 1024 * 1024;
  * Errors: InvalidArgument, UnsupportedTransactionMode, DelayedStoreFailed, LoadFailed, StorageUnavailable (within 10 s), UpgradeBlocked (after 5 s), VersionTooNew, those of `define`;
  * QueueNotFound when `delayedDelivery.errorQueue` is neither among the definitions nor defined already.
  */
+export function openBroker<const D extends Definitions = any>(name: string, options?: OpenOptions<D>): Promise<Broker<D>>;
 export async function openBroker(name: string, openOptions?: OpenOptions): Promise<Broker> {
   const { definitions, durability = "strict", storage = "indexeddb", clock, lockTimeout = LOCK_TIMEOUT, maxMessageBytes = MAX_MESSAGE_BYTES, wasm, signal, delayedDelivery: given = {} } = reading(() => {
     checkName(name);

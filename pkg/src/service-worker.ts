@@ -10,6 +10,7 @@ import { BackgroundSync, type SyncManager } from "./service-worker-register.js";
 import { SyncAttempts, type SyncEvent } from "./service-worker-sync.js";
 import type { Handler } from "./types/activation.js";
 import type { Broker } from "./types/broker.js";
+import type { Definitions } from "./types/definitions.js";
 import type { BackgroundSyncOptions, HandleSyncOptions } from "./types/service-worker.js";
 
 export type { BackgroundSyncOptions, HandleSyncOptions } from "./types/service-worker.js";
@@ -29,7 +30,7 @@ const TAG = "pocket-broker";
  * @param options Default: no queues.
  * @returns The way out: listens no more, and closes the broker.
  */
-export function handleSync(open: () => Promise<Broker>, options?: HandleSyncOptions): () => void {
+export function handleSync<D extends Definitions = any>(open: () => Promise<Broker<D>>, options?: NoInfer<HandleSyncOptions<D>>): () => void {
   const { tag = TAG, queues = new Map<string, Handler>() } = checked(() => {
     if (typeof open !== "function") throw invalid("open", `must be a function that opens the broker, not ${describe(open)}`);
     return read(options, "options", { tag: text, queues: readHandlers });
@@ -55,7 +56,9 @@ export function handleSync(open: () => Promise<Broker>, options?: HandleSyncOpti
  * @param broker Whose commits. When it is closed, nothing is asked for any more; it is not closed by this.
  * @returns The way out. What was asked for comes all the same.
  */
-export function registerBackgroundSync(registration: object, broker: Broker, options?: BackgroundSyncOptions): () => void {
+export function registerBackgroundSync<D extends Definitions = any>(
+  registration: object, broker: Broker<D>, options?: NoInfer<BackgroundSyncOptions<D>>,
+): () => void {
   const { tag = TAG, queues = [] } = checked(() => {
     if (typeof registration !== "object" || registration === null) throw invalid("registration", `must be a ServiceWorkerRegistration, not ${describe(registration)}`);
     if (typeof (broker as Partial<Broker> | null | undefined)?.stats !== "function") throw invalid("broker", `must be an open broker, not ${describe(broker)}`);

@@ -1,6 +1,7 @@
 import { describe } from "./check.js";
 import { invalid, isBrokerError } from "./errors.js";
 import type { Broker, Views } from "./types/broker.js";
+import type { Definitions } from "./types/definitions.js";
 import type { Live } from "./types/live.js";
 import { Footprint, tracked, type Changed } from "./watch-views.js";
 
@@ -10,6 +11,7 @@ import { Footprint, tracked, type Changed } from "./watch-views.js";
  *
  * Nothing is read until the value is first asked for. Errors: throws InvalidArgument; what `read` rejects with is in {@link Live.error}.
  */
+export function watch<T, D extends Definitions = any>(broker: Broker<D>, read: (views: Views<D>) => Promise<T>): Live<T>;
 export function watch<T>(broker: Broker, read: (views: Views) => Promise<T>): Live<T> {
   if (typeof broker?.addEventListener !== "function" || typeof broker.select !== "function") {
     throw invalid("broker", `must be what openBroker resolves with, not ${describe(broker)}`);

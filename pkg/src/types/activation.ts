@@ -1,6 +1,9 @@
 import "./disposable.js";
 import type { Transaction } from "./broker.js";
+import type { Definitions } from "./definitions.js";
 import type { Message } from "./messages.js";
+import type { IsUntyped } from "./names.js";
+import type { Inferred, Received, SystemMessages } from "./receiving.js";
 
 /**
  * Handles messages within a transaction, which commits when it has resolved. One function for everything, or one for each message type: then EndDialog
@@ -9,6 +12,23 @@ import type { Message } from "./messages.js";
 export type Handler<B = any> = ((messages: Message<B>[], tx: Transaction) => unknown) | {
   readonly [messageType: string]: (message: Message<B>, tx: Transaction) => unknown;
 };
+
+/**
+ * A {@link Handler} for the queue Q of the definitions D: `HandlerOf<typeof shop, "kitchen">`. It is never called without
+ * a message. B replaces the inferred bodies.
+ */
+export type HandlerOf<D extends Definitions, Q, B = Inferred<D>> =
+  IsUntyped<D> extends true ? Handler<B> : BatchHandler<Received<D, Q, B>, D> | HandlersByType<Received<D, Q, B>, D>;
+
+type BatchHandler<M, D extends Definitions> = (messages: [M, ...M[]], tx: Transaction<D>) => unknown;
+
+type HandlersByType<M extends Message, D extends Definitions> =
+  string extends M["messageTypeName"]
+    ? { readonly [messageType: string]: (message: M, tx: Transaction<D>) => unknown }
+    : { readonly [Each in WithSystem<M> as Each["messageTypeName"]]?: (message: Each, tx: Transaction<D>) => unknown };
+
+/** A queue without services has no system messages in its type, but a timer can still be set on one of its lanes. */
+type WithSystem<M extends Message> = M | Exclude<SystemMessages<{}>, { messageTypeName: M["messageTypeName"] }>;
 
 /** Options of `activate` and `drain`. */
 export interface ActivationOptions {

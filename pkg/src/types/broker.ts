@@ -1,18 +1,22 @@
 import "./disposable.js";
-import type { Definitions, QueueOptions, ServiceChange } from "./definitions.js";
+import type { Additions, Consistent, Extended } from "./consistent.js";
+import type { Carried, Definitions, QueueOptions, ServiceChange } from "./definitions.js";
 import type { DelayedDeliverySettings, DelayedMessages } from "./delayed.js";
-import type { Activation, ActivationOptions, Handler } from "./activation.js";
+import type { Activation, ActivationOptions, HandlerOf } from "./activation.js";
 import type { BrokerStats, ConversationEndpoint, ConversationGroup, ConversationState, FailedFilter, FailedMessage, Message, QueueInfo, RowFilter, Rows, TransmissionRow } from "./messages.js";
+import type { Initiates, NamesOf } from "./names.js";
+import type { Inferred, Reply, Selected } from "./receiving.js";
+import type { DefaultContract, DialogOptions, Sendable, SendArguments, Sends, SendsOn } from "./sending.js";
 import type { Delivery, Route } from "./transmission.js";
-import type { BeginDialog, Conversation, ConversationRef, GroupId, Handle, MessageId, SendOptions, Verbs } from "./verbs.js";
+import type { Conversation, ConversationRef, GroupId, Handle, MessageId, Verbs } from "./verbs.js";
 
 /** Where the wasm comes from: its address, a response, its bytes, or a module that is compiled already. */
 export type WasmSource = URL | string | Response | Promise<Response> | BufferSource | WebAssembly.Module;
 
 /** Options of `openBroker`. */
-export interface OpenOptions {
-  /** Idempotent, as with `broker.define`. */
-  definitions?: Definitions;
+export interface OpenOptions<D extends Definitions = Definitions> {
+  /** Idempotent, as with `broker.define`. The names and bodies of the broker are typed from them. */
+  definitions?: Consistent<D>;
   /** IndexedDB transaction durability. Default "strict": the browser is asked to flush before a promise resolves. */
   durability?: "strict" | "relaxed";
   /** Default "indexeddb". "memory": this Broker only, gone with it; for tests, and where there is no IndexedDB. */
@@ -25,10 +29,22 @@ export interface OpenOptions {
   lockTimeout?: number;
   /** The largest body, in bytes as estimated at the call. Default 128 MiB. */
   maxMessageBytes?: number;
+  /** Reserved for encryption at rest: this release rejects it with NotSupported. */
+  codec?: BodyCodec;
   /** Where the wasm comes from, when the bundler's `new URL(..., import.meta.url)` won't do. */
   wasm?: WasmSource;
   /** Gives up opening: rejects with the signal's reason. */
   signal?: AbortSignal;
+}
+
+/** Transforms every stored body. Not supported in this release. */
+export interface BodyCodec {
+  /** Identifies the encoding. */
+  readonly id: string;
+  /** Turns a body into the bytes to store. */
+  encode(body: unknown): Promise<Uint8Array>;
+  /** Reverses `encode`. */
+  decode(bytes: Uint8Array): Promise<unknown>;
 }
 
 /** A clock, for tests. Brokers of one database must be given the same object. */
@@ -43,15 +59,21 @@ export interface Clock {
 }
 
 /** Reading without locks, from what is committed. */
-export interface Views {
+export interface Views<D extends Definitions = any> {
+  /** For TypeScript only; absent at run time. */
+  readonly "~definitions"?: Carried<D>;
   /** SELECT: every status, in queuing order. Iterating reads pages of 256 rows or 4 MiB, each a snapshot; no row comes twice. Errors: QueueNotFound. */
-  select<B = any>(queue: string, filter?: RowFilter): Rows<Message<B>>;
+  select<B = Inferred<D>, Q extends NamesOf<D>["queue"] = NamesOf<D>["queue"]>(
+    queue: Q, filter?: RowFilter,
+  ): Rows<Selected<D, Q, B>>;
   /** Every status too: give { status: 1 } to count what waits. Errors: QueueNotFound. */
-  count(queue: string, filter?: RowFilter): Promise<number>;
+  count(queue: NamesOf<D>["queue"], filter?: RowFilter): Promise<number>;
   /** Every queue, "error" included, by name. */
   queues(): Promise<QueueInfo[]>;
   /** Looks nothing up: a handle without a conversation shows when it is used. */
-  conversation(conversation: ConversationRef): Pick<Conversation, "handle" | "send" | "sendMany" | "receive" | "beginTimer" | "moveTo" | "end" | "info">;
+  conversation<Ref extends ConversationRef>(
+    conversation: Ref,
+  ): Pick<Conversation<SendsOn<D, Ref>>, "handle" | "send" | "sendMany" | "receive" | "beginTimer" | "moveTo" | "end" | "info">;
   /** The endpoints that are here, of both sides. What of `filter` is absent matches any. */
   conversations(filter?: {
     /** The endpoint's own service. */
@@ -99,13 +121,15 @@ export interface Views {
 }
 
 /** What `work` of `broker.transaction` gets. */
-export interface Transaction extends Verbs, Views {
+export interface Transaction<D extends Definitions = any> extends Verbs<D>, Views<D> {
+  /** For TypeScript only; absent at run time. */
+  readonly "~definitions"?: Carried<D>;
   /**
    * Locks the next group of the queue that has something to receive and that nobody holds yet, this transaction included, until the transaction
    * ends. Nothing is received. null: there is none, or none came within `timeout` (milliseconds; absent: do not wait; Infinity: until one comes).
    * Errors: QueueNotFound, QueueDisabled, TransactionClosed; an abort of `signal` rejects with its reason.
    */
-  getConversationGroup(queue: string, options?: {
+  getConversationGroup(queue: NamesOf<D>["queue"], options?: {
     /** How long to wait, in milliseconds. */
     timeout?: number;
     /** Ends the waiting. */
@@ -115,35 +139,43 @@ export interface Transaction extends Verbs, Views {
   readonly signal: AbortSignal;
 }
 
-/** An open broker. Its calls are transactions of their own; `transaction` joins several. */
-export interface Broker extends Verbs, Views, EventTarget, AsyncDisposable {
+/**
+ * An open broker. Its calls are transactions of their own; `transaction` joins several.
+ * @typeParam D Its definitions, as in `Broker<typeof shop>`. Without it every name is a string and every body `any`.
+ */
+export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>, EventTarget, AsyncDisposable {
+  /** For TypeScript only; absent at run time. */
+  readonly "~definitions"?: Carried<D>;
   /** The name that it was opened by, which is that of its IndexedDB database. */
   readonly name: string;
   /** UUID made when the database was created: another one than last time means that the browser threw the data away. */
   readonly instanceId: string;
 
-  /** Adds message types, contracts, queues, services and priorities, all or none. Errors: DefinitionConflict, MessageTypeNotFound, ContractNotFound, QueueNotFound. */
-  define(definitions: Definitions): Promise<Broker>;
+  /**
+   * Adds message types, contracts, queues, services and priorities, all or none. Resolves with this same broker, typed with the additions.
+   * Errors: DefinitionConflict, MessageTypeNotFound, ContractNotFound, QueueNotFound.
+   */
+  define<const More extends Definitions>(definitions: Additions<D, More>): Promise<Broker<Extended<D, More>>>;
   /** ALTER QUEUE. Errors: QueueNotFound. */
-  alterQueue(name: string, options: QueueOptions): Promise<void>;
+  alterQueue(name: NamesOf<D>["queue"], options: QueueOptions): Promise<void>;
   /**
    * DROP QUEUE, and its implicit service with it. Errors: QueueNotFound; InUse while another service is on it, while conversations of its
    * implicit service, or Errors of a dropped service that are yet to be transmitted, are left, or while a priority names it; InvalidArgument for "error".
    */
-  dropQueue(name: string): Promise<void>;
+  dropQueue(name: NamesOf<D>["queue"]): Promise<void>;
   /**
    * ALTER SERVICE. `queue`: the service goes there with every row, conversation and group that it has; what waited because the old queue was off
    * comes in if the new one is on. `addContracts`, `dropContracts`: for new conversations; those that the service takes part in go on. What it has
    * already, or has no more, is no error. `define` wants to be told the new queue and contracts from then on.
    * Errors: ServiceNotFound, QueueNotFound, ContractNotFound, InvalidArgument (a queue's implicit service goes with its queue).
    */
-  alterService(name: string, change: ServiceChange): Promise<void>;
+  alterService(name: NamesOf<D>["service"], change: ServiceChange): Promise<void>;
   /**
    * DROP SERVICE: its conversations end and their rows go, without a copy in the archive; the far sides get an Error with code −8470. In one
    * transaction, which takes longer the more conversations there are. Errors: ServiceNotFound, GroupLocked; InUse while a priority names the
    * service; InvalidArgument (a queue's implicit service goes with its queue).
    */
-  dropService(name: string): Promise<void>;
+  dropService(name: NamesOf<D>["service"]): Promise<void>;
 
   /**
    * Commits when `work` resolves, rolls back when it rejects (and rejects with the same reason). `work` may await
@@ -152,7 +184,7 @@ export interface Broker extends Verbs, Views, EventTarget, AsyncDisposable {
    * Errors of the commit: those of its verbs, TransactionClosed when another reader was faster; when the page was put away or frozen
    * meanwhile (`details.reason` "suspended"); when the tab had shown no sign of life for 150 s and another one has taken its group over ("robbed").
    */
-  transaction<T>(work: (tx: Transaction) => Promise<T> | T, options?: {
+  transaction<T>(work: (tx: Transaction<D>) => Promise<T> | T, options?: {
     /** Rolls back. Default: none. */
     signal?: AbortSignal;
   }): Promise<T>;
@@ -162,13 +194,17 @@ export interface Broker extends Verbs, Views, EventTarget, AsyncDisposable {
    * which commits when `handler` has resolved. Several tabs that activate one queue share the work; each message is handled once. What a failure means
    * is `recoverability`. Errors, of `done`: QueueNotFound, Closed. A queue that is off, or whose `activation` is, is waited for.
    */
-  activate<B = any>(queue: string, handler: Handler<B>, options?: ActivationOptions): Activation;
+  activate<B = Inferred<D>, Q extends NamesOf<D>["queue"] = NamesOf<D>["queue"]>(
+    queue: Q, handler: HandlerOf<D, NoInfer<Q>, B>, options?: ActivationOptions,
+  ): Activation;
   /**
    * Handles what is ready now as `activate` would, then resolves, without waiting for delayed retries: for service workers and tests. Resolves with the
    * number of messages that were handled and that failed for now, and of those that are still ready. Errors: QueueNotFound, and
    * those of the store while it looks for messages. A commit that the store fails ends it early: with `critical-error`, and the rest in `remaining`.
    */
-  drain<B = any>(queue: string, handler: Handler<B>, options?: ActivationOptions): Promise<{
+  drain<B = Inferred<D>, Q extends NamesOf<D>["queue"] = NamesOf<D>["queue"]>(
+    queue: Q, handler: HandlerOf<D, NoInfer<Q>, B>, options?: ActivationOptions,
+  ): Promise<{
     /** Messages whose transactions committed. */
     handled: number;
     /** Messages that wait for a retry, or were moved. */
@@ -180,12 +216,16 @@ export interface Broker extends Verbs, Views, EventTarget, AsyncDisposable {
    * Begins a dialog, sends one message, waits for the first answer and ENDs. Errors: Timeout after `timeout` milliseconds (default 30 000); RemoteError when
    * the answer is an Error, or the far side ends without one; those of `beginDialog` and `send`. An abort of `signal` rejects with its reason.
    */
-  request(dialog: BeginDialog & {
+  request<
+    From extends NamesOf<D>["initiator"],
+    C extends Initiates<D, From> = DefaultContract<D, From>,
+    N extends Sendable<Sends<D, C, "initiator">> = Sendable<Sends<D, C, "initiator">>,
+  >(dialog: DialogOptions<D, From, C> & {
     /** How long to wait, in milliseconds. Default 30 000. */
     timeout?: number;
     /** Gives up waiting, and ENDs. */
     signal?: AbortSignal;
-  }, messageType: string, body?: unknown, options?: SendOptions): Promise<Message>;
+  }, messageType: N, ...message: SendArguments<Sends<D, C, "initiator">, N>): Promise<Reply<D, C>>;
 
   /**
    * Moves messages from the error queue back to where they failed, ahead of the others there, under their old ids and numbers. Default: all. What was ENDed

@@ -11,14 +11,25 @@ export interface Definitions {
   /** Name → options. Built in: "error". Each queue has an implicit service of its own name with the DEFAULT contract. */
   queues?: Record<string, QueueOptions>;
   /** Name → its queue, and the contracts that it accepts as a target. As an initiator a service may use any contract. */
-  services?: Record<string, {
-    /** Where messages to the service go: one of these definitions, or one that is there already. */
-    queue: string;
-    /** Default: none: it refuses every dialog that others begin with it. */
-    contracts?: readonly string[];
-  }>;
+  services?: Record<string, ServiceOptions>;
   /** Name → rule. The level is given to an endpoint when it is made; later rules don't touch it. */
   priorities?: Record<string, PriorityRule>;
+}
+
+/** Makes the compiler compare brokers by their definitions: one with more can be used where one with fewer is expected. */
+export type Carried<D> = { [K in keyof D]: D[K] };
+
+/** Options of CREATE SERVICE. */
+export interface ServiceOptions {
+  /** Where messages to the service go: one of these definitions, or one that is there already. */
+  queue: string;
+  /** Default: none: it refuses every dialog that others begin with it. */
+  contracts?: readonly string[];
+  /**
+   * For TypeScript only, neither stored nor enforced: the contracts that the service begins dialogs with. Narrows the type of
+   * what its queue receives. Default: every contract in the definitions, and "DEFAULT" if there is none or a service accepts it.
+   */
+  initiates?: readonly string[];
 }
 
 /** SENT BY. */
@@ -52,7 +63,7 @@ export interface QueueOptions {
   archive?: boolean;
   /** ACTIVATION (STATUS). Default "on". Durable, for all tabs. */
   activation?: "on" | "off";
-  /** What `enqueue` takes here. Default "none". */
+  /** What `enqueue` takes here. Default "none". On a typed broker, a queue that a service uses needs it for `enqueue`. */
   body?: Validation;
 }
 
@@ -79,7 +90,7 @@ export interface PriorityRule {
 }
 
 /** A validator as https://standardschema.dev describes it: zod, valibot, arktype and others give them. */
-export interface StandardSchemaV1<Input = any> {
+export interface StandardSchemaV1<Input = any, Output = any> {
   /** Everything of it. */
   readonly "~standard": {
     /** Of the specification. */
@@ -93,7 +104,7 @@ export interface StandardSchemaV1<Input = any> {
       /** What it takes: the body's type. */
       readonly input: Input;
       /** What it gives; ignored here. */
-      readonly output: any;
+      readonly output: Output;
     } | undefined;
   };
 }

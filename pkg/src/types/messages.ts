@@ -1,7 +1,13 @@
 import type { ConversationRef, GroupId, Handle, MessageId } from "./verbs.js";
 
-/** A queue row: Service Broker's columns in camelCase, and what retrying has to say. A received message is a {@link ConversationRef}: sending to it answers it. */
-export interface Message<B = any> {
+/**
+ * A queue row: Service Broker's columns in camelCase, and what retrying has to say. A received message is a
+ * {@link ConversationRef}: sending to it answers it.
+ * @typeParam B The body.
+ * @typeParam N The name of the message type.
+ * @typeParam S What it may be answered with, as message type → body.
+ */
+export interface Message<B = any, N extends string = string, S = any> {
   /** See {@link MessageStatus}. Rows that `receive` gives show 0. */
   status: 0 | 1 | 2 | 3;
   /** 1 to 10, of the conversation endpoint. */
@@ -11,7 +17,7 @@ export interface Message<B = any> {
   /** The group on this side. */
   conversationGroupId: GroupId;
   /** The endpoint on this side. */
-  conversationHandle: Handle;
+  conversationHandle: Handle<S>;
   /** Shared by both sides. */
   conversationId: string;
   /** From 0, per conversation and direction, given by the sender. */
@@ -21,7 +27,7 @@ export interface Message<B = any> {
   /** The conversation's contract. */
   serviceContractName: string;
   /** As it was sent, or one of {@link SystemMessage}. */
-  messageTypeName: string;
+  messageTypeName: N;
   /** N none, E empty, J json, S schema. */
   validation: "N" | "E" | "J" | "S";
   /** The same at every attempt: an idempotency key. */

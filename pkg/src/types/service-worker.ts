@@ -1,17 +1,19 @@
-import type { Handler } from "./activation.js";
+import type { Handler, HandlerOf } from "./activation.js";
+import type { Definitions } from "./definitions.js";
+import type { IsUntyped, NamesOf } from "./names.js";
 
 /** Options of `handleSync`. */
-export interface HandleSyncOptions {
+export interface HandleSyncOptions<D extends Definitions = any> {
   /** The tag of the `sync` events to answer: that of `registerBackgroundSync`. Default "pocket-broker". */
   tag?: string;
   /** Queues to drain, by name, each with its handler, as for `drain`. Default: none. */
-  queues?: Record<string, Handler>;
+  queues?: IsUntyped<D> extends true ? Record<string, Handler> : { [Q in NamesOf<D>["queue"]]?: HandlerOf<D, Q> };
 }
 
 /** Options of `registerBackgroundSync`. */
-export interface BackgroundSyncOptions {
+export interface BackgroundSyncOptions<D extends Definitions = any> {
   /** The tag to ask for: that of `handleSync`. Default "pocket-broker". */
   tag?: string;
   /** Queues whose waiting messages are to be handled by the worker, by name. Default: none. */
-  queues?: readonly string[];
+  queues?: readonly NamesOf<D>["queue"][];
 }

@@ -1,7 +1,16 @@
-import type { ConversationEndpoint, Message } from "./messages.js";
+import type { Carried, Definitions } from "./definitions.js";
+import type { ConversationEndpoint } from "./messages.js";
+import type { Initiates, IsAny, NamesOf } from "./names.js";
+import type { Inferred, Received, ReceivedOn } from "./receiving.js";
+import type {
+  DefaultContract, DialogOptions, EnqueueArguments, Outgoing, QueueBodyOf, Sendable, SendArguments, Sends, SendsOn, SentIds,
+} from "./sending.js";
 
-/** UUID of a conversation endpoint; opaque. */
-export type Handle = string;
+/** UUID of a conversation endpoint; opaque. Any string will do; one from a typed broker also knows what may be sent on it (S). */
+export type Handle<S = any> = IsAny<S> extends true ? string : string & {
+  /** For TypeScript only; absent at run time. */
+  readonly "~sends"?: S;
+};
 /** UUID of a conversation group. */
 export type GroupId = string;
 /** UUID of a message. */
@@ -31,25 +40,32 @@ export type GroupRef = GroupId | {
  * Beside the codes named at each verb any call may reject with InvalidArgument, Closed, Terminated, QuotaExceeded, StorageUnavailable,
  * StorageLost (`details.outcome` "unknown": look before you repeat it) or StorageCorrupt; those on a Transaction with TransactionClosed.
  */
-export interface Verbs {
+export interface Verbs<D extends Definitions = any> {
+  /** For TypeScript only; absent at run time. */
+  readonly "~definitions"?: Carried<D>;
+
   /**
    * BEGIN DIALOG CONVERSATION. Nothing is sent and the target is not looked for yet.
    * Errors: ServiceNotFound, ContractNotFound, ConversationNotFound, GroupInvalid, InvalidLifetime.
    */
-  beginDialog(options: BeginDialog): Promise<Conversation>;
+  beginDialog<From extends NamesOf<D>["initiator"], C extends Initiates<D, From> = DefaultContract<D, From>>(
+    options: DialogOptions<D, From, C>,
+  ): Promise<Conversation<Sends<D, C, "initiator">, Sends<D, C, "target">>>;
 
   /**
    * SEND ON CONVERSATION. The body is cloned at the call: later changes are not seen. Sends are stored in the order of the calls, awaited or not;
-   * un-awaited ones share storage transactions.
+   * un-awaited ones share storage transactions. An array of distinct conversations sends to all or none, and gives one id for each.
    * Errors: ConversationNotFound, InvalidState, MessageTypeNotFound, NotInContract, WrongDirection, ValidationFailed, NotCloneable,
    * MessageTooLarge, QueueDisabled (own queue off and retention on).
    */
-  send(to: ConversationRef, messageType: string, body?: unknown, options?: SendOptions): Promise<MessageId>;
-  /** The same to several distinct conversations: all or none; one id per conversation. */
-  send(to: readonly ConversationRef[], messageType: string, body?: unknown, options?: SendOptions): Promise<MessageId[]>;
+  send<To extends ConversationRef | readonly ConversationRef[], N extends Sendable<SendsOn<D, To>>>(
+    to: To, messageType: N, ...message: SendArguments<SendsOn<D, To>, N>
+  ): Promise<SentIds<To>>;
 
   /** Many messages on one conversation, in order, all or none. Errors: as `send`; `details.index` of what is wrong with a body. */
-  sendMany(to: ConversationRef, messages: readonly OutgoingMessage[], options?: Omit<SendOptions, "headers">): Promise<MessageId[]>;
+  sendMany<To extends ConversationRef>(
+    to: To, messages: readonly Outgoing<SendsOn<D, To>>[], options?: Omit<SendOptions, "headers">,
+  ): Promise<MessageId[]>;
 
   /**
    * The short way in: no service, contract or dialog to set up. The messages of one `key` are received in their order, by one reader at a time over all tabs;
@@ -60,17 +76,21 @@ export interface Verbs {
    * is found out at the commit only. What the body has to be says the queue's option `body`.
    * Errors: QueueNotFound, ValidationFailed, NotCloneable, MessageTooLarge, Conflict (another tab has altered what the queue takes: enqueue it again).
    */
-  enqueue(queue: string, body?: unknown, options?: EnqueueOptions): Promise<MessageId>;
+  enqueue<Q extends NamesOf<D>["lane"]>(queue: Q, ...message: EnqueueArguments<D, Q>): Promise<MessageId>;
 
   /** Many messages for one lane, in order; or, with `ordered: false`, for several. All or none. Errors: as `enqueue`. */
-  enqueueMany(queue: string, bodies: readonly unknown[], options?: Omit<EnqueueOptions, "dedupeId">): Promise<MessageId[]>;
+  enqueueMany<Q extends NamesOf<D>["lane"]>(
+    queue: Q, bodies: readonly QueueBodyOf<D, Q>[], options?: Omit<EnqueueOptions, "dedupeId">,
+  ): Promise<MessageId[]>;
 
   /**
    * RECEIVE: ready messages of one conversation group, conversation by conversation in order; [] when there are none.
    * On a Broker they are gone when this resolves (at most once): receive in a `transaction` to handle them safely.
    * Errors: QueueNotFound, QueueDisabled, ConversationNotFound, GroupNotFound.
    */
-  receive<B = any>(queue: string, options?: ReceiveOptions): Promise<Message<B>[]>;
+  receive<B = Inferred<D>, Q extends NamesOf<D>["queue"] = NamesOf<D>["queue"]>(
+    queue: Q, options?: ReceiveOptions,
+  ): Promise<Received<D, Q, B>[]>;
 
   /**
    * BEGIN CONVERSATION TIMER: a DialogTimer message on this side, once, `timeout` milliseconds after the call; the far side hears nothing of it. It is
@@ -102,13 +122,13 @@ export interface Verbs {
 }
 
 /** Options of BEGIN DIALOG. */
-export interface BeginDialog {
+export interface BeginDialog<From extends string = string, Contract extends string = string, To extends string = string> {
   /** A service here. */
-  from: string;
+  from: From;
   /** A service here or a far one. */
-  to: string;
+  to: To;
   /** Default "DEFAULT". */
-  contract?: string;
+  contract?: Contract;
   /** Broker instance id of the far side, or "current" for this one. Default: as routed. */
   toBroker?: string | "current";
   /** Joins that conversation's group. At most one of the two. Default: a new group. */
@@ -211,10 +231,12 @@ export interface EndResult {
 /**
  * A conversation endpoint as it was begun; `info` has the present. One that a Transaction gave works in it while it is open, and on the broker
  * after the commit; after a rollback it is ConversationNotFound. It can't be sent or cloned: send its handle.
+ * @typeParam S What this side may send, as message type → body: see {@link Sends}.
+ * @typeParam R What the far side may send.
  */
-export interface Conversation {
+export interface Conversation<S = any, R = any> {
   /** Names this endpoint. */
-  readonly handle: Handle;
+  readonly handle: Handle<S>;
   /** Shared by both sides. */
   readonly conversationId: string;
   /** The group on this side. */
@@ -228,11 +250,13 @@ export interface Conversation {
   /** The conversation's contract. */
   readonly contract: string;
   /** SEND on this conversation; see {@link Verbs.send}. */
-  send(messageType: string, body?: unknown, options?: SendOptions): Promise<MessageId>;
+  send<N extends Sendable<S>>(messageType: N, ...message: SendArguments<S, N>): Promise<MessageId>;
   /** See {@link Verbs.sendMany}. */
-  sendMany(messages: readonly OutgoingMessage[], options?: Omit<SendOptions, "headers">): Promise<MessageId[]>;
+  sendMany(messages: readonly Outgoing<S>[], options?: Omit<SendOptions, "headers">): Promise<MessageId[]>;
   /** `receive` from its queue, for this conversation only. */
-  receive<B = any>(options?: Omit<ReceiveOptions, "conversation" | "group">): Promise<Message<B>[]>;
+  receive<B = IsAny<R> extends true ? any : never>(
+    options?: Omit<ReceiveOptions, "conversation" | "group">,
+  ): Promise<ReceivedOn<S, R, B>[]>;
   /** See {@link Verbs.beginConversationTimer}. */
   beginTimer(timeout: number | null, options?: TimerOptions): Promise<void>;
   /** MOVE CONVERSATION; see {@link Verbs.moveConversation}. `groupId` still says where it was begun; `info` has the present. */

@@ -3,6 +3,7 @@
  * other, and every parameter list and result too, since methods alone are compared leniently. What a later release adds is left
  * out of the contract's side by `Pick`; the Covered types say what is in.
  */
+import { is, type Equal } from "./exact";
 import type * as C from "./contract";
 import type * as P from "pocket-broker";
 import type * as H from "pocket-broker/http";
@@ -10,7 +11,6 @@ import type * as W from "pocket-broker/service-worker";
 import type * as X from "pocket-broker/classic";
 import type * as T from "pocket-broker/testing";
 
-type Equal<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false;
 /** Both ways, and `any` only where the other side is `any`. */
 type Mutual<A, B> = [A] extends [B] ? ([B] extends [A] ? Equal<IsAny<A>, IsAny<B>> : false) : false;
 type IsAny<T> = 0 extends 1 & T ? true : false;
@@ -22,8 +22,7 @@ type MutualMember<A, B, K> = K extends keyof A & keyof B
   : false;
 /** `true`, or the names of the members that differ. */
 type Members<A, B, Keys extends PropertyKey> = { [K in Keys]: MutualMember<A, B, K> extends true ? never : K }[Keys];
-type Same<A, B, Keys extends PropertyKey = keyof A | keyof B> = [Members<A, B, Keys>] extends [never] ? true : Members<A, B, Keys>;
-const is = <_ extends true>(): void => {};
+type Same<A, B, Keys extends PropertyKey = Exclude<keyof A | keyof B, "~definitions">> = [Members<A, B, Keys>] extends [never] ? true : Members<A, B, Keys>;
 
 // ── the contract, cut down to this release ──
 
@@ -56,10 +55,13 @@ declare const broker: P.Broker;
 declare const contract: C.Broker;
 
 is<Same<P.Conversation, Conversation>>();
-is<Same<P.Verbs, Verbs>>();
+// `send` is one signature instead of two overloads, which keeps its error messages short. untyped.ts checks both results.
+is<Mutual<P.Verbs["send"], Verbs["send"]>>();
+is<Mutual<Parameters<typeof broker.send<readonly P.ConversationRef[], string>>, Parameters<Verbs["send"]>>>();
+is<Same<Omit<P.Verbs, "send">, Omit<Verbs, "send">>>();
 is<Same<P.Views, Views>>();
-is<Same<P.Transaction, Transaction>>();
-is<Same<P.Broker, Broker, Exclude<keyof Broker | keyof P.Broker, "addEventListener" | "transaction" | "activate" | "drain">>>();
+is<Same<Omit<P.Transaction, "send">, Omit<Transaction, "send">>>();
+is<Same<P.Broker, Broker, Exclude<keyof Broker | keyof P.Broker, "~definitions" | "send" | "addEventListener" | "transaction" | "activate" | "drain">>>();
 // Those have a parameter of their own: what they take and give for one type of body.
 is<Mutual<Parameters<typeof broker.activate<Date>>, Parameters<typeof contract.activate<Date>>>>();
 is<Mutual<ReturnType<typeof broker.activate<Date>>, ReturnType<typeof contract.activate<Date>>>>();
