@@ -25,6 +25,7 @@ const ENTRIES = {
   classic: { format: "iife", globalName: "PocketBroker", logOverride: { "empty-import-meta": "silent" } },
   http: beside(),
   nats: beside("@nats-io/jetstream"),
+  react: beside("react"),
   "service-worker": beside(),
   testing: beside(),
 };

@@ -1,6 +1,6 @@
 /** Real Standard Schema validators at run time; types/libraries/validators.ts has their types. */
 import { inPage, scripts } from "./fixtures/harness.mjs";
-import { bundle } from "./support/bundle.mjs";
+import { bundle } from "./support/example.mjs";
 
 scripts.set("/validators.js", await bundle(`
   import { type } from "arktype";

@@ -6,6 +6,7 @@ import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, wr
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
+import { blocks, read as readPage } from "../support/code-blocks.mjs";
 import { packedPackage } from "../support/packed.mjs";
 import { ROOT } from "../support/paths.mjs";
 
@@ -19,14 +20,19 @@ after(() => rmSync(project, { recursive: true, force: true }));
 
 cpSync(join(ROOT, "tests/js/types"), project, { recursive: true });
 cpSync(packed, join(project, "node_modules/pocket-broker"), { recursive: true });
-for (const name of ["zod", "valibot", "arktype"]) symlinkSync(join(modules, name), join(project, "node_modules", name));
+for (const name of ["zod", "valibot", "arktype", "@types"]) symlinkSync(join(modules, name), join(project, "node_modules", name));
 symlinkSync(join(ROOT, "pkg/node_modules/@nats-io"), join(project, "node_modules/@nats-io"));
 writeFileSync(join(project, "untyped-contract.ts"), read("untyped.ts").replaceAll('"pocket-broker"', '"./contract"'));
+// docs.test.mjs runs these pages, but without checking their types.
+for (const page of ["typescript", "react"]) {
+  const typed = blocks(readPage(`docs/${page}.md`)).filter(({ language }) => language.startsWith("ts"));
+  writeFileSync(join(project, `libraries/docs-${page}.tsx`), typed.map(({ code }) => code).join(""));
+}
 
 /** Removes the `says` directives from a folder, so that the compiler reports those errors. Returns "file:line" → text. */
 function takeExpectations(folder) {
   const expected = new Map();
-  for (const name of readdirSync(join(project, folder)).filter((name) => name.endsWith(".ts"))) {
+  for (const name of readdirSync(join(project, folder)).filter((name) => /\.tsx?$/.test(name))) {
     const file = join(folder, name);
     const lines = read(file).split("\n").map((line, index) => line.replace(SAYS, (_, text) => {
       expected.set(`${file}:${index + 2}`, text);

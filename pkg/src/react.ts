@@ -1,0 +1,136 @@
+/**
+ * Hooks for React 18 and later. Each returns undefined on the server and until its value is available, and throws
+ * failures to the nearest error boundary.
+ *
+ * @packageDocumentation
+ */
+"use client";
+
+import { useEffect, useInsertionEffect, useMemo, useState, useSyncExternalStore } from "react";
+import { isPlain } from "./check.js";
+import { BrokerError, isBrokerError, watch } from "./index.js";
+import type {
+  Activation, ActivationOptions, Broker, BrokerStats, Definitions, Handler, HandlerOf, NamesOf, RowFilter, Selected, Views,
+} from "./index.js";
+
+/**
+ * Opens a broker when the component mounts and closes it when it unmounts.
+ *
+ * Errors: whatever `open` throws; Closed, with `details.reason`, if the database is deleted, upgraded or lost.
+ * @param open Called once per mount, in StrictMode too. It may be an inline function, and must open a new Broker each time.
+ */
+export function useBroker<D extends Definitions = any>(open: () => Promise<Broker<D>>): Broker<D> | undefined {
+  return useResource(async (fail) => {
+    const broker = await open();
+    broker.addEventListener("close", ({ detail: { reason } }) => {
+      if (reason === "closed") return;
+      const message = `The broker ${JSON.stringify(broker.name)} was closed (${reason}). Remount the component or reload the page.`;
+      fail(new BrokerError("Closed", message, { details: { reason } }));
+    });
+    return broker;
+  }, (broker) => broker.close(), []);
+}
+
+/**
+ * The result of `read`, read again after each commit in any tab that touches what it read.
+ *
+ * Errors: whatever `read` rejects with, except Closed.
+ * @param deps The props and state that `read` uses. When one changes, the result is undefined until read again. Default: [].
+ */
+export function useWatch<T, D extends Definitions = any>(
+  broker: Broker<D> | undefined, read: (views: Views<D>) => Promise<T>, deps: readonly unknown[] = [],
+): T | undefined {
+  const live = useMemo(() => broker && watch(broker, read), [broker, ...deps]);
+  const subscribe = live?.subscribe ?? subscribeToNothing;
+  const value = useSyncExternalStore(subscribe, live?.getSnapshot ?? nothing, nothing);
+  const error = useSyncExternalStore(subscribe, () => live?.error, nothing);
+  if (error !== undefined && !isBrokerError(error, "Closed")) throw error;
+  return value;
+}
+
+/**
+ * The rows of a queue, as `select` returns them, kept up to date. Nothing is received.
+ *
+ * Errors: QueueNotFound, InvalidArgument.
+ * @param filter Compared by value, so it may be an inline object. Default: every row, retained ones included.
+ */
+export function useQueue<D extends Definitions = any, Q extends NamesOf<D>["queue"] = NamesOf<D>["queue"]>(
+  broker: Broker<D> | undefined, queue: Q, filter?: RowFilter,
+): Selected<D, Q>[] | undefined;
+export function useQueue(broker: Broker | undefined, queue: string, filter?: RowFilter): unknown[] | undefined {
+  // Only the handle of a Conversation or a message counts: a body need not be JSON.
+  const filterKey = JSON.stringify(filter, (_, value) => value?.handle ?? value?.conversationHandle ?? value);
+  return useWatch(broker, (views) => views.select(queue, filter).toArray(), [queue, filterKey]);
+}
+
+/** The result of `broker.stats()`, read again after each commit in any tab. */
+export function useBrokerStats(broker: Broker | undefined): BrokerStats | undefined {
+  return useWatch(broker, (views) => views.stats());
+}
+
+/**
+ * Runs `broker.activate` while the component is mounted. On unmount, running handlers finish unless the broker closes too.
+ *
+ * Errors: QueueNotFound, InvalidArgument. What a handler throws is subject to `recoverability` and reaches no error boundary.
+ * @param handler May be inline: the one from the latest render is called, without a restart.
+ * @param options Compared by value, `signal` by identity. A change restarts the activation.
+ */
+export function useActivation<D extends Definitions = any, Q extends NamesOf<D>["queue"] = NamesOf<D>["queue"]>(
+  broker: Broker<D> | undefined, queue: Q, handler: HandlerOf<NoInfer<D>, NoInfer<Q>>, options?: ActivationOptions,
+): Activation | undefined;
+export function useActivation(
+  broker: Broker | undefined, queue: string, handler: Handler, options?: ActivationOptions,
+): Activation | undefined {
+  // Not a ref: a reader that is still finishing on the previous queue must not get the next queue's handler.
+  const latest = useMemo(() => ({ handler }), [broker, queue, isByType(handler) && JSON.stringify(Object.keys(handler))]);
+  useInsertionEffect(() => { latest.handler = handler; });
+  return useResource((fail) => {
+    const failUnlessClosed = (error: unknown): undefined => { if (!isBrokerError(error, "Closed")) fail(error); };
+    try {
+      const activation = broker?.activate(queue, forwardTo(latest), options);
+      activation?.done.catch(failUnlessClosed);
+      return activation;
+    } catch (error) {
+      return failUnlessClosed(error);
+    }
+  }, (activation) => activation?.stop(), [latest, JSON.stringify(options), options?.signal]);
+}
+
+const nothing = (): undefined => undefined;
+const subscribeToNothing = (): (() => void) => nothing;
+const isByType = (handler: unknown): boolean => typeof handler === "object" && handler !== null && isPlain(handler);
+
+/** A handler of the same shape that calls the latest one. Anything invalid is left as it is, for `activate` to report. */
+function forwardTo(latest: { handler: any }): Handler {
+  const forward = (current: () => any) => (typeof current() === "function" ? (...call: unknown[]) => current()(...call) : current());
+  if (!isByType(latest.handler)) return forward(() => latest.handler);
+  return Object.fromEntries(Object.keys(latest.handler).map((type) => [type, forward(() => latest.handler[type])]));
+}
+
+/** Owns what `acquire` returns until the component unmounts or `deps` change. `fail` throws to the error boundary. */
+function useResource<T>(
+  acquire: (fail: (error: unknown) => void) => T | Promise<T>, release: (resource: T) => unknown, deps: readonly unknown[],
+): T | undefined {
+  const key = useMemo(() => ({}), deps);
+  const [state, setState] = useState<{ key: object; resource?: T; error?: unknown }>();
+  useEffect(() => {
+    let isMounted = true;
+    const fail = (error: unknown): void => { if (isMounted) setState({ key, error }); };
+    // In a microtask: by then StrictMode's trial run has been cleaned up, and acquires nothing.
+    const acquired = Promise.resolve().then(async () => {
+      if (!isMounted) return undefined;
+      const resource = await acquire(fail);
+      if (isMounted) setState((failed) => failed ?? { key, resource });
+      return () => release(resource);
+    }).catch(fail);
+    return () => {
+      isMounted = false;
+      // State outlives effects under <Activity> and Fast Refresh.
+      setState(undefined);
+      void acquired.then((releaseIt) => releaseIt?.());
+    };
+  }, [key]);
+  if (state?.key !== key) return undefined;
+  if ("error" in state) throw state.error;
+  return state.resource;
+}
