@@ -26,7 +26,8 @@ TS_SOURCES := $(wildcard pkg/*.mjs pkg/package.json pkg/package-lock.json pkg/ts
 
 # What rustc's wasm32-unknown-unknown and wasm-bindgen use by themselves, in every browser since 2022; wasm-opt is to add no more.
 WASM_FEATURES := mutable-globals sign-ext nontrapping-float-to-int bulk-memory multivalue reference-types
-WASM_OPT := -O1 $(WASM_FEATURES:%=--enable-%) --strip-debug --strip-producers --strip-target-features
+# In the order of their names the copies of a generic function lie side by side, where gzip finds them.
+WASM_OPT := -O1 --reorder-functions-by-name $(WASM_FEATURES:%=--enable-%) --strip-debug --strip-producers --strip-target-features
 # Panic locations of dependencies are absolute paths, which would publish the builder's home directory.
 REMAP = --remap-path-prefix=$(CARGO_BIN:/bin=)=cargo --remap-path-prefix=$(shell rustc --print sysroot)=rust
 
@@ -46,7 +47,7 @@ build: $(DIST) ## the wasm and the npm package, in pkg/
 $(WASM): $(RUST_SOURCES)
 	@.ci/tools wasm-target wasm-bindgen npm-pkg
 	RUSTFLAGS="$(RUSTFLAGS) $(REMAP)" cargo build --lib --profile npm --target $(WASM32)
-	wasm-bindgen --target web --no-typescript --omit-default-module-path --remove-name-section --remove-producers-section --out-dir $(TARGET)/bindgen \
+	wasm-bindgen --target web --no-typescript --omit-default-module-path --remove-producers-section --out-dir $(TARGET)/bindgen \
 		$(TARGET)/$(WASM32)/npm/pocket_broker.wasm
 	mkdir -p pkg/wasm
 	cp $(TARGET)/bindgen/pocket_broker.js pkg/wasm/
