@@ -1,40 +1,60 @@
 //! What was read once and can be known to be still so.
 
 use std::cell::RefCell;
+use std::collections::VecDeque;
 use std::rc::Rc;
 
 use crate::ids::SideId;
 use crate::lane::Lane;
 use crate::map::Map;
-use crate::message::Run;
+use crate::message::{Run, count};
 use crate::turn::Turn;
 
-/// Runs that somebody is in the middle of. A run never changes and a side's number is never given again, so what the cursor points into is
+/// Runs that somebody is in the middle of, or about to read. A run never changes and a side's number is never given again, so what the cursor points into is
 /// right as long as the side is there.
 ///
 /// A body that was handed out must not be handed out again: after a rollback the runs are forgotten and read anew.
 #[derive(Debug, Default)]
-pub(crate) struct Runs(RefCell<Map<SideId, Rc<Run>>>);
+pub(crate) struct Runs {
+    begun: RefCell<Map<SideId, Rc<Run>>>,
+    /// The end of what RECEIVE has read from the store last: runs of one side that follow each other.
+    stretch: RefCell<Vec<Rc<Run>>>,
+}
 
-/// How many are kept. A run has at most 64 KiB.
+/// How many are kept of each kind. A run has at most 64 KiB.
 const RUNS: usize = 16;
 
 impl Runs {
     /// The run of a side in which the row with this number is.
     pub(crate) fn get(&self, side: SideId, number: u64) -> Option<Rc<Run>> {
-        self.0.borrow().get(&side).filter(|run| (run.first()..=run.last).contains(&number)).cloned()
+        let (begun, stretch) = (self.begun.borrow(), self.stretch.borrow());
+        let mut runs = begun.get(&side).into_iter().chain(&*stretch);
+        runs.find(|run| run.side == side && (run.first()..=run.last).contains(&number)).cloned()
     }
 
     pub(crate) fn put(&self, run: Rc<Run>) {
-        let mut runs = self.0.borrow_mut();
+        let mut runs = self.begun.borrow_mut();
         if runs.len() >= RUNS && !runs.contains_key(&run.side) {
             runs.pop_first();
         }
         runs.insert(run.side, run);
     }
 
+    /// How many runs are worth reading from a row on. A reader that goes on where it has stopped gets twice as many as last time, as from a
+    /// file system: the calls that follow save a phase of reads. Readers that take turns would only throw them away.
+    pub(crate) fn read_ahead(&self, side: SideId, number: u64) -> u64 {
+        let stretch = self.stretch.borrow();
+        let goes_on = stretch.last().is_some_and(|run| run.side == side && run.last + 1 == number);
+        if goes_on { count(RUNS.min(2 * stretch.len())) } else { 1 }
+    }
+
+    pub(crate) fn put_stretch(&self, runs: &VecDeque<Rc<Run>>) {
+        self.stretch.replace(runs.iter().skip(runs.len().saturating_sub(RUNS)).cloned().collect());
+    }
+
     pub(crate) fn clear(&self) {
-        self.0.borrow_mut().clear();
+        self.begun.borrow_mut().clear();
+        self.stretch.borrow_mut().clear();
     }
 }
 

@@ -176,7 +176,10 @@ impl Core {
                     asks = asks.saturating_sub(1);
                     self.locks.ask_all(wanted).await;
                 }
-                Err(Stop::Stale) if !is_stale => is_stale = true,
+                Err(Stop::Stale) if !is_stale => {
+                    self.forget_uncommitted();
+                    is_stale = true;
+                }
                 Err(Stop::Failed(error)) if self.was_suspended(&error, closings) => self.forget_uncommitted(),
                 // It was rolled back, and whatever did it may have passed (D27).
                 Err(Stop::Failed(error)) if !retried && error.is_rolled_back() => {

@@ -165,6 +165,9 @@ impl Work<'_> {
             cached.stored.as_ref().and_then(|stored| stored.side(id.role)),
             cached.current.as_ref().and_then(|current| current.side(id.role)),
         );
+        // The columns of the transmission queue: attempts, next attempt, status.
+        let [was, is] = [before, after].map(|side| side?.outgoing.as_ref().filter(|outgoing| outgoing.turn.is_some()));
+        self.changes.notice.transmission |= was != is;
         let held = |side: &Side| side.held_turn.map(|order| HeldTurn { queue: queue(side), order, side: id });
         let outgoing = |conversation: &Option<Box<Conversation>>| OutgoingTurn::of(conversation.as_ref()?, id.role);
         let outgoing = (outgoing(&cached.stored), outgoing(&cached.current));

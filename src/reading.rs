@@ -158,12 +158,14 @@ fn fill(
     let (runs, unread) = conversation.side(id.role).map_or((0, 0), |side| (side.runs, side.unread_in_sequence()));
     let mut ahead = VecDeque::new();
     while take.to < readable.to && !allowance.is_used_up() {
-        let run = match work.core.runs.get(id, take.to).or_else(|| ahead.pop_front()) {
+        let run = match ahead.pop_front().or_else(|| work.core.runs.get(id, take.to)) {
             Some(run) => run,
             None => {
                 let rows_in_run = (unread / runs.max(1)).max(1);
                 let wanted = allowance.rows.min(readable.to - take.to).div_ceil(rows_in_run);
-                ahead = read_runs(work, (id, Class::Received), take.to, wanted.clamp(1, RUNS))?;
+                let wanted = wanted.max(work.core.runs.read_ahead(id, take.to)).min(RUNS);
+                ahead = read_runs(work, (id, Class::Received), take.to, wanted)?;
+                work.core.runs.put_stretch(&ahead);
                 ahead.pop_front().ok_or_else(|| missing((id, Class::Received), take.to))?
             }
         };

@@ -57,8 +57,7 @@ pub(crate) fn read_all<T>(records: &[Value], read: impl Fn(&Value) -> Read<T>) -
 /// Reads a record from its first field to its last.
 #[derive(Debug)]
 pub(crate) struct Fields {
-    items: Vec<Value>,
-    position: usize,
+    items: std::vec::IntoIter<Value>,
 }
 
 impl Fields {
@@ -76,14 +75,12 @@ impl Fields {
         if !list.is_list() {
             return Err(Unreadable::Field("it is not a list"));
         }
-        Ok(Self { items: list.items(), position: 0 })
+        Ok(Self { items: list.items().into_iter() })
     }
 
     /// The next field, whatever it is; `undefined` after the last one: older records are shorter.
     pub(crate) fn any(&mut self) -> Value {
-        let item = self.items.get(self.position).cloned().unwrap_or_default();
-        self.position += 1;
-        item
+        self.items.next().unwrap_or_default()
     }
 
     /// The next field, a whole number.

@@ -26,21 +26,28 @@ export const SystemMessage = {
   DialogTimer: "http://schemas.microsoft.com/SQL/ServiceBroker/DialogTimer",
 } as const;
 
-const HEX = /* @__PURE__ */ Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, "0"));
+const DIGITS = /* @__PURE__ */ Uint8Array.from("0123456789abcdef", (digit) => digit.charCodeAt(0));
+/** Where each of a UUID's 16 bytes stands in its text. */
+const PLACES = [0, 2, 4, 6, 9, 11, 14, 16, 19, 21, 24, 26, 28, 30, 32, 34];
+/** Hyphens, between which the digits are written: a text that is put together piece by piece would be twenty strings. */
+const codes = /* @__PURE__ */ Array.from({ length: 36 }, () => 0x2d);
 
 /** Every UUID as text. */
 export function idTexts(ids: Uint8Array): string[] {
-  return Array.from({ length: ids.length / 16 }, (_, row) => idText(ids, row));
+  const texts: string[] = [];
+  for (let row = 0; 16 * row < ids.length; row++) texts.push(idText(ids, row));
+  return texts;
 }
 
 /** The row's UUID as text. */
 export function idText(ids: Uint8Array, row: number): string {
-  let text = "";
   for (let at = 0; at < 16; at++) {
-    if (at === 4 || at === 6 || at === 8 || at === 10) text += "-";
-    text += HEX[ids[16 * row + at] as number] as string;
+    const byte = ids[16 * row + at] as number;
+    const place = PLACES[at] as number;
+    codes[place] = DIGITS[byte >> 4] as number;
+    codes[place + 1] = DIGITS[byte & 15] as number;
   }
-  return text;
+  return String.fromCharCode.apply(null, codes);
 }
 
 export const dateOrNull = (time: number | null | undefined): Date | null => (time == null ? null : new Date(time));
@@ -64,7 +71,7 @@ function expandInto(rows: Message[], batch: Batch): void {
   const { count, types, validations, times, headers, bodies, packings } = batch;
   for (let index = 0; index < count; index++) {
     const row = batch.reverse === true ? count - 1 - index : index;
-    const own = { ...headers?.[row], ...failure };
+    const own = headers == null && failure === undefined ? {} : { ...headers?.[row], ...failure };
     rows.push({
       status: batch.status,
       priority: batch.priority,

@@ -209,7 +209,7 @@ export class VerbCalls implements Verbs {
 /** Bodies as columns: values, packings (undefined when all are 0) and sizes. */
 function columnsOf(bodies: readonly Body[]): [unknown[], Uint32Array | undefined, Float64Array] {
   const packings = bodies.some(({ packing }) => packing !== 0) ? Uint32Array.from(bodies, ({ packing }) => packing) : undefined;
-  return [bodies.map(({ value }) => value), packings, Float64Array.from(bodies, ({ size }) => size)];
+  return [bodies.map(({ value }) => value), packings, new Float64Array(bodies.map(({ size }) => size))];
 }
 
 function nothing(): void {}

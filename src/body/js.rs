@@ -1,11 +1,13 @@
 //! Values in a browser: `JsValue`s.
 
+use std::cell::RefCell;
 use std::rc::Rc;
 
 use js_sys::{Array, Object, Reflect, Uint8Array};
 use wasm_bindgen::prelude::*;
 
 use crate::error::{Error, ErrorCode, Result};
+use crate::map::Map;
 
 /// A structured-clone value.
 #[derive(Clone, Debug, Default)]
@@ -15,6 +17,21 @@ pub struct Value(pub JsValue);
 extern "C" {
     #[wasm_bindgen(js_name = structuredClone, catch)]
     fn structured_clone(value: &JsValue) -> std::result::Result<JsValue, JsValue>;
+}
+
+/// The name of a field as a JavaScript string. Each is decoded once: decoding costs more than all the rest of reading a field.
+fn interned(name: &'static str) -> JsValue {
+    thread_local! {
+        static NAMES: RefCell<Map<(usize, usize), JsValue>> = const { RefCell::new(Map::new()) };
+    }
+    let address = (name.as_ptr().addr(), name.len());
+    NAMES.with_borrow_mut(|names| {
+        names.get(&address).cloned().unwrap_or_else(|| {
+            let text = JsValue::from_str(name);
+            names.insert(address, text.clone());
+            text
+        })
+    })
 }
 
 impl Value {
@@ -47,7 +64,7 @@ impl Value {
         let object = Object::new();
         for (name, value) in fields {
             // An ordinary object takes every field.
-            let _ = Reflect::set(&object, &wasm_bindgen::intern(name).into(), &value.0);
+            let _ = Reflect::set(&object, &interned(name), &value.0);
         }
         Self(object.into())
     }
@@ -152,8 +169,8 @@ impl Value {
     }
 
     /// A field of an object; `undefined` where there is none.
-    pub fn field(&self, name: &str) -> Self {
-        Self(Reflect::get(&self.0, &wasm_bindgen::intern(name).into()).unwrap_or(JsValue::UNDEFINED))
+    pub fn field(&self, name: &'static str) -> Self {
+        Self(Reflect::get(&self.0, &interned(name)).unwrap_or(JsValue::UNDEFINED))
     }
 
     /// An object with the fields of this one, if it is an object, and more.

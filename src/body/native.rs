@@ -175,7 +175,7 @@ impl Value {
     }
 
     /// A field of an object; `undefined` where there is none.
-    pub fn field(&self, name: &str) -> Self {
+    pub fn field(&self, name: &'static str) -> Self {
         match self {
             Self::Object(fields) => {
                 fields.iter().find(|(field, _)| &**field == name).map(|(_, value)| value.clone()).unwrap_or_default()

@@ -40,27 +40,27 @@ pub(super) fn body(value: JsValue, packing: u32, size: f64) -> Body {
 }
 
 /// A field that is a text, if it is there.
-pub(super) fn text(options: &JsValue, name: &str) -> Option<Rc<str>> {
+pub(super) fn text(options: &JsValue, name: &'static str) -> Option<Rc<str>> {
     field(options, name).text().map(Rc::from)
 }
 
 /// A field of options.
-pub(super) fn field(options: &JsValue, name: &str) -> Value {
+pub(super) fn field(options: &JsValue, name: &'static str) -> Value {
     Value(options.clone()).field(name)
 }
 
 /// A field of options.
-pub(super) fn number(options: &JsValue, name: &str) -> Option<f64> {
+pub(super) fn number(options: &JsValue, name: &'static str) -> Option<f64> {
     field(options, name).number()
 }
 
 /// A field that is a whole number, if it is there.
-pub(super) fn whole(options: &JsValue, name: &str) -> Option<u64> {
+pub(super) fn whole(options: &JsValue, name: &'static str) -> Option<u64> {
     number(options, name).and_then(|number| number.to_u64())
 }
 
 /// A field of options.
-pub(super) fn flag(options: &JsValue, name: &str) -> Option<bool> {
+pub(super) fn flag(options: &JsValue, name: &'static str) -> Option<bool> {
     field(options, name).boolean()
 }
 
@@ -77,7 +77,7 @@ pub(super) fn receive(options: &JsValue) -> ReceiveOptions {
 
 /// How a handler failed.
 pub(super) fn failure(failure: &JsValue) -> Failure {
-    let part = |name: &str| text(failure, name).unwrap_or_default();
+    let part = |name: &'static str| text(failure, name).unwrap_or_default();
     Failure {
         kind: match &*part("kind") {
             "unrecoverable" => FailureKind::Unrecoverable,
@@ -95,7 +95,7 @@ pub(super) fn failure(failure: &JsValue) -> Failure {
 /// What a failure is to mean.
 pub(super) fn recoverability(policy: &JsValue) -> Recoverability {
     let default = Recoverability::default();
-    let whole = |name: &str, default: u64| whole(policy, name).unwrap_or(default);
+    let whole = |name: &'static str, default: u64| whole(policy, name).unwrap_or(default);
     Recoverability {
         immediate_retries: whole("immediateRetries", default.immediate_retries),
         delayed_retries: whole("delayedRetries", default.delayed_retries),
@@ -138,7 +138,7 @@ pub(super) fn recovered(recovered: &Recovered) -> Value {
 
 /// What ALTER SERVICE changes.
 pub(super) fn service_change(change: &JsValue) -> ServiceChange {
-    let names = |name: &str| field(change, name).items().iter().filter_map(Value::text).map(Rc::from).collect();
+    let names = |name: &'static str| field(change, name).items().iter().filter_map(Value::text).map(Rc::from).collect();
     ServiceChange {
         queue: text(change, "queue"),
         add_contracts: names("addContracts"),

@@ -50,7 +50,7 @@ fn raw(message: &DelayedMessage) -> JsValue {
 
 /// A message as the package has read it.
 fn message(given: &JsValue) -> DelayedMessage {
-    let text = |name: &str| convert::text(given, name).unwrap_or_default();
+    let text = |name: &'static str| convert::text(given, name).unwrap_or_default();
     let headers = convert::field(given, "headers");
     let mut properties = Vec::new();
     let mut texts = convert::field(given, "properties").items().into_iter().filter_map(|text| text.text());

@@ -263,6 +263,8 @@ impl Connection {
 
     /// What is due by now is done, if anything is.
     pub(super) fn wake_up(&self) {
+        // A page that is hidden may be about to close.
+        self.wake.borrow().iter().for_each(Wake::flush);
         self.root.wake();
     }
 

@@ -15,7 +15,7 @@ extern "C" {
 }
 
 /// So many bytes are asked for at once.
-const POOL: usize = 4_096;
+const POOL: usize = 16_384;
 
 /// Random bytes, asked for in large pieces.
 #[derive(Debug)]
@@ -45,9 +45,10 @@ impl Ids for WebIds {
             *pool = random(POOL.max(bytes.len())).unwrap_or_default();
         }
         let rest = pool.len().saturating_sub(bytes.len());
-        for (byte, random) in bytes.iter_mut().zip(pool.drain(rest..)) {
-            *byte = random;
+        if let Some(random) = pool.get(rest..).filter(|random| random.len() == bytes.len()) {
+            bytes.copy_from_slice(random);
         }
+        pool.truncate(rest);
     }
 }
 

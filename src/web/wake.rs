@@ -10,8 +10,8 @@ use web_sys::{BroadcastChannel, MessageEvent};
 
 use crate::notice::Notice;
 
-/// What commits tell within so many milliseconds is told at once: a post costs as much as a write.
-const TOGETHER: u32 = 4;
+/// A commit is told at once. Those that follow within so many milliseconds are told together: a post costs as much as a write.
+const TOGETHER: u32 = 25;
 
 /// A channel that is closed when this is dropped. Does nothing where there are no channels.
 pub(crate) struct Wake {
@@ -22,7 +22,9 @@ pub(crate) struct Wake {
 struct Line {
     channel: Option<BroadcastChannel>,
     to_js: fn(&Notice) -> JsValue,
-    waiting: RefCell<Option<(Notice, Timeout)>>,
+    waiting: RefCell<Notice>,
+    /// Runs from the last post on.
+    pause: RefCell<Option<Timeout>>,
 }
 
 impl fmt::Debug for Wake {
@@ -42,7 +44,10 @@ impl Wake {
         if let Some(channel) = &channel {
             channel.set_onmessage(Some(on_message.as_ref().unchecked_ref()));
         }
-        Self { line: Rc::new(Line { channel, to_js, waiting: RefCell::default() }), _on_message: on_message }
+        Self {
+            line: Rc::new(Line { channel, to_js, waiting: RefCell::default(), pause: RefCell::default() }),
+            _on_message: on_message,
+        }
     }
 
     pub(crate) fn notify(&self, notice: &Notice) {
@@ -51,29 +56,28 @@ impl Wake {
             self.line.send(notice);
             return;
         }
-        self.line.add(notice);
+        self.line.waiting.borrow_mut().merge(notice);
         // This context may be gone in a moment: the others are to know what they have to wait for.
-        if notice.due.is_some() || notice.hop {
+        if notice.due.is_some() || notice.hop || self.line.pause.borrow().is_none() {
             self.line.post();
         }
+    }
+
+    /// Tells what waits to be told.
+    pub(crate) fn flush(&self) {
+        self.line.post();
     }
 }
 
 impl Line {
-    fn add(self: &Rc<Self>, notice: &Notice) {
-        let mut waiting = self.waiting.borrow_mut();
-        if let Some((others, _)) = &mut *waiting {
-            others.merge(notice);
-            return;
-        }
-        let line = Rc::clone(self);
-        *waiting = Some((notice.clone(), Timeout::new(TOGETHER, move || line.post())));
-    }
-
-    fn post(&self) {
-        if let Some((notice, _)) = self.waiting.take() {
+    fn post(self: &Rc<Self>) {
+        let notice = self.waiting.take();
+        let pause = (!notice.is_empty()).then(|| {
             self.send(&notice);
-        }
+            let line = Rc::clone(self);
+            Timeout::new(TOGETHER, move || line.post())
+        });
+        self.pause.replace(pause);
     }
 
     fn send(&self, notice: &Notice) {
@@ -87,6 +91,7 @@ impl Line {
 impl Drop for Wake {
     fn drop(&mut self) {
         self.line.post();
+        self.line.pause.take();
         if let Some(channel) = &self.line.channel {
             channel.set_onmessage(None);
             channel.close();

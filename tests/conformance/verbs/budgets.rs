@@ -10,6 +10,7 @@ mount! {
     a_transaction_that_receives_costs_the_same_however_many_take_turns,
     an_enqueue_on_an_open_lane_needs_two_reads_and_three_writes,
     an_enqueue_finds_its_lane_by_one_key,
+    a_backlog_is_read_ahead,
     an_end_costs_the_same_at_any_size,
     opening_costs_the_same_at_any_size,
     send_needs_two_reads_and_three_writes,
@@ -95,6 +96,18 @@ async fn an_enqueue_finds_its_lane_by_one_key(shop: &Shop) {
     shop.faults.reset_counts();
     shop.enqueue_key("kitchen", "new", "m").await;
     assert_cost(shop, 2, 5);
+}
+
+async fn a_backlog_is_read_ahead(shop: &Shop) {
+    for _ in 0..31 {
+        shop.enqueue_key("kitchen", "a", "m").await;
+    }
+    shop.faults.reset_counts();
+    for _ in 0..31 {
+        assert_eq!(shop.receive_top("kitchen", 1).await.len(), 1);
+    }
+    // 1, 2, 4, 8 and 16 runs; the first once more when it had to wait for its lock.
+    assert!(shop.faults.reads_of(StoreName::Messages) <= 6);
 }
 
 async fn receive_of_a_cached_run_needs_two_reads_and_two_writes(shop: &Shop) {
