@@ -19,13 +19,18 @@ const SYSTEM: readonly string[] = Object.values(SystemMessage);
 /** A body whose text is longer than this is not even decoded: four times what a body may take. */
 const LONGEST_TEXT = 16_777_216;
 
+/** The most envelopes that one call reads, which is the largest batch of a route. */
+const MOST = 10_000;
+const TOO_MANY: Delivery = Object.freeze({ status: "later", reason: `one call takes at most ${MOST} envelopes` });
+
 /** One Delivery per envelope, in order, after the commit. `via`: the names of the routes of the transport that delivers, if it is one. */
 export async function deliver(core: Core, envelopes: unknown, context?: { from?: string }, via?: readonly string[]): Promise<Delivery[]> {
   const { from } = reading(() => options(context, "context", { from: text }));
   openRaw(core);
-  const given = await Promise.all(listed(envelopes).map((envelope) => read(core, envelope)));
+  const all = listed(envelopes);
+  const given = await Promise.all(all.slice(0, MOST).map((envelope) => read(core, envelope)));
   const deliveries = await openRaw(core).deliver(given, from, via).catch(rethrowOf(core));
-  return deliveries.map(delivery);
+  return deliveries.map(delivery).concat(all.slice(MOST).map(() => TOO_MANY));
 }
 
 /** What is no array is one envelope, whatever it is. */

@@ -1,5 +1,5 @@
 // Envelopes as they are, to an endpoint that speaks the wire protocol: it answers with acknowledgements, and with envelopes for this broker.
-import { judge, readUpTo, text, type Answer } from "./http-answer.js";
+import { judge, readUpTo, retryAfter, text, type Answer } from "./http-answer.js";
 import { exchange, limited, textOf } from "./http-call.js";
 import type { TransportSettings } from "./http-options.js";
 import type { Acknowledgement, Delivery, Envelope, MessageEnvelope, SendResult, Transport } from "./types/transmission.js";
@@ -12,7 +12,7 @@ const FIRST_PAUSE = 1_000;
 const LONGEST_PAUSE = 60_000;
 
 type Deliver = (envelopes: unknown) => Promise<Delivery[]>;
-type Posted = Exclude<Answer, { kind: "done" }> | { readonly kind: "done"; readonly envelopes: unknown[] };
+type Posted = Exclude<Answer, { kind: "done" }> | { readonly kind: "done"; readonly envelopes: unknown[]; readonly after: number | undefined };
 interface Listener { readonly deliver: Deliver; readonly signal: AbortSignal }
 
 export function envelopeTransport(settings: TransportSettings): Transport {
@@ -21,6 +21,33 @@ export function envelopeTransport(settings: TransportSettings): Transport {
     send: (envelopes, { signal }) => link.send(envelopes, signal),
     listen: (deliver, { signal }) => link.listen({ deliver, signal }),
   };
+}
+
+/** One timer whose pause doubles each time, until it is reset. */
+class Retry {
+  #pause = FIRST_PAUSE;
+  #cancel: (() => void) | undefined;
+
+  /** Does nothing while the timer is running. */
+  start(signal: AbortSignal, work: () => void, atLeast = 0): void {
+    if (this.#cancel !== undefined || signal.aborted) return;
+    const cancel = this.#cancel = (): void => {
+      clearTimeout(timer);
+      signal.removeEventListener("abort", cancel);
+      this.#cancel = undefined;
+    };
+    const timer = setTimeout(() => {
+      cancel();
+      work();
+    }, Math.max(this.#pause, atLeast));
+    signal.addEventListener("abort", cancel);
+    this.#pause = Math.min(this.#pause * 2, LONGEST_PAUSE);
+  }
+
+  reset(): void {
+    this.#cancel?.();
+    this.#pause = FIRST_PAUSE;
+  }
 }
 
 class Link {
@@ -32,29 +59,41 @@ class Link {
   /** Envelopes are handed in one answer after the other. */
   #handing: Promise<unknown> = Promise.resolve();
   #isFlushing = false;
+  readonly #flushing = new Retry();
+  /** What the broker wants later, each once: the server repeats it in every answer until it is acknowledged. */
+  readonly #later = new Map<string, unknown>();
+  readonly #redelivering = new Retry();
+  /** The length of the shortest request that the server has refused as too large. */
+  #tooLarge = Infinity;
 
   constructor(settings: TransportSettings) {
     this.#settings = settings;
   }
 
   listen(listener: Listener): void {
-    if (!listener.signal.aborted) this.#listener = listener;
+    if (listener.signal.aborted) return;
+    this.#listener = listener;
+    // The timers have ended with the previous listener.
+    this.#owe([]);
+    this.#redeliverLater(0);
   }
 
-  async send(envelopes: readonly MessageEnvelope[], signal: AbortSignal): Promise<SendResult[]> {
-    const owed = this.#take();
+  async send(envelopes: readonly MessageEnvelope[], signal: AbortSignal, owed = this.#take()): Promise<SendResult[]> {
     let posted: Posted;
     try {
       posted = await this.#post([...owed, ...envelopes], signal);
       // It may be what goes back that is refused.
-      if (posted.kind === "refused" && owed.length > 0) return await this.send(envelopes, signal);
+      if (posted.kind === "refused" && owed.length > 0) {
+        if (posted.status === 413) this.#owe(owed);
+        return await this.send(envelopes, signal, []);
+      }
     } catch (error) {
       this.#owe(owed);
       return envelopes.map(() => ({ status: "retry", reason: textOf(error) }));
     }
     if (posted.kind === "retry") {
       const { after, reason } = posted;
-      this.#owe(owed);
+      this.#owe(owed, after);
       return envelopes.map(() => ({ status: "retry", ...(after !== undefined && { after }), reason }));
     }
     if (posted.kind === "refused") {
@@ -63,26 +102,30 @@ class Link {
       return envelopes.map(() => ({ status: "refused", code: status, description, then: "end", httpStatus: status, httpBody: body }));
     }
     this.#receive(posted.envelopes, envelopes);
-    return envelopes.map((envelope) => resultFor(envelope, posted.envelopes));
+    return envelopes.map((envelope) => resultFor(envelope, posted.envelopes, posted.after));
   }
 
   /** A request may be too large where each of its messages is not. */
   async #sendHalves(envelopes: readonly MessageEnvelope[], signal: AbortSignal): Promise<SendResult[]> {
     const middle = envelopes.length >> 1;
-    const first = await this.send(envelopes.slice(0, middle), signal);
+    const first = await this.send(envelopes.slice(0, middle), signal, []);
     const last = first.find(({ status }) => status === "retry" || status === "refused");
     const rest = envelopes.slice(middle);
-    if (last === undefined) return [...first, ...await this.send(rest, signal)];
+    if (last === undefined) return [...first, ...await this.send(rest, signal, [])];
     return [...first, ...rest.map((): SendResult => ({ ...(last.status === "retry" ? last : {}), status: "retry", reason: "Waits for the message before it." }))];
   }
 
   async #post(envelopes: readonly Envelope[], signal: AbortSignal): Promise<Posted> {
     const settings = this.#settings;
+    const body = JSON.stringify(envelopes);
+    // A single envelope is always tried: only the server may refuse it for good.
+    if (envelopes.length > 1 && body.length >= this.#tooLarge) return { kind: "refused", status: 413, description: "", body: "" };
     const headers = await limited(settings.timeout, signal, "Asking for the headers", () => settings.headers());
     headers.set("content-type", "application/json");
-    const call = { input: settings.url, init: { method: "POST", redirect: "manual", headers, body: JSON.stringify(envelopes) } as const };
+    const call = { input: settings.url, init: { method: "POST", redirect: "manual", headers, body } as const };
     const posted = await exchange<Posted>(call, settings, signal, async (arrived) => {
       const answer = await judge(arrived, false);
+      if (arrived.response.status === 413) this.#tooLarge = Math.min(this.#tooLarge, body.length);
       if (answer.kind !== "done") return answer;
       const content = await readUpTo(arrived, LONGEST_ANSWER);
       if (!content.isWhole) return { kind: "retry", after: undefined, reason: `The answer has more than ${LONGEST_ANSWER} bytes: let the server say it in parts.` };
@@ -93,7 +136,7 @@ class Link {
         value = undefined;
       }
       if (!Array.isArray(value)) return { kind: "retry", after: undefined, reason: `The server answered ${arrived.response.status}, but with no JSON array of envelopes: does it speak the wire protocol?` };
-      return { kind: "done", envelopes: value as unknown[] };
+      return { kind: "done", envelopes: value as unknown[], after: retryAfter(arrived.response.headers) };
     });
     // Nothing is too late here.
     return posted as Posted;
@@ -107,23 +150,23 @@ class Link {
     if (!isNews) return;
     // Acknowledgements first: they say which broker the messages of a conversation may come from.
     const isMessage = (envelope: unknown): boolean => (envelope as { kind?: unknown } | null)?.kind === "message";
-    this.#handInSoon([...envelopes.filter((envelope) => !isMessage(envelope)), ...envelopes.filter(isMessage)], FIRST_PAUSE);
+    this.#handInSoon([...envelopes.filter((envelope) => !isMessage(envelope)), ...envelopes.filter(isMessage)]);
   }
 
-  #handInSoon(envelopes: readonly unknown[], pause: number): void {
+  #handInSoon(envelopes: readonly unknown[]): void {
     // The broker is closed, or its storage fails: the server gives again what nobody has acknowledged.
-    this.#handing = this.#handing.then(() => this.#handIn(envelopes, pause)).catch(() => {});
+    this.#handing = this.#handing.then(() => this.#handIn(envelopes)).catch(() => {});
   }
 
-  async #handIn(envelopes: readonly unknown[], pause: number): Promise<void> {
+  async #handIn(envelopes: readonly unknown[]): Promise<void> {
     const listener = this.#listener;
     if (listener === undefined || listener.signal.aborted) return;
-    const later: unknown[] = [];
-    let wait = pause;
+    let wait = 0;
     let hasNews = false;
     for (const [index, delivery] of (await listener.deliver(envelopes)).entries()) {
       if (delivery.status === "later") {
-        later.push(envelopes[index]);
+        const { kind, conversationId, fromInitiator, sequence } = Object(envelopes[index]) as Partial<Envelope>;
+        if (this.#later.size < MOST) this.#later.set(JSON.stringify([kind, conversationId, fromInitiator, sequence]), envelopes[index]);
         wait = Math.max(wait, delivery.after ?? 0);
       } else if (delivery.status === "refused") {
         if (delivery.reply !== undefined) this.#owe([delivery.reply]);
@@ -132,23 +175,26 @@ class Link {
         if (delivery.acknowledgement !== null) this.#owe([delivery.acknowledgement]);
       }
     }
-    if (later.length > 0) this.#again(listener, later.slice(0, MOST), wait, Math.min(pause * 2, LONGEST_PAUSE));
-    // What is only repeated waits for the next request: a server that does not heed acknowledgements would repeat it in its next answer, without an end.
-    if (hasNews) void this.#flush(listener.signal);
+    this.#redeliverLater(wait);
+    // Repeats and refusals are answered after a pause: a server that ignores the answers would cause an endless loop.
+    if (hasNews) {
+      this.#flushing.reset();
+      void this.#flush(listener.signal);
+    }
   }
 
-  #again({ signal }: Listener, envelopes: readonly unknown[], wait: number, pause: number): void {
-    const stop = (): void => clearTimeout(timer);
-    const timer = setTimeout(() => {
-      signal.removeEventListener("abort", stop);
-      this.#handInSoon(envelopes, pause);
+  #redeliverLater(wait: number): void {
+    if (this.#later.size === 0 || this.#listener === undefined) return this.#redelivering.reset();
+    this.#redelivering.start(this.#listener.signal, () => {
+      this.#handInSoon([...this.#later.values()]);
+      this.#later.clear();
     }, wait);
-    signal.addEventListener("abort", stop, { once: true });
   }
 
   // ── what goes back ──
 
-  #owe(envelopes: readonly Envelope[]): void {
+  /** They go with the next request, or by themselves after a pause of at least `after` milliseconds. */
+  #owe(envelopes: readonly Envelope[], after?: number): void {
     for (const envelope of envelopes) {
       const { kind, conversationId, fromInitiator, sequence } = envelope;
       const key = `${kind}/${conversationId}/${fromInitiator}`;
@@ -156,28 +202,36 @@ class Link {
       if (known !== undefined && known.sequence > sequence) continue;
       if (known !== undefined || this.#owed.size < MOST) this.#owed.set(key, envelope);
     }
+    const signal = this.#listener?.signal;
+    if (signal !== undefined && this.#owed.size > 0) this.#flushing.start(signal, () => void this.#flush(signal), after);
   }
 
-  #take(): Envelope[] {
-    const owed = [...this.#owed.values()];
-    this.#owed.clear();
-    return owed;
+  #take(most = MOST): Envelope[] {
+    const taken = [...this.#owed].slice(0, most);
+    for (const [key] of taken) this.#owed.delete(key);
+    return taken.map(([, envelope]) => envelope);
   }
 
-  /** Sends back what is owed, until the server has nothing new to say. What does not arrive goes with the next request. */
+  /** Sends back what is owed, until the server has nothing new to say. */
   async #flush(signal: AbortSignal): Promise<void> {
     if (this.#isFlushing) return;
     this.#isFlushing = true;
     let owed: Envelope[] = [];
+    let most = MOST;
     try {
       while (this.#owed.size > 0) {
-        owed = this.#take();
+        owed = this.#take(most);
         const posted = await this.#post(owed, signal);
         if (posted.kind === "retry") {
-          this.#owe(owed);
+          this.#owe(owed, posted.after);
           return;
         }
-        if (posted.kind === "done") this.#receive(posted.envelopes);
+        if (posted.kind === "done") {
+          this.#receive(posted.envelopes);
+        } else if (posted.status === 413 && owed.length > 1) {
+          most = owed.length >> 1;
+          this.#owe(owed);
+        }
       }
     } catch {
       this.#owe(owed);
@@ -194,8 +248,9 @@ function isAcknowledgementOf(given: unknown, envelope: MessageEnvelope): given i
     && typeof fromBroker === "string" && (envelope.toBroker === null || envelope.toBroker === fromBroker) && Number.isSafeInteger(sequence) && (sequence as number) >= envelope.sequence;
 }
 
-/** A server that says nothing of a message has taken it, and acknowledges it later: it waits for one that comes before. */
-function resultFor(envelope: MessageEnvelope, answer: readonly unknown[]): SendResult {
+/** A server that says nothing of a message has taken it, and acknowledges it later, unless it asks for it again `after` a time. */
+function resultFor(envelope: MessageEnvelope, answer: readonly unknown[], after: number | undefined): SendResult {
   const found = answer.filter((given) => isAcknowledgementOf(given, envelope)).sort((one, other) => other.sequence - one.sequence)[0];
+  if (found === undefined && after !== undefined) return { status: "retry", after, reason: "The server cannot take it now." };
   return found === undefined ? { status: "accepted" } : { status: "acknowledged", upTo: found.sequence, fromBroker: found.fromBroker };
 }

@@ -161,3 +161,10 @@ inPage("two brokers in conversation over a wire that loses, repeats and reorders
   h.equal([await one.transmissionQueue().toArray(), await other.transmissionQueue().toArray(), (await one.stats()).transmissionQueued], [[], [], 0]);
   await Promise.all([kitchen.stop(), counter.stop()]);
 });
+
+inPage("one call takes 10 000 envelopes; the rest is not read, and is to be delivered again", async (h) => {
+  const broker = await h.open();
+  let isRead = false;
+  const deliveries = await broker.deliver([...Array(10_000).fill(null), { get v() { isRead = true; return 1; } }]);
+  h.equal([deliveries.length, deliveries[9_999].status, deliveries[10_000].status, isRead], [10_001, "refused", "later", false]);
+});

@@ -9,7 +9,7 @@ allowErrors(endpoint.url);
 
 /**
  * A body of a test gets `t`: `link(answers)` is a transport whose server gives these answers one after the other, each a status, a Response, or an array of envelopes
- * (or a function of what was posted that gives one), and remembers in `posts` what came.
+ * (or a function of what was posted that gives one), and remembers in `posts` what came. After `timers()`, the transport's pauses end only on `fire()`.
  */
 const given = (body) => `async (h, pb) => {
   const t = { ...await import("/pkg/dist/http.js"), ...await import("/fixtures/envelopes.mjs") };
@@ -31,6 +31,21 @@ const given = (body) => `async (h, pb) => {
     const delivered = [];
     transport.listen((envelopes) => { delivered.push(envelopes); return deliver(envelopes); }, { services: [], instanceId: t.US, signal: listener.signal, offerAgain() {} });
     return { delivered, stop: () => listener.abort(new Error("closed")) };
+  };
+  t.timers = () => {
+    const timers = new Set();
+    h.patch(globalThis, "setTimeout", (original) => (work, ms, ...more) => {
+      if (![1_000, 1_500, 2_000, 4_000].includes(ms)) return original(work, ms, ...more);
+      const timer = { work, ms };
+      timers.add(timer);
+      return timer;
+    });
+    h.patch(globalThis, "clearTimeout", (original) => (timer) => { if (!timers.delete(timer)) original(timer); });
+    const fire = async () => {
+      await h.until(() => timers.size > 0, "a timer");
+      return [...timers].map((timer) => { timers.delete(timer); timer.work(); return timer.ms; });
+    };
+    return { fire, count: () => timers.size };
   };
   t.at = (path, parameters) => t.scripted("${endpoint.url}", path, parameters);
   t.seen = async (mark) => (await t.seenBy("${endpoint.url}", mark)).requests;
@@ -113,6 +128,7 @@ inPage("envelopes in an answer are handed to the broker, one answer after the ot
 });
 
 inPage("what is only repeated, or refused, is answered with the next request: a server that heeds nothing makes no endless loop", async (h, pb, t) => {
+  t.timers();
   const far = t.conversation({ fromInitiator: false, fromBroker: t.THEM, toBroker: t.US });
   const message = await far.message(1);
   const strange = await t.conversation({ fromBroker: t.THEM, toBroker: t.US }).message(2);
@@ -138,6 +154,7 @@ inPage("what is only repeated, or refused, is answered with the next request: a 
 });
 
 inPage("what goes back waits for the next request when it does not arrive, and is given up when the server refuses it", async (h, pb, t) => {
+  t.timers();
   const far = t.conversation({ fromInitiator: false, fromBroker: t.THEM, toBroker: t.US });
   const messages = await Promise.all([far.message(1), far.message(2)]);
   const own = t.conversation();
@@ -200,4 +217,57 @@ inPage("a broker that can't take an envelope now does not stop the transport; a 
   await h.until(() => second.delivered.length === 1);
   h.equal([first.delivered.length, second.delivered[0].length], [1, 2]);
   second.stop();
+});
+
+inPage("a reply is sent even if no other request follows, with growing pauses, until the listener stops", async (h, pb, t) => {
+  const timers = t.timers();
+  const [strange, reply] = await Promise.all([t.conversation().message(1), t.conversation().message(2)]);
+  const { send, posts, transport } = t.link([strange], 503);
+  const { stop } = t.listen(transport, async () => [{ status: "refused", reason: "no such service", reply }]);
+  await send(t.conversation().message(1));
+  h.equal([await timers.fire(), await timers.fire()], [[1_000], [2_000]]);
+  await h.until(() => timers.count() === 1);
+  h.equal(posts.slice(1), [[reply], [reply]]);
+  stop();
+  h.equal(timers.count(), 0);
+});
+
+inPage("an envelope that the broker wants later is kept once, however often the server repeats it", async (h, pb, t) => {
+  const timers = t.timers();
+  const message = await t.conversation().message(1);
+  const { send, transport } = t.link([message]);
+  const { delivered, stop } = t.listen(transport, async (given) => given.map(() => ({ status: "later", reason: "off" })));
+  for (let n = 0; n < 3; n += 1) await send(t.conversation().message(n));
+  await h.until(() => delivered.length === 3);
+  h.equal(await timers.fire(), [1_000]);
+  await h.until(() => delivered.length === 4);
+  h.equal(delivered[3], [message]);
+  stop();
+});
+
+inPage("after a 413, no batch of that size is tried again, and no acknowledgement is lost", async (h, pb, t) => {
+  const timers = t.timers();
+  const talk = t.conversation();
+  const theirs = await Promise.all([1, 2, 3].map((n) => t.conversation().message(n)));
+  const { send, posts, transport } = t.link(theirs, (posted) => (posted.length > 2 ? 413 : []));
+  const repeated = (each) => ({ status: "repeated", acknowledgement: t.conversation(each).acknowledgement(0) });
+  const { stop } = t.listen(transport, async (given) => given.map(repeated));
+  await send(talk.message(0));
+  await h.until(() => timers.count() === 1);
+  await send(...[1, 2, 3, 4].map((n) => talk.message(n)));
+  await timers.fire();
+  const acknowledged = () => posts.filter(({ length }) => length <= 2).flat().filter(({ kind }) => kind === "acknowledgement");
+  await h.until(() => acknowledged().length === 3, "all acknowledgements");
+  posts.length = 0;
+  await send(...[5, 6, 7, 8].map((n) => talk.message(n)));
+  h.ok(posts.every(({ length }) => length <= 2), "no request was too large");
+  h.equal(posts.flat().map(({ body }) => body), [5, 6, 7, 8]);
+  stop();
+});
+
+inPage("Retry-After on a successful answer makes what it does not acknowledge a retry", async (h, pb, t) => {
+  const talk = t.conversation();
+  const { send } = t.link(Response.json([talk.acknowledgement(0)], { headers: { "Retry-After": "7" } }));
+  const results = await send(talk.message(0), talk.message(1));
+  h.equal(results.map(({ status, after }) => [status, after]), [["acknowledged", undefined], ["retry", 7_000]]);
 });
