@@ -18,8 +18,9 @@ impl Core {
         }
     }
 
-    /// Another context has taken a group over.
+    /// Another context has taken a group or a role over.
     pub(crate) fn lost(&self, group: &str, number: Option<u64>) {
+        self.lose_role(group);
         let Some(robbed) = self.locks.lost(group, number) else { return };
         self.lose(Loss::Robbed, |transaction| transaction.is_number(robbed));
     }

@@ -27,6 +27,11 @@ use crate::work::Work;
 
 /// So long after a sign of life a holder counts as alive, in milliseconds.
 pub(crate) const LIFE: f64 = 150_000.0;
+/// The number of a holding that is a role and not a group.
+pub(crate) const ROLE: u64 = 0;
+/// The life of a role's lease where it is the lock, in milliseconds. It is short because a page that is reloaded leaves
+/// its lease behind, and two holders of a role only repeat each other's work.
+pub(crate) const ROLE_LIFE: f64 = 15_000.0;
 /// By so much the clocks of two contexts of one machine may differ, in milliseconds: browsers blur them.
 pub(crate) const BLUR: f64 = 1_000.0;
 /// Leases that are looked through at a time for those of contexts that died.
@@ -112,11 +117,12 @@ impl Leases {
     }
 
     fn lease(&self, number: u64) -> Lease {
-        Lease { context: Rc::clone(&self.context), number, until: self.now() + LIFE }
+        let life = if number == ROLE && self.is_lock() { ROLE_LIFE } else { LIFE };
+        Lease { context: Rc::clone(&self.context), number, until: self.now() + life }
     }
 
     /// Whether there is nothing else that keeps others out.
-    fn is_lock(&self) -> bool {
+    pub(crate) fn is_lock(&self) -> bool {
         matches!(self.host.sharing, Sharing::Leases)
     }
 

@@ -17,6 +17,7 @@ use crate::delayed::{CircuitBreaker, all_messages};
 use crate::error::{Error, ErrorCode, Result};
 use crate::lease::BLUR;
 use crate::store::{Bound, Key, Mode, Range, StoreName, Tx, transact};
+use crate::transmission::Services;
 use crate::verbs::{Answer, Poll, Polled, Verb, Which};
 use crate::waits;
 use crate::work::Purpose;
@@ -71,13 +72,27 @@ impl Core {
     pub(crate) async fn poll(self: &Rc<Self>) -> Result<Polled> {
         let mut mended = None;
         loop {
-            match self.poll_some(Which::All, ROWS).await {
+            match self.poll_all().await {
                 // Where there is no room to mend in, the others go on all the same.
                 Err(error) if self.mend(&error, &mut mended).await.unwrap_or(false) => {}
                 Err(error) if leaves_a_row(&error) => return self.poll_singly().await,
                 polled => return polled,
             }
         }
+    }
+
+    /// After the clock was set back, this ends the waits instead, a page at a time. Only the last page records that it is
+    /// done, so another context starts over if this one dies.
+    async fn poll_all(self: &Rc<Self>) -> Result<Polled> {
+        let mut polled = self.poll_some(Which::All, ROWS).await?;
+        if polled.waits.is_some() {
+            self.hurry().await?;
+            self.hurry_all(Some(Services::AllBut(Vec::new()))).await?;
+        }
+        while let Some(range) = polled.waits.take() {
+            polled = self.poll_some(Which::Waits(range), ROWS).await?;
+        }
+        Ok(polled)
     }
 
     /// There is a record that can't be read, or no room for what comes of a row. Each row for itself: what is due elsewhere does not have to wait

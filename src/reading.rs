@@ -322,7 +322,16 @@ pub(crate) fn read_runs(
     from: u64,
     limit: u64,
 ) -> Outcome<VecDeque<Rc<Run>>> {
-    let range = message::keys_between(id, class, from, END);
+    read_runs_in(work, message::keys_between(id, class, from, END), limit)
+}
+
+/// The runs that hold `rows` sent rows from a number on, and at most a run's worth of rows more.
+pub(crate) fn read_sent(work: &mut Work<'_>, id: SideId, from: u64, rows: u64) -> Outcome<VecDeque<Rc<Run>>> {
+    let last = from + rows + message::count(message::RUN_ROWS);
+    read_runs_in(work, message::keys_between(id, Class::Sent, from, last), rows)
+}
+
+fn read_runs_in(work: &mut Work<'_>, range: crate::store::Range, limit: u64) -> Outcome<VecDeque<Rc<Run>>> {
     let records = work.get_range(StoreName::Messages, range.clone(), limit.to_u32())?;
     let runs: VecDeque<_> = records.iter().map_while(|record| Run::read(record).ok()).map(Rc::new).collect();
     if runs.is_empty() {

@@ -1,26 +1,44 @@
 //! Who does a thing for all contexts of the origin: the one that holds a lock. An economy, and no matter of correctness: storage decides what happens.
 //!
 //! Whoever can do it waits in line for the lock. The browser gives it to the next when the holder is gone. A holder that is hidden, where timers are
-//! late, hands over to a context that can be seen and asks for it. Where there are no locks everybody does it.
+//! late, hands over to a context that can be seen and asks for it.
+//! A holder that shows no sign of life is robbed, as that of a group is (D26).
+//!
+//! Without Web Locks a route is held by a lease. A custom delayed message store is then polled by every context: that
+//! role is never idle, so its lease would have to be written all the time, and the store has locks of its own.
 
 use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::rc::{Rc, Weak};
 
 use futures_channel::oneshot;
+use futures_util::FutureExt;
 use futures_util::future::{Either, select};
 
 use crate::core::Core;
 use crate::group::{Guard, Sharing};
+use crate::heart::BEAT;
+use crate::lease::{Leases, ROLE, ROLE_LIFE};
 use crate::notice::{Notice, RoleKind, RoleNotice};
 
 /// Whether this context has a role.
 pub(crate) struct Role {
     pub(crate) name: Rc<str>,
-    guard: RefCell<Option<Guard>>,
+    /// The name of its lock. No group is called that.
+    pub(crate) lock: Rc<str>,
+    tenure: RefCell<Option<Tenure>>,
     is_waiting: Cell<bool>,
     /// Another context is to have it once what is under way is done.
     is_leaving: Cell<bool>,
+}
+
+/// What the holder of a role has.
+struct Tenure {
+    _guard: Option<Guard>,
+    /// Dropping it ends the signs of life.
+    _beating: oneshot::Sender<()>,
+    /// Set once there is a lease to give back.
+    leases: Option<Rc<Leases>>,
 }
 
 impl fmt::Debug for Role {
@@ -40,14 +58,15 @@ impl Role {
     pub(crate) fn new(name: &str) -> Self {
         Self {
             name: name.into(),
-            guard: RefCell::default(),
+            lock: format!("role:{name}").into(),
+            tenure: RefCell::default(),
             is_waiting: Cell::new(false),
             is_leaving: Cell::new(false),
         }
     }
 
     pub(crate) fn is_held(&self) -> bool {
-        self.guard.borrow().is_some()
+        self.tenure.borrow().is_some()
     }
 
     /// Whether it is held, and something more may be begun by it.
@@ -56,7 +75,7 @@ impl Role {
     }
 
     /// Nothing more is to be begun by it: whoever does something by it lets go when that is done.
-    fn leave(&self) {
+    pub(crate) fn leave(&self) {
         self.is_leaving.set(self.is_held());
     }
 
@@ -68,42 +87,104 @@ impl Role {
     /// Lets go of it.
     pub(crate) fn let_go(&self) {
         self.is_leaving.set(false);
-        drop(self.guard.take());
-    }
-
-    /// The name of its lock. No group is called that.
-    fn lock(&self) -> String {
-        format!("role:{}", self.name)
+        if let Some(leases) = self.tenure.take().and_then(|tenure| tenure.leases) {
+            leases.give_back(vec![(Rc::clone(&self.lock), ROLE)], false);
+        }
     }
 }
 
-/// Waits until this context has the role, or is to look for something else. Gives whether it has it. `get`: the role of a database that is open.
-pub(crate) async fn lead(core: Rc<Core>, get: impl Fn(&Core) -> Option<Rc<Role>>, rung: oneshot::Receiver<()>) -> bool {
-    let Some(role) = get(&core) else { return false };
-    let lock = match &core.host.sharing {
-        Sharing::Locks(locks) => locks.lock(&role.lock()),
-        _ => {
-            role.guard.replace(Some(Box::new(())));
-            return true;
-        }
+/// Waits until this context has the role, or is to look again. The caller checks which it is.
+pub(crate) async fn lead(core: Rc<Core>, role: Rc<Role>, rung: oneshot::Receiver<()>) {
+    let weak = Rc::downgrade(&core);
+    let turn = if let Sharing::Locks(locks) = &core.host.sharing {
+        let mut lock = locks.lock(&role.lock);
+        let (weak, name) = (Weak::clone(&weak), Rc::clone(&role.lock));
+        let wait = async move {
+            loop {
+                // A siege ends with its holder, and the next in line may be wedged, too.
+                let again = weak.upgrade().map(|core| {
+                    core.besiege_lock(Rc::clone(&name));
+                    core.host.pulse.timer.sleep(BEAT)
+                })?;
+                if let Either::Left((guard, _)) = select(&mut lock, again).await {
+                    return Some(guard);
+                }
+            }
+        };
+        wait.boxed_local()
+    } else if core.try_lead(&role).await {
+        return;
+    } else {
+        let (leases, name) = (core.leases.clone(), Rc::clone(&role.lock));
+        async move { leases?.wait(&name).map(|()| None).await }.boxed_local()
     };
-    let weak: Weak<Core> = Rc::downgrade(&core);
     role.is_waiting.set(true);
     core.ask_for(&role);
     drop(core);
-    let granted = select(lock, rung).await;
+    let granted = select(turn, rung).await;
     role.is_waiting.set(false);
-    let Some(core) = weak.upgrade() else { return false };
-    let Either::Left((guard, _)) = granted else { return false };
-    if !core.is_open() || get(&core).is_none() {
-        return false;
+    if let (Either::Left((Some(guard), _)), Some(core)) = (granted, weak.upgrade()) {
+        core.assume(&role, Some(guard), None);
     }
-    role.guard.replace(Some(guard));
-    core.offer(&role);
-    true
+}
+
+/// Writes signs of life until the tenure is over. It does not keep the database open.
+async fn beat(core: Weak<Core>, role: Weak<Role>, leases: Rc<Leases>, mut over: oneshot::Receiver<()>) {
+    let pause = if leases.is_lock() { ROLE_LIFE / 3.0 } else { BEAT };
+    while let Either::Right(_) = select(&mut over, leases.sleep(pause)).await {
+        let (Some(core), Some(role)) = (core.upgrade(), role.upgrade()) else { return };
+        if let Some(tenure) = role.tenure.borrow_mut().as_mut() {
+            tenure.leases = Some(Rc::clone(&leases));
+        }
+        // One that can't be written is missed. At worst two contexts then do the same work.
+        if leases.renew(&[((Rc::clone(&role.lock), ROLE), false)]).await.is_ok_and(|lost| !lost.is_empty()) {
+            core.lose_role(&role.lock);
+        }
+    }
 }
 
 impl Core {
+    /// Takes a role if it is free. Returns whether it was.
+    pub(crate) async fn try_lead(self: &Rc<Self>, role: &Rc<Role>) -> bool {
+        match (&self.host.sharing, &self.leases) {
+            (Sharing::Locks(locks), _) => match locks.try_lock(&role.lock).await {
+                None => return false,
+                guard => self.assume(role, guard, None),
+            },
+            (_, Some(leases)) if !Rc::ptr_eq(role, &self.stored.role) => {
+                // Or the end of the last tenure would delete the new lease.
+                leases.given_back().await;
+                // A lease that can't be written stops nobody: transmitting is what makes room.
+                let is_others = matches!(leases.take(&role.lock, ROLE).await, Ok(Some(_)));
+                if is_others || self.roles().iter().any(|other| other.name == role.name && other.is_held()) {
+                    return false;
+                }
+                self.assume(role, None, Some(Rc::clone(leases)));
+            }
+            _ => self.assume(role, None, None),
+        }
+        true
+    }
+
+    fn assume(self: &Rc<Self>, role: &Rc<Role>, guard: Option<Guard>, leases: Option<Rc<Leases>>) {
+        self.locks.sieges.lift(&role.lock);
+        let (beating, over) = oneshot::channel();
+        if let Some(leases) = self.leases.clone().filter(|_| guard.is_some() || leases.is_some()) {
+            (self.host.spawn)(beat(Rc::downgrade(self), Rc::downgrade(role), leases, over).boxed_local());
+        }
+        role.tenure.replace(Some(Tenure { _guard: guard, _beating: beating, leases }));
+        if self.is_open() { self.offer(role) } else { role.let_go() }
+    }
+
+    /// Another context has taken a lock away, which may be that of a role.
+    pub(crate) fn lose_role(&self, lock: &str) {
+        for role in self.roles().iter().filter(|role| *role.lock == *lock) {
+            role.let_go();
+            self.stored.ring();
+            self.transmission.ring();
+        }
+    }
+
     /// The roles that this context can have.
     fn roles(&self) -> Vec<Rc<Role>> {
         self.host.delayed_store.iter().map(|_| Rc::clone(&self.stored.role)).chain(self.transmission.roles()).collect()
@@ -115,7 +196,8 @@ impl Core {
     }
 
     fn ask_for(&self, role: &Role) {
-        if role.is_waiting.get() && !(self.host.is_hidden)() {
+        // Leases have no line: a holder that let go would take its lease again at once.
+        if matches!(self.host.sharing, Sharing::Locks(_)) && role.is_waiting.get() && !(self.host.is_hidden)() {
             self.tell_others(role, RoleKind::Wanted);
         }
     }

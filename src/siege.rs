@@ -45,32 +45,35 @@ struct Siege {
 impl Core {
     /// A call has met groups that other contexts hold: sees to it that they are watched.
     pub(crate) fn besiege(self: &Rc<Self>, call: u64) {
-        let (Sharing::Locks(origin), Some(leases)) = (&self.host.sharing, &self.leases) else { return };
         // Another call may have got it since.
         let elsewhere = self.locks.elsewhere(call).into_iter().filter(|group| !self.locks.is_held_here(group));
-        for group in elsewhere.filter(|_| self.is_open()) {
-            let sieges = &self.locks.sieges.0;
-            if sieges.borrow().contains_key(&*group) {
-                continue;
-            }
-            let (siege, over) = oneshot::channel();
-            sieges.borrow_mut().insert(Rc::clone(&group), siege);
-            let (origin, leases, number) = (Rc::clone(origin), Rc::clone(leases), self.locks.next_number());
-            let siege = Siege { origin, leases, group, number };
-            let core = Rc::downgrade(self);
-            let watch = async move {
-                let group = Rc::clone(&siege.group);
-                // One that was given up may have a successor, which is left alone.
-                let Either::Right((has_fallen, _)) = select(over, siege.lay().boxed_local()).await else { return };
-                let Some(core) = core.upgrade() else { return };
-                core.locks.sieges.lift(&group);
-                if has_fallen {
-                    core.locks.wake();
-                    core.bell.ring_all();
-                }
-            };
-            (self.host.spawn)(watch.boxed_local());
+        elsewhere.for_each(|group| self.besiege_lock(group));
+    }
+
+    /// Watches the holder of a group's or a role's lock, unless that is done already.
+    pub(crate) fn besiege_lock(self: &Rc<Self>, group: Rc<str>) {
+        let (Sharing::Locks(origin), Some(leases)) = (&self.host.sharing, &self.leases) else { return };
+        let sieges = &self.locks.sieges.0;
+        if !self.is_open() || sieges.borrow().contains_key(&*group) {
+            return;
         }
+        let (siege, over) = oneshot::channel();
+        sieges.borrow_mut().insert(Rc::clone(&group), siege);
+        let (origin, leases, number) = (Rc::clone(origin), Rc::clone(leases), self.locks.next_number());
+        let siege = Siege { origin, leases, group, number };
+        let core = Rc::downgrade(self);
+        let watch = async move {
+            let group = Rc::clone(&siege.group);
+            // One that was given up may have a successor, which is left alone.
+            let Either::Right((has_fallen, _)) = select(over, siege.lay().boxed_local()).await else { return };
+            let Some(core) = core.upgrade() else { return };
+            core.locks.sieges.lift(&group);
+            if has_fallen {
+                core.locks.wake();
+                core.bell.ring_all();
+            }
+        };
+        (self.host.spawn)(watch.boxed_local());
     }
 }
 

@@ -15,8 +15,10 @@ use crate::numbers::Numbers;
 use crate::recoverability;
 use crate::stop::{Outcome, Stop, pass_over};
 use crate::store::{Bound, Key, Range, StoreName, Tx};
-use crate::transmission::hurry_all;
 use crate::work::{Number, Work};
+
+/// The most due rows that are looked at in one storage transaction.
+const PAGE: u32 = 1_024;
 
 /// Such a wait begins. Gives the stamp for its row.
 pub(crate) fn begin(work: &mut Work<'_>) -> Outcome<u64> {
@@ -46,12 +48,18 @@ pub(crate) async fn next(tx: &Tx, now: Instant) -> Result<Option<Instant>> {
     Ok(is_to_come(numbers.waited, now).then_some(now))
 }
 
-/// Ends them.
-pub(crate) fn end(work: &mut Work<'_>) -> Outcome<()> {
+/// The due rows that may be such waits.
+pub(crate) fn ahead(now: Instant) -> Range {
+    Range { lower: Bound::Including(Key::list([now.into()])), ..Range::all() }
+}
+
+/// Ends those in the first page of a range. Returns the rest of the range, if any.
+pub(crate) fn end(work: &mut Work<'_>, range: Range) -> Outcome<Option<Range>> {
     let now = work.now;
-    hurry_all(work)?;
-    let range = Range { lower: Bound::Including(Key::list([now.into()])), ..Range::all() };
-    let waits = work.get_keys(StoreName::Due, range, None)?.iter().filter_map(Due::read);
+    let keys = work.get_keys(StoreName::Due, range, Some(PAGE))?;
+    let last = keys.last().filter(|_| u32::try_from(keys.len()) == Ok(PAGE)).and_then(Key::from_value);
+    let rest = last.map(|last| Range { lower: Bound::Excluding(last), ..Range::all() });
+    let waits = keys.iter().filter_map(Due::read);
     let waits: Vec<Due> =
         waits.filter(|due| matches!(due.kind, DueKind::Retry | DueKind::PutBack | DueKind::Delivery)).collect();
     let mut too_long = Vec::new();
@@ -87,7 +95,10 @@ pub(crate) fn end(work: &mut Work<'_>) -> Outcome<()> {
         }
         work.drop_due(&due);
     }
-    work.change_numbers(|numbers| numbers.waited = now)
+    if rest.is_none() {
+        work.change_numbers(|numbers| numbers.waited = now)?;
+    }
+    Ok(rest)
 }
 
 /// Where the delayed message is that such a row is about.

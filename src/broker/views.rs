@@ -125,9 +125,14 @@ impl Broker {
     ///
     /// # Errors
     /// Those of the store.
-    pub async fn transmission_queue(&self, conversation: Option<&str>) -> Result<Vec<TransmissionRow>> {
-        match self.see(&View::TransmissionQueue(conversation.map(Rc::from)), None, Extent::All).await? {
-            Seen::TransmissionQueue(rows) => Ok(rows),
+    pub async fn transmission_queue(
+        &self,
+        conversation: Option<&str>,
+        position: Option<&[f64]>,
+        extent: Extent,
+    ) -> Result<Page<TransmissionRow>> {
+        match self.see(&View::TransmissionQueue(conversation.map(Rc::from)), position, extent).await? {
+            Seen::TransmissionQueue(page) => Ok(page),
             _ => Err(unexpected()),
         }
     }

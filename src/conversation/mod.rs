@@ -99,9 +99,12 @@ pub(crate) struct Outgoing {
     pub(crate) is_confirmed: bool,
     /// The route that something was handed to last.
     pub(crate) via: Option<Rc<str>>,
-    /// What waits is an Error of the broker's own: it goes although nothing else may be sent any more.
+    /// What waits is an Error: it goes although nothing else may be sent any more.
     pub(crate) is_last_word: bool,
 }
+
+/// The most messages of a conversation that are handed over and not acknowledged.
+const WINDOW: u64 = 10_000;
 
 impl Outgoing {
     /// The first number that is to be handed over next.
@@ -109,13 +112,18 @@ impl Outgoing {
         self.acknowledged.max(self.accepted)
     }
 
+    /// The number after the last that may be handed over before more is acknowledged. The first message goes alone;
+    /// after that, the window bounds how much one acknowledgement has to read and delete.
+    pub(crate) fn window_end(&self, next_send: u64) -> u64 {
+        next_send.min(self.acknowledged + if self.is_confirmed { WINDOW } else { 1 })
+    }
+
     /// When something may be handed over, as far as the side's numbers go; 0: at once.
     pub(crate) fn ready_at(&self, next_send: u64) -> Instant {
         if let Some(at) = self.retry_at {
             return at;
         }
-        let goes_on = self.is_confirmed || self.accepted <= self.acknowledged;
-        if goes_on && self.next() < next_send { 0.0 } else { self.offer_again_at.unwrap_or(0.0) }
+        if self.next() < self.window_end(next_send) { 0.0 } else { self.offer_again_at.unwrap_or(0.0) }
     }
 }
 
@@ -323,6 +331,11 @@ impl Conversation {
     /// Whether what this end sends waits for its transmission: the far end is elsewhere, or is here by now and what was sent before waits.
     pub(crate) fn transmits(&self, role: Role) -> bool {
         self.local == Some(false) || self.side(role).is_some_and(|side| side.outgoing.is_some())
+    }
+
+    /// Whether the other end is known to be in another broker, which expects every sequence number.
+    pub(crate) fn is_with_far_broker(&self) -> bool {
+        self.local == Some(false) && self.far_broker.is_some()
     }
 
     /// Whether nothing of it is left.

@@ -16,7 +16,7 @@ use crate::message::count;
 use crate::reuse::named;
 use crate::stop::Outcome;
 use crate::store::{Change, Key, Range, StoreName};
-use crate::transmission::read_side;
+use crate::transmission::{fail_salvaged, read_side};
 use crate::turn;
 use crate::work::Work;
 
@@ -96,7 +96,8 @@ fn stay(work: &mut Work<'_>, mut conversation: Box<Conversation>) -> Outcome<()>
         let is_from_outside = conversation.is_from_outside(role);
         work.count(service, |counters| counters.from_outside += u64::from(is_from_outside))?;
         let text = "The record of the conversation could not be read. It lies in the error queue, with what was left of its messages.";
-        arrival::fail_anew(work, &mut conversation, role, REMOVED, text)?;
+        let fail = if conversation.is_with_far_broker() { fail_salvaged } else { arrival::fail_anew };
+        fail(work, &mut conversation, role, REMOVED, text)?;
     }
     work.save(conversation);
     Ok(())

@@ -14,6 +14,7 @@ use crate::recoverability;
 use crate::retention;
 use crate::stop::Outcome;
 use crate::store::{Change, Key, Range, StoreName};
+use crate::transmission::after_loss;
 use crate::work::Work;
 
 /// The code of the Error that takes the place of one that can't be read.
@@ -282,9 +283,7 @@ impl Rows {
             Class::Sent => {
                 if let Some(outgoing) = side.outgoing.as_ref().filter(|outgoing| outgoing.acknowledged < self.to) {
                     let (first, waits) = (outgoing.acknowledged, outgoing.turn.is_some());
-                    // The last word of one that has ended has to be said.
-                    let is_last_word = side.state == State::DisconnectedOutbound && self.to >= side.next_send;
-                    if is_last_word || !self.is_first(work, first)? {
+                    if !self.is_first(work, first)? {
                         return Ok(None);
                     }
                     taken.outgoing = if waits { self.to - first } else { 0 };
@@ -352,6 +351,9 @@ impl Rows {
     /// What the state of the endpoint says that there was among them is told again: it has ended, or failed.
     fn say_again(&self, work: &mut Work<'_>, conversation: &mut Conversation, taken: &Taken) -> Outcome<()> {
         let role: Role = self.id.role;
+        if taken.outgoing > 0 {
+            return after_loss(work, conversation, role);
+        }
         if taken.kind == Some(System::Error) {
             let text = "The Error that had arrived could not be read: it lies in the error queue.";
             return arrival::fail_anew(work, conversation, role, REMOVED, text);

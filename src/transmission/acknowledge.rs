@@ -1,10 +1,10 @@
 //! Rows have arrived at the far broker.
 
+use super::failing;
 use crate::arrival;
 use crate::conversation::Conversation;
 use crate::ids::Role;
-use crate::message::Class;
-use crate::reading::read_runs;
+use crate::reading::read_sent;
 use crate::retention;
 use crate::stop::Outcome;
 use crate::work::Work;
@@ -12,6 +12,9 @@ use crate::work::Work;
 /// Everything that an endpoint has sent below `end` has arrived for good: the rows go, unless retention keeps them as copies. With the last of them
 /// goes an endpoint that has ENDed. Gives how many they were. The conversation is to be saved.
 pub(crate) fn acknowledge(work: &mut Work<'_>, conversation: &mut Conversation, role: Role, end: u64) -> Outcome<u64> {
+    if failing::began_with_gap(conversation, role) {
+        failing::fail_at_gap(work, conversation, role)?;
+    }
     go(work, conversation, role, end, true)
 }
 
@@ -27,7 +30,7 @@ fn go(work: &mut Work<'_>, conversation: &mut Conversation, role: Role, end: u64
     let (first, end) = (outgoing.acknowledged, end.min(side.next_send));
     let Some(arrived) = end.checked_sub(first).filter(|arrived| *arrived > 0) else { return Ok(0) };
     // One more, if there is one: it says since when the rest waits.
-    let runs = read_runs(work, (id, Class::Sent), first, arrived + 1).map_err(|stop| stop.about(&handle))?;
+    let runs = read_sent(work, id, first, arrived + 1).map_err(|stop| stop.about(&handle))?;
     let queue = work.queue_of(side.service)?;
 
     let Some(side) = conversation.side_mut(role).as_mut() else { return Ok(0) };

@@ -35,6 +35,12 @@ impl Deliver {
     pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<Delivery> {
         match &self.envelope {
             Envelope::Message(message, verdict) => self.message(work, message, verdict),
+            Envelope::TooLarge(message, refusal) => {
+                Ok(match self.check_peer(work, &message.from_broker, message.to_broker.as_ref()) {
+                    Ok(()) => self.refuse_and_reply(work, message, refusal, -9615, &refusal.0),
+                    Err(refusal) => self.refuse(work, &refusal, None),
+                })
+            }
             Envelope::Acknowledgement(acknowledgement) => self.acknowledgement(work, acknowledgement),
         }
     }
@@ -42,7 +48,7 @@ impl Deliver {
     pub(crate) fn size(&self) -> f64 {
         match &self.envelope {
             Envelope::Message(message, _) => message.body.size,
-            Envelope::Acknowledgement(_) => 0.0,
+            Envelope::TooLarge(..) | Envelope::Acknowledgement(_) => 0.0,
         }
     }
 
@@ -57,6 +63,7 @@ impl Deliver {
                     reads.want(StoreName::Seen, closed::key(&message.conversation_id));
                 }
             }
+            Envelope::TooLarge(..) => {}
             Envelope::Acknowledgement(acknowledgement) => {
                 let role = if acknowledgement.from_initiator { Role::Initiator } else { Role::Target };
                 reads.want(StoreName::Members, key(&acknowledgement.conversation_id, role));
@@ -103,6 +110,16 @@ impl Deliver {
             return Ok(self.refuse(work, &refusal, None));
         }
         let number = message.sequence;
+        if number == failing::UNNUMBERED && *message.message_type == *system::ERROR {
+            if side.outgoing.as_ref().is_none_or(|sent| sent.is_last_word || sent.turn.is_none()) {
+                return Ok(Delivery::Repeated(None));
+            }
+            let body = message.body.value.value();
+            let (code, text) = (body.field("code").number(), body.field("description").text());
+            failing::end(work, &mut conversation, role, code.unwrap_or_default(), &text.unwrap_or_default())?;
+            work.save(conversation);
+            return Ok(Delivery::Stored(None));
+        }
         match side.state {
             State::Closed => return Ok(self.discard(work, message, Some(&conversation), HAS_ENDED)),
             State::DisconnectedOutbound => return self.to_ended(work, conversation, message),
@@ -242,10 +259,9 @@ impl Deliver {
             return Ok(self.refuse(work, &problem, None));
         }
         let is_new = given.sequence >= outgoing.acknowledged;
-        if !is_new && is_pinned {
+        if !is_new && is_pinned && outgoing.is_confirmed {
             return Ok(Delivery::Repeated(None));
         }
-        outgoing.is_confirmed = true;
         self.pin(&mut conversation, &given.from_broker);
         acknowledge(work, &mut conversation, role, given.sequence + 1)?;
         work.save(conversation);

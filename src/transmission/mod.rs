@@ -6,6 +6,7 @@
 mod acknowledge;
 mod arriving;
 mod backoff;
+mod claims;
 pub(crate) mod closed;
 mod delivery;
 mod envelope;
@@ -30,7 +31,7 @@ pub(crate) use closed::{finish, remove};
 pub(crate) use delivery::refuse_given;
 pub use delivery::{DeliverContext, Delivery};
 pub use envelope::{Acknowledgement, MessageEnvelope};
-pub(crate) use hurry::hurry_all;
+pub(crate) use failing::{after_loss, fail_salvaged};
 pub(crate) use incoming::Deliver;
 pub(crate) use name::{find, key, name_of, read_side};
 pub(crate) use next::first_retry;

@@ -5,8 +5,8 @@ use std::rc::Rc;
 use super::delivery::{Delivery, later};
 use super::fault::{Fault, fault};
 use super::incoming::{Deliver, acknowledgement, is_off, row};
-use super::read::{Verdict, refusal};
-use super::{MessageEnvelope, arriving, closed};
+use super::read::{Refusal, Verdict, refusal};
+use super::{MessageEnvelope, arriving, closed, failing};
 use crate::body::{Body, Value};
 use crate::conversation::{Conversation, Outgoing, Side, State};
 use crate::definitions::ServiceDefinition;
@@ -143,11 +143,24 @@ impl Deliver {
             -9615 => "invalid body",
             _ => "not in the contract",
         };
+        self.refuse_and_reply(work, message, &refusal(name, &fault.text), fault.code, &fault.text)
+    }
+
+    /// Refuses a message, with an Error for its sender. Nothing is stored.
+    pub(super) fn refuse_and_reply(
+        &self,
+        work: &mut Work<'_>,
+        message: &MessageEnvelope,
+        refusal: &Refusal,
+        code: i32,
+        text: &str,
+    ) -> Delivery {
+        let is_first = message.from_initiator && message.sequence == 0;
         let reply = MessageEnvelope {
             message_id: work.core.host.ids.uuid(),
             conversation_id: Rc::clone(&message.conversation_id),
-            from_initiator: false,
-            sequence: 0,
+            from_initiator: !message.from_initiator,
+            sequence: if is_first { 0 } else { failing::UNNUMBERED },
             from_service: Rc::clone(&message.to_service),
             from_broker: Rc::clone(&work.core.instance_id),
             to_service: Rc::clone(&message.from_service),
@@ -157,10 +170,10 @@ impl Deliver {
             lifetime: message.lifetime,
             headers: None,
             body: Body::small(Value::object(vec![
-                ("code", Value::from(f64::from(fault.code))),
-                ("description", Value::from(&*fault.text)),
+                ("code", Value::from(f64::from(code))),
+                ("description", Value::from(text)),
             ])),
         };
-        self.refuse(work, &refusal(name, &fault.text), Some(Box::new(reply)))
+        self.refuse(work, refusal, Some(Box::new(reply)))
     }
 }

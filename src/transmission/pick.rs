@@ -13,7 +13,7 @@ use crate::conversation::Conversation;
 use crate::error::{Error, ErrorCode};
 use crate::ids::{Role, SideId};
 use crate::message::{Class, count};
-use crate::reading::{missing, read_runs};
+use crate::reading::{missing, read_sent};
 use crate::stop::{Outcome, Stop};
 use crate::store::{Bound, Key, StoreName};
 use crate::turn::OutgoingTurn;
@@ -52,6 +52,8 @@ pub(crate) struct Pick {
     pub(crate) after: Option<Rc<str>>,
     /// The name of the route.
     pub(crate) via: Rc<str>,
+    /// The services whose roles the route holds; `None`: it needs none besides its own.
+    pub(crate) claimed: Option<Vec<Rc<str>>>,
     /// Conversations that a call of the transport is under way for, or that can't be read.
     pub(crate) except: Vec<SideId>,
     /// At most so many conversations, and messages of each.
@@ -65,6 +67,8 @@ pub(crate) struct Picked {
     pub(crate) handed: Vec<Handed>,
     /// The service looked at last.
     pub(crate) after: Option<Rc<str>>,
+    /// Nothing was picked, because these services have to be claimed first.
+    pub(crate) unclaimed: Vec<Rc<str>>,
     /// Why a conversation was passed over, and which.
     pub(crate) problem: Option<(SideId, Error)>,
 }
@@ -86,6 +90,13 @@ impl Pick {
         let services = self.services(work, &mut picked)?;
         let mut turns = self.turns(work, &services)?;
         turns.truncate(self.sides);
+        if let Some(claimed) = &self.claimed {
+            let mut unclaimed = services;
+            unclaimed.retain(|service| !claimed.contains(service) && turns.iter().any(|turn| turn.service == *service));
+            if !unclaimed.is_empty() {
+                return Ok(Picked { unclaimed, ..Picked::default() });
+            }
+        }
         work.need(turns.iter().map(|turn| turn.side.conversation), [])?;
         let mut is_missing = false;
         for turn in turns {
@@ -187,12 +198,10 @@ impl Pick {
         let Some(outgoing) = side.outgoing.as_ref().filter(|outgoing| outgoing.turn.is_some()) else { return Ok(None) };
         // Its time has come: what was accepted is offered again, unless there is something else, or that has failed.
         let is_over = outgoing.offer_again_at.is_some_and(|at| at <= work.now);
-        let nothing_new =
-            outgoing.next() >= side.next_send || (outgoing.accepted > outgoing.acknowledged && !outgoing.is_confirmed);
-        let offers_again = is_over || nothing_new;
+        let window_end = outgoing.window_end(side.next_send);
+        let offers_again = is_over || outgoing.next() >= window_end;
         let first = if offers_again { outgoing.acknowledged } else { outgoing.next() };
-        let most = if outgoing.is_confirmed { self.batch.max(1) } else { 1 };
-        let end = side.next_send.min(first + most);
+        let end = window_end.min(first.saturating_add(self.batch.max(1)));
         if first >= end {
             return Ok(None);
         }
@@ -223,7 +232,7 @@ impl Pick {
         first: u64,
         end: u64,
     ) -> Outcome<Vec<MessageEnvelope>> {
-        let runs = read_runs(work, (id, Class::Sent), first, end - first)?;
+        let runs = read_sent(work, id, first, end - first)?;
         let (mut envelopes, mut bytes, mut is_missing, mut next) = (Vec::new(), 0.0, false, first);
         'runs: for run in runs {
             // One that is missing in between ends it.

@@ -71,6 +71,8 @@ pub(crate) enum Verdict {
 #[derive(Clone, Debug)]
 pub(crate) enum Envelope {
     Message(Box<MessageEnvelope>, Verdict),
+    /// It is refused, and its sender has to be told.
+    TooLarge(Box<MessageEnvelope>, Refusal),
     Acknowledgement(Acknowledgement),
 }
 
@@ -127,7 +129,7 @@ impl GivenEnvelope {
             GivenBody::Fine(body) => (body.clone(), Verdict::Fine),
             GivenBody::Invalid(problem) => (Body::none(), Verdict::Invalid(Rc::clone(problem))),
             GivenBody::Unchecked(problem) => (Body::none(), Verdict::Unchecked(Rc::clone(problem))),
-            GivenBody::TooLarge(size) => return Err(too_large(*size)),
+            GivenBody::TooLarge(size) => (Body { size: *size, ..Body::none() }, Verdict::Fine),
             GivenBody::Malformed(problem) => return Err(refusal("malformed", problem)),
         };
         let to_broker = if fields.field("toBroker").is_null() { None } else { Some(id(fields, "toBroker")?) };
@@ -144,9 +146,8 @@ impl GivenEnvelope {
         }
         // Both are kept, and both count.
         body.size += header_bytes;
-        if !(0.0..=MOST_BYTES).contains(&body.size) {
-            return Err(too_large(body.size));
-        }
+        let fits = (0.0..=MOST_BYTES).contains(&body.size) && !matches!(self.body, GivenBody::TooLarge(_));
+        let too_large = (!fits).then(|| too_large(body.size));
         let message = MessageEnvelope {
             message_id: Uuid::try_parse(&id(fields, "messageId")?).unwrap_or_default(),
             conversation_id: id(fields, "conversationId")?,
@@ -162,7 +163,12 @@ impl GivenEnvelope {
             headers,
             body,
         };
-        Ok(Envelope::Message(Box::new(message), verdict))
+        match too_large {
+            None => Ok(Envelope::Message(Box::new(message), verdict)),
+            // An Error is never answered with another one.
+            Some(refusal) if system::is_system(&message.message_type) => Err(refusal),
+            Some(refusal) => Ok(Envelope::TooLarge(Box::new(message), refusal)),
+        }
     }
 
     /// What can be shown of it, whatever it is: no body, and nothing long.
@@ -201,7 +207,9 @@ const LONGEST_SHOWN: usize = 256;
 fn too_large(size: f64) -> Refusal {
     refusal(
         "too large",
-        format_args!("it takes about {size} bytes, and {MOST_BYTES} are the most that come from outside"),
+        format_args!(
+            "the message takes about {size} bytes. A broker accepts at most 4 MiB, or its own limit if that is lower"
+        ),
     )
 }
 
@@ -255,10 +263,14 @@ fn headers(fields: &Value) -> Read<(Option<Part>, f64)> {
     Ok(((!entries.is_empty()).then(|| headers.into()), float(bytes)))
 }
 
+pub(super) fn is_error_code(code: f64) -> bool {
+    code.fract() == 0.0 && code.abs() >= 1.0 && code.abs() <= f64::from(i32::MAX)
+}
+
 /// An Error's body says a code and a description, and nothing else.
 fn error_body(body: &Value) -> Read<Value> {
     let code = body.field("code").number();
-    let code = code.filter(|code| code.fract() == 0.0 && code.abs() >= 1.0 && code.abs() <= f64::from(i32::MAX));
+    let code = code.filter(|code| is_error_code(*code));
     let description = body.field("description").text();
     let description = description.filter(|text| text.chars().take(MOST_DESCRIPTION + 1).count() <= MOST_DESCRIPTION);
     match (code, description) {

@@ -7,12 +7,18 @@ use std::rc::Rc;
 use futures_channel::oneshot;
 
 use super::Transport;
+use super::claims::Claims;
 use super::pick::Services;
 use crate::ids::SideId;
 use crate::role::Role;
 
 /// The name of a route for every service that has none of its own.
 pub(crate) const ANY: &str = "*";
+
+/// The role of transmitting for a service, or for [`ANY`].
+pub(super) fn role_of(name: &str) -> Rc<Role> {
+    Rc::new(Role::new(&format!("route:{name}")))
+}
 
 /// A route, and how it stands.
 pub(crate) struct Route {
@@ -24,6 +30,7 @@ pub(crate) struct Route {
     /// At most so many messages are handed over at once.
     pub(crate) batch: u64,
     pub(super) role: Rc<Role>,
+    pub(super) claims: Claims,
     pub(super) is_removed: Cell<bool>,
     pub(super) is_running: Cell<bool>,
     /// Something has come since it last looked.
@@ -52,7 +59,8 @@ impl Route {
     pub(crate) fn new(number: u64, name: Rc<str>, transport: Rc<dyn Transport>, batch: u64) -> Self {
         Self {
             number,
-            role: Rc::new(Role::new(&format!("route:{name}"))),
+            role: role_of(&name),
+            claims: Claims::default(),
             name,
             transport,
             batch,
@@ -66,6 +74,12 @@ impl Route {
             after: RefCell::default(),
             unreadable: RefCell::default(),
         }
+    }
+
+    /// Lets go of its roles.
+    pub(super) fn let_go(&self) {
+        self.claims.let_go();
+        self.role.let_go();
     }
 
     /// Wakes it, whatever it waits for.
@@ -151,7 +165,7 @@ impl Transmission {
         let removed = self.routes.borrow().iter().position(|route| route.number == number);
         let Some(route) = removed.map(|index| self.routes.borrow_mut().remove(index)) else { return };
         route.is_removed.set(true);
-        route.role.let_go();
+        route.let_go();
         route.close_calls();
         route.ring();
         // "*" may be for its service from now on.
@@ -163,7 +177,12 @@ impl Transmission {
     }
 
     pub(crate) fn roles(&self) -> Vec<Rc<Role>> {
-        self.routes.borrow().iter().map(|route| Rc::clone(&route.role)).collect()
+        let mut roles = Vec::new();
+        for route in self.routes() {
+            roles.push(Rc::clone(&route.role));
+            roles.append(&mut route.claims.roles());
+        }
+        roles
     }
 
     /// Whether there is a route of this name.
@@ -199,7 +218,7 @@ impl Transmission {
     /// The page sleeps, or the last broker is closed: another context is to transmit, and no answer is waited for.
     pub(crate) fn close(&self) {
         for route in self.routes() {
-            route.role.let_go();
+            route.let_go();
             route.close_calls();
             route.ring();
         }

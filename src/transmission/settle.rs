@@ -49,7 +49,11 @@ impl Settle {
     pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<u64> {
         let mut sent = 0;
         let mut settled_before = None;
-        for (number, result) in (self.first..).zip(&self.results) {
+        let mut results = (self.first..).zip(&self.results).peekable();
+        while let Some((number, result)) = results.next() {
+            if results.peek().is_some_and(|(_, next)| covers(next, result)) {
+                continue;
+            }
             // Read anew each time: the endpoint may be gone.
             let Some(mut conversation) = work.conversation(self.side.conversation)? else { return Ok(sent) };
             let Some(side) = conversation.side(self.side.role) else { return Ok(sent) };
@@ -98,6 +102,17 @@ impl Settle {
         }
         Ok(sent)
     }
+}
+
+/// Whether a result makes the one before it redundant. Settling each would cost a read per message.
+fn covers(next: &SendResult, result: &SendResult) -> bool {
+    matches!(
+        (result, next),
+        (
+            SendResult::Acknowledged { up_to: None, reply: None, from_broker },
+            SendResult::Acknowledged { up_to: None, from_broker: same, .. },
+        ) if from_broker == same
+    )
 }
 
 /// The broker that has answered is the one that the conversation is with from now on.
@@ -215,6 +230,11 @@ fn refuse(
     let headers = with_headers(&row, &refusal.headers);
     error_queue::put(work, failed, Row { headers, ..row })?;
     let_go(work, conversation, role, number + 1)?;
+    if conversation.far_broker.is_some() {
+        // A broker would wait for this number forever.
+        failing::end(work, conversation, role, refusal.code, &refusal.description)?;
+        return Ok(false);
+    }
     Ok(true)
 }
 

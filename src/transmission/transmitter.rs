@@ -7,9 +7,10 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 
 use super::SendResult;
+use super::claims::ASK_AGAIN;
 use super::hurry::Hurry;
 use super::next;
-use super::pick::{Handed, Pick, Services};
+use super::pick::{Handed, Pick, Picked, Services};
 use super::route::Route;
 use super::settle::Settle;
 use super::step::{Came, Step};
@@ -41,8 +42,7 @@ pub(super) async fn run(core: Weak<Core>, route: Rc<Route>) {
         let now = this.host.clock.now();
         let wait = match this.next_to_transmit(&route).await {
             Ok(Some(at)) if at <= now && !route.role.is_held() => {
-                let ours = Rc::clone(&route);
-                lead(this, move |_| (!ours.is_removed.get()).then(|| Rc::clone(&ours.role)), rung).await;
+                lead(this, Rc::clone(&route.role), rung).await;
                 continue;
             }
             Ok(Some(at)) if at <= now => match this.drain(&route, false).await {
@@ -54,7 +54,7 @@ pub(super) async fn run(core: Weak<Core>, route: Rc<Route>) {
                 Ok(_) => {
                     failures = 0;
                     if !route.role.leads() {
-                        route.role.let_go();
+                        route.let_go();
                     }
                     continue;
                 }
@@ -64,8 +64,12 @@ pub(super) async fn run(core: Weak<Core>, route: Rc<Route>) {
             Err(error) => this.trouble(&mut failures, &error),
         };
         // Nobody keeps a role without anything to do.
-        route.role.let_go();
-        route.tell_idle();
+        let is_denied = route.claims.is_any_denied();
+        route.let_go();
+        if !is_denied {
+            route.tell_idle();
+        }
+        let wait = if is_denied { ASK_AGAIN } else { wait };
         if route.is_wanted.get() && failures == 0 {
             continue;
         }
@@ -75,7 +79,7 @@ pub(super) async fn run(core: Weak<Core>, route: Rc<Route>) {
         select(sleep, rung).await;
     }
     route.is_running.set(false);
-    route.role.let_go();
+    route.let_go();
     route.tell_idle();
 }
 
@@ -122,18 +126,35 @@ impl Core {
         let mut called = 0;
         let mut calls: FuturesUnordered<LocalBoxFuture<'static, Called>> = FuturesUnordered::new();
         let (mut under_way, mut settled): (Vec<SideId>, Vec<Settle>) = (Vec::new(), Vec::new());
+        let mut mended = None;
         loop {
+            if route.claims.is_any_stale(&self.transmission.services(route)) {
+                route.role.leave();
+            }
             let may_go_on = self.may_go_on(route, anyway);
             route.is_wanted.set(false);
             let most = if route.transport.is_slow() { 1 } else { SIDES };
             let free = most.saturating_sub(under_way.len());
-            let pick = (may_go_on && free > 0).then(|| self.pick(route, &under_way, free));
+            let pick = (may_go_on && free > 0).then(|| self.pick(route, &under_way, free, anyway));
             let picked = self.round(route, &mut settled, pick).await?;
+            let picks_again = !picked.unclaimed.is_empty() || picked.problem.is_some();
+            for service in picked.unclaimed {
+                route.claims.claim(self, service).await;
+            }
+            if let Some((side, error)) = picked.problem
+                && !self.mend(&error, &mut mended).await.unwrap_or(false)
+            {
+                self.warn("transmission", (&error).into());
+                route.unreadable.borrow_mut().push(side);
+            }
             // While that was committed the route may have been removed, or the broker closed: then nobody would end a call any more.
-            for handed in picked.into_iter().filter(|_| self.may_go_on(route, anyway)) {
+            for handed in picked.handed.into_iter().filter(|_| self.may_go_on(route, anyway)) {
                 under_way.push(handed.side);
                 calls.push(self.call(route, handed));
                 called += 1;
+            }
+            if picks_again {
+                continue;
             }
             loop {
                 if calls.is_empty() {
@@ -145,7 +166,12 @@ impl Core {
                 if route.is_wanted.get() && may_go_on && under_way.len() < most {
                     break;
                 }
-                match select(calls.next(), route.rung()).await {
+                let ask_again = if route.claims.is_any_denied() {
+                    self.host.pulse.timer.sleep(ASK_AGAIN)
+                } else {
+                    std::future::pending().boxed_local()
+                };
+                match select(calls.next(), select(route.rung(), ask_again)).await {
                     Either::Left((Some((side, outcome)), _)) => {
                         under_way.retain(|other| *other != side);
                         settled.extend(outcome);
@@ -170,9 +196,15 @@ impl Core {
         self.is_open() && !route.is_removed.get() && (anyway || route.role.leads())
     }
 
-    fn pick(&self, route: &Route, under_way: &[SideId], sides: usize) -> Pick {
+    fn pick(&self, route: &Route, under_way: &[SideId], sides: usize, anyway: bool) -> Pick {
+        let (mut services, mut claimed) = (self.transmission.services(route), None);
+        if let (Services::AllBut(others), false) = (&mut services, anyway) {
+            others.append(&mut route.claims.denied(self.host.pulse.clock.now()));
+            claimed = Some(route.claims.services());
+        }
         Pick {
-            services: self.transmission.services(route),
+            services,
+            claimed,
             after: route.after.borrow().clone(),
             via: Rc::clone(&route.name),
             except: under_way.iter().chain(route.unreadable.borrow().iter()).copied().collect(),
@@ -182,12 +214,7 @@ impl Core {
     }
 
     /// What has been answered is stored, and the next is picked: one storage transaction. An answer that can't be stored is no answer, and is told next time.
-    async fn round(
-        self: &Rc<Self>,
-        route: &Route,
-        settled: &mut Vec<Settle>,
-        pick: Option<Pick>,
-    ) -> Result<Vec<Handed>> {
+    async fn round(self: &Rc<Self>, route: &Route, settled: &mut Vec<Settle>, pick: Option<Pick>) -> Result<Picked> {
         let settling: Vec<_> = std::mem::take(settled)
             .into_iter()
             .map(|settle| {
@@ -211,29 +238,24 @@ impl Core {
                 }
             }
         }
-        let picked = match picking {
+        let mut picked = match picking {
             Some(picking) => match picking.await? {
                 Came::Picked(picked) => picked,
                 _ => return Err(crate::call::unexpected()),
             },
-            None => return failed.map_or(Ok(Vec::new()), Err),
+            None => return failed.map_or(Ok(Picked::default()), Err),
         };
         // The answers are lost, and what they were about is handed over again: it arrives once all the same.
         if let Some(error) = failed {
             return Err(error);
         }
         if picked.after.is_some() {
-            route.after.replace(picked.after);
-        }
-        if let Some((side, error)) = picked.problem
-            && !self.mend(&error, &mut None).await.unwrap_or(false)
-        {
-            self.warn("transmission", (&error).into());
-            route.unreadable.borrow_mut().push(side);
+            route.after.replace(picked.after.take());
         }
         // What came of it is not known in the database: nothing more of it goes before it is.
         let is_known = |handed: &Handed| settled.iter().all(|settle| settle.side != handed.side);
-        Ok(picked.handed.into_iter().filter(is_known).collect())
+        picked.handed.retain(is_known);
+        Ok(picked)
     }
 
     /// A step, with the verbs that wait. What can't be read is mended first.
@@ -293,7 +315,8 @@ impl Core {
         self.hurry_all(Some(self.transmission.services(route))).await
     }
 
-    async fn hurry_all(self: &Rc<Self>, accepted: Option<Services>) -> Result<()> {
+    /// The same for all conversations, a page at a time: what has failed, or what was accepted for some services.
+    pub(crate) async fn hurry_all(self: &Rc<Self>, accepted: Option<Services>) -> Result<()> {
         let mut after = None;
         loop {
             let page = Hurry { accepted: accepted.clone(), after };

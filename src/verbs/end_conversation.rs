@@ -242,6 +242,7 @@ pub(crate) fn append_last_word(
     let waiting = if outgoing.turn.is_some() { next.saturating_sub(first) } else { 0 };
     if drops {
         outgoing.acknowledged = next;
+        outgoing.is_last_word |= is_told;
         let copied: Vec<_> = side.copied_intervals.iter().map(|interval| (interval.from, interval.to)).collect();
         let is_copied = |number: u64| copied.iter().any(|(from, to)| (*from..*to).contains(&number));
         work.changes
@@ -284,7 +285,7 @@ pub(crate) fn append_last_word(
 }
 
 impl Side {
-    /// What it still has to say is an Error of the broker's own.
+    /// What it still has to say is an Error.
     pub(crate) fn has_last_word(&self) -> bool {
         self.outgoing.as_ref().is_some_and(|outgoing| outgoing.is_last_word && outgoing.acknowledged < self.next_send)
     }

@@ -36,6 +36,8 @@ pub(crate) enum Which {
     Due(Range),
     /// Delayed messages alone. `Some`: they can't be sent, for this reason.
     Delayed(Option<Error>),
+    /// Nothing that is due: the waits of a range that the clock was set back over.
+    Waits(Range),
 }
 
 /// What was due.
@@ -45,6 +47,8 @@ pub(crate) struct Polled {
     pub(crate) moved: u64,
     /// When the next row is due, maybe now.
     pub(crate) next: Option<Instant>,
+    /// The clock was set back, and the waits of this range are still to be ended.
+    pub(crate) waits: Option<Range>,
     /// Why a row had to be left.
     pub(crate) problem: Option<Error>,
 }
@@ -60,6 +64,11 @@ impl Poll {
             Which::All => Some(Range::all()),
             Which::Due(range) => Some(range.clone()),
             Which::Delayed(_) => None,
+            Which::Waits(range) => {
+                // What is due by that is read in a storage transaction of its own.
+                let waits = waits::end(work, range.clone())?;
+                return Ok(Polled { waits, next: Some(f64::NEG_INFINITY), ..Polled::default() });
+            }
         };
         // Both stores at once.
         let keys = range.map(|range| work.get_keys(StoreName::Due, range, Some(most + 1)).map(<[Value]>::to_vec));
@@ -67,9 +76,7 @@ impl Poll {
         let was_set_back = if matches!(self.which, Which::All) { waits::are_too_long(work) } else { Ok(false) };
         let (mut keys, delayed) = (keys.transpose()?.unwrap_or_default(), delayed.transpose()?);
         if was_set_back? {
-            // What is due by that is read in a storage transaction of its own.
-            waits::end(work)?;
-            return Ok(Polled { next: Some(f64::NEG_INFINITY), ..Polled::default() });
+            return Ok(Polled { waits: Some(waits::ahead(now)), ..Polled::default() });
         }
         let mut rows: Vec<Due> = keys.iter().filter_map(Due::read).collect();
         // Behind a page of which a newer build knows more, there is another one.
@@ -123,7 +130,7 @@ impl Poll {
                 (_, None) => expire(work, due)?,
             };
         }
-        Ok(Polled { moved, next, problem: None })
+        Ok(Polled { moved, next, ..Polled::default() })
     }
 }
 

@@ -111,7 +111,7 @@ pub(crate) enum Seen {
     Stats(BrokerStats),
     Endpoints(Page<Endpoint>),
     Groups(Page<ConversationGroup>),
-    TransmissionQueue(Vec<TransmissionRow>),
+    TransmissionQueue(Page<TransmissionRow>),
     Transmittable(bool),
     Delayed(Page<DelayedMessage>),
     Next(Option<Instant>),
@@ -187,6 +187,9 @@ impl Driver<'_> {
             View::Groups(service) => groups(self, service.as_deref(), position, extent).await.map(Seen::Groups),
             View::Archive(filter) => select_archive(self, filter, position, extent).await.map(Seen::Rows),
             View::Delayed(filter) => select_delayed(self, filter, position, extent).await.map(Seen::Delayed),
+            View::TransmissionQueue(sender) => {
+                transmission_queue(self, sender.as_deref(), position, extent).await.map(Seen::TransmissionQueue)
+            }
             View::NextDelayed => next_delayed(self).await.map(Seen::Next),
             View::NextDue => next_due(self).await.map(Seen::Next),
             // These read what they need without paging.
@@ -204,9 +207,6 @@ fn look(work: &mut Work<'_>, view: &View) -> Outcome<Seen> {
     match view {
         View::Info(handle) => {
             info(work, handle).map(|found| Seen::Endpoints(Page { rows: found.into_iter().collect(), next: None }))
-        }
-        View::TransmissionQueue(conversation) => {
-            transmission_queue(work, conversation.as_deref()).map(Seen::TransmissionQueue)
         }
         View::Transmittable(routes) => is_transmittable(work, routes).map(Seen::Transmittable),
         View::CountDelayed => work.numbers().map(|numbers| Seen::Count(numbers.delayed)),

@@ -2,13 +2,17 @@
 
 use std::rc::Rc;
 
-use crate::archive::large_bodies;
+use num_traits::ToPrimitive;
+
+use super::{Extent, PAGE_BYTES, PAGE_ROWS, Page};
 use crate::body::Value;
 use crate::clock::Instant;
-use crate::conversation::{Conversation, Side};
+use crate::conversation::{Conversation, Outgoing};
+use crate::driver::Driver;
 use crate::ids::{Role, SideId};
 use crate::message::{self, Class, Run, count, system};
-use crate::stop::Outcome;
+use crate::record::float;
+use crate::stop::{Outcome, Stop};
 use crate::store::StoreName;
 use crate::turn::{HeldTurn, OutgoingTurn};
 use crate::verbs::is_local;
@@ -59,143 +63,176 @@ impl TransmissionRow {
     }
 }
 
+/// The kinds of rows that wait at a side. Its queue is off: messages for it, the far side's Error, and what the broker
+/// itself has to tell it. Or they are its own messages, which wait for their transmission.
+const HELD: u64 = 0;
+const HELD_ERROR: u64 = 1;
+const HELD_OWN: u64 = 2;
+const OUTGOING: u64 = 3;
+const KINDS: u64 = 4;
+
+/// The rows of one kind at one side, as a number that a position can hold.
+fn part(side: SideId, kind: u64) -> f64 {
+    float(side.number() * KINDS + kind)
+}
+
+/// How many rows and bytes a page still takes.
+type Room = (u64, f64);
+
 /// Rows that wait because the queue of their target is off, then those that wait for their transmission.
-pub(crate) fn transmission_queue(work: &mut Work<'_>, conversation: Option<&str>) -> Outcome<Vec<TransmissionRow>> {
-    let wanted = match conversation {
-        Some(handle) => match work.find(handle)? {
-            Some((conversation, role)) => Some(conversation.id_of(role)),
-            None => return Ok(Vec::new()),
-        },
-        None => None,
+///
+/// A position lists the parts that are left, in reverse, and then the next row's number. It is not a key among the
+/// turns, because a turn moves back with each acknowledgement, and its rows would be shown twice.
+pub(super) async fn transmission_queue(
+    driver: &mut Driver<'_>,
+    sender: Option<&str>,
+    position: Option<&[f64]>,
+    extent: Extent,
+) -> Outcome<Page<TransmissionRow>> {
+    let (mut from, mut parts) = match position.and_then(<[f64]>::split_last) {
+        Some((from, parts)) => (from.to_u64().unwrap_or(0), parts.to_vec()),
+        None => (0, driver.look(|work| parts(work, sender)).await?),
     };
-    let is_wanted = |sender: SideId| wanted.is_none_or(|wanted| wanted == sender);
-    let mut rows = Vec::new();
-    // A queue that is not known here yet may hold something back.
-    work.queue(crate::definitions::FIRST_QUEUE)?;
-    let catalog = Rc::clone(&work.catalog);
-    for queue in catalog.queues.values() {
-        for turn in work.read_range(StoreName::Turns, HeldTurn::of_queue(queue.number), None, HeldTurn::read)? {
-            let side = turn.side;
-            let reason = format!("The queue \"{}\" of the target service is off.", queue.name).into();
-            held(work, side, is_wanted, &reason, &mut rows)?;
-            if is_wanted(side) {
-                held_own(work, side, &reason, &mut rows)?;
+    let (mut rows, mut room) = (Vec::new(), (PAGE_ROWS, PAGE_BYTES));
+    while let Some(part) = parts.last().and_then(ToPrimitive::to_u64) {
+        let read = driver.look(|work| read(work, part, from, room)).await?;
+        driver.reads.clear();
+        rows.extend(read.rows);
+        (from, room) = (read.next.unwrap_or(0), read.room);
+        match (read.next, extent) {
+            (None, _) => _ = parts.pop(),
+            (Some(_), Extent::All) => room = (PAGE_ROWS, PAGE_BYTES),
+            (Some(next), Extent::Page) => {
+                parts.push(float(next));
+                return Ok(Page { rows, next: Some(parts) });
             }
         }
     }
-    for turn in work.read_range(StoreName::Turns, OutgoingTurn::all(), None, OutgoingTurn::read)? {
-        let side = turn.side;
-        if is_wanted(side) {
-            outgoing(work, side, &mut rows)?;
+    Ok(Page { rows, next: None })
+}
+
+/// The parts that may have rows, the last one first.
+fn parts(work: &mut Work<'_>, sender: Option<&str>) -> Outcome<Vec<f64>> {
+    // A queue that is not known here yet may hold something back.
+    work.queue(crate::definitions::FIRST_QUEUE)?;
+    if let Some(handle) = sender {
+        let Some((conversation, role)) = work.find(handle)? else { return Ok(Vec::new()) };
+        let (own, far) = (conversation.id_of(role), conversation.id_of(partner(&conversation, role)));
+        return Ok(vec![part(own, OUTGOING), part(own, HELD_OWN), part(far, HELD_ERROR), part(far, HELD)]);
+    }
+    let mut parts = Vec::new();
+    for queue in Rc::clone(&work.catalog).queues.values() {
+        for turn in work.read_range(StoreName::Turns, HeldTurn::of_queue(queue.number), None, HeldTurn::read)? {
+            parts.extend((HELD..=HELD_OWN).map(|kind| part(turn.side, kind)));
         }
     }
-    Ok(rows)
+    for turn in work.read_range(StoreName::Turns, OutgoingTurn::all(), None, OutgoingTurn::read)? {
+        parts.push(part(turn.side, OUTGOING));
+    }
+    parts.reverse();
+    Ok(parts)
 }
 
-fn held(
-    work: &mut Work<'_>,
-    id: SideId,
-    is_wanted: impl Fn(SideId) -> bool,
-    reason: &Rc<str>,
-    rows: &mut Vec<TransmissionRow>,
-) -> Outcome<()> {
-    let Some(conversation) = work.conversation(id.conversation)? else { return Ok(()) };
-    let Some(side) = conversation.side(id.role) else { return Ok(()) };
-    // Nobody but the lane itself stands for those who put something into it.
-    let sender = if conversation.lane.is_some() { id.role } else { id.role.other() };
-    if !is_wanted(conversation.id_of(sender)) {
-        return Ok(());
-    }
-    let handle = conversation.handle(id.role);
-    let runs = read_runs(work, id, Class::Received, side.visible_end(), last_run(side.next_expected));
-    let runs = runs.map_err(|stop| stop.about(&handle))?;
-    add(work, &conversation, sender, &runs, side.visible_end(), reason, rows)?;
-    for row in side.system.iter().filter(|row| row.held && !row.own) {
-        let runs = read_runs(work, id, Class::System, row.number, row.number);
-        let runs = runs.map_err(|stop| stop.about(&handle))?;
-        add(work, &conversation, sender, &runs, row.number, reason, rows)?;
-    }
-    Ok(())
+/// Nobody but the lane itself stands for those who put something into it.
+fn partner(conversation: &Conversation, role: Role) -> Role {
+    if conversation.lane.is_some() { role } else { role.other() }
 }
 
-/// What the broker itself has to tell the side is from the side, and to it.
-fn held_own(work: &mut Work<'_>, id: SideId, reason: &Rc<str>, rows: &mut Vec<TransmissionRow>) -> Outcome<()> {
-    let Some(conversation) = work.conversation(id.conversation)? else { return Ok(()) };
-    let Some(side) = conversation.side(id.role) else { return Ok(()) };
-    let first = rows.len();
-    for row in side.system.iter().filter(|row| row.held && row.own) {
-        let runs = read_runs(work, id, Class::System, row.number, row.number)?;
-        add(work, &conversation, id.role, &runs, row.number, reason, rows)?;
-    }
-    rows.iter_mut().skip(first).for_each(|row| row.to_service = Rc::clone(&row.from_service));
-    Ok(())
+/// The rows of a part that fit into a page.
+struct Read {
+    rows: Vec<TransmissionRow>,
+    room: Room,
+    /// The number to go on with; `None`: the part has no more rows.
+    next: Option<u64>,
 }
 
-fn outgoing(work: &mut Work<'_>, id: SideId, rows: &mut Vec<TransmissionRow>) -> Outcome<()> {
-    let Some(conversation) = work.conversation(id.conversation)? else { return Ok(()) };
-    let Some((side, outgoing)) = conversation.side(id.role).and_then(|side| Some((side, side.outgoing.as_ref()?)))
-    else {
-        return Ok(());
+fn read(work: &mut Work<'_>, part: u64, from: u64, room: Room) -> Outcome<Read> {
+    let (id, kind) = (SideId::from_number(part / KINDS), part % KINDS);
+    let mut read = Read { rows: Vec::new(), room, next: None };
+    let Some(conversation) = work.conversation(id.conversation)? else { return Ok(read) };
+    let Some(side) = conversation.side(id.role) else { return Ok(read) };
+    let system = || side.system.iter().filter(|row| row.held && row.own == (kind == HELD_OWN)).map(|row| row.number);
+    let outgoing = side.outgoing.as_ref().filter(|outgoing| kind == OUTGOING && outgoing.turn.is_some());
+    let (class, first, end) = match kind {
+        HELD => (Class::Received, side.visible_end(), side.next_expected),
+        OUTGOING => (Class::Sent, outgoing.map_or(side.next_send, |outgoing| outgoing.acknowledged), side.next_send),
+        _ => (Class::System, system().min().unwrap_or(side.next_system), side.next_system),
     };
-    let reason: Rc<str> = match &*outgoing.reason {
+    let numbers = first.max(from)..end.min(first.max(from) + room.0);
+    read.next = (numbers.end < end).then_some(numbers.end);
+    if numbers.is_empty() {
+        return Ok(read);
+    }
+    let reason = match outgoing {
+        Some(outgoing) => status(work, &conversation, id.role, outgoing)?,
+        None => format!("The queue \"{}\" of the target service is off.", work.queue_of(side.service)?.name).into(),
+    };
+    let sender = if kind < HELD_OWN { partner(&conversation, id.role) } else { id.role };
+    let range = message::keys_between(id, class, numbers.start, numbers.end + count(message::RUN_ROWS));
+    let runs = work.read_range(StoreName::Messages, range, room.0.to_u32(), Run::read);
+    let runs = runs.map_err(|stop| stop.about(&conversation.handle(id.role)))?;
+    let mut is_missing = false;
+    for (run, index) in runs.iter().flat_map(|run| (0..run.count).map(move |index| (run, index))) {
+        let number = run.first() + count(index);
+        if !numbers.contains(&number) || (class == Class::System && !system().any(|held| held == number)) {
+            continue;
+        }
+        if read.room.1 <= 0.0 {
+            read.next = Some(number);
+            break;
+        }
+        read.room = (read.room.0.saturating_sub(1), read.room.1 - run.size_of(index));
+        let mut row = row(&conversation, sender, run, index, &reason);
+        if kind == HELD_OWN {
+            row.to_service = Rc::clone(&row.from_service);
+        }
+        if run.large_between(index, index + 1).next().is_some() {
+            match work.get(StoreName::Bodies, message::key(id, class, number)) {
+                Ok(body) => row.body = body.unwrap_or(row.body),
+                // Those that are missing are read together.
+                Err(Stop::Missing) => is_missing = true,
+                Err(stop) => return Err(stop),
+            }
+        }
+        read.rows.push(row);
+    }
+    if is_missing { Err(Stop::Missing) } else { Ok(read) }
+}
+
+/// Why a side's own messages are still here.
+fn status(work: &mut Work<'_>, conversation: &Conversation, role: Role, outgoing: &Outgoing) -> Outcome<Rc<str>> {
+    Ok(match &*outgoing.reason {
         "" if outgoing.handed > outgoing.acknowledged => "It was handed over, and has not been acknowledged.".into(),
-        "" => match conversation.service(id.role.other()) {
-            service if is_local(work, &conversation)? => {
+        "" => match conversation.service(role.other()) {
+            service if is_local(work, conversation)? => {
                 format!("The service \"{service}\" was defined meanwhile: it comes in.").into()
             }
             service if work.core.transmission.leads_to(service) => "".into(),
             service => format!("There is no service \"{service}\" here and no route to it.").into(),
         },
         reason => reason.into(),
-    };
-    let runs = read_runs(work, id, Class::Sent, outgoing.acknowledged, last_run(side.next_send));
-    let runs = runs.map_err(|stop| stop.about(&conversation.handle(id.role)))?;
-    add(work, &conversation, id.role, &runs, outgoing.acknowledged, &reason, rows)
+    })
 }
 
-/// The last number that the run of a number below `end` can have.
-fn last_run(end: u64) -> u64 {
-    end + count(message::RUN_ROWS)
-}
-
-/// The runs whose last number is from `from` to `to`, both included.
-fn read_runs(work: &mut Work<'_>, id: SideId, class: Class, from: u64, to: u64) -> Outcome<Vec<Run>> {
-    work.read_range(StoreName::Messages, message::keys_between(id, class, from, to), None, Run::read)
-}
-
-fn add(
-    work: &mut Work<'_>,
-    conversation: &Conversation,
-    sender: Role,
-    runs: &[Run],
-    from: u64,
-    reason: &Rc<str>,
-    rows: &mut Vec<TransmissionRow>,
-) -> Outcome<()> {
-    let side: Option<&Side> = conversation.side(sender);
+fn row(conversation: &Conversation, sender: Role, run: &Run, index: usize, reason: &Rc<str>) -> TransmissionRow {
+    let side = conversation.side(sender);
     let outgoing = side.and_then(|side| side.outgoing.as_ref());
     let base = conversation.lane.as_ref().map_or(0, |lane| lane.base);
-    let large = large_bodies(work, runs)?;
-    let places = runs.iter().flat_map(|run| (0..run.count).map(move |index| (run, index, run.first() + count(index))));
-    for (run, index, number) in places.filter(|(.., number)| *number >= from) {
-        let apart = large.iter().find(|(place, _)| *place == (run.class, number));
-        rows.push(TransmissionRow {
-            conversation_handle: conversation.handle(sender),
-            to_service: Rc::clone(conversation.service(sender.other())),
-            to_broker: conversation.far_broker.clone().or_else(|| conversation.to_broker.clone()),
-            from_service: Rc::clone(conversation.service(sender)),
-            contract: Rc::clone(&conversation.contract),
-            enqueue_time: run.times.get(index).copied().unwrap_or_default(),
-            message_sequence_number: (run.sequence + if run.class == Class::System { 0 } else { count(index) })
-                .saturating_sub(base),
-            message_type: run.columns.types.get(index).cloned().unwrap_or_else(|| "".into()),
-            priority: side.map_or(5, |side| side.priority),
-            attempts: outgoing.map_or(0, |outgoing| outgoing.attempts),
-            next_attempt: outgoing.and_then(|outgoing| outgoing.retry_at),
-            transmission_status: Rc::clone(reason),
-            body: apart.map_or_else(|| run.columns.bodies.item(index), |(_, body)| body.clone()),
-            packing: run.columns.packings.item(index).number().unwrap_or(0.0),
-        });
+    TransmissionRow {
+        conversation_handle: conversation.handle(sender),
+        to_service: Rc::clone(conversation.service(sender.other())),
+        to_broker: conversation.far_broker.clone().or_else(|| conversation.to_broker.clone()),
+        from_service: Rc::clone(conversation.service(sender)),
+        contract: Rc::clone(&conversation.contract),
+        enqueue_time: run.times.get(index).copied().unwrap_or_default(),
+        message_sequence_number: (run.sequence + if run.class == Class::System { 0 } else { count(index) })
+            .saturating_sub(base),
+        message_type: run.columns.types.get(index).cloned().unwrap_or_else(|| "".into()),
+        priority: side.map_or(5, |side| side.priority),
+        attempts: outgoing.map_or(0, |outgoing| outgoing.attempts),
+        next_attempt: outgoing.and_then(|outgoing| outgoing.retry_at),
+        transmission_status: Rc::clone(reason),
+        body: run.columns.bodies.item(index),
+        packing: run.columns.packings.item(index).number().unwrap_or(0.0),
     }
-    Ok(())
 }

@@ -300,8 +300,8 @@ impl RawBroker {
 
     /// What waits for its transmission.
     #[wasm_bindgen(js_name = transmissionQueue)]
-    pub fn transmission_queue(&self, filter: JsValue) -> Promise {
-        self.see(Ok(View::TransmissionQueue(convert::text(&filter, "conversation"))), JsValue::NULL, true)
+    pub fn transmission_queue(&self, filter: JsValue, token: JsValue, all: bool) -> Promise {
+        self.see(Ok(View::TransmissionQueue(convert::text(&filter, "conversation"))), token, all)
     }
 
     /// Rows that END copied.

@@ -240,7 +240,7 @@ pub(super) fn seen(view: &View, seen: &Seen) -> JsValue {
             endpoints.rows.first().map_or(JsValue::NULL, |found| endpoint(found).0)
         }
         Seen::Endpoints(endpoints) => page(&endpoints.rows, endpoints.next.as_deref(), endpoint),
-        Seen::TransmissionQueue(rows) => page(rows, None, transmission_row),
+        Seen::TransmissionQueue(queue) => page(&queue.rows, queue.next.as_deref(), transmission_row),
         Seen::Transmittable(is_transmittable) => JsValue::from(*is_transmittable),
         Seen::Delayed(messages) => page(&messages.rows, messages.next.as_deref(), super::shown::delayed),
         Seen::Next(next) => next.map_or(JsValue::NULL, JsValue::from),

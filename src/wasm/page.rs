@@ -18,7 +18,11 @@ impl Page {
     /// Hears what happens to it, as long as the answer lives.
     pub(super) fn listen(self: &Rc<Self>) -> Option<Lifecycle> {
         let (sleeping, back, awake) = (Rc::clone(self), Rc::clone(self), Rc::clone(self));
-        Lifecycle::new(move || sleeping.set(true), move || back.set(false), move || awake.wake())
+        Lifecycle::new(
+            move || sleeping.set(true),
+            move || if back.is_away() { back.set(false) } else { back.wake() },
+            move || awake.wake(),
+        )
     }
 
     /// Whether it was put away, or frozen.

@@ -6,8 +6,29 @@ import { newPage } from "./fixtures/harness.mjs";
 
 const MESSAGES = 10_000;
 
-/** Does what is due, as any page with an open broker. */
-const serve = async (h, pb, name) => { await pb.openBroker(name); };
+/**
+ * Opens the broker under a clock that stands in the past until `start`. A page that is `doomed` commits one dispatch
+ * and keeps the storage transaction of the next one open, so that it dies in the middle of it.
+ */
+const serve = async (h, pb, { name, doomed }) => {
+  let now = 0;
+  const broker = await pb.openBroker(name, { clock: { now: () => now } });
+  h.state.start = () => new Promise((resolve) => {
+    let first;
+    const stall = (store) => { store.count().onsuccess = () => stall(store); };
+    const { put } = IDBObjectStore.prototype;
+    IDBObjectStore.prototype.put = function (...given) {
+      if (doomed && this.name === "messages" && this.transaction !== (first ??= this.transaction)) {
+        this.transaction.commit = () => {};
+        stall(this);
+        resolve();
+      }
+      return put.apply(this, given);
+    };
+    now = Date.now() + 1_000;
+    void broker.poll().then(resolve);
+  });
+};
 
 // P23.
 test("l03, l07: ten thousand messages that are due at once are sent once and in order, however many tabs die over them", { timeout: 120_000 }, async () => {
@@ -19,25 +40,19 @@ test("l03, l07: ten thousand messages that are due at once are sent once and in 
     h.state.ids = await h.state.broker.enqueueMany("kitchen", Array.from({ length: total }, (_, n) => n), { delay: 0 });
   }, { name, total: MESSAGES });
   const sent = () => home.step((h) => h.state.broker.count("kitchen", { status: 1 }));
-  const more = async (than) => {
-    for (;;) {
-      const count = await sent();
-      if (count > than || count === MESSAGES) return count;
-    }
-  };
+  const tabs = [await openTab(), await openTab(), await newPage()];
+  const last = tabs[2];
+  for (const tab of tabs) await tab.step(serve, { name, doomed: tab !== last });
   let before = 0;
-  const counts = [];
-  for (let death = 0; death < 2; death += 1) {
-    const doomed = await openTab();
-    await doomed.step(serve, name);
-    before = await more(before);
+  for (const doomed of tabs.slice(0, 2)) {
+    await doomed.step((h) => h.state.start());
     await crash(doomed);
-    counts.push(await sent());
     await discard(doomed);
+    const count = await sent();
+    assert.ok(before < count && count < MESSAGES, `it died in the middle: ${before} were sent before it, ${count} after`);
+    before = count;
   }
-  const last = await newPage();
-  await last.step(serve, name);
-  console.log(`# sent when the two pages were dead: ${counts.join(" and ")} of ${MESSAGES}`);
+  await last.step((h) => h.state.start());
   await home.step(async (h, _, total) => {
     const { broker, ids } = h.state;
     await h.until(async () => (await broker.count("kitchen", { status: 1 })) === total, "all of them", 60_000);

@@ -2,13 +2,16 @@
 import { inPage } from "./fixtures/harness.mjs";
 
 inPage("l01, l02: a delayed message comes when it is due, on a conversation and into a queue", async (h) => {
-  const broker = await h.openShop();
+  // The clock stands still until both are seen waiting: a loaded machine takes longer than their delays.
+  let stopped = Date.now();
+  const broker = await h.open({ definitions: h.shop(), clock: { now: () => stopped ?? Date.now() } });
   const conversation = await h.dialog(broker);
   const arrivals = h.collect(broker, "message-enqueued");
-  const before = Date.now();
+  const before = stopped;
   const first = await conversation.send("Order", { table: 4 }, { delay: 60, headers: { trace: "t1" } });
   const second = await broker.enqueue("counter", "later", { deliverAt: new Date(before + 80), priority: 7, key: "k" });
   h.equal([await broker.count("kitchen"), await broker.count("counter"), await broker.delayed.count()], [0, 0, 2]);
+  stopped = undefined;
   await h.until(() => arrivals.length === 2);
   h.ok(Date.now() >= before + 80, "not before its time");
   const [order] = await broker.receive("kitchen");
@@ -182,4 +185,21 @@ inPage("l03: hundreds that are due at once go while time passes", async (h) => {
   await broker.enqueueMany("kitchen", Array.from({ length: 1_500 }, (_, n) => n), { delay: 20 });
   await h.until(async () => (await broker.count("kitchen")) === 1_500);
   h.equal(h.bodies(await broker.receive("kitchen")), Array.from({ length: 1_500 }, (_, n) => n));
+});
+
+inPage("l08: visibilitychange, pageshow, online and resume each poll at once", async (h) => {
+  let now = Date.now();
+  let sleeps = 0;
+  // Only the poller's shortest sleep ever ends, so nothing but an event makes it look.
+  const sleep = (ms) => new Promise((resolve) => { if (ms <= 10) resolve(); else sleeps += 1; });
+  const broker = await h.open({ definitions: h.shop(), clock: { now: () => now, sleep } });
+  for (const [target, type] of [[document, "visibilitychange"], [window, "pageshow"], [window, "online"], [document, "resume"]]) {
+    sleeps = 0;
+    await broker.enqueue("kitchen", type, { delay: 30_000 });
+    await h.until(() => sleeps > 0, "the poller's sleep");
+    now += 30_000;
+    target.dispatchEvent(new Event(type));
+    await h.until(async () => (await broker.count("kitchen")) === 1, `the message after ${type}`);
+    h.equal(h.bodies(await broker.receive("kitchen")), [type]);
+  }
 });

@@ -165,3 +165,14 @@ inPage("online tries what has failed at once", async (h) => {
   await h.until(async () => (await broker.stats()).transmissionQueued === 0);
   h.equal(calls, 2);
 });
+
+inPage("iterating over the transmission queue reads it a page at a time", async (h) => {
+  const broker = await h.open({ definitions: h.shop() });
+  const conversation = await broker.beginDialog({ from: "Counter", to: "Nowhere" });
+  await conversation.sendMany(Array.from({ length: 600 }, (_, body) => ({ messageType: "DEFAULT", body })));
+  const seen = [];
+  for await (const { messageSequenceNumber } of broker.transmissionQueue()) {
+    if (seen.push(messageSequenceNumber) === 300) await broker.endConversation(conversation, { cleanup: true });
+  }
+  h.equal(seen, Array.from({ length: 512 }, (_, n) => n), "the third page was gone before it was read");
+});

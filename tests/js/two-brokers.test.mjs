@@ -51,3 +51,21 @@ inPage("exactly once and in order over a wire that loses, repeats, delays and re
   for (const { conversationId } of conversations) h.equal([got.get(conversationId), back.get(conversationId)], [numbers, numbers]);
   h.ok(wire.lost > 0 && wire.repeated > 0 && wire.reordered > 0, JSON.stringify(wire));
 });
+
+inPage("a body that is too large for the far broker fails the conversation on both sides", async (h, pb) => {
+  const definitions = (service) => ({ queues: { inbox: {} }, services: { [service]: { queue: "inbox", contracts: ["DEFAULT"] } } });
+  const [shop, bank] = [await h.open({ definitions: definitions("Shop") }), await h.open({ definitions: definitions("Bank") })];
+  const wire = h.pair();
+  await shop.route({ service: "*", transport: wire.left });
+  await bank.route({ service: "*", transport: wire.right });
+  const conversation = await shop.beginDialog({ from: "Shop", to: "Bank" });
+  await conversation.send("DEFAULT", "small");
+  const [first] = await bank.receive("inbox", { timeout: 20_000 });
+  await bank.send(first, "DEFAULT", "x".repeat(4_200_000));
+  for (const broker of [bank, shop]) {
+    const [error] = await broker.receive("inbox", { timeout: 20_000 });
+    h.equal([error?.messageTypeName, error?.body.code], [pb.SystemMessage.Error, -9615]);
+    h.match(error.body.description, /too large/);
+  }
+  await h.until(async () => (await bank.stats()).transmissionQueued === 0);
+});

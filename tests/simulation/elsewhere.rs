@@ -13,6 +13,7 @@ use crate::executor::TabId;
 use crate::journal::Journal;
 use crate::sabotage::{Sabotage, Saboteur};
 use crate::time::Time;
+use crate::waiting::LONGEST;
 
 mod tab;
 
@@ -49,6 +50,8 @@ struct Row {
     message: DelayedMessage,
     order: u64,
     held_until: Option<f64>,
+    /// For how long it has been due and free to be fetched while nothing was wrong.
+    waited: f64,
 }
 
 /// What all tabs have of it.
@@ -63,6 +66,8 @@ pub(crate) struct Shelf {
     /// One call in so many goes wrong. 0: none.
     rate: Cell<usize>,
     sick: usize,
+    /// When the last call that went wrong is over for its caller.
+    troubled_until: Cell<f64>,
     /// What it has refused for good, and will ever refuse.
     refused: RefCell<BTreeSet<Rc<str>>>,
     /// What it had, to be given again.
@@ -91,6 +96,7 @@ impl Shelf {
             stored: Cell::new(0),
             rate: Cell::new(sick),
             sick,
+            troubled_until: Cell::new(0.0),
             refused: RefCell::default(),
             had: RefCell::default(),
             lingering: RefCell::default(),
@@ -126,6 +132,21 @@ impl Shelf {
         let rows = self.rows.borrow();
         let due = rows.iter().filter(|row| row.message.time <= at);
         due.map(|row| Rc::clone(&row.message.message_id)).collect()
+    }
+
+    /// A fault: lateness counts from here.
+    pub(crate) fn excuse(&self) {
+        self.rows.borrow_mut().iter_mut().for_each(|row| row.waited = 0.0);
+    }
+
+    /// Time passes, with the wall clock so far ahead. Gives what has waited for longer than a poller sleeps.
+    pub(crate) fn pass(&self, from: f64, to: f64, ahead: f64) -> Option<Rc<str>> {
+        let (mut rows, from) = (self.rows.borrow_mut(), from.max(self.troubled_until.get()));
+        for row in rows.iter_mut() {
+            let since = from.max(row.message.time - ahead).max(row.held_until.unwrap_or(from));
+            row.waited += (to - since).max(0.0);
+        }
+        rows.iter().find(|row| row.waited > LONGEST).map(|row| Rc::clone(&row.message.message_id))
     }
 
     pub(crate) fn refused(&self) -> BTreeSet<Rc<str>> {
@@ -169,7 +190,7 @@ impl Shelf {
             return false;
         }
         self.stored.set(self.stored.get() + 1);
-        rows.push(Row { message, order: self.stored.get(), held_until: None });
+        rows.push(Row { message, order: self.stored.get(), held_until: None, waited: 0.0 });
         true
     }
 
@@ -180,7 +201,7 @@ impl Shelf {
         }
         let late = chance.pick(&[5.0, 800.0, 20_000.0, 59_000.0, 61_000.0])?;
         let linger = chance.pick(&[100.0, 30_000.0, 90_000.0, 300_000.0])?;
-        Some(match chance.below(18) {
+        let trouble = match chance.below(18) {
             0..=3 => Trouble::Fails,
             4..=6 => Trouble::AnswerIsLost,
             7 => Trouble::Hangs,
@@ -189,7 +210,16 @@ impl Shelf {
             12 if method == "store" => Trouble::Lingers(linger),
             13 if method == "store" && chance.one_in(3) => Trouble::Refuses,
             _ => Trouble::Lies,
-        })
+        };
+        let lasts = match trouble {
+            Trouble::Hangs | Trouble::IsSilent => tab::LIMIT,
+            // Once on the way there, and once on the way back.
+            Trouble::IsLate(ms) => (2.0 * ms).min(tab::LIMIT),
+            _ => 0.0,
+        };
+        self.troubled_until.set(self.troubled_until.get().max(self.time.now() + lasts));
+        self.excuse();
+        Some(trouble)
     }
 
     fn row<T>(&self, id: &str, work: impl FnOnce(&mut Row) -> T) -> Option<T> {

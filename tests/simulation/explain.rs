@@ -105,6 +105,11 @@ impl<'a> Search<'a> {
             path.model.sweep(self.names);
             return self.go(index + 1, path);
         }
+        // What the store has not refused changes nothing here. Trying it both before and after a delivery would double
+        // the search at each such commit.
+        while event.wrote && event.withdraws.get(path.refused).is_some_and(|id| !self.names.refused.contains(id)) {
+            path.refused += 1;
+        }
         let delivers = event.wrote && path.delivered < event.deliveries();
         if delivers {
             let mut delivered = Path { delivered: path.delivered + 1, ..path.clone() };
@@ -121,7 +126,7 @@ impl<'a> Search<'a> {
         if let Some(id) = event.withdraws.get(path.refused).filter(|_| event.wrote) {
             // By whoever cancels it, or because the store does not take it.
             let mut refused = Path { refused: path.refused + 1, ..path.clone() };
-            if self.names.refused.contains(id) && refused.model.refuse_for_good(self.names, id) {
+            if refused.model.refuse_for_good(self.names, id) {
                 self.go(index, refused);
             }
             path.refused += 1;

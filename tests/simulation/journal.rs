@@ -212,7 +212,7 @@ impl Session for JournalSession {
         if is_event {
             // It has happened now, whether or not anybody lives to hear of it.
             let now = live.0.clock.now();
-            let delivers = live.0.waiting.change(tab, now, delayed.take());
+            let delivers = live.0.waiting.change(delayed.take());
             let of_fate = |wanted| {
                 gone.borrow()
                     .iter()

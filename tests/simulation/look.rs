@@ -134,7 +134,7 @@ pub(crate) fn look(origin: &Origin, store: &MemoryStore) -> Result<Look, Violati
             rows.push(seen::rows_seen(&messages));
             all.extend(messages);
         }
-        let transmission = broker.transmission_queue(None).await.map_err(failed)?;
+        let transmission = broker.transmission_queue(None, None, Extent::All).await.map_err(failed)?.rows;
         let mut delayed = broker.delayed(&DelayedFilter::default(), None, Extent::All).await.map_err(failed)?.rows;
         let count = broker.count_delayed().await.map_err(failed)?;
         if origin.shelf.is_some() {

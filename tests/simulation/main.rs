@@ -231,3 +231,14 @@ fn a_dispatch_that_is_not_remembered_is_noticed() {
 fn a_cancel_that_is_not_remembered_is_noticed() {
     assert!(is_found(Sabotage::Mute, Mix::Elsewhere, Kind::Revived));
 }
+
+#[test]
+fn a_poller_that_oversleeps_is_noticed_among_storage_faults() {
+    for (mix, text) in [(Mix::Later, "overdue in the built-in store"), (Mix::Elsewhere, "overdue in the custom store")]
+    {
+        let mut seeds = (1u64..).filter(|seed| Mix::of(*seed) == mix && !seed.is_multiple_of(3)).take(SABOTAGED);
+        let is_late =
+            |seed| run(seed, Some(Sabotage::Oversleep), false).is_err_and(|found| found.text.starts_with(text));
+        assert!(seeds.any(is_late), "{text}");
+    }
+}

@@ -156,7 +156,9 @@ impl Origin {
         let is_elsewhere = Mix::of(seed) == Mix::Elsewhere;
         Self {
             shelf: is_elsewhere.then(|| Shelf::new(seed, &time, &journal, saboteur.clone(), is_told)),
-            has_jumps: is_elsewhere && sabotage.is_none() && (seed / 8).is_multiple_of(4),
+            has_jumps: (is_elsewhere || Mix::of(seed) == Mix::Later)
+                && sabotage.is_none()
+                && (seed / 8).is_multiple_of(4),
             chance: RefCell::new(Chance(seed)),
             journal,
             clock,

@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use futures_util::FutureExt;
-use pocket_broker::clock::{Clock, Pulse, Timer};
+use pocket_broker::clock::{Pulse, Timer};
 use pocket_broker::definitions::{Definitions, QueueOptions};
 use pocket_broker::store::{FaultStore, Faults, MemoryStore, Store};
 use pocket_broker::{Broker, DelayedSettings, Host, Locks, Sharing};
@@ -22,9 +22,10 @@ use crate::look::{Look, look};
 use crate::model::Model;
 use crate::origin::{Kind, Origin, Violation, post};
 use crate::sabotage::Sabotage;
-use crate::time::TabTimer;
+use crate::time::{SlowTimer, TabTimer};
 
 mod finish;
+mod lateness;
 mod rest;
 mod storm;
 
@@ -54,8 +55,9 @@ pub(super) struct Tab {
     is_hidden: Rc<Cell<bool>>,
     /// It waits for an answer that will never come.
     is_doomed: bool,
-    /// What was stored before, it has been told of. `None`: it is not open.
-    knows_until: Rc<Cell<Option<f64>>>,
+    is_open: Rc<Cell<bool>>,
+    /// How many faults were still to come when time last passed, plus those planned since.
+    planned: Cell<usize>,
 }
 
 pub(crate) struct Run {
@@ -143,12 +145,12 @@ impl Run {
     fn open_tab(&mut self) {
         let tab = self.new_tab();
         let (origin, id, broker) = (Rc::clone(&self.origin), tab.id, Rc::clone(&tab.broker));
-        let knows_until = Rc::clone(&tab.knows_until);
+        let is_open = Rc::clone(&tab.is_open);
         let host = self.host_of(&tab);
         self.tabs.push(tab);
         let boot = async move {
-            let (opened, since) = open(&origin, id, host).await;
-            knows_until.set(Some(since));
+            let opened = open(&origin, id, host).await;
+            is_open.set(true);
             broker.replace(Some(Rc::clone(&opened)));
             for _ in 0..ACTORS {
                 let actor = Actor { origin: Rc::clone(&origin), tab: id, broker: Rc::clone(&opened) };
@@ -172,7 +174,8 @@ impl Run {
             is_away: false,
             is_hidden: Rc::default(),
             is_doomed: false,
-            knows_until: Rc::default(),
+            is_open: Rc::default(),
+            planned: Cell::new(0),
         }
     }
 
@@ -194,11 +197,12 @@ impl Run {
         };
         let (tasks, postman) = (Rc::clone(&origin.tasks), Rc::clone(&origin));
         let is_hidden = Rc::clone(&tab.is_hidden);
+        let timer = TabTimer { time: Rc::clone(&origin.time), tab: id };
         Host {
             name: "shop".into(),
             store: Rc::new(FaultStore::new(Rc::new(journaled), tab.faults.clone())),
             clock: Rc::<crate::time::Wall>::clone(&origin.clock),
-            timer: Rc::new(TabTimer { time: Rc::clone(&origin.time), tab: id }),
+            timer: if origin.breaks(Sabotage::Oversleep) { Rc::new(SlowTimer(timer)) } else { Rc::new(timer) },
             ids: ids(id.wrapping_mul(977).wrapping_add(self.origin.below(1 << 30) as u64)),
             sharing: match self.sharing {
                 Shared::Nothing => Sharing::Alone,
@@ -354,12 +358,11 @@ impl Run {
     }
 }
 
-/// Opens a broker, however often it takes. Gives when the attempt that succeeded has begun.
-async fn open(origin: &Rc<Origin>, tab: TabId, host: Host) -> (Rc<Broker>, f64) {
+/// Opens a broker, however often it takes.
+async fn open(origin: &Rc<Origin>, tab: TabId, host: Host) -> Rc<Broker> {
     loop {
-        let since = origin.time.now();
         match Broker::open(host.clone()).await {
-            Ok(broker) => return (Rc::new(broker), since),
+            Ok(broker) => return Rc::new(broker),
             Err(_) => TabTimer { time: Rc::clone(&origin.time), tab }.sleep(100.0).await,
         }
     }

@@ -55,6 +55,8 @@ pub(crate) enum Sabotage {
     Amnesia,
     /// What is cancelled is not remembered.
     Mute,
+    /// Long sleeps of the pollers take a minute too long.
+    Oversleep,
 }
 
 impl Sabotage {
@@ -65,7 +67,7 @@ impl Sabotage {
 
     /// There is so seldom a chance for it that none is left out.
     fn is_rare(self) -> bool {
-        matches!(self, Self::Forgetful | Self::Grave | Self::Walk | Self::Idle)
+        matches!(self, Self::Forgetful | Self::Grave | Self::Walk | Self::Idle | Self::Oversleep)
     }
 }
 

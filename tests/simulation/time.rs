@@ -91,3 +91,12 @@ impl Timer for TabTimer {
         woken.map(drop).boxed_local()
     }
 }
+
+/// A timer whose long sleeps take a minute too long.
+pub(crate) struct SlowTimer(pub(crate) TabTimer);
+
+impl Timer for SlowTimer {
+    fn sleep(&self, ms: f64) -> LocalBoxFuture<'static, ()> {
+        self.0.sleep(if ms >= 20_000.0 { ms + 61_000.0 } else { ms })
+    }
+}

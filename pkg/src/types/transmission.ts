@@ -85,6 +85,7 @@ export type SendResult =
     /**
      * "error-queue": the message moves there, and the conversation goes on. "end": an Error message with this code on the conversation, at both ends.
      * Default: "end" for a transport that listens, since a broker at its other end would wait for the number that is missing; "error-queue" for others.
+     * Once a far broker has identified itself (`fromBroker`), "error-queue" fails the conversation, too.
      */
     then?: "error-queue" | "end";
     /** Becomes the header `HttpStatus` of the message in the error queue. */

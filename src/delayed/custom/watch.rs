@@ -26,7 +26,8 @@ pub(super) async fn run(core: Weak<Core>) {
         if !this.stored.role.is_held() {
             let (bell, rung) = oneshot::channel();
             this.stored.bell.replace(Some(bell));
-            lead(this, |core| Some(Rc::clone(&core.stored.role)), rung).await;
+            let role = Rc::clone(&this.stored.role);
+            lead(this, role, rung).await;
             continue;
         }
         drop(this);

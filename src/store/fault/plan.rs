@@ -87,6 +87,11 @@ impl Faults {
         self.0.borrow_mut().planned.push((operation, nth, fault));
     }
 
+    /// How many faults have not happened yet.
+    pub fn planned(&self) -> usize {
+        self.0.borrow().planned.len()
+    }
+
     /// Drops all faults that have not happened yet.
     pub fn clear(&self) {
         self.0.borrow_mut().planned.clear();

@@ -418,7 +418,11 @@ impl Shop {
     }
 
     pub(crate) async fn transmission(&self) -> Vec<TransmissionRow> {
-        self.broker.transmission_queue(None).await.expect("the transmission queue can be looked at")
+        self.broker
+            .transmission_queue(None, None, Extent::All)
+            .await
+            .expect("the transmission queue can be looked at")
+            .rows
     }
 
     /// The rows of the transmission queue, each as "type number body".

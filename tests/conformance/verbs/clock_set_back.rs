@@ -13,6 +13,7 @@ use super::poller::{settle, until_ready, until_sleeping};
 use super::recoverability::failure;
 
 mount! {
+    l19_a_retry_behind_many_due_rows_is_found,
     l19_a_message_that_had_to_wait_is_tried_at_once,
     l19_a_retry_is_due_at_once,
     l19_a_wait_of_the_applications_own_length,
@@ -143,9 +144,8 @@ async fn l19_a_tab_that_is_opened_afterwards_sees_it(shop: &Shop) {
     let tab = shop.another_tab().await;
     until_sleeping(shop, &[10.0]).await;
     shop.timer().fire();
-    let is_ready = async || tab.queues().await.expect("they can be looked at").iter().any(|queue| queue.ready == 1);
     for _ in 0..1_000 {
-        if is_ready().await && shop.timer().sleeping() == 0 {
+        if tab.next_due().await.expect("it can be read").is_none() && shop.timer().sleeping() == 0 {
             break;
         }
         shop.timer().fire();
@@ -166,4 +166,16 @@ async fn l19_what_waited_for_a_service_comes_in(shop: &Shop) {
     shop.clock().advance(-HOURS);
     assert_eq!(shop.pass(0.0).await, 1);
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1"]);
+}
+
+async fn l19_a_retry_behind_many_due_rows_is_found(shop: &Shop) {
+    let expiring = || pocket_broker::BeginDialog { lifetime: Some(5_000.0), ..dialog_of("Counter", "Kitchen") };
+    let begun = futures_util::future::try_join_all((0..1_030).map(|_| shop.broker.begin_dialog(expiring()))).await;
+    begun.expect("they can be begun");
+    shop.order("m1").await;
+    fails(shop, FailureKind::Ordinary).await.expect("there is one");
+    assert_eq!(shop.records_in(StoreName::Due).await, 1_031);
+    shop.pass(-HOURS).await;
+    assert_eq!(shop.records_in(StoreName::Due).await, 1_030);
+    assert!(fails(shop, FailureKind::Ordinary).await.is_some());
 }

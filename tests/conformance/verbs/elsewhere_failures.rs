@@ -161,6 +161,7 @@ async fn l09_a_dispatch_that_fails_is_tried_so_many_times(shop: &Shop) {
     }
 }
 
+/// p46.
 async fn l09_it_is_put_off_later_each_time_and_holds_up_no_other(shop: &Shop) {
     let (tab, elsewhere) = open(shop, retries(9)).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;

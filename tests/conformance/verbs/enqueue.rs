@@ -197,7 +197,12 @@ async fn d12_what_is_enqueued_to_a_queue_that_is_off_waits(shop: &Shop) {
     let row = shop.transmission().await.remove(0);
     assert_eq!((&*row.to_service, &*row.from_service), ("kitchen", "kitchen"));
     assert!(row.transmission_status.contains("kitchen"), "{}", row.transmission_status);
-    let own = shop.broker.transmission_queue(Some(&row.conversation_handle)).await.expect("it can be looked at");
+    let own = shop
+        .broker
+        .transmission_queue(Some(&row.conversation_handle), None, pocket_broker::Extent::All)
+        .await
+        .expect("it can be looked at")
+        .rows;
     assert_eq!(own.len(), 2, "found by the lane's handle");
 
     shop.switch("kitchen", Status::On).await;

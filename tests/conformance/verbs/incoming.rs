@@ -167,6 +167,7 @@ async fn d30_a_service_that_is_not_here_is_refused(shop: &Shop) {
 }
 
 /// And so does one that is not in the contract.
+/// b28.
 async fn d10_a_body_that_is_not_valid_ends_it_on_both_sides(shop: &Shop) {
     type Make = fn(&Far) -> Made;
     let cases: [(Make, i32); 3] = [

@@ -98,6 +98,9 @@ async fn d37_a_target_stays_and_has_failed(shop: &Shop) {
     assert_eq!(shop.state(&handle).await, "ER");
     assert_eq!(shop.receive("kitchen").await, ["0 Error 0 -9686"]);
     shop.assert_sound().await;
+    let wire = super::transmission::wire(shop, "Desk");
+    super::super::support::elsewhere::settle().await;
+    assert_eq!(wire.calls(), [[format!("Error {} -9686", 1u64 << 48)]], "the far side is told");
     shop.end(&handle).await;
     assert_eq!(shop.state(&handle).await, "CD");
     assert_eq!(deliver_one(shop, far.message(0, "Order", "soup")).await, "repeated, 0");

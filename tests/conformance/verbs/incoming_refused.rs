@@ -77,7 +77,8 @@ async fn d30_what_is_no_envelope_is_refused_by_name(shop: &Shop) {
     }
     for (made, reason) in &cases {
         let delivery = deliver_one(shop, made.clone()).await;
-        assert!(delivery.starts_with(&format!("refused: {reason}")), "{reason}: {delivery}");
+        let reply = if *reason == "too large" { " with -9615" } else { "" };
+        assert!(delivery.starts_with(&format!("refused{reply}: {reason}")), "{reason}: {delivery}");
     }
     for fields in
         [Value::null(), Value::undefined(), "x".into(), 7u32.into(), Value::list(vec![]), Value::from_bytes(&[1])]

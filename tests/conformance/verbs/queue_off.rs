@@ -75,7 +75,14 @@ async fn the_transmission_queue_is_filtered(shop: &Shop) {
     let (first, second) = (shop.order("a").await, shop.order("b").await);
     let of = |handle: &str| {
         let handle = handle.to_owned();
-        async move { shop.broker.transmission_queue(Some(&handle)).await.expect("it can be looked at").len() }
+        async move {
+            shop.broker
+                .transmission_queue(Some(&handle), None, pocket_broker::Extent::All)
+                .await
+                .expect("it can be looked at")
+                .rows
+                .len()
+        }
     };
     assert_eq!((of(&first.initiator).await, of(&second.initiator).await), (1, 1));
     assert_eq!((of(&first.target).await, of("x").await), (0, 0), "by sender");

@@ -34,7 +34,15 @@ async fn b92_rows_wait_and_say_why(shop: &Shop) {
     assert_eq!(shop.outside().await[..2], ["Order 0 m1", "Note 1 m2"]);
     assert_eq!((&*rows[0].to_service, &rows[0].to_broker, &*rows[0].from_service), ("Elsewhere", &None, "Counter"));
     assert!(rows[0].transmission_status.contains("Elsewhere"), "{}", rows[0].transmission_status);
-    assert_eq!(shop.broker.transmission_queue(Some(&handle)).await.expect("it can be looked at").len(), 302);
+    assert_eq!(
+        shop.broker
+            .transmission_queue(Some(&handle), None, pocket_broker::Extent::All)
+            .await
+            .expect("it can be looked at")
+            .rows
+            .len(),
+        302
+    );
     let end = shop.info(&handle).await.expect("it is there");
     assert_eq!((end.send_sequence, end.far_broker_instance), (302, None));
     assert_eq!(shop.endpoints(Default::default()).await.len(), 1);

@@ -27,7 +27,7 @@ async fn all_of(broker: &Broker) -> Vec<String> {
         let state = broker.get_group_state(&end.conversation_group_id).await.expect("its group is there");
         all.push(format!("{end:?} {:?}", state.and_then(|state| state.value.value().text())));
     }
-    let waiting = broker.transmission_queue(None).await.expect("it can be looked at");
+    let waiting = broker.transmission_queue(None, None, Extent::All).await.expect("it can be looked at").rows;
     all.extend(waiting.iter().map(|row| format!("{row:?}")));
     all
 }

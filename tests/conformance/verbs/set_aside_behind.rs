@@ -79,7 +79,7 @@ async fn d37_while_the_queue_is_off_it_stays(shop: &Shop) {
     let dialog = shop.order("m0").await;
     shop.send(&dialog.initiator, "Note", "m1").await;
     break_record(shop, StoreName::Messages, 0).await;
-    refused(shop.broker.transmission_queue(None).await, ErrorCode::StorageCorrupt);
+    refused(shop.broker.transmission_queue(None, None, Extent::All).await, ErrorCode::StorageCorrupt);
     assert_eq!(failed(shop).await.len(), 0, "it is in no queue");
     shop.switch("kitchen", Status::On).await;
     assert_eq!(shop.receive("kitchen").await, ["0 Note 1 m1"]);

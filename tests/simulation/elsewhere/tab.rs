@@ -15,7 +15,7 @@ use crate::sabotage::Sabotage;
 use crate::time::TabTimer;
 
 /// After so many milliseconds nobody waits for an answer.
-const LIMIT: f64 = 60_000.0;
+pub(super) const LIMIT: f64 = 60_000.0;
 
 pub(super) struct TabShelf {
     pub(super) shelf: Rc<Shelf>,

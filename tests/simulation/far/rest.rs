@@ -162,9 +162,9 @@ async fn look(world: Rc<World>, tab: Rc<Tab>) {
             world.report(Kind::Hangs, format!("the error queue of {}: {error:?}", tab.place));
         }
         let ends = broker.conversations(&EndpointFilter::default(), None, Extent::All).await;
-        let outside = broker.transmission_queue(None).await;
+        let outside = broker.transmission_queue(None, None, Extent::All).await;
         let (Ok(ends), Ok(outside)) = (ends, outside) else { return };
-        let outside = outside.iter().map(|row| {
+        let outside = outside.rows.iter().map(|row| {
             let (number, status) = (row.message_sequence_number, &row.transmission_status);
             format!("{number} {} of {}: {status}", row.message_type, row.conversation_handle)
         });

@@ -197,7 +197,12 @@ impl Run {
             clock: Rc::clone(&clock),
             timer: Rc::<TabTimer>::clone(&timer),
             ids: ids(id.wrapping_mul(977).wrapping_add(world.below(1 << 30) as u64)),
-            sharing: Sharing::Locks(Rc::new(world.places[place].locks.of_tab(id))),
+            // Every third broker is served by plain http.
+            sharing: if place % 3 == 2 {
+                Sharing::Leases
+            } else {
+                Sharing::Locks(Rc::new(world.places[place].locks.of_tab(id)))
+            },
             delayed: DelayedSettings { number_of_retries: u64::from(u32::MAX), ..DelayedSettings::default() },
             delayed_store: None,
             is_hidden: Rc::new(|| false),

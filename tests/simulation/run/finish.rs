@@ -20,17 +20,18 @@ impl Run {
         self.origin.shelf.iter().for_each(|shelf| shelf.heal());
         if self.origin.has_jumps {
             self.origin.clock.set(600_000.0);
+            self.excuse();
         }
         let tab = self.new_tab();
         let (origin, id, host) = (Rc::clone(&self.origin), tab.id, self.host_of(&tab));
         self.is_at_rest = self.origin.shelf.is_some();
         let is_done = Rc::new(Cell::new(false));
         let done = Rc::clone(&is_done);
-        let knows_until = Rc::clone(&tab.knows_until);
+        let is_open = Rc::clone(&tab.is_open);
         self.tabs.push(tab);
         let work = async move {
-            let (broker, since) = open(&origin, id, host).await;
-            knows_until.set(Some(since));
+            let broker = open(&origin, id, host).await;
+            is_open.set(true);
             let actor = Actor { origin, tab: id, broker: Rc::clone(&broker) };
             actor.do_the_rest().await;
             broker.close().await;
@@ -61,6 +62,7 @@ impl Run {
     fn close_tabs(&mut self) -> Result<(), Violation> {
         for tab in &self.tabs {
             let Some(broker) = tab.broker.take() else { continue };
+            tab.is_open.set(false);
             // Its transactions are rolled back without being asked.
             self.origin.readers.crash(tab.id);
             self.origin.tasks.spawn(tab.id, async move { broker.close().await }.boxed_local());
