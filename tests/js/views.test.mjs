@@ -190,3 +190,25 @@ inPage("ten thousand rows of a hundred conversations: select, count, first and l
   const perConversation = Map.groupBy ? Map.groupBy(rows, (row) => row.conversationId) : rows.reduce((map, row) => map.set(row.conversationId, [...(map.get(row.conversationId) ?? []), row]), new Map());
   h.equal([perConversation.size, [...perConversation.values()].every((list) => list.every((row, n) => row.body.n === n))], [100, true]);
 });
+
+inPage("the transmission queue comes in pages, across queues and conversations and within them", async (h) => {
+  const broker = await h.open({ definitions: { queues: { b: { status: "off" }, a: {} }, services: { Near: { queue: "a" } } } });
+  await broker.define({ queues: { c: { status: "off" } } });
+  let count = 0;
+  const numbers = (length) => Array.from({ length }, () => count++);
+  await broker.enqueueMany("b", numbers(2500));
+  await broker.enqueueMany("c", numbers(300));
+  await Promise.all(numbers(300).map((n) => broker.enqueue("c", n, { key: String(n) })));
+  const far = await broker.beginDialog({ from: "Near", to: "Far" });
+  for (const n of numbers(20)) await far.send("DEFAULT", n);
+  await far.sendMany(numbers(600).map((body) => ({ body })));
+
+  const paged = [];
+  for await (const { body } of broker.transmissionQueue()) {
+    // Only a later page can show this one.
+    if (paged.push(body) === 1) await far.send("DEFAULT", count++);
+  }
+  h.equal(paged.toSorted((one, other) => one - other), Array.from({ length: count }, (_, n) => n));
+  h.equal(paged, h.bodies(await broker.transmissionQueue().toArray()));
+  h.equal(h.bodies(await broker.transmissionQueue({ conversation: far }).toArray()), paged.slice(-621));
+});
