@@ -5,7 +5,7 @@ SHELL := /bin/bash
 MAKEFLAGS += --no-builtin-rules --no-print-directory
 .DELETE_ON_ERROR:
 .DEFAULT_GOAL := help
-.PHONY: help demo test build test-native test-browser test-js test-packaging simulate bench lint size clean
+.PHONY: help demo test build test-native test-browser test-js test-packaging publish-check simulate bench lint size clean
 
 CARGO_BIN := $(or $(CARGO_HOME),$(HOME)/.cargo)/bin
 export PATH := $(CARGO_BIN):$(PATH)
@@ -79,9 +79,13 @@ test-js: build ## the packed package in Chromium, Firefox and WebKit, or in BROW
 	node tests/js/support/run.mjs $(or $(BROWSER),chromium firefox webkit)
 
 test-packaging: build ## the tarball in fresh projects (bundlers, workers, CSP) and the examples, in Chromium (FILES=name narrows it down)
-	@.ci/tools npm-js npm-packaging chromium
+	@.ci/tools npm-js npm-packaging chromium wasm-target wasm-bindgen
 	node --test --test-concurrency=1 --test-timeout=600000 --test-reporter=spec --test-reporter-destination=stdout \
 		--test-reporter=./tests/packaging/support/count.mjs --test-reporter-destination=stdout tests/packaging/*$(FILES)*.test.mjs
+
+publish-check: build ## check what would go to npm and crates.io; uploads nothing
+	@.ci/tools npm-packaging wasm-target
+	node --test --test-reporter=spec tests/packaging/publish.check.mjs
 
 bench: build ## speed, as ratios to bare IndexedDB or to less of the same
 	@.ci/tools npm-js chromium firefox-alone
@@ -89,9 +93,9 @@ bench: build ## speed, as ratios to bare IndexedDB or to less of the same
 
 lint: build ## formatting, clippy and rustdoc (native and wasm32), TypeScript and its docs, warnings denied
 	@.ci/tools rustfmt-clippy npm-js
-	cargo fmt --check
+	cargo fmt --all --check
 	cargo clippy --all-targets -- -D warnings
-	cargo clippy --all-targets --target $(WASM32) -- -D warnings
+	cargo clippy --workspace --all-targets --target $(WASM32) -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps
 	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --target $(WASM32)
 	npm --prefix pkg run --silent check

@@ -108,7 +108,7 @@ impl Broker {
         self.core.catalog().queues.get(queue).map(|known| known.body)
     }
 
-    /// Hears what commits touch, here and in other contexts, until the broker is closed.
+    /// Hears what the commits of this context touch, until the broker is closed. `BrowserBroker::on_change` covers other tabs too.
     pub fn listen(&self, listener: Listener) {
         self.listeners.borrow_mut().push(self.core.listen(listener));
     }

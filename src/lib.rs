@@ -1,6 +1,9 @@
 //! pocket-broker: queues, services, contracts and conversations for the browser, on IndexedDB.
 //!
-//! Applications use the npm package of the same name. This crate is what is inside: the rules of SQL Server's Service Broker in plain Rust,
+//! JavaScript applications use the npm package of the same name. A Rust application in the browser starts with
+//! `BrowserBroker::open("shop").await?` (wasm32 only).
+//!
+//! The crate has the rules of SQL Server's Service Broker in plain Rust,
 //! ports for what they need, and adapters for the browser. The rules know no browser, so they run natively as well, where they are tested.
 //!
 //! # The words
@@ -176,3 +179,6 @@ pub use views::{
     BrokerStats, ConversationGroup, DelayedFilter, DelayedMessage, Endpoint, EndpointFilter, Extent, Gauges, HeldBy,
     Page, QueueInfo, RowFilter, TransmissionRow,
 };
+#[cfg(target_arch = "wasm32")]
+#[doc(inline)]
+pub use wasm::BrowserBroker;

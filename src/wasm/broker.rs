@@ -24,8 +24,7 @@ use crate::views::{Extent, View};
 #[wasm_bindgen(js_name = deleteBroker)]
 pub fn delete_broker(name: String) -> Promise {
     promise(async move {
-        registry::close_all(&name, "deleted");
-        crate::store::delete_database(&name).await?;
+        super::BrowserBroker::delete(&name).await?;
         Ok(JsValue::UNDEFINED)
     })
 }

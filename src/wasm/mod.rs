@@ -1,9 +1,10 @@
 //! The boundary: one class for a broker and one for a transaction, plain objects in and out. It owns no rule.
 //!
 //! Every method takes `&self` and gives a promise that holds what it needs, so calls may overlap and an object may be let go of at any
-//! time. The hand-written TypeScript in `pkg/src` is its only user.
+//! time. The hand-written TypeScript in `pkg/src` is their only user; Rust applications use [`BrowserBroker`].
 
 mod broker;
+mod browser_broker;
 mod convert;
 mod delayed_store;
 mod deliver;
@@ -21,4 +22,5 @@ mod transmit;
 mod transport;
 
 pub use broker::{RawBroker, delete_broker};
+pub use browser_broker::BrowserBroker;
 pub use transaction::RawTransaction;

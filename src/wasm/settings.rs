@@ -17,6 +17,26 @@ pub(super) struct Settings {
     pub(super) delayed: DelayedOptions,
 }
 
+impl Default for Settings {
+    fn default() -> Self {
+        let delayed = DelayedSettings::default();
+        Self {
+            durability: "strict".into(),
+            storage: "indexeddb".into(),
+            lock_timeout: crate::LOCK_TIMEOUT,
+            delayed: DelayedOptions {
+                transaction_mode: delayed.mode.name().into(),
+                number_of_retries: delayed.number_of_retries.to_f64().unwrap_or_default(),
+                time_to_trigger_store_circuit_breaker: delayed.store_breaker,
+                time_to_trigger_fetch_circuit_breaker: delayed.fetch_breaker,
+                time_to_trigger_dispatch_circuit_breaker: delayed.dispatch_breaker,
+                maximum_recovery_failures_per_second: delayed.recovery_failures,
+                error_queue: delayed.error_queue.to_string(),
+            },
+        }
+    }
+}
+
 /// Settings of delayed delivery.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -41,6 +41,7 @@ for (const [name, entry, command, expected] of [
   ["Vite 7", "main.js", vite(7), FILE],
   ["Vite 8, in a worker", "with-worker.js", vite(8), FILE],
   ["Vite 8, ./inline", "inline.js", vite(8), EMBEDDED],
+  ["Vite 8, ./inline with ./react", "with-react.js", vite(8), EMBEDDED],
   ["webpack", "main.js", webpack, FILE],
   ["webpack, ./inline", "inline.js", webpack, EMBEDDED],
   ["esbuild", "main.js", esbuild(), EMBEDDED],
