@@ -27,22 +27,26 @@ struct Stream {
     /// What is left to be read.
     range: Range,
     runs: VecDeque<Run>,
+    /// How many runs the next read asks for.
+    batch: u32,
     is_complete: bool,
 }
 
-/// Runs that are read at once.
+/// Runs that are read at first, since one run may fill a page, and at once after that.
+const FIRST_RUNS: u32 = 4;
 const RUNS: u32 = 32;
 
 impl Stream {
     fn new(source: Source, class: Option<Class>, range: Range) -> Self {
-        Self { source, class, range, runs: VecDeque::new(), is_complete: false }
+        Self { source, class, range, runs: VecDeque::new(), batch: FIRST_RUNS, is_complete: false }
     }
 
     /// The next run, without taking it.
     async fn peek(&mut self, driver: &mut Driver<'_>, direction: Direction) -> Outcome<Option<u64>> {
         if self.runs.is_empty() && !self.is_complete {
-            let records = driver.tx.get_range(self.source, &self.range, Some(RUNS), direction).await?;
-            self.is_complete = count(records.len()) < u64::from(RUNS);
+            let batch = std::mem::replace(&mut self.batch, RUNS);
+            let records = driver.tx.get_range(self.source, &self.range, Some(batch), direction).await?;
+            self.is_complete = count(records.len()) < u64::from(batch);
             self.runs = match read_all(&records, Run::read) {
                 Ok(runs) => runs.into(),
                 Err((index, problem)) => return Err(self.unreadable(driver, direction, index, problem).await?.into()),
