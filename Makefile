@@ -22,7 +22,7 @@ DIST := pkg/dist/index.js
 
 # Folders are among the sources because a deleted file changes nothing else.
 RUST_SOURCES := Cargo.toml Cargo.lock $(shell find src -name '*.rs' -o -type d)
-TS_SOURCES := $(wildcard pkg/*.mjs pkg/package.json pkg/package-lock.json pkg/tsconfig*.json) $(shell find pkg/src -name '*.ts*' -o -type d)
+TS_SOURCES := $(wildcard pkg/*.mjs pkg/package.json pkg/package-lock.json pkg/tsconfig*.json) $(shell find pkg/src -name '*.ts*' -o -name '*.css' -o -type d)
 
 # What rustc's wasm32-unknown-unknown and wasm-bindgen use by themselves, in every browser since 2022; wasm-opt is to add no more.
 WASM_FEATURES := mutable-globals sign-ext nontrapping-float-to-int bulk-memory multivalue reference-types

@@ -15,6 +15,9 @@ const apiFrom = (file) => ({
 /** An entry that is handed a broker. One that opens its own needs `apiFrom("./index.js")`: shared.js does not know where the wasm is. */
 const beside = (...peers) => ({ plugins: [apiFrom("./shared.js")], external: peers });
 
+/** The inspector opens brokers, so it comes in one build for each way of loading the wasm. package.json picks as for the main entry. */
+const inspector = (api) => ({ entryPoints: ["src/inspector.ts"], plugins: [apiFrom(api)], loader: { ".css": "text" } });
+
 const wasm = gzipSync(readFileSync("wasm/pocket_broker_bg.wasm"), { level: 9 }).toString("base64");
 
 const ENTRIES = {
@@ -24,6 +27,8 @@ const ENTRIES = {
   inline: { entryPoints: ["src/entries/inline.ts"], external: ["./shared.js"], minify: false, define: { WASM_GZIP_BASE64: `"${wasm}"` } },
   classic: { format: "iife", globalName: "PocketBroker", logOverride: { "empty-import-meta": "silent" } },
   http: beside(),
+  inspector: inspector("./index.js"),
+  "inspector-inline": inspector("./inline.js"),
   nats: beside("@nats-io/jetstream"),
   react: beside("react"),
   "service-worker": beside(),
@@ -45,4 +50,6 @@ const results = await Promise.all(Object.entries(ENTRIES).map(([name, options]) 
 
 // index.d.ts describes these entries.
 rmSync("dist/entries", { recursive: true, force: true });
+// Internal, and they import the types of libraries that users don't install.
+rmSync("dist/inspector", { recursive: true, force: true });
 writeFileSync("LICENSE-THIRD-PARTY", thirdPartyLicenses(results.flatMap(({ metafile }) => Object.keys(metafile.inputs))));

@@ -1,5 +1,5 @@
 // @ts-check
-// The only module of the pages that names where the package is.
+// The only module of the demo pages that names where the package is.
 export { openBroker, deleteBroker, isBrokerError, SystemMessage } from "../pkg/dist/index.js";
 export { httpTransport } from "../pkg/dist/http.js";
 export { testClock } from "../pkg/dist/testing.js";

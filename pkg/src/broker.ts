@@ -12,6 +12,8 @@ import { announce, fire } from "./events.js";
 import { failedFilter } from "./filters.js";
 import { thrown } from "./handlers.js";
 import { Line } from "./line.js";
+import { brokerStats } from "./messages.js";
+import { REPORT, Reporter, type Report } from "./report.js";
 import { Routes, type GivenRoute } from "./routes.js";
 import type { CloseReason, Notice, RawBroker } from "./raw.js";
 import { request } from "./request.js";
@@ -43,6 +45,7 @@ export class PocketBroker extends Target implements Broker {
   readonly #open = new Set<UnitOfWork>();
   readonly #owner: Owner;
   readonly #routes: Routes;
+  readonly #reporter: Reporter;
   /** What handlers have put off, here or anywhere, is tried at once. */
   readonly #resume = async (): Promise<void> => {
     try {
@@ -64,6 +67,10 @@ export class PocketBroker extends Target implements Broker {
     this.#views = new ViewCalls(core, () => this.#verbs);
     this.#verbs = new VerbCalls({ core, line: this.#line, target: () => openRaw(core), views: this.#views, speaker: () => this.#verbs });
     this.#routes = new Routes(core, (envelopes, context, via) => deliver(core, envelopes, context, via));
+    this.#reporter = new Reporter(this.instanceId, async () => ({
+      stats: brokerStats(await raw.stats().catch(rethrowOf(core)), core.activations),
+      readers: [...this.#owner.activations].map(({ queue, readers }) => [queue, readers]),
+    }));
     globalThis.addEventListener?.("online", this.#resume);
     refuseClone(this);
   }
@@ -153,6 +160,7 @@ export class PocketBroker extends Target implements Broker {
     const waiting = this.#line.idle().catch(() => {});
     this.#shut("closed");
     await waiting;
+    if (this.#reporter.isWatched) await this.#reporter.send(true);
     try {
       await this.#core.raw.close();
     } catch (error) {
@@ -165,6 +173,7 @@ export class PocketBroker extends Target implements Broker {
   /** What the wasm side has to tell. */
   noticed(notice: Notice): void {
     if (this.#core.closed !== undefined) return;
+    if (notice.inspect) return void this.#reporter.send(false);
     announce(this, notice);
     this.#routes.servicesChanged();
   }
@@ -196,6 +205,9 @@ export class PocketBroker extends Target implements Broker {
       warn: (source, error) => { if (core.closed === undefined) core.raw.warn(source, ...thrown(error)); },
     };
   }
+
+  /** For the inspector. */
+  [REPORT](): Promise<Report> { return this.#reporter.read(false); }
 
   #shut(reason: CloseReason): void {
     if (this.#core.closed !== undefined) return;

@@ -156,6 +156,8 @@ export interface Notice {
   due: number | null;
   /** Between contexts only, and alone: a group was given back. */
   released: boolean;
+  /** From an inspector, and alone: every Broker is asked for its report. */
+  inspect?: true;
 }
 export interface RawFailed extends RawRecovered { messageId: string; queue: string; conversationHandle: string; error: RawThrown }
 export interface RawThrown { name: string; message: string; code: string | null }

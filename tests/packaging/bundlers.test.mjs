@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { copyFile, readFile, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
-import { ANSWER, host, visit } from "./support/browser.mjs";
+import { ANSWER, host, open, outputOf, visit } from "./support/browser.mjs";
 import { filesIn, project, run, start, VITE } from "./support/project.mjs";
 
 /** A project whose page loads `entry`. */
@@ -68,5 +68,15 @@ for (const version of [7, 8]) {
     const { url } = await start(t, folder, `"${VITE[version]}" --host 127.0.0.1 --port 0`);
     assert.deepEqual(await visit(t, url), { text: ANSWER, wasm: 0 });
     assert.ok((await stat(join(folder, "node_modules/.vite/deps/pocket-broker.js"))).isFile());
+  });
+}
+
+for (const [name, command] of [["Vite 8", vite(8)], ["esbuild", esbuild()]]) {
+  test(`${name}: a bare import of the inspector defines the element, which finds the wasm`, async (t) => {
+    const { url } = await build(t, "with-inspector.js", command);
+    const page = await open(t, url);
+    assert.equal(await outputOf(page), ANSWER);
+    await page.reload();
+    assert.equal(await outputOf(page), "Overview");
   });
 }

@@ -1,0 +1,93 @@
+/**
+ * A live view of a broker, for development and support. Importing this module defines the custom element `<broker-inspector>`.
+ * Where there is no DOM (Node, workers), the import does nothing.
+ *
+ * @packageDocumentation
+ */
+import { brokerDatabases } from "./inspector/databases.js";
+import type { Broker } from "./types/broker.js";
+
+const Base = (globalThis.HTMLElement ?? Object) as typeof HTMLElement;
+
+/**
+ * The element `<broker-inspector>`. Give it a {@link BrokerInspector.broker | broker} or the name of a
+ * {@link BrokerInspector.db | database}. It reads only while it is in a document, and displays errors instead of throwing them.
+ */
+export class BrokerInspector extends Base {
+  /** The attributes that the element reacts to. */
+  static readonly observedAttributes = ["db"];
+
+  readonly #root = this.attachShadow({ mode: "open" });
+  #broker: Broker | undefined;
+
+  /** The open broker to show. Takes precedence over `db`. The element never closes it. Default: none. */
+  get broker(): Broker | undefined {
+    return this.#broker;
+  }
+
+  set broker(broker: Broker | null | undefined) {
+    this.#broker = broker ?? undefined;
+    this.#update();
+  }
+
+  /**
+   * Reflects the `db` attribute: the name of an existing broker, which the element opens with default options and closes when it is
+   * removed. A missing database is not created. In a page that opens the broker itself, set `broker` instead. Default: null.
+   */
+  get db(): string | null {
+    return this.getAttribute("db");
+  }
+
+  set db(name: string | null | undefined) {
+    if (name == null) this.removeAttribute("db");
+    else this.setAttribute("db", name);
+  }
+
+  /** Called by the browser: starts reading. */
+  connectedCallback(): void {
+    // A property that was set before this module loaded hides the accessor.
+    for (const name of ["broker", "db"] as const) {
+      if (!Object.hasOwn(this, name)) continue;
+      const value = this[name];
+      Reflect.deleteProperty(this, name);
+      Reflect.set(this, name, value);
+    }
+    this.#update();
+  }
+
+  /** Called by the browser: stops reading, and closes the broker if it was opened for `db`. */
+  disconnectedCallback(): void {
+    this.#update();
+  }
+
+  /** Called by the browser: switches to the new database. */
+  attributeChangedCallback(): void {
+    this.#update();
+  }
+
+  #update(): void {
+    // Bundled into this file, but evaluated on first use: the libraries look at browser globals as they load.
+    void import("./inspector/mount.js").then(({ mount, unmount }) => {
+      if (this.isConnected) mount(this.#root, this.#broker, this.db);
+      else unmount(this.#root);
+    });
+  }
+}
+
+/**
+ * The names of this origin's broker databases, sorted. They are recognised by the names of their object stores: no record is read,
+ * and nothing is created or upgraded. A database that does not open within 5 s is left out. Errors: StorageUnavailable.
+ */
+export function listBrokers(): Promise<string[]> {
+  return brokerDatabases();
+}
+
+declare global {
+  interface HTMLElementTagNameMap {
+    "broker-inspector": BrokerInspector;
+  }
+}
+
+if (globalThis.customElements !== undefined && customElements.get("broker-inspector") === undefined) {
+  customElements.define("broker-inspector", BrokerInspector);
+}

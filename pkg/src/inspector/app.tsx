@@ -1,0 +1,84 @@
+// The frame around the views: tabs, status bar and the confirmation dialog.
+import type { ComponentChildren, FunctionComponent } from "preact";
+import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
+import type { Broker } from "../index.js";
+import { Confirm, type Action } from "./confirm.js";
+import { InspectionContext, useRedraw, type Place } from "./context.js";
+import { number } from "./format.js";
+import { Monitor, type Snapshot } from "./monitor.js";
+import { Archive } from "./views/archive.js";
+import { Conversations } from "./views/conversations.js";
+import { Delayed } from "./views/delayed.js";
+import { Errors } from "./views/errors.js";
+import { Groups } from "./views/groups.js";
+import { Messages } from "./views/messages.js";
+import { Overview } from "./views/overview.js";
+import { Queues } from "./views/queues.js";
+import { Transmission } from "./views/transmission.js";
+
+const VIEWS: Record<Place["view"], FunctionComponent> = { Overview, Queues, Messages, Conversations, Groups, Delayed, Transmission, Errors, Archive };
+const NAMES = Object.keys(VIEWS) as Place["view"][];
+const CLOSED = {
+  "closed": "The broker was closed.",
+  "deleted": "The database was deleted.",
+  "upgraded-elsewhere": "A newer version of pocket-broker has upgraded the database. Reload the page.",
+  "storage-lost": "The browser has discarded the database.",
+};
+
+/** `reopen` is offered once the broker has closed. */
+export function App({ broker, reopen }: { broker: Broker; reopen?: ComponentChildren }) {
+  const redraw = useRedraw();
+  const monitor = useMemo(() => new Monitor(broker, redraw), [broker]);
+  useLayoutEffect(() => () => monitor.stop(), [monitor]);
+  const [place, setPlace] = useState<Place>({ view: "Overview" });
+  const [action, confirm] = useState<Action>();
+  const [outcome, setOutcome] = useState("");
+  const tabs = useRef<HTMLDivElement>(null);
+
+  function go(to: Place) {
+    setPlace(to);
+    setOutcome("");
+    tabs.current?.querySelector<HTMLElement>(`#tab-${to.view}`)?.focus();
+  }
+
+  function onKeyDown(event: KeyboardEvent) {
+    const index = NAMES.indexOf(place.view);
+    const target = { ArrowLeft: index - 1, ArrowRight: (index + 1) % NAMES.length, Home: 0, End: -1 }[event.key];
+    if (target === undefined || event.altKey || event.metaKey) return;
+    event.preventDefault();
+    go({ view: NAMES.at(target) ?? place.view });
+  }
+
+  if (monitor.closed) return <p class="banner" role="alert">{CLOSED[monitor.closed]} {reopen}</p>;
+  const { snapshot } = monitor;
+  const View = VIEWS[place.view];
+  return (
+    <>
+      <div ref={tabs} role="tablist" aria-label={`Views of the broker ${broker.name}`} onKeyDown={onKeyDown}>
+        {NAMES.map((view) => (
+          <button id={`tab-${view}`} role="tab" aria-controls="view" aria-selected={view === place.view} tabIndex={view === place.view ? 0 : -1}
+            onClick={() => go({ view })}>
+            {view}{snapshot && tabCount(view, snapshot)}
+          </button>
+        ))}
+      </div>
+      {monitor.error && <p class="banner" role="alert">{monitor.error}</p>}
+      <div id="view" role="tabpanel" aria-labelledby={`tab-${place.view}`} tabIndex={place.view === "Overview" ? 0 : undefined}>
+        {snapshot && <InspectionContext.Provider value={{ ...snapshot, broker, monitor, place, go, confirm }}><View /></InspectionContext.Provider>}
+      </div>
+      <div class="statusbar"><span role="status">{outcome}</span><code>{broker.name}</code></div>
+      {action && <Confirm action={action} onOutcome={setOutcome} onClose={() => confirm(undefined)} />}
+    </>
+  );
+}
+
+function tabCount(view: Place["view"], { stats, queues }: Snapshot) {
+  const pill = (count: number, tone: string, unit = "") => count > 0 && <> <span class={`count ${tone}`}>{number(count)}{unit}</span></>;
+  switch (view) {
+    case "Queues": return pill(queues.filter((queue) => !queue.isReceiveEnabled).length, "bad", " off");
+    case "Delayed": return pill(stats.delayed, "quiet");
+    case "Transmission": return pill(stats.transmissionQueued, "quiet");
+    case "Errors": return pill(stats.failed, "bad");
+    default: return null;
+  }
+}

@@ -1,0 +1,49 @@
+// Small parts that several views use.
+import type { ComponentChildren } from "preact";
+import type { Action } from "./confirm.js";
+import { useInspection, type Place } from "./context.js";
+import { localTime } from "./format.js";
+
+export type Tone = "good" | "warn" | "bad" | "quiet";
+
+export function Badge({ tone, children }: { tone: Tone; children: ComponentChildren }) {
+  return <span class={`badge ${tone}`}>{children}</span>;
+}
+
+/** `aria-disabled` rather than `disabled`, which would drop the focus when a live update sets it. */
+export function ActionButton({ isDisabled = false, ...action }: Action & { isDisabled?: boolean }) {
+  const { confirm } = useInspection();
+  return <button aria-haspopup="dialog" aria-disabled={isDisabled} onClick={() => isDisabled || confirm(action)}>{action.label}</button>;
+}
+
+export function GoButton({ children, ...place }: Place & { children: string }) {
+  const { go } = useInspection();
+  return <button class="link" onClick={() => go(place)}>{children}</button>;
+}
+
+interface SelectProps {
+  label: string;
+  value: string;
+  options: (readonly [value: string, text: string])[];
+  onChange(value: string): void;
+}
+
+export function Select({ label, value, options, onChange }: SelectProps) {
+  return (
+    <select aria-label={label} value={value} onChange={(event) => onChange(event.currentTarget.value)}>
+      {options.map(([option, text]) => <option key={option} value={option}>{text}</option>)}
+    </select>
+  );
+}
+
+export function OrderSelect({ isReversed, onChange }: { isReversed: boolean; onChange(isReversed: boolean): void }) {
+  const options: SelectProps["options"] = [["oldest", "Oldest first"], ["newest", "Newest first"]];
+  return <Select label="Order" value={isReversed ? "newest" : "oldest"} options={options} onChange={(order) => onChange(order === "newest")} />;
+}
+
+/** A field of a confirmation dialog. Read it with {@link timeOf}. */
+export function TimeField({ label, initial }: { label: string; initial: Date }) {
+  return <label>{label} <input name="time" type="datetime-local" step="1" required defaultValue={localTime(initial)} /></label>;
+}
+
+export const timeOf = (form: FormData): Date => new Date(String(form.get("time")));

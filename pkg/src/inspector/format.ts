@@ -1,0 +1,44 @@
+// Numbers, times and errors as the inspector shows them.
+import { isBrokerError } from "../index.js";
+
+const NUMBER = new Intl.NumberFormat("en", { maximumFractionDigits: 1 });
+const SYSTEM_PREFIX = "http://schemas.microsoft.com/SQL/ServiceBroker/";
+
+export const number = (value: number): string => NUMBER.format(value);
+export const counted = (count: number, noun: string): string => `${number(count)} ${noun}${count === 1 ? "" : "s"}`;
+export const clipped = (text: string, length: number): string => (text.length > length ? `${text.slice(0, length)}…` : text);
+export const typeName = (name: string): string => name.replace(SYSTEM_PREFIX, "");
+/** The end of an id tells conversations apart, and the start their two sides. */
+export const shortId = (id: string): string => `${id.slice(0, 2)}…${id.slice(-6)}`;
+export const errorText = (error: unknown): string => (isBrokerError(error) ? `${error.code}: ${error.message}` : String(error));
+
+export function bytes(count: number): string {
+  const units = ["B", "KiB", "MiB", "GiB", "TiB"];
+  const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, count)) / 10));
+  return `${number(count / 1024 ** power)} ${units[power]}`;
+}
+
+/** Milliseconds in their two largest units: "3m 20s". */
+export function duration(ms: number): string {
+  const seconds = Math.max(0, Math.floor(ms / 1000));
+  const minutes = Math.floor(seconds / 60);
+  const hours = Math.floor(minutes / 60);
+  if (hours >= 24) return `${number(Math.floor(hours / 24))}d ${hours % 24}h`;
+  if (hours > 0) return `${hours}h ${minutes % 60}m`;
+  return minutes > 0 ? `${minutes}m ${seconds % 60}s` : `${seconds}s`;
+}
+
+export const age = (since: Date | null | undefined): string => (since ? duration(Date.now() - Number(since)) : "–");
+
+export function countdown(until: Date | null): string {
+  if (until === null) return "–";
+  const left = Number(until) - Date.now();
+  if (left > 0) return `in ${duration(Math.ceil(left / 1000) * 1000)}`;
+  return left > -2000 ? "now" : `${duration(-left)} late`;
+}
+
+/** Local time to the second, in a form that `<input type="datetime-local">` also accepts. */
+export function localTime(time: Date): string {
+  const join = (parts: number[], separator: string) => parts.map((part) => String(part).padStart(2, "0")).join(separator);
+  return `${join([time.getFullYear(), time.getMonth() + 1, time.getDate()], "-")} ${join([time.getHours(), time.getMinutes(), time.getSeconds()], ":")}`;
+}

@@ -1,0 +1,149 @@
+// The rows behind a table. A broker's views can only be walked from the start, so a listing reads as far as the user has scrolled,
+// and walks that stretch again after a change.
+import { Surveyor } from "../survey.js";
+import { errorText } from "./format.js";
+import { Pacer } from "./pacer.js";
+import { print } from "./print.js";
+
+/** Rows that are read beyond the last one in sight. */
+const READ_AHEAD = 200;
+/** Browsers cap an element's height, Firefox at about 17 million pixels. */
+export const MAX_ROWS = 500_000;
+const PREVIEW_LENGTH = 200;
+/** A larger body is dropped once its preview is made, and read again when its row is opened. */
+const KEPT_BYTES = 1024;
+/** Milliseconds of reading before the page gets a turn. Memory storage never yields on its own. */
+const SLICE = 25;
+
+export interface Source<R> {
+  rows(): AsyncIterable<R> | Iterable<R>;
+  key(row: R): string;
+  /** The number of rows, where the broker keeps count. */
+  count?(): Promise<number>;
+  /** A shorter walk than `rows` that includes this row if it still exists. */
+  near?(row: R): AsyncIterable<R>;
+  /** Sorts the rows, which means reading all of them. */
+  compare?(one: R, other: R): number;
+}
+
+export interface Entry<R> {
+  key: string;
+  row: R;
+  /** The start of the body, on one line. */
+  preview: string;
+  isBodyDropped: boolean;
+}
+
+interface Walk<R> {
+  rows: AsyncIterator<R> | Iterator<R>;
+  entries: Entry<R>[];
+  positions: Map<string, number>;
+  count: number | undefined;
+  isComplete: boolean;
+}
+
+export class Listing<R extends object> {
+  error: string | undefined;
+
+  readonly #source: Source<R>;
+  readonly #search: string;
+  readonly #notify: () => void;
+  readonly #stop = new AbortController();
+  readonly #pacer = new Pacer(() => this.#enqueue(() => this.#restart()), this.#stop.signal);
+  #walk: Walk<R> | undefined;
+  #lastNeeded = 0;
+  #work = Promise.resolve();
+
+  constructor(source: Source<R>, search: string, notify: () => void) {
+    this.#source = source;
+    this.#search = search.trim().toLowerCase();
+    this.#notify = notify;
+  }
+
+  /** The rows read so far. */
+  get entries(): readonly Entry<R>[] {
+    return this.#walk?.entries ?? [];
+  }
+
+  /** The number of rows, read or not; undefined while it is unknown. */
+  get total(): number | undefined {
+    if (this.#walk?.isComplete) return this.entries.length;
+    return this.#walk?.count === undefined ? undefined : Math.max(this.#walk.count, this.entries.length);
+  }
+
+  indexOf(key: string | undefined): number | undefined {
+    return key === undefined ? undefined : this.#walk?.positions.get(key);
+  }
+
+  refresh(): void {
+    this.#pacer.request();
+  }
+
+  /** Makes sure that the rows up to `index` are read, and kept up to date. */
+  need(index: number): void {
+    this.#lastNeeded = index;
+    void this.#enqueue(async () => this.#walk && this.#advance(this.#walk, 0));
+  }
+
+  /** Reads a row again, with its body. Undefined if it is gone. */
+  async reread({ key, row }: Entry<R>, signal: AbortSignal): Promise<R | undefined> {
+    for await (const found of this.#source.near?.(row) ?? this.#source.rows()) {
+      if (signal.aborted) break;
+      if (this.#source.key(found) === key) return found;
+    }
+    return undefined;
+  }
+
+  stop(): void {
+    this.#stop.abort();
+  }
+
+  #enqueue(job: () => Promise<void>): Promise<void> {
+    return this.#work = this.#work.then(job).catch((error) => { this.error = errorText(error); }).then(this.#notify);
+  }
+
+  async #restart(): Promise<void> {
+    const { compare } = this.#source;
+    const count = this.#search ? undefined : await this.#source.count?.();
+    const source = this.#source.rows();
+    const rows = Symbol.asyncIterator in source ? source[Symbol.asyncIterator]() : source[Symbol.iterator]();
+    const walk: Walk<R> = { rows, entries: [], positions: new Map(), count, isComplete: false };
+    // New rows may have pushed those in sight further down.
+    const growth = (count ?? 0) - (this.#walk?.count ?? count ?? 0);
+    // The first walk shows as it grows. Later ones replace it when they are done, so that nothing flickers.
+    if (compare === undefined) this.#walk ??= walk;
+    await this.#advance(walk, compare ? Infinity : Math.max(0, growth));
+    if (compare) walk.entries.sort((one, other) => compare(one.row, other.row)).forEach(({ key }, index) => walk.positions.set(key, index));
+    this.#walk = walk;
+    this.error = undefined;
+  }
+
+  async #advance(walk: Walk<R>, extra: number): Promise<void> {
+    let sliceStart = performance.now();
+    while (!walk.isComplete && !this.#stop.signal.aborted && walk.entries.length < Math.min(MAX_ROWS, this.#lastNeeded + READ_AHEAD + extra)) {
+      const next = await walk.rows.next();
+      if (next.done) walk.isComplete = true;
+      else this.#add(walk, next.value);
+      if (performance.now() - sliceStart > SLICE) {
+        await new Promise((resume) => setTimeout(resume));
+        sliceStart = performance.now();
+      }
+    }
+  }
+
+  #add(walk: Walk<R>, row: R): void {
+    const key = this.#source.key(row);
+    const body = "body" in row ? row.body : undefined;
+    const preview = body === undefined ? "" : print(body, PREVIEW_LENGTH);
+    // A message that is rescheduled during a walk can turn up twice.
+    if (walk.positions.has(key) || !this.#matches(row, preview)) return;
+    const isBodyDropped = preview.length > PREVIEW_LENGTH || new Surveyor().look(body).size > KEPT_BYTES;
+    walk.positions.set(key, walk.entries.length);
+    walk.entries.push({ key, row: isBodyDropped ? { ...row, body: undefined } : row, preview, isBodyDropped });
+  }
+
+  #matches(row: R, preview: string): boolean {
+    const contains = (value: unknown) => typeof value === "string" && value.toLowerCase().includes(this.#search);
+    return this.#search === "" || Object.values({ ...row, body: preview }).some(contains);
+  }
+}

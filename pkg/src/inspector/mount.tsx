@@ -1,0 +1,58 @@
+// Gets from the element's `broker` or `db` to an open broker, or to the reason why there is none.
+import { render } from "preact";
+import { useLayoutEffect, useMemo, useState } from "preact/hooks";
+import plotStyles from "uplot/dist/uPlot.min.css";
+import type { Broker } from "../index.js";
+import { REPORT } from "../report.js";
+import { App } from "./app.js";
+import { openExisting } from "./databases.js";
+import { errorText } from "./format.js";
+import styles from "./styles.css";
+
+export function mount(root: ShadowRoot, broker: Broker | undefined, db: string | null): void {
+  if (root.adoptedStyleSheets.length === 0) {
+    // Unlike a <style> element, a constructed sheet needs no 'unsafe-inline'.
+    const sheet = new CSSStyleSheet();
+    sheet.replaceSync(plotStyles + styles);
+    root.adoptedStyleSheets = [sheet];
+  }
+  render(<div class="frame" lang="en" dir="ltr"><Content broker={broker} db={db} /></div>, root);
+}
+
+export function unmount(root: ShadowRoot): void {
+  render(null, root);
+}
+
+function Content({ broker, db }: { broker: Broker | undefined; db: string | null }) {
+  const key = useMemo(() => Symbol(), [broker]);
+  if (broker === undefined) {
+    return db ? <ByName key={db} name={db} /> : <p class="empty">Set the <code>broker</code> property or the <code>db</code> attribute.</p>;
+  }
+  if (!(REPORT in Object(broker))) {
+    return <p class="banner" role="alert">InvalidArgument: The broker property is not a Broker. Set it to the result of await openBroker(…).</p>;
+  }
+  return <App key={key} broker={broker} />;
+}
+
+function ByName({ name }: { name: string }) {
+  const [{ broker, error }, setOutcome] = useState<{ broker?: Broker; error?: string }>({});
+  const [attempt, setAttempt] = useState(0);
+  useLayoutEffect(() => {
+    const stop = new AbortController();
+    const opening = openExisting(name, stop.signal);
+    opening.then((opened) => setOutcome({ broker: opened }), (reason) => setOutcome({ error: errorText(reason) }));
+    return () => {
+      stop.abort();
+      // There is nowhere left to show an error.
+      opening.then((opened) => opened.close()).catch(() => {});
+    };
+  }, [attempt]);
+
+  const retry = () => {
+    setOutcome({});
+    setAttempt(attempt + 1);
+  };
+  const reopen = <button onClick={retry}>Try again</button>;
+  if (broker !== undefined) return <App broker={broker} reopen={reopen} />;
+  return error === undefined ? <p class="empty">Opening {name}…</p> : <p class="banner" role="alert">{error} {reopen}</p>;
+}

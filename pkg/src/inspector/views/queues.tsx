@@ -1,0 +1,61 @@
+import { useMemo } from "preact/hooks";
+import type { QueueOptions } from "../../index.js";
+import { useInspection } from "../context.js";
+import { ActionButton, Badge, GoButton } from "../controls.js";
+import { age, number } from "../format.js";
+import type { Column } from "../grid.js";
+import type { Queue } from "../monitor.js";
+import { Table, type LiveSource } from "../table.js";
+
+/** Consecutive rollbacks that switch a queue off. */
+const POISON_LIMIT = 5;
+
+const COLUMNS: Column<Queue>[] = [
+  { title: "Queue", width: 140, kind: "wide", cell: (queue) => queue.name },
+  { title: "Status", width: 108, cell: status },
+  { title: "Ready", width: 76, kind: "number", cell: (queue) => number(queue.ready) },
+  { title: "Retained", width: 96, kind: "number minor", cell: (queue) => (queue.isRetentionEnabled || queue.retained > 0 ? number(queue.retained) : "–") },
+  { title: "Oldest", width: 96, kind: "number minor", cell: (queue) => age(queue.oldestReady) },
+  { title: "Readers", width: 96, kind: "number extra", cell: (queue) => number(queue.readers) },
+  { title: "Poison", width: 72, kind: "number", cell: poison },
+];
+
+function status(queue: Queue) {
+  const isPoisoned = queue.isPoisonMessageHandlingEnabled && queue.consecutiveRollbacks >= POISON_LIMIT;
+  if (!queue.isReceiveEnabled) return <Badge tone="bad">{isPoisoned ? "Off: poison" : "Off"}</Badge>;
+  return queue.isActivationEnabled ? <Badge tone="good">On</Badge> : <Badge tone="warn">Paused</Badge>;
+}
+
+function poison({ consecutiveRollbacks: count, isPoisonMessageHandlingEnabled }: Queue) {
+  return <span class={count > 0 ? "bad" : "quiet"}>{count}{isPoisonMessageHandlingEnabled && ` of ${POISON_LIMIT}`}</span>;
+}
+
+export function Queues() {
+  const { broker, monitor } = useInspection();
+  const source = useMemo<LiveSource<Queue>>(() => ({ rows: () => monitor.snapshot?.queues ?? [], key: (queue) => queue.name }), []);
+
+  function actions({ name, isReceiveEnabled, isActivationEnabled }: Queue) {
+    const alter = (options: QueueOptions, outcome: string) => () => broker.alterQueue(name, options).then(() => outcome);
+    return (
+      <>
+        {isReceiveEnabled ? (
+          <ActionButton label="Switch off" question={`Switch “${name}” off?`} run={alter({ status: "off" }, `Switched “${name}” off.`)}
+            consequence="No tab can receive from it. New messages wait in the transmission queue." />
+        ) : (
+          <ActionButton label="Switch on" question={`Switch “${name}” on?`} run={alter({ status: "on" }, `Switched “${name}” on.`)}
+            consequence="Waiting messages come in, and the poison counter restarts. A message that still fails will switch it off again." />
+        )}
+        {isActivationEnabled ? (
+          <ActionButton label="Pause activation" question={`Pause activation of “${name}”?`} run={alter({ activation: "off" }, `Paused “${name}”.`)}
+            consequence="Running handlers finish, and no tab starts new ones. Messages still come in." />
+        ) : (
+          <ActionButton label="Resume activation" question={`Resume activation of “${name}”?`} run={alter({ activation: "on" }, `Resumed “${name}”.`)}
+            consequence="Handlers start again in every tab that has activated the queue." />
+        )}
+        <GoButton view="Messages" queue={name}>Show messages</GoButton>
+      </>
+    );
+  }
+
+  return <Table noun="queue" source={source} columns={COLUMNS} actions={actions} empty="There are no queues." />;
+}

@@ -1,0 +1,40 @@
+import { useMemo } from "preact/hooks";
+import type { TransmissionRow } from "../../index.js";
+import { useInspection } from "../context.js";
+import { ActionButton, GoButton } from "../controls.js";
+import { age, countdown, number, typeName } from "../format.js";
+import { BODY, type Column } from "../grid.js";
+import { Table, type LiveSource } from "../table.js";
+
+const COLUMNS: Column<TransmissionRow>[] = [
+  { title: "To", width: 110, cell: (row) => row.toService },
+  { title: "Type", width: 100, kind: "extra", cell: (row) => typeName(row.messageType) },
+  { title: "Reason", width: 320, kind: "wide", cell: (row) => row.transmissionStatus || <span class="quiet">Not tried yet</span> },
+  { ...BODY, kind: "wide mono extra" },
+  { title: "Attempts", width: 84, kind: "number minor", cell: (row) => row.attempts },
+  { title: "Next", width: 100, kind: "number minor", cell: (row) => countdown(row.nextAttempt) },
+  { title: "Age", width: 80, kind: "number minor", cell: (row) => age(row.enqueueTime) },
+];
+
+export function Transmission() {
+  const { broker, stats } = useInspection();
+  const source = useMemo<LiveSource<TransmissionRow>>(() => ({
+    rows: () => broker.transmissionQueue(),
+    count: async () => (await broker.stats()).transmissionQueued,
+    key: (row) => `${row.conversationHandle}/${row.toService}/${row.messageSequenceNumber}/${row.messageType}`,
+    isAffected: (change) => change.transmission,
+  }), []);
+
+  async function retry() {
+    const { sent, remaining } = await broker.transmit();
+    return `Retry requested: ${number(sent)} sent so far, ${number(remaining)} waiting.`;
+  }
+
+  return (
+    <Table noun="outgoing message" source={source} columns={COLUMNS} empty="Nothing is waiting for transmission."
+      actions={(row) => <GoButton view="Conversations" search={row.conversationHandle}>Show conversation</GoButton>}>
+      <ActionButton label="Retry now" question="Retry all transmissions now?" isDisabled={stats.transmissionQueued === 0} run={retry}
+        consequence="Every back-off ends. A message is sent only if an open tab or worker has a route for it." />
+    </Table>
+  );
+}
