@@ -100,7 +100,7 @@ function createWaiting({ messageId, destination, body }) {
   return el("tr", { role: "row", class: "fresh", "data-what": what, "data-message": messageId },
     named(what, destination),
     cell("t-next", el("strong", { class: "countdown" }), " ", el("time"), " ", el("span", { class: "t-tried" })),
-    cell("t-do", ...buttons(what, [["now", "Now", "Deliver now"], ["minute", "+1 min", "A minute later"], ["hour", "+1 h", "An hour later"], ["cancel", "Cancel"]])));
+    cell("t-do", ...buttons(what, [["now", "Now", "Deliver now"], ["minute", "+1 min", "+1 min later"], ["hour", "+1 h", "+1 h later"], ["cancel", "Cancel"]])));
 }
 
 /** @param {HTMLElement} row @param {DelayedMessage} message @param {number} now */

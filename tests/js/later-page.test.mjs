@@ -96,7 +96,7 @@ onPage("cancelled is not delivered; rescheduled is delivered then, and earlier w
   await schedule(page, "d", IN_AN_HOUR);
   await press(page, ofMessage("a", "hour"));
   await showsNames(page, "waiting", ["d", "a", "c"]);
-  assert.equal(await page.evaluate(() => document.activeElement.ariaLabel), "An hour later: a", "the focus has moved with it");
+  assert.equal(await page.evaluate(() => document.activeElement.ariaLabel), "+1 h later: a", "the focus has moved with it");
   await press(page, ofMessage("c", "now"));
   await showsNames(other, "arrived", ["c"]);
   await showsNames(other, "waiting", ["d", "a"]);
