@@ -87,6 +87,19 @@ publish-check: build ## check what would go to npm and crates.io; uploads nothin
 	@.ci/tools npm-packaging wasm-target
 	node --test --test-reporter=spec tests/packaging/publish.check.mjs
 
+.PHONY: site docs test-site
+site: build ## build the documentation, with the TypeScript and Rust references, into site/dist; a dead link fails it
+	@.ci/tools wasm-target npm-site
+	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --target $(WASM32)
+	node site/build.mjs
+
+docs: site ## build and serve the documentation (PORT=8081; PORT=0 picks a free one)
+	@PORT="$(PORT)" node site/serve.mjs
+
+test-site: site ## the built documentation in Chromium: axe-core in light and dark, and the search (ALL=1: every TypeDoc page)
+	@.ci/tools npm-js chromium
+	node --test --test-reporter=spec site/site.test.mjs
+
 bench: build ## speed, as ratios to bare IndexedDB or to less of the same
 	@.ci/tools npm-js chromium firefox-alone
 	node bench/run.mjs
@@ -106,4 +119,4 @@ size: build ## what a page downloads, gzip, against the budget
 	@node .ci/size.mjs
 
 clean: ## remove everything that was built
-	rm -rf target pkg/dist pkg/wasm pkg/node_modules tests/*/node_modules
+	rm -rf target site/content site/dist site/node_modules pkg/dist pkg/wasm pkg/node_modules tests/*/node_modules

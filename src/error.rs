@@ -52,81 +52,119 @@ macro_rules! codes {
 }
 
 codes! {
-    /// An argument is not what the call takes.
+    /// An argument or option is invalid.
+    /// The message names it and says what is expected.
     InvalidArgument, false, None;
-    /// There is one of this name already.
+    /// Something with this name already exists.
+    /// Remove it first, or use another name.
     AlreadyExists, false, None;
-    /// A definition says something else than the one that exists.
+    /// A definition contradicts the stored one.
+    /// Use a new name, or alter the queue or service.
     DefinitionConflict, false, None;
-    /// Something else still needs it.
+    /// Something else still depends on it.
+    /// End or drop that first.
     InUse, false, None;
-    /// No queue of this name.
+    /// There is no queue with this name.
+    /// Check the spelling, or define it.
     QueueNotFound, false, None;
-    /// No service of this name here.
+    /// This broker has no service with this name.
+    /// Check the spelling, or define it.
     ServiceNotFound, false, Some(8423);
-    /// No contract of this name.
+    /// There is no contract with this name.
+    /// Check the spelling, or define it.
     ContractNotFound, false, Some(8425);
-    /// No message type of this name.
+    /// There is no message type with this name.
+    /// Check the spelling, or define it.
     MessageTypeNotFound, false, Some(8428);
-    /// No conversation endpoint has this handle: it has ended, or never was.
+    /// No endpoint has this handle: it has ended, or never existed.
+    /// Begin a new dialog.
     ConversationNotFound, false, Some(8426);
     /// No conversation is in this group.
+    /// Use a group only until its last conversation ends.
     GroupNotFound, false, Some(8436);
     /// The group belongs to another service.
+    /// Group only conversations of one service.
     GroupInvalid, false, Some(9610);
     /// Another reader holds the group.
+    /// Try again. Inside a transaction, call the transaction instead of the broker.
     GroupLocked, true, Some(1222);
-    /// The endpoint's state does not allow it.
+    /// The endpoint's state does not allow the call.
+    /// If the other side has ended or failed, end this side.
     InvalidState, false, None;
-    /// The contract does not have this message type.
+    /// The contract does not include this message type.
+    /// Add it to the contract, or send another type.
     NotInContract, false, Some(8431);
-    /// The contract gives this message type to the other side.
+    /// Only the other side may send this message type.
+    /// Check the contract and the endpoint you send on.
     WrongDirection, false, None;
-    /// The body is not what its message type asks for.
+    /// The body failed its validation.
+    /// Correct the body; the message says what is wrong.
     ValidationFailed, false, Some(8430);
-    /// The value can't be stored: structured clone refuses it.
+    /// Structured clone cannot copy the value.
+    /// Replace the function, proxy or other value at the reported path.
     NotCloneable, false, None;
-    /// The body is larger than allowed.
+    /// The body exceeds the size limit.
+    /// Split it, or raise the limit when opening the broker.
     MessageTooLarge, false, Some(8459);
     /// The queue is off.
+    /// Fix any poison message, then switch the queue on.
     QueueDisabled, true, Some(9617);
-    /// A lifetime out of range.
+    /// The lifetime is out of range.
+    /// Pass a positive number of milliseconds, or omit it.
     InvalidLifetime, false, Some(8411);
-    /// A timer beyond the conversation's lifetime.
+    /// The time is after the conversation's lifetime ends.
+    /// Choose an earlier time.
     TimerBeyondLifetime, false, Some(8410);
-    /// END WITH ERROR without a code above 0 or without a description.
+    /// The error that should end a conversation is invalid.
+    /// Pass a code above 0 and a description.
     InvalidEndError, false, Some(8422);
-    /// It took too long.
+    /// No answer came in time.
+    /// Ask again, or allow more time. The first request may still be handled.
     Timeout, true, None;
-    /// The far side answered with an error.
+    /// The other side answered with an error, or ended without answering.
+    /// See the details for its code and description.
     RemoteError, false, None;
-    /// Somebody else was faster.
+    /// A concurrent change came first.
+    /// Run the call or transaction again.
     Conflict, true, None;
-    /// The transaction is over, or has lost its locks.
+    /// The transaction has finished or lost its locks.
+    /// Await every call inside it; if it was interrupted, run it again.
     TransactionClosed, true, None;
-    /// The delayed message store can't honour the transaction mode.
+    /// The delayed message store cannot honour the transaction mode.
+    /// Choose a mode that it supports.
     UnsupportedTransactionMode, false, None;
-    /// The delayed message store failed.
+    /// The custom delayed message store failed.
+    /// Try again when it is reachable.
     DelayedStoreFailed, true, None;
-    /// This build, browser or store can't do it.
+    /// This build, browser or store lacks the feature.
+    /// Omit the option or call that the message names.
     NotSupported, false, None;
-    /// The browser gives no more space.
+    /// The origin's storage quota is full.
+    /// Receive messages, end conversations or purge the archive.
     QuotaExceeded, true, None;
-    /// IndexedDB is missing, refused or failed.
+    /// IndexedDB is missing, blocked or failing.
+    /// Try again, or fall back to memory storage.
     StorageUnavailable, true, None;
-    /// The connection was lost in the middle.
+    /// The database or its connection was lost.
+    /// If the outcome is "unknown", check before repeating the call.
     StorageLost, true, None;
-    /// A stored value can't be read.
+    /// A stored record cannot be read.
+    /// The details name its store and key.
     StorageCorrupt, false, None;
-    /// Another tab with an older build holds the database open.
+    /// Another tab holds the database open and blocks an upgrade or deletion.
+    /// Close or reload that tab.
     UpgradeBlocked, true, None;
-    /// The database was written by a newer build.
+    /// A newer build wrote the database.
+    /// Reload the page to get that build.
     VersionTooNew, false, None;
     /// The WebAssembly module could not be loaded.
+    /// Check its address and the Content Security Policy.
     LoadFailed, true, None;
     /// The broker is closed.
+    /// Open it again.
     Closed, false, None;
-    /// The WebAssembly instance has stopped.
+    /// The WebAssembly instance has crashed.
+    /// Reload the page, and report the bug.
     Terminated, false, None;
 }
 

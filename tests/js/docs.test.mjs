@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { promisify } from "node:util";
+import { errorsPage } from "../../site/errors.mjs";
 import { launch } from "./support/browsers.mjs";
 import { blocks, pages, plan, read, statedOutput } from "./support/code-blocks.mjs";
 import { runExample } from "./support/example.mjs";
@@ -47,6 +48,16 @@ test("the quick start is ten lines at most, and the same in the package", () => 
   const first = (page) => blocks(read(page)).find(({ language }) => language === "js").code;
   assert.ok(first("README.md").trim().split("\n").length <= 10);
   assert.equal(first("pkg/README.md"), first("README.md"));
+});
+
+test("the errors page is what `node site/errors.mjs` generates", () => assert.equal(read("docs/errors.md"), errorsPage()));
+
+test("every guarantee names a test that exists", () => {
+  const cited = [...read("docs/guarantees.md").matchAll(/\[“?([^[\]]+?)”?\]\(\.\.\/(tests\/.+?)\)/g)];
+  assert.ok(cited.length > 0);
+  for (const [, title, file] of cited) {
+    assert.ok(read(file).includes(file.endsWith(".rs") ? `fn ${title.replaceAll(" ", "_")}(` : title), `${file} has no test "${title}"`);
+  }
 });
 
 test("a block that nothing runs is noticed, and so is an excerpt that has drifted", () => {

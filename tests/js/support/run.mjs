@@ -17,8 +17,8 @@ const IN_WEBKIT = [
   "react", "receive", "replay", "retention", "retries", "robbing", "send", "services", "stats", "stopping", "testing", "timers", "transaction", "transmission", "two-brokers", "validators", "views", "waiting", "watch",
 ].map((name) => `${name}.test.mjs`);
 
-/** Hidden pages are slow and frozen ones stand still there alone, as far as drivers can make them; and only there can they switch the colour scheme. */
-const IN_CHROMIUM_ALONE = ["accessibility.test.mjs", "throttling.test.mjs"];
+/** Only there can a driver hide or freeze a page, or switch the colour scheme. Other libraries are compared there, too. */
+const IN_CHROMIUM_ALONE = ["accessibility.test.mjs", "comparison.test.mjs", "throttling.test.mjs"];
 
 /**
  * Files about groups and who holds them: they run again, in every browser, in pages without Web Locks, as on plain http. (The others hold no

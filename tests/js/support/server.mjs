@@ -19,6 +19,7 @@ const TYPES = {
   ".txt": "text/plain; charset=utf-8",
   // Without it WebAssembly.instantiateStreaming refuses the answer.
   ".wasm": "application/wasm",
+  ".woff2": "font/woff2",
   ".webmanifest": "application/manifest+json; charset=utf-8",
 };
 

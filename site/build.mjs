@@ -1,0 +1,16 @@
+// Builds the documentation into site/dist. `make site` runs rustdoc first.
+import { rmSync } from "node:fs";
+import { join } from "node:path";
+import { build } from "vitepress";
+import { CONTENT, copyPages, OUTPUT, ROOT } from "./content.mjs";
+import { deadLinks } from "./links.mjs";
+import { copyRustdoc, writeTypeDoc } from "./reference.mjs";
+
+for (const folder of [CONTENT, OUTPUT]) rmSync(folder, { recursive: true, force: true });
+copyPages();
+await writeTypeDoc();
+await build(join(ROOT, "site"));
+copyRustdoc();
+
+const dead = deadLinks(OUTPUT);
+if (dead.length > 0) throw new Error(`Dead links:\n${dead.join("\n")}`);

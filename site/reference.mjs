@@ -1,0 +1,62 @@
+// The generated references: TypeDoc as pages of the site, and rustdoc as a site of its own below /rust/.
+import { cpSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { basename, join, resolve } from "node:path";
+import { Application } from "typedoc";
+import { CONTENT, OUTPUT, ROOT } from "./content.mjs";
+
+const { exports } = JSON.parse(readFileSync(join(ROOT, "pkg/package.json"), "utf8"));
+
+/** The package's entries that have types of their own. The classic script only repeats others. */
+export const ENTRIES = Object.entries(exports)
+  .filter(([path, { types }]) => path === "." || (types && types !== exports["."].types && path !== "./classic"))
+  .map(([path, { types }]) => ({ name: path.replace(".", "pocket-broker"), module: basename(types, ".d.ts") }));
+
+/** Writes a page for each export. A {@link} that leads nowhere is an error. */
+export async function writeTypeDoc() {
+  const typedoc = await Application.bootstrapWithPlugins({
+    plugin: ["typedoc-plugin-markdown"],
+    name: "TypeScript API",
+    entryPoints: ENTRIES.map(({ module }) => join(ROOT, `pkg/src/${module}.ts`)),
+    tsconfig: join(ROOT, "pkg/tsconfig.json"),
+    out: join(CONTENT, "api"),
+    entryFileName: "index",
+    readme: "none",
+    logLevel: "Warn",
+    skipErrorChecking: true, // `make build` has done it.
+    validation: { notExported: false },
+    disableSources: true,
+    excludeExternals: true,
+    hidePageHeader: true,
+    sanitizeComments: true,
+    useCodeBlocks: true,
+    parametersFormat: "table",
+    interfacePropertiesFormat: "table",
+    classPropertiesFormat: "table",
+    typeDeclarationFormat: "table",
+    indexFormat: "table",
+    useFirstParagraphOfCommentAsSummary: true,
+    groupOrder: ["Functions", "Classes", "Variables", "Interfaces", "*"],
+  });
+  const project = await typedoc.convert();
+  for (const { name, module } of ENTRIES) project.children.find((child) => child.name === module).name = name;
+  typedoc.validate(project);
+  await typedoc.generateOutputs(project);
+  if (typedoc.logger.hasErrors() || typedoc.logger.hasWarnings()) throw new Error("TypeDoc reported the problems above.");
+}
+
+/** A page of rustdoc's without what axe objects to: links inside a toggle, toggles without a name, code that only a mouse can scroll. */
+const accessible = (html) => html
+  .replace("</head>", '<link rel="stylesheet" href="/rust/contrast.css">$&')
+  .replace(/(<details class="toggle[^>]*>)<summary>(.*?)<\/summary>/gs, '$2$1<summary class="hideme"><span>Show details</span></summary>')
+  .replace(/<summary class="hideme"><span>([^<]*)/g, '<summary class="hideme" aria-label="$1"><span>$1')
+  .replaceAll("<pre ", '<pre tabindex="0" ');
+
+/** Copies what `cargo doc` has written. */
+export function copyRustdoc() {
+  const folder = join(OUTPUT, "rust");
+  cpSync(resolve(ROOT, process.env.CARGO_TARGET_DIR ?? "target", "wasm32-unknown-unknown/doc"), folder, { recursive: true });
+  cpSync(join(ROOT, "site/rustdoc.css"), join(folder, "contrast.css"));
+  for (const name of readdirSync(folder, { recursive: true })) {
+    if (name.endsWith(".html")) writeFileSync(join(folder, name), accessible(readFileSync(join(folder, name), "utf8")));
+  }
+}
