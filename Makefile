@@ -5,7 +5,7 @@ SHELL := /bin/bash
 MAKEFLAGS += --no-builtin-rules --no-print-directory
 .DELETE_ON_ERROR:
 .DEFAULT_GOAL := help
-.PHONY: help demo test build test-native test-browser test-js test-packaging publish-check simulate bench lint size clean
+.PHONY: help demo test build test-native test-browser test-js test-packaging publish-check site docs test-site simulate bench bench-growth lint size clean
 
 CARGO_BIN := $(or $(CARGO_HOME),$(HOME)/.cargo)/bin
 export PATH := $(CARGO_BIN):$(PATH)
@@ -87,7 +87,6 @@ publish-check: build ## check what would go to npm and crates.io; uploads nothin
 	@.ci/tools npm-packaging wasm-target
 	node --test --test-reporter=spec tests/packaging/publish.check.mjs
 
-.PHONY: site docs test-site
 site: build ## build the documentation, with the TypeScript and Rust references, into site/dist; a dead link fails it
 	@.ci/tools wasm-target npm-site
 	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --target $(WASM32)
@@ -100,9 +99,14 @@ test-site: site ## the built documentation in Chromium: axe-core in light and da
 	@.ci/tools npm-js chromium
 	node --test --test-reporter=spec site/site.test.mjs
 
-bench: build ## speed, as ratios to bare IndexedDB or to less of the same
+bench: build ## speed, as ratios to bare IndexedDB, to other libraries or to less of the same
 	@.ci/tools npm-js chromium firefox-alone
-	node bench/run.mjs
+	node bench/run.mjs --json $(TARGET)/bench.json
+
+GROWTH := due-of-many next-of-many open-with-many growth-messages growth-delayed growth-retained growth-conversations
+bench-growth: build ## the lines about growth with 1 000 000 of each kind, for a night
+	@.ci/tools npm-js chromium firefox-alone
+	node bench/run.mjs --largest 1000000 $(GROWTH:%=--line %) --json $(TARGET)/bench-growth.json
 
 lint: build ## formatting, clippy and rustdoc (native and wasm32), TypeScript and its docs, warnings denied
 	@.ci/tools rustfmt-clippy npm-js

@@ -6,10 +6,10 @@
 import { execFileSync, spawn } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { access, constants, mkdtemp, readdir, readFile, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
 import { delimiter, join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
+import { scratchRoot } from "../tests/js/support/scratch.mjs";
 
 const CONTEXTS = ["window", "dedicated_worker", "shared_worker", "service_worker"];
 const DRIVERS = {
@@ -145,7 +145,7 @@ async function startDisplay() {
 async function run(context, file, environment) {
   if (stopping) throw new Error("stopped");
   // Drivers keep profiles in the temporary folder, and the runner kills them before they can clear up.
-  const scratch = await mkdtemp(join(tmpdir(), "pocket-broker-"));
+  const scratch = await mkdtemp(join(scratchRoot(), "pocket-broker-"));
   folders.add(scratch);
   const filter = process.env.FILTER ? [process.env.FILTER] : [];
   const runner = start("wasm-bindgen-test-runner", [file, ...filter], {

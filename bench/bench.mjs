@@ -1,20 +1,23 @@
 /** Runs in the page: all lines, or those asked for. A line below its target is run once more, and the second run decides. */
 import { init } from "pocket-broker";
 import { LINES as DELAYED } from "./delayed.mjs";
+import { LINES as GROWTH } from "./growth.mjs";
 import { LINES as AGAINST_BARE } from "./lines.mjs";
+import { LINES as RIVALS } from "./rivals.mjs";
 import { LINES as SCALE } from "./scale.mjs";
 import { LINES as TRANSMISSION } from "./transmission.mjs";
 
 export const ROUNDS = 11;
 export const QUICK_ROUNDS = 9;
-export const LINES = [...AGAINST_BARE, ...SCALE, ...DELAYED, ...TRANSMISSION];
+export const LINES = [...AGAINST_BARE, ...SCALE, ...DELAYED, ...TRANSMISSION, ...RIVALS, ...GROWTH];
 
-export async function runBench({ quick = false, lines = LINES.map((line) => line.id), tell = () => {} } = {}) {
+/** `largest`: how much the databases of the lines about growth hold. */
+export async function runBench({ quick = false, largest = quick ? 20_000 : 100_000, lines = LINES.map((line) => line.id), tell = () => {} } = {}) {
   await init();
   const results = [];
   for (const line of LINES.filter((each) => lines.includes(each.id))) {
     const { id, title, against, target } = line;
-    const settings = { quick, rounds: quick ? QUICK_ROUNDS : ROUNDS };
+    const settings = { quick, largest, rounds: quick ? QUICK_ROUNDS : ROUNDS };
     const attempt = async (again) => {
       tell({ id, state: again ? "running again" : "running", round: 0 });
       return line.run(settings, (round, of) => tell({ id, state: again ? "running again" : "running", round, of }));

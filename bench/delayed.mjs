@@ -3,9 +3,6 @@ import { deleteBroker, openBroker } from "pocket-broker";
 import { body, definitions, dialog, messages } from "./lines.mjs";
 import { check, interleave, median } from "./measure.mjs";
 
-/** So many wait in the large database. */
-const MANY = 1_000_000;
-const QUICK_MANY = 20_000;
 const FEW = 10;
 /** When they are due: never, here. */
 const FAR = 4e12;
@@ -38,7 +35,7 @@ async function withTwo([few, many], work) {
   }
 }
 
-const amounts = ({ quick }) => [FEW, quick ? QUICK_MANY : MANY];
+const amounts = ({ largest }) => [FEW, largest];
 
 /** As many are due in each round. */
 function due({ broker, time }, count, queue) {
@@ -79,7 +76,7 @@ export const LINES = [
   },
   {
     id: "due-of-many",
-    title: "10 are due of 1 000 000 that wait",
+    title: "10 are due of many that wait",
     against: "10 of 10",
     target: 0.5,
     run: (settings, tell) => withTwo(amounts(settings), (few, many) => interleave({
@@ -88,7 +85,7 @@ export const LINES = [
   },
   {
     id: "next-of-many",
-    title: "when is the next of 1 000 000 due?",
+    title: "when is the next of many due?",
     against: "of 10",
     target: 0.5,
     run: (settings, tell) => withTwo(amounts(settings), (few, many) => {
@@ -99,7 +96,7 @@ export const LINES = [
   },
   {
     id: "open-with-many",
-    title: "openBroker while 1 000 000 messages wait",
+    title: "openBroker while many messages wait",
     against: "while 10 wait",
     target: 0.66,
     run: (settings, tell) => withTwo(amounts(settings), async (few, many, names) => {

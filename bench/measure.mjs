@@ -3,6 +3,7 @@
  * slows both. The first rounds only warm up. A ratio is the bare side's time over ours in the same round; reported is the median.
  */
 export const WARM_UP = 2;
+export const OURS = "pocket-broker";
 
 export const median = (numbers) => {
   const sorted = [...numbers].sort((one, two) => one - two);
@@ -17,31 +18,30 @@ async function timed(work) {
 }
 
 /**
- * One line of the table. `sides` gives { bare, ours }, each { before?(round), work(round), after?(round) }: only `work` is timed, and `after`
- * throws when the work was not done. `operations` is how many one round holds.
+ * One line of the table. Each of `sides`, by name, is { before?(round), work(round), after?(round) }: only `work` is timed, and `after`
+ * throws when the work was not done. `operations` is how many one round holds. The ratio is that of `ours` to the fastest of `rivals`.
  */
-export async function interleave({ rounds, warmUp = WARM_UP, operations, bare, ours }, tell = () => {}) {
-  const times = { bare: [], ours: [] };
+export async function race({ rounds, warmUp = WARM_UP, operations, sides, ours = OURS, rivals }, tell = () => {}) {
+  const names = Object.keys(sides);
+  const times = Object.fromEntries(names.map((name) => [name, []]));
   for (let round = 0; round < rounds + warmUp; round += 1) {
-    const order = round % 2 === 0 ? [["bare", bare], ["ours", ours]] : [["ours", ours], ["bare", bare]];
-    for (const [, side] of order) await side.before?.(round);
-    for (const [name, side] of order) {
-      const ms = await timed(() => side.work(round));
+    const order = names.map((_, index) => names[(index + round) % names.length]);
+    for (const name of order) await sides[name].before?.(round);
+    for (const name of order) {
+      const ms = await timed(() => sides[name].work(round));
       if (round >= warmUp) times[name].push(ms);
     }
-    for (const [, side] of order) await side.after?.(round);
+    for (const name of order) await sides[name].after?.(round);
     tell(round + 1, rounds + warmUp);
   }
-  const ratios = times.bare.map((ms, round) => ms / times.ours[round]);
-  return {
-    ratio: median(ratios),
-    lowest: Math.min(...ratios),
-    highest: Math.max(...ratios),
-    rounds: ratios.length,
-    bareMs: median(times.bare) / operations,
-    oursMs: median(times.ours) / operations,
-  };
+  const each = Object.fromEntries(names.map((name) => [name, median(times[name]) / operations]));
+  const rival = rivals.reduce((best, name) => (each[name] < each[best] ? name : best));
+  const ratios = times[rival].map((ms, round) => ms / times[ours][round]);
+  return { ratio: median(ratios), lowest: Math.min(...ratios), highest: Math.max(...ratios), rounds: ratios.length, bareMs: each[rival], oursMs: each[ours], each };
 }
+
+/** The same for two sides. */
+export const interleave = ({ bare, ours, ...rest }, tell) => race({ ...rest, sides: { baseline: bare, [OURS]: ours }, rivals: ["baseline"] }, tell);
 
 export function check(actual, expected, what) {
   if (actual !== expected) throw new Error(`the work was not done: ${what} is ${actual}, not ${expected}`);

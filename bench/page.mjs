@@ -24,10 +24,25 @@ for (const { id, title, against, target } of LINES) {
   for (const _ of ["ratio", "ours", "bare"]) cell(row, "");
 }
 
+/** A bar for each side. */
+function plot({ each = {}, oursMs }) {
+  const part = (className, textContent = "") => Object.assign(document.createElement("div"), { className, textContent });
+  const bars = part("plot");
+  const longest = Math.max(...Object.values(each));
+  for (const [name, ms] of Object.entries(each)) {
+    const bar = part(ms === oursMs ? "bar ours" : "bar");
+    bar.style.width = `${100 * ms / longest}%`;
+    bars.append(part("", name), bar, part("number", number(ms, 3)));
+  }
+  return bars;
+}
+
 function tell({ id, state, round, of, result }) {
   const row = document.getElementById(id);
   status.textContent = result ? "" : `${row.cells[1].firstChild.textContent}: ${state}${of ? `, round ${round} of ${of}` : ""}`;
   if (!result) return;
+  row.querySelector(".plot")?.remove();
+  row.cells[1].append(plot(result));
   const [ratio, ours, bare] = [...row.cells].slice(3);
   ratio.textContent = `${number(result.ratio, 2)}×`;
   ratio.className = `number ${result.reached ? "reached" : "missed"}`;

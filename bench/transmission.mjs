@@ -1,8 +1,10 @@
 /** Lines of transmission: messages leave about as fast as a loop over fetch could send them, and sending while nobody is there costs what sending costs. */
 import { deleteBroker, openBroker } from "pocket-broker";
 import { httpTransport } from "pocket-broker/http";
+import { withDurability } from "./libraries.mjs";
 import { body, definitions, dialog, messages } from "./lines.mjs";
 import { check, interleave } from "./measure.mjs";
+import { Queue } from "./peers/workbox.js";
 
 /** What the bench's server answers with 200, whatever it is. */
 const ACCEPT = new URL("/bench-accept", globalThis.location?.href ?? "http://localhost/").href;
@@ -33,6 +35,29 @@ function transmitted(broker, count) {
   });
 }
 
+/** Our side: so many messages wait in each conversation, and leave when a route is given. */
+function overHttp(broker, conversations, each) {
+  let route;
+  return {
+    before: async () => { for (const conversation of conversations) await conversation.sendMany(messages(each)); },
+    work: async () => {
+      const all = transmitted(broker, conversations.length * each);
+      route = await broker.route({ service: "Far", transport: httpTransport({ url: ACCEPT }) });
+      await all;
+    },
+    after: async () => {
+      await route.remove();
+      check((await broker.stats()).transmissionQueued, 0, "what is left");
+    },
+  };
+}
+
+/** What the transport would send. */
+function post({ conversationId }, n) {
+  const headers = { "content-type": "application/json", "Idempotency-Key": `${conversationId}/i/${n}`, "X-Message-Type": "DEFAULT", "X-Conversation-Id": conversationId };
+  return { method: "POST", headers, body: JSON.stringify(body(n)) };
+}
+
 export const LINES = [
   {
     id: "http",
@@ -41,33 +66,35 @@ export const LINES = [
     target: 0.8,
     run: ({ rounds, quick }, tell) => withBroker(async (broker) => {
       const each = quick ? 25 : 50;
-      const operations = CONVERSATIONS * each;
       const conversations = await Promise.all(Array.from({ length: CONVERSATIONS }, () => dialog(broker, "Far")));
-      let sequence = 0;
       const loop = async (conversation) => {
-        for (let n = 0; n < each; n += 1) {
-          const headers = { "content-type": "application/json", "Idempotency-Key": `${conversation}/i/${sequence += 1}`, "X-Message-Type": "DEFAULT", "X-Conversation-Id": conversation };
-          const answer = await fetch(ACCEPT, { method: "POST", headers, body: JSON.stringify(body(n)) });
-          check(answer.status, 200, "the status of an answer");
-        }
+        for (let n = 0; n < each; n += 1) check((await fetch(ACCEPT, post(conversation, n))).status, 200, "the status of an answer");
       };
-      let route;
-      return interleave({
-        rounds, operations,
-        bare: { work: () => Promise.all(conversations.map(({ conversationId }) => loop(conversationId))) },
-        ours: {
-          before: async () => { for (const conversation of conversations) await conversation.sendMany(messages(each)); },
-          work: async () => {
-            const all = transmitted(broker, operations);
-            route = await broker.route({ service: "Far", transport: httpTransport({ url: ACCEPT }) });
-            await all;
-          },
-          after: async () => {
-            await route.remove();
-            check((await broker.stats()).transmissionQueued, 0, "what is left");
-          },
+      const bare = { work: () => Promise.all(conversations.map(loop)) };
+      return interleave({ rounds, operations: CONVERSATIONS * each, bare, ours: overHttp(broker, conversations, each) }, tell);
+    }),
+  },
+  {
+    id: "workbox",
+    title: "messages over HTTP, one conversation",
+    against: "workbox-background-sync replaying the same requests",
+    target: 1,
+    run: ({ rounds }, tell) => withBroker(async (broker) => {
+      const operations = 50;
+      const conversation = await dialog(broker, "Far");
+      // Workbox looks for a service worker's registration. Both sides run in the page, as in a browser without Background Sync.
+      globalThis.registration ??= {};
+      const queue = new Queue(broker.name, { onSync() {} });
+      const bare = {
+        before: async () => {
+          for (let n = 0; n < operations; n += 1) await queue.pushRequest({ request: new Request(ACCEPT, post(conversation, n)) });
+          check(await queue.size(), operations, "requests that wait");
         },
-      }, tell);
+        work: () => queue.replayRequests(),
+        after: async () => check(await queue.size(), 0, "what is left"),
+      };
+      // Relaxed, as Workbox is by itself.
+      return withDurability("relaxed", () => interleave({ rounds, operations, bare, ours: overHttp(broker, [conversation], operations) }, tell));
     }),
   },
   {

@@ -7,6 +7,7 @@ import { createInterface } from "node:readline";
 import { NAMES } from "./browsers.mjs";
 import { pack } from "./packed.mjs";
 import { ROOT } from "./paths.mjs";
+import { scratchRoot } from "./scratch.mjs";
 
 /**
  * The files that run in WebKit: what they test needs a page and nothing else, or one page after the other. The others need several pages at a time, a viewport or
@@ -48,16 +49,16 @@ if (browsers.every((browser) => filesFor(browser).length === 0)) {
   process.exit(1);
 }
 
-/** One file at a time: two browsers at once on a small machine make every time limit a matter of luck. */
+/** Two files at a time: one mostly waits for its browser, and more would make time limits a matter of luck on a small machine. */
 async function suite(browser, files, packed, locks = "") {
   console.log(`--- js ${browser}${locks && " without locks"}`);
   const left = chosen.filter((name) => !files.includes(name));
   if (left.length > 0 && !locks) console.log(`not in ${browser}: ${left.join(", ")}`);
   const node = spawn(
     process.execPath,
-    ["--test", "--test-concurrency=1", "--test-timeout=300000", "--test-reporter=spec", "--test-reporter-destination=stdout", ...files.map((name) => join(folder, name))],
+    ["--test", "--test-concurrency=2", "--test-timeout=300000", "--test-reporter=spec", "--test-reporter-destination=stdout", ...files.map((name) => join(folder, name))],
     // Colours would hide the counts from the reading below.
-    { cwd: ROOT, env: { ...process.env, FORCE_COLOR: "0", BROWSER: browser, PACKED: packed, LOCKS: locks }, stdio: ["ignore", "pipe", "inherit"] },
+    { cwd: ROOT, env: { ...process.env, TMPDIR: scratchRoot(), FORCE_COLOR: "0", BROWSER: browser, PACKED: packed, LOCKS: locks }, stdio: ["ignore", "pipe", "inherit"] },
   );
   const end = new Promise((done, failed) => {
     node.once("error", failed);

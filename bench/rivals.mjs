@@ -1,0 +1,104 @@
+/** Lines against the libraries that somebody might pick instead: the same work, bodies and durability for all, in turns. */
+import { BARE, LIBRARIES, UNCOMMITTED, withDurability } from "./libraries.mjs";
+import { body } from "./lines.mjs";
+import { check, OURS, race } from "./measure.mjs";
+
+const ALL = Object.keys(LIBRARIES);
+const PEERS = ALL.filter((name) => ![OURS, BARE, UNCOMMITTED].includes(name));
+/** The others would need a transaction for each value. */
+const WITH_BATCHES = [OURS, BARE, "idb", "Dexie"];
+
+/** Random, since browsers compress what they store. */
+const noise = (bytes) => Array.from({ length: bytes / 32 }, () => crypto.randomUUID().replaceAll("-", "")).join("");
+
+/** What is timed, and whether the queue is filled for it first. */
+const oneByOne = { work: async (queue, values) => { for (const value of values) await queue.add(value); } };
+const unawaited = { work: (queue, values) => Promise.all(values.map((value) => queue.add(value))) };
+const batch = { work: (queue, values) => queue.addMany(values) };
+const taking = (top, filling) => ({
+  fill: filling.work,
+  work: async (queue, values) => {
+    for (let at = 0; at < values.length; at += top) check((await queue.take(top))[top - 1].n, values[at + top - 1].n, "the value taken");
+  },
+});
+
+function line({ job: { fill, work }, operations, libraries = ALL, rivals = PEERS, durability = "strict", bytes = 0, ...shown }) {
+  const run = async (rounds, tell) => {
+    const opened = [];
+    try {
+      for (const library of libraries) {
+        const database = `bench-${crypto.randomUUID()}`;
+        opened.push({ library, database, queue: await LIBRARIES[library](database, durability) });
+      }
+      const notes = Array.from({ length: operations }, () => (bytes === 0 ? {} : { note: noise(bytes) }));
+      const side = (queue) => {
+        let values;
+        return {
+          before: (round) => {
+            values = notes.map((note, index) => ({ ...body(round * operations + index), ...note }));
+            return fill?.(queue, values);
+          },
+          work: () => work(queue, values),
+          after: async (round) => check(await queue.count(), fill ? 0 : (round + 1) * operations, "the length of the queue"),
+        };
+      };
+      return await race({ rounds, operations, rivals, sides: Object.fromEntries(opened.map(({ library, queue }) => [library, side(queue)])) }, tell);
+    } finally {
+      for (const { database, queue } of opened) {
+        await queue.close();
+        indexedDB.deleteDatabase(database);
+      }
+    }
+  };
+  return { ...shown, against: rivals === PEERS ? "the fastest library that waits for its commit" : rivals[0], run: ({ rounds }, tell) => withDurability(durability, () => run(rounds, tell)) };
+}
+
+/** A new worker has nothing loaded, and the server lets nothing be cached. Starting the worker is not timed. */
+function coldStart(library) {
+  let worker;
+  let database;
+  const answer = () => new Promise((resolve, reject) => {
+    worker.onmessage = ({ data }) => resolve(data);
+    worker.onerror = ({ message }) => reject(new Error(message));
+  });
+  return {
+    before: () => {
+      database = `bench-${crypto.randomUUID()}`;
+      worker = new Worker(new URL("./cold-start.mjs", import.meta.url), { type: "module" });
+      return answer();
+    },
+    work: () => {
+      worker.postMessage({ library, database });
+      return answer();
+    },
+    after: async () => {
+      worker.postMessage({});
+      check(await answer(), 1, "the length of the queue");
+      worker.terminate();
+      indexedDB.deleteDatabase(database);
+    },
+  };
+}
+
+export const LINES = [
+  ...["strict", "relaxed"].flatMap((durability) => {
+    const same = { title: `enqueue one at a time, ${durability}`, job: oneByOne, operations: 40, durability };
+    return [
+      line({ ...same, id: `enqueue-${durability}`, rivals: [BARE], target: 0.8 }),
+      line({ ...same, id: `enqueue-${durability}-dexie`, libraries: [OURS, "Dexie"], rivals: ["Dexie"], target: 1 }),
+    ];
+  }),
+  line({ id: "enqueue-4k", title: "enqueue one at a time, 4 KiB", job: oneByOne, operations: 20, bytes: 4_096, rivals: [BARE], target: 0.8 }),
+  line({ id: "enqueue-100k", title: "enqueue one at a time, 100 KiB", job: oneByOne, operations: 10, bytes: 102_400, rivals: [BARE], target: 0.8 }),
+  line({ id: "enqueue-un-awaited", title: "enqueue 1 000 un-awaited", job: unawaited, operations: 1_000, libraries: [OURS, ...PEERS], target: 50 }),
+  line({ id: "enqueue-batch", title: "enqueue 10 000 as one batch", job: batch, operations: 10_000, libraries: [OURS, BARE], rivals: [BARE], target: 8 }),
+  line({ id: "take-one", title: "take and finish one at a time", job: taking(1, oneByOne), operations: 40, target: 1.5 }),
+  line({ id: "take-hundreds", title: "take and finish in hundreds", job: taking(100, batch), operations: 2_000, libraries: WITH_BATCHES, rivals: [BARE], target: 1.2 }),
+  {
+    id: "cold-start",
+    title: "import, instantiate, open, first enqueue",
+    against: "Dexie",
+    target: 0.77,
+    run: ({ rounds }, tell) => race({ rounds, operations: 1, rivals: ["Dexie"], sides: { [OURS]: coldStart(OURS), Dexie: coldStart("Dexie") } }, tell),
+  },
+];

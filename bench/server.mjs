@@ -1,0 +1,37 @@
+/** What the bench needs of a server besides files: an endpoint that accepts anything, and the other libraries as modules. */
+import { createRequire } from "node:module";
+import { join } from "node:path";
+import { ROOT } from "../tests/js/support/paths.mjs";
+
+const { build } = createRequire(join(ROOT, "pkg/package.json"))("esbuild");
+
+const PEERS = new Map(Object.entries({
+  "/bench/peers/dexie.js": 'export { Dexie } from "dexie"',
+  "/bench/peers/idb.js": 'export { openDB } from "idb"',
+  "/bench/peers/localforage.js": 'export { default as localForage } from "localforage"',
+  "/bench/peers/tanstack.js": 'export { IndexedDBAdapter, OutboxManager } from "@tanstack/offline-transactions"',
+  "/bench/peers/workbox.js": 'export { Queue, QueueStore } from "workbox-background-sync"',
+}));
+const bundles = new Map();
+
+/** As an application would ship it: minified, for production. */
+async function bundle(contents) {
+  const stdin = { contents, resolveDir: join(ROOT, "tests/js") };
+  const { outputFiles } = await build({ stdin, bundle: true, minify: true, format: "esm", conditions: ["production"], write: false });
+  return outputFiles[0].text;
+}
+
+/** A `handle` for `serve`. */
+export function handleBench({ url }, response) {
+  if (url === "/bench-accept") {
+    response.writeHead(200, { "Content-Type": "application/json" }).end("{}");
+    return true;
+  }
+  if (!PEERS.has(url)) return false;
+  if (!bundles.has(url)) bundles.set(url, bundle(PEERS.get(url)));
+  bundles.get(url).then(
+    (code) => response.writeHead(200, { "Content-Type": "text/javascript", "Cache-Control": "no-store" }).end(code),
+    (error) => response.writeHead(500).end(error.message),
+  );
+  return true;
+}
