@@ -1,5 +1,6 @@
 //! The broker: the verbs, each a transaction of its own, and the views.
 
+mod codec;
 mod delayed;
 mod deliver;
 mod enqueue;
@@ -13,7 +14,7 @@ use std::rc::Rc;
 
 pub use deliver::MOST_FROM_OUTSIDE;
 
-use crate::body::Body;
+use crate::body::{Body, Value};
 use crate::call::{Call, unexpected, with_groups};
 use crate::commit::Cancelled;
 use crate::core::{Core, Host, Listener};
@@ -61,7 +62,7 @@ impl Broker {
     /// # Errors
     /// Those of the store; `StorageCorrupt`.
     pub async fn open(host: Host) -> Result<Self> {
-        Ok(Self::on(Core::open(host).await?))
+        Self::open_with_codec(host, Value::undefined()).await
     }
 
     /// Another broker over the same connection, definitions and commits.

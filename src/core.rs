@@ -6,6 +6,7 @@ use std::rc::{Rc, Weak};
 
 use futures_util::future::LocalBoxFuture;
 
+use crate::body::Value;
 use crate::cache::{Heads, Lanes, Routes, Runs};
 use crate::clock::{Clock, Pulse, Timer};
 use crate::commit::GroupCommit;
@@ -74,6 +75,8 @@ pub(crate) type OnLost = Rc<dyn Fn(bool)>;
 pub(crate) struct Core {
     pub(crate) host: Host,
     pub(crate) instance_id: Rc<str>,
+    /// The id of the database's codec and a sample of its output; undefined without one.
+    pub(crate) codec: Value,
     pub(crate) locks: GroupLocks,
     /// `None`: there is nobody to show them to.
     pub(crate) leases: Option<Rc<Leases>>,
@@ -120,13 +123,13 @@ async fn claim(tx: &Tx, number: Number, count: u64) -> Result<u64> {
 
 impl Core {
     /// Opens the database: gives it its birth record if it has none, and reads the definitions. Independent of the number of rows.
-    pub(crate) async fn open(host: Host) -> Result<Rc<Self>> {
+    pub(crate) async fn open(host: Host, codec: Value) -> Result<Rc<Self>> {
         let gate = Rc::<Gate>::default();
         let host = gated(host, &gate);
         let scope = [StoreName::Meta, StoreName::Definitions, StoreName::Queues, StoreName::Due, StoreName::Delayed];
         let ids = Rc::clone(&host.ids);
-        let ((instance_id, catalog), due) = transact(&*host.store, &scope, Mode::ReadWrite, async |tx| {
-            let birth = definitions::birth(tx, &*ids).await?;
+        let ((instance_id, codec, catalog), due) = transact(&*host.store, &scope, Mode::ReadWrite, async |tx| {
+            let birth = definitions::birth(tx, &*ids, &codec).await?;
             Ok::<_, Error>((birth, first_due(tx, host.clock.now()).await?))
         })
         .await?;
@@ -134,6 +137,7 @@ impl Core {
         let leases = is_shared.then(|| Rc::new(Leases::new(&host, ids::text(host.ids.uuid()))));
         let core = Self {
             instance_id,
+            codec,
             locks: GroupLocks::new(host.sharing.clone(), leases.clone()),
             leases,
             is_beating: Cell::new(false),

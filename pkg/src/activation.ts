@@ -44,6 +44,8 @@ export class ReaderPool implements Activation {
   /** Ends when there is nothing more, instead of waiting for it. */
   readonly #isDrain: boolean;
   readonly #idlers: (() => void)[] = [];
+  /** Transactions that received a body which the codec rejects. They fail as if the handler had, so that the queue moves on. */
+  readonly #damaged = new WeakMap<UnitOfWork, BrokerError>();
   #running = 0;
   /** How many readers have ended: what a look found held meanwhile may be free. */
   #ended = 0;
@@ -240,7 +242,10 @@ export class ReaderPool implements Activation {
   }
 
   async #receive(unit: UnitOfWork, more: { timeout?: number; conversation?: string; top?: number }, signal: AbortSignal | undefined): Promise<Message[]> {
-    return expand(await unit.raw.receive(this.queue, { top: this.#settings.top, activated: true, ...more }, signal));
+    const batches = await unit.raw.receive(this.queue, { top: this.#settings.top, activated: true, ...more }, signal);
+    const { codec } = this.#owner.core;
+    if (codec === undefined || batches.length === 0) return expand(batches);
+    return expand(await Promise.race([unit.stopped, codec.batches(batches, (error) => this.#damaged.set(unit, error))]));
   }
 
   #start(unit: UnitOfWork, rows: Message[]): void {
@@ -293,6 +298,7 @@ export class ReaderPool implements Activation {
 
   /** Hands messages over and commits. Gives why it failed. */
   async #attempt(unit: UnitOfWork, rows: Message[]): Promise<{ reason: unknown } | undefined> {
+    if (this.#damaged.has(unit)) return { reason: this.#damaged.get(unit) };
     const { handlerTimeout } = this.#settings;
     let timer: ReturnType<typeof setTimeout> | undefined;
     try {

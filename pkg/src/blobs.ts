@@ -6,6 +6,8 @@ import { pathOf, places, root } from "./walk.js";
 /** How a body was packed. */
 export const AS_IS = 0;
 export const WITH_BYTES = 1;
+/** By the application's codec, which decodes it before `unpack` sees it. */
+export const ENCODED = 2;
 
 /** Stands for a Blob or File inside of a packed body. */
 interface Stand { bytes: ArrayBuffer; type: string; name?: string; lastModified?: number }

@@ -1,7 +1,8 @@
 // A body on its way in: cloned at the call, measured, and checked for what the store would refuse.
-import { AS_IS, packBlobs, WITH_BYTES } from "./blobs.js";
+import { AS_IS, ENCODED, packBlobs, WITH_BYTES } from "./blobs.js";
 import type { Core } from "./core.js";
 import { BrokerError } from "./errors.js";
+import { SystemMessage } from "./messages.js";
 import { Surveyor, type Survey } from "./survey.js";
 import { cloneFailure, storeFailure } from "./uncloneable.js";
 
@@ -9,7 +10,7 @@ export interface Body {
   value: unknown;
   packing: number;
   size: number;
-  /** Present when the body is not ready yet: blobs are looked into. Rejects when they can't be read. */
+  /** Present when the body is not ready yet: it is being encoded, or its blobs are being read. Rejects when that fails. */
   ready?: Promise<void>;
 }
 
@@ -25,6 +26,13 @@ export function takeBody(core: Core, body: unknown, name: string): Body {
     }
   }
   return surveyed(core, value, new Surveyor().look(value), () => name);
+}
+
+/** The same for a message from outside. The rules read an Error's code and description, so these two bypass the codec, and nothing else does. */
+export function takeIncoming(core: Core, messageType: unknown, body: unknown): Body {
+  if (core.codec === undefined || messageType !== SystemMessage.Error) return takeBody(core, body, "body");
+  const { code, description } = Object(body) as Record<string, unknown>;
+  return takeBody({ ...core, codec: undefined }, { code, description }, "body");
 }
 
 /** Clones and measures bodies: together, which costs a fraction of one by one. */
@@ -54,7 +62,14 @@ function surveyed(core: Core, value: unknown, { size, blobs, refused }: Survey, 
       { number: 8459, details: { size, max: core.maxMessageBytes } });
   }
   const taken: Body = { value, packing: AS_IS, size };
-  if (blobs !== undefined && core.storesBlobs !== true) taken.ready = settleBlobs(core, taken, blobs, name());
+  if (core.codec !== undefined) {
+    // The size stays that of the plain body, so that limits are the same with any codec.
+    taken.ready = core.codec.encode(value, name()).then((bytes) => { Object.assign(taken, { value: bytes, packing: ENCODED }); });
+  } else if (blobs !== undefined && core.storesBlobs !== true) {
+    taken.ready = settleBlobs(core, taken, blobs, name());
+  }
+  // Nobody waits for it if the call is refused for another reason.
+  taken.ready?.catch(() => {});
   return taken;
 }
 

@@ -2,6 +2,7 @@ import { unlessAborted } from "./abort.js";
 import { activate, type Drained, type Owner } from "./activation.js";
 import { abortSignal, instant, options, plain, text } from "./check.js";
 import type { Watched } from "./clock-hook.js";
+import type { Codec } from "./codec.js";
 import { refuseClone } from "./conversation.js";
 import { closedError, openRaw, rethrowOf, type Core } from "./core.js";
 import { DelayedCalls } from "./delayed.js";
@@ -57,11 +58,14 @@ export class PocketBroker extends Target implements Broker {
   #closing: Promise<void> | undefined;
   #announced = false;
 
-  constructor(name: string, raw: RawBroker, maxMessageBytes: number) {
+  constructor(name: string, raw: RawBroker, maxMessageBytes: number, codec: Codec | undefined) {
     super();
     this.name = name;
     this.instanceId = raw.instanceId;
-    const core: Core = { name, raw, maxMessageBytes, validators: raw.validators, storesBlobs: undefined, activations: 0, closed: undefined, readers: (queue) => this.#readers(queue) };
+    const core: Core = {
+      name, raw, maxMessageBytes, codec, line: this.#line, incoming: new Line(),
+      validators: raw.validators, storesBlobs: undefined, activations: 0, closed: undefined, readers: (queue) => this.#readers(queue),
+    };
     this.#core = core;
     this.#owner = { core, open: this.#open, events: this as unknown as EventTarget, activations: new Set() };
     this.#views = new ViewCalls(core, () => this.#verbs);
@@ -86,24 +90,24 @@ export class PocketBroker extends Target implements Broker {
   async alterQueue(name: string, options: QueueOptions): Promise<void> {
     let body: StandardSchemaV1 | undefined;
     const [queue, changes] = reading(() => [text(name, "name"), queueOptions(options, "options", (schema) => { body = schema; })] as const);
-    await openRaw(this.#core).alterQueue(queue, changes).catch(rethrowOf(this.#core));
+    await this.#inTurn((raw) => raw.alterQueue(queue, changes));
     if (body !== undefined) this.#core.validators.set(bodyKey(queue), body);
   }
 
   async dropQueue(name: string): Promise<void> {
     const queue = reading(() => text(name, "name"));
-    await openRaw(this.#core).dropQueue(queue).catch(rethrowOf(this.#core));
+    await this.#inTurn((raw) => raw.dropQueue(queue));
   }
 
   async alterService(name: string, change: ServiceChange): Promise<void> {
     const [service, changes] = reading(() => [text(name, "name"), serviceChange(change, "change")] as const);
-    await openRaw(this.#core).alterService(service, changes).catch(rethrowOf(this.#core));
+    await this.#inTurn((raw) => raw.alterService(service, changes));
     this.#routes.servicesChanged();
   }
 
   async dropService(name: string): Promise<void> {
     const service = reading(() => text(name, "name"));
-    await openRaw(this.#core).dropService(service).catch(rethrowOf(this.#core));
+    await this.#inTurn((raw) => raw.dropService(service));
     this.#routes.servicesChanged();
   }
 
@@ -125,17 +129,17 @@ export class PocketBroker extends Target implements Broker {
 
   async returnToSource(filter?: FailedFilter): Promise<number> {
     const which = reading(() => failedFilter(filter));
-    return openRaw(this.#core).unbury(which, false).catch(rethrowOf(this.#core));
+    return this.#inTurn((raw) => raw.unbury(which, false));
   }
 
   async discardFailed(filter: FailedFilter): Promise<number> {
     const which = reading(() => failedFilter(plain(filter, "filter")));
-    return openRaw(this.#core).unbury(which, true).catch(rethrowOf(this.#core));
+    return this.#inTurn((raw) => raw.unbury(which, true));
   }
 
   async purgeArchive(before: Date | number): Promise<number> {
     const time = reading(() => instant(before, "before"));
-    return openRaw(this.#core).purgeArchive(time).catch(rethrowOf(this.#core));
+    return this.#inTurn((raw) => raw.purgeArchive(time));
   }
 
   route(route: Route): Promise<GivenRoute> { return this.#routes.add(route); }
@@ -145,11 +149,11 @@ export class PocketBroker extends Target implements Broker {
   async transmit(given?: { signal?: AbortSignal }): Promise<{ sent: number; remaining: number }> {
     const { signal } = reading(() => options(given, "options", { signal: abortSignal }));
     signal?.throwIfAborted();
-    return unlessAborted(openRaw(this.#core).transmit().catch(rethrowOf(this.#core)), signal);
+    return unlessAborted(this.#inTurn((raw) => raw.transmit()), signal);
   }
 
   async poll(): Promise<number> {
-    return openRaw(this.#core).poll().catch(rethrowOf(this.#core));
+    return this.#inTurn((raw) => raw.poll());
   }
 
   close(): Promise<void> {
@@ -208,6 +212,11 @@ export class PocketBroker extends Target implements Broker {
 
   /** For the inspector. */
   [REPORT](): Promise<Report> { return this.#reporter.read(false); }
+
+  /** Makes a call after the sends before it, whose bodies may not be ready yet. */
+  #inTurn<T>(task: (raw: RawBroker) => Promise<T>): Promise<T> {
+    return this.#line.run(openRaw(this.#core), task).catch(rethrowOf(this.#core));
+  }
 
   #shut(reason: CloseReason): void {
     if (this.#core.closed !== undefined) return;

@@ -1,5 +1,5 @@
 // What every argument goes through: strings that survive the wasm boundary, plain objects, options without misspelt keys.
-import { BrokerError, invalid, notSupported } from "./errors.js";
+import { BrokerError, invalid } from "./errors.js";
 
 const surrogate = /\p{Surrogate}/u;
 
@@ -111,11 +111,6 @@ export function plain(value: unknown, argument: string): Record<string, unknown>
 type Readers = Readonly<Record<string, (value: unknown, argument: string) => unknown>>;
 /** What was read: the options that were given. */
 export type Read<R extends Readers> = { -readonly [K in keyof R]?: Exclude<ReturnType<R[K]>, undefined> };
-
-/** An option of the API that this release refuses, whatever its value. */
-export const later = (advice: string) => (_: unknown, argument: string): never => {
-  throw notSupported(argument, advice);
-};
 
 /** Reads options once. An option that is undefined counts as absent; one that nobody knows is an error, so that a slip is never silent. */
 export function options<R extends Readers>(value: unknown, argument: string, readers: R): Read<R> {

@@ -1,4 +1,6 @@
+import type { Codec } from "./codec.js";
 import { BrokerError, fromRaw } from "./errors.js";
+import type { Line } from "./line.js";
 import type { CloseReason, RawBroker } from "./raw.js";
 import type { StandardSchemaV1 } from "./types/definitions.js";
 
@@ -7,6 +9,11 @@ export interface Core {
   readonly name: string;
   readonly raw: RawBroker;
   readonly maxMessageBytes: number;
+  readonly codec: Codec | undefined;
+  /** Keeps the calls outside of transactions in order. */
+  readonly line: Line;
+  /** The same for `deliver`. */
+  readonly incoming: Line;
   /** The validators that this context was given while the database is open in it, by message type, and of queues (`bodyKey`). */
   readonly validators: Map<string, StandardSchemaV1>;
   /** Whether the store takes Blobs; undefined until a body has one. */

@@ -1,10 +1,12 @@
 // A store of the application's own, as the wasm side calls it: in plain values, and with everything checked that it gives.
+import { AS_IS, ENCODED } from "./blobs.js";
 import { takeBody } from "./bodies.js";
 import { describe } from "./check.js";
+import { isCodecError, type Codec } from "./codec.js";
 import type { Core } from "./core.js";
 import { shown } from "./errors.js";
 import { delayedMessage } from "./messages.js";
-import type { RawBroker, RawDelayedStore, RawFetched, RawGivenDelayed } from "./raw.js";
+import type { RawBroker, RawDelayed, RawDelayedStore, RawFetched, RawGivenDelayed } from "./raw.js";
 import type { DelayedMessage, DelayedMessageStore, TransactionMode } from "./types/delayed.js";
 
 /** For an object that is no store: what it lacks. */
@@ -17,15 +19,26 @@ export function misshapen(store: Partial<Record<string, unknown>>): string | und
   return ["setupInfrastructure", "release", "select", "count"].find((method) => (store[method] ?? undefined) !== undefined && typeof store[method] !== "function");
 }
 
-/** The first broker that was opened with a store: whether bodies may hold Blobs is asked of it. The store may be asked before it is there. */
-class Broker {
-  opened: (raw: RawBroker) => void = () => {};
-  readonly #raw = new Promise<RawBroker>((resolve) => { this.opened = resolve; });
+type Opened = Pick<Core, "raw" | "codec">;
 
-  async canStoreBlobs(): Promise<boolean> { return (await this.#raw).canStoreBlobs(); }
+/** The latest broker that was opened with a store, which says how bodies are stored. The store may be called while it is still opening. */
+class Broker {
+  #latest: Promise<Opened | undefined> | undefined;
+
+  readonly opens = (opening: Promise<RawBroker>, codec: Codec | undefined): void => {
+    const before = this.#latest;
+    // One with a wrong key fails to open, and so never encodes anything.
+    this.#latest = opening.then((raw) => ({ raw, codec }), () => before);
+  };
+
+  async opened(): Promise<Opened> {
+    const opened = await this.#latest;
+    if (opened === undefined) throw new Error("the broker did not open");
+    return opened;
+  }
 }
 
-interface Functions { readonly name: string; readonly raw: RawDelayedStore; readonly opened: (raw: RawBroker) => void; readonly opening: Opening }
+interface Functions { readonly name: string; readonly raw: RawDelayedStore; readonly opens: Broker["opens"]; readonly opening: Opening }
 /** Whoever opens a broker may give up. */
 interface Opening { signal: AbortSignal | undefined }
 
@@ -36,7 +49,7 @@ export function functionsFor(store: DelayedMessageStore, name: string): Function
   const before = known.get(store);
   if (before !== undefined) return before.name === name ? before : undefined;
   const [broker, opening] = [new Broker(), { signal: undefined }];
-  const functions = { name, raw: functionsOf(store, broker, opening), opened: (raw: RawBroker): void => broker.opened(raw), opening };
+  const functions = { name, raw: functionsOf(store, broker, opening), opens: broker.opens, opening };
   known.set(store, functions);
   return functions;
 }
@@ -53,14 +66,15 @@ function either(one: AbortSignal, other: AbortSignal | undefined): AbortSignal {
 }
 
 function functionsOf(store: DelayedMessageStore, broker: Broker, opening: Opening): RawDelayedStore {
-  const body = (message: DelayedMessage): Promise<Pick<RawGivenDelayed, "body" | "packing" | "size">> => measured(message.body, broker);
-  const given = async (message: DelayedMessage): Promise<RawGivenDelayed> => ({ ...checked(message), ...await body(message) });
+  // An encoded body goes there and back as it is. The property `codec` tells it from a plain one that somebody else has stored.
+  const toStore = async (message: RawDelayed): Promise<DelayedMessage> => delayedMessage(message.packing !== ENCODED ? message
+    : { ...message, packing: AS_IS, properties: [...message.properties, "codec", (await broker.opened()).codec?.id ?? ""] });
   const raw: RawDelayedStore = {
     initialize: (endpointName, transactionMode, signal) => asked(signal, async () => { await unlessGivenUp(opening, async () => store.initialize(endpointName, transactionMode, either(signal, opening.signal))); }),
-    store: (message, signal) => asked(signal, async () => yesOrNo(await store.store(delayedMessage(message), signal), true)),
-    remove: (message, signal) => asked(signal, async () => yesOrNo(await store.remove(delayedMessage(message), signal))),
+    store: (message, signal) => asked(signal, async () => yesOrNo(await store.store(await toStore(message), signal), true)),
+    remove: (message, signal) => asked(signal, async () => yesOrNo(await store.remove(await toStore(message), signal))),
     incrementFailureCount: (message, nextAttempt, signal) =>
-      asked(signal, async () => yesOrNo(await store.incrementFailureCount(delayedMessage(message), new Date(nextAttempt), signal))),
+      asked(signal, async () => yesOrNo(await store.incrementFailureCount(await toStore(message), new Date(nextAttempt), signal))),
     next: (signal) => asked(signal, async () => {
       const next: unknown = await store.next(signal);
       return next === null || next === undefined ? null : time(next, "it");
@@ -68,14 +82,16 @@ function functionsOf(store: DelayedMessageStore, broker: Broker, opening: Openin
     fetchNextDueTimeout: (at, signal) => asked<RawFetched>(signal, async () => {
       const message: unknown = await store.fetchNextDueTimeout(new Date(at), signal);
       if (message === null || message === undefined) return null;
+      const opened = await broker.opened();
       try {
-        return await given(message as DelayedMessage);
+        return await fromStore(message as DelayedMessage, opened);
       } catch (problem) {
-        return { ...await asItIs(message, broker), problem: shown(problem).message };
+        if (isCodecError(problem)) throw problem;
+        return { ...await asItIs(message, opened), problem: shown(problem).message };
       }
     }),
     // Whether it is there is asked at the call: a store that has none is not waited for.
-    release: (message, signal) => asked(signal, async () => { if (typeof store.release === "function") await store.release(delayedMessage(message), signal); }),
+    release: (message, signal) => asked(signal, async () => { if (typeof store.release === "function") await store.release(await toStore(message), signal); }),
   };
   const { setupInfrastructure, select, count } = store;
   if (typeof setupInfrastructure === "function") {
@@ -89,7 +105,8 @@ function functionsOf(store: DelayedMessageStore, broker: Broker, opening: Openin
       const filter = { ...(destination === undefined ? {} : { destination }), ...(before === undefined ? {} : { before: new Date(before) }), ...(limit === undefined ? {} : { limit }) };
       const messages: unknown = await select.call(store, filter, signal);
       if (!Array.isArray(messages)) throw new TypeError(`it must resolve with an array of messages, not ${describe(messages)}`);
-      return Promise.all(messages.map(given));
+      const opened = await broker.opened();
+      return Promise.all(messages.map((message: DelayedMessage) => fromStore(message, opened)));
     });
   }
   if (typeof count === "function") {
@@ -160,7 +177,7 @@ function checked(message: DelayedMessage): Omit<RawGivenDelayed, "body" | "packi
   const headers = texts(message.headers, "headers");
   return {
     messageId, destination, time: time(message.time, "its `time`"), retries: numberOfRetries,
-    headers: headers.length === 0 ? null : Object.fromEntries(headers), properties: texts(message.properties, "properties").flat(),
+    headers: headers.length === 0 ? null : Object.fromEntries(headers), properties: texts(message.properties, "properties").filter(([name]) => name !== "codec").flat(),
   };
 }
 
@@ -172,22 +189,33 @@ function texts(record: unknown, name: string): [string, string][] {
   return entries as [string, string][];
 }
 
-async function measured(value: unknown, broker: Broker): Promise<Pick<RawGivenDelayed, "body" | "packing" | "size">> {
+async function fromStore(message: DelayedMessage, opened: Opened): Promise<RawGivenDelayed> {
+  const fields = checked(message);
+  const id = message.properties["codec"];
+  if (id === undefined) return { ...fields, ...await measured(message.body, opened) };
+  if (id !== opened.codec?.id) throw new TypeError(`its body needs the codec ${JSON.stringify(id)}`);
+  if (!ArrayBuffer.isView(message.body)) throw new TypeError(`its encoded \`body\` must be a Uint8Array, not ${describe(message.body)}`);
+  return { ...fields, ...await measured(message.body, { ...opened, codec: undefined }), packing: ENCODED };
+}
+
+async function measured(value: unknown, opened: Opened): Promise<Pick<RawGivenDelayed, "body" | "packing" | "size">> {
   // What was taken in once is taken out, however large.
-  const core = { maxMessageBytes: Infinity, storesBlobs: undefined, raw: broker } as unknown as Core;
+  const core = { maxMessageBytes: Infinity, storesBlobs: undefined, ...opened } as Core;
   const taken = takeBody(core, value, "body");
   await taken.ready;
   return { body: taken.value, packing: taken.packing, size: taken.size };
 }
 
 /** What is no message goes to the error queue: as it is, if it can be stored. */
-async function asItIs(message: unknown, broker: Broker): Promise<Pick<RawGivenDelayed, "body" | "packing" | "size"> & { messageId?: string }> {
+async function asItIs(message: unknown, opened: Opened): Promise<Pick<RawGivenDelayed, "body" | "packing" | "size"> & { messageId?: string }> {
   let known: { messageId?: string } = {};
   try {
     const id: unknown = (message as { messageId?: unknown }).messageId;
     known = typeof id === "string" ? { messageId: id } : {};
-    return { ...known, ...await measured(message, broker) };
-  } catch {
+    return { ...known, ...await measured(message, opened) };
+  } catch (error) {
+    // It stays in the store until the codec works again.
+    if (isCodecError(error)) throw error;
     return { ...known, body: describe(message), packing: 0, size: 64 };
   }
 }

@@ -1,6 +1,7 @@
 // Envelopes from outside. Anything may be in them: each is read once, into an object of our own, and what throws meanwhile is what is wrong with it.
-import { takeBody, type Body } from "./bodies.js";
+import { takeIncoming, type Body } from "./bodies.js";
 import { describe, isWellFormed, options, plain, text } from "./check.js";
+import { isCodecError } from "./codec.js";
 import { openRaw, rethrowOf, type Core } from "./core.js";
 import { decodeBody, type EncodedBody } from "./encode.js";
 import { BrokerError, reading, shown } from "./errors.js";
@@ -28,8 +29,8 @@ export async function deliver(core: Core, envelopes: unknown, context?: { from?:
   const { from } = reading(() => options(context, "context", { from: text }));
   openRaw(core);
   const all = listed(envelopes);
-  const given = await Promise.all(all.slice(0, MOST).map((envelope) => read(core, envelope)));
-  const deliveries = await openRaw(core).deliver(given, from, via).catch(rethrowOf(core));
+  const given = Promise.all(all.slice(0, MOST).map((envelope) => read(core, envelope)));
+  const deliveries = await core.incoming.run(given, (ready) => openRaw(core).deliver(ready, from, via)).catch(rethrowOf(core));
   return deliveries.map(delivery).concat(all.slice(MOST).map(() => TOO_MANY));
 }
 
@@ -53,7 +54,8 @@ async function read(core: Core, envelope: unknown): Promise<RawGivenEnvelope> {
     if (typeof encoded.body === "string" && encoded.body.length > LONGEST_TEXT) return { fields, verdict: "large", size: encoded.body.length };
     return await readBody(core, fields, encoded);
   } catch (error) {
-    return { fields, verdict: "malformed", problem: problemOf(error) };
+    // A codec that fails is not the sender's fault: it offers the message again.
+    return { fields, verdict: isCodecError(error) ? "unchecked" : "malformed", problem: problemOf(error) };
   }
 }
 
@@ -85,7 +87,7 @@ async function readBody(core: Core, fields: Record<string, unknown>, encoded: En
   const body = decodeBody(encoded);
   let taken: Body;
   try {
-    taken = takeBody(core, body, "body");
+    taken = takeIncoming(core, fields["messageType"], body);
   } catch (error) {
     if (error instanceof BrokerError && error.code === "MessageTooLarge") return { fields, verdict: "large", size: Number(error.details["size"]) };
     throw error;
@@ -103,7 +105,9 @@ async function readBody(core: Core, fields: Record<string, unknown>, encoded: En
     } catch (error) {
       const { details } = error as BrokerError;
       const isRefused = error instanceof BrokerError && error.code === "ValidationFailed" && details["missing"] !== true && details["async"] !== true;
-      return { fields, verdict: isRefused ? "invalid" : "unchecked", problem: problemOf(error) };
+      // A validator's text may quote the body, and would be stored in clear as the description of an Error.
+      const problem = isRefused && core.codec !== undefined ? `The message type ${JSON.stringify(type)} refuses the body.` : problemOf(error);
+      return { fields, verdict: isRefused ? "invalid" : "unchecked", problem };
     }
   }
   await taken.ready;

@@ -61,11 +61,6 @@ export function invalid(argument: string, problem: string, details: Record<strin
   return new BrokerError("InvalidArgument", `\`${argument}\` ${problem}.`, { details: { argument, ...details } });
 }
 
-/** An option of the API that this release does not have. */
-export function notSupported(option: string, advice: string): BrokerError {
-  return new BrokerError("NotSupported", `\`${option}\` is not supported in this release; ${advice}.`, { details: { option } });
-}
-
 /** What was thrown, for people. It may be anything, and even throw when it is looked at. No `name`: it is no Error. */
 export function shown(thrown: unknown): { message: string; name?: string; code?: string } {
   try {

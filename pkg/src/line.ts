@@ -1,10 +1,17 @@
 /**
- * Keeps calls in the order in which they were made. Most are issued at once; one whose body is not ready yet (blobs to be read)
+ * Keeps calls in the order in which they were made. Most are issued at once; one whose body is not ready yet (a codec, blobs to be read)
  * is issued later, and the calls behind it then wait for it to be issued, not for its outcome.
  */
 export class Line {
   #last: Promise<unknown> | undefined;
   readonly #waiting = new Set<Promise<unknown>>();
+
+  get isEmpty(): boolean { return this.#last === undefined; }
+
+  /** Puts what comes next behind all that waits in another line now. */
+  follow(other: Line): void {
+    if (!other.isEmpty) void this.run(undefined, async () => {}, other.#last);
+  }
 
   /** Issues `task` on `target` in its turn. `ready`: what it must wait for itself. */
   run<R, T>(target: R | Promise<R>, task: (raw: R) => Promise<T>, ready?: Promise<unknown>): Promise<T> {
@@ -12,7 +19,8 @@ export class Line {
     const issued = Promise.all([target, ready, this.#last]).then(([raw]) => raw);
     // First in line for `issued`, so that the task runs before the next one's turn comes.
     const done = issued.then(task);
-    const turn = issued.then(nothing, nothing).then(() => {
+    // A call that fails early still holds its place: the next one must not overtake those before it.
+    const turn = Promise.allSettled([issued, this.#last]).then(() => {
       this.#waiting.delete(issued);
       if (this.#last === turn) this.#last = undefined;
     });
@@ -21,9 +29,10 @@ export class Line {
     return done;
   }
 
-  /** Resolves once all that waits now is issued; rejects when something can't be. */
+  /** Settles once all that waits now has had its turn; rejects if something could not be issued. */
   async idle(): Promise<void> {
-    if (this.#waiting.size > 0) await Promise.all(this.#waiting);
+    const last = this.#last;
+    if (last !== undefined) await Promise.all(this.#waiting).finally(() => last);
   }
 }
 
@@ -32,5 +41,3 @@ export function together(ready: readonly (Promise<unknown> | undefined)[]): Prom
   const waits = ready.filter((promise) => promise !== undefined);
   return waits.length === 0 ? undefined : Promise.all(waits);
 }
-
-function nothing(): void {}

@@ -1,6 +1,7 @@
-import { abortSignal, amount, describe, later, number, oneOf, options, text, whole } from "./check.js";
+import { abortSignal, amount, describe, number, oneOf, options, text, whole } from "./check.js";
 import { PocketBroker } from "./broker.js";
 import { hookOf } from "./clock-hook.js";
+import { Codec } from "./codec.js";
 import { functionsFor, lacking, misshapen } from "./delayed-store.js";
 import { BrokerError, invalid, isBrokerError, reading, rethrow } from "./errors.js";
 import { load } from "./load.js";
@@ -19,14 +20,14 @@ const MAX_MESSAGE_BYTES = 128 * 1024 * 1024;
 /**
  * Opens (or creates) the broker that lives in the IndexedDB database `name`, in a window, dedicated, shared or service worker.
  * Loads the wasm once, lazily. Each call gives a Broker of its own over one connection per context; its `close` closes only itself.
- * `durability`, `clock` and `delayedDelivery` must agree with a broker of this name that is open here already.
+ * `durability`, `clock` and `delayedDelivery` must agree with a broker of this name that is open here already, and `codec` with the database.
  *
  * Errors: InvalidArgument, UnsupportedTransactionMode, DelayedStoreFailed, LoadFailed, StorageUnavailable (within 10 s), UpgradeBlocked (after 5 s), VersionTooNew, those of `define`;
  * QueueNotFound when `delayedDelivery.errorQueue` is neither among the definitions nor defined already.
  */
 export function openBroker<const D extends Definitions = any>(name: string, options?: OpenOptions<D>): Promise<Broker<D>>;
 export async function openBroker(name: string, openOptions?: OpenOptions): Promise<Broker> {
-  const { definitions, durability = "strict", storage = "indexeddb", clock, lockTimeout = LOCK_TIMEOUT, maxMessageBytes = MAX_MESSAGE_BYTES, wasm, signal, delayedDelivery: given = {} } = reading(() => {
+  const { definitions, durability = "strict", storage = "indexeddb", clock, lockTimeout = LOCK_TIMEOUT, maxMessageBytes = MAX_MESSAGE_BYTES, codec, wasm, signal, delayedDelivery: given = {} } = reading(() => {
     checkName(name);
     return options(openOptions, "options", {
       definitions: asGiven<OpenOptions["definitions"]>,
@@ -37,7 +38,7 @@ export async function openBroker(name: string, openOptions?: OpenOptions): Promi
       maxMessageBytes: positive,
       wasm: asGiven<OpenOptions["wasm"]>,
       signal: abortSignal,
-      codec: later("encode bodies before they are sent"),
+      codec: (value, argument) => new Codec(value, argument),
       delayedDelivery,
     });
   });
@@ -50,18 +51,19 @@ export async function openBroker(name: string, openOptions?: OpenOptions): Promi
   if (store !== undefined) store.opening.signal = signal;
   const delayed = { ...DEFAULTS, transactionMode: store === undefined ? "transaction-scope" as const : "sends-atomic-with-receive" as const, ...settings };
   const glue = await unlessAborted(load(wasm), signal);
+  const encoding: Pick<RawOpenOptions, "codec"> = codec === undefined ? {} : { codec: [codec.id, await unlessAborted(codec.sample(), signal)] };
 
   let broker: PocketBroker | undefined;
   let closed: CloseReason | undefined;
-  const opening = glue.RawBroker.open(name, { durability, storage, lockTimeout, delayed, ...(store === undefined ? {} : { store: store.raw }), ...clock?.functions },
+  const opening = glue.RawBroker.open(name, { durability, storage, lockTimeout, delayed, ...(store === undefined ? {} : { store: store.raw }), ...encoding, ...clock?.functions },
     (notice: Notice) => broker?.noticed(notice),
     (reason: CloseReason) => {
       closed = reason;
       broker?.closed(reason);
-    }).catch(rethrow);
+    }).then((raw) => verified(raw, codec, signal), rethrow);
+  store?.opens(opening, codec);
   const raw = await unlessAborted(opening, signal, closeQuietly);
-  broker = new PocketBroker(name, raw, maxMessageBytes);
-  store?.opened(raw);
+  broker = new PocketBroker(name, raw, maxMessageBytes, codec);
   if (closed !== undefined) broker.closed(closed);
   hookOf(clock?.of ?? {})?.watch(broker.watched());
   try {
@@ -79,6 +81,17 @@ export async function deleteBroker(name: string): Promise<void> {
   reading(() => checkName(name));
   const glue = await load(undefined);
   await glue.deleteBroker(name).catch(rethrow);
+}
+
+/** A wrong key is refused before anything is written with it. */
+async function verified(raw: RawBroker, codec: Codec | undefined, signal: AbortSignal | undefined): Promise<RawBroker> {
+  try {
+    if (codec !== undefined) await unlessAborted(codec.verify(raw.codecSample), signal);
+    return raw;
+  } catch (error) {
+    closeQuietly(raw);
+    throw error;
+  }
 }
 
 function checkName(name: unknown): void {

@@ -210,6 +210,8 @@ export interface RawTransaction extends RawVerbs {
 }
 export interface RawBroker extends RawVerbs {
   readonly instanceId: string;
+  /** What the codec that the database was created with made of the sample. */
+  readonly codecSample: unknown;
   canStoreBlobs(): Promise<boolean>;
   /** One for all brokers over the connection; the wasm side never looks into it. */
   readonly validators: Map<string, StandardSchemaV1>;
@@ -259,7 +261,7 @@ export interface RawBroker extends RawVerbs {
   begin(): RawTransaction;
   close(): Promise<void>;
 }
-export interface RawOpenOptions { durability: "strict" | "relaxed"; storage: "indexeddb" | "memory"; lockTimeout: number; delayed: Required<Omit<DelayedDeliverySettings, "store">>; store?: RawDelayedStore; now?: () => number; sleep?: (ms: number, signal: AbortSignal) => Promise<void> }
+export interface RawOpenOptions { durability: "strict" | "relaxed"; storage: "indexeddb" | "memory"; lockTimeout: number; delayed: Required<Omit<DelayedDeliverySettings, "store">>; store?: RawDelayedStore; codec?: [id: string, sample: Uint8Array]; now?: () => number; sleep?: (ms: number, signal: AbortSignal) => Promise<void> }
 /** The generated module. */
 export interface Glue {
   default(source: { module_or_path: unknown }): Promise<unknown>;

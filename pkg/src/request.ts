@@ -1,5 +1,6 @@
 // `request`: a dialog for one question and its answer.
 import { amount, abortSignal, plain } from "./check.js";
+import { isCodecError } from "./codec.js";
 import type { Core } from "./core.js";
 import { BrokerError, isLoss, reading } from "./errors.js";
 import { SystemMessage } from "./messages.js";
@@ -45,7 +46,8 @@ export async function request(core: Core, open: Set<UnitOfWork>, dialog: unknown
       return first;
     });
   } catch (error) {
-    await conversation.end().catch(() => {});
+    // END would discard an answer that could not be decoded.
+    if (!isCodecError(error)) await conversation.end().catch(() => {});
     throw error;
   }
   if (answer === undefined) {

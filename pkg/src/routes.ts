@@ -1,7 +1,8 @@
 // Routes: where messages for far services go, as the wasm side calls it, in plain values; and what comes from there.
-import { takeBody } from "./bodies.js";
+import { takeIncoming } from "./bodies.js";
 import { unpack } from "./blobs.js";
 import { describe, options, text, whole } from "./check.js";
+import { isCodecError } from "./codec.js";
 import { openRaw, reasonOf, type Core } from "./core.js";
 import { encodeBody } from "./encode.js";
 import { invalid, reading, shown } from "./errors.js";
@@ -156,10 +157,11 @@ async function send(transport: Transport, core: Core, raws: readonly RawEnvelope
   let unfit: RawSendResult | undefined;
   for (const raw of raws) {
     try {
-      envelopes.push(await envelope(raw));
+      envelopes.push(await envelope(await core.codec?.row(raw) ?? raw));
     } catch (error) {
-      // It can't travel, ever. What comes behind it goes with the next call.
-      unfit = { status: "refused", code: 0, description: `The body can't be sent to another broker: ${shown(error).message}`, ends: counts(transport) };
+      // Unless the codec failed, it can't travel, ever. What comes behind it goes with the next call.
+      unfit = isCodecError(error) ? { status: "retry", reason: error.message }
+        : { status: "refused", code: 0, description: `The body can't be sent to another broker: ${shown(error).message}`, ends: counts(transport) };
       break;
     }
   }
@@ -170,7 +172,7 @@ async function send(transport: Transport, core: Core, raws: readonly RawEnvelope
   for (const result of Array.from(results as unknown[]).slice(0, envelopes.length)) read.push(await readResult(core, result, counts(transport)));
   if (unfit !== undefined && read.length === envelopes.length) {
     read.push(unfit);
-    if (read.length < raws.length) read.push({ status: "retry", after: 0, reason: "It goes with the next call." });
+    if (unfit.status === "refused" && read.length < raws.length) read.push({ status: "retry", after: 0, reason: "It goes with the next call." });
   }
   return read;
 }
@@ -206,7 +208,7 @@ async function readResult(core: Core, given: unknown, ends: boolean): Promise<Ra
       default: throw new TypeError(`has a \`status\` that is none: ${describe((given as { status?: unknown }).status)}`);
     }
   } catch (error) {
-    return { status: "retry", reason: `The transport gave a result that can't be read: it ${shown(error).message}` };
+    return { status: "retry", reason: isCodecError(error) ? error.message : `The transport gave a result that can't be read: it ${shown(error).message}` };
   }
 }
 
@@ -221,7 +223,7 @@ async function readReply(core: Core, given: unknown): Promise<RawReply> {
   const { messageType = "DEFAULT", body } = given as { messageType?: unknown; body?: unknown };
   const name = typeof messageType === "string" ? messageType : String(messageType);
   try {
-    const taken = takeBody(core, body, "body");
+    const taken = takeIncoming(core, name, body);
     const late = validate(core, "messageType", [name], [body], [taken], () => "body");
     await taken.ready;
     if (late !== undefined) {
@@ -230,6 +232,8 @@ async function readReply(core: Core, given: unknown): Promise<RawReply> {
     }
     return { messageType: name, body: taken.value, packing: taken.packing, size: taken.size };
   } catch (error) {
+    // The reply would be dropped. Sending the message again brings it back.
+    if (isCodecError(error)) throw error;
     return { messageType: name, body: undefined, packing: 0, size: 0, problem: shown(error).message };
   }
 }

@@ -1,4 +1,5 @@
 import { abortSignal, describe, options } from "./check.js";
+import { allDecoded } from "./codec-receive.js";
 import { openRaw, reasonOf, rethrowOf, type Core } from "./core.js";
 import { BrokerError, fromRaw, invalid, isBrokerError, reading } from "./errors.js";
 import { Line } from "./line.js";
@@ -38,6 +39,7 @@ export class UnitOfWork {
       queueMicrotask(() => this.stop(reason, reason));
     });
     const line = this.#line;
+    line.follow(core.line);
     // Conversations go on with the broker afterwards; the transaction's own verbs do not.
     const afterwards = (): RawVerbs | Promise<RawVerbs> => {
       if (this.#state === "open") return this.#raw;
@@ -45,7 +47,8 @@ export class UnitOfWork {
       return this.#state === "committing" && settled !== undefined ? settled.then(() => openRaw(core)) : openRaw(core);
     };
     const views: ViewCalls = new ViewCalls(core, () => conversations);
-    const conversations: VerbCalls = new VerbCalls({ core, line, target: afterwards, views, speaker: () => conversations });
+    const lineNow = (): Line => (line.isEmpty && (this.#state === "committed" || this.#state === "rolled back") ? core.line : line);
+    const conversations: VerbCalls = new VerbCalls({ core, get line() { return lineNow(); }, target: afterwards, views, speaker: () => conversations });
     const verbs = new VerbCalls({ core, line, target: () => this.#openRaw(), views, speaker: () => conversations });
     // What the transaction shows ends with it; its conversations' own `info` does not.
     const ownViews = new ViewCalls(core, () => conversations, () => {
@@ -110,6 +113,8 @@ export class UnitOfWork {
 
   async commit(): Promise<void> {
     await Promise.race([this.stopped, this.#line.idle()]);
+    const decoded = allDecoded(this.#raw);
+    if (decoded !== undefined) await Promise.race([this.stopped, decoded]);
     this.#state = "committing";
     try {
       const committing = this.#raw.commit();

@@ -30,7 +30,7 @@ export function markedValidation(schema: StandardSchemaV1): unknown {
 /** What is left to do for bodies of a message type that is not known here: when `ready` has resolved, `check` what was cloned. */
 export interface LateCheck { readonly ready: Promise<void>; readonly check: () => void }
 
-const NOTHING: RawDefinitions = { messageTypes: [], contracts: [], queues: [], services: [], priorities: [] };
+export const NOTHING: RawDefinitions = { messageTypes: [], contracts: [], queues: [], services: [], priorities: [] };
 
 /** Who says what a body has to be. */
 export type Rule = "messageType" | "queue";

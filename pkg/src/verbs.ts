@@ -1,13 +1,14 @@
 import { describe, text } from "./check.js";
 import { namePart, takeBodies, takeBody, type Body } from "./bodies.js";
 import { unpack } from "./blobs.js";
+import { receiveAlone, receiveIn } from "./codec-receive.js";
 import { BegunConversation } from "./conversation.js";
 import { reasonOf, rethrowOf, type Core } from "./core.js";
 import { invalid, refuse } from "./errors.js";
 import { together, type Line } from "./line.js";
 import { expand, idText, idTexts } from "./messages.js";
 import { dialogOptions, endOptions, enqueueOptions, groupOptions, outgoing, receiveOptions, receiveOwnOptions, sendManyOptions, sendOptions, timerOptions, timerTimeout, type Enqueuing, type Receiving } from "./outgoing.js";
-import type { RawTransaction, RawVerbs } from "./raw.js";
+import type { Batch, RawBroker, RawTransaction, RawVerbs } from "./raw.js";
 import { conversationHandle, groupOrHandle } from "./refs.js";
 import type { Message } from "./types/messages.js";
 import type { BeginDialog, Conversation, ConversationRef, EndOptions, EndResult, EnqueueOptions, GroupRef, MessageId, OutgoingMessage, ReceiveOptions, SendOptions, TimerOptions, Verbs } from "./types/verbs.js";
@@ -173,7 +174,11 @@ export class VerbCalls implements Verbs {
   getGroupState<T = any>(group: GroupRef): Promise<T | undefined> {
     return this.#call(() => {
       const id = groupOrHandle(group);
-      return this.#issue((raw) => raw.getGroupState(id)).then(({ value, packing }) => unpack(value, packing) as T | undefined, rethrowOf(this.#route.core));
+      return this.#issue((raw) => raw.getGroupState(id)).then(async ({ value, packing }) => {
+        const stored = { body: value, packing, group: id };
+        const state = await this.#route.core.codec?.row(stored) ?? stored;
+        return unpack(state.body, state.packing) as T | undefined;
+      }, rethrowOf(this.#route.core));
     });
   }
 
@@ -187,9 +192,18 @@ export class VerbCalls implements Verbs {
     });
   }
 
-  #receive(queue: string, { raw: options, signal }: Receiving): Promise<Message[]> {
+  #receive(queue: string, receiving: Receiving): Promise<Message[]> {
+    const { signal } = receiving;
     if (signal?.aborted) return Promise.reject(signal.reason);
-    return this.#issue((raw) => raw.receive(queue, options, signal)).then(expand, (error) => { throw reasonOf(this.#route.core, error, signal); });
+    return this.#batches(queue, receiving).then(expand, (error) => { throw reasonOf(this.#route.core, error, signal); });
+  }
+
+  #batches(queue: string, receiving: Receiving): Promise<Batch[]> {
+    const { core: { codec, raw: broker }, line } = this.#route;
+    const target = this.#route.target();
+    if (codec === undefined) return line.run(target, (raw) => raw.receive(queue, receiving.raw, receiving.signal));
+    if (target === broker || target instanceof Promise) return receiveAlone(codec, line, target as RawBroker | Promise<RawBroker>, queue, receiving);
+    return line.run(target, (raw) => receiveIn(codec, raw, queue, receiving));
   }
 
   #issue<T>(task: (raw: RawVerbs) => Promise<T>): Promise<T> {

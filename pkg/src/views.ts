@@ -4,7 +4,7 @@ import { openRaw, reasonOf, rethrowOf, type Core } from "./core.js";
 import { refuse } from "./errors.js";
 import { archiveFilter, delayedFilter, endpointFilter, failedFilter, groupFilter, rowFilter, transmissionFilter } from "./filters.js";
 import { brokerStats, dateOrNull, delayedMessage, endpoint, expand, expandArchive, expandFailed, transmissionRow } from "./messages.js";
-import type { Page, RawBroker, RawFailedFilter } from "./raw.js";
+import type { Batch, Page, RawBroker, RawDelayed, RawFailedFilter, RawTransmissionRow } from "./raw.js";
 import { conversationHandle } from "./refs.js";
 import { RowPages } from "./rows.js";
 import type { Views } from "./types/broker.js";
@@ -34,19 +34,21 @@ export class ViewCalls implements Omit<Views, "delayed"> {
 
   select<B = any>(queue: string, filter?: unknown): Rows<Message<B>> {
     return this.#rows(() => [text(queue, "queue"), rowFilter(filter)] as const,
-      (raw, [name, given], token, all, one) => raw.select(name, one ? { ...given, limit: Math.min(1, given.limit ?? 1) } : given, token, all), expand);
+      (raw, [name, given], token, all, one) => raw.select(name, one ? { ...given, limit: Math.min(1, given.limit ?? 1) } : given, token, all),
+      async (batches) => expand(await this.#decodedBatches(batches)));
   }
 
   archive(filter?: unknown): ReturnType<Views["archive"]> {
     return this.#rows(() => archiveFilter(filter),
-      (raw, given, token, all, one) => raw.archive(one ? { ...given, limit: Math.min(1, given.limit ?? 1) } : given, token, all), expandArchive);
+      (raw, given, token, all, one) => raw.archive(one ? { ...given, limit: Math.min(1, given.limit ?? 1) } : given, token, all),
+      async (batches) => expandArchive(await this.#decodedBatches(batches)));
   }
 
   failed(filter?: unknown): ReturnType<Views["failed"]> {
     return this.#rows(() => failedFilter(filter), async (raw, given, token, all) => {
       const [inner, left] = (token ?? [null, given.limit ?? Infinity]) as [unknown, number];
       const page = await raw.select(undefined, {}, inner, all);
-      const rows = expandFailed(page.rows).filter((row) => isMeant(row, given)).slice(0, left);
+      const rows = expandFailed(await this.#decodedBatches(page.rows)).filter((row) => isMeant(row, given)).slice(0, left);
       return { rows, next: page.next == null || rows.length === left ? null : [page.next, left - rows.length] };
     }, (rows) => rows);
   }
@@ -60,11 +62,13 @@ export class ViewCalls implements Omit<Views, "delayed"> {
   }
 
   transmissionQueue(filter?: unknown): ReturnType<Views["transmissionQueue"]> {
-    return this.#rows(() => transmissionFilter(filter), (raw, given, token, all) => raw.transmissionQueue(given, token, all), (rows) => rows.map(transmissionRow));
+    return this.#rows(() => transmissionFilter(filter), (raw, given, token, all) => raw.transmissionQueue(given, token, all),
+      async (rows) => (await this.#decoded(rows)).map(transmissionRow));
   }
 
   delayed(filter?: unknown): Rows<DelayedMessage> {
-    return this.#rows(() => delayedFilter(filter), (raw, given, token, all, one) => raw.delayed(one ? { ...given, limit: Math.min(1, given.limit ?? 1) } : given, token, all), (rows) => rows.map(delayedMessage));
+    return this.#rows(() => delayedFilter(filter), (raw, given, token, all, one) => raw.delayed(one ? { ...given, limit: Math.min(1, given.limit ?? 1) } : given, token, all),
+      async (rows) => (await this.#decoded(rows)).map(delayedMessage));
   }
 
   countDelayed(): Promise<number> {
@@ -95,6 +99,16 @@ export class ViewCalls implements Omit<Views, "delayed"> {
     return new SpokenConversation(conversationHandle(conversation), this.#speaker(), this);
   }
 
+  #decoded<R extends RawDelayed | RawTransmissionRow>(rows: R[]): R[] | Promise<R[]> {
+    const { codec } = this.#core;
+    return codec === undefined ? rows : Promise.all(rows.map((row) => codec.row(row)));
+  }
+
+  /** Damaged bodies end up in the error queue, which must stay readable: it shows them as they are stored. */
+  #decodedBatches(batches: Batch[]): Batch[] | Promise<Batch[]> {
+    return this.#core.codec?.batches(batches, (error, { failed }) => { if (failed === undefined) throw error; }) ?? batches;
+  }
+
   #ask<T>(question: (raw: RawBroker) => Promise<T>): Promise<T> {
     try {
       return question(this.#open()).then(undefined, rethrowOf(this.#core));
@@ -104,7 +118,7 @@ export class ViewCalls implements Omit<Views, "delayed"> {
   }
 
   /** `check` reads the arguments, now; what is wrong with them shows when the rows are asked for. */
-  #rows<A, C, R>(check: () => A, read: (raw: RawBroker, argument: A, token: unknown, all: boolean, one: boolean) => Promise<Page<C>>, expandPage: (rows: C[]) => R[]): Rows<R> {
+  #rows<A, C, R>(check: () => A, read: (raw: RawBroker, argument: A, token: unknown, all: boolean, one: boolean) => Promise<Page<C>>, expandPage: (rows: C[]) => R[] | Promise<R[]>): Rows<R> {
     let argument: A;
     try {
       argument = check();
@@ -115,7 +129,7 @@ export class ViewCalls implements Omit<Views, "delayed"> {
       const raw = this.#open();
       try {
         const page = await read(raw, argument, token, all, one);
-        return { rows: expandPage(page.rows), next: page.next };
+        return { rows: await expandPage(page.rows), next: page.next };
       } catch (error) {
         throw reasonOf(this.#core, error);
       }

@@ -18,18 +18,30 @@ use crate::work::{Number, Numbers};
 /// The number of the queue "error", which is always there.
 pub(crate) const FIRST_QUEUE: u32 = 1;
 
-/// The instance id and the definitions; gives the database both when it is new.
-pub(crate) async fn birth(tx: &Tx, ids: &dyn Ids) -> Result<(Rc<str>, Catalog)> {
+/// Refuses any codec but the one that the database was created with, so that no context can write bodies in another form.
+/// Each is undefined, or a list of the codec's id and a sample of its output.
+pub(crate) fn check_codec(stored: &Value, given: &Value) -> Result<()> {
+    let problem = match stored.item(0).text() {
+        id if id == given.item(0).text() => return Ok(()),
+        Some(id) => &format!("must be the codec \"{id}\", which this database was created with"),
+        None => "can't be added to a database that was created without one. Open a broker with a new name",
+    };
+    Err(Error::invalid_argument("codec", problem))
+}
+
+/// The instance id, the codec and the definitions; stores them when the database is new.
+pub(crate) async fn birth(tx: &Tx, ids: &dyn Ids, codec: &Value) -> Result<(Rc<str>, Value, Catalog)> {
     let key = Key::from("birth");
     if let Some(record) = tx.get(StoreName::Meta, &key).await? {
         let id = record
             .item(1)
             .text()
             .ok_or_else(|| Error::corrupt(StoreName::Meta.name(), &key, "the instance id is missing"))?;
-        return Ok((id.into(), load(tx).await?));
+        check_codec(&record.item(2), codec)?;
+        return Ok((id.into(), record.item(2), load(tx).await?));
     }
     let id = text(ids.uuid());
-    tx.put(StoreName::Meta, key, Value::list(vec![Value::from(1u32), Value::from(&*id)]));
+    tx.put(StoreName::Meta, key, Value::list(vec![Value::from(1u32), Value::from(&*id), codec.clone()]));
     let mut numbers = Numbers::default();
     let mut number = |kind| numbers.claim(kind, 1).to_u32().unwrap_or(FIRST_QUEUE);
     let queue = new_queue(ERROR_QUEUE, number(Number::Queue));
@@ -39,7 +51,7 @@ pub(crate) async fn birth(tx: &Tx, ids: &dyn Ids) -> Result<(Rc<str>, Catalog)> 
     tx.put(StoreName::Definitions, Kind::Queue.key(ERROR_QUEUE), queue.record());
     tx.put(StoreName::Definitions, Kind::Service.key(ERROR_QUEUE), service.record());
     tx.put(StoreName::Queues, Key::from(queue.number), Queue::new(queue.number, stamp).record());
-    Ok((id, load(tx).await?))
+    Ok((id, codec.clone(), load(tx).await?))
 }
 
 /// Reads every definition.

@@ -18,7 +18,7 @@ pub(crate) use alter::{alter_queue, alter_service, switch_off};
 pub(crate) use catalog::{Catalog, Contract, MessageType, QueueDefinition, ServiceDefinition};
 pub(crate) use define::define;
 pub(crate) use drop::{drop_queue, drop_service};
-pub(crate) use load::{FIRST_QUEUE, birth, load};
+pub(crate) use load::{FIRST_QUEUE, birth, check_codec, load};
 pub use names::{MAX_NAME, check_name};
 
 /// The message type and the contract that are always there.

@@ -72,8 +72,8 @@ impl RawBroker {
             let function = |name: &str| Reflect::get(&options, &name.into()).ok().and_then(|it| it.dyn_into().ok());
             let clock = GivenClock { now: function("now"), sleep: function("sleep") };
             let store = Reflect::get(&options, &"store".into()).ok().filter(JsValue::is_object).map(GivenStore);
+            let given = Given { clock, store, codec: convert::field(&options, "codec") };
             let settings: Settings = convert::options(options)?;
-            let given = Given { clock, store };
             let member = registry::join(&name, &settings, given, Callbacks { on_notice, on_close }).await?;
             Ok(Self { member }.into())
         })

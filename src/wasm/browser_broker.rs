@@ -31,7 +31,7 @@ impl BrowserBroker {
     /// Opens or creates the broker in the IndexedDB database `name`, with the defaults of the npm package's `openBroker`.
     ///
     /// # Errors
-    /// `StorageUnavailable`, `StorageCorrupt`, `UpgradeBlocked`, `VersionTooNew`.
+    /// `StorageUnavailable`, `StorageCorrupt`, `UpgradeBlocked`, `VersionTooNew`; `InvalidArgument` if the database has a codec.
     pub async fn open(name: &str) -> Result<Self> {
         let listeners = Rc::<Listeners>::default();
         let weak = Rc::downgrade(&listeners);
@@ -43,7 +43,7 @@ impl BrowserBroker {
             spawn_local(async move { listeners.iter().for_each(|listener| listener(&queues)) });
         });
         let callbacks = Callbacks { on_notice, on_close: function(drop) };
-        let given = Given { clock: GivenClock { now: None, sleep: None }, store: None };
+        let given = Given { clock: GivenClock { now: None, sleep: None }, store: None, codec: Value::undefined() };
         let member = registry::join(name, &Settings::default(), given, callbacks).await?;
         Ok(Self { member, listeners })
     }

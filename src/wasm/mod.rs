@@ -5,6 +5,7 @@
 
 mod broker;
 mod browser_broker;
+mod codec;
 mod convert;
 mod delayed_store;
 mod deliver;

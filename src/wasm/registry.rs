@@ -174,7 +174,7 @@ impl Connection {
                 }
             }),
         };
-        let root = match Broker::open(host.clone()).await {
+        let root = match Broker::open_with_codec(host.clone(), given.codec.clone()).await {
             Ok(root) => root,
             Err(error) => {
                 host.store.close();
@@ -217,7 +217,7 @@ impl Connection {
                 option,
                 "differs from that of a broker that is open on the same database here: all of them share one connection. Close it first, or give the same",
             )),
-            None => Ok(()),
+            None => self.root.check_codec(&given.codec),
         }
     }
 

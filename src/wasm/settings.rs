@@ -5,6 +5,7 @@ use num_traits::ToPrimitive;
 use serde::Deserialize;
 
 use super::delayed_store::GivenStore;
+use crate::body::Value;
 use crate::{DelayedSettings, TransactionMode};
 
 /// What has to be the same for every broker over one connection.
@@ -70,6 +71,8 @@ impl DelayedOptions {
 pub(super) struct Given {
     pub(super) clock: GivenClock,
     pub(super) store: Option<GivenStore>,
+    /// Its id and a sample of its output, or undefined.
+    pub(super) codec: Value,
 }
 
 /// The functions of the clock that an application gives; the same ones for the same clock.

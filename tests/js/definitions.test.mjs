@@ -149,16 +149,6 @@ inPage("of a queue's options only those given are set, and status only when it i
   h.equal((await queue()).isRetentionEnabled, false);
 });
 
-inPage("what this release does not have yet is NotSupported, and named", async (h, pb) => {
-  const broker = await h.openShop();
-  await h.order(broker, 1);
-  const calls = {
-    codec: () => pb.openBroker(h.name(), { codec: {} }),
-  };
-  for (const [option, call] of Object.entries(calls)) h.match((await h.rejects(call(), { code: "NotSupported" }, option)).message, new RegExp(option), option);
-  h.equal([(await broker.queues()).map((queue) => [queue.name, queue.isRetentionEnabled]), await h.rows(broker, "kitchen")], [[["counter", false], ["error", false], ["kitchen", false]], ["1 Order 0"]]);
-});
-
 inPage("service names are compared by their code units: \"kitchen\" is not \"Kitchen\"", async (h) => {
   const broker = await h.openShop();
   await h.rejects(broker.beginDialog({ from: "counteR", to: "Kitchen", contract: "Ordering" }), { code: "ServiceNotFound", number: 8423 });

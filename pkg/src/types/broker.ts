@@ -29,7 +29,7 @@ export interface OpenOptions<D extends Definitions = Definitions> {
   lockTimeout?: number;
   /** The largest body, in bytes as estimated at the call. Default 128 MiB. */
   maxMessageBytes?: number;
-  /** Reserved for encryption at rest: this release rejects it with NotSupported. */
+  /** Encodes bodies and group state before they are stored, for encryption at rest. Fixed when the database is created. Default: none. */
   codec?: BodyCodec;
   /** Where the wasm comes from, when the bundler's `new URL(..., import.meta.url)` won't do. */
   wasm?: WasmSource;
@@ -37,13 +37,13 @@ export interface OpenOptions<D extends Definitions = Definitions> {
   signal?: AbortSignal;
 }
 
-/** Transforms every stored body. Not supported in this release. */
+/** Transforms the bodies that a broker stores. Calls may overlap; each must settle, and must not wait for the broker. */
 export interface BodyCodec {
-  /** Identifies the encoding. */
+  /** Names the format. Opening the database with another id, or without a codec, rejects with InvalidArgument. */
   readonly id: string;
-  /** Turns a body into the bytes to store. */
+  /** Turns a body into the bytes to store. It also gets group state, the `{ name, body }` of timers, and a string that checks the key. */
   encode(body: unknown): Promise<Uint8Array>;
-  /** Reverses `encode`. */
+  /** Reverses `encode`. If it rejects, the body stays stored. */
   decode(bytes: Uint8Array): Promise<unknown>;
 }
 

@@ -1,0 +1,26 @@
+//! What the rules know of the npm package's `codec` option: a list of its id and a sample of its output, or undefined.
+//! The package encodes and decodes; the database only remembers which codec it was created with.
+
+use super::Broker;
+use crate::body::Value;
+use crate::core::{Core, Host};
+use crate::definitions::check_codec;
+use crate::error::Result;
+
+#[doc(hidden)]
+impl Broker {
+    /// As [`Broker::open`]. A new database stores `codec`, and an existing one refuses another.
+    pub async fn open_with_codec(host: Host, codec: Value) -> Result<Self> {
+        Ok(Self::on(Core::open(host, codec).await?))
+    }
+
+    /// Refuses any codec but the database's.
+    pub fn check_codec(&self, codec: &Value) -> Result<()> {
+        check_codec(&self.core.codec, codec)
+    }
+
+    /// The sample that the database was created with.
+    pub fn codec_sample(&self) -> Value {
+        self.core.codec.item(1)
+    }
+}
