@@ -46,7 +46,7 @@ build: $(DIST) ## the wasm and the npm package, in pkg/
 # The package says itself where its wasm is (pkg/src/load.ts): a second place in the glue would make bundlers copy the file twice.
 $(WASM): $(RUST_SOURCES)
 	@.ci/tools wasm-target wasm-bindgen npm-pkg
-	RUSTFLAGS="$(RUSTFLAGS) $(REMAP)" cargo build --lib --profile npm --target $(WASM32)
+	RUSTFLAGS="$(RUSTFLAGS) $(REMAP)" cargo build --locked --lib --profile npm --target $(WASM32)
 	wasm-bindgen --target web --no-typescript --omit-default-module-path --remove-producers-section --out-dir $(TARGET)/bindgen \
 		$(TARGET)/$(WASM32)/npm/pocket_broker.wasm
 	mkdir -p pkg/wasm
@@ -86,6 +86,17 @@ test-packaging: build ## the tarball in fresh projects (bundlers, workers, CSP) 
 publish-check: build ## check what would go to npm and crates.io; uploads nothing
 	@.ci/tools npm-packaging wasm-target
 	node --test --test-reporter=spec tests/packaging/publish.check.mjs
+
+.PHONY: dependencies advisories
+dependencies: ## the licences and sources of the Rust dependencies, against deny.toml
+	@.ci/tools cargo-deny
+	cargo fetch --locked --quiet
+	cargo deny --frozen check licenses bans sources
+
+advisories: ## known vulnerabilities in the crates and in the npm packages of pkg/ (OFFLINE=1: crates only, with the database of the last run)
+	@.ci/tools cargo-deny node
+	cargo deny --locked $(if $(OFFLINE),--offline) check advisories
+	$(if $(OFFLINE),,npm --prefix pkg audit --include=dev)
 
 site: build ## build the documentation, with the TypeScript and Rust references, into site/dist; a dead link fails it
 	@.ci/tools wasm-target npm-site

@@ -52,8 +52,8 @@ test("the quick start is ten lines at most, and the same in the package", () => 
 
 test("the errors page is what `node site/errors.mjs` generates", () => assert.equal(read("docs/errors.md"), errorsPage()));
 
-test("every guarantee names a test that exists", () => {
-  const cited = [...read("docs/guarantees.md").matchAll(/\[“?([^[\]]+?)”?\]\(\.\.\/(tests\/.+?)\)/g)];
+test("every guarantee and defence names a test that exists", () => {
+  const cited = [...(read("docs/guarantees.md") + read("docs/security.md")).matchAll(/\[“?([^[\]]+?)”?\]\(\.\.\/(tests\/.+?)\)/g)];
   assert.ok(cited.length > 0);
   for (const [, title, file] of cited) {
     assert.ok(read(file).includes(file.endsWith(".rs") ? `fn ${title.replaceAll(" ", "_")}(` : title), `${file} has no test "${title}"`);

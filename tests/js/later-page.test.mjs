@@ -1,7 +1,7 @@
 /** The page of delayed delivery, driven as a person would: by the wall clock and by one that jumps; what is broken, and comes back. */
 import assert from "node:assert/strict";
 import { resize } from "./support/browsers.mjs";
-import { isHidden, isVisible, logged, pageTests, press, shows, sticksOut, until } from "./support/on-page.mjs";
+import { isHidden, isVisible, logged, MARKUP, pageTests, press, shows, showsMarkupAsText, sticksOut, until } from "./support/on-page.mjs";
 
 const { onPage, opened } = pageTests({ path: "later.html", outcome: "opened" });
 
@@ -287,4 +287,12 @@ onPage("320 pixels wide nothing sticks out, and Tab comes to everything", async 
   for (const id of ["text", "destination", "when", "instant", "now", "minute", "hour", "cancel", "own-clock", "day", "take", "reminders-switch", "desk-switch", "own-store", "store-switch", "deliver-switch", "return", "discard", "start-over"]) {
     assert.ok(reached.has(id), `Tab never came to ${id}`);
   }
+});
+
+onPage("a message is shown as text, never as HTML", async (page) => {
+  await ownClock(page);
+  await schedule(page, MARKUP, IN_A_MINUTE);
+  await showsMarkupAsText(page, "#waiting", "#log");
+  await jump(page, "hour");
+  await showsMarkupAsText(page, "#arrived");
 });

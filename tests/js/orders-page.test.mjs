@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { afterEach, beforeEach } from "node:test";
 import { resize } from "./support/browsers.mjs";
-import { isHidden, isVisible, pageTests, press, shows, sticksOut, until } from "./support/on-page.mjs";
+import { isHidden, isVisible, MARKUP, pageTests, press, shows, showsMarkupAsText, sticksOut, until } from "./support/on-page.mjs";
 import { orderServer } from "./support/orders.mjs";
 
 /** The server's side: each test has its own. */
@@ -225,4 +225,12 @@ onPage("320 pixels wide nothing sticks out, and Tab comes to everything", async 
     reached.add(await page.evaluate(() => document.activeElement.id || document.activeElement.dataset.action || ""));
   }
   for (const id of ["dish", "portions", "table", "attempt", "take", "network", "behaviour", "return", "discard", "log", "start-over"]) assert.ok(reached.has(id), `Tab never came to ${id}`);
+});
+
+onPage("orders and the server's answers are shown as text, never as HTML", async (page) => {
+  await place(page, MARKUP);
+  await showsMarkupAsText(page, "#offered", "#receipts", "#log");
+  await behave(page, "refuses");
+  await place(page, MARKUP, "Table 2");
+  await showsMarkupAsText(page, "#failed", "#failed .t-why");
 });

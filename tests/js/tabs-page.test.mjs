@@ -1,7 +1,7 @@
 /** The page of the tabs, driven as a person would in two of them: shared work, the error queue, a timer, the poison counter. */
 import assert from "node:assert/strict";
 import { resize } from "./support/browsers.mjs";
-import { isHidden, isVisible, logged, pageTests, press, shows, sticksOut, until } from "./support/on-page.mjs";
+import { isHidden, isVisible, logged, MARKUP, pageTests, press, shows, showsMarkupAsText, sticksOut, until } from "./support/on-page.mjs";
 
 const { onPage } = pageTests({ path: "tabs.html", outcome: "opened" });
 
@@ -184,4 +184,14 @@ onPage("320 pixels wide nothing sticks out, and Tab comes to everything", async 
   for (const id of ["lane", "count", "add-bad", "set-timer", "seconds", "working", "paused", "fails", "pace", "forget", "return", "discard", "fragile-on", "fail-once", "succeed", "start-over"]) {
     assert.ok(reached.has(id), `Tab never came to ${id}`);
   }
+});
+
+onPage("a job from another script is shown as text, never as HTML", async (page) => {
+  await page.evaluate(async (lane) => {
+    const { addJobs, openJobs } = await import(new URL("tabs-jobs.js", location).href);
+    await addJobs(await openJobs(), lane, 1, false);
+  }, MARKUP);
+  await showsMarkupAsText(page, "#rows");
+  await work(page);
+  await showsMarkupAsText(page, "#done");
 });

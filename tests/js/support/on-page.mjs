@@ -98,3 +98,12 @@ export async function press(page, selector) {
 export const sticksOut = (page) => page.$$eval("html, .scroll, #log", (boxes) => boxes
   .filter((box) => box.scrollWidth > box.clientWidth)
   .map((box) => `${box.id || box.className || box.localName}: ${box.scrollWidth} in ${box.clientWidth}`));
+
+/** Makes an element and a failing request if a page takes it for HTML. It has no double quote, so it fits in a selector. */
+export const MARKUP = "'><img class=injected src=/nothing>";
+
+/** Waits until each of these elements shows MARKUP as text, and checks that it has become an element nowhere. */
+export async function showsMarkupAsText(page, ...selectors) {
+  for (const selector of selectors) await until(page, (selector, text) => document.querySelector(selector).textContent.includes(text), selector, MARKUP);
+  assert.equal(await page.$(".injected"), null);
+}

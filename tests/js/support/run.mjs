@@ -14,12 +14,12 @@ import { scratchRoot } from "./scratch.mjs";
  * the devtools protocol, which puppeteer has and WebDriver has not.
  */
 const IN_WEBKIT = [
-  "activation", "arguments", "background-sync", "blobs", "bodies", "commit", "conversation", "corrupt", "custom-store", "definitions", "delayed", "delayed-far", "delayed-stores", "deliver", "encode", "enqueue", "failures", "http", "http-envelope", "http-route", "inline", "lifecycle", "move", "nats", "nats-server", "opening", "poison",
+  "activation", "arguments", "background-sync", "blobs", "bodies", "codec", "commit", "conversation", "corrupt", "custom-store", "definitions", "delayed", "delayed-far", "delayed-stores", "deliver", "encode", "enqueue", "failures", "http", "http-envelope", "http-route", "inline", "lifecycle", "move", "nats", "nats-server", "opening", "poison",
   "react", "receive", "replay", "retention", "retries", "robbing", "send", "services", "stats", "stopping", "testing", "timers", "transaction", "transmission", "two-brokers", "validators", "views", "waiting", "watch",
 ].map((name) => `${name}.test.mjs`);
 
-/** Only there can a driver hide or freeze a page, or switch the colour scheme. Other libraries are compared there, too. */
-const IN_CHROMIUM_ALONE = ["accessibility.test.mjs", "comparison.test.mjs", "throttling.test.mjs"];
+/** Only there can a driver hide or freeze a page, or switch the colour scheme. Other libraries are compared there, too, and what needs no browser runs once. */
+const IN_CHROMIUM_ALONE = ["accessibility.test.mjs", "comparison.test.mjs", "shipped.test.mjs", "throttling.test.mjs"];
 
 /**
  * Files about groups and who holds them: they run again, in every browser, in pages without Web Locks, as on plain http. (The others hold no
