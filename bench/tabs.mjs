@@ -25,7 +25,7 @@ export async function openTabs(count, database) {
     channel.close();
   };
   const ready = answers(count);
-  for (let number = 0; number < count; number += 1) window.open(`./tab.html?${new URLSearchParams({ id, number, database })}`, "_blank", "noopener");
+  for (let number = 0; number < count; number += 1) window.open(`/bench/tab.html?${new URLSearchParams({ id, number, database })}`, "_blank", "noopener");
   let timer;
   const late = new Promise((_, reject) => { timer = setTimeout(() => reject(new Error("the tabs did not open: this line needs pop-ups to be allowed")), LIMIT); });
   try {

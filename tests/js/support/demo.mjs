@@ -1,6 +1,7 @@
 // Serves the demo pages, and the server side of the one that sends orders. PORT picks the port (0: a free one). With ONCE=1 it opens the
 // first page in headless Chromium, waits until the page's own conversation has gone through IndexedDB and come back, and exits: 0 if it
 // did and nothing was wrong with the page.
+import { handleBench } from "../../../bench/server.mjs";
 import { launch, openPage } from "./browsers.mjs";
 import { orderServer } from "./orders.mjs";
 import { serve } from "./server.mjs";
@@ -13,7 +14,7 @@ process.once("exit", orders.close);
 for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => process.exit(0));
 
 async function listen() {
-  const { handle } = orders;
+  const handle = (request, response) => handleBench(request, response) || orders.handle(request, response);
   const wanted = process.env.PORT;
   if (wanted) {
     const port = Number(wanted);
