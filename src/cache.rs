@@ -70,8 +70,8 @@ pub(crate) struct Heads {
 pub(crate) struct Expected {
     /// Groups before it that somebody held.
     pub(crate) held: Vec<Rc<str>>,
-    /// Whose turn it is.
-    pub(crate) turn: Option<Turn>,
+    /// Whose turn it is, and who follows.
+    pub(crate) turns: VecDeque<Turn>,
 }
 
 /// The first turns of one queue, and as of which number.
@@ -93,14 +93,21 @@ impl Heads {
 
     /// Whose turn it probably is: worth reading ahead.
     pub(crate) fn guess(&self, queue: u32) -> Option<Turn> {
-        self.next.borrow().get(&queue).and_then(|expected| expected.turn.clone())
+        self.next.borrow().get(&queue).and_then(|expected| expected.turns.front().cloned())
+    }
+
+    /// The guess is held by somebody else: the one behind it is the better guess.
+    pub(crate) fn pass(&self, queue: u32, side: SideId) {
+        if let Some(expected) = self.next.borrow_mut().get_mut(&queue) {
+            expected.turns.pop_front_if(|turn| turn.side == side);
+        }
     }
 
     /// Which locks are worth asking for before a storage transaction.
     pub(crate) fn guess_groups(&self, queue: u32) -> Vec<Rc<str>> {
         let next = self.next.borrow();
         let expected = next.get(&queue);
-        let turn = expected.and_then(|expected| expected.turn.as_ref()).map(|turn| Rc::clone(&turn.group));
+        let turn = expected.and_then(|expected| expected.turns.front()).map(|turn| Rc::clone(&turn.group));
         expected.into_iter().flat_map(|expected| expected.held.iter().cloned()).chain(turn).collect()
     }
 

@@ -177,13 +177,18 @@ impl GroupLocks {
         }
     }
 
-    /// Whether nobody else holds the group, as far as is known.
-    pub(crate) fn is_free(&self, group: &Rc<str>, caller: Caller) -> bool {
+    /// Whether somebody else is known to hold the group.
+    pub(crate) fn is_held_by_another(&self, group: &Rc<str>, caller: Caller) -> bool {
         let holder = self.groups.borrow().get(&**group).and_then(|holders| holders.transaction);
-        let is_free = match holder {
-            Some(_) => holder == caller.transaction,
-            None => !self.is_elsewhere(group, caller.call),
-        };
+        match holder {
+            Some(_) => holder != caller.transaction,
+            None => self.is_elsewhere(group, caller.call),
+        }
+    }
+
+    /// The opposite. A group that is not free counts as passed over by the call.
+    pub(crate) fn is_free(&self, group: &Rc<str>, caller: Caller) -> bool {
+        let is_free = !self.is_held_by_another(group, caller);
         if !is_free {
             self.pass(group, caller.call);
         }

@@ -4,7 +4,9 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use crate::cache::Expected;
+use crate::core::Core;
 use crate::error::Error;
+use crate::group::Caller;
 use crate::ids::SideId;
 use crate::message::count;
 use crate::reading::{first_order, readable};
@@ -70,6 +72,20 @@ pub(crate) fn correct(work: &mut Work<'_>, id: SideId, order: u64) -> Outcome<()
     work.count(service, |_| {})?;
     work.save(conversation);
     Ok(())
+}
+
+/// Goes along the line as it was last seen until it has the lock of a group. Finding out in the store that a group is held would cost a
+/// storage transaction for each.
+pub(crate) async fn ask_along(core: &Core, queue: u32, caller: Caller) {
+    while let Some(turn) = core.heads.guess(queue).filter(|_| core.locks.are_asked_for_cheaply()) {
+        if !core.locks.is_held_by_another(&turn.group, caller) {
+            core.locks.ask(&turn.group, caller.call).await;
+            if !core.locks.is_held_by_another(&turn.group, caller) {
+                return;
+            }
+        }
+        core.heads.pass(queue, turn.side);
+    }
 }
 
 /// The turns of a queue in their order, page by page. What can't be read is passed over.
@@ -159,18 +175,24 @@ impl Line {
     }
 
     /// What the next reader will probably meet when `turn` has got its rows. `left`: not above the order of what it still has.
-    pub(crate) fn after(self, turn: Turn, left: Option<u64>) -> Expected {
-        let left = left.map(|order| Turn { order, ..turn });
-        let rival = self.turns.front();
-        let rank = |turn: &Turn| (10u32.saturating_sub(turn.priority), turn.order);
-        // An order is one row's alone.
-        let turn = left.filter(|left| rival.is_none_or(|rival| rank(left) < rank(rival))).or_else(|| rival.cloned());
-        Expected { held: self.held, turn }
+    pub(crate) fn after(mut self, turn: Turn, left: Option<u64>) -> Expected {
+        if let Some(order) = left {
+            // An order is one row's alone: a rival that has this very one comes first.
+            let is_before = |rival: &&Turn| (turn.priority, rival.order) <= (rival.priority, order);
+            self.turns.insert(self.turns.iter().take_while(is_before).count(), Turn { order, ..turn });
+        }
+        Expected { held: self.held, turns: self.turns }
+    }
+
+    /// The same when the lock of `turn` has to be asked for first.
+    pub(crate) fn before(mut self, turn: Turn) -> Expected {
+        self.turns.push_front(turn);
+        Expected { held: self.held, turns: self.turns }
     }
 
     /// The same when nothing was to be had.
     pub(crate) fn after_all(self) -> (Expected, Option<Error>) {
-        (Expected { held: self.held, turn: None }, self.problem)
+        (Expected { held: self.held, turns: self.turns }, self.problem)
     }
 
     /// Reads until it is known who comes next: who has stepped back may be behind some that were not read.

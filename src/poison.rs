@@ -7,7 +7,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use crate::changes::Changes;
+use crate::changes::{Cached, Changes};
 use crate::conversation::Side;
 use crate::core::Core;
 use crate::definitions::{self, Catalog};
@@ -19,7 +19,6 @@ use crate::map::Map;
 use crate::notice::Notice;
 use crate::reads::Reads;
 use crate::stop::Outcome;
-use crate::store::Tx;
 use crate::verbs::Verb;
 use crate::work::{Purpose, Work};
 
@@ -113,17 +112,20 @@ impl Attempts {
     }
 
     /// Counts the begin of an attempt, in the storage transaction that reads the rows, and puts turns that were found too far in front
-    /// (`late`) where they belong.
-    pub(crate) async fn begin(
-        &self,
-        core: &Core,
-        tx: &Tx,
-        catalog: Rc<Catalog>,
-        side: SideId,
-        late: &[(SideId, u64)],
-    ) -> Outcome<Option<Begun>> {
+    /// where they belong. What `reader` has read is not read again.
+    pub(crate) async fn begin(&self, reader: &Driver<'_>, side: SideId) -> Outcome<Option<Begun>> {
         let (mut reads, mut changes) = (Reads::default(), Changes::default());
-        let mut driver = Driver { catalog, ..Driver::new(core, tx, &mut reads, &mut changes) };
+        let late = &reader.changes.late;
+        for number in late.iter().map(|(late, _)| late.conversation).chain([side.conversation]) {
+            if let Some(record) = reader.reads.stored(number) {
+                changes.read_conversation(number, Some(record));
+            }
+        }
+        for (number, queue) in reader.changes.queues.iter() {
+            changes.queues.insert(*number, Cached::read(queue.stored.clone()));
+        }
+        let catalog = Rc::clone(&reader.catalog);
+        let mut driver = Driver { catalog, ..Driver::new(reader.core, reader.tx, &mut reads, &mut changes) };
         let begin = |work: &mut Work<'_>| {
             work.need(late.iter().map(|(late, _)| late.conversation), [])?;
             late.iter().try_for_each(|(late, order)| line::correct(work, *late, *order))?;

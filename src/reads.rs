@@ -86,6 +86,16 @@ impl Reads {
         }
     }
 
+    /// The record of a conversation is to be read as it is stored, whatever a transaction has made of it.
+    pub(crate) fn want_stored(&mut self, number: u64) {
+        self.want(StoreName::Conversations, Key::from(float(number)));
+    }
+
+    /// That record, if it was read and exists.
+    pub(crate) fn stored(&self, number: u64) -> Option<&Value> {
+        self.values.get(&(StoreName::Conversations, Key::from(float(number))))?.as_ref()
+    }
+
     /// A queue is to be read.
     pub(crate) fn want_queue(&mut self, number: u32) {
         if !self.queues.contains(&number) {

@@ -20,7 +20,9 @@ use crate::core::Core;
 use crate::delayed::{Came, Withdrawn};
 use crate::driver::Driver;
 use crate::error::{Error, ErrorCode, Result};
+use crate::group::Caller;
 use crate::ids::SideId;
+use crate::line::ask_along;
 use crate::message::Class;
 use crate::poison::Attempts;
 use crate::reads::Reads;
@@ -267,6 +269,9 @@ impl Transaction {
         let changes = &mut state.changes;
         let mut attempt = async || {
             with_groups(&self.core, self.lock_timeout, call, verb.guess_groups(&self.core), async || {
+                if let Some(queue) = verb.line(&self.core) {
+                    ask_along(&self.core, queue, Caller { call, transaction: Some(self.number) }).await;
+                }
                 self.check_open()?;
                 let outcome = self.attempt(&verb, call, changes).await;
                 // Right away: it may have got a group, and wait for something else with it.
@@ -336,6 +341,10 @@ impl Transaction {
         let attempt = transact(&*self.core.host.store, scope, mode, async |tx| {
             self.core.check_database(tx).await?;
             let mut reads = Reads::default();
+            if let Some(queue) = verb.line(&self.core) {
+                reads.want_queue(queue);
+                self.core.heads.guess(queue).into_iter().for_each(|turn| reads.want_stored(turn.side.conversation));
+            }
             let mut driver = Driver { call, ..Driver::new(&self.core, tx, &mut reads, changes) };
             let purpose = Purpose::View(self.number);
             let answer = match driver.run(purpose, |work| verb.run(work)).await {
@@ -348,8 +357,7 @@ impl Transaction {
             if let Answer::Received(_, takes) = &answer
                 && let Some(first) = takes.first().filter(|_| is_first)
             {
-                let catalog = Rc::clone(&driver.catalog);
-                begun = self.attempts.begin(&self.core, tx, catalog, first.side, &driver.changes.late).await?;
+                begun = self.attempts.begin(&driver, first.side).await?;
             }
             Ok::<_, Stop>(answer)
         });

@@ -123,7 +123,10 @@ impl Work<'_> {
 
     /// A conversation by its number.
     pub(crate) fn conversation(&mut self, number: u64) -> Outcome<Option<Box<Conversation>>> {
-        self.need([number], [])?;
+        // One that has been read stops nobody, so a verb can go on collecting what it misses.
+        if !self.changes.has_read(number) {
+            self.need([number], [])?;
+        }
         if let Some(error) = self.changes.unreadable.get(&number) {
             return Err(error.clone().into());
         }

@@ -23,9 +23,9 @@ export interface Arrived {
 /** `isRepeatable`: 409 and 412 say that the request has arrived before. Reads the body of a refusal, and no other. */
 export async function judge(arrived: Arrived, isRepeatable: boolean): Promise<Answer> {
   const { response } = arrived;
-  const { status, ok, headers, type } = response;
+  if (response.ok) return { kind: "done" };
+  const { status, headers, type } = response;
   const after = retryAfter(headers);
-  if (ok) return { kind: "done" };
   // A 409 that asks for another attempt speaks of one that is still being worked on.
   if (isRepeatable && (status === 412 || (status === 409 && !headers.has("retry-after")))) {
     drain(arrived);
@@ -102,9 +102,11 @@ export async function readUpTo({ response, cut }: Arrived, most: number, isLenie
   return { bytes, isWhole };
 }
 
+let decoder: TextDecoder | undefined;
+
 /** UTF-8; half a character at the end is left out. */
 export function text({ bytes, isWhole }: Content): string {
-  return new TextDecoder().decode(bytes, { stream: !isWhole });
+  return isWhole ? (decoder ??= new TextDecoder()).decode(bytes) : new TextDecoder().decode(bytes, { stream: true });
 }
 
 const SHORT = 65_536;

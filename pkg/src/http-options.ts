@@ -11,6 +11,8 @@ const ON_REFUSED = ["error-queue", "end"] as const;
 /** What every request needs. */
 export interface RequestSettings {
   headers(): Promise<Headers>;
+  /** The same, unless a function has to be asked for them. */
+  readonly fixedHeaders: readonly [string, string][] | undefined;
   readonly timeout: number;
   readonly fetch: typeof fetch;
 }
@@ -49,6 +51,7 @@ export function replayOptions(given: HttpOptions | undefined): RequestSettings {
 function requestSettings({ headers, timeout = TIMEOUT, fetch: own }: HttpOptions): RequestSettings {
   return {
     headers: async () => new Headers(typeof headers === "function" ? await headers() : headers),
+    fixedHeaders: typeof headers === "function" ? undefined : [...new Headers(headers)],
     timeout,
     // The global one is looked up at each call, as any script of the page would do it.
     fetch: own ?? ((...call) => fetch(...call)),

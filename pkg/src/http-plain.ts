@@ -56,7 +56,10 @@ function following(result: SendResult): SendResult | undefined {
 /** undefined when it was too late to begin. */
 async function sendOne(settings: TransportSettings, envelope: MessageEnvelope, signal: AbortSignal, isLate: () => boolean): Promise<SendResult | undefined> {
   try {
-    const call = await limited(settings.timeout, signal, "Making the request", async () => callFor(settings, envelope));
+    const make = (): Promise<Call | null> => callFor(settings, envelope);
+    // Only the application's functions can hang.
+    const mayHang = settings.request !== undefined || settings.fixedHeaders === undefined;
+    const call = await (mayHang ? limited(settings.timeout, signal, "Making the request", make) : make());
     if (call === null) return { status: "acknowledged" };
     return await exchange<SendResult>(call, settings, signal, async (arrived) => {
       const answer = await judge(arrived, true);
@@ -101,11 +104,11 @@ async function callFor(settings: TransportSettings, envelope: MessageEnvelope): 
     if (content !== undefined) headers.set("content-type", content.type);
   }
   for (const [name, value] of Object.entries(envelope.headers)) headers.set(...fieldOf(name, value));
-  for (const [name, value] of await settings.headers()) headers.set(name, value);
+  for (const [name, value] of settings.fixedHeaders ?? await settings.headers()) headers.set(name, value);
   headers.set("idempotency-key", keyOf(envelope));
   headers.set("x-conversation-id", envelope.conversationId);
   headers.set(...fieldOf("x-message-type", envelope.messageType));
-  for (const [name, value] of new Headers(own.headers)) headers.set(name, value);
+  if (own.headers !== undefined) for (const [name, value] of new Headers(own.headers)) headers.set(name, value);
   // A redirect that is followed turns a POST into a GET: the page that it leads to would say 200.
   const init: RequestInit = { redirect: "manual", ...own, method, headers, ...(body != null && { body }) };
   if (settings.request !== undefined) checkInit(settings.url, init);

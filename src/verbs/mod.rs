@@ -293,13 +293,10 @@ impl Verb {
     pub(crate) fn guess_groups(&self, core: &Core) -> Vec<Rc<str>> {
         let own = |handle: &str| Decoded::parse(handle).map(|decoded| Decoded { is_group: true, ..decoded }.text());
         let one = match self {
-            Self::Receive(queue, options) => match (&options.conversation, &options.group) {
+            Self::Receive(_, options) => match (&options.conversation, &options.group) {
                 (Some(handle), _) => own(handle),
                 (None, Some(group)) => Some(Rc::clone(group)),
-                (None, None) => {
-                    let queue = core.catalog().queues.get(queue).map(|queue| queue.number);
-                    return queue.map(|queue| core.heads.guess_groups(queue)).unwrap_or_default();
-                }
+                (None, None) => return self.line(core).map(|queue| core.heads.guess_groups(queue)).unwrap_or_default(),
             },
             Self::End(end) => own(&end.handle),
             Self::BeginTimer(timer) => own(timer.handle()),
@@ -309,6 +306,12 @@ impl Verb {
             _ => None,
         };
         one.into_iter().collect()
+    }
+
+    /// The queue from which it receives whatever is first in line, if it does.
+    pub(crate) fn line(&self, core: &Core) -> Option<u32> {
+        let Self::Receive(name, _) = self else { return None };
+        core.catalog().queues.get(name).map(|queue| queue.number).filter(|_| !self.names_a_group())
     }
 
     /// How long it waits for something to come, if it is one that may.

@@ -199,11 +199,21 @@ fn first_in_line(work: &mut Work<'_>, queue: &QueueDefinition, top: Option<u64>)
     while let Some(turn) = line.next(work)? {
         let sides = if turn.is_shared { members_in_line(work, queue.number, &turn.group)? } else { turn.side.into() };
         let received = pass_over(read_sides(work, sides, top), &mut line.problem)?.unwrap_or_default();
-        if !received.takes.is_empty() && work.try_lock(&turn.group)? {
-            note_passed_over(work, line.problem.take());
-            let left = received.takes.iter().find(|take| take.side == turn.side).and_then(|take| take.left);
-            work.core.heads.expect(queue.number, line.after(turn, left));
-            return Ok(received);
+        if received.takes.is_empty() {
+            continue;
+        }
+        match work.try_lock(&turn.group) {
+            Ok(true) => {
+                note_passed_over(work, line.problem.take());
+                let left = received.takes.iter().find(|take| take.side == turn.side).and_then(|take| take.left);
+                work.core.heads.expect(queue.number, line.after(turn, left));
+                return Ok(received);
+            }
+            Ok(false) => {}
+            Err(wanted) => {
+                work.core.heads.expect(queue.number, line.before(turn));
+                return Err(wanted);
+            }
         }
     }
     let (expected, problem) = line.after_all();

@@ -12,6 +12,12 @@ use crate::notice::Notice;
 
 /// A commit is told at once. Those that follow within so many milliseconds are told together: a post costs as much as a write.
 const TOGETHER: u32 = 25;
+/// The same for commits that bring nobody work. Each post wakes every other tab, which slows down tabs that share a backlog.
+const UNHURRIED: u32 = 100;
+
+fn patience(notice: &Notice) -> u32 {
+    if notice.enqueued.is_empty() && !notice.outgoing { UNHURRIED } else { TOGETHER }
+}
 
 /// A channel that is closed when this is dropped. Does nothing where there are no channels.
 pub(crate) struct Wake {
@@ -23,8 +29,8 @@ struct Line {
     channel: Option<BroadcastChannel>,
     to_js: fn(&Notice) -> JsValue,
     waiting: RefCell<Notice>,
-    /// Runs from the last post on.
-    pause: RefCell<Option<Timeout>>,
+    /// Runs from the last post on, for so many milliseconds.
+    pause: RefCell<Option<(Timeout, u32)>>,
 }
 
 impl fmt::Debug for Wake {
@@ -57,8 +63,9 @@ impl Wake {
             return;
         }
         self.line.waiting.borrow_mut().merge(notice);
+        let may_wait = self.line.pause.borrow().as_ref().is_some_and(|(_, length)| *length <= patience(notice));
         // This context may be gone in a moment: the others are to know what they have to wait for.
-        if notice.due.is_some() || notice.hop || self.line.pause.borrow().is_none() {
+        if notice.due.is_some() || notice.hop || !may_wait {
             self.line.post();
         }
     }
@@ -74,8 +81,8 @@ impl Line {
         let notice = self.waiting.take();
         let pause = (!notice.is_empty()).then(|| {
             self.send(&notice);
-            let line = Rc::clone(self);
-            Timeout::new(TOGETHER, move || line.post())
+            let (line, length) = (Rc::clone(self), patience(&notice));
+            (Timeout::new(length, move || line.post()), length)
         });
         self.pause.replace(pause);
     }

@@ -2,7 +2,7 @@
 
 use pocket_broker::store::{Operation, StoreName};
 
-use super::super::support::shop::{Shop, keyed, refused};
+use super::super::support::shop::{Shop, keyed, receive, refused};
 
 mount! {
     a_receive_costs_the_same_at_any_length,
@@ -18,6 +18,7 @@ mount! {
 }
 
 mount_with_locks! {
+    groups_that_another_tab_holds_cost_no_storage_transaction_each,
     a_transaction_that_receives_needs_two_storage_transactions,
     receive_of_a_cached_run_needs_two_reads_and_two_writes,
     retention_costs_a_receive_no_write,
@@ -222,7 +223,7 @@ async fn a_transaction_that_receives_needs_two_storage_transactions(shop: &Shop)
     for _ in 0..3 {
         let (transactions, reads) = handle_one(shop).await;
         assert_eq!(transactions, 2, "the look and the commit");
-        assert!(reads <= 8, "{reads} reads");
+        assert!(reads <= 5, "{reads} reads: two in each, and a run");
     }
     // The turn goes round.
     let other = shop.order("m1").await;
@@ -253,4 +254,20 @@ async fn a_transaction_that_receives_costs_the_same_however_many_take_turns(shop
     }
     let (_, late) = handle_one(shop).await;
     assert!(late <= early, "{late} reads, {early} before");
+}
+
+async fn groups_that_another_tab_holds_cost_no_storage_transaction_each(shop: &Shop) {
+    for key in ["a", "b", "c", "d", "e", "f"] {
+        shop.enqueue_key("kitchen", key, key).await;
+    }
+    let other = shop.another_tab().await;
+    let holders = [(); 5].map(|()| other.begin().expect("the broker is open"));
+    for holder in &holders {
+        assert_eq!(receive(holder, "kitchen").await.len(), 1);
+    }
+    assert_eq!(handle_one(shop).await.0, 3, "a look at the line, one at the free group, and the commit");
+    for holder in holders {
+        holder.commit().await.expect("it commits");
+    }
+    other.close().await;
 }
