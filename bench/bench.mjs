@@ -1,5 +1,6 @@
 /** Runs in the page: all lines, or those asked for. A line below its target is run once more, and the second run decides. */
 import { init } from "pocket-broker";
+import { LINES as BLOCKING } from "./blocking.mjs";
 import { LINES as DELAYED } from "./delayed.mjs";
 import { LINES as GROWTH } from "./growth.mjs";
 import { LINES as AGAINST_BARE } from "./lines.mjs";
@@ -9,7 +10,7 @@ import { LINES as TRANSMISSION } from "./transmission.mjs";
 
 export const ROUNDS = 11;
 export const QUICK_ROUNDS = 9;
-export const LINES = [...AGAINST_BARE, ...SCALE, ...DELAYED, ...TRANSMISSION, ...RIVALS, ...GROWTH];
+export const LINES = [...AGAINST_BARE, ...SCALE, ...DELAYED, ...TRANSMISSION, ...RIVALS, ...GROWTH, ...BLOCKING];
 
 /** `largest`: how much the databases of the lines about growth hold. */
 export async function runBench({ quick = false, largest = quick ? 20_000 : 100_000, lines = LINES.map((line) => line.id), tell = () => {} } = {}) {
