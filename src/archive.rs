@@ -8,6 +8,7 @@ use crate::body::Value;
 use crate::clock::Instant;
 use crate::columns::Columns;
 use crate::conversation::Conversation;
+use crate::erased::sort_by_key;
 use crate::error::Result;
 use crate::ids::Role;
 use crate::lane::{LaneKey, Place};
@@ -76,7 +77,7 @@ pub(crate) fn copy(
         }
     }
     // As they were in the queue: what was sent among what was received.
-    runs.sort_by_key(|run| run.first_order);
+    sort_by_key(&mut runs, |run| run.first_order);
     let owner = Owner::of(conversation, role);
     let (mut part, mut copied) = (0u64, 0);
     for run in &runs {

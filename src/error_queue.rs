@@ -17,6 +17,7 @@ use crate::arrival;
 use crate::body::Value;
 use crate::clock::Instant;
 use crate::definitions::{ERROR_QUEUE, FIRST_QUEUE, ServiceDefinition};
+use crate::erased::sort_by_key;
 use crate::ids::SideId;
 use crate::lane::{Lane, LaneKey, ROLE};
 use crate::message::{Class, Row, Run, system};
@@ -224,7 +225,7 @@ pub(crate) fn queues(work: &mut Work<'_>) -> Outcome<Vec<u32>> {
             found.push(queue.number);
         }
     }
-    found.sort_unstable();
+    sort_by_key(&mut found, Clone::clone);
     Ok(found)
 }
 

@@ -107,6 +107,7 @@ pub mod definitions;
 mod delayed;
 mod driver;
 mod due;
+mod erased;
 pub mod error;
 mod error_queue;
 mod flush;

@@ -7,6 +7,7 @@ use num_traits::ToPrimitive;
 
 use crate::body::{Body, Part};
 use crate::conversation::{Conversation, System};
+use crate::erased::sort_by_key;
 use crate::error::{Error, Result};
 use crate::ids::SideId;
 use crate::message::{self, Class, Row, Run, Status, count};
@@ -75,7 +76,7 @@ pub(crate) fn readable(work: &Work<'_>, conversation: &Conversation, id: SideId)
     let is_new = |row: &(System, u64)| taken.is_none_or(|taken| !taken.system.contains(row));
     let mut system: Vec<_> =
         side.system.iter().filter(|row| !row.held).map(|row| (row.kind, row.number)).filter(is_new).collect();
-    system.sort_unstable();
+    sort_by_key(&mut system, Clone::clone);
     let from = taken.map_or(side.cursor, |taken| taken.cursor.max(side.cursor));
     let to = side.visible_end().max(from);
     (from < to || !system.is_empty()).then_some(Readable { from, to, system })

@@ -2,10 +2,9 @@
 
 use std::rc::Rc;
 
-use futures_util::future::join_all;
-
 use super::Broker;
 use crate::call::{Call, unexpected};
+use crate::erased::join_all;
 use crate::error::{ErrorCode, Result};
 use crate::notice::Notice;
 use crate::stats::Counts;

@@ -2,11 +2,12 @@
 
 use std::rc::Rc;
 
-use futures_util::future::{Either, join_all, select};
+use futures_util::future::{Either, select};
 
 use super::Broker;
 use crate::call::{Call, unexpected};
 use crate::definitions::check_name;
+use crate::erased::join_all;
 use crate::error::{Error, ErrorCode, Result};
 use crate::transmission::{Route, Transport};
 use crate::verbs::Verb;

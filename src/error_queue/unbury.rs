@@ -7,6 +7,7 @@ use num_traits::ToPrimitive;
 use super::{FailedAt, Unread};
 use crate::arrival;
 use crate::conversation::{Conversation, State};
+use crate::erased::sort_by_key;
 use crate::ids::{Decoded, Role, text};
 use crate::lane::{self, Lane, LaneKey, ROLE};
 use crate::message::{self, Class, Row};
@@ -71,7 +72,7 @@ impl Unbury {
         for queue in super::queues(work)? {
             services.extend(work.catalog.services_on(queue).map(|service| service.number));
         }
-        services.sort_unstable();
+        sort_by_key(&mut services, Clone::clone);
         let from = self.from.as_ref();
         let mut services = services.into_iter().filter(|service| from.is_none_or(|(first, _)| service >= first));
         let (Some(service), next) = (services.next(), services.next()) else { return Ok(Unburied::default()) };

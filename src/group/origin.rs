@@ -3,10 +3,10 @@
 use std::rc::Rc;
 
 use futures_channel::oneshot;
-use futures_util::future::join_all;
 
 use super::{Assumed, GroupLocks, Holders, Sharing};
 use crate::clock::Instant;
+use crate::erased::join_all;
 use crate::lease::{Holding, LIFE};
 
 impl GroupLocks {

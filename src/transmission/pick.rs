@@ -10,6 +10,7 @@ use num_traits::ToPrimitive;
 use super::MessageEnvelope;
 use crate::clock::Instant;
 use crate::conversation::Conversation;
+use crate::erased::sort_by_key;
 use crate::error::{Error, ErrorCode};
 use crate::ids::{Role, SideId};
 use crate::message::{Class, count};
@@ -182,12 +183,12 @@ impl Pick {
         if is_missing {
             return Err(Stop::Missing);
         }
-        found.sort_by_key(|turn: &OutgoingTurn| turn.side);
+        sort_by_key(&mut found, |turn: &OutgoingTurn| turn.side);
         found.dedup_by_key(|turn| turn.side);
         let now = work.now;
         found.retain(|turn| turn.at <= now && !self.except.contains(&turn.side));
         let rank = |turn: &OutgoingTurn| (10.0 - level(turn, now), turn.time, turn.side);
-        found.sort_by(|one, other| rank(one).partial_cmp(&rank(other)).unwrap_or(std::cmp::Ordering::Equal));
+        sort_by_key(&mut found, rank);
         Ok(found)
     }
 

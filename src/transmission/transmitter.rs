@@ -2,7 +2,7 @@
 
 use std::rc::{Rc, Weak};
 
-use futures_util::future::{Either, LocalBoxFuture, join_all, select};
+use futures_util::future::{Either, LocalBoxFuture, select};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 
@@ -16,6 +16,7 @@ use super::settle::Settle;
 use super::step::{Came, Step};
 use crate::clock::Instant;
 use crate::core::Core;
+use crate::erased::join_all;
 use crate::error::{Error, Result};
 use crate::ids::SideId;
 use crate::role::lead;

@@ -9,6 +9,7 @@ use crate::body::Value;
 use crate::clock::Instant;
 use crate::core::Core;
 use crate::delayed::Delayed;
+use crate::erased::sort_by_key;
 use crate::error::{Error, ErrorCode, Result};
 use crate::ids::{Decoded, text};
 use crate::store::{Direction, Key, Mode, StoreName};
@@ -142,13 +143,13 @@ async fn merge(
     let ids: Vec<Rc<str>> = hop.iter().map(|delayed| text(delayed.id)).collect();
     let limit = filter.limit.and_then(|limit| num_traits::ToPrimitive::to_usize(&limit)).unwrap_or(usize::MAX);
     hop.retain(|delayed| is_wanted(&DelayedMessage::from(delayed.clone())));
-    hop.sort_by(|one, other| one.time.total_cmp(&other.time));
+    sort_by_key(&mut hop, |message| message.time);
     hop.truncate(limit);
     let is_elsewhere = |message: &DelayedMessage| is_wanted(message) && !ids.contains(&message.message_id);
     let mut all = own;
     all.extend(stored.into_iter().filter(is_elsewhere));
     all.extend(with_bodies(core, hop).await?);
-    all.sort_by(|one, other| one.time.total_cmp(&other.time));
+    sort_by_key(&mut all, |message| message.time);
     all.truncate(limit);
     Ok(all)
 }
