@@ -29,6 +29,7 @@ async function build(t, entry, command) {
   };
 }
 
+const dev = (t, folder, version) => start(t, folder, `"${VITE[version]}" --host 127.0.0.1 --port 0`);
 const vite = (version) => () => `"${VITE[version]}" build --base ./`;
 const webpack = (entry) => `webpack ./${entry} --mode production --output-filename ${entry}`;
 const esbuild = (flags = "") => (entry) => `esbuild ${entry} --bundle --outdir=dist ${flags}`;
@@ -65,15 +66,19 @@ test("Rollup with browser: true and no asset plugin loses the file, and the erro
 for (const version of [7, 8]) {
   test(`Vite ${version}: the dev server pre-bundles the package, and it runs`, async (t) => {
     const folder = await app("main.js");
-    const { url } = await start(t, folder, `"${VITE[version]}" --host 127.0.0.1 --port 0`);
+    const { url } = await dev(t, folder, version);
     assert.deepEqual(await visit(t, url), { text: ANSWER, wasm: 0 });
     assert.ok((await stat(join(folder, "node_modules/.vite/deps/pocket-broker.js"))).isFile());
   });
 }
 
-for (const [name, command] of [["Vite 8", vite(8)], ["esbuild", esbuild()]]) {
+for (const [name, serve] of [
+  ["Vite 8", (t, entry) => build(t, entry, vite(8))],
+  ["Vite 7, dev server", async (t, entry) => dev(t, await app(entry), 7)],
+  ["esbuild", (t, entry) => build(t, entry, esbuild())],
+]) {
   test(`${name}: a bare import of the inspector defines the element, which finds the wasm`, async (t) => {
-    const { url } = await build(t, "with-inspector.js", command);
+    const { url } = await serve(t, "with-inspector.js");
     const page = await open(t, url);
     assert.equal(await outputOf(page), ANSWER);
     await page.reload();
