@@ -57,7 +57,8 @@ export class BrokerInspector extends Base {
 
   /** Called by the browser: stops reading, and closes the broker if it was opened for `db`. */
   disconnectedCallback(): void {
-    this.#update();
+    // Even if it was only moved: the browser has then silently reset its scroll positions, and its dialog is no longer modal.
+    void import("./inspector/mount.js").then(({ unmount }) => unmount(this.#root));
   }
 
   /** Called by the browser: switches to the new database. */
@@ -67,9 +68,8 @@ export class BrokerInspector extends Base {
 
   #update(): void {
     // Bundled into this file, but evaluated on first use: the libraries look at browser globals as they load.
-    void import("./inspector/mount.js").then(({ mount, unmount }) => {
+    void import("./inspector/mount.js").then(({ mount }) => {
       if (this.isConnected) mount(this.#root, this.#broker, this.db);
-      else unmount(this.#root);
     });
   }
 }

@@ -73,6 +73,28 @@ onPage("live updates keep the scroll position, the selection and the focus", asy
   assert.equal(await ui.focused(), "Filter messages");
 });
 
+onPage("an element that is moved starts afresh, without a stranded dialog", async (page) => {
+  await openShop(page);
+  const ui = await inspect(page);
+  await ui.view("Archive");
+  await ui.ask("Purge");
+  await page.evaluate(() => document.querySelector("main").append(root.host));
+  assert.equal(await ui.text("dialog"), "");
+  await ui.says(".figures", /Ready0/);
+});
+
+onPage("Discard all spares a message that takes the place of another while the dialog is open", async (page) => {
+  await openShop(page);
+  await page.evaluate(() => shop.fail(broker, ["first", "second"]));
+  const ui = await inspect(page);
+  await ui.view("Errors");
+  await ui.act("Discard all", /Discarded/, () => page.evaluate(async () => {
+    await broker.discardFailed({ limit: 1 });
+    await shop.fail(broker, ["unseen"]);
+  }));
+  assert.deepEqual(await page.evaluate(async () => (await broker.failed().toArray()).map(({ body }) => body)), ["unseen"]);
+});
+
 onPage("any body is shown as bounded text, and no view treats text as HTML", async (page) => {
   await openShop(page);
   await page.evaluate(async () => {
@@ -85,6 +107,7 @@ onPage("any body is shown as bounded text, and no view treats text as HTML", asy
     await broker.enqueueMany("jobs", [
       html, cycle, { bomb }, { huge: "x".repeat(5_000_000) }, { blob: new Blob([html], { type: "text/html" }) }, { big: 2n ** 70n, vast: 1n << 500_000n },
       { binary: new Uint8Array(1_000_000).fill(171) }, new Map([[new Set([1]), new Date(NaN)]]), { type: "img", props: {}, toString: 1, bidi: "\u202e" },
+      { form: new TextEncoder().encode("name\r\nZoë").buffer, long: new TextEncoder().encode("€".repeat(50_000)) }, new DOMPoint(7, 8),
     ]);
     await broker.define({ queues: { [html]: {} } });
     await broker.enqueue(html, html, { key: html, headers: { [html]: html } });
@@ -99,6 +122,7 @@ onPage("any body is shown as bounded text, and no view treats text as HTML", asy
     ["cycle", /self: \[Circular\]/], ["bomb", /^.{20000}…$/s], ["huge", /"x{19000,20000}…$/], ["blob", /Blob\(28 B, "text\/html"\)/],
     ["big", /1180591620717411303424n,\s+vast: BigInt\(over/], ["binary", /Uint8Array\(1,000,000\) <(ab ){256}…>/],
     ["Map", /Set\(1\) {\s+1\s+} => Date\(invalid\)/], ["props", /toString: 1,\s+bidi: "\\u202e"/],
+    ["form", /ArrayBuffer\(10\) "name\\r\\nZoë",\s+long: Uint8Array\(150,000\) "€+…$/], ["DOMPoint", /x: 7,\s+y: 8/],
   ]) {
     await ui.select(row);
     await ui.says(".body", body);

@@ -12,8 +12,8 @@ const HISTORY = 120_000;
 const FAILED_HEADER = "FailedQ";
 
 export interface Queue extends QueueInfo {
-  /** When its first ready message was sent. Undefined in an error queue, where messages don't wait for a reader. */
-  oldestReady: Date | undefined;
+  /** When its first ready message was sent. Null if there is none, and in an error queue, where messages don't wait for a reader. */
+  oldestReady: Date | null;
 }
 
 export interface Snapshot {
@@ -110,7 +110,7 @@ export class Monitor {
       this.#oldest.set(queue.name, first.then((row) => (row && !(FAILED_HEADER in row.headers) ? row.messageEnqueueTime : undefined)));
     }
     const readers = this.peers.open().flatMap((report) => report.readers).filter(([name]) => name === queue.name);
-    return { ...queue, readers: sum(readers.map(([, count]) => count)), oldestReady: await this.#oldest.get(queue.name) };
+    return { ...queue, readers: sum(readers.map(([, count]) => count)), oldestReady: await this.#oldest.get(queue.name) ?? null };
   }
 
   #sample({ stats, queues, readAt }: Snapshot): void {

@@ -3,6 +3,9 @@ import { bytes, clipped, number } from "./format.js";
 
 const MAX_DEPTH = 32;
 const HEX_BYTES = 256;
+const UTF8 = new TextDecoder();
+/** A control character other than white space, or the mark of invalid UTF-8. */
+const NOT_TEXT = /(?![\t\n\r])[\p{Cc}\ufffd]/u;
 
 /** `value` in at most `limit` characters plus an ellipsis: on one line, or on several if `indent` is given. */
 export function print(value: unknown, limit: number, indent = ""): string {
@@ -40,7 +43,7 @@ export function print(value: unknown, limit: number, indent = ""): string {
     if (ArrayBuffer.isView(item)) return list(item, `${tag}(${number((item as Int32Array).length)}) [`, "]", item as Int32Array, pieces);
     const record = item as Record<string, unknown>;
     const field = (key: string) => pair(/^[\w$]{1,64}$/.test(key) ? [key] : pieces(key), ": ", record[key]);
-    return list(item, tag === "Object" ? "{" : `${tag} {`, "}", Object.keys(record), field);
+    return list(item, tag === "Object" ? "{" : `${tag} {`, "}", fieldNames(record), field);
   }
 
   const parts: string[] = [];
@@ -53,6 +56,11 @@ export function print(value: unknown, limit: number, indent = ""): string {
   return clipped(parts.join(""), limit);
 }
 
+/** Includes inherited ones: the fields of a DOMRect or an ImageData are getters of its prototype. */
+function* fieldNames(record: Record<string, unknown>): Iterable<string> {
+  for (const name in record) if (typeof record[name] !== "function") yield name;
+}
+
 /** The text of a value that has no children; undefined for a container. */
 function leaf(value: unknown, limit: number): string | undefined {
   if (typeof value === "string") return quoted(value.slice(0, limit));
@@ -63,9 +71,9 @@ function leaf(value: unknown, limit: number): string | undefined {
   if (value instanceof RegExp || value instanceof Error) return String(value);
   if (value instanceof File) return `File(${quoted(value.name)}, ${bytes(value.size)}, ${quoted(value.type)})`;
   if (value instanceof Blob) return `Blob(${bytes(value.size)}, ${quoted(value.type)})`;
-  if (value instanceof Uint8Array) return hex("Uint8Array", value);
-  if (value instanceof ArrayBuffer) return hex("ArrayBuffer", new Uint8Array(value));
-  if (value instanceof DataView) return hex("DataView", new Uint8Array(value.buffer, value.byteOffset, value.byteLength));
+  if (value instanceof Uint8Array) return binary("Uint8Array", value, limit);
+  if (value instanceof ArrayBuffer) return binary("ArrayBuffer", new Uint8Array(value), limit);
+  if (value instanceof DataView) return binary("DataView", new Uint8Array(value.buffer, value.byteOffset, value.byteLength), limit);
   if ([String, Number, Boolean, BigInt].some((box) => value instanceof box)) return `Object(${leaf(value.valueOf(), limit)})`;
   return undefined;
 }
@@ -75,7 +83,11 @@ function quoted(text: string): string {
   return JSON.stringify(text).replace(/[\u202a-\u202e\u2066-\u2069]/g, (control) => `\\u${control.charCodeAt(0).toString(16)}`);
 }
 
-function hex(name: string, data: Uint8Array): string {
+/** Bytes are often text, such as the form in a stored request. Anything else is printed in hexadecimal. */
+function binary(name: string, data: Uint8Array, limit: number): string {
+  // Enough bytes that a character cut in half lies beyond the limit. Copied, because browsers don't decode a resizable buffer.
+  const text = UTF8.decode(data.slice(0, 4 * limit)).slice(0, limit);
+  if (text.trim() !== "" && !NOT_TEXT.test(text)) return `${name}(${number(data.length)}) ${quoted(text)}`;
   const digits = Array.from(data.subarray(0, HEX_BYTES), (byte) => byte.toString(16).padStart(2, "0"));
   return `${name}(${number(data.length)}) <${digits.join(" ")}${data.length > HEX_BYTES ? " …" : ""}>`;
 }

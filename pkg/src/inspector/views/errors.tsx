@@ -16,7 +16,7 @@ const COLUMNS: Column<FailedMessage>[] = [
 ];
 
 export function Errors() {
-  const { broker, stats } = useInspection();
+  const { broker, stats, readAt } = useInspection();
   const source = useMemo<LiveSource<FailedMessage>>(() => ({
     rows: () => broker.failed(),
     count: async () => (await broker.stats()).failed,
@@ -40,14 +40,15 @@ export function Errors() {
         consequence="It is deleted. This can’t be undone." />
     </>
   );
-  // The limit spares messages that fail while the dialog is open.
   const limit = stats.failed;
+  // Spares messages that fail while the dialog is open. The limit alone would not, if another tab removes some meanwhile.
+  const discardAll = () => discard({ limit, failedBefore: readAt + 1 });
   return (
     <Table noun="failed message" source={source} columns={COLUMNS} actions={actions} empty="The error queue is empty.">
       <ActionButton label="Return all" question={`Return ${counted(limit, "message")} to source?`} isDisabled={limit === 0}
         consequence="Every failed message is handled again, including any that the filter hides." run={() => giveBack({ limit }, limit)} />
       <ActionButton label="Discard all" question={`Discard ${counted(limit, "message")}?`} isDisabled={limit === 0} isDestructive
-        consequence="Every failed message is deleted, including any that the filter hides. This can’t be undone." run={() => discard({ limit })} />
+        consequence="Every message that has failed so far is deleted, including any that the filter hides. This can’t be undone." run={discardAll} />
     </Table>
   );
 }
