@@ -2,8 +2,8 @@
 import { basename } from "node:path";
 
 const EDITS = {
-  // The visible text is the name.
-  "VPNavBarSearchButton.vue": [[/ :aria-label=".*?"/, ""]],
+  // The visible text is the name. A narrow screen shows only the icon, and then the title is.
+  "VPNavBarSearchButton.vue": [[/ :aria-label=/, " :title="]],
   "NotFound.vue": [[/:aria-label=".*?"/, ""], [/class="NotFound"/, '$& role="main"']],
   "VPLocalSearchBox.vue": [
     // It is a dialog, not a button.
@@ -11,6 +11,8 @@ const EDITS = {
     // An option may not contain a link, so the link is the option.
     [/(:id="'localsearch-item-'.*?role="option")\s*>\s*<a/s, 'role="none"><a $1'],
     [/:aria-label="\[\.\.\.p\.titles.*/, ""],
+    // A label needs a role.
+    [/<kbd :aria-label/g, '<kbd role="img" :aria-label'],
   ],
 };
 
@@ -19,7 +21,7 @@ export const accessibleTheme = {
   name: "accessible-theme",
   enforce: "pre",
   transform: (source, id) => EDITS[basename(id)]?.reduce((text, [pattern, replacement]) => {
-    if (!pattern.test(text)) throw new Error(`${id} no longer matches ${pattern}: update accessible-theme.mjs`);
+    if (text.search(pattern) < 0) throw new Error(`${id} no longer matches ${pattern}: update accessible-theme.mjs`);
     return text.replace(pattern, replacement);
   }, source),
 };
