@@ -9,7 +9,6 @@ use crate::clock::Instant;
 use crate::columns::Columns;
 use crate::conversation::Conversation;
 use crate::erased::sort_by_key;
-use crate::error::Result;
 use crate::ids::Role;
 use crate::lane::{LaneKey, Place};
 use crate::mend::read_or_bury;
@@ -179,12 +178,7 @@ pub(crate) struct Archived {
 
 impl Archived {
     /// Reads a record of the store `archive`.
-    pub(crate) fn from_record(record: &Value) -> Result<Self> {
-        let key = Key::list([1, 2, 3, 4].map(|index| Key::from(record.item(index).number().unwrap_or(-1.0))));
-        Self::read(record).map_err(|problem| problem.at(StoreName::Archive, &key))
-    }
-
-    fn read(record: &Value) -> Read<Self> {
+    pub(crate) fn read(record: &Value) -> Read<Self> {
         let mut fields = Fields::open(record)?;
         let key = vec![fields.float()?, fields.float()?, fields.float()?, fields.float()?];
         let at = key.first().copied().unwrap_or_default();

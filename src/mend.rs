@@ -17,6 +17,7 @@ use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 use num_traits::ToPrimitive;
 
+use crate::archive::Archived;
 use crate::arrival;
 use crate::body::{Body, Value};
 use crate::conversation::Conversation;
@@ -136,8 +137,20 @@ fn set_aside_at(work: &mut Work<'_>, (store, key): &Place) -> Outcome<bool> {
         StoreName::Seen => others::mend_seen(work, key),
         StoreName::Delayed => crate::delayed::mend(work, key),
         StoreName::Meta => numbers::mend(work, key),
+        StoreName::Archive => mend_archived(work, key),
         _ => Ok(false),
     }
+}
+
+/// Moves an unreadable record of the archive to the error queue, so that the rest can be listed.
+fn mend_archived(work: &mut Work<'_>, key: &Key) -> Outcome<bool> {
+    let Some(record) = work.get(StoreName::Archive, key.clone())? else { return Ok(true) };
+    if let Err(problem) = Archived::read(&record) {
+        bury_record(work, (StoreName::Archive, key), (record, 0), Vec::new(), problem)?;
+        work.write(Change::Delete(StoreName::Archive, key.clone()));
+        work.changes.notice.archive = true;
+    }
+    Ok(true)
 }
 
 /// A turn is said by its conversation: the record is made anew, or goes.

@@ -337,7 +337,7 @@ impl Verb {
             // These concern the delayed store.
             Self::Poll(_) | Self::Custom(_) | Self::Cancel(_) | Self::Reschedule(_) => false,
             // What names a delayed message is looked for there.
-            Self::Mend((store, _)) => !matches!(store, StoreName::Delayed | StoreName::Members),
+            Self::Mend((store, _)) => !matches!(store, StoreName::Delayed | StoreName::Members | StoreName::Archive),
             Self::Send(send) => send.delay.is_none(),
             Self::Enqueue(enqueue) => enqueue.options.delay.is_none(),
             Self::Define(_) | Self::AlterQueue(..) | Self::AlterService(..) => false,

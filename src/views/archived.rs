@@ -46,7 +46,15 @@ pub(crate) async fn select_archive(
         let records = driver.tx.get_range(StoreName::Archive, &range, Some(RECORDS), direction).await?;
         let is_last = count(records.len()) < u64::from(RECORDS);
         for record in records {
-            let archived = Archived::from_record(&record)?;
+            let archived = match Archived::read(&record) {
+                Ok(archived) => archived,
+                Err(problem) => {
+                    // The range has shrunk up to this record.
+                    let keys = driver.tx.get_keys(StoreName::Archive, &range, None).await?;
+                    let key = if filter.reverse { keys.last() } else { keys.first() };
+                    return Err(problem.at(StoreName::Archive, key.unwrap_or(&Key::Number(-1.0))).into());
+                }
+            };
             let key = archived.key.clone();
             if is_wanted(&archived) {
                 let mut stretches = filter.cut(&archived.run, 0, archived.run.count, archived.status, None);

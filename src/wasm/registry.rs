@@ -15,7 +15,7 @@ use crate::DelayedMessageStore;
 use crate::broker::Broker;
 use crate::clock::Pulse;
 use crate::core::Host;
-use crate::error::{Error, Result};
+use crate::error::{Error, ErrorCode, Result};
 use crate::group::Sharing;
 use crate::map::Map;
 use crate::store::{CloseReason, Durability, IndexedDbOptions, IndexedDbStore, MemoryStore, Store};
@@ -61,8 +61,8 @@ pub(super) struct Member {
 }
 
 enum Entry {
-    /// Somebody opens it; the others wait.
-    Opening(Vec<oneshot::Sender<()>>),
+    /// Somebody opens it; the others wait, and are sent a failure that would be theirs too.
+    Opening(Vec<oneshot::Sender<Error>>),
     Open(Rc<Connection>),
 }
 
@@ -98,8 +98,7 @@ pub(super) async fn join(name: &str, settings: &Settings, given: Given, callback
                 connection.check_same(settings, &given)?;
                 return connection.join(settings, callbacks).await;
             }
-            // However it ended for the other one: look again.
-            Some(Err(receiver)) => _ = receiver.await,
+            Some(Err(receiver)) => receiver.await.map_or(Ok(()), Err)?,
             None => {
                 // From now on, because the page may be put away while it is opened.
                 let page = Rc::new(Page::default());
@@ -111,8 +110,11 @@ pub(super) async fn join(name: &str, settings: &Settings, given: Given, callback
                     Some(entry) => connections.insert(name.to_owned(), entry),
                     None => connections.remove(name),
                 });
-                if let Some(Entry::Opening(waiting)) = before {
-                    waiting.into_iter().for_each(|waiter| _ = waiter.send(()));
+                // Otherwise each would sit out the same timeout in turn. After any other outcome they look again.
+                if let (Some(Entry::Opening(waiting)), Err(error)) = (before, &connection)
+                    && matches!(error.code(), ErrorCode::UpgradeBlocked | ErrorCode::StorageUnavailable)
+                {
+                    waiting.into_iter().for_each(|waiter| _ = waiter.send(error.clone()));
                 }
                 return connection?.join(settings, callbacks).await;
             }

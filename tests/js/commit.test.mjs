@@ -105,3 +105,15 @@ inPage("storage that keeps failing rejects with a named error, stores nothing, a
   await counter.send("Order", "now");
   h.equal(h.bodies(await broker.receive("kitchen")), [{ n: 0 }, "now"]);
 });
+
+// Firefox overlooks such a failure if commit() has already been called, unless the write is the last one.
+inPage("a write that fails inside the browser takes the rest of its commit with it", async (h) => {
+  const broker = await h.openShop();
+  const restore = h.patch(IDBObjectStore.prototype, "put", (original) => function (...args) {
+    return this.name === "bodies" ? this.transaction.objectStore("meta").add(0, "birth") : original.apply(this, args);
+  });
+  // WebKit aborts without the cause, which looks like a lost connection.
+  await h.rejects(broker.enqueue("kitchen", new Uint8Array(100_000)), { code: /Chrome|Firefox/.test(navigator.userAgent) ? "StorageUnavailable" : "StorageLost" });
+  restore();
+  h.equal([await broker.count("kitchen"), await broker.conversations().toArray()], [0, []]);
+});

@@ -97,3 +97,51 @@ inPage("a whole store emptied by hand: errors, but nothing hangs and deleteBroke
   h.equal(h.bodies(await h.within(10_000, (async () => { const fresh = await h.order(broker, 1); return broker.receive("kitchen", { conversation: await h.farSide(broker, fresh) }); })(), "a new conversation")), [{ n: 0 }]);
   await h.within(8_000, pb.deleteBroker(first.name), "deleteBroker");
 });
+
+// By default, the last record of each store is damaged. EVERY_RECORD=1 damages each record in turn.
+inPage("garbage in any object store is rebuilt, set aside or named, and costs no unrelated message", async (h, _, isExhaustive) => {
+  const { dump, restore } = await import("/fixtures/database.mjs");
+  const { EVERYTHING, finish, openAt, stock } = await import("/fixtures/stocked.mjs");
+  const first = await openAt(0);
+  await stock(first);
+  await first.close();
+  const intact = await dump(first.name);
+  intact.stores.journal.records.push([1, null]);
+
+  async function check(store, key) {
+    const opening = openAt(2, first.name);
+    // Nothing else says which database, queue or service this was.
+    const isIrreplaceable = key === "birth" || (store === "definitions" && /^(counter|kitchen|jobs|error)$/i.test(key[1]));
+    if (isIrreplaceable) return h.rejects(opening, { code: "StorageCorrupt", details: { store, key } });
+    const broker = await opening;
+    try {
+      const found = await h.within(20_000, finish(broker));
+      const missing = EVERYTHING.filter((each) => !found.includes(each));
+      h.equal(found, [...new Set(found)], "nothing comes twice");
+      h.ok(found.includes("jobs: new") && found.includes("kitchen: new"), `new messages flow, but ${missing} did not`);
+      h.ok(missing.length <= (store === "conversations" ? 5 : 1), `lost ${missing}`);
+      // Any value is a valid body, so a damaged one is delivered as it is.
+      if (store === "bodies") return h.ok(found.includes("jobs: garbage"));
+      // A damaged run has dropped out of its queue's index. Reading its conversation finds it.
+      for (const { service, conversationHandle: conversation } of await broker.conversations().toArray()) {
+        await broker.select(service.toLowerCase(), { conversation }).toArray();
+      }
+      const setAside = h.bodies(await broker.failed().toArray()).filter((body) => body?.store === store && body.record === "garbage");
+      if (missing.length > 0) h.equal(setAside.map((body) => body.key), [key], `the error queue accounts for ${missing}`);
+    } finally {
+      await broker.close();
+    }
+  }
+
+  const problems = [];
+  for (const [store, { records }] of Object.entries(intact.stores)) {
+    for (const record of isExhaustive ? records : [records.at(-1)]) {
+      const [key, value] = record;
+      record[1] = "garbage";
+      await restore(intact, first.name);
+      record[1] = value;
+      await check(store, key).catch((error) => problems.push(`${store} ${JSON.stringify(key)}: ${error.message}`));
+    }
+  }
+  h.ok(problems.length === 0, problems.join("\n"));
+}, { argument: Boolean(process.env.EVERY_RECORD), timeout: 200_000 });

@@ -124,7 +124,10 @@ impl Upgrade {
     fn run(&mut self, event: &idb::event::VersionChangeEvent) {
         let Ok(request) = idb::Event::target(event) else { return };
         self.transaction = request.transaction();
-        let made = if self.is_known && event.old_version().is_ok_and(|version| version == 0) {
+        let made = if event.old_version().is_ok_and(|version| version >= 1) {
+            // A step runs only on a database from before it.
+            Ok(())
+        } else if self.is_known {
             Err(Error::closed())
         } else {
             event.database().and_then(|database| make_stores(&database)).map_err(from_idb)

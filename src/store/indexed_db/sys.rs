@@ -19,6 +19,12 @@ extern "C" {
         options: &JsValue,
     ) -> Result<IdbTransaction, JsValue>;
 
+    /// An `IDBTransaction`, whose mode may be Firefox's own.
+    type Begun;
+
+    #[wasm_bindgen(method, getter)]
+    fn mode(this: &Begun) -> JsValue;
+
     /// An `IDBObjectStore` or `IDBIndex`, for reading backwards.
     type Readable;
 
@@ -69,7 +75,10 @@ impl TransactionArguments {
             Mode::ReadWrite => (&self.read_write, &self.options),
             Mode::Relaxed => (&self.read_write, &self.relaxed),
         };
-        database.unchecked_ref::<Transactional>().transaction(scope, mode, options)
+        let begin = || database.unchecked_ref::<Transactional>().transaction(scope, mode, options);
+        let transaction = begin()?;
+        // After a quota error, Firefox gives the next writer the mode "cleanup", which refuses `put`. That one is left to finish empty.
+        if transaction.unchecked_ref::<Begun>().mode() == *mode { Ok(transaction) } else { begin() }
     }
 }
 
@@ -103,7 +112,8 @@ pub(super) fn has(object: &JsValue, name: &str) -> bool {
     Reflect::has(object, &name.into()).unwrap_or(false)
 }
 
-/// Whether a commit asked for outside of a success handler can lock the database for everybody: in WebKit, if the worker is terminated then.
+/// Whether `commit()` must wait until the writes have succeeded. If it is called earlier, Firefox commits the other writes when one of them fails, and
+/// WebKit locks the database for everybody when the worker is terminated.
 pub(super) fn commits_late() -> bool {
     let global = js_sys::global();
     let agent = Reflect::get(&global, &"navigator".into())
@@ -111,7 +121,10 @@ pub(super) fn commits_late() -> bool {
         .ok()
         .and_then(|agent| agent.as_string())
         .unwrap_or_default();
-    has(&global, "WorkerGlobalScope") && agent.contains("AppleWebKit") && !agent.contains("Chrome")
+    // `InternalError` identifies Firefox even when its user agent is spoofed.
+    has(&global, "InternalError")
+        || !agent.contains("AppleWebKit")
+        || (has(&global, "WorkerGlobalScope") && !agent.contains("Chrome"))
 }
 
 fn set(object: &Object, name: &str, value: &JsValue) {

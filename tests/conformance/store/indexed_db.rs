@@ -166,7 +166,7 @@ async_test! { async fn durability_reaches_the_transaction_and_commit_is_asked_fo
     }
 }}
 
-async_test! { async fn a_webkit_worker_commits_after_the_last_write_has_succeeded() {
+async_test! { async fn firefox_and_webkit_workers_commit_after_the_last_write_has_succeeded() {
     let name = random_name();
     let store = open(&name).await;
     let _put = patch(
@@ -179,7 +179,7 @@ async_test! { async fn a_webkit_worker_commits_after_the_last_write_has_succeede
         "commit",
         "original => function () { globalThis.atCommit = globalThis.lastPut.readyState; return original.call(this); }",
     );
-    let late = js("return 'WorkerGlobalScope' in globalThis && /AppleWebKit/.test(navigator.userAgent) && !/Chrome/.test(navigator.userAgent);");
+    let late = js("return /Firefox/.test(navigator.userAgent) || 'WorkerGlobalScope' in globalThis && /AppleWebKit/.test(navigator.userAgent) && !/Chrome/.test(navigator.userAgent);");
     put(&*store, QUEUES, 1_u32, "written").await.expect("the put commits");
     let expected = if late.is_truthy() { "done" } else { "pending" };
     assert_eq!(js("return globalThis.atCommit;").as_string().as_deref(), Some(expected));
