@@ -18,6 +18,23 @@ const beside = (...peers) => ({ plugins: [apiFrom("./shared.js")], external: pee
 /** The inspector opens brokers, so it comes in one build for each way of loading the wasm. package.json picks as for the main entry. */
 const inspector = (api) => ({ entryPoints: ["src/inspector.ts"], plugins: [apiFrom(api)], loader: { ".css": "text" } });
 
+/** Routes wasm-bindgen's glue through src/trap.ts. It has no hooks for this, so the build fails if a new version words these places differently. */
+const trapGuard = {
+  name: "trap-guard",
+  setup: ({ onLoad }) => onLoad({ filter: /pocket_broker\.js$/ }, ({ path }) => {
+    let glue = readFileSync(path, "utf8");
+    for (const [from, to] of [
+      ["wasm = instance.exports", "wasm = trap.guardExports(instance.exports)"],
+      ["new Promise(", "trap.trackedPromise("],
+      ["arg0.transaction(", "trap.trackedTransaction(arg0, "],
+    ]) {
+      if (!glue.includes(from)) throw new Error(`${path} no longer contains "${from}". Adapt trapGuard in build.mjs.`);
+      glue = glue.replaceAll(from, to);
+    }
+    return { contents: `import * as trap from "../src/trap.js";\n${glue}` };
+  }),
+};
+
 const wasm = gzipSync(readFileSync("wasm/pocket_broker_bg.wasm"), { level: 9 }).toString("base64");
 
 const ENTRIES = {
@@ -46,6 +63,7 @@ const results = await Promise.all(Object.entries(ENTRIES).map(([name, options]) 
   logLevel: "warning",
   metafile: true,
   ...options,
+  plugins: [trapGuard, ...options.plugins ?? []],
 })));
 
 // index.d.ts describes these entries.

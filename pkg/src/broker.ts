@@ -10,6 +10,7 @@ import { deliver } from "./deliver.js";
 import { normalise, queueOptions, serviceChange } from "./definitions.js";
 import { fromRaw, reading } from "./errors.js";
 import { announce, fire } from "./events.js";
+import { swapInstanceId } from "./eviction.js";
 import { failedFilter } from "./filters.js";
 import { thrown } from "./handlers.js";
 import { Line } from "./line.js";
@@ -20,6 +21,7 @@ import type { CloseReason, Notice, RawBroker } from "./raw.js";
 import { request } from "./request.js";
 import { SYNC, type SyncHook } from "./sync-hook.js";
 import { transact, type UnitOfWork } from "./transaction.js";
+import { onTrap, terminated } from "./trap.js";
 import type { Activation, ActivationOptions, Handler } from "./types/activation.js";
 import type { Broker, Transaction, Views } from "./types/broker.js";
 import type { Definitions, QueueOptions, ServiceChange, StandardSchemaV1 } from "./types/definitions.js";
@@ -32,7 +34,7 @@ import { VerbCalls } from "./verbs.js";
 import { ViewCalls } from "./views.js";
 
 // The import must work where there is neither (on a server); opening a broker needs both.
-const Target = (globalThis.EventTarget ?? Object) as new () => Pick<Broker, keyof EventTarget>;
+const Target = (globalThis.EventTarget ?? Object) as typeof EventTarget;
 const asyncDispose: typeof Symbol.asyncDispose = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose");
 
 /** A broker of its own over the context's one connection. */
@@ -55,6 +57,12 @@ export class PocketBroker extends Target implements Broker {
       // Its time comes anyway.
     }
   };
+  /** In a microtask, because closing runs the application's listeners. */
+  readonly #terminate = (error: unknown): void => queueMicrotask(() => {
+    this.closed("closed");
+    fire(this, "critical-error", { source: "store", error });
+  });
+  #lastInstanceId: (() => string | null) | undefined;
   #closing: Promise<void> | undefined;
   #announced = false;
 
@@ -76,7 +84,26 @@ export class PocketBroker extends Target implements Broker {
       readers: [...this.#owner.activations].map(({ queue, readers }) => [queue, readers]),
     }));
     globalThis.addEventListener?.("online", this.#resume);
+    onTrap.add(this.#terminate);
     refuseClone(this);
+  }
+
+  /** Enables `storage-lost`. `given` is the application's own record of the last instance id. */
+  detectLoss(given: string | undefined): void {
+    this.#lastInstanceId = () => {
+      const noted = swapInstanceId(this.name, this.instanceId);
+      return given ?? noted;
+    };
+  }
+
+  // A loss predates `openBroker`, so the check waits for the first listener. However late that is added, it cannot miss the event.
+  override addEventListener(type: string, listener: any, options?: AddEventListenerOptions | boolean): void {
+    super.addEventListener(type, listener, options);
+    if (type !== "storage-lost" || this.#core.closed !== undefined) return;
+    const { instanceId } = this;
+    const lostInstanceId = this.#lastInstanceId?.() ?? instanceId;
+    this.#lastInstanceId = undefined;
+    if (lostInstanceId !== instanceId) queueMicrotask(() => fire(this, "storage-lost", { lostInstanceId, instanceId }));
   }
 
   async define(definitions: Definitions): Promise<Broker> {
@@ -168,7 +195,7 @@ export class PocketBroker extends Target implements Broker {
     try {
       await this.#core.raw.close();
     } catch (error) {
-      throw fromRaw(error);
+      if (error !== terminated) throw fromRaw(error);
     } finally {
       this.#announce();
     }
@@ -221,6 +248,7 @@ export class PocketBroker extends Target implements Broker {
   #shut(reason: CloseReason): void {
     if (this.#core.closed !== undefined) return;
     this.#core.closed = reason;
+    onTrap.delete(this.#terminate);
     globalThis.removeEventListener?.("online", this.#resume);
     this.#routes.close();
     for (const unit of this.#open) {

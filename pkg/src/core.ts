@@ -2,6 +2,7 @@ import type { Codec } from "./codec.js";
 import { BrokerError, fromRaw } from "./errors.js";
 import type { Line } from "./line.js";
 import type { CloseReason, RawBroker } from "./raw.js";
+import { terminated } from "./trap.js";
 import type { StandardSchemaV1 } from "./types/definitions.js";
 
 /** What a Broker, its transactions and its conversations share. */
@@ -34,6 +35,7 @@ const WHY: Readonly<Record<CloseReason, string>> = {
 };
 
 export function closedError(core: Core): BrokerError {
+  if (terminated !== undefined) return terminated;
   const reason = core.closed ?? "closed";
   return new BrokerError("Closed", `The broker ${JSON.stringify(core.name)} is closed: ${WHY[reason]}.`, { details: { reason } });
 }

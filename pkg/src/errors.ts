@@ -88,7 +88,7 @@ export function fromRaw(error: unknown): BrokerError {
   }
   const text = withName(error);
   if (error instanceof Error && error.name === "RuntimeError") {
-    return new BrokerError("Terminated", `The WebAssembly instance has stopped (${text}). What was committed is safe; open the broker again.`, { cause: error });
+    return new BrokerError("Terminated", `The WebAssembly instance has stopped (${text}). What was committed is safe. Reload the page or restart the worker.`, { cause: error });
   }
   return new BrokerError("StorageUnavailable", `The call failed in the browser (${text}). Try again, or open the broker again.`, { retryable: true, cause: error });
 }

@@ -9,6 +9,7 @@
  */
 export { deleteBroker, openBroker } from "./open.js";
 export { init } from "./load.js";
+export { persistStorage } from "./eviction.js";
 export { defineBroker } from "./definitions.js";
 export { type } from "./validation.js";
 export { decodeBody, encodeBody } from "./encode.js";

@@ -4,6 +4,7 @@ import { hookOf } from "./clock-hook.js";
 import { Codec } from "./codec.js";
 import { functionsFor, lacking, misshapen } from "./delayed-store.js";
 import { BrokerError, invalid, isBrokerError, reading, rethrow } from "./errors.js";
+import { swapInstanceId } from "./eviction.js";
 import { load } from "./load.js";
 import { unlessAborted } from "./abort.js";
 import type { CloseReason, Notice, RawBroker, RawOpenOptions } from "./raw.js";
@@ -27,10 +28,11 @@ const MAX_MESSAGE_BYTES = 128 * 1024 * 1024;
  */
 export function openBroker<const D extends Definitions = any>(name: string, options?: OpenOptions<D>): Promise<Broker<D>>;
 export async function openBroker(name: string, openOptions?: OpenOptions): Promise<Broker> {
-  const { definitions, durability = "strict", storage = "indexeddb", clock, lockTimeout = LOCK_TIMEOUT, maxMessageBytes = MAX_MESSAGE_BYTES, codec, wasm, signal, delayedDelivery: given = {} } = reading(() => {
+  const { definitions, durability = "strict", storage = "indexeddb", clock, lockTimeout = LOCK_TIMEOUT, maxMessageBytes = MAX_MESSAGE_BYTES, codec, wasm, signal, lastInstanceId, delayedDelivery: given = {} } = reading(() => {
     checkName(name);
     return options(openOptions, "options", {
       definitions: asGiven<OpenOptions["definitions"]>,
+      lastInstanceId: text,
       durability: (value, argument) => oneOf(value, argument, DURABILITIES),
       storage: (value, argument) => oneOf(value, argument, STORAGES),
       clock: readClock,
@@ -64,6 +66,7 @@ export async function openBroker(name: string, openOptions?: OpenOptions): Promi
   store?.opens(opening, codec);
   const raw = await unlessAborted(opening, signal, closeQuietly);
   broker = new PocketBroker(name, raw, maxMessageBytes, codec);
+  if (storage !== "memory") broker.detectLoss(lastInstanceId);
   if (closed !== undefined) broker.closed(closed);
   hookOf(clock?.of ?? {})?.watch(broker.watched());
   try {
@@ -80,6 +83,8 @@ export async function openBroker(name: string, openOptions?: OpenOptions): Promi
 export async function deleteBroker(name: string): Promise<void> {
   reading(() => checkName(name));
   const glue = await load(undefined);
+  // A deliberate deletion is not a loss. This comes first, because other tabs may reopen the broker at once.
+  swapInstanceId(name);
   await glue.deleteBroker(name).catch(rethrow);
 }
 

@@ -21,6 +21,11 @@ export interface OpenOptions<D extends Definitions = Definitions> {
   durability?: "strict" | "relaxed";
   /** Default "indexeddb". "memory": this Broker only, gone with it; for tests, and where there is no IndexedDB. */
   storage?: "indexeddb" | "memory";
+  /**
+   * The `instanceId` of the last visit, kept where eviction does not reach, such as your server. If the database has another, `storage-lost` fires.
+   * Default: the id noted in localStorage, which reveals only a loss of IndexedDB alone.
+   */
+  lastInstanceId?: string | undefined;
   /** Of delayed delivery. */
   delayedDelivery?: DelayedDeliverySettings;
   /** Replaces the wall clock, for tests. Default: the wall clock. */
@@ -288,7 +293,7 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
 }
 
 /**
- * Each fires in every open broker of the origin, except "close", and at most once per commit for what it names: a queue, an endpoint, a message.
+ * Each fires in every open broker of the origin, except "close" and "storage-lost", and at most once per commit for what it names: a queue, an endpoint, a message.
  * Other tabs may hear of several commits at once. Hints: rows and `stats()` are the truth.
  */
 export interface BrokerEvents {
@@ -373,6 +378,13 @@ export interface BrokerEvents {
     handle: Handle;
     /** Its new state. CD: it is gone. */
     state: ConversationState;
+  };
+  /** The database of the last visit is gone, and this is a new one. Fires once, just after the first listener is added. See `lastInstanceId`. */
+  "storage-lost": {
+    /** The id of the database that was lost. */
+    lostInstanceId: string;
+    /** The id of the new one. */
+    instanceId: string;
   };
   /** This broker is closed: every later call rejects with Closed. */
   "close": {

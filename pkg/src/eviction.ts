@@ -1,0 +1,28 @@
+// Asking the browser to keep the database, and noticing that it did not.
+
+/**
+ * Asks the browser not to evict this origin's data, and resolves with whether the data is now exempt. It never rejects: where the browser cannot
+ * be asked, the answer is false. Firefox shows a prompt, so call it in response to a user action. A worker cannot ask, and gets the current state.
+ */
+export async function persistStorage(): Promise<boolean> {
+  try {
+    const { storage } = navigator;
+    return await (storage.persist ?? storage.persisted).call(storage);
+  } catch {
+    return false;
+  }
+}
+
+/** Notes a database's instance id in localStorage, or removes the note, and returns the previous id. */
+export function swapInstanceId(name: string, instanceId?: string): string | null {
+  const key = `pocket-broker:${name}`;
+  let previous = null;
+  try {
+    previous = localStorage.getItem(key);
+    if (instanceId === undefined) localStorage.removeItem(key);
+    else localStorage.setItem(key, instanceId);
+  } catch {
+    // Workers have no localStorage, and a page's may be blocked or full. `lastInstanceId` works without it.
+  }
+  return previous;
+}
