@@ -53,6 +53,8 @@ export class ReaderPool implements Activation {
   #handled = 0;
   #failed = 0;
   #failures = 0;
+  /** How many of the next messages are taken one at a time, because another reader got a failed batch before it was split. */
+  #suspects = 0;
   /** Epoch milliseconds: the storage is left alone until then. */
   #troubledUntil = 0;
   /** Ends the present wait: for a message, a reader's end, a queue that is off. */
@@ -242,7 +244,7 @@ export class ReaderPool implements Activation {
   }
 
   async #receive(unit: UnitOfWork, more: { timeout?: number; conversation?: string; top?: number }, signal: AbortSignal | undefined): Promise<Message[]> {
-    const batches = await unit.raw.receive(this.queue, { top: this.#settings.top, activated: true, ...more }, signal);
+    const batches = await unit.raw.receive(this.queue, { top: this.#suspects > 0 ? 1 : this.#settings.top, activated: true, ...more }, signal);
     const { codec } = this.#owner.core;
     if (codec === undefined || batches.length === 0) return expand(batches);
     return expand(await Promise.race([unit.stopped, codec.batches(batches, (error) => this.#damaged.set(unit, error))]));
@@ -250,6 +252,7 @@ export class ReaderPool implements Activation {
 
   #start(unit: UnitOfWork, rows: Message[]): void {
     this.#running += 1;
+    if (this.#suspects > 0) this.#suspects -= 1;
     this.#owner.core.activations += 1;
     void this.#read(unit, rows).catch((error: unknown) => { this.#trouble(reasonOf(this.#owner.core, error)); }).finally(() => {
       this.#discard(unit);
@@ -281,6 +284,8 @@ export class ReaderPool implements Activation {
       const unit = this.#begin();
       try {
         const [message] = await this.#receive(unit, { conversation, top: 1 }, undefined);
+        // Tabs would otherwise pass the whole batch back and forth, and its failure would never be counted.
+        if (message === undefined) this.#suspects = Math.max(this.#suspects, left);
         // Somebody else has it, or has failed with it.
         if (message === undefined || message.retryAt !== null) return;
         const failed = await this.#attempt(unit, [message]);

@@ -8,6 +8,11 @@ use super::super::failure::{connection_lost, outcome_unknown, refused};
 use crate::body::Value;
 use crate::error::{Error, ErrorCode};
 
+/// What WebKit tells the running transactions when its network process dies. One that was committing may have committed.
+const SERVER_DIED: &str = "internal error was encountered in the Indexed Database server";
+/// What it tells the page from then on, until it is reloaded.
+const SERVER_LOST: &str = "Database server lost";
+
 /// What an exception means. It goes along as the cause.
 pub(super) fn from_exception(exception: JsValue) -> Error {
     let name = string(&exception, "name");
@@ -42,14 +47,21 @@ pub(super) fn from_opening(database: &str, exception: JsValue) -> Error {
     if error.code() != ErrorCode::StorageUnavailable {
         return error.with("name", database);
     }
+    let needs_reload = text.contains(SERVER_LOST);
+    let advice = if needs_reload {
+        "Reload the page; what was stored is still there"
+    } else {
+        "Allow this site to store data, or leave private browsing, and try again; `storage: \"memory\"` works without"
+    };
     let said = text.trim_end_matches('.');
     Error::new(
         ErrorCode::StorageUnavailable,
-        format!("The browser refuses the database \"{database}\" ({name}: {said}). Allow this site to store data, or leave private browsing, and try again; `storage: \"memory\"` works without."),
+        format!("The browser refuses the database \"{database}\" ({name}: {said}). {advice}."),
     )
     .with("name", database)
     .with("exception", &*name)
     .with("text", &*text)
+    .with("needsReload", needs_reload)
     .caused_by(Value(exception))
 }
 
@@ -103,8 +115,8 @@ pub(super) fn is_over(exception: &JsValue) -> bool {
 
 /// Whether the exception only says that the connection went away, taking the transaction with it. Nobody but the browser aborts so.
 pub(super) fn is_loss(exception: &JsValue) -> bool {
-    // The text is WebKit's, for the death of its storage process.
-    string(exception, "name") == "AbortError" || string(exception, "message").contains("Database server lost")
+    let text = string(exception, "message");
+    string(exception, "name") == "AbortError" || text.contains(SERVER_DIED) || text.contains(SERVER_LOST)
 }
 
 fn string(object: &JsValue, name: &str) -> String {

@@ -12,6 +12,7 @@ mod open;
 mod request;
 mod rows;
 mod session;
+mod stall;
 mod sys;
 mod transaction;
 

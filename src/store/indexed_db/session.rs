@@ -18,7 +18,7 @@ use super::error::{from_exception, from_idb, is_over};
 use super::request::Answer;
 use super::rows::Rows;
 use super::transaction::{Outcome, Running};
-use super::{keys, sys};
+use super::{keys, stall, sys};
 use crate::body::Value;
 use crate::error::Result;
 
@@ -95,7 +95,14 @@ impl IndexedDbSession {
     }
 
     fn result(&self, request: IdbRequest) -> Answer {
-        self.connection.requests.result(request, &self.running)
+        self.connection.requests.result(self.guarded(request), &self.running)
+    }
+
+    fn guarded(&self, request: IdbRequest) -> IdbRequest {
+        if self.wrote.get() {
+            stall::guard(&request);
+        }
+        request
     }
 
     fn request_write(&self, change: Change) -> Result<IdbRequest> {
@@ -150,7 +157,8 @@ impl Session for IndexedDbSession {
                     }
                     None => {
                         understand = values;
-                        self.connection.requests.walk(rows.open_cursor_backward(query)?, &self.running, limit)
+                        let request = self.guarded(rows.open_cursor_backward(query)?);
+                        self.connection.requests.walk(request, &self.running, limit)
                     }
                 },
             };
