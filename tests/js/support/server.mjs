@@ -96,13 +96,15 @@ async function answer(request, response, mounts, headers) {
  * @param {Record<string, string>} [options.headers] sent with every answer
  * @param {(request: import("node:http").IncomingMessage, response: import("node:http").ServerResponse) => boolean} [options.handle]
  *   sees each request first, and returns true if it answers it
+ * @param {Function} [options.upgrade] listens to the server's "upgrade" event, for WebSockets
  * @returns {Promise<{url: string, port: number, close: () => Promise<void>}>} `url` ends in a slash
  */
-export async function serve({ port = 0, mounts = {}, headers = {}, handle = () => false } = {}) {
+export async function serve({ port = 0, mounts = {}, headers = {}, handle = () => false, upgrade } = {}) {
   const all = { ...MOUNTS, ...mounts };
   const server = createServer((request, response) => {
     if (!handle(request, response)) answer(request, response, all, headers).catch(() => response.destroy());
   });
+  if (upgrade) server.on("upgrade", upgrade);
   await new Promise((done, failed) => {
     server.once("error", failed);
     server.listen(port, "127.0.0.1", done);

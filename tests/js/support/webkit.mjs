@@ -2,6 +2,7 @@
 // that `openPage` and the harness use, and no others. WebDriver has no events, so the errors of a page come from the page itself:
 // fixtures/errors.js records them, and a page without it is refused.
 import { spawn } from "node:child_process";
+import { randomUUID } from "node:crypto";
 import { EventEmitter, once } from "node:events";
 import { rmSync } from "node:fs";
 import { mkdtemp, readFile, rm } from "node:fs/promises";
@@ -38,7 +39,7 @@ process.once("exit", () => {
 const onSignal = () => process.exit(1);
 
 function start(command, args, options) {
-  if (groups.size === 0) for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, onSignal);
+  if (groups.size === 0) for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.off(signal, onSignal).on(signal, onSignal);
   const child = spawn(command, args, { detached: true, ...options });
   if (child.pid !== undefined) groups.add(child.pid);
   const failure = new Promise((_, failed) => {
@@ -90,6 +91,30 @@ async function startDriver(env) {
   return { child, base };
 }
 
+const browserOptions = async () => JSON.parse(await readFile(join(ROOT, "webdriver.json"), "utf8"))["webkitgtk:browserOptions"];
+
+const environment = (display, folder) => ({
+  ...process.env,
+  DISPLAY: display.name,
+  TMPDIR: folder,
+  XDG_CACHE_HOME: folder,
+  XDG_CONFIG_HOME: folder,
+  XDG_DATA_HOME: folder,
+  // Its sandbox needs user namespaces, which root in a container does not have. Only our own pages are opened.
+  WEBKIT_DISABLE_SANDBOX_THIS_IS_DANGEROUS: "1",
+});
+
+/**
+ * Starts WebKitGTK without a driver and resolves with its process. Only then does it keep IndexedDB in the profile: under automation, storage
+ * is in memory.
+ */
+export async function startUndriven(profile, args) {
+  const display = await startDisplay();
+  const { child } = start((await browserOptions()).binary, args, { env: environment(display, profile), stdio: "ignore" });
+  child.once("exit", () => [child.pid, display.child.pid].forEach(endGroup));
+  return child;
+}
+
 /**
  * Starts WebKitGTK with an X server, a driver and a profile of its own.
  * @returns {Promise<WebKitBrowser>}
@@ -109,18 +134,9 @@ export async function launchWebKit() {
   try {
     const display = await startDisplay();
     children.push(display.child);
-    const driver = await startDriver({
-      ...process.env,
-      DISPLAY: display.name,
-      TMPDIR: folder,
-      XDG_CACHE_HOME: folder,
-      XDG_CONFIG_HOME: folder,
-      XDG_DATA_HOME: folder,
-      // Its sandbox needs user namespaces, which root in a container does not have. Only our own pages are opened.
-      WEBKIT_DISABLE_SANDBOX_THIS_IS_DANGEROUS: "1",
-    });
+    const driver = await startDriver(environment(display, folder));
     children.push(driver.child);
-    const { "webkitgtk:browserOptions": options } = JSON.parse(await readFile(join(ROOT, "webdriver.json"), "utf8"));
+    const options = await browserOptions();
     const session = command(driver.base, "POST", "/session", {
       capabilities: { alwaysMatch: { "webkitgtk:browserOptions": options, timeouts: { script: SCRIPT_LIMIT, pageLoad: START_LIMIT } } },
     });
@@ -174,8 +190,19 @@ class WebKitBrowser {
 /** Runs in the page: arguments are the source and WebDriver's callback. Errors that follow the value at once are waited for. */
 const EVALUATE = `
   const [source, done] = arguments;
-  Promise.resolve().then(() => (0, eval)(source)).then((value) => ({ value }), (error) => ({ failure: String(error?.stack || error) }))
+  Promise.resolve().then(() => (0, eval)(source)).then((value) => ({ value }), (error) => ({ failure: [error, error?.stack].join(" ") }))
     .then((outcome) => setTimeout(() => done(JSON.stringify({ ...outcome, errors: globalThis.pageErrors?.splice(0) }))));`;
+
+const BEGIN = `
+  const [id, source] = arguments;
+  const answers = (globalThis.driverAnswers ??= new Map()).set(id, null);
+  (function () { ${EVALUATE} })(source, (answer) => answers.set(id, answer));`;
+
+const POLL = `
+  const answer = globalThis.driverAnswers?.get(arguments[0]);
+  if (answer === undefined) throw new Error("the page was left before the script had finished");
+  if (answer !== null) driverAnswers.delete(arguments[0]);
+  return answer;`;
 
 class WebKitPage extends EventEmitter {
   #in;
@@ -197,6 +224,18 @@ class WebKitPage extends EventEmitter {
     await this.#collect();
   }
 
+  /** Resolves when another document has replaced the present one. */
+  async waitForNavigation() {
+    const execute = (script) => this.#in((send) => send("POST", "/execute/sync", { script, args: [] }));
+    await execute("document.isOld = true");
+    const end = performance.now() + START_LIMIT;
+    // A script fails if its page is left under it.
+    while (!await execute("return !document.isOld && document.readyState === 'complete'").catch(() => false)) {
+      if (performance.now() > end) throw new Error("the page was not left");
+      await pause(20);
+    }
+  }
+
   async goBack() {
     await this.#collect();
     await this.#in((send) => send("POST", "/back"));
@@ -204,9 +243,24 @@ class WebKitPage extends EventEmitter {
   }
 
   /** The value of an expression, awaited, as JSON has it. Emits "pageerror" for what went wrong in the page since the last time. */
-  async evaluate(source) {
-    if (typeof source !== "string") throw new TypeError("in WebKit only text can be evaluated");
-    const answer = await this.#in((send) => send("POST", "/execute/async", { script: EVALUATE, args: [source] }));
+  async evaluate(code, ...args) {
+    const source = typeof code === "string" ? code : `(${code})(...${JSON.stringify(args)})`;
+    return this.#read(await this.#in((send) => send("POST", "/execute/async", { script: EVALUATE, args: [source] })));
+  }
+
+  /** Like `evaluate`, but polls for the value. A session runs one command at a time, so this is how several pages work at once. */
+  async evaluateConcurrently(source) {
+    const id = randomUUID();
+    const execute = (script) => this.#in((send) => send("POST", "/execute/sync", { script, args: [id, source] }));
+    await execute(BEGIN);
+    for (let wait = 5; ; wait = Math.min(wait * 2, 100)) {
+      await pause(wait);
+      const answer = await execute(POLL);
+      if (answer !== null) return this.#read(answer);
+    }
+  }
+
+  #read(answer) {
     const { value, failure, errors } = JSON.parse(answer);
     if (errors === undefined) throw new Error("the page does not record its errors: it needs fixtures/errors.js");
     for (const error of errors) this.emit("pageerror", error);

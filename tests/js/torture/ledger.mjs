@@ -1,0 +1,67 @@
+// The driver's record of every job, kept where no kill reaches it, and the audit against it.
+
+const both = (place) => [`${place} 1`, `${place} 2`];
+
+/** Where the messages of each kind of job (page/load.js) end up: the queue or store, the row's status, and the part if there are two. */
+const PLACES = {
+  send: ["done ready"],
+  enqueue: both("done ready"),
+  large: ["done ready"],
+  unread: ["unread ready"],
+  poison: ["error ready"],
+  delay: ["done ready"],
+  postpone: ["delayed"],
+  timer: ["done ready"],
+  transmit: ["done ready", "server"],
+  unrouted: ["transmission"],
+  retain: [...both("counter received"), ...both("counter sent")],
+  archive: [...both("archive received"), ...both("archive sent")],
+};
+const KINDS = Object.keys(PLACES);
+/** One sender's jobs of these kinds share a conversation or a lane. */
+const ORDERED = ["send", "enqueue", "large", "unread", "transmit"];
+
+export class Ledger {
+  /** By id. `outcome` is "accepted", "rejected" or "unknown": the sender died, or the broker said that it cannot tell. */
+  jobs = [];
+
+  add(by) {
+    const id = this.jobs.length;
+    this.jobs.push({ body: { id, by, kind: KINDS[id % KINDS.length] }, outcome: "unknown" });
+    return this.jobs[id];
+  }
+
+  count(outcome) {
+    return this.jobs.filter((job) => job.outcome === outcome).length;
+  }
+
+  /** Lists what is wrong with the result of `inspect`, to whose messages the server's effects have been added. */
+  audit({ messages, counters, contradictions }) {
+    const found = [...contradictions];
+    const places = this.jobs.map(() => []);
+    const latest = new Map();
+    for (const message of messages) {
+      const { id, by, kind, part, place } = message;
+      const report = (problem) => found.push(`${problem}: ${JSON.stringify(message)}`);
+      if (places[id] === undefined) report("never sent");
+      places[id]?.push(part === undefined ? place : `${place} ${part}`);
+      if (message.isDamaged) report("damaged");
+      if (message.at < message.due) report("early");
+      const [line, position] = [`${by} ${kind} ${place}`, id * 3 + (part ?? 0)];
+      if (ORDERED.includes(kind) && position < latest.get(line)) report("out of order");
+      latest.set(line, position);
+    }
+    for (const job of this.jobs) {
+      const [actual, complete] = [places[job.body.id].sort().join(), PLACES[job.body.kind].join()];
+      const allowed = { accepted: [complete], rejected: [""], unknown: [complete, ""] }[job.outcome];
+      if (!allowed.includes(actual)) found.push(`in [${actual}] instead of [${allowed.join("] or [")}]: ${JSON.stringify(job)}`);
+    }
+    for (const { name, counter, recount } of counters) {
+      if (counter !== recount) found.push(`the counter ${name} says ${counter}, but there are ${recount}`);
+    }
+    for (const kind of KINDS) {
+      if (!this.jobs.some(({ body, outcome }) => body.kind === kind && outcome === "accepted")) found.push(`no ${kind} job was accepted`);
+    }
+    return found;
+  }
+}

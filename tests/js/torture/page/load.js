@@ -1,0 +1,95 @@
+// The application that every tab and the service worker run. Each job leaves messages that carry its id; ledger.mjs says where they belong.
+const { SystemMessage, UnrecoverableError, httpTransport, openBroker } = PocketBroker;
+
+const QUEUES = { work: {}, kitchen: {}, counter: { retention: true }, unread: {}, done: {} };
+const HANDLED = ["work", "kitchen", "counter"];
+const YEAR = 365 * 86_400_000;
+/** Large enough to be stored apart from its row, by the broker and by the browser. */
+const PADDING = "0123456789".repeat(8_000);
+
+let broker;
+let handled = 0;
+
+const dialog = (on, from, to, reuse) => on.beginDialog({ from, to, reuse });
+const parts = (body) => [1, 2].map((part) => ({ ...body, part }));
+const soon = () => Math.ceil(Math.random() * 1_500);
+
+const order = (body) => broker.transaction(async (tx) => {
+  await tx.sendMany(await dialog(tx, "counter", "kitchen"), parts(body).map((part) => ({ body: part })));
+});
+
+/** At most one commit of each job stores messages, so a job happens completely or not at all. */
+const JOBS = {
+  send: async (body) => broker.send(await dialog(broker, "unread", "work", body.by), "DEFAULT", body),
+  enqueue: (body) => broker.enqueueMany("work", parts(body), { key: body.by }),
+  large: (body) => broker.enqueue("work", { ...body, padding: PADDING }, { key: body.by }),
+  unread: (body) => broker.enqueue("unread", body),
+  poison: (body) => broker.enqueue("work", body, { key: body.by }),
+  delay: (body, due = Date.now() + soon()) => broker.enqueue("work", { ...body, due }, { deliverAt: due }),
+  postpone: (body) => broker.enqueue("work", body, { delay: YEAR }),
+  timer: (body, delay = soon()) => broker.transaction(async (tx) => {
+    await tx.beginConversationTimer(await dialog(tx, "work", "unread"), delay, { body: { ...body, due: Date.now() + delay } });
+  }),
+  transmit: async (body) => broker.send(await dialog(broker, "work", "Server", body.by), "DEFAULT", body),
+  unrouted: async (body) => broker.send(await dialog(broker, "unread", "Nowhere", "shared"), "DEFAULT", body),
+  retain: order,
+  archive: order,
+};
+
+const HANDLERS = {
+  work: {
+    async DEFAULT({ body: { padding, ...body } }, tx) {
+      if (body.kind === "poison") throw new UnrecoverableError("poison");
+      await tx.enqueue("done", { ...body, at: Date.now(), isDamaged: body.kind === "large" && padding !== PADDING });
+      handled += 1;
+    },
+    async [SystemMessage.DialogTimer](message, tx) {
+      await tx.enqueue("done", { ...message.body.body, at: Date.now() });
+      await tx.endConversation(message, { cleanup: true });
+    },
+  },
+  kitchen: {
+    async DEFAULT(message, tx) {
+      // The reply is numbered by the group's state, so the audit sees state that was lost or committed alone.
+      const part = (await tx.getGroupState(message) ?? 0) + 1;
+      await tx.setGroupState(message, part);
+      await tx.send(message, "DEFAULT", { ...message.body, part });
+      handled += 1;
+    },
+  },
+  counter: {
+    async DEFAULT(message, tx) {
+      if (message.body.kind === "archive" && message.body.part === 2) await tx.endConversation(message, { archive: true });
+      handled += 1;
+    },
+  },
+};
+
+async function begin(name) {
+  broker = await openBroker(name, { definitions: { queues: QUEUES }, wasm: "/pkg/wasm/pocket_broker_bg.wasm" });
+  for (const type of ["close", "queue-disabled", "message-dropped"]) {
+    broker.addEventListener(type, ({ detail }) => problems.push(`${type}: ${JSON.stringify(detail)}`));
+  }
+  // The broker repairs what it cannot read, which would hide the damage from the audit.
+  broker.addEventListener("critical-error", ({ detail: { error } }) => {
+    if (!["StorageLost", "StorageUnavailable"].includes(error.code)) problems.push(`critical-error: ${describe(error)}`);
+  });
+  await broker.route({ service: "Server", transport: httpTransport({ url: "/messages" }) });
+  const activations = HANDLED.map((queue) => broker.activate(queue, HANDLERS[queue], { maxReaders: 2, top: 4 }));
+  for (const { done } of activations) done.catch((error) => problems.push(`an activation ended: ${describe(error)}`));
+  return broker.instanceId;
+}
+
+const waiting = async () => (await broker.queues()).filter(({ name }) => HANDLED.includes(name)).reduce((sum, { ready }) => sum + ready, 0);
+
+async function perform(body) {
+  try {
+    // Sending is cheaper than handling, so the backlog would grow without a limit.
+    while (await waiting() > 40) await new Promise((resolve) => { setTimeout(resolve, 50); });
+    await JOBS[body.kind](body);
+    return { outcome: "accepted", handled };
+  } catch (error) {
+    const isUnknown = error.code === "StorageLost" && error.details.outcome === "unknown";
+    return { outcome: isUnknown ? "unknown" : "rejected", error: describe(error), needsReload: error.details?.needsReload, handled };
+  }
+}
