@@ -15,8 +15,14 @@ const apiFrom = (file) => ({
 /** An entry that is handed a broker. One that opens its own needs `apiFrom("./index.js")`: shared.js does not know where the wasm is. */
 const beside = (...peers) => ({ plugins: [apiFrom("./shared.js")], external: peers });
 
+/** uPlot throws on import if `navigator.language` is not a valid tag, such as WebKitGTK's "C". The default locale always is. */
+const defaultLocale = {
+  name: "default-locale",
+  setup: ({ onLoad }) => onLoad({ filter: /uPlot\.esm\.js$/ }, ({ path }) => ({ contents: readFileSync(path, "utf8").replace("nav.language", "undefined") })),
+};
+
 /** The inspector opens brokers, so it comes in one build for each way of loading the wasm. package.json picks as for the main entry. */
-const inspector = (api) => ({ entryPoints: ["src/inspector.ts"], plugins: [apiFrom(api)], loader: { ".css": "text" } });
+const inspector = (api) => ({ entryPoints: ["src/inspector.ts"], plugins: [apiFrom(api), defaultLocale], loader: { ".css": "text" } });
 
 /** Routes wasm-bindgen's glue through src/trap.ts. It has no hooks for this, so the build fails if a new version words these places differently. */
 const trapGuard = {

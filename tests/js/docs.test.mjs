@@ -52,11 +52,24 @@ test("the quick start is ten lines at most, and the same in the package", () => 
 
 test("the errors page is what `node site/errors.mjs` generates", () => assert.equal(read("docs/errors.md"), errorsPage()));
 
+/** Rows of the fault tables that cite no test, and citations that are not part of a test's title. */
+function unproven(page) {
+  const citations = (text) => [...text.matchAll(/\[“?([^[\]]+?)”?\]\(\.\.\/(tests\/.+?)\)/g)];
+  const titles = (file) => (file.endsWith(".rs")
+    ? [...read(file).matchAll(/(?<!#\[ignore.*\s+)^(?:async_test! \{ )?(?:async )?fn (\w+)\(/gm)].map(([, name]) => name.replaceAll("_", " "))
+    : [...read(file).matchAll(/^(?:\w+|(?: +|for .*)(?:test|(?:in|on|with)[A-Z]\w+))\((["'`])(.+?)(?<!\\)\1,/gm)].map(([, , title]) => title));
+  const rows = [...page.matchAll(/\| Test \|\n.+\n((?:\|.+\n)+)/g)].flatMap(([, table]) => table.trim().split("\n"));
+  assert.ok(rows.length > 0);
+  return [
+    ...rows.filter((row) => citations(row).length === 0),
+    ...citations(page).filter(([, words, file]) => !titles(file).some((title) => title.includes(words))).map(([link]) => link),
+  ];
+}
+
 test("every guarantee and defence names a test that exists", () => {
-  const cited = [...(read("docs/guarantees.md") + read("docs/security.md")).matchAll(/\[“?([^[\]]+?)”?\]\(\.\.\/(tests\/.+?)\)/g)];
-  assert.ok(cited.length > 0);
-  for (const [, title, file] of cited) {
-    assert.ok(read(file).includes(file.endsWith(".rs") ? `fn ${title.replaceAll(" ", "_")}(` : title), `${file} has no test "${title}"`);
+  assert.deepEqual(unproven(read("docs/guarantees.md") + read("docs/security.md")), []);
+  for (const cell of ["none", "[“in the file, but no title”](../tests/js/docs.test.mjs)", "[“renamed”](../tests/simulation/main.rs)"]) {
+    assert.equal(unproven(`| Fault | Test |\n|---|---|\n| Any | ${cell} |\n`).length, 1, cell);
   }
 });
 

@@ -319,7 +319,7 @@ const order = async (h, _, { conversations, from, count }) => {
   await Promise.all(all.map((conversation, table) => conversation.sendMany(Array.from({ length: count }, (_, n) => ({ messageType: "Order", body: { table, n: from + n } })))));
 };
 
-test("1 000 messages in 20 conversations are done once each, in order, and answered once, with pages reloaded and crashed, the network cut and the server away", { timeout: 280_000, skip: browserName === "webkit" && "needs puppeteer" }, async () => {
+test("1 000 messages in 20 conversations are done once each, in order, and answered once, with pages reloaded and crashed, the network cut and the server away", { timeout: 280_000, skip: browserName === "webkit" && "needs pages that crash: the kill test does this in WebKit" }, async () => {
   const name = `http-${crypto.randomUUID()}`;
   const faults = [undefined, "late", undefined, "cut before", undefined, undefined, "cut after", undefined, "twice", undefined, "500", undefined, undefined, undefined, "429", undefined, "401", undefined, undefined, "409", undefined, "503", undefined, undefined];
   let arrived = 0;

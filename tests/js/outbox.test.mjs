@@ -67,7 +67,7 @@ const forget = async (page) => {
   });
 };
 
-test("offline, orders are stored, in order, and the page shows it; online, they are sent, and each is done once", { timeout: TIMEOUT, skip: browserName === "webkit" && "needs puppeteer" }, async () => {
+test("offline, orders are stored, in order, and the page shows it; online, they are sent, and each is done once", { timeout: TIMEOUT }, async () => {
   const page = await openApplication();
   await page.step(() => import("/outbox-page.js"));
   await shows(page, "All sent.");

@@ -271,5 +271,5 @@ withPages("storage cleared by the browser under an open broker: nothing hangs, n
 }, { only: "chromium" });
 
 inPage(`this runs in ${browserName}`, async (h, _, expected) => {
-  h.match(navigator.userAgent.toLowerCase(), expected === "firefox" ? /firefox/ : /chrome/);
+  h.match(navigator.userAgent.toLowerCase(), { chromium: /chrome/, firefox: /firefox/, webkit: /version\/\S+ safari/ }[expected]);
 }, { argument: browserName });

@@ -226,7 +226,7 @@ withPages("one tab shows what another one sends and handles", 2, async ([watchin
     await (await r.mount(h, () => r.useActivation(h.state.broker, "kitchen", { Order })).ready()).idle();
   }, kit(19));
   await watching.step((h) => h.state.view.shows([0, 1]));
-}, { webkit: true });
+});
 
 test("the entry is a client module, and renders in Node without opening a broker", async () => {
   assert.match(readFileSync(`${await packedPackage()}/dist/react.js`, "utf8"), /^"use client";/);

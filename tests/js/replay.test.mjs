@@ -210,7 +210,7 @@ function assertOnce(accepted, lanes, count) {
   assert.equal(accepted.length, lanes * count);
 }
 
-test("a page that crashes while a request is under way: another one sends it again with the same key, and the rest in order", { timeout: 120_000, skip: browserName === "webkit" && "needs pages that crash" }, async () => {
+test("a page that crashes while a request is under way: another one sends it again with the same key, and the rest in order", { timeout: 120_000 }, async () => {
   const name = `outbox-crash-${crypto.randomUUID()}`;
   server.accepted.length = 0;
   server.arrivals.length = 0;
@@ -243,7 +243,7 @@ test("a page that crashes while a request is under way: another one sends it aga
   await home.close();
 });
 
-test("a server on a bad day and a network that is cut: every request is done once, in the order of its lane", { timeout: 180_000, skip: browserName === "webkit" && "needs puppeteer" }, async () => {
+test("a server on a bad day and a network that is cut: every request is done once, in the order of its lane", { timeout: 180_000 }, async () => {
   const name = `outbox-faults-${crypto.randomUUID()}`;
   server.accepted.length = 0;
   server.arrivals.length = 0;

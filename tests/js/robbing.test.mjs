@@ -5,7 +5,7 @@ import { withPages } from "./fixtures/harness.mjs";
 const BEAT = 30_000;
 const LIFE = 150_000;
 /** WebKit's driver speaks to one page at a time, which is enough here: no step waits for another page. */
-const options = { locks: true, webkit: true };
+const options = { locks: true };
 
 /**
  * The page's own time, which only `pass` moves: whoever sleeps just so long wakes. What sleeps for less than a reader's look is the test's own,

@@ -1,6 +1,6 @@
 /**
  * Service workers that send what pages have left, as docs/service-worker.md shows them: a module and a classic one. Chromium's get their `sync` events from the devtools protocol, and are
- * ended by it; Firefox has no Background Sync, and its workers are woken by a page. The network is a proxy: what a browser calls offline misses workers.
+ * ended by it; Firefox and WebKit have no Background Sync, and their workers are woken by a page. The network is a proxy: what a browser calls offline misses workers.
  */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
@@ -100,7 +100,7 @@ function delivered(all, requests = 0) {
 /** A test with a database and a worker of its own. */
 function withWorker(title, types, body, { only = undefined } = {}) {
   for (const type of types) {
-    const skip = browserName === "webkit" ? "needs puppeteer" : only !== undefined && only !== browserName && "needs Background Sync";
+    const skip = only !== undefined && only !== browserName && "needs Background Sync";
     test(`${title} (${type} worker)`, { timeout: TIMEOUT, skip }, async (context) => {
       const database = `shop-${crypto.randomUUID()}`;
       server.accepted.length = 0;
@@ -251,7 +251,7 @@ withWorker("whatever else wakes a worker, it transmits and drains by hand: in br
   const push = await fixture("sync-push.js");
   await offer(database, type, push.replace('"push"', '"message"'));
   const page = await open();
-  const [, version] = /(\d+)/.exec(await page.page.browser().version());
+  const version = /Firefox\/(\d+)/.exec(await page.step(() => navigator.userAgent))?.[1];
   if (type === "module" && browserName === "firefox" && version < 147) return context.skip(`Firefox ${version} has no module service workers`);
   await register(page, type);
   scripts.delete(WASM);
@@ -266,7 +266,7 @@ withWorker("whatever else wakes a worker, it transmits and drains by hand: in br
   return delivered(all, 2);
 });
 
-test("a classic worker finds the wasm beside its own script, unless it is told where it is", { timeout: TIMEOUT, skip: browserName === "webkit" && "needs puppeteer" }, async () => {
+test("a classic worker finds the wasm beside its own script, unless it is told where it is", { timeout: TIMEOUT }, async () => {
   await offer("shop", "classic");
   scripts.set("/below/sw.js", `
     importScripts("/pocket-broker/classic.js");

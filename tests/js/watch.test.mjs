@@ -163,4 +163,4 @@ withPages("it follows the commits of another tab", 2, async ([left, right]) => {
     for (let n = 0; n < 30; n += 1) await broker.enqueue("kitchen");
   }, name);
   assert.equal(await right.step((h) => h.until(() => h.state.count === 30)), true);
-}, { webkit: true });
+});

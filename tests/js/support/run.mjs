@@ -10,10 +10,11 @@ import { ROOT } from "./paths.mjs";
 import { scratchRoot } from "./scratch.mjs";
 
 /**
- * The files that run in WebKit: what they test needs a page and nothing else, or one page after the other. The others need several pages at a time, a viewport or
- * the devtools protocol, which puppeteer has and WebDriver has not.
+ * The files that run in WebKit. The others need what webkit.mjs does not have: input and viewports (the demo and the inspector), the devtools protocol,
+ * pages that crash, or a profile on disk. The kill test (torture/) covers the last two there.
  */
 const IN_WEBKIT = [
+  "delayed-crash", "delayed-elsewhere", "docs", "docs-nats", "docs-recipes", "events", "kill-findings", "outbox", "pages", "service-worker",
   "activation", "arguments", "background-sync", "blobs", "bodies", "codec", "commit", "conversation", "corrupt", "custom-store", "definitions", "delayed", "delayed-far", "delayed-stores", "deliver", "encode", "enqueue", "failures", "http", "http-envelope", "http-route", "inline", "lifecycle", "move", "nats", "nats-server", "opening", "poison",
   "bug-reports", "clock-jumps", "eviction", "schemas", "trap",
   "react", "receive", "replay", "retention", "retries", "robbing", "send", "services", "stats", "stopping", "testing", "timers", "transaction", "transmission", "two-brokers", "validators", "views", "waiting", "watch",
