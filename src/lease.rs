@@ -127,7 +127,10 @@ impl Leases {
     }
 
     fn is_others(&self, lease: &Lease) -> bool {
-        lease.context != self.context && lease.is_alive(self.now())
+        // A role's lease may have a shorter life than `is_alive` allows for.
+        lease.context != self.context
+            && lease.is_alive(self.now())
+            && lease.until <= self.lease(lease.number).until + BLUR
     }
 
     async fn change<T>(&self, work: impl AsyncFnOnce(&Tx) -> Result<T>) -> Result<T> {
@@ -136,14 +139,23 @@ impl Leases {
 
     /// Takes a group from whoever shows no sign of life any more. `Some`: until when its holder has to be believed.
     pub(crate) async fn take(&self, group: &str, number: u64) -> Result<Option<Instant>> {
+        self.acquire(group, number, false).await
+    }
+
+    async fn acquire(&self, group: &str, number: u64, by_force: bool) -> Result<Option<Instant>> {
         self.change(async |tx| {
             let until = find(tx, group).await?.filter(|lease| self.is_others(lease)).map(|lease| lease.until);
-            if until.is_none() {
+            if by_force || until.is_none() {
                 tx.put(StoreName::Meta, key(group), self.lease(number).record());
             }
             Ok(until)
         })
         .await
+    }
+
+    /// Takes a role's lease, whoever has it. If that fails, the old lease soon ends by itself.
+    pub(crate) async fn seize(&self, role: &str) {
+        _ = self.acquire(role, ROLE, true).await;
     }
 
     /// Resolves when no other context holds the group any more, as far as its lease says.

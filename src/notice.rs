@@ -64,6 +64,10 @@ pub enum RoleKind {
     Hidden,
     /// One that waits can be seen: if the one that has it can't be, it hands over.
     Wanted,
+    /// One that waits asks whether the holder is still running.
+    Ping,
+    /// The holder's answer.
+    Pong,
 }
 
 impl RoleKind {
@@ -72,12 +76,14 @@ impl RoleKind {
         match self {
             Self::Hidden => "hidden",
             Self::Wanted => "wanted",
+            Self::Ping => "ping",
+            Self::Pong => "pong",
         }
     }
 
     /// The one with a name.
     pub fn named(name: &str) -> Option<Self> {
-        [Self::Hidden, Self::Wanted].into_iter().find(|kind| kind.name() == name)
+        [Self::Hidden, Self::Wanted, Self::Ping, Self::Pong].into_iter().find(|kind| kind.name() == name)
     }
 }
 

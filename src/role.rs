@@ -21,6 +21,9 @@ use crate::heart::BEAT;
 use crate::lease::{Leases, ROLE, ROLE_LIFE};
 use crate::notice::{Notice, RoleKind, RoleNotice};
 
+/// How long a holder may leave pings unanswered, in milliseconds.
+const PATIENCE: f64 = 5_000.0;
+
 /// Whether this context has a role.
 pub(crate) struct Role {
     pub(crate) name: Rc<str>,
@@ -156,7 +159,7 @@ impl Core {
                 leases.given_back().await;
                 // A lease that can't be written stops nobody: transmitting is what makes room.
                 let is_others = matches!(leases.take(&role.lock, ROLE).await, Ok(Some(_)));
-                if is_others || self.roles().iter().any(|other| other.name == role.name && other.is_held()) {
+                if is_others || self.holds_role(&role.lock) {
                     return false;
                 }
                 self.assume(role, None, Some(Rc::clone(leases)));
@@ -168,12 +171,44 @@ impl Core {
 
     fn assume(self: &Rc<Self>, role: &Rc<Role>, guard: Option<Guard>, leases: Option<Rc<Leases>>) {
         self.locks.sieges.lift(&role.lock);
+        self.end_silence(&role.name);
         let (beating, over) = oneshot::channel();
         if let Some(leases) = self.leases.clone().filter(|_| guard.is_some() || leases.is_some()) {
             (self.host.spawn)(beat(Rc::downgrade(self), Rc::downgrade(role), leases, over).boxed_local());
         }
         role.tenure.replace(Some(Tenure { _guard: guard, _beating: beating, leases }));
         if self.is_open() { self.offer(role) } else { role.let_go() }
+    }
+
+    /// Whether the lock is that of a role held in this context, by whichever broker.
+    pub(crate) fn holds_role(&self, lock: &str) -> bool {
+        self.roles().iter().any(|role| *role.lock == *lock && role.is_held())
+    }
+
+    /// Pings the holder of a role, and takes the role away from one that stays silent. This is for callers that cannot
+    /// wait for a siege, such as a service worker's event.
+    pub(crate) async fn ping(&self, role: &Role) {
+        if self.holds_role(&role.lock) {
+            return;
+        }
+        self.tell_others(role, RoleKind::Ping);
+        let (silent, now) = (&self.transmission.silent, self.host.pulse.clock.now());
+        let since = silent.borrow().iter().find(|(name, _)| *name == role.name).map(|(_, since)| *since);
+        let Some(since) = since else { return silent.borrow_mut().push((Rc::clone(&role.name), now)) };
+        if (now - since).abs() < PATIENCE {
+            return;
+        }
+        self.end_silence(&role.name);
+        if let Sharing::Locks(locks) = &self.host.sharing {
+            // The next in line gets it.
+            drop(locks.steal(&role.lock).await);
+        } else if let Some(leases) = &self.leases {
+            leases.seize(&role.lock).await;
+        }
+    }
+
+    fn end_silence(&self, role: &str) {
+        self.transmission.silent.borrow_mut().retain(|(name, _)| **name != *role);
     }
 
     /// Another context has taken a lock away, which may be that of a role.
@@ -215,6 +250,9 @@ impl Core {
 
     /// What another context has said of a role.
     pub(crate) fn hear_of_role(self: &Rc<Self>, notice: &RoleNotice) {
+        if notice.kind == RoleKind::Pong {
+            self.end_silence(&notice.role);
+        }
         for role in self.roles().iter().filter(|role| role.name == notice.role) {
             match notice.kind {
                 RoleKind::Hidden => self.ask_for(role),
@@ -228,7 +266,8 @@ impl Core {
                     self.stored.ring();
                     self.transmission.ring();
                 }
-                RoleKind::Wanted => {}
+                RoleKind::Ping if role.is_held() => self.tell_others(role, RoleKind::Pong),
+                RoleKind::Wanted | RoleKind::Ping | RoleKind::Pong => {}
             }
         }
     }

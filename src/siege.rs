@@ -54,7 +54,7 @@ impl Core {
     pub(crate) fn besiege_lock(self: &Rc<Self>, group: Rc<str>) {
         let (Sharing::Locks(origin), Some(leases)) = (&self.host.sharing, &self.leases) else { return };
         let sieges = &self.locks.sieges.0;
-        if !self.is_open() || sieges.borrow().contains_key(&*group) {
+        if !self.is_open() || self.holds_role(&group) || sieges.borrow().contains_key(&*group) {
             return;
         }
         let (siege, over) = oneshot::channel();

@@ -44,8 +44,12 @@ class Retry {
     this.#pause = Math.min(this.#pause * 2, LONGEST_PAUSE);
   }
 
-  reset(): void {
+  stop(): void {
     this.#cancel?.();
+  }
+
+  reset(): void {
+    this.stop();
     this.#pause = FIRST_PAUSE;
   }
 }
@@ -59,6 +63,8 @@ class Link {
   /** Envelopes are handed in one answer after the other. */
   #handing: Promise<unknown> = Promise.resolve();
   #isFlushing = false;
+  /** How many owed envelopes the flush has yet to send. What is owed after them waits for its own turn. */
+  #toFlush = 0;
   readonly #flushing = new Retry();
   /** What the broker wants later, each once: the server repeats it in every answer until it is acknowledged. */
   readonly #later = new Map<string, unknown>();
@@ -203,6 +209,7 @@ class Link {
       if (known !== undefined || this.#owed.size < MOST) this.#owed.set(key, envelope);
     }
     const signal = this.#listener?.signal;
+    if (after !== undefined) this.#flushing.stop();
     if (signal !== undefined && this.#owed.size > 0) this.#flushing.start(signal, () => void this.#flush(signal), after);
   }
 
@@ -214,13 +221,15 @@ class Link {
 
   /** Sends back what is owed, until the server has nothing new to say. */
   async #flush(signal: AbortSignal): Promise<void> {
+    this.#toFlush = this.#owed.size;
     if (this.#isFlushing) return;
     this.#isFlushing = true;
     let owed: Envelope[] = [];
     let most = MOST;
     try {
-      while (this.#owed.size > 0) {
+      while (this.#toFlush > 0 && this.#owed.size > 0) {
         owed = this.#take(most);
+        this.#toFlush -= owed.length;
         const posted = await this.#post(owed, signal);
         if (posted.kind === "retry") {
           this.#owe(owed, posted.after);
@@ -230,6 +239,7 @@ class Link {
           this.#receive(posted.envelopes);
         } else if (posted.status === 413 && owed.length > 1) {
           most = owed.length >> 1;
+          this.#toFlush += owed.length;
           this.#owe(owed);
         }
       }

@@ -13,8 +13,8 @@ use crate::transmission::{Route, Transport};
 use crate::verbs::Verb;
 use crate::views::{Extent, Seen, View};
 
-/// So long another context that transmits is waited for, in milliseconds; then this one does it itself.
-const PATIENCE: f64 = 5_000.0;
+/// How often another context that transmits is pinged, in milliseconds.
+const PING: f64 = 1_000.0;
 
 /// What an attempt to transmit everything has come to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -130,16 +130,16 @@ impl Broker {
             let before = route.sent();
             let mut idle = route.wake();
             // Another context may transmit, and may be frozen.
-            while let Either::Right((_, waiting)) = select(idle, self.core.host.pulse.timer.sleep(PATIENCE)).await {
-                if !route.transmits() && self.core.is_open() {
-                    // What fails is told by the transmitter.
-                    _ = self.core.drain(route, true).await;
-                    break;
+            while let Either::Right((_, waiting)) = select(idle, self.core.host.pulse.timer.sleep(PING)).await {
+                for role in route.awaited() {
+                    self.core.ping(&role).await;
                 }
                 idle = waiting;
             }
             route.sent() - before
         });
-        join_all(attempts).await.into_iter().sum()
+        let sent = join_all(attempts).await.into_iter().sum();
+        self.core.transmission.silent.take();
+        sent
     }
 }

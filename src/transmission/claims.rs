@@ -60,6 +60,13 @@ impl Claims {
 
     pub(super) fn let_go(&self) {
         self.held.take().iter().for_each(|(_, role)| role.let_go());
+    }
+
+    pub(super) fn forget_denied(&self) {
         self.denied.take();
+    }
+
+    pub(super) fn denied_roles(&self) -> Vec<Rc<Role>> {
+        self.denied.borrow().iter().map(|service| role_of(service)).collect()
     }
 }

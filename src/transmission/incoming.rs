@@ -110,7 +110,8 @@ impl Deliver {
             return Ok(self.refuse(work, &refusal, None));
         }
         let number = message.sequence;
-        if number == failing::UNNUMBERED && *message.message_type == *system::ERROR {
+        let is_error = *message.message_type == *system::ERROR;
+        if number == failing::UNNUMBERED && is_error {
             if side.outgoing.as_ref().is_none_or(|sent| sent.is_last_word || sent.turn.is_none()) {
                 return Ok(Delivery::Repeated(None));
             }
@@ -128,8 +129,13 @@ impl Deliver {
         if side.is_here(number) {
             return Ok(Delivery::Repeated(acknowledgement(work, message, side.arrived())));
         }
-        if side.state == State::DisconnectedInbound || side.ahead.last.is_some_and(|last| number > last) {
+        let has_ended = side.state == State::DisconnectedInbound;
+        // An Error may follow the sender's last message: it replaces whatever was not acknowledged.
+        if !is_error && (has_ended || side.ahead.last.is_some_and(|last| number > last)) {
             return Ok(self.refuse(work, &behind_the_last(number), None));
+        }
+        if has_ended {
+            return Ok(self.discard(work, message, Some(&conversation), "its sender has already ended"));
         }
         if side.state == State::Error {
             return Ok(self.discard(work, message, Some(&conversation), "the conversation has failed here"));
@@ -141,7 +147,7 @@ impl Deliver {
         if is_last && side.ahead.has_behind(number) {
             return Ok(self.refuse(work, &behind_the_last(number), None));
         }
-        if *message.message_type == *system::ERROR {
+        if is_error {
             self.pin(&mut conversation, &message.from_broker);
             arriving::error(work, &mut conversation, role, row(work, message), number)?;
             work.save(conversation);

@@ -68,6 +68,12 @@ pub(crate) struct Picked {
     pub(crate) handed: Vec<Handed>,
     /// The service looked at last.
     pub(crate) after: Option<Rc<str>>,
+    /// There may be services that were not looked at.
+    pub(crate) is_partial: bool,
+    /// The search began again at the first service.
+    pub(crate) has_wrapped: bool,
+    /// When the first conversation that waits for a time may go.
+    pub(crate) next: Option<Instant>,
     /// Nothing was picked, because these services have to be claimed first.
     pub(crate) unclaimed: Vec<Rc<str>>,
     /// Why a conversation was passed over, and which.
@@ -90,6 +96,8 @@ impl Pick {
         let mut picked = Picked::default();
         let services = self.services(work, &mut picked)?;
         let mut turns = self.turns(work, &services)?;
+        picked.next = turns.iter().map(|turn| turn.at).filter(|at| *at > work.now).reduce(f64::min);
+        turns.retain(|turn| turn.at <= work.now);
         turns.truncate(self.sides);
         if let Some(claimed) = &self.claimed {
             let mut unclaimed = services;
@@ -144,10 +152,11 @@ impl Pick {
             }
         }
         picked.after = services.last().cloned();
+        (picked.is_partial, picked.has_wrapped) = (services.len() == SERVICES, is_second_round);
         Ok(services)
     }
 
-    /// Who may hand something over, in their order.
+    /// Who may hand something over, now or later, in their order.
     fn turns(&self, work: &mut Work<'_>, services: &[Rc<str>]) -> Outcome<Vec<OutgoingTurn>> {
         let limit = (self.sides + self.except.len()).to_u32().unwrap_or(u32::MAX).saturating_add(1);
         let (mut found, mut is_missing) = (Vec::new(), false);
@@ -186,7 +195,7 @@ impl Pick {
         sort_by_key(&mut found, |turn: &OutgoingTurn| turn.side);
         found.dedup_by_key(|turn| turn.side);
         let now = work.now;
-        found.retain(|turn| turn.at <= now && !self.except.contains(&turn.side));
+        found.retain(|turn| !self.except.contains(&turn.side));
         let rank = |turn: &OutgoingTurn| (10.0 - level(turn, now), turn.time, turn.side);
         sort_by_key(&mut found, rank);
         Ok(found)

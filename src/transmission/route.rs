@@ -9,6 +9,7 @@ use futures_channel::oneshot;
 use super::Transport;
 use super::claims::Claims;
 use super::pick::Services;
+use crate::clock::Instant;
 use crate::ids::SideId;
 use crate::role::Role;
 
@@ -35,7 +36,7 @@ pub(crate) struct Route {
     pub(super) is_running: Cell<bool>,
     /// Something has come since it last looked.
     pub(super) is_wanted: Cell<bool>,
-    /// Who hears it: the transmitter, and whoever hands over in its place.
+    /// What the transmitter is woken by.
     bells: RefCell<Vec<oneshot::Sender<()>>>,
     /// Of the calls that are under way: told when nobody waits for their answers any more.
     closing: RefCell<Vec<oneshot::Sender<()>>>,
@@ -124,9 +125,9 @@ impl Route {
         self.sent.get()
     }
 
-    /// Whether this context transmits by it.
-    pub(crate) fn transmits(&self) -> bool {
-        self.role.is_held()
+    /// The roles that it needs and somebody else holds.
+    pub(crate) fn awaited(&self) -> Vec<Rc<Role>> {
+        if self.role.is_waiting() { vec![Rc::clone(&self.role)] } else { self.claims.denied_roles() }
     }
 
     /// Looks now. Resolves when there is nothing to do.
@@ -152,6 +153,8 @@ impl Route {
 #[derive(Debug, Default)]
 pub(crate) struct Transmission {
     routes: RefCell<Vec<Rc<Route>>>,
+    /// The roles whose holders were pinged and have not answered, and since when.
+    pub(crate) silent: RefCell<Vec<(Rc<str>, Instant)>>,
 }
 
 impl Transmission {

@@ -41,12 +41,16 @@ pub(super) async fn run(core: Weak<Core>, route: Rc<Route>) {
         let rung = route.rung();
         route.is_wanted.set(false);
         let now = this.host.clock.now();
-        let wait = match this.next_to_transmit(&route).await {
+        let next = this.next_to_transmit(&route).await;
+        if !matches!(next, Ok(Some(at)) if at <= now) {
+            route.claims.forget_denied();
+        }
+        let wait = match next {
             Ok(Some(at)) if at <= now && !route.role.is_held() => {
                 lead(this, Rc::clone(&route.role), rung).await;
                 continue;
             }
-            Ok(Some(at)) if at <= now => match this.drain(&route, false).await {
+            Ok(Some(at)) if at <= now => match this.drain(&route).await {
                 // What can't be read is passed over, and looked at again later.
                 Ok(0) if route.role.leads() => {
                     route.unreadable.take();
@@ -121,24 +125,27 @@ impl Core {
     }
 
     /// Hands over what may go, some conversations side by side, until nothing may.
-    ///
-    /// `anyway`: although another context transmits, which has not come to an end of it. Gives how many calls there were.
-    pub(crate) async fn drain(self: &Rc<Self>, route: &Rc<Route>, anyway: bool) -> Result<u64> {
+    /// Returns how many calls there were.
+    async fn drain(self: &Rc<Self>, route: &Rc<Route>) -> Result<u64> {
         let mut called = 0;
         let mut calls: FuturesUnordered<LocalBoxFuture<'static, Called>> = FuturesUnordered::new();
         let (mut under_way, mut settled): (Vec<SideId>, Vec<Settle>) = (Vec::new(), Vec::new());
-        let mut mended = None;
+        let (mut mended, mut wraps, mut next) = (None, 0, f64::INFINITY);
         loop {
             if route.claims.is_any_stale(&self.transmission.services(route)) {
                 route.role.leave();
             }
-            let may_go_on = self.may_go_on(route, anyway);
+            let may_go_on = self.may_go_on(route);
             route.is_wanted.set(false);
             let most = if route.transport.is_slow() { 1 } else { SIDES };
             let free = most.saturating_sub(under_way.len());
-            let pick = (may_go_on && free > 0).then(|| self.pick(route, &under_way, free, anyway));
+            let pick = (may_go_on && free > 0).then(|| self.pick(route, &under_way, free));
             let picked = self.round(route, &mut settled, pick).await?;
-            let picks_again = !picked.unclaimed.is_empty() || picked.problem.is_some();
+            next = picked.next.map_or(next, |at| next.min(at));
+            wraps = if picked.handed.is_empty() { wraps + u32::from(picked.has_wrapped) } else { 0 };
+            // Between two wraps every service has been looked at.
+            let picks_again =
+                (picked.is_partial && wraps < 2) || !picked.unclaimed.is_empty() || picked.problem.is_some();
             for service in picked.unclaimed {
                 route.claims.claim(self, service).await;
             }
@@ -149,7 +156,7 @@ impl Core {
                 route.unreadable.borrow_mut().push(side);
             }
             // While that was committed the route may have been removed, or the broker closed: then nobody would end a call any more.
-            for handed in picked.handed.into_iter().filter(|_| self.may_go_on(route, anyway)) {
+            for handed in picked.handed.into_iter().filter(|_| self.may_go_on(route)) {
                 under_way.push(handed.side);
                 calls.push(self.call(route, handed));
                 called += 1;
@@ -157,6 +164,8 @@ impl Core {
             if picks_again {
                 continue;
             }
+            let retry_at = std::mem::replace(&mut next, f64::INFINITY);
+            wraps = 0;
             loop {
                 if calls.is_empty() {
                     if settled.is_empty() {
@@ -169,6 +178,9 @@ impl Core {
                 }
                 let ask_again = if route.claims.is_any_denied() {
                     self.host.pulse.timer.sleep(ASK_AGAIN)
+                } else if retry_at.is_finite() && under_way.len() < most {
+                    // A slow call must not delay another conversation's retry.
+                    self.host.timer.sleep((retry_at - self.host.clock.now()).clamp(SHORTEST, LONGEST))
                 } else {
                     std::future::pending().boxed_local()
                 };
@@ -193,13 +205,13 @@ impl Core {
     }
 
     /// Whether something more may be handed over. A holder of the role that is to hand it on begins nothing new.
-    fn may_go_on(&self, route: &Route, anyway: bool) -> bool {
-        self.is_open() && !route.is_removed.get() && (anyway || route.role.leads())
+    fn may_go_on(&self, route: &Route) -> bool {
+        self.is_open() && !route.is_removed.get() && route.role.leads()
     }
 
-    fn pick(&self, route: &Route, under_way: &[SideId], sides: usize, anyway: bool) -> Pick {
+    fn pick(&self, route: &Route, under_way: &[SideId], sides: usize) -> Pick {
         let (mut services, mut claimed) = (self.transmission.services(route), None);
-        if let (Services::AllBut(others), false) = (&mut services, anyway) {
+        if let Services::AllBut(others) = &mut services {
             others.append(&mut route.claims.denied(self.host.pulse.clock.now()));
             claimed = Some(route.claims.services());
         }

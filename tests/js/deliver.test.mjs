@@ -70,7 +70,7 @@ inPage("whatever is handed in is refused by name: nothing is thrown, nothing sta
   ];
   for (const [given, reason] of cases) {
     const delivery = await one(given);
-    h.ok(delivery.status === "refused" && delivery.reason.startsWith(reason) && !("reply" in delivery), `${reason}: ${JSON.stringify(delivery)}`);
+    h.ok(delivery.status === "refused" && delivery.reason.startsWith(reason) && delivery.reply?.body.code === (reason === "too large" ? -9615 : undefined), `${reason}: ${JSON.stringify(delivery)}`);
   }
   await h.until(() => dropped.length === cases.length, "each is told");
   h.ok(dropped.every(({ reason, envelope: shown }) => typeof reason === "string" && typeof shown === "object"), "with what can be shown of it");
@@ -168,3 +168,30 @@ inPage("one call takes 10 000 envelopes; the rest is not read, and is to be deli
   const deliveries = await broker.deliver([...Array(10_000).fill(null), { get v() { isRead = true; return 1; } }]);
   h.equal([deliveries.length, deliveries[9_999].status, deliveries[10_000].status, isRead], [10_001, "refused", "later", false]);
 });
+
+inPage("fuzz: arbitrary JSON in any field is decoded and delivered without an exception, and only what is stored is queued", withFar(async (h) => {
+  const broker = await h.openShop();
+  /* far */
+  let seed = 1;
+  const pick = (list) => list[(seed = (seed * 48_271) % 2_147_483_647) % list.length];
+  const words = ["", "__proto__", "constructor", "toString", "length", "Map", "Set", "Date", "BigInt", "RegExp", "Object", "null", "Uint8Array", "ArrayBuffer", "Blob", "AAAA", "\ud800"];
+  const leaves = [...words, null, true, 0, 1, 2, -1, -7, 0.5, 2 ** 32 - 1, 2 ** 52, 1e308, FAR];
+  const some = (make) => Array.from({ length: pick([0, 1, 2, 3]) }, make);
+  const json = (depth) => (depth === 0 ? pick(leaves) : pick([
+    () => pick(leaves),
+    () => some(() => json(depth - 1)),
+    () => Object.fromEntries(some(() => [pick(words), json(depth - 1)])),
+  ])());
+  const changes = [
+    () => ({ [pick(Object.keys(envelope(0)))]: json(2) }),
+    () => ({ bodyEncoding: "devalue", body: JSON.stringify([[pick(leaves), ...some(() => json(0))], ...some(() => json(1))]) }),
+    () => ({ bodyEncoding: pick(["base64", "json", "none"]), bodyType: json(1), body: json(2) }),
+  ];
+  const given = Array.from({ length: 1_000 }, () => envelope(0, { conversationId: crypto.randomUUID(), ...pick(changes)() }));
+  const deliveries = await broker.deliver(JSON.parse(JSON.stringify(given)));
+  const [stored, refused] = ["stored", "refused"].map((wanted) => deliveries.filter(({ status }) => status === wanted));
+  h.ok(stored.length > 20 && refused.length > 20, "both outcomes occur");
+  for (const { reason } of refused) h.match(reason, /^[a-z ]+: ./);
+  h.equal([deliveries.length, await broker.count("kitchen", { messageType: "Order" }), Object.keys(Object.prototype)], [given.length, stored.length, []]);
+  h.equal((await broker.conversations().toArray()).length, stored.length);
+}));

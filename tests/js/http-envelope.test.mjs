@@ -271,3 +271,34 @@ inPage("Retry-After on a successful answer makes what it does not acknowledge a 
   const results = await send(talk.message(0), talk.message(1));
   h.equal(results.map(({ status, after }) => [status, after]), [["acknowledged", undefined], ["retry", 7_000]]);
 });
+
+inPage("repeats that arrive while acknowledgements are being sent wait for the pause, too", async (h, pb, t) => {
+  const timers = t.timers();
+  const far = t.conversation();
+  const message = await far.message(1);
+  let release;
+  const held = new Promise((resolve) => { release = resolve; });
+  const { send, posts, transport } = t.link([message], () => held, [message]);
+  const { delivered, stop } = t.listen(transport, async () => [{ status: "repeated", acknowledgement: far.acknowledgement(0) }]);
+  await send(t.conversation().message(0));
+  await timers.fire();
+  await h.until(() => posts.length === 2);
+  await send(t.conversation().message(0));
+  await h.until(() => timers.count() === 1);
+  release([message]);
+  await h.until(() => delivered.length >= 3);
+  stop();
+  h.equal(posts.length, 3);
+});
+
+inPage("acknowledgements respect Retry-After, even if their own pause is shorter", async (h, pb, t) => {
+  const timers = t.timers();
+  const far = t.conversation();
+  const { send, transport } = t.link([await far.message(1)], new Response("", { status: 429, headers: { "Retry-After": "4" } }), []);
+  const { stop } = t.listen(transport, async () => [{ status: "repeated", acknowledgement: far.acknowledgement(0) }]);
+  await send(t.conversation().message(0));
+  await h.until(() => timers.count() === 1);
+  await send(t.conversation().message(0));
+  h.equal(await timers.fire(), [4_000]);
+  stop();
+});

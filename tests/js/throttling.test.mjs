@@ -173,3 +173,28 @@ withPages("p72, d26: a page that is hidden and frozen for minutes sends what was
   });
   assert.deepEqual(seen, [Array.from({ length: 20 }, (_, n) => n), 1, 20, []]);
 });
+
+withPages("the poller of a custom store moves to the visible page, and back when that page is frozen", 2, async ([left, right]) => {
+  const name = database();
+  const openStored = async (h, _, name) => {
+    const { indexedDbStore } = await import("/fixtures/indexed-db-store.mjs");
+    h.state.broker = await h.open({ definitions: h.shop(), delayedDelivery: { store: indexedDbStore(`${name}-delayed`) } }, name);
+  };
+  const leads = async (h) => {
+    const { broker } = h.state;
+    const own = h.name();
+    await navigator.locks.request(own, () => h.until(async () => {
+      const { held } = await navigator.locks.query();
+      const holder = (end) => held.find(({ name }) => name.endsWith(end))?.clientId;
+      return holder(`${broker.name}:role:poller`) === holder(own);
+    }, "this page leading"));
+    await broker.enqueue("kitchen", own, { delay: 0 });
+    h.equal(h.bodies(await broker.receive("kitchen", { timeout: 20_000 })), [own]);
+  };
+  await right.page.bringToFront();
+  for (const page of [left, right]) {
+    await page.step(openStored, name);
+    await page.step(leads);
+  }
+  await frozen(right, () => left.step(leads));
+});

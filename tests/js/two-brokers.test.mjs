@@ -47,7 +47,7 @@ inPage("exactly once and in order over a wire that loses, repeats, delays and re
   shop.activate("till", { DEFAULT: (message) => { keep(back, message); } }, { maxReaders: 4 });
   const numbers = Array.from({ length: 40 }, (_, index) => index);
   for (const number of numbers) await shop.send(conversations, "DEFAULT", number);
-  await h.until(() => conversations.every(({ conversationId }) => back.get(conversationId)?.length === numbers.length), 60_000);
+  await h.until(() => conversations.every(({ conversationId }) => back.get(conversationId)?.length === numbers.length), "all replies", 60_000);
   for (const { conversationId } of conversations) h.equal([got.get(conversationId), back.get(conversationId)], [numbers, numbers]);
   h.ok(wire.lost > 0 && wire.repeated > 0 && wire.reordered > 0, JSON.stringify(wire));
 });
@@ -68,4 +68,17 @@ inPage("a body that is too large for the far broker fails the conversation on bo
     h.match(error.body.description, /too large/);
   }
   await h.until(async () => (await bank.stats()).transmissionQueued === 0);
+});
+
+inPage("the Error for an oversized message arrives even if the sender's EndDialog got there first", async (h, pb) => {
+  const shop = await h.openShop();
+  const bank = await h.open({ definitions: h.shop({ services: { Bank: { queue: "kitchen", contracts: ["Ordering"] } } }), maxMessageBytes: 2_000 });
+  const conversation = await h.order(shop, 1, { to: "Bank" });
+  await conversation.send("Note", "x".repeat(10_000));
+  await conversation.end();
+  const wire = h.pair();
+  await bank.route({ service: "*", transport: wire.right });
+  await shop.route({ service: "*", transport: wire.left });
+  await h.until(async () => (await conversation.info()) === null, "the end of the sender");
+  h.equal(await h.rows(bank, "kitchen"), ["1 Order 0", "1 Error 3"]);
 });

@@ -263,8 +263,8 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
     from?: string;
   }): Promise<Delivery[]>;
   /**
-   * One full attempt to transmit what waits now, what has failed before included. Where another context transmits it is waited for; one that does not get on
-   * for 5 s is not. Resolves with the number of messages that have left and of those that are still in the transmission queue. Errors: those of the store.
+   * One full attempt to transmit what waits now, what has failed before included. Where another context transmits it is waited for; one that does not answer
+   * for 5 s is replaced. Resolves with the number of messages that have left and of those that are still in the transmission queue. Errors: those of the store.
    * An abort of `signal` rejects with its reason; the attempt goes on.
    */
   transmit(options?: {

@@ -215,7 +215,7 @@ async fn nothing_comes_behind_an_end(shop: &Shop) {
     shop.send(&handle, "Confirm", "it cooks").await;
     assert_eq!(deliver_one(shop, far.end_dialog(1)).await, "stored, 1");
     let behind = "refused: behind the end: nothing comes behind an EndDialog or an Error, and number 2 would";
-    for made in [far.message(2, "Note", "x"), far.error(2, 42), far.end_dialog(2)] {
+    for made in [far.message(2, "Note", "x"), far.end_dialog(2)] {
         assert_eq!(deliver_one(shop, made).await, behind);
     }
     assert_eq!(deliver_one(shop, far.end_dialog(1)).await, "repeated, 1");

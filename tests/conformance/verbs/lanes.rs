@@ -66,7 +66,8 @@ async fn d24_a_lane_goes_with_its_last_row(shop: &Shop) {
 }
 
 async fn d24_thousands_of_keys_leave_nothing_behind(shop: &Shop) {
-    for round in 0..3_000 {
+    let keys = std::env::var("KEYS").map_or(3_000, |keys| keys.parse::<u32>().expect("KEYS is a number"));
+    for round in 0..keys.next_multiple_of(3) {
         shop.enqueue_key("kitchen", &format!("key {round}"), "m").await;
         if round % 3 == 2 {
             for _ in 0..3 {

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use pocket_broker::{Broker, Locks};
+use pocket_broker::{Broker, Locks, RoleKind, RoleNotice};
 
 use super::super::support::elsewhere::settle;
 use super::super::support::host::ManualTimer;
@@ -16,6 +16,8 @@ mount! {
     d34_routes_of_the_same_name_take_turns,
     d34_a_named_route_waits_for_the_wildcard,
     d34_the_wildcard_skips_what_a_named_route_transmits,
+    transmit_by_a_named_route_replaces_only_a_silent_holder,
+    transmit_by_the_wildcard_replaces_only_a_silent_holder,
 }
 mount_with_locks! {
     d26_a_wedged_transmitter_is_robbed,
@@ -23,9 +25,11 @@ mount_with_locks! {
     d26_a_busy_transmitter_keeps_its_role,
     d26_a_wedged_poller_is_robbed,
     d26_a_frozen_poller_is_replaced_at_once,
+    a_context_does_not_rob_itself,
 }
 mount_with_leases! {
     d26_the_lease_of_a_route_lasts_while_it_is_renewed,
+    the_lease_of_a_route_ends_when_the_clock_is_set_back,
 }
 
 /// The shop's own tab is in the middle of a call, and a second tab has a route for the same service.
@@ -62,6 +66,28 @@ impl Rivals {
     async fn assert_taken_over(self) {
         assert_eq!(self.second.calls().concat(), ["Order 0 0", "Order 1 1"]);
         self.tab.close().await;
+    }
+
+    /// The second tab calls `transmit`. The first answers its pings for a while, and then falls silent.
+    async fn transmit(self, shop: &Shop) {
+        let time = async {
+            settle().await;
+            for _ in 0..4 {
+                self.wait(shop, 2_000.0).await;
+                shop.broker.hear_of_role(&RoleNotice { role: "route:Elsewhere".into(), kind: RoleKind::Ping });
+                for answer in shop.notices().into_iter().filter_map(|notice| notice.role) {
+                    self.tab.hear_of_role(&answer);
+                }
+            }
+            for ms in [1_000.0, 5_000.0] {
+                assert!(self.second.calls().is_empty(), "one batch is in flight");
+                self.wait(shop, ms).await;
+            }
+            self.wait(shop, 1_000.0).await;
+        };
+        let (attempt, ()) = futures_util::future::join(self.tab.transmit(), time).await;
+        assert_eq!(attempt.expect("it is open").remaining, 0);
+        self.assert_taken_over().await;
     }
 
     async fn close_the_first(self, shop: &Shop) {
@@ -163,4 +189,36 @@ async fn d26_a_frozen_poller_is_replaced_at_once(shop: &Shop) {
     assert_eq!(arrived(shop).await, ["m1"], "no timer has fired");
     first.close().await;
     second.close().await;
+}
+
+async fn transmit_by_a_named_route_replaces_only_a_silent_holder(shop: &Shop) {
+    rivals(shop, "*", "Elsewhere").await.transmit(shop).await;
+}
+
+async fn transmit_by_the_wildcard_replaces_only_a_silent_holder(shop: &Shop) {
+    rivals(shop, "Elsewhere", "*").await.transmit(shop).await;
+}
+
+async fn the_lease_of_a_route_ends_when_the_clock_is_set_back(shop: &Shop) {
+    let rivals = rivals(shop, "Elsewhere", "Elsewhere").await;
+    shop.clock().advance(-60_000.0);
+    rivals.wait(shop, 1_000.0).await;
+    rivals.assert_taken_over().await;
+}
+
+async fn a_context_does_not_rob_itself(shop: &Shop) {
+    let (first, second, other) = (wire(shop, "Elsewhere"), Wire::default(), shop.broker.another());
+    // When calls time out, other conversations follow, so the role is never given up.
+    first.always(Told::Hangs);
+    for _ in 0..20 {
+        shop.send(&far(shop, "Elsewhere").await, "Order", "m").await;
+    }
+    other.route("Elsewhere", Rc::new(second.clone()), 50).expect("it has none yet");
+    for ms in [0.0, 30_000.0, 150_000.0] {
+        shop.clock().advance(ms);
+        shop.pulse().fire_up_to(ms);
+        settle().await;
+    }
+    assert!(second.calls().is_empty());
+    other.close().await;
 }

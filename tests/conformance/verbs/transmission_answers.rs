@@ -166,8 +166,11 @@ async fn an_answer_that_comes_twice_brings_one_message(shop: &Shop) {
     settle().await;
     let (attempt, ()) = futures_util::future::join(tab.transmit(), async {
         settle().await;
-        pulse.fire();
-        settle().await;
+        for _ in 0..2 {
+            shop.clock().advance(5_000.0);
+            pulse.fire_up_to(1_000.0);
+            settle().await;
+        }
         assert_eq!((first.waiting(), second.waiting()), (1, 1), "both have handed the same over");
         second.answer();
         settle().await;

@@ -13,6 +13,8 @@ use super::transmission::{MINUTE, far, pass, status, wire};
 mount! {
     b91_what_fails_is_tried_again_after_a_growing_wait,
     one_that_waits_holds_up_no_other,
+    a_slow_call_delays_no_other_retry,
+    many_services_that_wait_hide_no_other,
     the_transport_says_how_long_to_wait,
     what_follows_a_failure_in_a_batch_waits_with_it,
     transmit_does_not_wait,
@@ -294,4 +296,26 @@ async fn an_answer_that_can_not_be_stored_is_no_answer(shop: &Shop) {
     assert!(status(shop).await[0].contains("could not be stored"), "{:?}", status(shop).await);
     pass(shop, 2_000.0).await;
     assert_eq!((wire.calls().len(), shop.outside().await.len()), (2, 0));
+}
+
+async fn a_slow_call_delays_no_other_retry(shop: &Shop) {
+    let wire = wire(shop, "Elsewhere");
+    for (body, told) in [("slow", Told::Hangs), ("unlucky", Told::Each(retry("busy")))] {
+        wire.next(told);
+        shop.send(&far(shop, "Elsewhere").await, "Order", body).await;
+        settle().await;
+    }
+    assert_eq!(wire.calls().len(), 2);
+    pass(shop, 1_200.0).await;
+    assert_eq!(wire.calls(), [["Order 0 unlucky"]]);
+}
+
+async fn many_services_that_wait_hide_no_other(shop: &Shop) {
+    let wire = wire(shop, "*");
+    wire.always(Told::Each(SendResult::Retry { after: Some(MINUTE), reason: "busy".into() }));
+    for number in 0..36 {
+        shop.send(&far(shop, &format!("Service {number}")).await, "Order", "m").await;
+        settle().await;
+        assert_eq!(wire.calls().len(), 1, "service {number}");
+    }
 }

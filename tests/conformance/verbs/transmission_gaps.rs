@@ -15,6 +15,7 @@ use super::set_aside::failed;
 use super::transmission::{MINUTE, wire};
 
 mount! {
+    an_error_after_the_last_message_is_acknowledged,
     d37_a_lost_row_fails_a_conversation_with_a_broker,
     d37_a_lost_first_row_fails_it_once_a_broker_answers,
     d37_a_lost_row_does_not_stop_a_plain_server,
@@ -177,5 +178,21 @@ async fn the_sender_of_an_oversized_message_fails_both_sides(shop: &Shop) {
             assert_failed(shop, &handle, -9615).await;
         }
         assert_eq!(shop.state(&handle).await, "");
+    }
+}
+
+/// Its sender would otherwise repeat it forever.
+async fn an_error_after_the_last_message_is_acknowledged(shop: &Shop) {
+    let [gap, ended, failed] = [1, 2, 3].map(|number| Far::begins(shop, number));
+    let cases = [
+        (&gap, gap.end_dialog(2), "stored, 3", "ER"),
+        (&ended, ended.end_dialog(1), "repeated, 3", "DI"),
+        (&failed, failed.error(2, 42), "repeated, 3", "ER"),
+    ];
+    for (far, last, delivery, state) in cases {
+        deliver_one(shop, far.message(0, "Order", "soup")).await;
+        deliver_one(shop, last).await;
+        assert_eq!(deliver_one(shop, far.error(3, -9672)).await, delivery);
+        assert_eq!(far.state(shop).await, state);
     }
 }

@@ -162,9 +162,12 @@ async fn d26_transmit_takes_over_from_who_does_not_answer(shop: &Shop) {
     assert_eq!(first.waiting(), 1);
     let (attempt, ()) = futures_util::future::join(tab.transmit(), async {
         settle().await;
-        assert_eq!(second.calls().len(), 0);
-        pulse.fire();
-        settle().await;
+        for _ in 0..6 {
+            assert_eq!(second.calls().len(), 0);
+            shop.clock().advance(1_000.0);
+            pulse.fire_up_to(1_000.0);
+            settle().await;
+        }
     })
     .await;
     assert_eq!(attempt.expect("it can be tried"), Transmitted { sent: 1, remaining: 0 });

@@ -28,7 +28,7 @@ const IN_CHROMIUM_ALONE = ["accessibility.test.mjs", "comparison.test.mjs", "shi
  * group, or have Web Locks for their subject.)
  */
 const WITHOUT_LOCKS = [
-  "activation", "conversation", "custom-store", "enqueue", "events", "failures", "move", "pages", "poison", "receive", "retries", "services", "stats", "stopping", "timers", "transaction", "waiting",
+  "activation", "conversation", "custom-store", "enqueue", "events", "failures", "move", "pages", "poison", "receive", "retries", "services", "stats", "stopping", "timers", "transaction", "transmitters", "waiting",
 ].map((name) => `${name}.test.mjs`);
 
 const browsers = process.argv.slice(2);
