@@ -25,6 +25,7 @@ export class BrokerInspector extends Base {
     return this.#broker;
   }
 
+  /** Shows another broker, or falls back to `db`. */
   set broker(broker: Broker | null | undefined) {
     this.#broker = broker ?? undefined;
     this.#update();
@@ -38,6 +39,7 @@ export class BrokerInspector extends Base {
     return this.getAttribute("db");
   }
 
+  /** Sets or removes the `db` attribute. */
   set db(name: string | null | undefined) {
     if (name == null) this.removeAttribute("db");
     else this.setAttribute("db", name);
