@@ -95,6 +95,20 @@ onPage("Discard all spares a message that takes the place of another while the d
   assert.deepEqual(await page.evaluate(async () => (await broker.failed().toArray()).map(({ body }) => body)), ["unseen"]);
 });
 
+onPage("a body that can't be decoded is reported in its list, and the other views work", async (page) => {
+  await openShop(page);
+  await page.evaluate(async () => {
+    const encode = async (body) => new TextEncoder().encode(body === "damaged" ? "{" : JSON.stringify(body));
+    const decode = async (bytes) => JSON.parse(new TextDecoder().decode(bytes));
+    globalThis.broker = await shop.open(crypto.randomUUID(), { codec: { id: "json", encode, decode } });
+    await broker.enqueue("jobs", "damaged");
+  });
+  const ui = await inspect(page);
+  await ui.says(".figures", /Ready1/);
+  await ui.view("Messages");
+  await ui.says("#view [role=alert]", /^StorageCorrupt: /);
+});
+
 onPage("any body is shown as bounded text, and no view treats text as HTML", async (page) => {
   await openShop(page);
   await page.evaluate(async () => {

@@ -106,7 +106,8 @@ export class Monitor {
     if (queue.ready === 0) {
       this.#oldest.delete(queue.name);
     } else if (!this.#oldest.has(queue.name)) {
-      const first = this.#broker.select(queue.name, { status: 1 }).first();
+      // One unreadable message must not blank every view. The Messages view reports it, and the next read tries again.
+      const first = this.#broker.select(queue.name, { status: 1 }).first().catch(() => void this.#oldest.delete(queue.name));
       this.#oldest.set(queue.name, first.then((row) => (row && !(FAILED_HEADER in row.headers) ? row.messageEnqueueTime : undefined)));
     }
     const readers = this.peers.open().flatMap((report) => report.readers).filter(([name]) => name === queue.name);
