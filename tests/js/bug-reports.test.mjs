@@ -28,7 +28,7 @@ withPages("a large write during unload is whole or absent, and does not block th
     await h.state.broker.enqueue("kitchen", [0]);
     h.match((await h.state.broker.receive("kitchen")).map(({ body }) => body.length).join(), /^(15000000,)?1$/);
   });
-}, { webkit: true });
+});
 
 inPage("behind another connection's endless transaction a call fails in time, and does not happen later", async (h) => {
   const broker = await h.openShop();
@@ -139,7 +139,7 @@ withPages("a message in a handler during a reload waits for the next handler", 1
     h.equal(await h.state.broker.count("kitchen"), 1);
     h.equal(h.bodies(await new Promise((handle) => h.state.broker.activate("kitchen", handle))), ["soup"]);
   });
-}, { webkit: true });
+});
 
 inPage("what is sent during a transmission follows by itself, even if the browser always claims to be offline", async (h) => {
   h.patch(navigator, "onLine", () => false);

@@ -9,6 +9,9 @@ import { launch } from "./support/browsers.mjs";
 // Answers Firefox's prompt with "Allow".
 if (browserName === "firefox") launchWith({ extraPrefsFirefox: { "dom.storageManager.prompt.testing": true, "dom.storageManager.prompt.testing.allow": true } });
 
+// WebKitGTK has no `persist`, and its driver cannot open a private window.
+const only = browserName === "webkit" ? "chromium or firefox" : undefined;
+
 /** One visit of an application: it listens late, finds what waits and leaves a message. */
 const visit = async (h, _, { name, ...options }) => {
   const broker = await h.open({ definitions: h.shop(), ...options }, name);
@@ -36,7 +39,7 @@ withPages("a database that vanished between visits fires storage-lost once, with
   assert.deepEqual((await page.run(visit, { name })).lost, []);
   await page.step((h, pb, name) => pb.deleteBroker(name), name);
   assert.deepEqual((await page.run(visit, { name })).lost, [], "deleteBroker is no loss");
-}, { webkit: true });
+});
 
 withPages("after the whole origin was evicted, lastInstanceId reveals the loss", 1, async ([page]) => {
   const name = crypto.randomUUID();
@@ -51,12 +54,12 @@ withPages("after the whole origin was evicted, lastInstanceId reveals the loss",
   await page.reload();
   const after = await page.run(visit, { name, lastInstanceId });
   assert.deepEqual([after.lost, after.waiting], [loss(before, after), 0]);
-}, { webkit: true });
+});
 
 withPages("lastInstanceId works in a worker, which has no localStorage", 1, ([page]) => page.runInWorker("Worker", async (h) => {
   const broker = await h.open({ lastInstanceId: "gone" });
   h.equal(await h.next(broker, "storage-lost"), { lostInstanceId: "gone", instanceId: broker.instanceId });
-}), { webkit: true });
+}));
 
 withPages("a private window keeps messages over a reload, and reports their loss in the next session", 1, async ([page]) => {
   const name = crypto.randomUUID();
@@ -83,7 +86,7 @@ withPages("a private window keeps messages over a reload, and reports their loss
   } finally {
     await rm(profile, { recursive: true, force: true });
   }
-}, { timeout: 200_000 });
+}, { timeout: 200_000, only });
 
 inPage("persistStorage is false where persist is missing, denied or failing, and opening never asks", async (h, pb) => {
   let asked = 0;
@@ -101,4 +104,4 @@ withPages("persistStorage is true once the browser grants it, in workers too", 1
   if (browserName === "chromium") await page.page.browserContext().overridePermissions(new URL(address()).origin, ["persistent-storage"]);
   await page.run(async (h, pb) => h.equal([await pb.persistStorage(), await navigator.storage.persisted()], [true, true]));
   await page.runInWorker("Worker", async (h, pb) => h.equal(await pb.persistStorage(), true));
-});
+}, { only });

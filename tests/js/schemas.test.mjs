@@ -20,7 +20,7 @@ withPages("every schema up to the current one has a fixture, with records in eve
   });
   if (process.env.SAVE_SCHEMA) writeFileSync(new URL(`${version}.json.gz`, folder), gzipSync(encoded), { flag: "wx" });
   for (let each = 1; each <= version; each += 1) assert.ok(saved(`${each}.json.gz`));
-}, { webkit: true });
+});
 
 for (const file of readdirSync(folder)) {
   inPage(`a saved database opens, and its unfinished work completes (${file})`, async (h, pb, encoded) => {
@@ -77,7 +77,7 @@ withPages("a newer build in a second tab takes over mid-transaction, and the old
     h.equal(h.state.closed, [{ reason: "upgraded-elsewhere" }]);
     await h.rejects(pb.openBroker(name), { code: "VersionTooNew" });
   }, name);
-}, { webkit: true });
+});
 
 withPages("an upgrade that an old tab blocks fails for every caller, and succeeds once that tab is gone", 2, async ([older, newer]) => {
   const name = await older.step(openStocked);
