@@ -255,6 +255,7 @@ inPage("request: a question and its answer; an Error and silence are told", asyn
   await activation.stop();
 });
 
+// Reports: rocicorp/replicache#336, hercycle-ai#496
 inPage("after the last attempt a message moves to the error queue, with what failed, and its conversation goes on; it can come back", async (h, pb) => {
   const broker = await h.openShop();
   await h.order(broker, 2);
@@ -289,6 +290,7 @@ inPage("after the last attempt a message moves to the error queue, with what fai
   h.equal([await broker.discardFailed({}), await broker.failed().first()], [1, undefined]);
 });
 
+// Reports: Eventra#16528
 withPages("several pages activating one queue share the work, whoever sends, and each message is handled once, in order", 3, async ([sender, ...pages]) => {
   const name = `activation-${crypto.randomUUID()}`;
   await sender.step(async (h, _, name) => { h.state.broker = await h.open({ definitions: h.shop() }, name); }, name);

@@ -143,6 +143,7 @@ inPage("what handlers send goes with the same event, and so does what answers br
   h.equal([wire.calls, await page.count("counter")], [[[1], ["thanks for 1"]], 0]);
 });
 
+// Reports: TanStack/db#921
 inPage("several events at once are one attempt, which looks once more for the later ones", async (h, pb, t) => {
   const page = await h.openShop();
   const conversation = await t.far(page);

@@ -23,6 +23,7 @@ inStore("the store refuses Blobs, or the tests below would prove nothing", async
   await put({ bytes: new ArrayBuffer(3) });
 });
 
+// Reports: Ekleog/indexed-db#16, dexie/Dexie.js#1227, localForage/localForage#834
 inStore("every verb and every view gives Blobs back whole, also after a restart; in the store there is none", async (h) => {
   const broker = await h.openShop({ counter: { retention: true }, kitchen: { retention: true, archive: true } });
   const counter = await h.order(broker, 0);

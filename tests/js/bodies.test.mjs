@@ -2,6 +2,7 @@
 import { inPage } from "./fixtures/harness.mjs";
 
 for (const storage of ["indexeddb", "memory"]) {
+  // Reports: firebase/firebase-js-sdk#6173, serde-wasm-bindgen (observed), RReverser/serde-wasm-bindgen#21, TanStack/db (observed)
   inPage(`every structured-clone value comes back equal (${storage})`, async (h, _, storage) => {
     const broker = await h.openShop({ kitchen: { retention: true } }, { storage });
     const counter = await h.order(broker, 0);
@@ -96,6 +97,7 @@ for (const storage of ["indexeddb", "memory"]) {
   }, { argument: storage });
 
   // d28.
+  // Reports: apache/pouchdb#2840, wasm-bindgen (observed)
   inPage(`what can't be cloned is NotCloneable with its path; nothing is stored, and the next call works (${storage})`, async (h, _, storage) => {
     const broker = await h.openShop({}, { storage });
     const counter = await h.order(broker, 0);
@@ -173,6 +175,7 @@ inPage("maxMessageBytes: MessageTooLarge (8459) before anything is stored; just 
   for (const maxMessageBytes of [0, -1, NaN, "1"]) await h.rejects(pb.openBroker(h.name(), { maxMessageBytes }), { code: "InvalidArgument" }, String(maxMessageBytes));
 });
 
+// Reports: dexie/Dexie.js#665, emscripten#7322
 inPage("200 MB is over the default limit; 3 MB bodies travel whole", async (h) => {
   const broker = await h.openShop();
   const counter = await h.order(broker, 0);
@@ -186,6 +189,7 @@ inPage("200 MB is over the default limit; 3 MB bodies travel whole", async (h) =
   h.equal(await broker.count("kitchen"), 0);
 });
 
+// Reports: diesel#5172
 inPage("a hundred thousand levels deep: stored or refused by name, and the broker lives on", async (h) => {
   const broker = await h.openShop();
   const counter = await h.order(broker, 0);

@@ -9,6 +9,7 @@ import { ROOT } from "./support/paths.mjs";
 
 allowErrors("a listener's own fault");
 
+// Reports: jakearchibald/idb-keyval#180
 withPages("a large write during unload is whole or absent, and does not block the next page", 1, async ([page]) => {
   const name = crypto.randomUUID();
   await page.step(open, name);
@@ -30,6 +31,7 @@ withPages("a large write during unload is whole or absent, and does not block th
   });
 });
 
+// Reports: WebKit/WebKit#67039
 inPage("behind another connection's endless transaction a call fails in time, and does not happen later", async (h) => {
   const broker = await h.openShop();
   const store = (await h.raw(broker.name)).transaction("queues", "readwrite").objectStore("queues");
@@ -46,6 +48,7 @@ inPage("behind another connection's endless transaction a call fails in time, an
   h.equal(h.bodies(await broker.receive("kitchen")), ["afterwards"]);
 });
 
+// Reports: learningequality/studio#2094
 inPage("deleting the database ends the poller and the readers, and nothing reopens it", async (h) => {
   const broker = await h.openShop();
   const activation = broker.activate("kitchen", (_, tx) => tx.enqueue("kitchen", "again", { delay: 1 }));
@@ -58,6 +61,7 @@ inPage("deleting the database ends the poller and the readers, and nothing reope
   h.equal([seen.opens, await h.versionOf(broker.name)], [[], undefined]);
 });
 
+// Reports: dexie/Dexie.js#543, Expensify/App#87862, web-bugs#118366, element-web#7465
 inPage("a backing store that will not open is reported, and never deleted", async (h, pb) => {
   const broker = await h.openShop();
   await broker.enqueue("kitchen", "precious");
@@ -73,6 +77,7 @@ inPage("a backing store that will not open is reported, and never deleted", asyn
   h.equal(h.bodies(await (await h.reopen(broker)).receive("kitchen")), ["precious"]);
 });
 
+// Reports: dexie/Dexie.js#1237, vuejs/core#1970, redux-offline/redux-offline#396
 inPage("FormData, reactive proxies and other live objects are refused with advice", async (h) => {
   const broker = await h.openShop();
   for (const [value, advice] of [
@@ -84,6 +89,7 @@ inPage("FormData, reactive proxies and other live objects are refused with advic
   h.equal(await broker.count("kitchen"), 0);
 });
 
+// Reports: wasm-bindgen/wasm-bindgen#3245, madonoharu/tsify#26, wasm-bindgen/wasm-bindgen#3564
 inPage("results are plain data: no Map, no BigInt, and null for what is absent", async (h) => {
   const { broker } = await h.filled();
   await h.order(broker, 1, { to: "Bank" });
@@ -96,6 +102,7 @@ inPage("results are plain data: no Map, no BigInt, and null for what is absent",
   check(await Promise.all([broker.stats(), broker.queues(), ...views.map((rows) => rows.toArray())]), "results");
 });
 
+// Reports: indexeddbshim#215, pia#223
 inPage("an odd key, id or priority is refused or works, and never hides a message", async (h) => {
   const broker = await h.openShop();
   let accepted = 0;
@@ -108,6 +115,7 @@ inPage("an odd key, id or priority is refused or works, and never hides a messag
   h.equal([(await broker.select("kitchen").toArray()).length, (await broker.drain("kitchen", () => {})).handled], [accepted, accepted]);
 });
 
+// Reports: GoogleChrome/workbox (observed)
 inPage("messages that are put back keep their order, from number 0 on", async (h) => {
   const broker = await h.openShop();
   await broker.enqueueMany("kitchen", ["a", "b", "c"]);
@@ -117,6 +125,7 @@ inPage("messages that are put back keep their order, from number 0 on", async (h
   h.equal([taken, (await broker.receive("kitchen")).map((row) => row.messageSequenceNumber + row.body)], [["a", "b"], ["0a", "1b", "2c"]]);
 });
 
+// Reports: redux-offline/redux-offline#260
 inPage("a failure listener that throws does not bring the message back", async (h) => {
   const broker = await h.openShop();
   let heard = 0;
@@ -126,6 +135,7 @@ inPage("a failure listener that throws does not bring the message back", async (
   h.equal([await broker.count("kitchen"), h.bodies(await broker.failed().toArray()), heard], [0, ["bad"], 2]);
 });
 
+// Reports: TanStack/query#6238
 withPages("a message in a handler during a reload waits for the next handler", 1, async ([page]) => {
   const name = crypto.randomUUID();
   await page.step(open, name);
@@ -141,6 +151,7 @@ withPages("a message in a handler during a reload waits for the next handler", 1
   });
 });
 
+// Reports: rocicorp/replicache#42, mdn/content#38052, pwa-wp#314
 inPage("what is sent during a transmission follows by itself, even if the browser always claims to be offline", async (h) => {
   h.patch(navigator, "onLine", () => false);
   const broker = await h.openShop();
@@ -155,6 +166,7 @@ inPage("what is sent during a transmission follows by itself, even if the browse
   h.equal(got, [0, 1, 2, 3]);
 });
 
+// Reports: LegendApp/legend-state#375
 inPage("a delayed, retrying, failed or unsent message can be removed, and the counts follow", async (h, pb) => {
   const broker = await h.openShop();
   const counts = async () => {
@@ -173,6 +185,7 @@ inPage("a delayed, retrying, failed or unsent message can be removed, and the co
   h.equal(await counts(), [0, 0, 0, 0]);
 });
 
+// Reports: dexie/Dexie.js#1974
 inPage("repeated failures write nothing to the console", async (h) => {
   const logged = [];
   for (const level of ["debug", "info", "log", "warn", "error"]) h.patch(console, level, () => (text) => logged.push(text));
@@ -187,6 +200,7 @@ inPage("repeated failures write nothing to the console", async (h) => {
   h.equal(logged, []);
 });
 
+// Reports: dexie/Dexie.js#2270, dexie/Dexie.js#743
 inPageAndWorkers("watch sees another instance's commits, including one that races its first read", async (h, pb) => {
   const broker = await h.openShop();
   const other = await (await import("/pkg/dist/shared.js?other")).openBroker(broker.name, { wasm: "/pkg/wasm/pocket_broker_bg.wasm" });
@@ -200,6 +214,7 @@ inPageAndWorkers("watch sees another instance's commits, including one that race
   h.ok(await h.until(() => live.getSnapshot() === 1));
 });
 
+// Reports: pubkey/broadcast-channel#1042, wasm-bindgen/wasm-bindgen#1578
 inPage("overlapping calls succeed, and a close in their midst leaves none pending", async (h) => {
   const broker = await h.openShop();
   const dialog = await h.order(broker);
@@ -216,6 +231,7 @@ inPage("overlapping calls succeed, and a close in their midst leaves none pendin
   h.equal((await h.within(20_000, Promise.all(pending))).filter((outcome) => outcome !== "done" && outcome !== "Closed"), []);
 });
 
+// Reports: TanStack/db#1541
 inFreshPage("crypto.randomUUID, which plain HTTP lacks, is not needed", async (h) => {
   const name = h.name();
   h.forget(name);
@@ -227,6 +243,7 @@ inFreshPage("crypto.randomUUID, which plain HTTP lacks, is not needed", async (h
   h.equal([await broker.count("kitchen"), (await broker.drain("counter", replay())).handled], [1, 1]);
 });
 
+// Reports: dexie/Dexie.js#869
 inPage("ten thousand messages in one call fire one event of each kind", async (h) => {
   const broker = await h.openShop();
   const events = [h.collect(broker, "changed"), h.collect(broker, "message-enqueued")];
@@ -234,6 +251,7 @@ inPage("ten thousand messages in one call fire one event of each kind", async (h
   h.equal([await broker.count("kitchen"), ...events.map(({ length }) => length)], [10_000, 1, 1]);
 });
 
+// Reports: wasm-bindgen/wasm-bindgen#2447
 withPages("collecting closed brokers and finished transactions harms no open broker", 1, async ([page]) => {
   await page.step(open, crypto.randomUUID());
   await page.step(async ({ state }, pb) => {
@@ -251,6 +269,7 @@ withPages("collecting closed brokers and finished transactions harms no open bro
   });
 }, { only: "chromium" });
 
+// Reports: dumbmatter/fakeIndexedDB#92, jest#11511
 inFreshPage("calls settle while fake timers stand still", async (h) => {
   for (const timer of ["setTimeout", "setInterval"]) h.patch(globalThis, timer, () => () => 0);
   for (const storage of ["indexeddb", "memory"]) {
@@ -261,6 +280,7 @@ inFreshPage("calls settle while fake timers stand still", async (h) => {
   }
 });
 
+// Reports: rocicorp/replicache#318, quillmark#1189, vitejs/vite#3299
 test("no entry has a top-level await or imports a .wasm file, and the inline and classic ones need no import.meta", () => {
   const { transformSync } = createRequire(`${ROOT}/pkg/`)("esbuild");
   for (const file of readdirSync(`${packageDirectory}/dist`).filter((name) => name.endsWith(".js"))) {
@@ -271,6 +291,34 @@ test("no entry has a top-level await or imports a .wasm file, and the inline and
   }
 });
 
+// Reports: uuid-rs/uuid#802
 test("the crate does not depend on getrandom", () => {
   assert.ok(!readFileSync(new URL("../../Cargo.lock", import.meta.url), "utf8").includes('name = "getrandom"'));
+});
+
+test("docs/bug-reports.md and the tests name the same reports", () => {
+  const read = (file) => readFileSync(`${ROOT}/${file}`, "utf8");
+  const filesIn = (folder, recursive) => readdirSync(`${ROOT}/${folder}`, { recursive }).map((file) => `${folder}/${file}`);
+  const files = [...filesIn("tests/js", false), ...filesIn("tests/packaging", false), ...filesIn("tests/conformance", true)];
+  const named = files.filter((file) => /\.(mjs|rs)$/.test(file)).flatMap((file) =>
+    [...read(file).matchAll(/^ *\/\/ Reports: (.+)\n *(.+)/gm)].flatMap(([, reports, line]) => {
+      assert.match(line, /^\w+\(["`]|\bfn \w+\(/, `${file}: ${reports} must be directly above a test that runs`);
+      return reports.split(", ").map((report) => ({ file, report, line: line.replaceAll("_", " ") }));
+    }));
+  const rows = (text) => [...text.matchAll(/^\| (?!Report )(.+?) \| .+? \| (.+) \|$/gm)];
+  const tested = rows(read("docs/bug-reports.md"));
+  for (const [, reports, cell] of tested) {
+    const links = [...cell.matchAll(/\[“(.+?)”\]\(\.\.\/(.+?)\)/g)];
+    assert.ok(links.length > 0, `${reports} has no test`);
+    for (const [, title, file] of links) {
+      for (const report of reports.split(", ")) {
+        const index = named.findIndex((each) => each.file === file && each.report === report && each.line.includes(title));
+        assert.ok(index >= 0, `${file} has no test "${title}" that names ${report}`);
+        named.splice(index, 1);
+      }
+    }
+  }
+  assert.deepEqual(named, [], "these are missing from the page");
+  const excused = rows(read("docs/behaviours.md").split("## Bug reports that do not apply")[1]);
+  assert.ok(tested.length + excused.length >= 110, "a report was removed");
 });

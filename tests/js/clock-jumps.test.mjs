@@ -19,6 +19,7 @@ inPage("the clock jumps a year each way: nothing comes early or twice, and a ret
   }
 });
 
+// Reports: croner#388
 inPage("a clock that advances at every reading skips no message", async (h) => {
   let now = Date.now();
   h.patch(Date, "now", () => () => (now += 1_000));
@@ -30,6 +31,7 @@ inPage("a clock that advances at every reading skips no message", async (h) => {
   h.equal(h.bodies(await broker.receive("kitchen")).sort(), times);
 });
 
+// Reports: node-schedule#435
 withPages("delays keep their length across both changes of daylight saving time", 1, async ([page]) => {
   await page.page.emulateTimezone("Europe/Berlin");
   await page.run(async (h) => {
@@ -49,6 +51,7 @@ withPages("delays keep their length across both changes of daylight saving time"
   });
 }, { only: "chromium" });
 
+// Reports: vsivsi/meteor-job-collection#270
 inPage("a server whose clock is off does not shift a retry", async (h) => {
   const { httpTransport } = await import("pocket-broker/http");
   const now = Date.UTC(2026, 0, 1);

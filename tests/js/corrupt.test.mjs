@@ -99,6 +99,7 @@ inPage("a whole store emptied by hand: errors, but nothing hangs and deleteBroke
 });
 
 // By default, the last record of each store is damaged. EVERY_RECORD=1 damages each record in turn.
+// Reports: dexie/Dexie.js#2228
 inPage("garbage in any object store is rebuilt, set aside or named, and costs no unrelated message", async (h, _, isExhaustive) => {
   const { dump, restore } = await import("/fixtures/database.mjs");
   const { EVERYTHING, finish, openAt, stock } = await import("/fixtures/stocked.mjs");

@@ -14,6 +14,7 @@ import { ROOT } from "./support/paths.mjs";
 
 const openShop = async (h, _, { name }) => { h.state.broker = await h.open({ definitions: h.shop() }, name); };
 
+// Reports: dexie/Dexie.js#1541
 test("a page that crashes lets go of its groups: the lock wakes the reader that waits, not its poll (D21)", { timeout: 60_000 }, async () => {
   const name = `crash-${crypto.randomUUID()}`;
   const home = await newPage();

@@ -24,6 +24,7 @@ inPage("p04, p26: from no delay at all to the year 9999, each comes at its insta
   h.equal([new Date(clock.now()), await broker.delayed.count()], [new Date(last), 0]);
 });
 
+// Reports: nodejs/node#4541
 inPage("p04: no timer is ever asked for more than setTimeout can count, and no sleep for more than a minute", async (h) => {
   const asked = [];
   h.patch(globalThis, "setTimeout", (original) => (work, ms, ...more) => { asked.push(ms); return original(work, ms, ...more); });

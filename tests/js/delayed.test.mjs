@@ -187,6 +187,7 @@ inPage("l03: hundreds that are due at once go while time passes", async (h) => {
   h.equal(h.bodies(await broker.receive("kitchen")), Array.from({ length: 1_500 }, (_, n) => n));
 });
 
+// Reports: worker-timers#65, WICG/interventions#5
 inPage("l08: visibilitychange, pageshow, online and resume each poll at once", async (h) => {
   let now = Date.now();
   let sleeps = 0;

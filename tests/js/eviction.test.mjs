@@ -23,6 +23,7 @@ const visit = async (h, _, { name, ...options }) => {
 };
 const loss = (before, after) => [{ lostInstanceId: before.instanceId, instanceId: after.instanceId }];
 
+// Reports: element-web#9109
 withPages("a database that vanished between visits fires storage-lost once, with both ids", 1, async ([page]) => {
   const name = crypto.randomUUID();
   const before = await page.run(visit, { name });
@@ -41,6 +42,7 @@ withPages("a database that vanished between visits fires storage-lost once, with
   assert.deepEqual((await page.run(visit, { name })).lost, [], "deleteBroker is no loss");
 });
 
+// Reports: localForage/localForage#943
 withPages("after the whole origin was evicted, lastInstanceId reveals the loss", 1, async ([page]) => {
   const name = crypto.randomUUID();
   const before = await page.run(visit, { name });
@@ -56,11 +58,13 @@ withPages("after the whole origin was evicted, lastInstanceId reveals the loss",
   assert.deepEqual([after.lost, after.waiting], [loss(before, after), 0]);
 });
 
+// Reports: firebase/firebase-js-sdk#983
 withPages("lastInstanceId works in a worker, which has no localStorage", 1, ([page]) => page.runInWorker("Worker", async (h) => {
   const broker = await h.open({ lastInstanceId: "gone" });
   h.equal(await h.next(broker, "storage-lost"), { lostInstanceId: "gone", instanceId: broker.instanceId });
 }));
 
+// Reports: firebase/firebase-js-sdk#5377, jakearchibald/idb#81
 withPages("a private window keeps messages over a reload, and reports their loss in the next session", 1, async ([page]) => {
   const name = crypto.randomUUID();
   async function privately(work) {
@@ -88,6 +92,7 @@ withPages("a private window keeps messages over a reload, and reports their loss
   }
 }, { timeout: 200_000, only });
 
+// Reports: localForage/localForage#943
 inPage("persistStorage is false where persist is missing, denied or failing, and opening never asks", async (h, pb) => {
   let asked = 0;
   const answering = (answer) => ({ persist: () => { asked += 1; return answer(); } });

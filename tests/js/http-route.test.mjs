@@ -127,6 +127,7 @@ inPage("what JSON does not carry goes to the error queue, and says why", async (
   h.equal((await t.seen(mark)).map(({ body }) => atob(body)), ['"fine"']);
 });
 
+// Reports: redux-offline/redux-offline#266
 inPage("what waits says why and until when; a token that is missing loses nothing", async (h, pb, t) => {
   h.state.now = 1_000_000_000_000;
   const broker = await t.open({ clock: { now: () => h.state.now } });

@@ -165,6 +165,7 @@ inPage("Retry-After: seconds or an instant, up to an hour, for every answer that
   h.equal((await t.send({ url }, talk.message(1), talk.message(2))).map(({ after }) => after), [30_000, 30_000]);
 });
 
+// Reports: redux-offline/redux-offline (observed)
 inPage("no answer means another attempt: a connection that is cut, a server that is not there, an answer that the page may not read", async (h, pb, t) => {
   const one = async (path, parameters) => (await t.send({ url: path.startsWith("http") ? path : t.at(path, parameters).url }, t.conversation().message(1)))[0];
   for (const [path, parameters] of [["/drop"], ["/drop", { after: 1 }], [t.gone], ["/nocors"]]) {

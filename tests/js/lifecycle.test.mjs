@@ -21,6 +21,7 @@ const events = (h) => {
 /** A test in the page that the file's tests share, which has `putAway` and `comeBack`. */
 const asleep = (title, body) => inPage(title, `async (h, pb) => { (${events})(h); try { await (${body})(h, pb); } finally { h.state.comeBack(); } }`);
 
+// Reports: w3c/IndexedDB#381, w3c/web-locks#49, whatwg/html#11445
 asleep("a page that is put away holds no lock, no connection and no channel, and its transactions are rolled back", async (h) => {
   const broker = await h.openShop();
   const channels = [];
@@ -138,6 +139,7 @@ asleep("a storage transaction is cut off in the middle and begun again: nobody w
   h.equal(await broker.count("kitchen"), 1);
 });
 
+// Reports: w3c/IndexedDB#381
 asleep("what is due meanwhile happens once, when the page is back", async (h) => {
   const naps = [];
   const broker = await h.open({ definitions: h.shop(), clock: { now: () => Date.now(), sleep: (ms) => new Promise((wake) => { naps.push({ ms, wake }); }) } });
@@ -202,6 +204,7 @@ asleep("close() while the page is put away: what was asked for is done when it i
   h.equal(h.bodies(await again.receive("jobs")), ["last words"]);
 });
 
+// Reports: reinhardt-web#604, three-d#64
 asleep("listeners of the page's life are there while a broker is open, and for no longer", async (h, pb) => {
   const there = [];
   const name = (target, type) => `${target === document ? "document" : "window"} ${type}`;

@@ -6,6 +6,7 @@ import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 import { inFreshPage, inPage, packageDirectory } from "./fixtures/harness.mjs";
 
+// Reports: firebase/firebase-js-sdk#983
 test("the import touches no global, so that a server may import it", async () => {
   const globals = ["indexedDB", "IDBKeyRange", "window", "self", "document", "navigator", "location", "fetch", "BroadcastChannel", "localStorage", "caches", "crypto"];
   const script = `
@@ -21,6 +22,7 @@ test("the import touches no global, so that a server may import it", async () =>
   for (const name of ["openBroker", "deleteBroker", "init", "defineBroker", "type", "BrokerError", "isBrokerError", "MessageStatus", "SystemMessage"]) assert.ok(names.includes(name), `${name} is exported`);
 });
 
+// Reports: wasm-bindgen/wasm-bindgen#3307
 inFreshPage("init loads the wasm once, however many callers race", async (h, pb) => {
   const urls = h.watchFetch();
   await Promise.all(Array.from({ length: 8 }, () => pb.init()));
@@ -44,6 +46,7 @@ inFreshPage("importing alone fetches nothing, and a first fetch that fails can b
   h.equal(await broker.queues().then((all) => all.every((queue) => typeof queue.name === "string")), true);
 });
 
+// Reports: vitejs/vite#8427
 inFreshPage("an HTML page in place of the wasm is named as such", async (h, pb) => {
   const page = (status) => new Response("<!doctype html><title>Sorry</title>", { status, headers: { "content-type": "text/html" } });
   let status = 200;
@@ -60,6 +63,7 @@ inFreshPage("an HTML page in place of the wasm is named as such", async (h, pb) 
 });
 
 for (const source of ["url", "text", "response", "promise", "bytes", "view", "module"]) {
+  // Reports: wasm-bindgen/wasm-bindgen#4536
   inFreshPage(`the wasm may be given as ${source}`, async (h, pb, kind) => {
     const asked = h.watchFetch((real, ...args) => (asked.length === 1 ? Promise.reject(new TypeError("only looking")) : real(...args)));
     await h.rejects(pb.init(), { code: "LoadFailed" });
@@ -79,6 +83,7 @@ for (const source of ["url", "text", "response", "promise", "bytes", "view", "mo
 }
 
 // d40.
+// Reports: Stirling-PDF#7416
 inPage("ten openBroker calls in one tick share one connection, and the last to close closes it", async (h, pb) => {
   const seen = h.spy();
   const name = h.name();
@@ -107,6 +112,7 @@ inPage("an upgrade elsewhere closes the broker with event close, and later calls
   other.close();
 });
 
+// Reports: garden-co/classic-jazz#3530
 inPage("a newer schema is VersionTooNew, and is left alone", async (h, pb) => {
   const broker = await h.openShop();
   await broker.close();
@@ -151,6 +157,7 @@ inPage("an upgrade blocked by an old page: UpgradeBlocked after five seconds", a
   holder.close();
 });
 
+// Reports: firebase/firebase-js-sdk#5377, jakearchibald/idb#81
 inFreshPage("without IndexedDB: StorageUnavailable, while storage: \"memory\" works", async (h, pb) => {
   await pb.init();
   const descriptor = Object.getOwnPropertyDescriptor(globalThis, "indexedDB");
@@ -165,6 +172,7 @@ inFreshPage("without IndexedDB: StorageUnavailable, while storage: \"memory\" wo
   h.match(`${error.message} ${error.cause} ${JSON.stringify(error.details)}`, /no storage for you|SecurityError/);
 });
 
+// Reports: jakearchibald/idb-keyval#120, dexie/Dexie.js#1336
 inFreshPage("an open that throws, fails or never answers: StorageUnavailable within ten seconds", async (h, pb) => {
   await pb.init();
   let restore = h.patch(IDBFactory.prototype, "open", () => () => { throw new DOMException("denied here", "SecurityError"); });
@@ -215,6 +223,7 @@ inPage("a database deleted by somebody else closes the broker", async (h) => {
   await h.rejects(broker.queues(), { code: "Closed" });
 });
 
+// Reports: localForage/localForage#581, dexie/Dexie.js#613
 inPage("a connection closed behind the library's back is opened again", async (h) => {
   const seen = h.spy();
   const broker = await h.openShop();
@@ -251,6 +260,7 @@ inPage("a database that was thrown away behind the library's back: StorageLost, 
   }
 });
 
+// Reports: wasm-bindgen/wasm-bindgen#166
 inPage("close is idempotent, fires once, leaves nothing behind, and every call after it says Closed", async (h) => {
   const broker = await h.openShop();
   const conversation = await h.order(broker);
@@ -318,6 +328,7 @@ inPage("d40: the clock must agree between brokers of one database in one context
 });
 
 // d40.
+// Reports: GoogleChrome/workbox#2854
 inPage("durability reaches every write transaction, is strict by default, and must agree between brokers of one database", async (h, pb) => {
   for (const durability of [undefined, "strict", "relaxed"]) {
     const seen = h.spy();

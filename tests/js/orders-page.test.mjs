@@ -62,6 +62,7 @@ async function behave(page, behaviour) {
 
 // ── tests ──
 
+// Reports: TanStack/query#5847
 onPage("offline orders wait with their reason, over a reload; when the network is back they leave, in each table's order, and each arrives once", async (page) => {
   await network(page, false);
   await place(page, "Soup", "Table 1", 2);

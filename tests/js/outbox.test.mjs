@@ -67,6 +67,7 @@ const forget = async (page) => {
   });
 };
 
+// Reports: firebase/firebase-js-sdk#6515
 test("offline, orders are stored, in order, and the page shows it; online, they are sent, and each is done once", { timeout: TIMEOUT }, async () => {
   const page = await openApplication();
   await page.step(() => import("/outbox-page.js"));
@@ -121,6 +122,7 @@ test("the page is closed before the network is back: the browser's sync wakes th
   await last.close();
 });
 
+// Reports: GoogleChrome/workbox#2386
 test("in ten lines, without a worker", { timeout: TIMEOUT }, async () => {
   const code = await readFile(join(ROOT, "tests/js/fixtures/outbox-short.js"), "utf8");
   assert.ok(code.trim().split("\n").length <= 10);

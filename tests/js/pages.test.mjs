@@ -155,6 +155,7 @@ withPages("what another page has just defined is checked here like anything else
   assert.deepEqual(rows, [["Four", "J", "in a transaction"], ["Five", "J", 0], ["Order", "N", 1], ["Six", "J", 2], ["Order", "N", 3]]);
 });
 
+// Reports: helfer/apollo-link-queue#61
 withPages("a reload keeps the instance, the conversation and its rows", 1, async ([page]) => {
   const name = database();
   const id = await page.step(openHere, name);
@@ -171,6 +172,7 @@ withPages("a reload keeps the instance, the conversation and its rows", 1, async
   assert.deepEqual(seen, [[[0, 0], [1, 1], [2, 2], [3, 3]], 1]);
 });
 
+// Reports: localForage/localForage#396, apache/pouchdb#3973
 withPages("a send that resolved just before a reload is there after it", 1, async ([page]) => {
   const name = database();
   await page.step(openHere, name);
@@ -251,6 +253,7 @@ withPages("deleteBroker in one page closes the broker of another", 2, async ([le
   assert.deepEqual(await left.step((h) => h.state.closed), { reason: "deleted" });
 });
 
+// Reports: learningequality/studio#2094
 withPages("storage cleared by the browser under an open broker: nothing hangs, nothing pretends", 1, async ([page]) => {
   const name = database();
   await page.step(openHere, name);

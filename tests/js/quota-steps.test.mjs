@@ -83,6 +83,7 @@ const STEPS = {
 /** These may report a failure in their result, and are safe to repeat. */
 const REPEATABLE = ["poll", "fail", "transmit", "deliver"];
 
+// Reports: firebase/firebase-js-sdk#720
 withPages("with the quota full, each step happens whole or is QuotaExceeded, and succeeds once there is room", 1, async ([page], t) => {
   const storage = await storageOf(page);
   await page.step(async (h) => {

@@ -137,6 +137,7 @@ inPage("equal priority: the group whose oldest ready row has waited longest (D17
   h.equal(order, ["one", "one", "one", "two", "two", "one", "two"], "one's last row came after two's first");
 });
 
+// Reports: GoogleChrome/workbox (observed)
 inPage("receives side by side never give a message twice, and leave none", async (h) => {
   const broker = await h.openShop();
   for (let each = 0; each < 5; each += 1) await h.order(broker, 20);

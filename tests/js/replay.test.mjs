@@ -87,6 +87,7 @@ inPage("a stored request arrives as it was, with the message's id as its key, in
   h.equal([atob(seen[3].body).length, seen[4].body, seen[5].body], [1_500_000, "", ""]);
 });
 
+// Reports: pwa-wp#101
 inPage("answers mean what they mean for messages: done, later, or the error queue", async (h, pb, t) => {
   const broker = await t.open();
   const one = async (parameters, path = "/answer") => {
@@ -130,6 +131,7 @@ inPage("what is no stored request goes to the error queue, and says why; an answ
   h.match((await broker.select("requests").first()).lastError, /100 ms/);
 });
 
+// Reports: redux-offline/redux-offline#326
 inPage("a request that has to wait holds up its own lane alone, and stays the first of it", async (h, pb, t) => {
   h.state.now = 1_000_000_000_000;
   const broker = await t.open({ clock: { now: () => h.state.now } });
@@ -176,6 +178,7 @@ inPage("several messages at once go in their order; a conversation that its far 
   h.equal(await broker.conversations({ conversationId: conversation.conversationId }).toArray(), []);
 });
 
+// Reports: pubkey/rxdb#7259
 inPage("a handler that is stopped sends nothing more: closing the broker cuts the request, and the message is there again", async (h, pb, t) => {
   const broker = await t.open();
   const { url, mark } = t.at("/hold", { id: crypto.randomUUID() });
@@ -210,6 +213,7 @@ function assertOnce(accepted, lanes, count) {
   assert.equal(accepted.length, lanes * count);
 }
 
+// Reports: GoogleChrome/workbox#2599
 test("a page that crashes while a request is under way: another one sends it again with the same key, and the rest in order", { timeout: 120_000 }, async () => {
   const name = `outbox-crash-${crypto.randomUUID()}`;
   server.accepted.length = 0;

@@ -30,6 +30,7 @@ inPage("both queues ON: every line of the table", async (h) => {
   h.equal(await both(), [[], []], "then the initiator ends");
 });
 
+// Reports: dexie/Dexie.js#1815
 inPage("both queues OFF: no row stays", async (h) => {
   const broker = await h.openShop();
   const both = async () => [await h.rows(broker, "counter"), await h.rows(broker, "kitchen")];
@@ -236,6 +237,7 @@ inPage("END of ten thousand retained rows, archived and not, leaves nothing behi
   h.equal((await broker.archive().toArray()).length, 10_000);
 });
 
+// Reports: dexie/Dexie.js#1815
 inPage("bounds: the oldest retained rows of the queue go, by number and by age", async (h) => {
   h.state.now = 1_000_000;
   const broker = await h.open({ definitions: { queues: { jobs: { retention: { maxRows: 3 } } } }, clock: { now: () => h.state.now } });

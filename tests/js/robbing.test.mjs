@@ -77,6 +77,7 @@ const untilFree = `(h) => h.until(async () => {
   return held + leases === 0;
 }, "the end of lock and lease")`;
 
+// Reports: aermin/web-locks#46
 withPages("d26: a holder that shows no sign of life is robbed by another page: its signal aborts, its verbs and its commit are refused", 2, async ([left, right]) => {
   await held([left, right]);
   await right.step(besiege, { BEAT, LIFE });

@@ -60,6 +60,7 @@ const findEverything = async (h, _, name) => {
   h.equal(await finish(await openAt(2, name)), EVERYTHING);
 };
 
+// Reports: LegendApp/legend-state#640
 withPages("a newer build in a second tab takes over mid-transaction, and the older one stays out", 2, async ([older, newer]) => {
   const name = await older.step(openStocked);
   await older.step((h) => new Promise((holding) => {
@@ -79,6 +80,7 @@ withPages("a newer build in a second tab takes over mid-transaction, and the old
   }, name);
 });
 
+// Reports: Stirling-PDF#7416, microsoft/pxt#9324
 withPages("an upgrade that an old tab blocks fails for every caller, and succeeds once that tab is gone", 2, async ([older, newer]) => {
   const name = await older.step(openStocked);
   await older.step(async (h, _, name) => { await h.raw(name); }, name);
@@ -101,6 +103,7 @@ withPages("an upgrade that gets stuck is reported, and leaves the data intact wh
   await older.run(findEverything, name);
 });
 
+// Reports: microsoft/pxt#9324
 inPage("defining a hundred queues needs no upgrade", async (h) => {
   const broker = await h.open();
   const other = await h.raw(broker.name);

@@ -155,6 +155,7 @@ withWorker("a page queues messages offline and is closed; when the network is ba
   await worker.close();
 }, { only: "chromium" });
 
+// Reports: WICG/background-sync#83
 withWorker("a worker that is ended in the middle loses nothing and doubles nothing", ["module", "classic"], async ({ database, type, open }) => {
   await offer(database, type);
   const page = await open();

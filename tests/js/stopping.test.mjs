@@ -69,6 +69,7 @@ test("d35: an activation is disposed of as it is stopped", `async (h) => {
   await isOver();
 }`);
 
+// Reports: redux-offline/redux-offline#266
 inPage("b105: activation off is stored, and on may come from another broker", async (h) => {
   const first = await h.openShop();
   await first.alterQueue("kitchen", { activation: "off" });

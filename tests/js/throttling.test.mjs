@@ -101,6 +101,7 @@ withPages("d26: a page that is frozen lets go of its groups at once, and goes on
   assert.deepEqual(seen, [["while it slept"], ["TransactionClosed", "suspended"], true, ["1 DialogTimer 0"], []]);
 });
 
+// Reports: instantdb/instant#2853
 withPages("a page that freezes in the middle of its work holds up nobody", 2, async ([left, right]) => {
   const name = database();
   await left.step(open, name);

@@ -126,6 +126,7 @@ inPage("a send that finds DI only at commit is dropped and reported; the rest co
   h.equal(await h.stateOf(broker, counter), "DI");
 });
 
+// Reports: devashishdxt/rexie#36
 inPage("work may await whatever it likes: a fetch, a timer, another broker", async (h) => {
   const broker = await h.openShop();
   const other = await h.openShop();

@@ -1,6 +1,7 @@
 /** A real WebAssembly trap, as a panic or an exhausted memory causes it, at many points of a transaction. */
 import { inFreshPage } from "./fixtures/harness.mjs";
 
+// Reports: wasm-bindgen/wasm-bindgen#2412, wasm-bindgen/wasm-bindgen#600
 inFreshPage("a trap commits nothing by halves, settles every call and frees its locks", async (h) => {
   // (module (func (export "t") unreachable))
   const { t: trap } = new WebAssembly.Instance(new WebAssembly.Module(new Uint8Array(

@@ -103,6 +103,7 @@ withPages("a group has one reader over all pages, and others go on (D21, b44, b4
   assert.deepEqual(rest, ["arrivals are not blocked"]);
 });
 
+// Reports: powersync-ja/powersync-js#775
 withPages("a page that goes away lets go of its groups: the lock wakes the reader, and its work never happened", 3, async ([left, right, third]) => {
   const name = `tabs-${crypto.randomUUID()}`;
   for (const page of [left, right, third]) await page.step(open, name);

@@ -64,6 +64,7 @@ test("Rollup with browser: true and no asset plugin loses the file, and the erro
 });
 
 for (const version of [7, 8]) {
+  // Reports: vitejs/vite#8427
   test(`Vite ${version}: the dev server pre-bundles the package, and it runs`, async (t) => {
     const folder = await app("main.js");
     const { url } = await dev(t, folder, version);

@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { ANSWER, visit } from "./support/browser.mjs";
 import { project, run, start } from "./support/project.mjs";
 
+// Reports: vercel/next.js#29362
 test("Next.js app router: the server imports the package and renders, the client runs a conversation", async (t) => {
   const folder = await project("fixtures/app", "fixtures/next");
   await run(folder, "next build");

@@ -33,6 +33,7 @@ for (const [name, page, connect] of [
   ["./inline", "entry.html?inline", "none"],
   ["a worker", "workers.html?kind=dedicated&type=module", "self"],
 ]) {
+  // Reports: WebKit/WebKit#65601
   test(`CSP: ${name} runs with 'wasm-unsafe-eval', and asks for it otherwise`, async (t) => {
     assert.match((await see(t, page, `script-src 'self' 'wasm-unsafe-eval'; connect-src '${connect}'`)).text, new RegExp(ANSWER));
     assert.match((await see(t, page, "script-src 'self'")).text, /LoadFailed: .*Add 'wasm-unsafe-eval' to script-src/s);

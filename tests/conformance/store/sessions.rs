@@ -58,6 +58,7 @@ pub(super) async fn a_store_outside_the_scope_is_refused(bench: &Bench) {
     assert_eq!(get(&*store, QUEUES, 1_u32).await, None);
 }
 
+// Reports: devashishdxt/rexie#6
 pub(super) async fn an_abort_undoes_and_resolves(bench: &Bench) {
     let store = bench.connect().await;
     put(&*store, QUEUES, 1_u32, "old").await.expect("the put commits");

@@ -41,6 +41,7 @@ pub(super) async fn data_outlives_its_connection(bench: &Bench) {
     assert_eq!(get(&*store, QUEUES, 1_u32).await.as_deref(), Some("kept"));
 }
 
+// Reports: devashishdxt/idb#7, Alorel/rust-indexed-db#32
 pub(super) async fn an_early_return_writes_nothing(bench: &Bench) {
     let store = bench.connect().await;
     put(&*store, QUEUES, 1_u32, "old").await.expect("the put commits");
@@ -71,6 +72,7 @@ pub(super) async fn a_dropped_transaction_writes_nothing(bench: &Bench) {
     put(&*store, QUEUES, 3_u32, "after").await.expect("the store is free");
 }
 
+// Reports: dexie/Dexie.js#253
 pub(super) async fn a_foreign_await_is_an_error(bench: &Bench) {
     let store = bench.connect().await;
     let failed: Result<()> = transact(&*store, &[QUEUES], Mode::ReadWrite, async |tx| {

@@ -230,6 +230,7 @@ async fn d26_of_two_robbers_one_gets_it(shop: &Shop) {
 }
 
 /// Its context was frozen: its own call comes before it is told.
+// Reports: pubkey/broadcast-channel#385
 async fn d26_the_robbed_one_that_has_not_heard_is_refused(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let (other, pulse) = shop.another_tab_with_pulse().await;

@@ -12,6 +12,7 @@ mount! {
     d30_what_is_no_envelope_is_refused_by_name,
 }
 
+// Reports: RReverser/serde-wasm-bindgen#21
 async fn d30_what_is_no_envelope_is_refused_by_name(shop: &Shop) {
     let far = Far::begins(shop, 1);
     let message = || far.message(0, "Order", "soup");

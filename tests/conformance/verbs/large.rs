@@ -79,6 +79,7 @@ async fn a_rollback_leaves_large_bodies(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await.len(), 3);
 }
 
+// Reports: apache/pouchdb#8001
 async fn d02_receive_gives_64_mib_and_a_larger_row_alone(shop: &Shop) {
     let dialog = shop.order("m1").await;
     send(
@@ -113,6 +114,7 @@ async fn d02_receive_gives_64_mib_and_a_larger_row_alone(shop: &Shop) {
     );
 }
 
+// Reports: apache/pouchdb#8001
 async fn a_page_of_a_view_has_4_mib(shop: &Shop) {
     let dialog = shop.order("m1").await;
     send(shop, &dialog.initiator, &[("x", 1.5 * MIB); 8]).await;

@@ -49,6 +49,7 @@ async fn until_given_back(shop: &Shop) {
     }
 }
 
+// Reports: w3c/web-locks#49, whatwg/html#11445
 async fn d21_a_group_has_one_reader_without_locks(shop: &Shop) {
     let other = shop.another_tab().await;
     shop.order("m1").await;
@@ -64,6 +65,7 @@ async fn d21_a_group_has_one_reader_without_locks(shop: &Shop) {
     until_given_back(shop).await;
 }
 
+// Reports: firebase/firebase-js-sdk#5890
 async fn d26_a_lease_of_a_tab_that_died_ends(shop: &Shop) {
     shop.order("m1").await;
     let other = shop.another_tab().await;

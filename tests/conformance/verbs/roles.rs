@@ -115,6 +115,7 @@ async fn d34_the_wildcard_skips_what_a_named_route_transmits(shop: &Shop) {
     rivals.close_the_first(shop).await;
 }
 
+// Reports: WebKit/WebKit#364, garden-co/classic-jazz#3274
 async fn d26_a_wedged_transmitter_is_robbed(shop: &Shop) {
     let rivals = rivals(shop, "Elsewhere", "Elsewhere").await;
     rivals.wait(shop, 30_000.0).await;

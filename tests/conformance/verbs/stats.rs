@@ -165,6 +165,7 @@ async fn d36_the_oldest_ready_message_is_found_behind_old_turns(shop: &Shop) {
     assert_eq!(stats(&shop.broker).await.gauges.oldest_ready, Some(START + 20.0));
 }
 
+// Reports: dexie/Dexie.js#2225
 async fn d36_what_waits_for_its_transmission(shop: &Shop) {
     let gauges = async || {
         let gauges = stats(&shop.broker).await.gauges;

@@ -31,6 +31,7 @@ mount! {
     l19_a_retry_lasts_no_longer_when_the_clock_is_set_back,
 }
 
+// Reports: powersync-ja/powersync-kotlin#340, powersync-ja/powersync-js#31
 async fn b91_what_fails_is_tried_again_after_a_growing_wait(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     wire.always(Told::Each(retry("the server is away")));
@@ -105,6 +106,7 @@ async fn what_follows_a_failure_in_a_batch_waits_with_it(shop: &Shop) {
     assert_eq!(wire.calls(), [["Order 2 2", "Order 3 3"]]);
 }
 
+// Reports: GoogleChrome/workbox#384
 async fn transmit_does_not_wait(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     wire.always(Told::Each(retry("away")));
@@ -122,6 +124,7 @@ async fn transmit_does_not_wait(shop: &Shop) {
     assert_eq!(shop.broker.transmit().await.expect("it can be tried"), Transmitted::default());
 }
 
+// Reports: dexie/Dexie.js#2225
 async fn a_call_that_hangs_is_given_up_after_two_minutes(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     wire.next(Told::Hangs);
