@@ -39,7 +39,6 @@ async function printedBy(address, count) {
     if (value?.constructor !== Object) return String(value);
     return `{ ${Object.entries(value).map(([key, each]) => `${key}: ${show(each)}`).join(", ")} }`;
   };
-  globalThis.__WB_DISABLE_DEV_LOGS = true; // Workbox would add its own lines.
   const printed = [];
   const complete = new Promise((resolve) => {
     console.log = (...values) => {
