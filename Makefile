@@ -5,7 +5,7 @@ SHELL := /bin/bash
 MAKEFLAGS += --no-builtin-rules --no-print-directory
 .DELETE_ON_ERROR:
 .DEFAULT_GOAL := help
-.PHONY: help demo test build test-native test-browser test-js test-packaging publish-check site docs test-site torture simulate bench bench-growth lint size clean
+.PHONY: help demo test build test-native test-browser test-js test-faults test-packaging publish-check site docs test-site torture simulate bench bench-growth lint size clean
 
 CARGO_BIN := $(or $(CARGO_HOME),$(HOME)/.cargo)/bin
 export PATH := $(CARGO_BIN):$(PATH)
@@ -84,6 +84,11 @@ torture: build ## kill renderers and browsers under load, then audit: KILLS=200 
 	CARGO_PROFILE_DEV_DEBUG=0 cargo build --example audit --target $(WASM32)
 	wasm-bindgen --target web --no-typescript --out-dir target/audit $(TARGET)/$(WASM32)/debug/examples/audit.wasm
 	node --test-reporter=spec tests/js/torture/run.mjs $(or $(KILLS),200) $(or $(BROWSER),chromium firefox webkit)
+
+test-faults: build ## the fault matrix in BROWSER=chromium|firefox|webkit (SCENARIO=pattern and FAULT=text narrow it down)
+	$(if $(filter-out chromium firefox webkit,$(BROWSER)),$(error BROWSER is chromium, firefox or webkit))
+	@.ci/tools npm-js $(or $(BROWSER:firefox=firefox-alone),chromium)
+	BROWSER=$(BROWSER) node --test --test-reporter=spec tests/js/fault-matrix.test.mjs
 
 test-packaging: build ## the tarball in fresh projects (bundlers, workers, CSP) and the examples, in Chromium (FILES=name narrows it down)
 	@.ci/tools npm-js npm-packaging chromium wasm-target wasm-bindgen

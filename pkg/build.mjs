@@ -62,6 +62,7 @@ const results = await Promise.all(Object.entries(ENTRIES).map(([name, options]) 
   entryPoints: [`src/${name}.ts`],
   outfile: `dist/${name}.js`,
   bundle: true,
+  inject: ["src/timers.ts"],
   format: "esm",
   target: "es2022",
   minify: true,

@@ -132,6 +132,10 @@ impl Core {
                 }
                 Err(error) => {
                     self.forget_uncommitted();
+                    // It may have been committed: live views and waiting readers have to look.
+                    if error.code() == ErrorCode::StorageLost && !error.is_rolled_back() {
+                        self.announce(&self.anything_changed());
+                    }
                     if part.len() == 1 || error.is_storage() {
                         part.into_iter().for_each(|command| drop(command.answer.send(Err(error.clone().into()))));
                     } else {

@@ -23,6 +23,9 @@ use crate::siege::Sieges;
 /// A lock that is held. Dropping it lets go.
 pub type Guard = Box<dyn Any>;
 
+/// The [`Guard`] given when the locks refuse or don't answer. It excludes nobody: a group gets a lease instead, and a role does without.
+pub(crate) struct NoLock;
+
 /// Whom a context shares its database with.
 #[derive(Clone, Default)]
 pub enum Sharing {

@@ -215,9 +215,14 @@ impl Core {
         self.transmit_by();
         self.keep_transmitting();
         self.ask_for_roles();
+        self.tell(&self.anything_changed());
+    }
+
+    /// The notice for when nobody knows what has changed.
+    pub(crate) fn anything_changed(&self) -> Notice {
         let queues = self.catalog().queues.keys().cloned().collect();
         let (conversations, delayed, transmission, archive) = (true, true, true, true);
-        self.tell(&Notice { queues, conversations, delayed, transmission, archive, ..Notice::default() });
+        Notice { queues, conversations, delayed, transmission, archive, ..Notice::default() }
     }
 }
 

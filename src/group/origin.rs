@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use futures_channel::oneshot;
 
-use super::{Assumed, GroupLocks, Holders, Sharing};
+use super::{Assumed, GroupLocks, Holders, NoLock, Sharing};
 use crate::clock::Instant;
 use crate::erased::join_all;
 use crate::lease::{Holding, LIFE};
@@ -46,15 +46,16 @@ impl GroupLocks {
 
     async fn take(&self, group: &Rc<str>) -> Option<Holders> {
         let (mut guard, mut has_lease, number) = (None, false, self.next_number());
-        match (&self.sharing, &self.leases) {
-            (Sharing::Locks(origin), _) => guard = Some(origin.try_lock(group).await?),
-            (_, Some(leases)) => match leases.take(group, number).await {
+        if let Sharing::Locks(origin) = &self.sharing {
+            guard = Some(origin.try_lock(group).await?).filter(|guard| !guard.is::<NoLock>());
+        }
+        if let (None, Some(leases)) = (&guard, &self.leases) {
+            match leases.take(group, number).await {
                 Ok(None) => has_lease = true,
                 Ok(Some(_)) => return None,
                 // Where there is no room for a lease, receiving is what makes room: the commit keeps others out.
                 Err(_) => {}
-            },
-            _ => {}
+            }
         }
         // It begins now: the page may have slept meanwhile.
         Some(Holders { guard, has_lease, number, ..self.holding() })
@@ -97,14 +98,16 @@ impl GroupLocks {
 
     /// Waits for the lock of a group that another context holds. A lease is looked at now and then; mostly, who gives it back tells.
     pub(crate) async fn wait(&self, group: &Rc<str>, call: u64) {
-        match (&self.sharing, &self.leases) {
-            (Sharing::Locks(origin), _) => {
-                let guard = Some(origin.lock(group).await);
+        if let Sharing::Locks(origin) = &self.sharing {
+            let guard = origin.lock(group).await;
+            if !guard.is::<NoLock>() {
                 self.look_again(call);
-                self.got(group, call, Holders { guard, ..self.holding() });
+                return self.got(group, call, Holders { guard: Some(guard), ..self.holding() });
             }
-            (Sharing::Leases, Some(leases)) => leases.wait(group).await,
-            _ => std::future::pending().await,
+        }
+        match &self.leases {
+            Some(leases) => leases.wait(group).await,
+            None => std::future::pending().await,
         }
     }
 

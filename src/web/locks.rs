@@ -2,6 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
+use std::time::Duration;
 
 use futures_channel::oneshot;
 use futures_util::FutureExt;
@@ -11,9 +12,16 @@ use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::{JsFuture, spawn_local};
 use web_sys::AbortController;
 
+use super::timer::sleep;
 use crate::body::Value;
-use crate::group::{Guard, Locks};
+use crate::group::{Guard, Locks, NoLock};
 use crate::map::Map;
+use crate::waiting::first_of;
+
+/// How many seconds the browser may take over a request that waits for nobody.
+const PATIENCE: u32 = 10;
+/// How often a request that waits in line checks that the browser has not forgotten it.
+const CHECK: Duration = Duration::from_secs(45);
 
 #[wasm_bindgen]
 extern "C" {
@@ -81,8 +89,8 @@ impl WebLocks {
         manager.is_object().then(|| Self { manager: manager.unchecked_into(), prefix, releasing, on_lost })
     }
 
-    /// Asks for a lock with an option. Gives nothing when it is not to be had.
-    fn request(&self, name: &str, option: &str, value: &JsValue) -> oneshot::Receiver<Guard> {
+    /// Asks for a lock with an option. Gives `None` when somebody has it, and is cancelled when the browser refuses.
+    fn request(&self, name: &str, option: &str, value: &JsValue) -> oneshot::Receiver<Option<Guard>> {
         let (sender, receiver) = oneshot::channel();
         // A browser may refuse without a call back.
         let sender = Rc::new(Cell::new(Some(sender)));
@@ -95,6 +103,7 @@ impl WebLocks {
         let is_granted = Rc::clone(&was_granted);
         let granted = move |lock: JsValue| {
             if lock.is_null() {
+                let _ = answer.take().map(|answer| answer.send(None));
                 return JsValue::UNDEFINED;
             }
             is_granted.set(true);
@@ -110,7 +119,7 @@ impl WebLocks {
             if let Some(held) = held {
                 // If nobody waits any more, it is let go of right here.
                 let guard: Guard = Box::new(held);
-                let _ = answer.take().map(|answer| answer.send(guard));
+                let _ = answer.take().map(|answer| answer.send(Some(guard)));
             }
             until.into()
         };
@@ -133,6 +142,8 @@ impl WebLocks {
                     on_lost(&name);
                 }
             });
+        } else {
+            drop(sender.take());
         }
         receiver
     }
@@ -159,38 +170,65 @@ impl WebLocks {
     }
 }
 
+/// The browser's answer, or `otherwise` if none comes in time.
+fn in_time<T: 'static>(answer: LocalBoxFuture<'static, T>, otherwise: T) -> LocalBoxFuture<'static, T> {
+    let late = async {
+        // In steps: after a page has slept, one long timer could overtake the answer.
+        for _ in 0..PATIENCE / 2 {
+            sleep(Duration::from_secs(2)).await;
+        }
+        otherwise
+    };
+    first_of(vec![answer, late.boxed_local()]).boxed_local()
+}
+
+fn no_lock() -> Option<Guard> {
+    Some(Box::new(NoLock))
+}
+
 impl Locks for WebLocks {
     fn try_lock(&self, name: &str) -> LocalBoxFuture<'static, Option<Guard>> {
         let (locks, name) = (self.clone(), name.to_owned());
-        async move {
+        let answer = async move {
             // One that this context has just let go of would look held.
             while let Some(released) = locks.released(&name) {
                 let _ = released.await;
             }
-            locks.request(&name, "ifAvailable", &JsValue::TRUE).await.ok()
-        }
-        .boxed_local()
+            // Twice, because a lease does not keep out a context whose locks work.
+            for _ in 0..2 {
+                if let Ok(guard) = locks.request(&name, "ifAvailable", &JsValue::TRUE).await {
+                    return guard;
+                }
+            }
+            no_lock()
+        };
+        in_time(answer.boxed_local(), no_lock())
     }
 
     fn lock(&self, name: &str) -> LocalBoxFuture<'static, Guard> {
+        let (locks, name) = (self.clone(), name.to_owned());
         let controller = AbortController::new().ok();
         let signal = controller.as_ref().map_or(JsValue::UNDEFINED, |controller| controller.signal().into());
-        let granted = self.request(name, "signal", &signal);
+        let mut granted = self.request(&name, "signal", &signal).map(|guard| guard.ok().flatten()).fuse();
         let waiting = Waiting(controller);
         async move {
-            let guard = granted.await;
-            drop(waiting);
-            match guard {
-                Ok(guard) => guard,
-                // The browser refuses: whoever waits looks again by itself.
-                Err(_) => std::future::pending().await,
+            let _waiting = waiting;
+            loop {
+                let check = sleep(CHECK).map(|()| None).boxed_local();
+                if let Some(guard) = first_of(vec![(&mut granted).boxed_local(), check]).await {
+                    return guard;
+                }
+                // The request was refused, or may be lost.
+                if let Some(guard) = locks.try_lock(&name).await {
+                    return guard;
+                }
             }
         }
         .boxed_local()
     }
 
     fn steal(&self, name: &str) -> LocalBoxFuture<'static, Option<Guard>> {
-        self.request(name, "steal", &JsValue::TRUE).map(std::result::Result::ok).boxed_local()
+        in_time(self.request(name, "steal", &JsValue::TRUE).map(|guard| guard.ok().flatten()).boxed_local(), None)
     }
 
     fn on_lost(&self, lost: Rc<dyn Fn(&str)>) {
@@ -200,14 +238,14 @@ impl Locks for WebLocks {
     fn held(&self) -> LocalBoxFuture<'static, Vec<(String, String)>> {
         let (snapshot, prefix) = (self.manager.query(), self.prefix.clone());
         // A browser that does not tell: then nobody is said to hold anything.
-        async move {
+        let held = async move {
             match snapshot {
                 Ok(snapshot) => {
                     JsFuture::from(snapshot).await.map_or_else(|_| Vec::new(), |held| names(&held, &prefix))
                 }
                 Err(_) => Vec::new(),
             }
-        }
-        .boxed_local()
+        };
+        in_time(held.boxed_local(), Vec::new())
     }
 }

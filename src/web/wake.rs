@@ -8,6 +8,7 @@ use gloo_timers::callback::Timeout;
 use wasm_bindgen::prelude::*;
 use web_sys::{BroadcastChannel, MessageEvent};
 
+use super::close::close;
 use crate::notice::Notice;
 
 /// A commit is told at once. Those that follow within so many milliseconds are told together: a post costs as much as a write.
@@ -101,7 +102,7 @@ impl Drop for Wake {
         self.line.pause.take();
         if let Some(channel) = &self.line.channel {
             channel.set_onmessage(None);
-            channel.close();
+            close(channel);
         }
     }
 }

@@ -14,10 +14,12 @@ use super::error::{from_exception, is_over};
 use super::open::{Database, open};
 use super::request::Requests;
 use super::sys::{self, TransactionArguments};
-use super::transaction::Transactions;
+use super::transaction::{Running, Transactions};
+use super::watchdog::Watchdog;
 use super::{CloseReason, IndexedDbOptions};
 use crate::error::Result;
 use crate::map::Map;
+use crate::web::close::close;
 
 /// What has become of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,6 +38,7 @@ pub(super) struct Connection {
     database: Database,
     pub(super) requests: Rc<Requests>,
     pub(super) transactions: Rc<Transactions>,
+    pub(super) watchdog: Watchdog,
     /// Whether a commit has to be asked for from a success handler.
     pub(super) commits_late: bool,
     arguments: TransactionArguments,
@@ -67,7 +70,7 @@ impl Connection {
             let (fate, notify, database) = (Rc::clone(&fate), options.on_close.clone(), database.handle());
             move |event: IdbVersionChangeEvent| {
                 // At once, whatever the app does next: until then the other tab is blocked.
-                database.close();
+                close(&database);
                 let reason =
                     if event.new_version().is_none() { CloseReason::Deleted } else { CloseReason::UpgradedElsewhere };
                 if fate.replace(Fate::Closed) == Fate::Open
@@ -92,6 +95,7 @@ impl Connection {
             database,
             requests,
             transactions,
+            watchdog: Watchdog::default(),
             commits_late: sys::commits_late(),
             arguments: TransactionArguments::new(options.durability),
             scopes: RefCell::default(),
@@ -127,13 +131,27 @@ impl Connection {
         // Whoever waits for an answer rolls back when he hears that there is none.
         self.requests.lose();
         self.transactions.let_go();
-        self.database.close();
+        self.shut();
+    }
+
+    /// Rolls back a transaction that gets no answer, if that is still possible. The connection may be the cause, so the next one gets another.
+    pub(super) fn give_up(&self, running: &Rc<Running>) {
+        self.transactions.forget(running);
+        running.give_up();
+        self.requests.fail(running);
+        lose(&self.fate);
+        self.shut();
     }
 
     /// Running transactions finish.
     pub(super) fn close(&self) {
         self.fate.set(Fate::Closed);
-        self.database.close();
+        self.shut();
+    }
+
+    fn shut(&self) {
+        close(&self.database);
+        self.rest();
     }
 
     fn scope(&self, scope: &[StoreName]) -> Array {

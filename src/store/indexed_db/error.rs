@@ -75,7 +75,8 @@ pub(super) fn from_idb(error: idb::Error) -> Error {
 pub(super) fn exception_of(error: idb::Error) -> Option<JsValue> {
     use idb::Error as E;
     match error {
-        E::CountFailed(cause)
+        E::ClearFailed(cause)
+        | E::CountFailed(cause)
         | E::CursorContinueFailed(cause)
         | E::CursorValueNotFound(cause)
         | E::DeleteFailed(cause)
@@ -99,8 +100,18 @@ pub(super) fn exception_of(error: idb::Error) -> Option<JsValue> {
 pub(super) fn cause_of_abort(transaction: &IdbTransaction, committing: bool) -> Error {
     match transaction.error() {
         Some(exception) if !is_loss(&exception) => from_exception(exception.into()),
-        _ => lost(committing),
+        Some(_) => lost(committing),
+        // Only `abort()` leaves no error, and it works only while the transaction can be rolled back.
+        None => connection_lost(),
     }
+}
+
+/// What it means that a transaction gets no answer.
+pub(super) fn unanswered(committing: bool) -> Error {
+    if committing {
+        return outcome_unknown();
+    }
+    refused("TimeoutError", "IndexedDB has not answered for 30 s; a frozen tab may be blocking it")
 }
 
 /// What a lost connection means for a transaction.

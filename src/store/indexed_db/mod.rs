@@ -15,6 +15,7 @@ mod session;
 mod stall;
 mod sys;
 mod transaction;
+mod watchdog;
 
 use std::cell::{Cell, RefCell};
 use std::fmt;

@@ -17,6 +17,7 @@ use super::super::{ORDER_INDEX, ORDER_INDEX_PATH, StoreName, VERSION};
 use super::error::{exception_of, from_idb, from_opening, is_loss};
 use crate::body::Value;
 use crate::error::{Error, ErrorCode, Result};
+use crate::web::close::close;
 use crate::web::timer::sleep;
 
 /// How long an open may take.
@@ -47,7 +48,7 @@ impl Drop for Database {
     fn drop(&mut self) {
         self.0.set_onversionchange(None);
         self.0.set_onclose(None);
-        self.0.close();
+        close(&self.0);
     }
 }
 

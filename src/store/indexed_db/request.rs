@@ -94,6 +94,19 @@ impl Requests {
         });
     }
 
+    /// Answers the requests of a transaction with its failure.
+    pub(super) fn fail(&self, transaction: &Rc<Running>) {
+        for pending in self.pending.take() {
+            match transaction.failure().filter(|_| Rc::ptr_eq(&pending.transaction, transaction)) {
+                Some(error) => {
+                    pending.detach();
+                    pending.purpose.answer(Err(error));
+                }
+                None => self.pending.borrow_mut().push(pending),
+            }
+        }
+    }
+
     /// The connection is lost: no answer will come any more.
     pub(super) fn lose(&self) {
         for pending in self.pending.take() {
@@ -122,6 +135,7 @@ impl Pending {
     /// Hands on the answer, or returns what is still to come. Nobody takes the answer if the future was dropped.
     fn succeed(self) -> Option<Self> {
         let Self { request, transaction, purpose } = self;
+        transaction.silence.set(0);
         match purpose {
             Purpose::Result(answer) => drop(answer.send(request.result().map_err(from_exception))),
             Purpose::Walk { answer, values, left } => match step(&request, &values, left) {

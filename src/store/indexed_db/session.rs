@@ -45,6 +45,7 @@ impl IndexedDbSession {
                 (running, Some(outcome))
             }
         };
+        connection.watch(&running);
         Ok(Self {
             connection,
             running,
@@ -248,6 +249,7 @@ impl Session for IndexedDbSession {
 impl Drop for IndexedDbSession {
     /// Rolls back, unless the commit was asked for or the end is known.
     fn drop(&mut self) {
+        self.connection.unwatch(&self.running);
         self.connection.requests.forget(&self.running);
         if self.connection.transactions.forget(&self.running) && !self.running.is_committing() {
             self.running.abort();

@@ -7,7 +7,7 @@ use futures_channel::oneshot;
 use wasm_bindgen::prelude::*;
 use web_sys::{Event, IdbTransaction};
 
-use super::error::{cause_of_abort, lost};
+use super::error::{cause_of_abort, lost, unanswered};
 use crate::error::{Error, Result};
 
 /// What comes of a transaction.
@@ -27,6 +27,8 @@ pub(super) struct Running {
     transaction: IdbTransaction,
     /// Set once the commit was asked for: from then on a loss leaves its outcome unknown.
     committing: Cell<bool>,
+    /// Ticks of the watchdog since the last answer.
+    pub(super) silence: Cell<u32>,
     /// Why it can't commit, or did not.
     failure: RefCell<Option<Error>>,
     outcome: RefCell<Option<oneshot::Sender<Result<()>>>>,
@@ -96,7 +98,8 @@ fn take(running: &RefCell<Vec<Rc<Running>>>, is_it: impl Fn(&Rc<Running>) -> boo
 impl Running {
     /// A transaction that nobody follows.
     pub(super) fn new(transaction: IdbTransaction) -> Self {
-        Self { transaction, committing: Cell::new(false), failure: RefCell::default(), outcome: RefCell::default() }
+        let (committing, silence, failure, outcome) = Default::default();
+        Self { transaction, committing, silence, failure, outcome }
     }
 
     pub(super) fn transaction(&self) -> &IdbTransaction {
@@ -122,6 +125,12 @@ impl Running {
     pub(super) fn abort(&self) {
         // It throws if the transaction has finished.
         let _ = self.transaction.abort();
+    }
+
+    /// Ends it without waiting for IndexedDB.
+    pub(super) fn give_up(&self) {
+        self.abort();
+        self.finish(Err(unanswered(self.committing.get())));
     }
 
     pub(super) fn cause_of_abort(&self) -> Error {

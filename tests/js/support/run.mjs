@@ -17,11 +17,11 @@ const IN_WEBKIT = [
   "delayed-crash", "delayed-elsewhere", "docs", "docs-nats", "docs-recipes", "events", "kill-findings", "outbox", "pages", "service-worker",
   "activation", "arguments", "background-sync", "blobs", "bodies", "codec", "commit", "conversation", "corrupt", "custom-store", "definitions", "delayed", "delayed-far", "delayed-stores", "deliver", "encode", "enqueue", "failures", "http", "http-envelope", "http-route", "inline", "lifecycle", "move", "nats", "nats-server", "opening", "poison",
   "bug-reports", "clock-jumps", "eviction", "schemas", "trap",
-  "react", "receive", "replay", "retention", "retries", "robbing", "send", "services", "stats", "stopping", "testing", "timers", "transaction", "transmission", "two-brokers", "validators", "views", "waiting", "watch",
+  "react", "receive", "replay", "retention", "retries", "robbing", "send", "services", "stats", "stopping", "testing", "timers", "transaction", "transmission", "two-brokers", "unanswered", "validators", "views", "waiting", "watch",
 ].map((name) => `${name}.test.mjs`);
 
 /** Only there can a driver hide or freeze a page, or switch the colour scheme. Other libraries are compared there, too, and what needs no browser runs once. */
-const IN_CHROMIUM_ALONE = ["accessibility.test.mjs", "comparison.test.mjs", "shipped.test.mjs", "throttling.test.mjs"];
+const IN_CHROMIUM_ALONE = ["accessibility.test.mjs", "comparison.test.mjs", "fault-matrix.test.mjs", "shipped.test.mjs", "throttling.test.mjs"];
 
 /**
  * Files about groups and who holds them: they run again, in every browser, in pages without Web Locks, as on plain http. (The others hold no
@@ -58,7 +58,7 @@ async function suite(browser, files, packed, locks = "") {
   if (left.length > 0 && !locks) console.log(`not in ${browser}: ${left.join(", ")}`);
   const node = spawn(
     process.execPath,
-    ["--test", "--test-concurrency=2", "--test-timeout=300000", "--test-reporter=spec", "--test-reporter-destination=stdout", ...files.map((name) => join(folder, name))],
+    ["--test", "--test-concurrency=2", "--test-timeout=600000", "--test-reporter=spec", "--test-reporter-destination=stdout", ...files.map((name) => join(folder, name))],
     // Colours would hide the counts from the reading below.
     { cwd: ROOT, env: { ...process.env, TMPDIR: scratchRoot(), FORCE_COLOR: "0", BROWSER: browser, PACKED: packed, LOCKS: locks }, stdio: ["ignore", "pipe", "inherit"] },
   );

@@ -1,0 +1,40 @@
+/**
+ * Every call that each verb makes to IndexedDB, Web Locks, BroadcastChannel and timers fails in every way, once and for ever.
+ * See fixtures/faults. SCENARIO (a pattern) and FAULT (part of a case's label) narrow it down.
+ */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { SCENARIOS } from "./fixtures/faults/scenarios.mjs";
+import { browserName, inPage, newPage, newPrivatePage } from "./fixtures/harness.mjs";
+
+const names = Object.keys(SCENARIOS).filter((name) => new RegExp(process.env.SCENARIO ?? "").test(name));
+
+inPage("every method of a broker and of a transaction has a scenario", async (h, _, covered) => {
+  const broker = await h.open();
+  const methods = (object) => Object.getOwnPropertyNames(Object.getPrototypeOf(object)).filter((name) => name !== "constructor" && typeof object[name] === "function");
+  const all = [...methods(broker), ...await broker.transaction(methods), ...methods(broker.delayed).map((name) => `delayed.${name}`)];
+  const noVerbs = ["noticed", "closed", "watched", "detectLoss", "addEventListener"];
+  h.equal(all.filter((name) => !covered.includes(name) && !noVerbs.includes(name)).join(), "");
+}, { argument: Object.keys(SCENARIOS).map((name) => name.split(/[ ,]/)[0]) });
+
+test("whichever call fails, nothing is lost or repeated, the code is right and the broker works afterwards", async (context) => {
+  assert.ok(names.length > 0, "SCENARIO matches nothing");
+  // Thousands of cases open a database each, which is quicker in a private window.
+  const { page, close } = await (browserName === "chromium" ? newPrivatePage() : newPage());
+  const frames = (method, ...args) => page.evaluate(`import("/fixtures/faults/frames.mjs").then((frames) => frames.${method}(...${JSON.stringify(args)}))`);
+  await frames("start", names, process.env.FAULT ?? "");
+  let total = 0;
+  for (const name of names) {
+    await context.test(name, async (scenario) => {
+      let result;
+      while (!result) result = await frames("resultOf", name);
+      const { failure, calls, cases, struck } = result;
+      if (failure) assert.fail(failure);
+      assert.ok(calls > 0 && struck >= 0.9 * cases, `only ${struck} of ${cases} faults struck`);
+      scenario.diagnostic(`${calls} calls, ${struck} of ${cases} faults struck`);
+      total += struck;
+    });
+  }
+  context.diagnostic(`${total} cases`);
+  await close();
+});
