@@ -202,6 +202,9 @@ impl Audit {
             self.check_state(conversation, id, side);
             let until = side.retry.as_ref().and_then(|retry| retry.until);
             expected.due.extend(until.map(|until| Due::retry(id, until).key()));
+            // It is gone once its time has come, whether or not a route has acted on that.
+            let retry = OutgoingTurn::of(conversation, id.role).as_ref().and_then(Due::transmit).map(|due| due.key());
+            expected.due.extend(retry.filter(|key| self.due.contains(key)));
             for timer in &side.timers {
                 let is_new = expected.due.insert(Due::timer(id, timer).key());
                 let is_only = side.timers.iter().filter(|other| other.name == timer.name).count() == 1;

@@ -10,6 +10,7 @@
 //! | wait after a failure | of the side | side, since when |
 //! | a delayed message had to wait | 0 | since when |
 //! | an endpoint in state CD goes | of the conversation | conversation |
+//! | a transmission may be retried | of the side | |
 //!
 //! Each is named by exactly one record, of the store `conversations`, `seen` or `queues`, which knows the time and the stamp; but nobody names
 //! that of services, and that of a delayed message, which has the message's key in its own, is there until its time, whatever became of that.
@@ -22,6 +23,7 @@ use crate::conversation::{Conversation, Timer};
 use crate::ids::SideId;
 use crate::record::{self, Fields, Read, Unreadable, float};
 use crate::store::{Change, Key, StoreName};
+use crate::turn::OutgoingTurn;
 use crate::work::Work;
 
 /// What happens.
@@ -43,6 +45,8 @@ pub(crate) enum DueKind {
     PutBack,
     /// An endpoint in state CD has been shown for long enough.
     Closed,
+    /// A side may hand its messages to a transport again. Its turn stays until a context with the route does that.
+    Transmit,
 }
 
 /// The key of a due row.
@@ -72,6 +76,12 @@ impl Due {
         Some(Self { at, stamp: stamp?, kind: DueKind::Lifetime, number: conversation.number })
     }
 
+    /// The row of a turn that has to wait before it is transmitted.
+    pub(crate) fn transmit(turn: &OutgoingTurn) -> Option<Self> {
+        let waits = turn.is_far && turn.at > 0.0;
+        waits.then(|| Self { at: turn.at, stamp: 0, kind: DueKind::Transmit, number: turn.side.number() })
+    }
+
     pub(crate) fn key(&self) -> Key {
         let kind: u32 = match self.kind {
             DueKind::Timer => 0,
@@ -82,6 +92,7 @@ impl Due {
             DueKind::Delivery => 5,
             DueKind::PutBack => 6,
             DueKind::Closed => 7,
+            DueKind::Transmit => 8,
         };
         let mut parts = vec![self.at.into(), float(self.stamp).into(), kind.into(), float(self.number).into()];
         if let DueKind::Seen(id) = &self.kind {
@@ -105,6 +116,7 @@ impl Due {
                 5 => DueKind::Delivery,
                 6 => DueKind::PutBack,
                 7 => DueKind::Closed,
+                8 => DueKind::Transmit,
                 other => return Err(Unreadable::Format(other)),
             };
             Ok(Self { at, stamp, kind, number })
@@ -115,7 +127,7 @@ impl Due {
     /// The conversation that it is about.
     pub(crate) fn conversation(&self) -> Option<u64> {
         match self.kind {
-            DueKind::Timer | DueKind::Retry => Some(SideId::from_number(self.number).conversation),
+            DueKind::Timer | DueKind::Retry | DueKind::Transmit => Some(SideId::from_number(self.number).conversation),
             DueKind::Lifetime | DueKind::Closed => Some(self.number),
             DueKind::Seen(_) | DueKind::Retention | DueKind::Delivery | DueKind::PutBack => None,
         }

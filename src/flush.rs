@@ -1,8 +1,10 @@
 //! From changed records to writes: runs, turns, conversations, queues.
 
+use crate::body::Value;
 use crate::changes::Pending;
 use crate::columns::run_length;
 use crate::conversation::{Conversation, Side};
+use crate::due::Due;
 use crate::ids::{Role, SideId};
 use crate::lane::{self, Lane};
 use crate::map::Map;
@@ -201,6 +203,11 @@ impl Work<'_> {
             writes.extend(new.map(|turn| Change::Put(StoreName::Turns, turn.key(), turn.record())));
         }
         self.changes.writes.extend(writes);
+        let [old, new] = [&outgoing.0, &outgoing.1].map(|turn| turn.as_ref().and_then(Due::transmit));
+        if old != new {
+            old.iter().for_each(|due| self.drop_due(due));
+            new.iter().for_each(|due| self.put_due(due, Value::list(vec![Value::from(1u32)])));
+        }
         if turns.0 != turns.1 {
             for turn in [turns.0, turns.1].into_iter().flatten() {
                 self.change_queue(turn.queue, |queue| queue.turns += 1);

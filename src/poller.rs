@@ -239,7 +239,10 @@ async fn run(core: Weak<Core>) {
         };
         // What is committed from now on is told, and what was before is read.
         this.poller.next.set(None);
-        match this.poll().await {
+        let polled = this.poll().await;
+        // It may have been a transmission's retry, whose row another context took without its hint arriving here.
+        this.transmit_by();
+        match polled {
             Ok(polled) => {
                 pause = 0.0;
                 // A hidden page may sleep for a minute between two of them.

@@ -34,7 +34,6 @@ pub use envelope::{Acknowledgement, MessageEnvelope};
 pub(crate) use failing::{after_loss, fail_salvaged};
 pub(crate) use incoming::Deliver;
 pub(crate) use name::{find, key, name_of, read_side};
-pub(crate) use next::first_retry;
 pub(crate) use pick::Services;
 pub use read::{GivenBody, GivenEnvelope};
 pub(crate) use route::{Route, Transmission};

@@ -72,8 +72,6 @@ pub(crate) struct Picked {
     pub(crate) is_partial: bool,
     /// The search began again at the first service.
     pub(crate) has_wrapped: bool,
-    /// When the first conversation that waits for a time may go.
-    pub(crate) next: Option<Instant>,
     /// Nothing was picked, because these services have to be claimed first.
     pub(crate) unclaimed: Vec<Rc<str>>,
     /// Why a conversation was passed over, and which.
@@ -96,7 +94,6 @@ impl Pick {
         let mut picked = Picked::default();
         let services = self.services(work, &mut picked)?;
         let mut turns = self.turns(work, &services)?;
-        picked.next = turns.iter().map(|turn| turn.at).filter(|at| *at > work.now).reduce(f64::min);
         turns.retain(|turn| turn.at <= work.now);
         turns.truncate(self.sides);
         if let Some(claimed) = &self.claimed {

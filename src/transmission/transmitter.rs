@@ -1,4 +1,4 @@
-//! The transmitter of a route: one among the contexts that have the route. It hands over what waits, and sleeps until something may be tried again.
+//! The transmitter of a route: one among the contexts that have the route. It hands over what waits, and sleeps until a commit or the poller wakes it.
 
 use std::rc::{Rc, Weak};
 
@@ -28,8 +28,7 @@ use crate::work::Purpose;
 const SIDES: usize = 6;
 /// So long a call may take, in milliseconds of real time.
 const CALL: f64 = 120_000.0;
-/// The shortest sleep, and the longest, in milliseconds.
-const SHORTEST: f64 = 10.0;
+/// The longest sleep, in milliseconds.
 const LONGEST: f64 = 60_000.0;
 /// The first pause after the storage has failed; it doubles.
 const PAUSE: f64 = 1_000.0;
@@ -65,7 +64,8 @@ pub(super) async fn run(core: Weak<Core>, route: Rc<Route>) {
                 }
                 Err(error) => this.trouble(&mut failures, &error),
             },
-            Ok(next) => next.map_or(LONGEST, |at| at - now),
+            // A retry is a due row.
+            Ok(_) => LONGEST,
             Err(error) => this.trouble(&mut failures, &error),
         };
         // Nobody keeps a role without anything to do.
@@ -78,7 +78,7 @@ pub(super) async fn run(core: Weak<Core>, route: Rc<Route>) {
         if route.is_wanted.get() && failures == 0 {
             continue;
         }
-        let sleep = this.host.timer.sleep(wait.clamp(SHORTEST, LONGEST));
+        let sleep = this.host.timer.sleep(wait.min(LONGEST));
         drop(this);
         // Either way it looks.
         select(sleep, rung).await;
@@ -130,7 +130,7 @@ impl Core {
         let mut called = 0;
         let mut calls: FuturesUnordered<LocalBoxFuture<'static, Called>> = FuturesUnordered::new();
         let (mut under_way, mut settled): (Vec<SideId>, Vec<Settle>) = (Vec::new(), Vec::new());
-        let (mut mended, mut wraps, mut next) = (None, 0, f64::INFINITY);
+        let (mut mended, mut wraps) = (None, 0);
         loop {
             if route.claims.is_any_stale(&self.transmission.services(route)) {
                 route.role.leave();
@@ -141,7 +141,6 @@ impl Core {
             let free = most.saturating_sub(under_way.len());
             let pick = (may_go_on && free > 0).then(|| self.pick(route, &under_way, free));
             let picked = self.round(route, &mut settled, pick).await?;
-            next = picked.next.map_or(next, |at| next.min(at));
             wraps = if picked.handed.is_empty() { wraps + u32::from(picked.has_wrapped) } else { 0 };
             // Between two wraps every service has been looked at.
             let picks_again =
@@ -164,7 +163,6 @@ impl Core {
             if picks_again {
                 continue;
             }
-            let retry_at = std::mem::replace(&mut next, f64::INFINITY);
             wraps = 0;
             loop {
                 if calls.is_empty() {
@@ -178,9 +176,6 @@ impl Core {
                 }
                 let ask_again = if route.claims.is_any_denied() {
                     self.host.pulse.timer.sleep(ASK_AGAIN)
-                } else if retry_at.is_finite() && under_way.len() < most {
-                    // A slow call must not delay another conversation's retry.
-                    self.host.timer.sleep((retry_at - self.host.clock.now()).clamp(SHORTEST, LONGEST))
                 } else {
                     std::future::pending().boxed_local()
                 };

@@ -123,6 +123,10 @@ impl Poll {
                     0
                 }
                 (DueKind::PutBack, None) => 0,
+                (DueKind::Transmit, None) => {
+                    work.changes.notice.outgoing = true;
+                    0
+                }
                 (DueKind::Closed, None) => {
                     closed::expire(work, due)?;
                     0

@@ -232,6 +232,7 @@ async fn l15_a_retry_is_among_what_is_due(shop: &Shop) {
     wire.always(Told::Each(SendResult::Retry { after: Some(5_000.0), reason: "away".into() }));
     settle().await;
     assert_eq!(next().await, Some(shop.clock().now() + 5_000.0));
+    assert_eq!(shop.records_in(pocket_broker::store::StoreName::Due).await, 1);
     wire.calls();
     shop.clock().advance(5_000.0);
     assert_eq!(shop.broker.poll().await.expect("it can be done"), 0);
