@@ -31,6 +31,23 @@ withPages("a large write during unload is whole or absent, and does not block th
   });
 });
 
+// Reports: WebKit/WebKit#67039
+inPage("behind another connection's endless transaction a call fails in time, and does not happen later", async (h) => {
+  const broker = await h.openShop();
+  const store = (await h.raw(broker.name)).transaction("queues", "readwrite").objectStore("queues");
+  let stall = () => { store.count().onsuccess = () => stall(); };
+  stall();
+  const restore = h.patch(globalThis, "setTimeout", (original) => (work, ms) => original(work, ms / 100));
+  try {
+    await h.rejects(broker.enqueue("kitchen", "blocked"), { code: "StorageUnavailable" });
+  } finally {
+    restore();
+    stall = () => {};
+  }
+  await broker.enqueue("kitchen", "afterwards");
+  h.equal(h.bodies(await broker.receive("kitchen")), ["afterwards"]);
+});
+
 // Reports: learningequality/studio#2094
 inPage("deleting the database ends the poller and the readers, and nothing reopens it", async (h) => {
   const broker = await h.openShop();
