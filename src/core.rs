@@ -82,6 +82,8 @@ pub(crate) struct Core {
     pub(crate) leases: Option<Rc<Leases>>,
     /// Whether signs of life are given.
     pub(crate) is_beating: Cell<bool>,
+    /// Cancels the timer of the next one when the core is dropped.
+    pub(crate) next_beat: Cell<Option<futures_channel::oneshot::Sender<()>>>,
     pub(crate) bell: Bell,
     pub(crate) commits: GroupCommit,
     pub(crate) runs: Runs,
@@ -141,6 +143,7 @@ impl Core {
             locks: GroupLocks::new(host.sharing.clone(), leases.clone()),
             leases,
             is_beating: Cell::new(false),
+            next_beat: Cell::new(None),
             bell: Bell::default(),
             commits: GroupCommit::default(),
             runs: Runs::default(),

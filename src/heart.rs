@@ -2,7 +2,9 @@
 
 use std::rc::{Rc, Weak};
 
+use futures_channel::oneshot;
 use futures_util::FutureExt;
+use futures_util::future::select;
 
 use crate::core::Core;
 use crate::transaction::Loss;
@@ -35,8 +37,10 @@ async fn beat(core: Weak<Core>) {
             return;
         };
         let beat = this.host.pulse.timer.sleep(BEAT);
+        let (wanted, cancelled) = oneshot::channel();
+        this.next_beat.set(Some(wanted));
         drop(this);
-        beat.await;
+        select(beat, cancelled).await;
 
         let Some(this) = core.upgrade() else { return };
         let held = this.locks.held_since(leases.now() - BEAT);

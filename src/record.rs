@@ -135,9 +135,11 @@ impl Fields {
     }
 }
 
+/// A number beyond 2^53 is damage: counting on from it would repeat numbers, or overflow.
 fn whole(item: &Value) -> Read<u64> {
     item.number()
         .filter(|number| number.fract() == 0.0)
         .and_then(|number| number.to_u64())
+        .filter(|number| *number <= 1 << 53)
         .ok_or(Unreadable::Field("a whole number is missing"))
 }

@@ -241,6 +241,7 @@ export class ReaderPool implements Activation {
   #discard(unit: UnitOfWork): void {
     unit.rollback(undefined);
     this.#owner.open.delete(unit);
+    unit.release();
   }
 
   async #receive(unit: UnitOfWork, more: { timeout?: number; conversation?: string; top?: number }, signal: AbortSignal | undefined): Promise<Message[]> {

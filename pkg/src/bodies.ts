@@ -1,7 +1,7 @@
 // A body on its way in: cloned at the call, measured, and checked for what the store would refuse.
 import { AS_IS, ENCODED, packBlobs, WITH_BYTES } from "./blobs.js";
 import type { Core } from "./core.js";
-import { BrokerError } from "./errors.js";
+import { BrokerError, isOwn } from "./errors.js";
 import { SystemMessage } from "./messages.js";
 import { Surveyor, type Survey } from "./survey.js";
 import { cloneFailure, storeFailure } from "./uncloneable.js";
@@ -82,7 +82,7 @@ async function settleBlobs(core: Core, taken: Body, blobs: readonly Blob[], name
 
 /** The store's own refusal of a body says which part of it, where that can be told. */
 export function namePart(error: unknown, bodies: readonly Body[], name: (index: number) => string): unknown {
-  if (!(error instanceof BrokerError) || error.code !== "NotCloneable" || error.details["path"] !== undefined) return error;
+  if (!isOwn(error) || error.code !== "NotCloneable" || error.details["path"] !== undefined) return error;
   for (const [index, body] of bodies.entries()) {
     const better = storeFailure(body.value, name(index), error);
     if (better !== undefined) return better;

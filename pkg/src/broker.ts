@@ -18,6 +18,7 @@ import { brokerStats } from "./messages.js";
 import { REPORT, Reporter, type Report } from "./report.js";
 import { Routes, type GivenRoute } from "./routes.js";
 import type { CloseReason, Notice, RawBroker } from "./raw.js";
+import { release } from "./release.js";
 import { request } from "./request.js";
 import { SYNC, type SyncHook } from "./sync-hook.js";
 import { transact, type UnitOfWork } from "./transaction.js";
@@ -220,8 +221,8 @@ export class PocketBroker extends Target implements Broker {
     const core = this.#core;
     const { activations } = this.#owner;
     return {
-      next: () => core.raw.nextDue(),
-      poll: () => core.raw.poll(),
+      next: async () => core.raw.nextDue(),
+      poll: async () => core.raw.poll(),
       idle: () => Promise.all([...activations].map((activation) => activation.idle().catch(() => {}))),
       get isClosed() { return core.closed !== undefined; },
     };
@@ -265,6 +266,7 @@ export class PocketBroker extends Target implements Broker {
   #announce(): void {
     if (this.#announced) return;
     this.#announced = true;
+    release(this.#core.raw, () => openRaw(this.#core));
     fire(this, "close", { reason: this.#core.closed ?? "closed" });
   }
 

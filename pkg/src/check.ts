@@ -11,6 +11,14 @@ export function isWellFormed(value: string): boolean {
 
 /** What a value is, with its article: "a number", "null", "an instance of Map". */
 export function describe(value: unknown): string {
+  try {
+    return kindOf(value);
+  } catch {
+    return "an object that can't be read";
+  }
+}
+
+function kindOf(value: unknown): string {
   if (value === null || value === undefined) return String(value);
   if (Array.isArray(value)) return "an array";
   if (typeof value !== "object") return /^[aeiou]/.test(typeof value) ? `an ${typeof value}` : `a ${typeof value}`;
@@ -90,11 +98,25 @@ export function instant(value: unknown, argument: string): number {
 }
 
 export function abortSignal(value: unknown, argument = "signal"): AbortSignal {
-  const signal = value as Partial<AbortSignal> | null;
-  if (typeof signal !== "object" || typeof signal?.aborted !== "boolean" || typeof signal.addEventListener !== "function") {
+  try {
+    // The getter accepts a real signal of any realm and nothing else. An imitation could throw later, in the middle of a commit.
+    Reflect.get(AbortSignal.prototype, "aborted", value);
+  } catch {
     throw invalid(argument, `must be an AbortSignal, not ${describe(value)}`);
   }
-  return signal as AbortSignal;
+  return value as AbortSignal;
+}
+
+/** A sparse array can claim billions of items, and reading them would freeze the page. */
+const MOST_ITEMS = 1_000_000;
+
+/** A copy of the caller's array, with undefined for holes. It goes by index, because the array's own methods and iterator may do anything. */
+export function items(list: readonly unknown[], argument: string): unknown[] {
+  const { length } = list;
+  if (length > MOST_ITEMS) throw invalid(argument, `has ${length} items: pass at most ${MOST_ITEMS} in one call`);
+  const copy: unknown[] = [];
+  for (let index = 0; index < length; index++) copy.push(list[index]);
+  return copy;
 }
 
 /** An object of the caller's that is read by its own keys. */

@@ -4,6 +4,7 @@ import { fromRaw, isLoss } from "./errors.js";
 import type { Line } from "./line.js";
 import type { Receiving } from "./outgoing.js";
 import type { Batch, RawBroker, RawVerbs } from "./raw.js";
+import { release } from "./release.js";
 import { NOTHING } from "./validation.js";
 
 const decoding = new WeakMap<RawVerbs, Promise<unknown>>();
@@ -35,6 +36,8 @@ export function receiveAlone(codec: Codec, line: Line, target: RawBroker | Promi
         transaction.rollback();
         // A page that was frozen goes on when it is back.
         if (!isLoss(fromRaw(error))) throw error;
+      } finally {
+        release(transaction, nothing);
       }
     }
   };

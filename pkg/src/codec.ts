@@ -15,7 +15,7 @@ type Whose = { messageId?: string; conversationHandle?: string; group?: string }
 /** Called for a damaged body, which stays as it was stored unless this throws. */
 export type OnDamage = (error: BrokerError, batch: Batch) => void;
 
-export const isCodecError = (error: unknown): error is BrokerError => isBrokerError(error) && error.details["codec"] !== undefined;
+export const isCodecError = (error: unknown): error is BrokerError => isBrokerError(error) && error.details?.["codec"] !== undefined;
 
 export class Codec {
   readonly id: string;

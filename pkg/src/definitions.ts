@@ -1,5 +1,5 @@
 // The user's definitions, as the lists that the wasm side takes.
-import { amount, describe, flag, member, oneOf, options, plain, text, whole } from "./check.js";
+import { amount, describe, flag, items, member, oneOf, options, plain, text, whole } from "./check.js";
 import { invalid } from "./errors.js";
 import type { RawDefinitions, RawPriority, RawQueueOptions, RawService, RawServiceChange, RawValidation } from "./raw.js";
 import type { Consistent } from "./types/consistent.js";
@@ -84,7 +84,7 @@ function retentionOptions(value: unknown, path: string): { retention: boolean; m
 
 function contractNames(list: unknown, path: string): string[] {
   if (!Array.isArray(list)) throw invalid(path, `must be an array of contract names, not ${describe(list)}`);
-  return list.map((contract, index) => text(contract, `${path}[${index}]`));
+  return items(list, path).map((contract, index) => text(contract, `${path}[${index}]`));
 }
 
 /** What `alterService` takes. */

@@ -1,10 +1,11 @@
 // A store of the application's own, as the wasm side calls it: in plain values, and with everything checked that it gives.
+import { unlessAborted } from "./abort.js";
 import { AS_IS, ENCODED } from "./blobs.js";
 import { takeBody } from "./bodies.js";
-import { describe } from "./check.js";
+import { describe, items } from "./check.js";
 import { isCodecError, type Codec } from "./codec.js";
 import type { Core } from "./core.js";
-import { shown } from "./errors.js";
+import { safely, shown } from "./errors.js";
 import { delayedMessage } from "./messages.js";
 import type { RawBroker, RawDelayed, RawDelayedStore, RawFetched, RawGivenDelayed } from "./raw.js";
 import type { DelayedMessage, DelayedMessageStore, TransactionMode } from "./types/delayed.js";
@@ -54,23 +55,12 @@ export function functionsFor(store: DelayedMessageStore, name: string): Function
   return functions;
 }
 
-/** Aborts with either. */
-function either(one: AbortSignal, other: AbortSignal | undefined): AbortSignal {
-  if (other === undefined) return one;
-  const controller = new AbortController();
-  for (const signal of [one, other]) {
-    if (signal.aborted) controller.abort(signal.reason);
-    else signal.addEventListener("abort", () => { controller.abort(signal.reason); }, { once: true, signal: controller.signal });
-  }
-  return controller.signal;
-}
-
 function functionsOf(store: DelayedMessageStore, broker: Broker, opening: Opening): RawDelayedStore {
   // An encoded body goes there and back as it is. The property `codec` tells it from a plain one that somebody else has stored.
   const toStore = async (message: RawDelayed): Promise<DelayedMessage> => delayedMessage(message.packing !== ENCODED ? message
     : { ...message, packing: AS_IS, properties: [...message.properties, "codec", (await broker.opened()).codec?.id ?? ""] });
   const raw: RawDelayedStore = {
-    initialize: (endpointName, transactionMode, signal) => asked(signal, async () => { await unlessGivenUp(opening, async () => store.initialize(endpointName, transactionMode, either(signal, opening.signal))); }),
+    initialize: (endpointName, transactionMode, signal) => asked(signal, async () => { await unlessGivenUp(opening, signal, async (either) => store.initialize(endpointName, transactionMode, either)); }),
     store: (message, signal) => asked(signal, async () => yesOrNo(await store.store(await toStore(message), signal), true)),
     remove: (message, signal) => asked(signal, async () => yesOrNo(await store.remove(await toStore(message), signal))),
     incrementFailureCount: (message, nextAttempt, signal) =>
@@ -97,7 +87,7 @@ function functionsOf(store: DelayedMessageStore, broker: Broker, opening: Openin
   if (typeof setupInfrastructure === "function") {
     raw.setupInfrastructure = (endpointName, transactionMode, instanceId, signal) =>
       asked(signal, async () => {
-        await unlessGivenUp(opening, async () => setupInfrastructure.call(store, { endpointName, transactionMode: transactionMode as TransactionMode, instanceId, signal: either(signal, opening.signal) }));
+        await unlessGivenUp(opening, signal, async (either) => setupInfrastructure.call(store, { endpointName, transactionMode: transactionMode as TransactionMode, instanceId, signal: either }));
       });
   }
   if (typeof select === "function") {
@@ -106,7 +96,7 @@ function functionsOf(store: DelayedMessageStore, broker: Broker, opening: Openin
       const messages: unknown = await select.call(store, filter, signal);
       if (!Array.isArray(messages)) throw new TypeError(`it must resolve with an array of messages, not ${describe(messages)}`);
       const opened = await broker.opened();
-      return Promise.all(messages.map((message: DelayedMessage) => fromStore(message, opened)));
+      return Promise.all(items(messages, "messages").map((message) => fromStore(message as DelayedMessage, opened)));
     });
   }
   if (typeof count === "function") {
@@ -128,30 +118,21 @@ async function asked<T>(signal: AbortSignal, call: () => Promise<T>): Promise<T>
     return await call();
   } catch (cause) {
     // What the wasm side reads; nobody else sees it.
-    throw { message: shown(cause).message, unrecoverable: nameOf(cause) === "UnrecoverableError", cause };
+    throw { message: shown(cause).message, unrecoverable: safely(() => (cause as Error).name) === "UnrecoverableError", cause };
   }
 }
 
 /** Whoever opens the broker may give up: then nobody waits for the store, whatever it does with its signal. */
-async function unlessGivenUp(opening: Opening, call: () => Promise<void>): Promise<void> {
-  const { signal } = opening;
-  if (signal === undefined) return call();
-  signal.throwIfAborted();
-  let give = (): void => {};
-  const givenUp = new Promise<never>((_, reject) => { give = () => { reject(signal.reason as Error); }; });
-  signal.addEventListener("abort", give, { once: true });
+async function unlessGivenUp({ signal }: Opening, own: AbortSignal, call: (either: AbortSignal) => Promise<void>): Promise<void> {
+  signal?.throwIfAborted();
+  const either = new AbortController();
+  const abort = function (this: AbortSignal): void { either.abort(this.reason); };
+  own.addEventListener("abort", abort);
+  signal?.addEventListener("abort", abort);
   try {
-    await Promise.race([call(), givenUp]);
+    await unlessAborted(call(either.signal), either.signal);
   } finally {
-    signal.removeEventListener("abort", give);
-  }
-}
-
-function nameOf(thrown: unknown): unknown {
-  try {
-    return (thrown as { name?: unknown } | null | undefined)?.name;
-  } catch {
-    return undefined;
+    signal?.removeEventListener("abort", abort);
   }
 }
 

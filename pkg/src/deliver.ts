@@ -1,10 +1,10 @@
 // Envelopes from outside. Anything may be in them: each is read once, into an object of our own, and what throws meanwhile is what is wrong with it.
 import { takeIncoming, type Body } from "./bodies.js";
-import { describe, isWellFormed, options, plain, text } from "./check.js";
+import { describe, isWellFormed, items, options, plain, text } from "./check.js";
 import { isCodecError } from "./codec.js";
 import { openRaw, rethrowOf, type Core } from "./core.js";
 import { decodeBody, type EncodedBody } from "./encode.js";
-import { BrokerError, reading, shown } from "./errors.js";
+import { BrokerError, isOwn, reading, shown } from "./errors.js";
 import { SystemMessage } from "./messages.js";
 import type { RawDelivery, RawGivenEnvelope } from "./raw.js";
 import type { Acknowledgement, Delivery, MessageEnvelope } from "./types/transmission.js";
@@ -37,9 +37,9 @@ export async function deliver(core: Core, envelopes: unknown, context?: { from?:
 /** What is no array is one envelope, whatever it is. */
 function listed(envelopes: unknown): unknown[] {
   try {
-    // Array.from, because map leaves holes out.
-    if (Array.isArray(envelopes)) return Array.from(envelopes as unknown[]);
-  } catch {
+    if (Array.isArray(envelopes)) return items(envelopes, "envelopes");
+  } catch (error) {
+    if (isOwn(error)) throw error;
     // A proxy that answers nothing.
   }
   return [envelopes];
@@ -66,15 +66,18 @@ function readFields(envelope: unknown, fields: Record<string, unknown>): Encoded
   for (const name of FIELDS) {
     const value = own(name);
     if (typeof value === "string" && !isWellFormed(value)) throw new TypeError(`\`${name}\` holds a lone surrogate, half of a character`);
-    if (value !== undefined) fields[name] = name === "headers" ? copied(value) : value;
+    if (value !== undefined) fields[name] = name === "headers" ? copied(value) : inert(value);
   }
   if (fields["kind"] !== "message") return undefined;
   return { bodyEncoding: fields["bodyEncoding"], bodyType: fields["bodyType"], body: own("body") } as EncodedBody;
 }
 
+/** An empty array in place of any object: it is just as wrong for the field, and runs none of the sender's code when the wasm side looks at it. */
+const inert = (value: unknown): unknown => (Object(value) === value ? [] : value);
+
 /** Headers as an object of our own; the wasm side sees whether they are texts. */
 function copied(headers: unknown): unknown {
-  if (typeof headers !== "object" || headers === null) return headers;
+  if (typeof headers !== "object" || headers === null) return inert(headers);
   const given = plain(headers, "headers");
   return Object.fromEntries(Object.keys(given).map((name) => {
     const value = given[name];
@@ -117,7 +120,7 @@ async function readBody(core: Core, fields: Record<string, unknown>, encoded: En
 /** What is wrong with an envelope, by what reading it threw. */
 function problemOf(error: unknown): string {
   // The fields of the envelope are what decodeBody calls "encoded".
-  if (error instanceof BrokerError) return error.message.replaceAll("`encoded.", "`");
+  if (isOwn(error)) return error.message.replaceAll("`encoded.", "`");
   const { name, message } = shown(error);
   return name === undefined ? `reading it threw ${message}` : message;
 }

@@ -46,14 +46,30 @@ export class BrokerError extends Error {
  * right over realms and over two copies of the package.
  */
 export function isBrokerError(error: unknown, ...codes: BrokerErrorCode[]): error is BrokerError {
-  if (typeof error !== "object" || error === null) return false;
-  const { name, code } = error as Partial<BrokerError>;
-  return name === "BrokerError" && typeof code === "string" && (codes.length === 0 || codes.includes(code));
+  return safely(() => {
+    if (typeof error !== "object" || error === null) return false;
+    const { name, code } = error as Partial<BrokerError>;
+    return name === "BrokerError" && typeof code === "string" && (codes.length === 0 || codes.includes(code));
+  }) ?? false;
+}
+
+/** Looks at a value of the application's, on which even `instanceof` may throw. Gives undefined if it does. */
+export function safely<T>(look: () => T): T | undefined {
+  try {
+    return look();
+  } catch {
+    return undefined;
+  }
+}
+
+/** Whether this copy of the package made the error. */
+export function isOwn(error: unknown): error is BrokerError {
+  return isBrokerError(error) && safely(() => error instanceof BrokerError) === true;
 }
 
 /** Whether a transaction was rolled back because its page was put away or frozen, or its lock lost: nobody's failure, and it may be begun again. */
 export function isLoss(error: unknown): boolean {
-  return isBrokerError(error, "TransactionClosed") && ["suspended", "robbed"].includes(error.details["reason"]);
+  return isBrokerError(error, "TransactionClosed") && ["suspended", "robbed"].includes(error.details?.["reason"]);
 }
 
 /** An argument that the call can't take. `problem` continues the sentence that the argument's name begins. */
@@ -72,7 +88,8 @@ export function shown(thrown: unknown): { message: string; name?: string; code?:
   }
 }
 
-function withName(thrown: unknown): string {
+/** What was thrown, as `String` shows an Error. Never throws. */
+export function withName(thrown: unknown): string {
   const { name, message } = shown(thrown);
   return name === undefined ? message : `${name}: ${message}`;
 }
@@ -113,6 +130,6 @@ export function reading<T>(read: () => T): T {
 }
 
 function unreadable(error: unknown): BrokerError {
-  if (error instanceof BrokerError) return error;
+  if (isOwn(error)) return error;
   return new BrokerError("InvalidArgument", `The arguments can't be read: reading them threw ${withName(error)}.`, { cause: error });
 }

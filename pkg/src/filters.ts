@@ -1,4 +1,4 @@
-import { amount, flag, instant, oneOf, options, text, whole } from "./check.js";
+import { amount, describe, flag, instant, items, oneOf, options, text, whole } from "./check.js";
 import { invalid } from "./errors.js";
 import type { RawArchiveFilter, RawDelayedFilter, RawEndpointFilter, RawFailedFilter, RawFilter } from "./raw.js";
 import { conversationHandle } from "./refs.js";
@@ -6,9 +6,9 @@ import { conversationHandle } from "./refs.js";
 const STATES = ["SO", "SI", "CO", "DI", "DO", "ER", "CD"] as const;
 
 function statuses(value: unknown, argument: string): number[] {
-  const list: unknown[] = Array.isArray(value) ? value : [value];
+  const list: unknown[] = Array.isArray(value) ? items(value, argument) : [value];
   return list.map((status) => {
-    if (status !== 0 && status !== 1 && status !== 2 && status !== 3) throw invalid(argument, `must be 0, 1, 2 or 3, or an array of them, not ${String(status)}`);
+    if (status !== 0 && status !== 1 && status !== 2 && status !== 3) throw invalid(argument, `must be 0, 1, 2 or 3, or an array of them, not ${typeof status === "number" ? status : describe(status)}`);
     return status;
   });
 }

@@ -1,6 +1,6 @@
 // What an application gives to `activate`, and what it throws there.
 import { describe, isPlain } from "./check.js";
-import { invalid, isBrokerError } from "./errors.js";
+import { invalid, isBrokerError, safely } from "./errors.js";
 import { SystemMessage } from "./messages.js";
 import type { RawFailure } from "./raw.js";
 import type { Handler } from "./types/activation.js";
@@ -67,7 +67,7 @@ async function each(own: ReadonlyMap<string, (message: Message, tx: Transaction)
 export function failureOf(reason: unknown, message: Message, queue: string, endpoint: string): RawFailure {
   const { name, message: text, stack, after } = parts(reason);
   const kind = name === "UnrecoverableError" ? "unrecoverable" : name === "RetryLater" ? "later" : "ordinary";
-  const wait = kind === "later" ? waitOf(after) : undefined;
+  const wait = kind === "later" ? safely(() => waitOf(after)) : undefined;
   return {
     kind, name, message: text, messageId: message.messageId, queue, stack, endpoint,
     ...(wait !== undefined && { after: wait }),

@@ -1,7 +1,7 @@
 // The options of the HTTP entry, read once.
 import { describe, number, oneOf, options } from "./check.js";
+import { checked } from "./checked.js";
 import { invalid, shown } from "./errors.js";
-import { BrokerError, isBrokerError } from "./index.js";
 import type { HttpOptions, HttpTransportOptions } from "./types/http.js";
 
 const TIMEOUT = 30_000;
@@ -56,16 +56,6 @@ function requestSettings({ headers, timeout = TIMEOUT, fetch: own }: HttpOptions
     // The global one is looked up at each call, as any script of the page would do it.
     fetch: own ?? ((...call) => fetch(...call)),
   };
-}
-
-/** What check.ts throws is of the class that is in this entry's bundle; what leaves it is of the main entry's. */
-export function checked<T>(read: () => T): T {
-  try {
-    return read();
-  } catch (error) {
-    if (isBrokerError(error)) throw new BrokerError(error.code, error.message, { details: error.details, cause: error.cause });
-    throw new BrokerError("InvalidArgument", `The arguments can't be read: reading them threw ${String(error)}.`, { cause: error });
-  }
 }
 
 function readUrl(value: unknown, argument: string): string {

@@ -1,8 +1,9 @@
 // An outbox without services: requests as bodies of messages, and the handler that sends them.
 import { describe } from "./check.js";
+import { checked } from "./checked.js";
 import { drain, judge } from "./http-answer.js";
 import { exchange, limited, textOf, type Call } from "./http-call.js";
-import { checked, replayOptions, type RequestSettings } from "./http-options.js";
+import { replayOptions, type RequestSettings } from "./http-options.js";
 import { invalid } from "./errors.js";
 import { BrokerError, RetryLater, SystemMessage, UnrecoverableError } from "./index.js";
 import type { Handler } from "./types/activation.js";
@@ -24,13 +25,12 @@ const OF_THE_BROWSER = /^(sec-.*|user-agent|upgrade-insecure-requests)$/;
  * Errors: InvalidArgument.
  */
 export async function toStoredRequest(request: Request): Promise<StoredRequest> {
-  checked(() => {
+  const { url, method, headers } = checked(() => {
     if (Object.prototype.toString.call(request) !== "[object Request]") throw invalid("request", `must be a Request, not ${describe(request)}`);
     if (request.bodyUsed) throw invalid("request", "has had its body read already. Give `request.clone()` to whoever reads it first, to `fetch` say");
     if (!/^https?:/.test(request.url)) throw invalid("request", `must be of http or https, not of ${new URL(request.url).protocol.slice(0, -1)}`);
+    return { url: request.url, method: request.method, headers: Object.fromEntries([...request.headers].filter(([name]) => !OF_THE_BROWSER.test(name))) };
   });
-  const { url, method } = request;
-  const headers = Object.fromEntries([...request.headers].filter(([name]) => !OF_THE_BROWSER.test(name)));
   let bytes: ArrayBuffer;
   try {
     bytes = await request.clone().arrayBuffer();

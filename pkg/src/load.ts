@@ -1,6 +1,6 @@
 import * as generated from "../wasm/pocket_broker.js";
 import { describe, tagOf } from "./check.js";
-import { BrokerError, invalid } from "./errors.js";
+import { BrokerError, invalid, isOwn, safely, withName } from "./errors.js";
 import type { Glue } from "./raw.js";
 import type { WasmSource } from "./types/broker.js";
 
@@ -34,7 +34,7 @@ export async function init(wasm?: WasmSource): Promise<void> {
 
 /** The wasm side, loaded once however many ask; a failure is forgotten, so that the next call tries again. */
 export function load(source: WasmSource | undefined): Promise<Glue> {
-  if (source !== undefined && !isSource(source)) {
+  if (source !== undefined && !safely(() => isSource(source))) {
     return Promise.reject(invalid("wasm", `must be a URL, a Response or a promise of one, the bytes, or a WebAssembly.Module, not ${describe(source)}`));
   }
   return loading ??= start(source).catch((error: unknown) => {
@@ -66,7 +66,7 @@ async function start(source: WasmSource | undefined): Promise<Glue> {
     await glue.default({ module_or_path: module });
     return glue;
   } catch (cause) {
-    throw cause instanceof BrokerError ? cause : failed(from, String(cause).replace(/\.$/, ""), cause);
+    throw isOwn(cause) ? cause : failed(from, withName(cause).replace(/\.$/, ""), cause);
   }
 }
 
@@ -111,6 +111,6 @@ function failed(from: string, problem: string, cause?: unknown): BrokerError {
 function adviceFor(cause: unknown): string {
   if (typeof WebAssembly === "undefined") return "WebAssembly is turned off in this browser. Enable it for this site.";
   // Browsers report a policy violation as a CompileError too, so only the text tells it from a bad file.
-  if (/Content.Security.Policy|\bCSP\b/i.test(String(cause))) return ALLOW_IT;
-  return cause instanceof WebAssembly.CompileError || cause instanceof WebAssembly.LinkError ? REPLACE_IT : SERVE_IT;
+  if (/Content.Security.Policy|\bCSP\b/i.test(withName(cause))) return ALLOW_IT;
+  return safely(() => cause instanceof WebAssembly.CompileError || cause instanceof WebAssembly.LinkError) ? REPLACE_IT : SERVE_IT;
 }

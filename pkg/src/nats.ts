@@ -4,7 +4,9 @@
  * @packageDocumentation
  */
 import type { NatsConnection } from "@nats-io/nats-core";
-import { BrokerError } from "./index.js";
+import { describe } from "./check.js";
+import { checked } from "./checked.js";
+import { invalid, type BrokerError } from "./errors.js";
 import { asError, Desk, idOf } from "./nats-listen.js";
 import { isId, Names, type Queue } from "./nats-names.js";
 import { readOn } from "./nats-reader.js";
@@ -45,8 +47,8 @@ const HEADER = 256;
  * Errors: InvalidArgument.
  */
 export function natsTransport(options: NatsOptions): Transport {
-  const { connection, stream, prefix, onError } = checked(options);
-  const server = new Server(connection, new Names(stream, prefix));
+  const { connection, stream, prefix, onError } = checked(() => readOptions(options));
+  const server = checked(() => new Server(connection, new Names(stream, prefix)));
   const report = (error: Error): void => {
     try {
       onError?.(error);
@@ -110,7 +112,7 @@ function until<T>(signal: AbortSignal, work: Promise<T>): Promise<T> {
   });
 }
 
-function checked(options: NatsOptions): { connection: NatsOptions["connection"]; stream: string; prefix: string; onError: NatsOptions["onError"] } {
+function readOptions(options: NatsOptions): { connection: NatsOptions["connection"]; stream: string; prefix: string; onError: NatsOptions["onError"] } {
   if (typeof options !== "object" || options === null) throw wrong("options", "must be an object", options);
   const { connection, stream, subjectPrefix = "pocket-broker", onError, ...rest } = options;
   const unknown = Object.keys(rest)[0];
@@ -124,6 +126,6 @@ function checked(options: NatsOptions): { connection: NatsOptions["connection"];
 }
 
 function wrong(argument: string, problem: string, given: unknown): BrokerError {
-  const shown = given === undefined ? "" : `, not ${typeof given === "string" ? JSON.stringify(given) : String(given)}`;
-  return new BrokerError("InvalidArgument", `\`${argument}\` ${problem}${shown}.`, { details: { argument } });
+  const shown = given === undefined ? "" : `, not ${typeof given === "string" ? JSON.stringify(given) : describe(given)}`;
+  return invalid(argument, `${problem}${shown}`);
 }

@@ -1,6 +1,6 @@
 import { abortSignal, amount, describe, number, oneOf, options, text, whole } from "./check.js";
 import { PocketBroker } from "./broker.js";
-import { hookOf } from "./clock-hook.js";
+import { hookOf, type ClockHook } from "./clock-hook.js";
 import { Codec } from "./codec.js";
 import { functionsFor, lacking, misshapen } from "./delayed-store.js";
 import { BrokerError, invalid, isBrokerError, reading, rethrow } from "./errors.js";
@@ -8,6 +8,7 @@ import { swapInstanceId } from "./eviction.js";
 import { load } from "./load.js";
 import { unlessAborted } from "./abort.js";
 import type { CloseReason, Notice, RawBroker, RawOpenOptions } from "./raw.js";
+import { release } from "./release.js";
 import type { Broker, Clock, OpenOptions } from "./types/broker.js";
 import type { Definitions } from "./types/definitions.js";
 import type { DelayedDeliverySettings, DelayedMessageStore } from "./types/delayed.js";
@@ -46,7 +47,7 @@ export async function openBroker(name: string, openOptions?: OpenOptions): Promi
   });
   signal?.throwIfAborted();
   const { store: custom, ...settings } = given;
-  const store = custom === undefined ? undefined : functionsFor(custom, name);
+  const store = custom === undefined ? undefined : reading(() => functionsFor(custom, name));
   if (custom !== undefined && store === undefined) {
     throw invalid("delayedDelivery.store", "serves a broker of another name already: make a store for each");
   }
@@ -68,7 +69,7 @@ export async function openBroker(name: string, openOptions?: OpenOptions): Promi
   broker = new PocketBroker(name, raw, maxMessageBytes, codec);
   if (storage !== "memory") broker.detectLoss(lastInstanceId);
   if (closed !== undefined) broker.closed(closed);
-  hookOf(clock?.of ?? {})?.watch(broker.watched());
+  clock?.hook?.watch(broker.watched());
   try {
     if (definitions !== undefined) await unlessAborted(broker.define(definitions), signal);
     if (delayed.errorQueue !== DEFAULTS.errorQueue) await unlessAborted(checkErrorQueue(broker, delayed.errorQueue), signal);
@@ -161,10 +162,11 @@ type ClockFunctions = Pick<RawOpenOptions, "now" | "sleep">;
 const clocks = new WeakMap<Clock, ClockFunctions>();
 
 /** The clock as functions; the same ones for the same clock, since brokers that share a connection must agree on it. */
-function readClock(value: unknown, argument: string): { of: Clock; functions: ClockFunctions } {
+function readClock(value: unknown, argument: string): { hook: ClockHook | undefined; functions: ClockFunctions } {
   const clock = value as Partial<Clock> | null;
   if (typeof clock !== "object" || typeof clock?.now !== "function") throw invalid(argument, `must be an object with a method now(), not ${describe(value)}`);
-  const sleep = hookOf(clock)?.sleep ?? clock.sleep;
+  const hook = hookOf(clock);
+  const sleep = hook?.sleep ?? clock.sleep;
   if (sleep !== undefined && typeof sleep !== "function") throw invalid(`${argument}.sleep`, `must be a function of milliseconds and an AbortSignal, not ${describe(sleep)}`);
   let functions = clocks.get(clock as Clock);
   if (functions === undefined) {
@@ -173,9 +175,11 @@ function readClock(value: unknown, argument: string): { of: Clock; functions: Cl
     if (sleep !== undefined) functions.sleep = async (ms, signal) => { await undefined; await sleep.call(clock, ms, signal); };
     clocks.set(clock as Clock, functions);
   }
-  return { of: clock as Clock, functions };
+  return { hook, functions };
 }
 
-function closeQuietly(open: Pick<RawBroker, "close"> | Broker): void {
+function closeQuietly(open: RawBroker | Broker): void {
   open.close().catch(() => {});
+  // No Broker was made of it, so nothing but a delayed store can still call it.
+  if ("free" in open) release(open, () => {});
 }

@@ -1,5 +1,5 @@
 // The arguments of the verbs, read once at the call.
-import { abortSignal, amount, describe, flag, instant, isWellFormed, number, options, plain, text, whole } from "./check.js";
+import { abortSignal, amount, describe, flag, instant, isWellFormed, items, number, options, plain, text, whole } from "./check.js";
 import { BrokerError, invalid } from "./errors.js";
 import type { Headers, RawBeginDialog, RawEnd, RawEnqueue, RawReceive, RawWhen } from "./raw.js";
 import { conversationHandle } from "./refs.js";
@@ -69,8 +69,7 @@ export interface Outgoing { messageType: string; body: unknown; headers: Headers
 
 export function outgoing(value: unknown): Outgoing[] {
   if (!Array.isArray(value)) throw invalid("messages", `must be an array of { messageType, body, headers }, not ${describe(value)}`);
-  // Array.from, because map leaves holes out.
-  return Array.from(value as unknown[], (message, index) => usual(message) ?? one(message, `messages[${index}]`));
+  return items(value, "messages").map((message, index) => usual(message) ?? one(message, `messages[${index}]`));
 }
 
 function one(message: unknown, name: string): Outgoing {

@@ -167,6 +167,7 @@ export interface RawError { code: BrokerErrorCode | "Aborted"; message: string; 
 
 /** The verbs, of the broker and of a transaction alike. */
 export interface RawVerbs {
+  free(): void;
   beginDialog(options: RawBeginDialog): Promise<RawConversation>;
   /** Gives 16 bytes of id a message, as `sendMany` does. */
   send(handles: string[], messageType: string, body: unknown, packing: number, size: number, headers: Headers | undefined, when: RawWhen | undefined, signal: AbortSignal | undefined): Promise<Uint8Array>;

@@ -1,7 +1,7 @@
 // Routes: where messages for far services go, as the wasm side calls it, in plain values; and what comes from there.
 import { takeIncoming } from "./bodies.js";
 import { unpack } from "./blobs.js";
-import { describe, options, text, whole } from "./check.js";
+import { describe, items, options, text, whole } from "./check.js";
 import { isCodecError } from "./codec.js";
 import { openRaw, reasonOf, type Core } from "./core.js";
 import { encodeBody } from "./encode.js";
@@ -38,6 +38,7 @@ export class Routes {
 
   async add(given: Route): Promise<GivenRoute> {
     const { service, transport, batch } = reading(() => readRoute(given));
+    const listens = reading(() => counts(transport));
     const raw = openRaw(this.#core);
     let number: number;
     try {
@@ -45,7 +46,7 @@ export class Routes {
     } catch (error) {
       throw reasonOf(this.#core, error);
     }
-    this.#listen(transport, { name: service, number });
+    if (listens) this.#listen(transport, { name: service, number });
     let removed: Promise<void> | undefined;
     const remove = (): Promise<void> => removed ??= this.#remove(transport, number);
     return { remove, [asyncDispose]: remove };
@@ -80,7 +81,6 @@ export class Routes {
   }
 
   #listen(transport: Transport, route: { name: string; number: number }): void {
-    if (typeof transport.listen !== "function") return;
     const known = this.#listening.get(transport);
     if (known !== undefined) {
       known.routes.push(route);
@@ -168,8 +168,7 @@ async function send(transport: Transport, core: Core, raws: readonly RawEnvelope
   const results = envelopes.length === 0 ? [] : await transport.send(envelopes, { signal });
   if (!Array.isArray(results)) throw new TypeError(`The transport must resolve with an array of results, not ${describe(results)}`);
   const read: RawSendResult[] = [];
-  // Array.from, because map leaves holes out.
-  for (const result of Array.from(results as unknown[]).slice(0, envelopes.length)) read.push(await readResult(core, result, counts(transport)));
+  for (const result of items(results, "results").slice(0, envelopes.length)) read.push(await readResult(core, result, counts(transport)));
   if (unfit !== undefined && read.length === envelopes.length) {
     read.push(unfit);
     if (unfit.status === "refused" && read.length < raws.length) read.push({ status: "retry", after: 0, reason: "It goes with the next call." });

@@ -1,4 +1,5 @@
 // Asking the browser for `sync` events.
+import { safely } from "./errors.js";
 import { syncHookOf } from "./sync-hook.js";
 import type { Broker, BrokerEvents } from "./types/broker.js";
 
@@ -13,7 +14,8 @@ const PAUSE = 1_000;
  * for already changes nothing, but costs a message to the browser's own process; not to ask, because something was asked for, might be wrong: that event may be over.
  */
 export class BackgroundSync {
-  readonly #registration: object;
+  /** Nothing can be asked for before a worker is active: these will be. */
+  readonly #workers: Partial<EventTarget>[];
   readonly #manager: SyncManager;
   readonly #broker: Broker;
   readonly #tag: string;
@@ -40,15 +42,16 @@ export class BackgroundSync {
   readonly #closed = (): void => this.end();
 
   constructor(registration: object, manager: SyncManager, broker: Broker, tag: string, queues: ReadonlySet<string>) {
-    this.#registration = registration;
+    const { installing, waiting } = registration as { installing?: Partial<EventTarget> | null; waiting?: Partial<EventTarget> | null };
+    this.#workers = [installing, waiting].filter((worker) => worker !== null && worker !== undefined);
     this.#manager = manager;
     this.#broker = broker;
     this.#tag = tag;
     this.#queues = queues;
+    for (const worker of this.#workers) worker.addEventListener?.("statechange", this.#wake);
     broker.addEventListener("changed", this.#heard);
     broker.addEventListener("close", this.#closed);
     globalThis.document?.addEventListener("visibilitychange", this.#hidden);
-    for (const worker of this.#workers()) worker.addEventListener?.("statechange", this.#wake);
     this.#want();
   }
 
@@ -58,13 +61,7 @@ export class BackgroundSync {
     this.#broker.removeEventListener("changed", this.#heard as (event: Event) => void);
     this.#broker.removeEventListener("close", this.#closed);
     globalThis.document?.removeEventListener("visibilitychange", this.#hidden);
-    for (const worker of this.#workers()) worker.removeEventListener?.("statechange", this.#wake);
-  }
-
-  /** Nothing can be asked for before a worker is active: these will be. */
-  #workers(): Partial<EventTarget>[] {
-    const { installing, waiting } = this.#registration as { installing?: Partial<EventTarget> | null; waiting?: Partial<EventTarget> | null };
-    return [installing, waiting].filter((worker) => worker !== null && worker !== undefined);
+    for (const worker of this.#workers) worker.removeEventListener?.("statechange", this.#wake);
   }
 
   #want(): void {
@@ -103,7 +100,7 @@ export class BackgroundSync {
       this.#hasFailed = false;
     } catch (error) {
       // Not allowed, or no worker is active yet: open pages do the work. The next commit asks again.
-      const { name } = error as { name?: unknown };
+      const name = safely(() => (error as Error).name);
       if (name === "NotAllowedError" || name === "InvalidStateError" || this.#hasFailed || this.#isOver) return;
       this.#hasFailed = true;
       syncHookOf(this.#broker)?.warn("transmission", error);

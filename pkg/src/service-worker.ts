@@ -3,9 +3,9 @@
  *
  * @packageDocumentation
  */
-import { describe, options as read, plain, text } from "./check.js";
+import { describe, items, options as read, plain, text } from "./check.js";
 import { invalid } from "./errors.js";
-import { checked } from "./http-options.js";
+import { checked } from "./checked.js";
 import { BackgroundSync, type SyncManager } from "./service-worker-register.js";
 import { SyncAttempts, type SyncEvent } from "./service-worker-sync.js";
 import type { Handler } from "./types/activation.js";
@@ -64,9 +64,9 @@ export function registerBackgroundSync<D extends Definitions = any>(
     if (typeof (broker as Partial<Broker> | null | undefined)?.stats !== "function") throw invalid("broker", `must be an open broker, not ${describe(broker)}`);
     return read(options, "options", { tag: text, queues: readNames });
   });
-  const manager = (registration as { sync?: SyncManager }).sync;
+  const manager = checked(() => (registration as { sync?: SyncManager }).sync);
   if (manager === undefined) return () => {};
-  const asking = new BackgroundSync(registration, manager, broker, tag, new Set(queues));
+  const asking = checked(() => new BackgroundSync(registration, manager, broker, tag, new Set(queues)));
   return () => asking.end();
 }
 
@@ -81,5 +81,5 @@ function readHandlers(value: unknown, argument: string): ReadonlyMap<string, Han
 
 function readNames(value: unknown, argument: string): string[] {
   if (!Array.isArray(value)) throw invalid(argument, `must be an array of names of queues, not ${describe(value)}`);
-  return Array.from(value as unknown[], (name, index) => text(name, `${argument}[${index}]`));
+  return items(value, argument).map((name, index) => text(name, `${argument}[${index}]`));
 }

@@ -3,6 +3,8 @@
  *
  * @packageDocumentation
  */
+import { abortSignal, describe, instant, number } from "./check.js";
+import { checked } from "./checked.js";
 import { withHook, type Watched } from "./clock-hook.js";
 import { BrokerError } from "./index.js";
 import type { Clock } from "./types/broker.js";
@@ -29,7 +31,7 @@ interface Sleeper { readonly at: number; wake(): void }
  * @param start What it shows first: a Date, or epoch milliseconds. Default: the present.
  */
 export function testClock(start: Date | number = Date.now()): TestClock {
-  let now = typeof start === "number" || Object.prototype.toString.call(start) === "[object Date]" ? Number(start) : NaN;
+  let now = checked(() => instant(start, "start"));
   if (!(Math.abs(now) <= LATEST)) throw refused("start", "a Date or epoch milliseconds", start);
   const brokers = new Set<Watched>();
   const own = new Set<Sleeper>();
@@ -38,6 +40,7 @@ export function testClock(start: Date | number = Date.now()): TestClock {
   let last: Promise<unknown> = Promise.resolve();
 
   const sleepIn = (sleepers: Set<Sleeper>) => (ms: number, signal?: AbortSignal): Promise<void> => new Promise((resolve, reject) => {
+    checked(() => [number(ms, "ms"), signal === undefined || abortSignal(signal)]);
     if (signal?.aborted) {
       reject(signal.reason as Error);
       return;
@@ -129,5 +132,5 @@ function turn(): Promise<void> {
 }
 
 function refused(argument: string, wanted: string, given: unknown): BrokerError {
-  return new BrokerError("InvalidArgument", `\`${argument}\` must be ${wanted}, not ${String(given)}.`, { details: { argument } });
+  return new BrokerError("InvalidArgument", `\`${argument}\` must be ${wanted}, not ${typeof given === "number" ? given : describe(given)}.`, { details: { argument } });
 }

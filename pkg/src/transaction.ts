@@ -4,6 +4,7 @@ import { openRaw, reasonOf, rethrowOf, type Core } from "./core.js";
 import { BrokerError, fromRaw, invalid, isBrokerError, reading } from "./errors.js";
 import { Line } from "./line.js";
 import type { RawFailure, RawRecoverability, RawRecovered, RawTransaction, RawVerbs } from "./raw.js";
+import { release } from "./release.js";
 import { TransactionFacade } from "./transaction-facade.js";
 import type { Transaction } from "./types/broker.js";
 import { VerbCalls } from "./verbs.js";
@@ -72,6 +73,9 @@ export class UnitOfWork {
     throw this.#closed ?? new BrokerError("TransactionClosed", `This transaction is over (${this.#state}): its verbs work only until its work settles. Begin another with broker.transaction.`,
       { retryable: true, details: { state: this.#state } });
   }
+
+  /** Frees its wasm memory, once it is over. */
+  release(): void { release(this.#raw, () => this.#openRaw()); }
 
   /** Rolls back from outside. Does nothing once the commit is on its way. */
   stop(reason: unknown, closed?: BrokerError): void {
@@ -151,5 +155,6 @@ export async function transact<T>(core: Core, open: Set<UnitOfWork>, work: (tx: 
   } finally {
     signal?.removeEventListener("abort", abort);
     open.delete(unit);
+    unit.release();
   }
 }

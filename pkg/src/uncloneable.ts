@@ -1,6 +1,6 @@
 // Why a body can't be stored: which part of it, and what to send instead.
 import { describe, isPlain, tagOf } from "./check.js";
-import { BrokerError } from "./errors.js";
+import { BrokerError, safely, withName } from "./errors.js";
 import { REFUSED } from "./survey.js";
 import { inside, pathOf, places, root, type Place } from "./walk.js";
 
@@ -22,6 +22,10 @@ interface Fault { readonly place: Place; readonly problem: string; readonly advi
 
 /** What `structuredClone(body)` threw, as the error that names the part. */
 export function cloneFailure(body: unknown, name: string, thrown: unknown): BrokerError {
+  return safely(() => explained(body, name, thrown)) ?? refusal(unreadable(root(body, name), thrown), thrown);
+}
+
+function explained(body: unknown, name: string, thrown: unknown): BrokerError {
   const thrownName = (thrown as { name?: unknown } | null)?.name;
   if (thrownName === "RangeError" || thrownName === "InternalError" || (thrownName === "DataCloneError" && /out of memory/i.test(String(thrown)))) {
     const { depth, fault } = measure(body, name);
@@ -166,5 +170,5 @@ function measure(body: unknown, name: string): { depth: number; fault?: Fault } 
 }
 
 function unreadable(place: Place, cause: unknown): Fault {
-  return { place: throwing(place), problem: `can't be read: reading it threw ${String(cause)}`, kind: "getter", advice: "copy its values first", cause };
+  return { place: throwing(place), problem: `can't be read: reading it threw ${withName(cause)}`, kind: "getter", advice: "copy its values first", cause };
 }

@@ -2,7 +2,7 @@
 import type { Body } from "./bodies.js";
 import { describe } from "./check.js";
 import type { Core } from "./core.js";
-import { BrokerError, rethrow } from "./errors.js";
+import { BrokerError, rethrow, withName } from "./errors.js";
 import { jsonProblem } from "./json.js";
 import type { RawDefinitions, RawValidation } from "./raw.js";
 import type { StandardSchemaV1 } from "./types/definitions.js";
@@ -100,7 +100,7 @@ function check(schema: StandardSchemaV1, whose: Whose, body: unknown, name: stri
   try {
     result = schema["~standard"].validate(body);
   } catch (cause) {
-    throw failed(whose, `could not check \`${name}\`: its validator threw ${String(cause)}`, {}, cause);
+    throw failed(whose, `could not check \`${name}\`: its validator threw ${withName(cause)}`, {}, cause);
   }
   if (typeof result?.then === "function") {
     (result as Promise<unknown>).then(undefined, () => {}); // its outcome is nobody's any more

@@ -1,4 +1,4 @@
-import { describe, text } from "./check.js";
+import { describe, items, text } from "./check.js";
 import { namePart, takeBodies, takeBody, type Body } from "./bodies.js";
 import { unpack } from "./blobs.js";
 import { receiveAlone, receiveIn } from "./codec-receive.js";
@@ -50,7 +50,7 @@ export class VerbCalls implements Verbs {
   send(to: ConversationRef | readonly ConversationRef[], messageType: string, body?: unknown, options?: SendOptions): Promise<MessageId | MessageId[]> {
     try {
       const several = Array.isArray(to);
-      const handles = several ? to.map((ref, index) => conversationHandle(ref, `to[${index}]`)) : [conversationHandle(to, "to")];
+      const handles = several ? items(to, "to").map((ref, index) => conversationHandle(ref, `to[${index}]`)) : [conversationHandle(to, "to")];
       text(messageType, "messageType");
       const { headers, signal, when } = sendOptions(options);
       if (signal?.aborted) return Promise.reject(signal.reason);
@@ -98,8 +98,7 @@ export class VerbCalls implements Verbs {
   enqueueMany(queue: string, bodies: readonly unknown[], options?: Omit<EnqueueOptions, "dedupeId">): Promise<MessageId[]> {
     return this.#call(() => {
       if (!Array.isArray(bodies)) throw invalid("bodies", `must be an array of bodies, not ${describe(bodies)}`);
-      // Array.from, because a hole is no body, too.
-      return this.#enqueue(queue, Array.from(bodies as unknown[]), (index) => `bodies[${index}]`, enqueueOptions(options, true)).then(idTexts);
+      return this.#enqueue(queue, items(bodies, "bodies"), (index) => `bodies[${index}]`, enqueueOptions(options, true)).then(idTexts);
     });
   }
 

@@ -1,7 +1,7 @@
 import { text } from "./check.js";
 import { SpokenConversation } from "./conversation.js";
 import { openRaw, reasonOf, rethrowOf, type Core } from "./core.js";
-import { refuse } from "./errors.js";
+import { reading, refuse } from "./errors.js";
 import { archiveFilter, delayedFilter, endpointFilter, failedFilter, groupFilter, rowFilter, transmissionFilter } from "./filters.js";
 import { brokerStats, dateOrNull, delayedMessage, endpoint, expand, expandArchive, expandFailed, transmissionRow } from "./messages.js";
 import type { Batch, Page, RawBroker, RawDelayed, RawFailedFilter, RawTransmissionRow } from "./raw.js";
@@ -96,7 +96,7 @@ export class ViewCalls implements Omit<Views, "delayed"> {
   }
 
   conversation(conversation: ConversationRef): SpokenConversation {
-    return new SpokenConversation(conversationHandle(conversation), this.#speaker(), this);
+    return new SpokenConversation(reading(() => conversationHandle(conversation)), this.#speaker(), this);
   }
 
   #decoded<R extends RawDelayed | RawTransmissionRow>(rows: R[]): R[] | Promise<R[]> {

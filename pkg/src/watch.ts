@@ -1,5 +1,5 @@
 import { describe } from "./check.js";
-import { invalid, isBrokerError } from "./errors.js";
+import { invalid, isBrokerError, reading } from "./errors.js";
 import type { Broker, Views } from "./types/broker.js";
 import type { Definitions } from "./types/definitions.js";
 import type { Live } from "./types/live.js";
@@ -13,11 +13,11 @@ import { Footprint, tracked, type Changed } from "./watch-views.js";
  */
 export function watch<T, D extends Definitions = any>(broker: Broker<D>, read: (views: Views<D>) => Promise<T>): Live<T>;
 export function watch<T>(broker: Broker, read: (views: Views) => Promise<T>): Live<T> {
-  if (typeof broker?.addEventListener !== "function" || typeof broker.select !== "function") {
+  if (reading(() => typeof broker?.addEventListener !== "function" || typeof broker.select !== "function")) {
     throw invalid("broker", `must be what openBroker resolves with, not ${describe(broker)}`);
   }
   if (typeof read !== "function") throw invalid("read", `must be a function such as (views) => views.count("orders"), not ${describe(read)}`);
-  return new Watch(broker, read);
+  return reading(() => new Watch(broker, read));
 }
 
 /** What a broker has told so far. A watch without subscribers looks here, and so needs no listener that would keep it alive. */

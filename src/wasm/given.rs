@@ -44,11 +44,12 @@ pub(super) fn call(
     let all: Array = arguments.iter().cloned().chain([signal]).collect();
     // The package's functions throw nothing, and call the application's in a task of their own.
     let promise = function.apply(&JsValue::UNDEFINED, &all).and_then(JsCast::dyn_into::<Promise>);
-    // From the call on: nobody may wait for the answer.
+    // From the call on: nobody may wait for the answer, and a rejection must be handled even then.
+    let promise = promise.map(JsFuture::from);
     let unanswered = Unanswered(controller);
     async move {
         let answer = match promise {
-            Ok(promise) => JsFuture::from(promise).await,
+            Ok(promise) => promise.await,
             Err(thrown) => Err(thrown),
         };
         unanswered.answered();

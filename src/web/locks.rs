@@ -127,12 +127,17 @@ impl WebLocks {
         // An ordinary object takes every field.
         let _ = Reflect::set(&options, &option.into(), value);
         let full = format!("{}{name}", self.prefix);
-        if let Ok(request) = self.manager.request(&full, &options, &Closure::once_into_js(granted)) {
+        let granted = Closure::once(granted);
+        if let Ok(request) = self.manager.request(&full, &options, granted.as_ref()) {
             let (releasing, on_lost) = (Rc::clone(&self.releasing), Rc::clone(&self.on_lost));
             spawn_local(async move {
                 // A request that was taken back rejects; that is what was wanted. One that was granted resolves when the lock is free, and
                 // rejects when it was stolen.
                 let outcome = JsFuture::from(request).await;
+                if outcome.is_err() {
+                    // A grant may have crossed with the rejection, so the callback is left to the garbage collector.
+                    drop(granted.into_js_value());
+                }
                 drop(sender.take());
                 is_over.set(true);
                 let waiting = releasing.borrow_mut().remove(&*name);

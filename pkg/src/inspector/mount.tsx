@@ -2,6 +2,7 @@
 import { render } from "preact";
 import { useLayoutEffect, useMemo, useState } from "preact/hooks";
 import plotStyles from "uplot/dist/uPlot.min.css";
+import { safely } from "../errors.js";
 import type { Broker } from "../index.js";
 import { REPORT } from "../report.js";
 import { App } from "./app.js";
@@ -28,11 +29,14 @@ function Content({ broker, db }: { broker: Broker | undefined; db: string | null
   if (broker === undefined) {
     return db ? <ByName key={db} name={db} /> : <p class="empty">Set the <code>broker</code> property or the <code>db</code> attribute.</p>;
   }
-  if (!(REPORT in Object(broker))) {
+  if (!isBroker(broker)) {
     return <p class="banner" role="alert">InvalidArgument: The broker property is not a Broker. Set it to the result of await openBroker(…).</p>;
   }
   return <App key={key} broker={broker} />;
 }
+
+/** A proxy of a Broker, as reactive frameworks make, has its methods but can't call them: reading `delayed` throws. */
+const isBroker = (broker: Broker) => safely(() => REPORT in broker && broker.delayed !== undefined);
 
 function ByName({ name }: { name: string }) {
   const [{ broker, error }, setOutcome] = useState<{ broker?: Broker; error?: string }>({});
