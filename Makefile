@@ -67,6 +67,15 @@ simulate: ## the simulation of several tabs, and that of several brokers, for a 
 	@.ci/tools rust
 	CARGO_PROFILE_TEST_OPT_LEVEL=1 SEEDS="$(or $(SEEDS),20000)" cargo test --test simulation -- seeds brokers_hear --nocapture
 
+# Sanitizers need nightly Rust and would add little: the crate has no unsafe code. Overflow checks are on.
+FUZZ := cargo fuzz run --fuzz-dir tests/fuzz --target-dir $(TARGET)/fuzz --sanitizer none $(if $(DEV),--dev)
+.PHONY: fuzz
+fuzz: ## cargo-fuzz on rows, envelopes and verbs, TIME=60 seconds each (ONLY=rows; INPUT=file repeats a failure; DEV=1 builds faster)
+	@.ci/tools cargo-fuzz
+	for target in $(or $(ONLY),rows envelopes verbs); do \
+		$(FUZZ) $$target $(INPUT) -- -max_total_time=$(or $(TIME),60) -timeout=20 -max_len=512 -len_control=0; \
+	done
+
 # By hand, with nothing to set: `wasm-pack test --headless --chrome` or `--firefox` (`.ci/tools wasm-pack` installs it).
 test-browser: ## the conformance suite in BROWSER=chromium|firefox|webkit (CONTEXT=window and FILTER=text narrow it down)
 	$(if $(filter-out chromium firefox webkit,$(BROWSER)),$(error BROWSER is chromium, firefox or webkit))
@@ -135,6 +144,8 @@ lint: build ## formatting, clippy and rustdoc (native and wasm32), TypeScript an
 	@.ci/tools rustfmt-clippy npm-js
 	cargo fmt --all --check
 	cargo clippy --all-targets -- -D warnings
+	cargo fmt --manifest-path tests/fuzz/Cargo.toml --check
+	cargo clippy --manifest-path tests/fuzz/Cargo.toml --target-dir $(TARGET) --no-default-features -- -D warnings
 	cargo clippy --workspace --all-targets --target $(WASM32) -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps
 	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --target $(WASM32)

@@ -39,7 +39,9 @@ fn the_broker_does_what_the_model_does() {
     let first = seed.or(number("FROM")).unwrap_or(1);
     let seeds = first..first + seed.map_or_else(|| number("SEEDS").unwrap_or(SEEDS), |_| 1);
     for number in seeds {
-        let told = std::panic::AssertUnwindSafe(|| block_on(run(number, seed.is_some())));
+        // Every other time the second context has no locks, and only the commit keeps the two apart.
+        let sees_locks = number.is_multiple_of(2);
+        let told = std::panic::AssertUnwindSafe(|| block_on(run(sees_locks, Chance::new(number), seed.is_some())));
         if let Err(failure) = std::panic::catch_unwind(told) {
             println!("It was SEED={number}");
             std::panic::resume_unwind(failure);
@@ -47,13 +49,11 @@ fn the_broker_does_what_the_model_does() {
     }
 }
 
-async fn run(seed: u64, is_told: bool) {
+pub(crate) async fn run(sees_locks: bool, chance: Chance, is_told: bool) {
     let shop = Shop::open(Bench::memory()).await;
     let priorities = model::rules();
     shop.broker.define(Definitions { priorities, ..Definitions::default() }).await.expect("the rules are right");
     shop.timer().give_up_at_once();
-    // Every other time the second context has no locks, and only the commit keeps the two apart.
-    let sees_locks = seed.is_multiple_of(2);
     let second = if sees_locks { shop.another_tab().await } else { shop.tab_without_locks().await };
     let tabs = [shop.broker.another(), second];
     let world = World { queues: vec![Queue { on: true, retention: false }; 3], ..World::default() };
@@ -62,7 +62,7 @@ async fn run(seed: u64, is_told: bool) {
         tabs,
         sees_locks,
         world,
-        chance: Chance(seed),
+        chance,
         handles: Handles::new(),
         open: Vec::new(),
         bodies: 0,
@@ -73,6 +73,9 @@ async fn run(seed: u64, is_told: bool) {
         random.tell(|| format!("── step {step}"));
         random.step().await;
         random.check().await;
+        if random.chance.is_spent() {
+            break;
+        }
     }
     random.open.clear();
     for tab in &random.tabs {

@@ -123,6 +123,8 @@ mod retention_bounds;
 mod retries;
 mod reuse;
 mod roles;
+#[cfg(not(target_arch = "wasm32"))]
+mod rows_fuzz;
 mod send;
 mod set_aside;
 mod set_aside_behind;

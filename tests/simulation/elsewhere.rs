@@ -84,7 +84,7 @@ impl Shelf {
         saboteur: Option<Rc<Saboteur>>,
         is_told: bool,
     ) -> Rc<Self> {
-        let mut chance = Chance(seed ^ 0x5e1f_0e15_e4e5_0123);
+        let mut chance = Chance::new(seed ^ 0x5e1f_0e15_e4e5_0123);
         let sick = chance.pick(&[0, 3, 6, 6, 15, 40]).unwrap_or_default();
         Rc::new(Self {
             time: Rc::clone(time),

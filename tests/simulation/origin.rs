@@ -159,7 +159,7 @@ impl Origin {
             has_jumps: (is_elsewhere || Mix::of(seed) == Mix::Later)
                 && sabotage.is_none()
                 && (seed / 8).is_multiple_of(4),
-            chance: RefCell::new(Chance(seed)),
+            chance: RefCell::new(Chance::new(seed)),
             journal,
             clock,
             time,

@@ -87,7 +87,7 @@ struct Version {
 
 impl Saboteur {
     pub(crate) fn new(sabotage: Sabotage, seed: u64) -> Self {
-        Self { sabotage, chance: RefCell::new(Chance(!seed)), before: RefCell::default() }
+        Self { sabotage, chance: RefCell::new(Chance::new(!seed)), before: RefCell::default() }
     }
 
     pub(crate) fn strikes(&self, sabotage: Sabotage) -> bool {

@@ -1,20 +1,38 @@
 //! Chance that is the same in every run of a seed.
 
-/// splitmix64.
-pub(crate) struct Chance(pub(crate) u64);
+/// splitmix64, or a fuzzer's input for as long as that lasts.
+pub(crate) struct Chance {
+    state: u64,
+    input: Option<std::vec::IntoIter<u8>>,
+}
 
-#[cfg_attr(target_arch = "wasm32", allow(dead_code, reason = "the random tests are native"))]
+#[allow(dead_code, reason = "the suite, the simulation and the fuzz targets each use a part")]
 impl Chance {
+    pub(crate) fn new(seed: u64) -> Self {
+        Self { state: seed, input: None }
+    }
+
+    /// Each byte makes one choice, so a small change to the input is a small change to the run.
+    pub(crate) fn steered(input: &[u8]) -> Self {
+        Self { state: 0, input: Some(Vec::from(input).into_iter()) }
+    }
+
+    /// Whether a fuzzer's input is used up.
+    pub(crate) fn is_spent(&self) -> bool {
+        self.input.as_ref().is_some_and(|input| input.len() == 0)
+    }
+
     pub(crate) fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.0;
+        self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mut mixed = self.state;
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         mixed ^ (mixed >> 31)
     }
 
     pub(crate) fn below(&mut self, limit: usize) -> usize {
-        (self.next() % limit as u64) as usize
+        let byte = self.input.as_mut().filter(|_| limit <= 256).and_then(Iterator::next);
+        (byte.map_or_else(|| self.next(), u64::from) % limit as u64) as usize
     }
 
     pub(crate) fn one_in(&mut self, count: usize) -> bool {

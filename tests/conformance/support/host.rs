@@ -133,7 +133,7 @@ impl Ids for CountedIds {
 
 /// Chance for the context with a number.
 pub(crate) fn ids(seed: u64) -> Rc<dyn Ids> {
-    Rc::new(CountedIds(RefCell::new(Chance(seed.wrapping_mul(0xd134_2543_de82_ef95)))))
+    Rc::new(CountedIds(RefCell::new(Chance::new(seed.wrapping_mul(0xd134_2543_de82_ef95)))))
 }
 
 /// What a test holds of its host.

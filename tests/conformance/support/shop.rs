@@ -116,7 +116,7 @@ impl Shop {
         self.try_tab(delayed, None).await.expect("the broker opens")
     }
 
-    async fn try_tab(&self, delayed: DelayedSettings, elsewhere: Option<&Elsewhere>) -> Result<Broker> {
+    pub(crate) async fn try_tab(&self, delayed: DelayedSettings, elsewhere: Option<&Elsewhere>) -> Result<Broker> {
         self.tabs.set(self.tabs.get() + 1);
         let number = self.tabs.get();
         let TestHost { host: mut other, .. } = host(Rc::clone(&self.store), number);

@@ -62,7 +62,7 @@ const NUMBERS: [f64; 12] = [
 ];
 
 /// Any JSON, and what JSON can't say.
-fn value(chance: &mut Chance, depth: usize) -> Value {
+pub(super) fn value(chance: &mut Chance, depth: usize) -> Value {
     let name = |chance: &mut Chance| -> Rc<str> { FIELDS[chance.below(FIELDS.len())].into() };
     match chance.below(if depth > 3 { 6 } else { 9 }) {
         0 => Value::undefined(),
@@ -117,8 +117,7 @@ async fn look(shop: &Shop) -> (Vec<String>, Vec<String>, Vec<String>) {
     (ends.iter().map(|end| format!("{end:?}")).collect(), rows, shop.outside().await)
 }
 
-async fn run(seed: u64, seen: &mut [usize; 4]) {
-    let chance = &mut Chance(seed);
+pub(crate) async fn run(chance: &mut Chance, seen: &mut [usize; 4]) {
     let shop = &Shop::open(Bench::memory()).await;
     shop.retain("kitchen", chance.one_in(2)).await;
     for round in 0..40 {
@@ -134,7 +133,7 @@ async fn run(seed: u64, seen: &mut [usize; 4]) {
         };
         let before = (given.len() == 1).then_some(look(shop).await);
         let deliveries = shop.broker.deliver(given.clone(), context).await.expect("nothing is thrown");
-        assert_eq!(deliveries.len(), given.len(), "seed {seed}, round {round}: one for each");
+        assert_eq!(deliveries.len(), given.len(), "round {round}: one for each");
         for delivery in &deliveries {
             seen[match delivery {
                 Delivery::Stored(_) => 0,
@@ -146,7 +145,7 @@ async fn run(seed: u64, seen: &mut [usize; 4]) {
         if let (Some(before), [Delivery::Refused { reason, .. } | Delivery::Later { reason, .. }]) =
             (before, &*deliveries)
         {
-            assert_eq!(look(shop).await, before, "seed {seed}, round {round}: {reason}, and something was done");
+            assert_eq!(look(shop).await, before, "round {round}: {reason}, and something was done");
         }
         // Whoever is here does something, too.
         for end in shop.endpoints(Default::default()).await {
@@ -171,7 +170,10 @@ async fn run(seed: u64, seen: &mut [usize; 4]) {
             _ => {}
         }
         let found = pocket_broker::audit(&*shop.store).await.expect("the database can be read");
-        assert!(found.is_empty(), "seed {seed}, round {round}: the audit found:\n{}", found.join("\n"));
+        assert!(found.is_empty(), "round {round}: the audit found:\n{}", found.join("\n"));
+        if chance.is_spent() {
+            break;
+        }
     }
     shop.broker.close().await;
 }
@@ -184,7 +186,8 @@ fn whatever_is_delivered_is_taken_as_a_whole_or_not_at_all() {
     };
     let (mut seen, count) = ([0; 4], seeds.len());
     for seed in seeds {
-        block_on(run(seed, &mut seen));
+        println!("SEED={seed}");
+        block_on(run(&mut Chance::new(seed), &mut seen));
     }
     assert!(seen.iter().all(|seen| *seen >= count), "stored, repeated, later, refused: {seen:?}");
 }

@@ -16,7 +16,7 @@ import { scratchRoot } from "./scratch.mjs";
 const IN_WEBKIT = [
   "delayed-crash", "delayed-elsewhere", "docs", "docs-nats", "docs-recipes", "events", "kill-findings", "outbox", "pages", "service-worker",
   "activation", "arguments", "background-sync", "blobs", "bodies", "codec", "commit", "conversation", "corrupt", "custom-store", "definitions", "delayed", "delayed-far", "delayed-stores", "deliver", "encode", "enqueue", "failures", "http", "http-envelope", "http-route", "inline", "lifecycle", "move", "nats", "nats-server", "opening", "poison",
-  "bug-reports", "clock-jumps", "eviction", "schemas", "trap",
+  "bug-reports", "clock-jumps", "eviction", "fuzz", "schemas", "trap",
   "react", "receive", "replay", "retention", "retries", "robbing", "send", "services", "stats", "stopping", "testing", "timers", "transaction", "transmission", "two-brokers", "unanswered", "validators", "views", "waiting", "watch",
 ].map((name) => `${name}.test.mjs`);
 

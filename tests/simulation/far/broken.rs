@@ -47,7 +47,7 @@ const HANDED: usize = 5;
 
 impl Saboteur {
     pub(crate) fn new(sabotage: Sabotage, seed: u64) -> Self {
-        Self { sabotage, chance: RefCell::new(Chance(!seed)), delivering: Cell::new(0), again: RefCell::default() }
+        Self { sabotage, chance: RefCell::new(Chance::new(!seed)), delivering: Cell::new(0), again: RefCell::default() }
     }
 
     pub(crate) fn strikes(&self, sabotage: Sabotage) -> bool {

@@ -51,7 +51,7 @@ pub(crate) struct Summary {
 
 /// Runs a seed with so many brokers.
 pub(crate) fn run(seed: u64, brokers: usize, sabotage: Option<Sabotage>, is_told: bool) -> Result<Summary, Violation> {
-    let mut chance = Chance(seed ^ 0x5eed);
+    let mut chance = Chance::new(seed ^ 0x5eed);
     let actions = if brokers > 10 { 12 } else { 50 };
     let places = (0..brokers).map(|number| place(&mut chance, seed, number, brokers, actions)).collect();
     let world = Rc::new(World::new(seed, places, sabotage, is_told));

@@ -94,7 +94,7 @@ impl World {
         let time = Time::new();
         let saboteur = sabotage.map(|sabotage| Rc::new(Saboteur::new(sabotage, seed)));
         Self {
-            chance: RefCell::new(Chance(seed)),
+            chance: RefCell::new(Chance::new(seed)),
             tasks: Rc::new(Executor::default()),
             net: Net::default(),
             ledger: RefCell::new(Ledger::new(places.len())),
