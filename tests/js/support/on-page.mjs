@@ -1,6 +1,7 @@
 // Tests that drive a page of www as a person would: real clicks, and waiting for what is on the page.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
+import { setTimeout as pause } from "node:timers/promises";
 import { launch, openPage, resize } from "./browsers.mjs";
 import { packedPackage } from "./packed.mjs";
 import { serve } from "./server.mjs";
@@ -8,6 +9,8 @@ import { serve } from "./server.mjs";
 const TIMEOUT = 90_000;
 /** How long what is waited for may take. */
 const WAIT = 20_000;
+/** Between two looks. Asking without a pause takes the processor from the page. */
+const PAUSE = 15;
 /** The pages keep to this: nothing inline, nothing from elsewhere. */
 const POLICY = "default-src 'self'; script-src 'self' 'wasm-unsafe-eval'; base-uri 'none'; form-action 'self'";
 
@@ -63,7 +66,7 @@ export function pageTests({ path, outcome, handle, allow = [] }) {
 
 /** Waits by calling a function again and again. Puppeteer's own waiting makes one of text, which the page's CSP forbids in Firefox up to 140. */
 export async function until(page, holds, ...given) {
-  for (const end = Date.now() + WAIT; !(await page.evaluate(holds, ...given));) {
+  for (const end = Date.now() + WAIT; !(await page.evaluate(holds, ...given)); await pause(PAUSE)) {
     if (Date.now() > end) throw new Error(`it never came true: ${holds} ${given}`);
   }
 }
@@ -72,7 +75,7 @@ export async function until(page, holds, ...given) {
 export async function shows(read, expected, what) {
   const wanted = JSON.stringify(expected);
   const end = Date.now() + WAIT;
-  for (;;) {
+  for (;; await pause(PAUSE)) {
     const found = await read();
     if (JSON.stringify(found) === wanted) return;
     if (Date.now() > end) assert.deepEqual(found, expected, what);
@@ -97,7 +100,7 @@ export async function press(page, selector) {
 /** What is wider than its box, in words: nothing should be. */
 export const sticksOut = (page) => page.$$eval("html, .scroll, #log", (boxes) => boxes
   .filter((box) => box.scrollWidth > box.clientWidth)
-  .map((box) => `${box.id || box.className || box.localName}: ${box.scrollWidth} in ${box.clientWidth}`));
+  .map((box) => `${box.id || box.firstElementChild.id || box.localName}: ${box.scrollWidth} in ${box.clientWidth}`));
 
 /** Makes an element and a failing request if a page takes it for HTML. It has no double quote, so it fits in a selector. */
 export const MARKUP = "'><img class=injected src=/nothing>";
