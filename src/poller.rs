@@ -239,11 +239,10 @@ async fn run(core: Weak<Core>) {
         };
         // What is committed from now on is told, and what was before is read.
         this.poller.next.set(None);
-        let polled = this.poll().await;
-        // It may have been a transmission's retry, whose row another context took without its hint arriving here.
-        this.transmit_by();
-        match polled {
+        match this.poll().await {
             Ok(polled) => {
+                // It may have been a transmission's retry, whose row another context took without its hint arriving here.
+                this.transmit_by();
                 pause = 0.0;
                 // A hidden page may sleep for a minute between two of them.
                 is_more = polled.moved > 0 && polled.next.is_some_and(|next| next <= this.host.clock.now());

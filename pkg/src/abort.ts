@@ -1,5 +1,14 @@
 // Waiting that can be given up.
 
+/** Stops listening to a caller's signal. What its own method throws must not make a call fail that has committed. */
+export function unlisten(signal: AbortSignal | undefined, listener: () => void): void {
+  try {
+    signal?.removeEventListener("abort", listener);
+  } catch {
+    EventTarget.prototype.removeEventListener.call(signal, "abort", listener);
+  }
+}
+
 /** The promise, or the reason of an abort that comes first; `undo` is for what arrives after that. */
 export async function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal | undefined, undo: (late: T) => void = () => {}): Promise<T> {
   if (signal === undefined) return promise;
@@ -15,6 +24,6 @@ export async function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal 
   try {
     return await Promise.race([aborted, promise]);
   } finally {
-    signal.removeEventListener("abort", abort);
+    unlisten(signal, abort);
   }
 }

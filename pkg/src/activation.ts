@@ -1,4 +1,5 @@
 // Activation: readers start while there is work, one group and one transaction each. What a failure means is decided by the wasm side.
+import { unlisten } from "./abort.js";
 import { activationSettings, type Settings } from "./activation-settings.js";
 import { text } from "./check.js";
 import { openRaw, reasonOf, rethrowOf, type Core } from "./core.js";
@@ -71,7 +72,7 @@ export class ReaderPool implements Activation {
     settings.signal?.addEventListener("abort", stop, { once: true });
     if (settings.signal?.aborted) this.#stopping = true;
     this.done = this.#run().finally(() => {
-      settings.signal?.removeEventListener("abort", stop);
+      unlisten(settings.signal, stop);
       owner.activations.delete(this);
     });
     this.done.catch(() => {});

@@ -1,5 +1,5 @@
 // A store of the application's own, as the wasm side calls it: in plain values, and with everything checked that it gives.
-import { unlessAborted } from "./abort.js";
+import { unlessAborted, unlisten } from "./abort.js";
 import { AS_IS, ENCODED } from "./blobs.js";
 import { takeBody } from "./bodies.js";
 import { describe, items } from "./check.js";
@@ -132,7 +132,7 @@ async function unlessGivenUp({ signal }: Opening, own: AbortSignal, call: (eithe
   try {
     await unlessAborted(call(either.signal), either.signal);
   } finally {
-    signal?.removeEventListener("abort", abort);
+    unlisten(signal, abort);
   }
 }
 

@@ -7,6 +7,7 @@ import { decodeBody, type EncodedBody } from "./encode.js";
 import { BrokerError, isOwn, reading, shown } from "./errors.js";
 import { SystemMessage } from "./messages.js";
 import type { RawDelivery, RawGivenEnvelope } from "./raw.js";
+import { Surveyor } from "./survey.js";
 import type { Acknowledgement, Delivery, MessageEnvelope } from "./types/transmission.js";
 import { validate } from "./validation.js";
 
@@ -17,8 +18,13 @@ const FIELDS = [
 
 const SYSTEM: readonly string[] = Object.values(SystemMessage);
 
-/** A body whose text is longer than this is not even decoded: four times what a body may take. */
-const LONGEST_TEXT = 16_777_216;
+/** The bytes that a body may take. */
+const LARGEST = 4_194_304;
+/** A body whose text is longer than this is not even decoded. */
+const LONGEST_TEXT = 4 * LARGEST;
+/** What the encoded bodies of one call may expand to. The others are put off. */
+const ROOM = 16 * LARGEST;
+interface Room { left: number }
 
 /** The most envelopes that one call reads, which is the largest batch of a route. */
 const MOST = 10_000;
@@ -29,7 +35,8 @@ export async function deliver(core: Core, envelopes: unknown, context?: { from?:
   const { from } = reading(() => options(context, "context", { from: text }));
   openRaw(core);
   const all = listed(envelopes);
-  const given = Promise.all(all.slice(0, MOST).map((envelope) => read(core, envelope)));
+  const room = { left: ROOM };
+  const given = Promise.all(all.slice(0, MOST).map((envelope) => read(core, envelope, room)));
   const deliveries = await core.incoming.run(given, (ready) => openRaw(core).deliver(ready, from, via)).catch(rethrowOf(core));
   return deliveries.map(delivery).concat(all.slice(MOST).map(() => TOO_MANY));
 }
@@ -46,13 +53,13 @@ function listed(envelopes: unknown): unknown[] {
 }
 
 /** Never rejects. */
-async function read(core: Core, envelope: unknown): Promise<RawGivenEnvelope> {
+async function read(core: Core, envelope: unknown, room: Room): Promise<RawGivenEnvelope> {
   const fields: Record<string, unknown> = {};
   try {
     const encoded = readFields(envelope, fields);
     if (encoded === undefined) return { fields, verdict: "fine", body: undefined, packing: 0, size: 0 };
     if (typeof encoded.body === "string" && encoded.body.length > LONGEST_TEXT) return { fields, verdict: "large", size: encoded.body.length };
-    return await readBody(core, fields, encoded);
+    return await readBody(core, fields, encoded, room);
   } catch (error) {
     // A codec that fails is not the sender's fault: it offers the message again.
     return { fields, verdict: isCodecError(error) ? "unchecked" : "malformed", problem: problemOf(error) };
@@ -86,8 +93,17 @@ function copied(headers: unknown): unknown {
   }));
 }
 
-async function readBody(core: Core, fields: Record<string, unknown>, encoded: EncodedBody): Promise<RawGivenEnvelope> {
+async function readBody(core: Core, fields: Record<string, unknown>, encoded: EncodedBody, room: Room): Promise<RawGivenEnvelope> {
   const body = decodeBody(encoded);
+  let expanded = 0;
+  if (encoded.bodyEncoding === "devalue") {
+    // With sparse arrays and repeated references, a few bytes can describe gigabytes. They are allocated by the clone, so measure first.
+    if (room.left <= 0) return { fields, verdict: "unchecked", problem: `the bodies of one call may take at most ${ROOM} bytes` };
+    const { size, sparse } = new Surveyor(LARGEST).look(body);
+    expanded = size + sparse;
+    room.left -= Math.min(expanded, LARGEST);
+    if (expanded > LARGEST) return { fields, verdict: "large", size: expanded };
+  }
   let taken: Body;
   try {
     taken = takeIncoming(core, fields["messageType"], body);
@@ -114,7 +130,7 @@ async function readBody(core: Core, fields: Record<string, unknown>, encoded: En
     }
   }
   await taken.ready;
-  return { fields, verdict: "fine", body: taken.value, packing: taken.packing, size: taken.size };
+  return { fields, verdict: "fine", body: taken.value, packing: taken.packing, size: Math.max(taken.size, expanded) };
 }
 
 /** What is wrong with an envelope, by what reading it threw. */

@@ -194,8 +194,19 @@ function errorStand(value: unknown): unknown {
 
 // ── decoding ──
 
+/** The length of a type and a name that many Files may share. */
+const LONGEST_LABEL = 512;
+
 function decodeText(text: string): unknown {
-  return parse(text, { Blob: (stand) => blobFrom(stand, "Blob"), File: (stand) => blobFrom(stand, "File"), Error: errorFrom }, {
+  let left = text.length;
+  const blob = (kind: "Blob" | "File") => (stand: unknown): Blob => {
+    const made: Blob & Partial<File> = blobFrom(stand, kind);
+    // Each is a copy. `encodeBody` writes the bytes of each, but a hostile text may refer to the same ones a million times.
+    left -= made.size + Math.max(0, made.type.length + (made.name?.length ?? 0) - LONGEST_LABEL);
+    if (left < 0) throw new TypeError("its Blobs are larger than its text");
+    return made;
+  };
+  return parse(text, { Blob: blob("Blob"), File: blob("File"), Error: errorFrom }, {
     // URL, URLSearchParams and Temporal: no body holds one.
     operations: { fromStringValue(tag) { throw new TypeError(`a ${tag} is no part of a body`); } },
   });

@@ -4,6 +4,8 @@ import { tagOf } from "./check.js";
 export interface Survey {
   /** Bytes, roughly: what the text, the numbers, the buffers and the blobs of it take. */
   size: number;
+  /** Bytes beyond `size` that a clone may take in memory: engines allocate the holes of a sparse array. */
+  sparse: number;
   /** The Blobs and Files in it, each once. */
   blobs: Blob[] | undefined;
   /** Holds something that structuredClone passes and IndexedDB refuses. */
@@ -24,16 +26,23 @@ export class Surveyor {
   readonly #owners = new Map<object, number>();
   readonly #left: object[] = [];
   #body = 0;
-  #found: Survey = { size: 0, blobs: undefined, refused: false };
+  #found: Survey = { size: 0, sparse: 0, blobs: undefined, refused: false };
   /** Whether two of the bodies have an object in common. */
   shares = false;
+  readonly #limit: number;
+
+  /** It stops looking at a body that is larger than `limit` bytes. */
+  constructor(limit = Infinity) {
+    this.#limit = limit;
+  }
 
   /** Looks through the next body. */
   look(body: unknown): Survey {
     this.#body += 1;
-    const found: Survey = this.#found = { size: 0, blobs: undefined, refused: false };
+    const found: Survey = this.#found = { size: 0, sparse: 0, blobs: undefined, refused: false };
     this.#see(body);
     for (let value = this.#left.pop(); value !== undefined; value = this.#left.pop()) {
+      if (found.size > this.#limit) continue;
       found.size += 8;
       const prototype: unknown = Object.getPrototypeOf(value);
       if (prototype === Object.prototype) this.#keys(value);
@@ -44,6 +53,7 @@ export class Surveyor {
   }
 
   #see(value: unknown): void {
+    if (this.#found.size > this.#limit) return;
     if (typeof value !== "object" || value === null) {
       this.#found.size += sizeOf(value);
       return;
@@ -70,6 +80,7 @@ export class Surveyor {
     for (let index = 0; index < list.length; index++) {
       const value = list[index];
       if (value === undefined && !(index in list) && ++holes > HOLES) {
+        this.#found.sparse += 8 * (list.length - index);
         for (const key of Object.keys(list)) if (!(Number(key) < index)) this.#see((list as unknown as Record<string, unknown>)[key]);
         return;
       }
@@ -109,7 +120,7 @@ export class Surveyor {
 function sizeOf(value: unknown): number {
   switch (typeof value) {
     case "string": return 2 * value.length;
-    case "bigint": return 16;
+    case "bigint": return Math.max(16, value.toString(16).length >> 1);
     case "number": return 8;
     default: return 4;
   }

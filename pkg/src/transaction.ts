@@ -1,3 +1,4 @@
+import { unlisten } from "./abort.js";
 import { abortSignal, describe, options } from "./check.js";
 import { allDecoded } from "./codec-receive.js";
 import { openRaw, reasonOf, rethrowOf, type Core } from "./core.js";
@@ -144,8 +145,8 @@ export async function transact<T>(core: Core, open: Set<UnitOfWork>, work: (tx: 
   const unit = new UnitOfWork(core);
   const abort = (): void => unit.stop(signal?.reason);
   open.add(unit);
-  signal?.addEventListener("abort", abort, { once: true });
   try {
+    signal?.addEventListener("abort", abort, { once: true });
     const value = await Promise.race([unit.stopped, work(unit.facade)]);
     await unit.commit();
     return value;
@@ -153,7 +154,7 @@ export async function transact<T>(core: Core, open: Set<UnitOfWork>, work: (tx: 
     await unit.fail(reason);
     throw reason;
   } finally {
-    signal?.removeEventListener("abort", abort);
+    unlisten(signal, abort);
     open.delete(unit);
     unit.release();
   }

@@ -87,3 +87,12 @@ inPage("d30: the headers that a failure writes can't be given, by whichever verb
   await broker.enqueue("kitchen", 1, { headers });
   h.equal((await broker.receive("kitchen")).map((message) => message.headers), [headers], "others can");
 });
+
+inPage("a signal whose own methods throw does not fail a commit, and an array's length is read once", async (h) => {
+  const broker = await h.openShop();
+  const signal = Object.assign(new AbortController().signal, { removeEventListener() { throw new Error("hostile"); } });
+  await broker.transaction((tx) => tx.enqueue("kitchen", 1), { signal });
+  let length = 0;
+  await broker.enqueueMany("kitchen", new Proxy([], { get: (_, key) => (key === "length" ? { valueOf: () => Math.min(++length, 9) } : 2) }));
+  h.equal(h.bodies(await broker.receive("kitchen")), [1, 2]);
+});

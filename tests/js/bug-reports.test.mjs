@@ -322,3 +322,20 @@ test("docs/bug-reports.md and the tests name the same reports", () => {
   const excused = rows(read("docs/behaviours.md").split("## Bug reports that do not apply")[1]);
   assert.ok(tested.length + excused.length >= 110, "a report was removed");
 });
+
+allowErrors(/Content.Security.Policy/);
+
+// Reports: WebKit/WebKit#65601
+inFreshPage("a worker inherits a policy, and either runs or says what the policy lacks", async (h) => {
+  const source = `import("${location.origin}/pkg/dist/index.js").then((pb) => pb.init()).then(() => "loaded", (error) => error.code + error.message).then(postMessage)`;
+  const under = (content) => new Promise((resolve, reject) => {
+    document.head.append(Object.assign(document.createElement("meta"), { httpEquiv: "Content-Security-Policy", content }));
+    const worker = new Worker(URL.createObjectURL(new Blob([source], { type: "text/javascript" })));
+    Object.assign(worker, { onmessage: ({ data }) => resolve(data), onerror: reject });
+    h.afterwards(() => worker.terminate());
+  });
+  h.equal(await under(`script-src ${location.origin} blob: 'wasm-unsafe-eval'`), "loaded");
+  // Older WebKit does not apply it to WebAssembly in a worker.
+  const isWebKit = navigator.vendor.startsWith("Apple");
+  h.match(await under(`script-src ${location.origin} blob:`), isWebKit ? /^loaded$|^LoadFailed.*wasm-unsafe-eval/ : /^LoadFailed.*wasm-unsafe-eval/);
+});

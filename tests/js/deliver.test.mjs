@@ -195,3 +195,26 @@ inPage("fuzz: arbitrary JSON in any field is decoded and delivered without an ex
   h.equal([deliveries.length, await broker.count("kitchen", { messageType: "Order" }), Object.keys(Object.prototype)], [given.length, stored.length, []]);
   h.equal((await broker.conversations().toArray()).length, stored.length);
 }));
+
+inPage("a small text that describes a huge body is refused before it is expanded", withFar(async (h) => {
+  const broker = await h.openShop();
+  /* far */
+  const numbers = (count, from) => Array.from({ length: count }, (_, at) => from + at);
+  const describing = (...parts) => envelope(0, { conversationId: crypto.randomUUID(), bodyEncoding: "devalue", body: JSON.stringify(parts) });
+  const bombs = [
+    [describing(numbers(60, 1), ...Array(60).fill([-7, 30_000_000])), /bytes/],
+    [describing(Array(6_000).fill(1), "x".repeat(1e5)), /bytes/],
+    [describing(Array(6_000).fill(1), ["BigInt", "9".repeat(1e4)]), /bytes/],
+    [describing(numbers(6_000, 4), { type: 2, bytes: 3 }, "", ["ArrayBuffer", "A".repeat(1e5)], ...Array(6_000).fill(["Blob", 1])), /larger than its text/],
+  ];
+  const restore = h.patch(globalThis, "structuredClone", () => () => { throw new Error("it was cloned"); });
+  for (const [bomb, why] of bombs) {
+    const { status, reason } = await one(bomb);
+    h.equal(status, "refused");
+    h.match(reason, why);
+  }
+  restore();
+  h.equal(await broker.count("kitchen"), 0);
+  const deliveries = await broker.deliver(numbers(40, 0).map(() => describing([-7, 500_000])));
+  h.equal(deliveries.map(({ status }) => status), [...Array(17).fill("stored"), ...Array(23).fill("later")], "many that are each just small enough");
+}));

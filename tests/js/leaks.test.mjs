@@ -33,7 +33,7 @@ staysFlat("1 000 brokers that are opened, used and closed leave nothing behind",
     const options = [{}, { storage: "memory" }, { clock: { own, now: Date.now } }, { delayedDelivery: { store: idleStore() } }][number % 4];
     const isBusy = number % 25 < 4;
     const broker = own.broker = resources.track(await pb.openBroker(name, { durability: "relaxed", signal, ...options }));
-    if (!isBusy) return broker.close();
+    if (!isBusy) return broker.queues().then(() => broker.close());
     await broker.define(h.shop({ queues: { jobs: { body: validator } } }));
     await broker.route({ service: "Far", transport: { own, send: async () => [], listen() {} } });
     pb.watch(broker, (views) => views.count("jobs")).subscribe(() => {});

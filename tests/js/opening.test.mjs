@@ -33,6 +33,7 @@ inFreshPage("init loads the wasm once, however many callers race", async (h, pb)
   h.ok(one !== two && one.instanceId !== two.instanceId, "two databases, two instances");
 });
 
+// Reports: wasm-bindgen/wasm-bindgen#3307
 inFreshPage("importing alone fetches nothing, and a first fetch that fails can be tried again", async (h, pb) => {
   let offline = true;
   const urls = h.watchFetch((real, ...args) => (offline ? Promise.reject(new TypeError("the network is down")) : real(...args)));

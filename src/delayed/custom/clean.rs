@@ -55,7 +55,13 @@ pub(super) async fn clean(core: &Rc<Core>, store: &Rc<dyn DelayedMessageStore>) 
                     let Some(id) = uuid else { continue };
                     core.step(Step::Settle(Settle { id, was_there: Some(false) })).await?;
                 }
-                Ok(_) => removed.extend(uuid),
+                Ok(_) => {
+                    // This completes a dispatch whose own `remove` failed, and nothing is left to fetch that could say so.
+                    if fate == Fate::Dispatched {
+                        core.stored.dispatch.success();
+                    }
+                    removed.extend(uuid);
+                }
                 // One that can't be removed is in nobody's way; a store that is out of reach is left alone.
                 Err(error) => {
                     failures += 1;

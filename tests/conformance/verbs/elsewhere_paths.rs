@@ -13,6 +13,7 @@ mount! {
     l10_a_failing_remove_leaves_one_row_in_the_error_queue,
     l10_a_remove_that_finds_nothing_leaves_one_row_in_the_error_queue,
     l12_a_failing_dispatch_is_reported_once,
+    l12_a_late_remove_disarms_the_dispatch_breaker,
     p69_close_waits_for_the_remove_after_a_dispatch,
 }
 
@@ -72,6 +73,19 @@ async fn l12_a_failing_dispatch_is_reported_once(shop: &Shop) {
     elsewhere.is_well();
     pass(shop, MINUTE).await;
     assert_eq!((breaker().await, arrived(shop).await), (BreakerState::Disarmed, vec!["m1".to_owned()]));
+    tab.close().await;
+}
+
+async fn l12_a_late_remove_disarms_the_dispatch_breaker(shop: &Shop) {
+    let (tab, elsewhere) = deliverable(shop).await;
+    let breaker = async || tab.stats().await.expect("it is open").breakers[2];
+    elsewhere.always("remove", Trouble::Fails);
+    pass(shop, 1_000.0).await;
+    assert_eq!(breaker().await, BreakerState::Armed);
+    elsewhere.is_well();
+    elsewhere.always("fetchNextDueTimeout", Trouble::Fails);
+    pass(shop, MINUTE).await;
+    assert_eq!((breaker().await, elsewhere.bodies().len()), (BreakerState::Disarmed, 0));
     tab.close().await;
 }
 

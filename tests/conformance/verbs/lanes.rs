@@ -23,7 +23,7 @@ mount! {
     d24_an_end_leaves_what_waits_outside,
     d24_an_end_with_an_error_tells_nobody,
     d24_large_bodies_go_with_the_end,
-    d24_thousands_of_keys_leave_nothing_behind,
+    d24_many_keys_leave_nothing_behind,
     d24_unread_messages_begin_the_next_lane,
     d24_what_was_kept_goes_with_the_end,
     a_lane_can_be_moved,
@@ -65,8 +65,10 @@ async fn d24_a_lane_goes_with_its_last_row(shop: &Shop) {
     assert_eq!(gone.count(), 3);
 }
 
-async fn d24_thousands_of_keys_leave_nothing_behind(shop: &Shop) {
-    let keys = std::env::var("KEYS").map_or(3_000, |keys| keys.parse::<u32>().expect("KEYS is a number"));
+async fn d24_many_keys_leave_nothing_behind(shop: &Shop) {
+    // Every key costs several commits, in each of twelve browser contexts.
+    let usual = if cfg!(target_arch = "wasm32") { 300 } else { 3_000 };
+    let keys = std::env::var("KEYS").map_or(usual, |keys| keys.parse::<u32>().expect("KEYS is a number"));
     for round in 0..keys.next_multiple_of(3) {
         shop.enqueue_key("kitchen", &format!("key {round}"), "m").await;
         if round % 3 == 2 {
