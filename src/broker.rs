@@ -314,7 +314,8 @@ impl Broker {
             if let Some(problem) = polled.problem {
                 return Err(problem);
             }
-            if polled.next.is_none_or(|next| next > now) {
+            // If the clock was set back meanwhile, what was due is not any more, and this would spin until it is again.
+            if polled.next.is_none_or(|next| next > now.min(self.core.host.clock.now())) {
                 break;
             }
         }

@@ -66,3 +66,12 @@ inPage("a server whose clock is off does not shift a retry", async (h) => {
     }
   }
 });
+
+inPage("a clock that is set back during poll does not keep it going", async (h) => {
+  const ahead = [];
+  const broker = await h.openShop({}, { clock: { now: () => Date.now() + (ahead.pop() ?? 0) } });
+  await broker.enqueue("kitchen", "later", { delay: 600_000 });
+  await broker.poll();
+  ahead.push(3_600_000);
+  h.equal([await h.within(10_000, broker.poll(), "poll"), await broker.delayed.count()], [0, 1]);
+});
