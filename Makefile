@@ -90,7 +90,7 @@ test-js: build ## the packed package in Chromium, Firefox and WebKit, or in BROW
 torture: build ## kill renderers and browsers under load, then audit: KILLS=200 times in each browser, or in BROWSER
 	$(if $(filter-out chromium firefox webkit,$(BROWSER)),$(error BROWSER is chromium, firefox or webkit))
 	@.ci/tools npm-js wasm-target wasm-bindgen $(or $(BROWSER:firefox=firefox-alone),chromium firefox-alone webkit)
-	CARGO_PROFILE_DEV_DEBUG=0 cargo build --example audit --target $(WASM32)
+	CARGO_PROFILE_DEV_DEBUG=0 CARGO_PROFILE_DEV_OPT_LEVEL=1 cargo build --example audit --target $(WASM32)
 	wasm-bindgen --target web --no-typescript --out-dir target/audit $(TARGET)/$(WASM32)/debug/examples/audit.wasm
 	node --test-reporter=spec tests/js/torture/run.mjs $(or $(KILLS),200) $(or $(BROWSER),chromium firefox webkit)
 

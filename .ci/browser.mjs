@@ -1,4 +1,4 @@
-// Runs the conformance suites (tests/*.rs) in one browser, headless, each in the kind of context that its file names:
+// Runs the conformance suite in one browser, headless, in each kind of context:
 //   node .ci/browser.mjs chromium|firefox|webkit [CONTEXT…]        FILTER=text runs the tests whose names hold the text
 // wasm-bindgen-test-runner starts the driver, the driver the browser (webdriver.json). Around it this script adds: an X server for
 // WebKit and one compiler less for its service worker, a limit on the start and a second try of a start that failed (never of a test), the end
@@ -108,24 +108,24 @@ for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) {
   });
 }
 
-/** Compiles all suites at once and tells where cargo put them. */
+/** Compiles the suite and tells where cargo put it. Optimizing the library pays off over twelve runs; optimizing the tests would not. */
 async function compile() {
-  const args = ["test", "--no-run", "--target", TARGET, "--message-format=json-render-diagnostics"];
-  const cargo = start("cargo", [...args, ...contexts.flatMap((context) => ["--test", context])], {
+  const args = ["rustc", "--test", "window", "--target", TARGET, "--message-format=json-render-diagnostics"];
+  const cargo = start("cargo", [...args, "--", "--cfg", "any_context", "-C", "opt-level=0"], {
     stdio: ["ignore", "pipe", "inherit"],
     // The runner takes gigabytes to read debug information that nobody looks at; names stay.
-    env: { ...process.env, CARGO_PROFILE_DEV_DEBUG: "0", CARGO_PROFILE_TEST_DEBUG: "0" },
+    env: { ...process.env, CARGO_PROFILE_DEV_DEBUG: "0", CARGO_PROFILE_DEV_OPT_LEVEL: "1" },
   });
   const end = ended(cargo);
-  const files = new Map();
+  let file;
   for await (const line of createInterface({ input: cargo.stdout })) {
     const message = JSON.parse(line);
-    if (message.reason === "compiler-artifact" && message.executable) files.set(message.target.name, message.executable);
+    if (message.reason === "compiler-artifact" && message.executable) file = message.executable;
   }
   const { code, error } = await end;
   sessions.delete(cargo.pid);
   if (code !== 0) throw new Error(error ? `cargo did not start: ${error.message}` : "the suites do not compile");
-  return files;
+  return file;
 }
 
 /** Starts an X server, which picks a free display by itself, and resolves once it takes connections. */
@@ -207,12 +207,13 @@ async function suite(context, file, environment) {
 }
 
 async function main() {
-  const files = await compile();
+  const file = await compile();
   const [variable, driver] = DRIVERS[browser];
   const environment = {
     ...process.env,
     WASM_BINDGEN_TEST_TIMEOUT: String(TEST_LIMIT),
     WASM_BINDGEN_TEST_DRIVER_TIMEOUT: "30",
+    WASM_BINDGEN_NO_DEBUG: "1", // The glue as it is shipped.
     RUST_BACKTRACE: "0", // Of the runner itself, which says "some tests failed" by an error.
   };
   // A driver named for another browser would win over ours.
@@ -237,7 +238,8 @@ async function main() {
       const isCareful = browser === "webkit" && context === "service_worker";
       if (isCareful) console.log("webkit service_worker: without WebAssembly's optimizing compiler");
       const own = context !== "service_worker" ? {} : isCareful ? WEBKIT_SERVICE_WORKER : isClassic ? { WASM_BINDGEN_USE_NO_MODULE: "1" } : {};
-      results.set(context, await suite(context, files.get(context), { ...environment, ...own }));
+      const use = `WASM_BINDGEN_USE_${context === "window" ? "BROWSER" : context.toUpperCase()}`;
+      results.set(context, await suite(context, file, { ...environment, ...own, [use]: "1" }));
     }
   };
   await Promise.all(Array.from({ length: SIDE_BY_SIDE }, work));

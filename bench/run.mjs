@@ -39,8 +39,7 @@ function print({ id, target, ratio, lowest, highest, oursMs, bareMs, first, reac
 
 async function bench(name, server, { quick, line, largest }) {
   // Reporting requests to the driver would cost more than making them.
-  // Firefox under automation walks the stack at every promise, which it does for nobody else.
-  const browser = await launch(name, { protocolTimeout: LIMIT, networkEnabled: false, ...(name === "firefox" ? { extraPrefsFirefox: { "javascript.options.asyncstack": false } } : {}) });
+  const browser = await launch(name, { protocolTimeout: LIMIT, networkEnabled: false });
   try {
     const version = await browser.version();
     const page = await openPage(browser, new URL("bench.html", server.url).href);

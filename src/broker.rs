@@ -314,8 +314,7 @@ impl Broker {
             if let Some(problem) = polled.problem {
                 return Err(problem);
             }
-            // If the clock was set back meanwhile, what was due is not any more, and this would spin until it is again.
-            if polled.next.is_none_or(|next| next > now.min(self.core.host.clock.now())) {
+            if !self.core.is_still_due(polled.next, now) {
                 break;
             }
         }

@@ -95,6 +95,11 @@ impl Core {
         Ok(polled)
     }
 
+    /// Whether `next` was due when a poll began, and is now: after the clock was set back, going on would spin until it has caught up.
+    pub(crate) fn is_still_due(&self, next: Option<Instant>, began: Instant) -> bool {
+        next.is_some_and(|next| next <= began && next <= self.host.clock.now())
+    }
+
     /// There is a record that can't be read, or no room for what comes of a row. Each row for itself: what is due elsewhere does not have to wait
     /// for it.
     async fn poll_singly(self: &Rc<Self>) -> Result<Polled> {
@@ -121,7 +126,7 @@ impl Core {
                 }
                 Err(error) => return Err(error),
             }
-            if all.next.is_none_or(|next| next > now) {
+            if !self.is_still_due(all.next, now) {
                 break;
             }
         }
@@ -139,7 +144,7 @@ impl Core {
                 Ok(polled) => {
                     all.moved += polled.moved;
                     all.next = polled.next;
-                    if polled.next.is_none_or(|next| next > now) {
+                    if !self.is_still_due(polled.next, now) {
                         break;
                     }
                     attempts = vec![(Which::Delayed(None), 1), (Which::Delayed(None), ROWS)];

@@ -3,4 +3,6 @@
 
 mod conformance;
 
+// `make test-browser` compiles the suite once, from this file, and tells the runner the context.
+#[cfg(not(any_context))]
 wasm_bindgen_test::wasm_bindgen_test_configure!(run_in_browser);

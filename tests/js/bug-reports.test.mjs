@@ -326,16 +326,18 @@ test("docs/bug-reports.md and the tests name the same reports", () => {
 allowErrors(/Content.Security.Policy/);
 
 // Reports: WebKit/WebKit#65601
-inFreshPage("a worker inherits a policy, and either runs or says what the policy lacks", async (h) => {
+inFreshPage("a worker inherits a policy, and says what it lacks", async (h) => {
   const source = `import("${location.origin}/pkg/dist/index.js").then((pb) => pb.init()).then(() => "loaded", (error) => error.code + error.message).then(postMessage)`;
+  // In a frame, because the driver itself needs eval.
+  const { contentWindow: frame } = await new Promise((resolve) => {
+    document.body.append(Object.assign(document.createElement("iframe"), { src: location.href, onload: ({ target }) => resolve(target) }));
+  });
   const under = (content) => new Promise((resolve, reject) => {
-    document.head.append(Object.assign(document.createElement("meta"), { httpEquiv: "Content-Security-Policy", content }));
-    const worker = new Worker(URL.createObjectURL(new Blob([source], { type: "text/javascript" })));
+    frame.document.head.append(Object.assign(frame.document.createElement("meta"), { httpEquiv: "Content-Security-Policy", content }));
+    const worker = new frame.Worker(frame.URL.createObjectURL(new frame.Blob([source], { type: "text/javascript" })));
     Object.assign(worker, { onmessage: ({ data }) => resolve(data), onerror: reject });
     h.afterwards(() => worker.terminate());
   });
   h.equal(await under(`script-src ${location.origin} blob: 'wasm-unsafe-eval'`), "loaded");
-  // Older WebKit does not apply it to WebAssembly in a worker.
-  const isWebKit = navigator.vendor.startsWith("Apple");
-  h.match(await under(`script-src ${location.origin} blob:`), isWebKit ? /^loaded$|^LoadFailed.*wasm-unsafe-eval/ : /^LoadFailed.*wasm-unsafe-eval/);
+  h.match(await under(`script-src ${location.origin} blob:`), /^LoadFailed.*wasm-unsafe-eval/);
 });

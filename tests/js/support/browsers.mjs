@@ -24,6 +24,9 @@ const BROWSERS = {
   firefox: { browser: "firefox", executablePath: process.env.FIREFOX ?? "/usr/bin/firefox-esr", args: [] },
 };
 
+/** Under automation Firefox walks the stack at every promise, and at each start it launches spare processes. Both only cost time. */
+const FIREFOX_PREFS = { "javascript.options.asyncstack": false, "dom.ipc.processPrelaunch.enabled": false };
+
 /** The browsers that `launch` knows. */
 export const NAMES = [...Object.keys(BROWSERS), "webkit"];
 
@@ -47,6 +50,7 @@ export async function launch(name, { args = [], ...options } = {}) {
         protocolTimeout: 300_000,
         ...known,
         ...options,
+        extraPrefsFirefox: { ...FIREFOX_PREFS, ...options.extraPrefsFirefox },
         args: [...known.args, ...args],
       });
     } catch (error) {
