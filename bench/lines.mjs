@@ -1,7 +1,7 @@
 /** Lines against bare IndexedDB, and against the package with less to carry. Each opens databases of its own, works in rounds, checks that the work was done, and deletes them. */
 import { deleteBroker, openBroker } from "pocket-broker";
 import { Bare } from "./bare.mjs";
-import { check, interleave } from "./measure.mjs";
+import { check, interleave, OURS, race } from "./measure.mjs";
 
 /** About 200 bytes as structured clone writes them. */
 export const body = (n) => ({ n, dish: "a bowl of soup with bread", price: 12.5, when: 1_700_000_000_000 + n, note: "no onions, extra pepper, and the bread on a plate of its own, please".padEnd(90, ".") });
@@ -64,6 +64,27 @@ export const LINES = [
       }, tell);
       check(await broker.count("plain-queue", { status: 1 }), done, "messages sent");
       check(await bare.count(), done, "rows put");
+      return result;
+    }),
+  },
+  {
+    id: "send-parts",
+    title: "one awaited send, and its parts",
+    against: "as many requests by hand",
+    target: null,
+    run: ({ rounds }, tell) => withBoth(async (bare, broker) => {
+      const operations = 50;
+      const memory = await openBroker(`${broker.name}-memory`, { definitions, storage: "memory" });
+      const [stored, unstored] = [await dialog(broker, "plain"), await dialog(memory, "plain")];
+      const each = (write) => ({ work: async () => { for (let n = 0; n < operations; n += 1) await write(body(n)); } });
+      const sides = {
+        "one put": each((value) => bare.put(value)),
+        "2 gets + 3 puts": each((value) => bare.putAfterReading(value)),
+        "send in memory": each((value) => unstored.send("DEFAULT", value)),
+        [OURS]: each((value) => stored.send("DEFAULT", value)),
+      };
+      const result = await race({ rounds, operations, sides, rivals: ["2 gets + 3 puts"] }, tell).finally(() => memory.close());
+      check(await bare.count(), 2 * await broker.count("plain-queue") + 2, "rows put");
       return result;
     }),
   },

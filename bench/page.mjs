@@ -45,6 +45,7 @@ function tell({ id, state, round, of, result }) {
   row.cells[1].append(plot(result));
   const [ratio, ours, bare] = [...row.cells].slice(3);
   ratio.textContent = `${number(result.ratio, 2)}×`;
+  if (!result.reached) ratio.append(Object.assign(document.createElement("small"), { textContent: "below target" }));
   ratio.className = `number ${result.reached ? "reached" : "missed"}`;
   ratio.title = `${number(result.lowest, 2)} to ${number(result.highest, 2)} in ${result.rounds} rounds`;
   ours.textContent = number(result.oursMs, 3);

@@ -21,7 +21,7 @@ const IN_WEBKIT = [
 ].map((name) => `${name}.test.mjs`);
 
 /** Only there can a driver hide or freeze a page, or switch the colour scheme. Other libraries are compared there, too, and what needs no browser runs once. */
-const IN_CHROMIUM_ALONE = ["accessibility.test.mjs", "comparison.test.mjs", "fault-matrix.test.mjs", "shipped.test.mjs", "throttling.test.mjs"];
+const IN_CHROMIUM_ALONE = ["accessibility.test.mjs", "bench-page.test.mjs", "comparison.test.mjs", "fault-matrix.test.mjs", "shipped.test.mjs", "throttling.test.mjs"];
 
 /**
  * Files about groups and who holds them: they run again, in every browser, in pages without Web Locks, as on plain http. (The others hold no
