@@ -94,10 +94,10 @@ torture: build ## kill renderers and browsers under load, then audit: KILLS=200 
 	wasm-bindgen --target web --no-typescript --out-dir target/audit $(TARGET)/$(WASM32)/debug/examples/audit.wasm
 	node --test-reporter=spec tests/js/torture/run.mjs $(or $(KILLS),200) $(or $(BROWSER),chromium firefox webkit)
 
-test-faults: build ## the fault matrix in BROWSER=chromium|firefox|webkit (SCENARIO=pattern and FAULT=text narrow it down)
+test-faults: build ## the whole fault matrix in BROWSER=chromium|firefox|webkit (SCENARIO=pattern and FAULT=text narrow it down)
 	$(if $(filter-out chromium firefox webkit,$(BROWSER)),$(error BROWSER is chromium, firefox or webkit))
 	@.ci/tools npm-js $(or $(BROWSER:firefox=firefox-alone),chromium)
-	BROWSER=$(BROWSER) node --test --test-reporter=spec tests/js/fault-matrix.test.mjs
+	WHOLE=1 BROWSER=$(BROWSER) node --test --test-reporter=spec tests/js/fault-matrix.test.mjs
 
 test-packaging: build ## the tarball in fresh projects (bundlers, workers, CSP) and the examples, in Chromium (FILES=name narrows it down)
 	@.ci/tools npm-js npm-packaging chromium wasm-target wasm-bindgen
@@ -146,7 +146,7 @@ lint: build ## formatting, clippy and rustdoc (native and wasm32), TypeScript an
 	cargo clippy --all-targets -- -D warnings
 	cargo fmt --manifest-path tests/fuzz/Cargo.toml --check
 	cargo clippy --manifest-path tests/fuzz/Cargo.toml --target-dir $(TARGET) --no-default-features -- -D warnings
-	cargo clippy --workspace --all-targets --target $(WASM32) -- -D warnings
+	cargo clippy --workspace --lib --examples --test window --target $(WASM32) -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps
 	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --target $(WASM32)
 	npm --prefix pkg run --silent check

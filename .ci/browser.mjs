@@ -148,7 +148,9 @@ async function run(context, file, environment) {
   const scratch = await mkdtemp(join(scratchRoot(), "pocket-broker-"));
   folders.add(scratch);
   const filter = process.env.FILTER ? [process.env.FILTER] : [];
-  const runner = start("wasm-bindgen-test-runner", [file, ...filter], {
+  // The memory store uses nothing that differs between a window and a worker.
+  const skip = context === "window" || process.env.FILTER ? [] : ["--skip", "::memory"];
+  const runner = start("wasm-bindgen-test-runner", [file, ...filter, ...skip], {
     env: { ...environment, TMPDIR: scratch },
     stdio: ["ignore", "pipe", "pipe"],
   });

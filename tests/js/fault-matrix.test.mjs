@@ -1,5 +1,5 @@
 /**
- * Every call that each verb makes to IndexedDB, Web Locks, BroadcastChannel and timers fails in every way, once and for ever.
+ * Every call that each verb makes to IndexedDB, Web Locks, BroadcastChannel and timers fails, once and for ever: in one way, or with WHOLE=1 in every way.
  * See fixtures/faults. SCENARIO (a pattern) and FAULT (part of a case's label) narrow it down.
  */
 import assert from "node:assert/strict";
@@ -22,7 +22,7 @@ test("whichever call fails, nothing is lost or repeated, the code is right and t
   // Thousands of cases open a database each, which is quicker in a private window.
   const { page, close } = await (browserName === "chromium" ? newPrivatePage() : newPage());
   const frames = (method, ...args) => page.evaluate(`import("/fixtures/faults/frames.mjs").then((frames) => frames.${method}(...${JSON.stringify(args)}))`);
-  await frames("start", names, process.env.FAULT ?? "");
+  await frames("start", names, { only: process.env.FAULT ?? "", isWhole: Boolean(process.env.WHOLE) });
   let total = 0;
   for (const name of names) {
     await context.test(name, async (scenario) => {

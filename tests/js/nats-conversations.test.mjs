@@ -12,6 +12,8 @@ allowErrors(...WEBSOCKET_ERRORS);
 /** Dialogs that each side begins, and messages that each side sends in each of them: 2 000 each way, and the ends. */
 const DIALOGS = 10;
 const MESSAGES = 100;
+/** A killed server may lose what it accepted and still know its id. The transport offers that again after 150 s, and a redelivery takes 30 s. */
+const RECOVERY = 240_000;
 
 let server;
 before(async () => {
@@ -37,6 +39,14 @@ class Side {
     const gone = new Promise((done) => this.browser.process().once("exit", done));
     this.browser.process().kill("SIGKILL");
     await gone;
+  }
+
+  /** Until it has noted that the server was away. A page that dies before offers its messages again only after hours. */
+  reconnected() {
+    return this.page.step(async (h) => {
+      await h.until(() => h.state.hasReconnected, "a new connection", 60_000);
+      await h.state.broker.stats();
+    });
   }
 
   /** Until this page has handled so many messages; there is more to be done then. */
@@ -66,6 +76,7 @@ async function work(h, pb, { url, own, far, DIALOGS, MESSAGES }) {
   Object.assign(h.state, { broker, handled: 0, critical: h.collect(broker, "critical-error"), failing: h.collect(broker, "message-failed") });
   const connection = await wsconnect({ servers: url, maxReconnectAttempts: -1, reconnectTimeWait: 100, waitOnFirstConnect: true });
   h.afterwards(() => connection.close());
+  void (async () => { for await (const { type } of connection.status()) h.state.hasReconnected ||= type === "reconnect"; })();
   await broker.route({ service: "*", transport: natsTransport({ connection, stream: "TRADE" }) });
 
   // An order is confirmed. Who began a dialog ends it when all is confirmed, and writes down what it took, as the other side does when it hears of the end.
@@ -112,7 +123,7 @@ async function work(h, pb, { url, own, far, DIALOGS, MESSAGES }) {
   for (const handle of handles) void (async () => { while (await sendFive(handle)); })();
 }
 
-test("20 conversations of 100 messages each way: exactly once, in order, both sides end clean", { timeout: 280_000 }, async () => {
+test("20 conversations of 100 messages each way: exactly once, in order, both sides end clean", { timeout: 3 * RECOVERY }, async () => {
   const sides = [new Side("Counter", "Kitchen"), new Side("Kitchen", "Counter")];
   const began = Date.now();
   const tell = (what) => console.log(`# after ${Date.now() - began} ms: ${what}`);
@@ -123,25 +134,26 @@ test("20 conversations of 100 messages each way: exactly once, in order, both si
     tell("the server is killed");
     await server.start();
     for (const side of sides) {
+      await side.reconnected();
       await side.handled(300);
       await side.kill();
       tell(`the browser of ${side.own} is killed`);
       await side.start();
     }
     for (const { page, own } of sides) {
-      await page.step(async (h, pb, { DIALOGS, MESSAGES }) => {
+      await page.step(async (h, pb, { DIALOGS, MESSAGES, RECOVERY }) => {
         const { broker, critical, failing } = h.state;
-        await h.until(async () => await broker.count("ledger") === 2 * DIALOGS, "all conversations over", 150_000);
+        await h.until(async () => await broker.count("ledger") === 2 * DIALOGS, "all conversations over", RECOVERY);
         const rows = (await broker.select("ledger").toArray()).map(({ body }) => body);
         h.equal(new Set(rows.map(({ conversationId }) => conversationId)).size, 2 * DIALOGS);
         for (const { taken } of rows) h.equal(taken, Array.from({ length: MESSAGES }, (_, at) => at));
         const count = (sent, type) => rows.filter((row) => row.sent === sent && row.type === type).length;
         h.equal([count(MESSAGES, "Confirm"), count(0, pb.SystemMessage.EndDialog)], [DIALOGS, DIALOGS]);
-        await h.until(async () => (await broker.stats()).transmissionQueued === 0, "an empty transmission queue", 60_000);
+        await h.until(async () => (await broker.stats()).transmissionQueued === 0, "an empty transmission queue", RECOVERY);
         // Finished targets are shown for half an hour; the one in CO is the ledger's lane.
         const { failed, openConversations: { CD, CO, ...others } } = await broker.stats();
         h.equal([failed, CD, CO, Object.values(others), critical, failing], [0, DIALOGS, 1, [0, 0, 0, 0, 0], [], []]);
-      }, { DIALOGS, MESSAGES });
+      }, { DIALOGS, MESSAGES, RECOVERY });
       tell(`${own} is through`);
     }
     await sides[0].page.step(async (h, _, url) => {

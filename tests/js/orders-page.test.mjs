@@ -198,8 +198,7 @@ onPage("when the server is gone altogether the page says so, and orders wait; st
   await showsNames(page, "waiting", []);
   await showsTaken(page, ["Table 1: 1 × Soup: 1, 200", "Table 1: 1 × Coffee: 1, 200"]);
   await press(page, "#start-over");
-  await until(page, () => document.querySelector("#log > li") === null && document.documentElement.dataset.opened === "done")
-    .catch((error) => { if (!/context was destroyed|navigat/i.test(error.message)) throw error; });
+  await until(page, () => document.querySelector("#log > li") === null && document.documentElement.dataset.opened === "done");
   await opened(page);
   await showsTaken(page, []);
   await showsNames(page, "receipts", []);

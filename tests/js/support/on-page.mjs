@@ -66,8 +66,11 @@ export function pageTests({ path, outcome, handle, allow = [] }) {
 
 /** Waits by calling a function again and again. Puppeteer's own waiting makes one of text, which the page's CSP forbids in Firefox up to 140. */
 export async function until(page, holds, ...given) {
-  for (const end = Date.now() + WAIT; !(await page.evaluate(holds, ...given)); await pause(PAUSE)) {
-    if (Date.now() > end) throw new Error(`it never came true: ${holds} ${given}`);
+  let cause;
+  // A page that is being reloaded has no document to ask yet.
+  const look = () => page.evaluate(holds, ...given).catch((error) => { cause = error; });
+  for (const end = Date.now() + WAIT; !(await look()); await pause(PAUSE)) {
+    if (Date.now() > end) throw new Error(`it never came true: ${holds} ${given}`, { cause });
   }
 }
 
