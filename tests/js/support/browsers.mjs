@@ -3,6 +3,9 @@
 import puppeteer from "puppeteer-core";
 import { launchWebKit } from "./webkit.mjs";
 
+// Node 20 can spin for ever while it frees its handles after the last test. An explicit exit, after all other listeners, skips that.
+process.once("beforeExit", () => process.once("exit", () => process.exit()));
+
 const STARTS = 3;
 const START_LIMIT = 60_000;
 

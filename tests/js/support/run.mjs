@@ -58,7 +58,7 @@ async function suite(browser, files, packed, locks = "") {
   if (left.length > 0 && !locks) console.log(`not in ${browser}: ${left.join(", ")}`);
   const node = spawn(
     process.execPath,
-    ["--test", "--test-concurrency=2", "--test-timeout=1500000", "--test-reporter=spec", "--test-reporter-destination=stdout", ...files.map((name) => join(folder, name))],
+    ["--test", "--test-concurrency=2", "--test-timeout=900000", "--test-reporter=spec", "--test-reporter-destination=stdout", ...files.map((name) => join(folder, name))],
     // Colours would hide the counts from the reading below.
     { cwd: ROOT, env: { ...process.env, TMPDIR: scratchRoot(), FORCE_COLOR: "0", BROWSER: browser, PACKED: packed, LOCKS: locks }, stdio: ["ignore", "pipe", "inherit"] },
   );
