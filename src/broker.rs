@@ -360,10 +360,7 @@ impl Broker {
         if !self.core.is_open() {
             self.core.stored.ended(&self.core).await;
         }
-        // While the page sleeps nothing can be given back.
-        if let Some(leases) = self.core.leases.as_ref().filter(|_| !self.core.gate.is_closed()) {
-            leases.given_back().await;
-        }
+        self.core.leases_given_back().await;
     }
 
     /// Whether [`Broker::close`] was called.
@@ -389,9 +386,12 @@ impl Broker {
             })
             .await
         };
-        match verb.wait() {
+        let answer = match verb.wait() {
             Some(wait) => wait_for(&self.core, call, &wait, cancelled.as_ref(), attempt).await,
             None => attempt().await,
-        }
+        };
+        drop(locking);
+        self.core.leases_given_back().await;
+        answer
     }
 }

@@ -154,7 +154,9 @@ impl Core {
         let guesses = batch.iter().filter(|command| command.purpose == Purpose::Commit);
         let guesses =
             guesses.flat_map(|command| command.verb.guess_groups(self).into_iter().map(|group| (group, command.call)));
-        self.locks.ask_all(guesses.collect()).await;
+        if self.locks.are_asked_for_cheaply() {
+            self.locks.ask_all(guesses.collect()).await;
+        }
         let is_plain = batch.iter().all(|command| command.verb.is_plain());
         loop {
             let scope: &[StoreName] = if is_plain && !is_stale { &PLAIN } else { &StoreName::ALL };
@@ -235,9 +237,7 @@ impl Core {
                 outcome => outcomes.push((outcome, std::mem::take(&mut driver.changes.counts))),
             }
         }
-        if let Some(group) = self.locks.first_assumed() {
-            return Err(Stop::Wanted(group));
-        }
+        self.locks.check_assumed(tx).await?;
         driver.hand_over().await?;
         if driver.run(Purpose::Commit, retention::bound).await? {
             driver.hand_over().await?;

@@ -20,6 +20,14 @@ impl Core {
         }
     }
 
+    /// Awaited before the application hears of an outcome: it may reload the page at once, and a lease left behind would lock its group.
+    pub(crate) async fn leases_given_back(&self) {
+        // While the page sleeps nothing can be given back.
+        if let Some(leases) = self.leases.as_ref().filter(|_| !self.gate.is_closed()) {
+            leases.given_back().await;
+        }
+    }
+
     /// Another context has taken a group or a role over.
     pub(crate) fn lost(&self, group: &str, number: Option<u64>) {
         self.lose_role(group);

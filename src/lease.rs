@@ -49,8 +49,9 @@ pub(crate) struct Leases {
     context: Rc<str>,
     /// How far they were looked through for those of contexts that died; `None`: from the first on.
     looked: RefCell<Option<Key>>,
-    /// How many are being given back, and who waits for the last one.
-    leaving: Cell<u32>,
+    /// How many storage transactions that give leases back have begun and ended, and who waits for the next to end.
+    leaving: Cell<u64>,
+    left: Cell<u64>,
     waiting: RefCell<Vec<oneshot::Sender<()>>>,
 }
 
@@ -103,8 +104,8 @@ async fn find(tx: &Tx, group: &str) -> Result<Option<Lease>> {
 
 impl Leases {
     pub(crate) fn new(host: &Host, context: Rc<str>) -> Self {
-        let (looked, leaving, waiting) = Default::default();
-        Self { host: host.clone(), context, looked, leaving, waiting }
+        let (looked, leaving, left, waiting) = Default::default();
+        Self { host: host.clone(), context, looked, leaving, left, waiting }
     }
 
     pub(crate) fn now(&self) -> Instant {
@@ -151,6 +152,20 @@ impl Leases {
             Ok(until)
         })
         .await
+    }
+
+    /// Whether no other context holds any of the groups. They stay free to the end of `tx`, since taking a lease has to wait for it.
+    pub(crate) async fn are_free(&self, tx: &Tx, groups: &[Rc<str>]) -> Result<bool> {
+        for group in groups {
+            match tx.get(StoreName::Meta, &key(group)).await?.map(|record| Lease::read(&record)) {
+                Some(Ok(lease)) if self.is_others(&lease) => return Ok(false),
+                Some(Ok(lease)) if lease.context == self.context => {}
+                // If its holder comes back, the commit must find it gone.
+                Some(_) => tx.delete(StoreName::Meta, key(group)),
+                None => {}
+            }
+        }
+        Ok(true)
     }
 
     /// Takes a role's lease, whoever has it. If that fails, the old lease soon ends by itself.
@@ -226,17 +241,16 @@ impl Leases {
             if is_waited_for {
                 this.tell();
             }
-            this.leaving.set(this.leaving.get().saturating_sub(1));
-            if this.leaving.get() == 0 {
-                this.waiting.take().into_iter().for_each(|waiter| _ = waiter.send(()));
-            }
+            this.left.set(this.left.get() + 1);
+            this.waiting.take().into_iter().for_each(|waiter| _ = waiter.send(()));
         };
         (self.host.spawn)(give_back.boxed_local());
     }
 
-    /// Resolves once all that is being given back is.
+    /// Resolves once the leases that are being given back now are gone.
     pub(crate) async fn given_back(&self) {
-        while self.leaving.get() > 0 {
+        let leaving = self.leaving.get();
+        while self.left.get() < leaving {
             let (sender, receiver) = oneshot::channel();
             self.waiting.borrow_mut().push(sender);
             // However it came about: it is looked at again.

@@ -8,6 +8,8 @@ use super::{Assumed, GroupLocks, Holders, NoLock, Sharing};
 use crate::clock::Instant;
 use crate::erased::join_all;
 use crate::lease::{Holding, LIFE};
+use crate::stop::{Outcome, Stop};
+use crate::store::Tx;
 
 impl GroupLocks {
     /// Asks for the lock of a group that nobody here holds. What came of it, [`GroupLocks::claim`] says.
@@ -79,9 +81,15 @@ impl GroupLocks {
         self.assumed.replace(Some(Vec::new()));
     }
 
-    /// The first of them, if there are any.
-    pub(crate) fn first_assumed(&self) -> Option<Rc<str>> {
-        self.assumed.borrow().as_ref().and_then(|assumed| assumed.first()).map(|(group, _)| Rc::clone(group))
+    /// Stops a batch that has assumed groups. Where leases are the locks, it is enough that `tx` sees none: a lease of the batch's own would cost
+    /// two more storage transactions, and outlive a page that is reloaded between them.
+    pub(crate) async fn check_assumed(&self, tx: &Tx) -> Outcome<()> {
+        let groups: Vec<_> = self.assumed.borrow().iter().flatten().map(|(group, _)| Rc::clone(group)).collect();
+        let Some(first) = groups.first() else { return Ok(()) };
+        match &self.leases {
+            Some(leases) if leases.is_lock() && leases.are_free(tx, &groups).await? => Ok(()),
+            _ => Err(Stop::Wanted(Rc::clone(first))),
+        }
     }
 
     /// Ends it: the groups that were assumed.

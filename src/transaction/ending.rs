@@ -39,6 +39,7 @@ impl Transaction {
             }
         };
         self.end(phase);
+        self.core.leases_given_back().await;
         outcome
     }
 
@@ -46,7 +47,8 @@ impl Transaction {
     /// error that it failed with, if it was one of the broker's; trouble with the storage or with locks is not the messages' fault.
     pub async fn fail(&self, reason: Option<ErrorCode>) {
         if !self.is_open() || reason.is_some_and(ErrorCode::is_circumstance) {
-            return self.rollback();
+            self.rollback();
+            return self.core.leases_given_back().await;
         }
         self.phase.set(Phase::Committing);
         self.core.runs.clear();
@@ -55,6 +57,7 @@ impl Transaction {
             let _ = self.store(verb).await;
         }
         self.end(Phase::Over);
+        self.core.leases_given_back().await;
     }
 
     /// Whether it ended by nobody's doing: its locks were taken away, or its broker was closed under it.
@@ -94,6 +97,7 @@ impl Transaction {
         if is_open {
             self.end(Phase::Over);
         }
+        self.core.leases_given_back().await;
         match outcome? {
             Answer::Recovered(recovered) => Ok(Some(recovered)),
             _ => Err(unexpected()),

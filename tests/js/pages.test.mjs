@@ -213,6 +213,28 @@ withPages("b96: a timer survives a reload, and fires when it is due", 1, async (
   assert.deepEqual(names, ["overdue ", "later 5"]);
 });
 
+withPages("a page that stops the moment a call resolves leaves no group locked", 1, async ([page]) => {
+  for (const last of ["timer", "receive", "commit", "failure"]) {
+    const name = database();
+    await page.step(openHere, name);
+    await page.step(async (h, _, last) => {
+      const { broker } = h.state;
+      const conversation = await h.order(broker, 2);
+      await {
+        timer: () => conversation.beginTimer(60_000),
+        receive: () => broker.receive("kitchen", { top: 1 }),
+        commit: () => broker.transaction((tx) => tx.getConversationGroup("kitchen")),
+        failure: () => broker.transaction((tx) => tx.getConversationGroup("kitchen").then(() => Promise.reject(new Error("no")))).catch(() => {}),
+      }[last]();
+      // As in a page that is being unloaded, nothing more is written.
+      IDBObjectStore.prototype.delete = () => { throw new DOMException("The page is gone.", "AbortError"); };
+    }, last);
+    await page.reload();
+    await page.step(openHere, name);
+    await page.step((h, _, last) => h.until(async () => (await h.state.broker.groups().toArray()).every(({ heldBy }) => heldBy === null), `free groups after ${last}`), last);
+  }
+});
+
 withPages("two pages wait for one timer: exactly one DialogTimer, and both hear of it", 2, async ([left, right]) => {
   const name = database();
   for (const page of [left, right]) {

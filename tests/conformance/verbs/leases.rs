@@ -24,6 +24,9 @@ mount_with_leases! {
     a_lease_that_is_given_back_untold_is_noticed,
     a_reader_notices_that_the_holder_has_died,
     a_lease_is_given_back_before_the_broker_is_closed,
+    a_call_on_its_own_writes_no_lease,
+    a_call_on_its_own_robs_a_holder_whose_lease_has_ended,
+    a_transaction_has_given_its_lease_back_when_it_resolves,
     a_full_disk_keeps_nobody_from_receiving,
     heirs_clear_away_the_leases_of_the_dead,
 }
@@ -211,6 +214,10 @@ async fn a_lease_is_given_back_before_the_broker_is_closed(shop: &Shop) {
     let closing = shop.another_tab().await;
     let transaction = closing.begin().expect("the broker is open");
     transaction.get_conversation_group("kitchen", None).await.expect("it is free");
+    waits_for_the_lease(shop, closing.close()).await;
+}
+
+async fn waits_for_the_lease(shop: &Shop, ending: impl Future<Output = ()>) {
     assert_eq!(leases(shop).await.len(), 1);
     shop.faults.plan(Operation::Commit, 1, Fault::Delay);
     let under_way = async {
@@ -218,14 +225,45 @@ async fn a_lease_is_given_back_before_the_broker_is_closed(shop: &Shop) {
             tick().await;
         }
     };
-    match select(pin!(closing.close()), pin!(under_way)).await {
+    match select(pin!(ending), pin!(under_way)).await {
         Either::Left(_) => panic!("it still has a lease"),
-        Either::Right(((), closing)) => {
+        Either::Right(((), ending)) => {
             shop.faults.release();
-            closing.await;
+            ending.await;
         }
     }
     assert_eq!(leases(shop).await.len(), 0);
+}
+
+/// A page that is reloaded during the call, or right after it, would leave the lease behind.
+async fn a_call_on_its_own_writes_no_lease(shop: &Shop) {
+    shop.order("m1").await;
+    shop.faults.plan(Operation::Commit, 2, Fault::Abort(Error::closed()));
+    assert_eq!(look(&shop.broker).await, ["0 Order 0 m1"], "one commit is all that it needs");
+    shop.faults.clear();
+    assert_eq!(leases(shop).await.len(), 0);
+}
+
+async fn a_call_on_its_own_robs_a_holder_whose_lease_has_ended(shop: &Shop) {
+    let dialog = shop.order("m1").await;
+    let other = shop.another_tab().await;
+    let transaction = begin(shop);
+    receive(&transaction, "kitchen").await;
+    shop.clock().advance(LIFE);
+    other.get_group_state(&dialog.target).await.expect("the lease has ended");
+    assert_eq!(transaction.commit().await.expect_err("it was robbed").code(), ErrorCode::TransactionClosed);
+}
+
+async fn a_transaction_has_given_its_lease_back_when_it_resolves(shop: &Shop) {
+    shop.order("m1").await;
+    for fails in [false, true] {
+        let transaction = begin(shop);
+        transaction.get_conversation_group("kitchen", None).await.expect("it is free");
+        waits_for_the_lease(shop, async {
+            if fails { transaction.fail(None).await } else { transaction.commit().await.expect("it commits") }
+        })
+        .await;
+    }
 }
 
 async fn a_full_disk_keeps_nobody_from_receiving(shop: &Shop) {
