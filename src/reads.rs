@@ -21,6 +21,8 @@ use crate::store::{Bound, Direction, Key, Range, Source, StoreName, Tx};
 const MANY: usize = 8;
 /// So many conversations are looked through at once.
 const PAGE: u32 = 256;
+/// The most runs in one answer, 4 MiB at their largest: the browser deserializes an answer in one go, and the page stands still meanwhile.
+const RUNS: u32 = 64;
 
 /// A question to the store.
 #[derive(Clone, Debug, PartialEq)]
@@ -152,6 +154,9 @@ impl Reads {
 async fn ask(tx: &Tx, request: &Request) -> Result<Vec<Value>> {
     match request {
         Request::Get(store, key) => Ok(tx.get(*store, key).await?.into_iter().collect()),
+        Request::Range(Source::Store(StoreName::Messages), range, Some(limit), Direction::Forward) => {
+            read_in_pages(tx, range.clone(), *limit).await
+        }
         Request::Range(source, range, limit, direction) => tx.get_range(*source, range, *limit, *direction).await,
         Request::Keys(store, range, limit) => {
             Ok(tx.get_keys(*store, range, *limit).await?.iter().map(Key::to_value).collect())
@@ -172,6 +177,23 @@ async fn ask(tx: &Tx, request: &Request) -> Result<Vec<Value>> {
             .await?;
             Ok(services.iter().map(|(service, counters)| counters.record(*service)).collect())
         }
+    }
+}
+
+/// Up to `limit` runs.
+async fn read_in_pages(tx: &Tx, mut range: Range, mut limit: u32) -> Result<Vec<Value>> {
+    let mut runs = Vec::new();
+    loop {
+        let page = tx.get_range(StoreName::Messages, &range, Some(limit.min(RUNS)), Direction::Forward).await?;
+        let is_last = limit <= RUNS || count(page.len()) < u64::from(RUNS);
+        runs.extend(page);
+        if is_last {
+            return Ok(runs);
+        }
+        // From the store, since a damaged run may be wrong about its own key.
+        let Some(last) = tx.get_keys(StoreName::Messages, &range, Some(RUNS)).await?.pop() else { return Ok(runs) };
+        range.lower = Bound::Excluding(last);
+        limit -= RUNS;
     }
 }
 

@@ -248,8 +248,9 @@ export class ReaderPool implements Activation {
   async #receive(unit: UnitOfWork, more: { timeout?: number; conversation?: string; top?: number }, signal: AbortSignal | undefined): Promise<Message[]> {
     const batches = await unit.raw.receive(this.queue, { top: this.#suspects > 0 ? 1 : this.#settings.top, activated: true, ...more }, signal);
     const { codec } = this.#owner.core;
-    if (codec === undefined || batches.length === 0) return expand(batches);
-    return expand(await Promise.race([unit.stopped, codec.batches(batches, (error) => this.#damaged.set(unit, error))]));
+    if (batches.length === 0) return [];
+    const rows = codec === undefined ? expand(batches) : codec.batches(batches, (error) => this.#damaged.set(unit, error)).then(expand);
+    return Array.isArray(rows) ? rows : Promise.race([unit.stopped, rows]);
   }
 
   #start(unit: UnitOfWork, rows: Message[]): void {

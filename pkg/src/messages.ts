@@ -1,6 +1,7 @@
 // Rows on their way out: what the wasm side gives in columns, as the objects that the application sees.
 import { unpack } from "./blobs.js";
 import type { Batch, RawDelayed, RawEndpoint, RawStats, RawTransmissionRow } from "./raw.js";
+import { inTurns } from "./turns.js";
 import type { DelayedMessage } from "./types/delayed.js";
 import type { BrokerStats, ConversationEndpoint, FailedMessage, Message, TransmissionRow } from "./types/messages.js";
 
@@ -96,33 +97,33 @@ function expandInto(rows: Message[], batch: Batch): void {
   }
 }
 
-export function expand(batches: readonly Batch[]): Message[] {
+export const expand = (batches: readonly Batch[]): Message[] | Promise<Message[]> => inTurns(batches, expandInto);
+
+function rowsOf(batch: Batch): Message[] {
   const rows: Message[] = [];
-  for (const batch of batches) expandInto(rows, batch);
+  expandInto(rows, batch);
   return rows;
 }
 
 /** The messages of the error queue among these. */
-export function expandFailed(batches: readonly Batch[]): FailedMessage[] {
-  return batches.flatMap((batch) => {
+export function expandFailed(batches: readonly Batch[]): FailedMessage[] | Promise<FailedMessage[]> {
+  return inTurns(batches, (rows: FailedMessage[], batch) => {
     const { failed } = batch;
-    if (failed === undefined) return [];
+    if (failed === undefined) return;
     const more = {
       failedQueue: failed.queue, exceptionType: failed.name, exceptionMessage: failed.message, stackTrace: failed.stack,
       timeOfFailure: new Date(failed.at), retries: Math.max(0, failed.attempts - 1), attempts: failed.attempts,
     };
-    return expand([batch]).map((row) => Object.assign(row, more));
+    for (const row of rowsOf(batch)) rows.push(Object.assign(row, more));
   });
 }
 
 export type ArchiveRow = Message & { archivedAt: Date; queue: string };
 
-export function expandArchive(batches: readonly Batch[]): ArchiveRow[] {
-  const rows: ArchiveRow[] = [];
-  for (const batch of batches) {
-    for (const row of expand([batch])) rows.push(Object.assign(row, { archivedAt: new Date(batch.archivedAt ?? 0), queue: batch.queue ?? "" }));
-  }
-  return rows;
+export function expandArchive(batches: readonly Batch[]): ArchiveRow[] | Promise<ArchiveRow[]> {
+  return inTurns(batches, (rows: ArchiveRow[], batch) => {
+    for (const row of rowsOf(batch)) rows.push(Object.assign(row, { archivedAt: new Date(batch.archivedAt ?? 0), queue: batch.queue ?? "" }));
+  });
 }
 
 export function endpoint(raw: RawEndpoint): ConversationEndpoint {

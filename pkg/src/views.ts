@@ -48,7 +48,7 @@ export class ViewCalls implements Omit<Views, "delayed"> {
     return this.#rows(() => failedFilter(filter), async (raw, given, token, all) => {
       const [inner, left] = (token ?? [null, given.limit ?? Infinity]) as [unknown, number];
       const page = await raw.select(undefined, {}, inner, all);
-      const rows = expandFailed(await this.#decodedBatches(page.rows)).filter((row) => isMeant(row, given)).slice(0, left);
+      const rows = (await expandFailed(await this.#decodedBatches(page.rows))).filter((row) => isMeant(row, given)).slice(0, left);
       return { rows, next: page.next == null || rows.length === left ? null : [page.next, left - rows.length] };
     }, (rows) => rows);
   }

@@ -165,3 +165,41 @@ inPage("several conversations at once stay apart, across a restart", async (h) =
   h.equal(got.size, 10);
   dialogs.forEach((each, who) => h.equal(got.get(each.conversationId), Array.from({ length: 10 }, (_, n) => ({ who, n }))));
 });
+
+inPage("10 000 messages are taken in turns of at most 256 rows and 4 MiB", async (h) => {
+  const broker = await h.open({ definitions: { queues: { rows: {} } } });
+  const [count, bytes] = [10_000, 600];
+  await broker.enqueueMany("rows", Array.from({ length: count }, (_, n) => String(n).padEnd(bytes)));
+
+  // Each row gets a Date, and each turn is that of an event.
+  const [RealDate, { getAll }, made, read] = [Date, IDBObjectStore.prototype, new Map(), []];
+  globalThis.Date = new Proxy(RealDate, {
+    construct(_, values) {
+      made.set(globalThis.event, (made.get(globalThis.event) ?? 0) + 1);
+      return new RealDate(...values);
+    },
+  });
+  IDBObjectStore.prototype.getAll = function (...values) {
+    const request = getAll.apply(this, values);
+    request.addEventListener("success", () => read.push(JSON.stringify(request.result, (_, value) => (ArrayBuffer.isView(value) ? 0 : value)).length));
+    return request;
+  };
+  const rows = await broker.receive("rows").finally(() => {
+    globalThis.Date = RealDate;
+    IDBObjectStore.prototype.getAll = getAll;
+  });
+
+  const sum = (numbers) => numbers.reduce((all, each) => all + each);
+  h.equal(rows.filter(({ body }, n) => Number(body) === n).length, count);
+  h.ok(sum([...made.values()]) >= count && sum(read) >= count * bytes, "everything was counted");
+  h.ok(Math.max(...made.values()) <= 256, `rows per turn: ${[...made.values()]}`);
+  h.ok(Math.max(...read) <= 4 * 2 ** 20, `bytes per turn: ${read}`);
+});
+
+inPage("a small receive does not overtake a large one", async (h) => {
+  const broker = await h.open({ definitions: { queues: { rows: {} } } });
+  await broker.enqueueMany("rows", Array.from({ length: 2_001 }, (_, n) => n));
+  const firsts = [];
+  await Promise.all([2_000, 1].map((top) => broker.receive("rows", { top }).then(([first]) => firsts.push(first.body))));
+  h.equal(firsts, [0, 2_000]);
+});

@@ -1,0 +1,48 @@
+// Large results are made in slices, each in its own turn of the event loop, so that the page can paint and handle input meanwhile.
+
+/** The most rows that are made in one turn. */
+const ROWS = 256;
+
+/** Settles when the last result that had to wait is complete. */
+let last: Promise<unknown> | undefined;
+
+/** By a message, since a hidden page's timers may be a minute late. */
+function nextTurn(): Promise<void> {
+  return new Promise((resolve) => {
+    try {
+      const { port1, port2 } = new MessageChannel();
+      port1.onmessage = () => {
+        port1.close();
+        port2.close();
+        resolve();
+      };
+      port2.postMessage(null);
+    } catch {
+      setTimeout(resolve);
+    }
+  });
+}
+
+/** The rows that `append` makes of each batch. Results come in the order of the calls: a small one does not overtake a large one. */
+export function inTurns<B extends { count: number }, R>(batches: readonly B[], append: (rows: R[], batch: B) => void): R[] | Promise<R[]> {
+  const rows: R[] = [];
+  if (last === undefined && batches.reduce((sum, { count }) => sum + count, 0) <= ROWS) {
+    for (const batch of batches) append(rows, batch);
+    return rows;
+  }
+  const result = Promise.resolve(last).then(async () => {
+    let room = 0;
+    for (const batch of batches) {
+      if (batch.count > room) {
+        await nextTurn();
+        room = ROWS;
+      }
+      room -= batch.count;
+      append(rows, batch);
+    }
+    return rows;
+  });
+  const end = (): void => { if (last === settled) last = undefined; };
+  const settled = last = result.then(end, end);
+  return result;
+}
