@@ -108,16 +108,22 @@ publish-check: build ## check what would go to npm and crates.io; uploads nothin
 	@.ci/tools npm-packaging wasm-target
 	node --test --test-reporter=spec tests/packaging/publish.check.mjs
 
-.PHONY: dependencies advisories
+.PHONY: dependencies advisories advisories-crates advisories-npm
 dependencies: ## the licences and sources of the Rust dependencies, against deny.toml
 	@.ci/tools cargo-deny
 	cargo fetch --locked --quiet
 	cargo deny --frozen check licenses bans sources
 
-advisories: ## known vulnerabilities in the crates and in the npm packages of pkg/ (OFFLINE=1: crates only, with the database of the last run)
-	@.ci/tools cargo-deny node
+advisories: advisories-crates advisories-npm ## known vulnerabilities in the crates and in the npm packages of pkg/ (OFFLINE=1: with the databases of the last run)
+
+advisories-crates:
+	@.ci/tools cargo-deny
 	cargo deny --locked $(if $(OFFLINE),--offline) check advisories
-	$(if $(OFFLINE),,npm --prefix pkg audit --include=dev)
+
+# Online too it matches against a downloaded database, so that one is there for OFFLINE=1. Without one it prints "0 known vulnerabilities", but fails.
+advisories-npm:
+	@.ci/tools osv-scanner
+	osv-scanner scan source $(if $(OFFLINE),--offline,--offline-vulnerabilities --download-offline-databases) --lockfile pkg/package-lock.json
 
 site: build ## build the documentation, with the TypeScript and Rust references, into site/dist; a dead link fails it
 	@.ci/tools wasm-target npm-site
