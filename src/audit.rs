@@ -6,7 +6,7 @@
 //! | counters of a queue | the sums over the sides of its services |
 //! | runs of a side | every row that is in the queue, waits outside or is to be transmitted, once; orders rise with the numbers; nothing that nobody needs |
 //! | bodies | one for each large row, and no other |
-//! | turns, members, due rows | those that the conversations and the ids of `enqueue` name, and no other |
+//! | turns, members, due rows | those that the conversations and the ids of `enqueue` name, and no other; the due row of a transmission's retry may be gone |
 //! | a delayed message | is counted, by its side too, and found by its id |
 //! | a lane | has one end, something in it, and a record that names it |
 //! | a side that is gone | leaves nothing, or runs that are listed for the sweep |

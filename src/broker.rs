@@ -243,7 +243,7 @@ impl Broker {
     /// `GroupNotFound`, `GroupLocked`.
     pub async fn get_group_state(&self, group: &str) -> Result<Option<Body>> {
         match self.call(Call::Verb(Verb::GetGroupState(group.into())), None).await? {
-            Answer::GroupState(state) => Ok(state),
+            Answer::GroupState(state, _) => Ok(state),
             _ => Err(unexpected()),
         }
     }

@@ -10,7 +10,7 @@ use crate::body::{Body, Value};
 use crate::conversation::{Conversation, Side};
 use crate::error::{Error, ErrorCode, Result};
 use crate::ids::{Decoded, Role, SideId};
-use crate::record::{Fields, Read, float};
+use crate::record::{Fields, Read, float, value};
 use crate::stop::{Outcome, pass_over};
 use crate::store::{Change, Key, Range, StoreName};
 use crate::work::Work;
@@ -195,10 +195,16 @@ fn copy(body: &Body) -> Result<Body> {
     Ok(Body { value: body.value.value().copy()?.into(), ..body.clone() })
 }
 
-/// What a group is to know from now on.
-pub(crate) fn set_state(work: &mut Work<'_>, group: &Rc<str>, state: &Body) {
+/// Counts the commits that have set what a group knows; 0 while there is no record.
+pub(crate) fn state_revision(work: &mut Work<'_>, group: &str) -> Outcome<u64> {
+    let record = work.get(StoreName::Members, state_key(group))?;
+    Ok(record.and_then(|record| record.item(4).number()?.to_u32()).map_or(0, u64::from))
+}
+
+/// What a group is to know from now on. `revision` is that of the state that it replaces.
+pub(crate) fn set_state(work: &mut Work<'_>, group: &Rc<str>, state: &Body, revision: u64) {
     work.changes.group_states.insert(Rc::clone(group), Some(state.clone()));
     let record =
-        Value::list(vec![Value::from(1u32), state.value.value(), Value::from(state.packing), Value::from(state.size)]);
-    work.write(Change::Put(StoreName::Members, state_key(group), record));
+        vec![Value::from(1u32), state.value.value(), state.packing.into(), state.size.into(), value(revision + 1)];
+    work.write(Change::Put(StoreName::Members, state_key(group), Value::list(record)));
 }

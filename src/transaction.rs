@@ -32,7 +32,7 @@ use crate::stop::{Outcome, Stop};
 use crate::store::{Mode, StoreName, transact};
 use crate::verbs::{
     Answer, BeginDialog, BeginTimer, ConversationInfo, Destination, End, EndOptions, EndResult, Move, OutgoingMessage,
-    ReceiveOptions, Send, TimerOptions, Verb,
+    ReceiveOptions, Send, StateRead, TimerOptions, Verb,
 };
 use crate::views::SCOPE as VIEWED;
 use crate::waiting::wait_for;
@@ -100,6 +100,7 @@ struct State {
     /// What the transaction has read, and what it will have changed.
     changes: Changes,
     done: Vec<Rc<Verb>>,
+    states_read: Vec<StateRead>,
 }
 
 impl fmt::Debug for Transaction {
@@ -234,7 +235,7 @@ impl Transaction {
     /// As on a broker; `TransactionClosed`.
     pub async fn get_group_state(&self, group: &str) -> Result<Option<Body>> {
         match self.call(Call::Verb(Verb::GetGroupState(group.into())), None).await? {
-            Answer::GroupState(state) => Ok(state),
+            Answer::GroupState(state, _) => Ok(state),
             _ => Err(unexpected()),
         }
     }
@@ -265,8 +266,7 @@ impl Transaction {
         let verb = Rc::new(call.verb(&self.core).await?);
         let mut state = self.borrow_state().await?;
         let locking = self.core.locking();
-        let call = locking.call;
-        let changes = &mut state.changes;
+        let (call, changes) = (locking.call, &mut state.changes);
         let mut attempt = async || {
             with_groups(&self.core, self.lock_timeout, call, verb.guess_groups(&self.core), async || {
                 if let Some(queue) = verb.line(&self.core) {
@@ -300,7 +300,8 @@ impl Transaction {
                 state.done.push(Rc::new(Verb::Take(takes.clone())));
             }
             Ok(Answer::Moved(understood)) => state.done.push(Rc::new(Verb::Move(understood.clone()))),
-            Ok(Answer::GroupState(_) | Answer::Group(_) | Answer::Reused(_) | Answer::Was(false)) | Err(_) => {}
+            Ok(Answer::GroupState(_, read)) => state.states_read.extend(read.clone()),
+            Ok(Answer::Group(_) | Answer::Reused(_) | Answer::Was(false)) | Err(_) => {}
             Ok(Answer::Custom(Came::Was(false) | Came::Withdrawn(Withdrawn::No))) => {}
             Ok(_) => state.done.push(verb),
         }

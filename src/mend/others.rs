@@ -127,7 +127,7 @@ fn mend_state(work: &mut Work<'_>, key: &Key, record: Value, group: &std::rc::Rc
         Err(problem) => problem_of(problem, (StoreName::Members, key))?,
     };
     let Some((conversation, role)) = membership::any_member(work, group)? else { return Ok(false) };
-    membership::set_state(work, group, &Body::none());
+    membership::set_state(work, group, &Body::none(), 0);
     let row = raw_row(work, StoreName::Members, key, record, Vec::new());
     Lost::nothing(&conversation, role).bury(work, row, &problem)?;
     Ok(true)

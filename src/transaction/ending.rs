@@ -24,7 +24,10 @@ impl Transaction {
         let outcome = if state.done.is_empty() {
             Ok(())
         } else {
-            let stored = self.store_mended(Rc::new(Verb::All(state.done, self.core.gate.closings()))).await;
+            let checks = state.states_read.into_iter().map(|read| Rc::new(Verb::CheckGroupState(read)));
+            let stored = self
+                .store_mended(Rc::new(Verb::All(checks.chain(state.done).collect(), self.core.gate.closings())))
+                .await;
             stored.inspect(|()| self.core.locks.given_back(self.number))
         };
         let phase = match &outcome {

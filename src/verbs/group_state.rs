@@ -13,23 +13,51 @@ use crate::work::Work;
 /// A group, by its id or by the handle of a conversation in it.
 pub(crate) struct GroupState<'a>(pub(crate) &'a Rc<str>);
 
+/// Which state of a group was read from the store.
+#[derive(Clone, Debug)]
+pub(crate) struct StateRead {
+    pub(crate) group: Rc<str>,
+    revision: u64,
+}
+
+impl StateRead {
+    /// Refuses a commit that would overwrite what it has not seen. The group's lock prevents that, unless the browser failed to give one.
+    pub(crate) fn check(&self, work: &mut Work<'_>) -> Outcome<()> {
+        if membership::state_revision(work, &self.group)? == self.revision {
+            return Ok(());
+        }
+        let text = format!(
+            "The state of the group {} has changed since this transaction read it. The transaction was rolled back; run it again and it gets the new state.",
+            self.group
+        );
+        Err(work.at_commit(Error::new(ErrorCode::TransactionClosed, text).with("group", &*self.group)).into())
+    }
+}
+
 impl GroupState<'_> {
-    /// What was set last; `None` when nothing ever was.
-    pub(crate) fn get(&self, work: &mut Work<'_>) -> Outcome<Option<Body>> {
+    /// What was set last (`None` when nothing ever was), and which state that is, unless this unit of work has set it.
+    pub(crate) fn get(&self, work: &mut Work<'_>) -> Outcome<(Option<Body>, Option<StateRead>)> {
         let (group, ..) = self.locked(work)?;
-        membership::state(work, &group)
+        let state = membership::state(work, &group)?;
+        if work.changes.group_states.contains_key(&group) {
+            return Ok((state, None));
+        }
+        let revision = membership::state_revision(work, &group)?;
+        Ok((state, Some(StateRead { group, revision })))
     }
 
     /// Sets it. It goes with the group's last conversation.
     pub(crate) fn set(&self, work: &mut Work<'_>, state: &Body) -> Outcome<()> {
         let (group, mut conversation, role) = self.locked(work)?;
+        // Nothing of a view is stored.
+        let revision = if work.is_view() { 0 } else { membership::state_revision(work, &group)? };
         if let Some(side) =
             conversation.side_mut(role).as_mut().filter(|side| side.group.is_none() && !side.has_group_state)
         {
             side.has_group_state = true;
             work.save(conversation);
         }
-        membership::set_state(work, &group, state);
+        membership::set_state(work, &group, state, revision);
         Ok(())
     }
 

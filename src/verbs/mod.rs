@@ -30,7 +30,7 @@ pub(crate) use end_lane::end_lane;
 pub use enqueue::{DEDUPE_WINDOW, EnqueueOptions};
 pub(crate) use enqueue::{Enqueue, Enqueued};
 pub(crate) use get_conversation_group::get_conversation_group;
-pub(crate) use group_state::GroupState;
+pub(crate) use group_state::{GroupState, StateRead};
 pub use move_conversation::Destination;
 pub(crate) use move_conversation::Move;
 pub(crate) use poll::{Poll, Polled, Which};
@@ -49,6 +49,7 @@ use crate::delayed::{Came, Cancel, Reschedule, Step};
 use crate::error::Result;
 use crate::error_queue::{Unburied, Unbury};
 use crate::ids::{Decoded, SideId};
+use crate::membership;
 use crate::mend::{Mended, Place, mend};
 use crate::poison::{self, Attempt};
 use crate::reads::Reads;
@@ -77,6 +78,8 @@ pub(crate) enum Verb {
     Move(Move),
     GetGroupState(Rc<str>),
     SetGroupState(Rc<str>, Body),
+    /// The state that a transaction has read is still the group's.
+    CheckGroupState(StateRead),
     Define(Definitions),
     AlterQueue(Rc<str>, QueueOptions),
     AlterService(Rc<str>, ServiceChange),
@@ -126,7 +129,7 @@ pub(crate) enum Answer {
     Ended(EndResult),
     /// The move as it was understood.
     Moved(Move),
-    GroupState(Option<Body>),
+    GroupState(Option<Body>, Option<StateRead>),
     Group(Option<Rc<str>>),
     Count(u64),
     Polled(Polled),
@@ -213,7 +216,10 @@ impl Verb {
             Self::BeginTimer(timer) => timer.run(work).map(|()| Answer::Done),
             Self::End(end) => end.run(work).map(Answer::Ended),
             Self::Move(moved) => moved.run(work).map(Answer::Moved),
-            Self::GetGroupState(group) => GroupState(group).get(work).map(Answer::GroupState),
+            Self::GetGroupState(group) => {
+                GroupState(group).get(work).map(|(state, read)| Answer::GroupState(state, read))
+            }
+            Self::CheckGroupState(read) => read.check(work).map(|()| Answer::Done),
             Self::SetGroupState(group, state) => GroupState(group).set(work, state).map(|()| Answer::Done),
             Self::Define(definitions) => definitions::define(work, definitions).map(|()| Answer::Done),
             Self::AlterQueue(name, options) => definitions::alter_queue(work, name, options).map(|()| Answer::Done),
@@ -281,6 +287,7 @@ impl Verb {
                 queue.or(own).into_iter().for_each(|queue| reads.want_queue(queue));
                 side.into_iter().for_each(|side| reads.want_conversation(side.conversation));
             }
+            Self::CheckGroupState(read) => reads.want(StoreName::Members, membership::state_key(&read.group)),
             Self::Take(takes) => takes.iter().for_each(|take| guess_side(core, reads, take.side)),
             Self::Attempts(sides, _) => sides.iter().for_each(|side| guess_side(core, reads, *side)),
             Self::Deliver(deliver) => deliver.guess(&core.catalog(), reads),

@@ -209,7 +209,7 @@ pub(super) fn answer(answer: Answer, done: JsValue) -> JsValue {
         Answer::Ended(result) => {
             Value::object(vec![("discarded", value(result.discarded)), ("archived", value(result.archived))]).0
         }
-        Answer::GroupState(state) => {
+        Answer::GroupState(state, _) => {
             let state = state.unwrap_or_else(Body::none);
             Value::object(vec![("value", state.value.value()), ("packing", Value::from(state.packing))]).0
         }

@@ -1,6 +1,7 @@
 //! Groups have one reader over all tabs, and GET CONVERSATION GROUP.
 
 use futures_util::future::join;
+use pocket_broker::body::{Body, Value};
 use pocket_broker::definitions::Status;
 use pocket_broker::error::ErrorCode;
 use pocket_broker::store::Operation;
@@ -17,6 +18,7 @@ mount! {
     b53_three_readers_take_three_groups,
     a_group_can_be_waited_for,
     calls_side_by_side_share_a_lock,
+    a_state_that_changed_since_it_was_read_is_not_overwritten,
 }
 
 mount_with_locks! {
@@ -60,6 +62,22 @@ async fn d21_a_plain_receive_passes_over_what_another_tab_holds(shop: &Shop) {
     transaction.rollback();
     assert_eq!(plain(&other, "kitchen").await, ["0 Order 0 a"]);
     assert_eq!(shop.locks_held(), 0);
+}
+
+async fn a_state_that_changed_since_it_was_read_is_not_overwritten(shop: &Shop) {
+    let group = shop.order("a").await.target;
+    let unlocked = shop.tab_without_locks().await;
+    let state = |text: &str| Body::small(Value::from(text));
+    // Once over no state, once over an earlier one.
+    for first in ["one", "two"] {
+        let late = unlocked.begin().expect("the broker is open");
+        late.get_group_state(&group).await.expect("it knows of no lock");
+        shop.broker.set_group_state(&group, state(first)).await.expect("the group is free");
+        late.set_group_state(&group, state("late")).await.expect("it is checked at the commit");
+        refused(late.commit().await, ErrorCode::TransactionClosed);
+        let stored = shop.broker.get_group_state(&group).await.expect("the group is free");
+        assert_eq!(stored.and_then(|body| body.value.value().text()).as_deref(), Some(first));
+    }
 }
 
 async fn d21_a_tab_that_dies_lets_go(shop: &Shop) {
