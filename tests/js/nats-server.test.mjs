@@ -67,9 +67,11 @@ withServer("a server that is killed and started again loses nothing and delivers
     await h.until(() => sent.length > before + 50, "more that is sent", 20_000);
     go.on = false;
     await sending;
-    await h.until(() => customer.acknowledgements.at(-1)?.envelope.sequence === sent.length - 1, "the last acknowledgement", 60_000);
+    await h.until(() => customer.acknowledgements.some(({ envelope }) => envelope.sequence === sent.length - 1), "the last acknowledgement", 60_000);
+    // What was under way at the kill is handed over again after 30 s.
+    await h.until(() => new Set(shop.messages.map(({ sequence }) => sequence)).size >= sent.length, "every message", 60_000);
     h.equal([...new Set(shop.messages.map(({ sequence }) => sequence))].sort((one, other) => one - other), sent);
-    h.ok(shop.offers > 0 && customer.offers > 0, "both were told to offer again");
+    h.ok(shop.offers > 1 && customer.offers > 1, "both were told to offer again, as at their start");
     // With the signal everything goes: no subscription but that for answers, and nobody who listens to the connection.
     shop.stop();
     customer.stop();

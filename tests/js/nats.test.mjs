@@ -98,7 +98,7 @@ inPage("the claim decides: who lost it passes the message on, and the rest of th
   await customer.send(envelope);
   one.listen();
   await h.until(() => one.messages.length === 2, "both messages at the broker that has the conversation");
-  h.equal(one.messages.map(({ sequence }) => sequence), [0, 1]);
+  h.equal(one.messages.map(({ sequence }) => sequence).sort(), [0, 1]);
   customer.listen();
   await n.empty(connection, names.stream);
   h.equal(two.messages, [other]);
@@ -260,6 +260,23 @@ inPage("nothing comes after the signal, what was fetched goes to another reader 
   h.equal(await sending.catch((reason) => reason.message), "put away");
 });
 
+inPage("a new page offers again what an earlier one handed over: the server may have lost it meanwhile", async (h) => {
+  const n = await import("/fixtures/nats.mjs");
+  const { names, connection } = await n.server();
+  const route = (broker) => broker.route({ service: "*", transport: n.natsTransport({ connection, ...names }) });
+  const earlier = await h.openShop();
+  await route(earlier);
+  await h.order(earlier, 1, { to: "Bakery" });
+  await h.until(async () => (await (await n.manager(connection)).streams.info(names.stream).catch(() => null))?.state.messages > 0, "the server to have it");
+  await earlier.transmit();
+  const broker = await h.reopen(earlier);
+  await (await n.manager(connection)).streams.delete(names.stream);
+  const bakery = new n.Peer(connection, names).listen("Bakery");
+  await route(broker);
+  await h.until(() => bakery.messages.length > 0, "the order", 60_000);
+  h.equal(bakery.messages[0].sequence, 0);
+});
+
 inPage("a queue that is deleted at the server is made again, and so is a stream", async (h) => {
   const n = await import("/fixtures/nats.mjs");
   const { names, connection } = await n.server();
@@ -267,11 +284,13 @@ inPage("a queue that is deleted at the server is made again, and so is a stream"
   const shop = new n.Peer(connection, names).listen("Kitchen");
   await customer.send(customer.first("Kitchen"));
   await h.until(() => customer.acknowledgements.length === 1, "the first");
+  await n.empty(connection, names.stream);
   const { streams, consumers } = await n.manager(connection);
   await consumers.delete(names.stream, `svc-${n.token("Kitchen")}`);
   await customer.send(customer.first("Kitchen"));
   // Who misses the server's word about it asks when signs of life have been missing for long enough.
   await h.until(() => customer.acknowledgements.length === 2, "the second", 60_000);
+  await n.empty(connection, names.stream);
   h.ok(shop.errors.some((text) => text.includes("tried again")), "it is told");
   await streams.delete(names.stream);
   await h.until(async () => (await customer.send(customer.first("Kitchen")))[0].status === "accepted", "a stream that takes it");
