@@ -23,6 +23,7 @@ import { request } from "./request.js";
 import { SYNC, type SyncHook } from "./sync-hook.js";
 import { transact, type UnitOfWork } from "./transaction.js";
 import { onTrap, terminated } from "./trap.js";
+import { allMade } from "./turns.js";
 import type { Activation, ActivationOptions, Handler } from "./types/activation.js";
 import type { Broker, Transaction, Views } from "./types/broker.js";
 import type { Definitions, QueueOptions, ServiceChange, StandardSchemaV1 } from "./types/definitions.js";
@@ -195,6 +196,8 @@ export class PocketBroker extends Target implements Broker {
     if (this.#reporter.isWatched) await this.#reporter.send(true);
     try {
       await this.#core.raw.close();
+      // Received rows are gone from storage, and the application may end its worker next.
+      await allMade();
     } catch (error) {
       if (error !== terminated) throw fromRaw(error);
     } finally {

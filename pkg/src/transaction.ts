@@ -97,11 +97,12 @@ export class UnitOfWork {
     this.#controller.abort(reason);
   }
 
-  /** Rolls back because the work has failed. What it received counts as failed once. */
+  /** Rolls back because the work has failed. What it received counts as failed once. After an abort it only waits until the groups are free. */
   async fail(reason: unknown): Promise<void> {
-    if (this.#state !== "open") return;
-    this.#state = "rolled back";
-    this.#controller.abort(reason);
+    if (this.#state === "open") {
+      this.#state = "rolled back";
+      this.#controller.abort(reason);
+    }
     try {
       await this.#raw.fail(isBrokerError(reason) ? reason.code : undefined);
     } catch {

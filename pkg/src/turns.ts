@@ -6,6 +6,9 @@ const ROWS = 256;
 /** Settles when the last result that had to wait is complete. */
 let last: Promise<unknown> | undefined;
 
+/** Settles once the results that are being made now are complete. */
+export const allMade = (): Promise<unknown> | undefined => last;
+
 /** By a message, since a hidden page's timers may be a minute late. */
 function nextTurn(): Promise<void> {
   return new Promise((resolve) => {

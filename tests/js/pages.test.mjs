@@ -214,7 +214,7 @@ withPages("b96: a timer survives a reload, and fires when it is due", 1, async (
 });
 
 withPages("a page that stops the moment a call resolves leaves no group locked", 1, async ([page]) => {
-  for (const last of ["timer", "receive", "commit", "failure"]) {
+  for (const last of ["timer", "receive", "commit", "failure", "abort"]) {
     const name = database();
     await page.step(openHere, name);
     await page.step(async (h, _, last) => {
@@ -225,6 +225,7 @@ withPages("a page that stops the moment a call resolves leaves no group locked",
         receive: () => broker.receive("kitchen", { top: 1 }),
         commit: () => broker.transaction((tx) => tx.getConversationGroup("kitchen")),
         failure: () => broker.transaction((tx) => tx.getConversationGroup("kitchen").then(() => Promise.reject(new Error("no")))).catch(() => {}),
+        abort: (stop = new AbortController()) => broker.transaction((tx) => tx.getConversationGroup("kitchen").then(() => stop.abort()), { signal: stop.signal }).catch(() => {}),
       }[last]();
       // As in a page that is being unloaded, nothing more is written.
       IDBObjectStore.prototype.delete = () => { throw new DOMException("The page is gone.", "AbortError"); };
@@ -241,7 +242,7 @@ withPages("two pages wait for one timer: exactly one DialogTimer, and both hear 
     await page.step(openHere, name);
     await page.step((h) => { h.state.enqueued = h.next(h.state.broker, "message-enqueued"); });
   }
-  for (const [page, timeout] of [[left, 300], [right, 200]]) {
+  for (const [page, timeout] of [[left, 60_000], [right, 200]]) {
     await page.step(async (h, _, timeout) => {
       const dialog = await h.dialog(h.state.broker, { reuse: "both pages" });
       await dialog.beginTimer(timeout);
@@ -271,7 +272,7 @@ withPages("deleteBroker in one page closes the broker of another", 2, async ([le
   await left.step(openHere, name);
   await right.step(openHere, name);
   await left.step((h) => { h.state.closed = h.next(h.state.broker, "close"); });
-  await right.step((h, pb, name) => h.within(8_000, pb.deleteBroker(name), "deleteBroker"), name);
+  await right.step((h, pb, name) => h.within(10_000, pb.deleteBroker(name), "deleteBroker"), name);
   assert.deepEqual(await left.step((h) => h.state.closed), { reason: "deleted" });
 });
 

@@ -196,6 +196,16 @@ inPage("10 000 messages are taken in turns of at most 256 rows and 4 MiB", async
   h.ok(Math.max(...read) <= 4 * 2 ** 20, `bytes per turn: ${read}`);
 });
 
+inPage("close waits for a large receive that has committed", async (h) => {
+  const broker = await h.open({ storage: "memory", definitions: { queues: { rows: {} } } });
+  await broker.enqueueMany("rows", Array.from({ length: 20_000 }, (_, n) => n));
+  let received = 0;
+  void broker.receive("rows", { top: 20_000 }).then((rows) => { received = rows.length; });
+  await h.until(async () => await broker.count("rows") === 0);
+  await broker.close();
+  h.equal(received, 20_000);
+});
+
 inPage("a small receive does not overtake a large one", async (h) => {
   const broker = await h.open({ definitions: { queues: { rows: {} } } });
   await broker.enqueueMany("rows", Array.from({ length: 2_001 }, (_, n) => n));
