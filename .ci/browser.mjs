@@ -1,7 +1,7 @@
 // Runs the conformance suite in one browser, headless, in each kind of context:
 //   node .ci/browser.mjs chromium|firefox|webkit [CONTEXT…]        FILTER=text runs the tests whose names hold the text
 // wasm-bindgen-test-runner starts the driver, the driver the browser (webdriver.json). Around it this script adds: an X server for
-// WebKit and one compiler less for its service worker, a limit on the start and a second try of a start that failed (never of a test), the end
+// WebKit and the settings of its compilers, a limit on the start and a second try of a start that failed (never of a test), the end
 // of every process that a run left behind, and the rule that a run without a single test has failed.
 import { execFileSync, spawn } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
@@ -10,6 +10,7 @@ import { delimiter, join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { scratchRoot } from "../tests/js/support/scratch.mjs";
+import { WEBKIT_SETTINGS } from "../tests/js/support/webkit-settings.mjs";
 
 const CONTEXTS = ["window", "dedicated_worker", "shared_worker", "service_worker"];
 const DRIVERS = {
@@ -22,13 +23,6 @@ const TARGET = "wasm32-unknown-unknown";
 const START_LIMIT = 120_000; // From the runner's start to the first line from the page: seconds on an idle machine.
 const TEST_LIMIT = 1_500; // Seconds for one context's suite, which takes a quarter of it on two slow cores.
 const SIDE_BY_SIDE = 4; // Contexts at a time: a suite mostly waits for the browser's storage, so four take little longer than two, which leave two cores idle for two thirds.
-/**
- * WebKitGTK 2.50's service worker runs without the optimizing compiler of WebAssembly (all of its other contexts, and the package's tests, run
- * with it). With it a suite there failed now and then, each time by another value that no Rust computes: a division by something that is at
- * least 1 was one by zero, a group that was held looked free in a test without any timing. Later versions of WebKit mend races in how code of
- * that compiler replaces older code (bugs 307669 and 290296). To be tried again without this when there is a newer WebKitGTK.
- */
-const WEBKIT_SERVICE_WORKER = { JSC_useOMGJIT: "0" };
 let starts = 3; // How often a suite is started at most. A browser that fails them all gets one for each suite after that.
 
 const root = resolve(fileURLToPath(import.meta.url), "../..");
@@ -227,9 +221,7 @@ async function main() {
   let display;
   if (browser === "webkit") {
     display = await startDisplay();
-    environment.DISPLAY = display.name;
-    // Its sandbox needs user namespaces, which root in a container does not have. Only our own pages are opened.
-    environment.WEBKIT_DISABLE_SANDBOX_THIS_IS_DANGEROUS = "1";
+    Object.assign(environment, WEBKIT_SETTINGS, { DISPLAY: display.name });
   }
   const isClassic = contexts.includes("service_worker") && !hasModuleServiceWorkers();
   if (isClassic) console.log(`${browser} service_worker: as a classic worker: module service workers came with Firefox 147`);
@@ -237,9 +229,7 @@ async function main() {
   const queue = [...contexts];
   const work = async () => {
     for (let context = queue.shift(); context !== undefined; context = queue.shift()) {
-      const isCareful = browser === "webkit" && context === "service_worker";
-      if (isCareful) console.log("webkit service_worker: without WebAssembly's optimizing compiler");
-      const own = context !== "service_worker" ? {} : isCareful ? WEBKIT_SERVICE_WORKER : isClassic ? { WASM_BINDGEN_USE_NO_MODULE: "1" } : {};
+      const own = context === "service_worker" && isClassic ? { WASM_BINDGEN_USE_NO_MODULE: "1" } : {};
       const use = `WASM_BINDGEN_USE_${context === "window" ? "BROWSER" : context.toUpperCase()}`;
       results.set(context, await suite(context, file, { ...environment, ...own, [use]: "1" }));
     }

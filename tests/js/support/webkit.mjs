@@ -12,6 +12,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as pause } from "node:timers/promises";
 import { ROOT } from "./paths.mjs";
+import { WEBKIT_SETTINGS } from "./webkit-settings.mjs";
 
 const START_LIMIT = 60_000;
 const SCRIPT_LIMIT = 240_000; // Less than what `fetch` waits for an answer.
@@ -100,8 +101,7 @@ const environment = (display, folder) => ({
   XDG_CACHE_HOME: folder,
   XDG_CONFIG_HOME: folder,
   XDG_DATA_HOME: folder,
-  // Its sandbox needs user namespaces, which root in a container does not have. Only our own pages are opened.
-  WEBKIT_DISABLE_SANDBOX_THIS_IS_DANGEROUS: "1",
+  ...WEBKIT_SETTINGS,
 });
 
 /**
