@@ -207,6 +207,10 @@ inPage("errors of the store and of the application fail the event, and every bro
 inPage("a registration is asked for by the first commit that leaves something, and not by each", async (h, pb, t) => {
   const broker = await h.openShop();
   await broker.define({ queues: { mail: {}, other: {} } });
+  // The second lasts until the test has made its commits.
+  let endSecond;
+  const second = new Promise((resolve) => { endSecond = resolve; });
+  h.patch(globalThis, "setTimeout", (original) => (work, ms, ...more) => original(ms === 1_000 ? () => second.then(work) : work, ms, ...more));
   const registration = t.registration();
   t.register(registration, broker, { queues: ["mail"] });
   await broker.enqueue("other", 1);
@@ -216,6 +220,8 @@ inPage("a registration is asked for by the first commit that leaves something, a
   await h.until(() => registration.tags.length === 1);
   for (let count = 0; count < 50; count += 1) await conversation.send("Order", count);
   for (let count = 0; count < 50; count += 1) await broker.enqueue("mail", count);
+  h.equal(registration.tags.length, 1);
+  endSecond();
   await h.until(() => registration.tags.length === 2, "those of the next second together");
   h.equal(registration.tags, ["pocket-broker", "pocket-broker"]);
   // Everything goes. What comes next is asked for again.

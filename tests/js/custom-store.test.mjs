@@ -23,7 +23,9 @@ const makeStore = `(() => {
 
 inPage("l05, l06: a message goes through a store of the application's own as it is, by real time", async (h, pb, make) => {
   const store = eval(make);
-  const broker = await h.openShop({}, { delayedDelivery: { store } });
+  // The clock stands still until the message is seen waiting.
+  let stopped = Date.now();
+  const broker = await h.openShop({}, { delayedDelivery: { store }, clock: { now: () => stopped ?? Date.now() } });
   h.equal(store.log, [["setupInfrastructure", broker.name, "sends-atomic-with-receive", "string", true], ["initialize", broker.name, "sends-atomic-with-receive", true]]);
   const conversation = await h.dialog(broker);
   const body = { map: new Map([["k", 1n]]), blob: new Blob(["blob"], { type: "text/plain" }), list: [undefined, new Date(5)] };
@@ -34,6 +36,7 @@ inPage("l05, l06: a message goes through a store of the application's own as it 
   h.equal([row.time instanceof Date, row.body.map.get("k"), await row.body.blob.text()], [true, 1n, "blob"]);
   await h.until(async () => (await broker.delayed.count()) === 1);
   h.equal([(await broker.delayed.select().toArray()).map(({ messageId }) => messageId), await broker.delayed.next()], [[id], row.time]);
+  stopped = undefined;
   const [order] = await broker.receive("kitchen", { timeout: 10_000 });
   h.equal([order.messageId, order.headers, order.body.map.get("k"), await order.body.blob.text(), order.body.list[1]], [id, { trace: "t1" }, 1n, "blob", new Date(5)]);
   await h.until(() => store.rows.length === 0);
@@ -128,7 +131,9 @@ inPage("l05, l09: a test clock goes from due instant to due instant through a st
 
 inPage("l14: what is cancelled or moved in a handler is so with the handler's commit", async (h, pb, make) => {
   const store = eval(make);
-  const broker = await h.openShop({}, { delayedDelivery: { store } });
+  // The clock stands still while the handler fails, so that one drain does not get to the retry.
+  let stopped = Date.now();
+  const broker = await h.openShop({}, { delayedDelivery: { store }, clock: { now: () => stopped ?? Date.now() } });
   const [first, second] = [await broker.enqueue("counter", 1, { delay: 1e9 }), await broker.enqueue("counter", 2, { delay: 1e9 })];
   await h.until(async () => store.rows.length === 2 && (await broker.stats()).delayed === 0);
   await broker.enqueue("kitchen", "go");
@@ -140,6 +145,7 @@ inPage("l14: what is cancelled or moved in a handler is so with the handler's co
   }, { recoverability: { immediateRetries: 0, delayedRetries: 1, timeIncrease: 1 } });
   h.equal([(await drained()).handled, (await broker.delayed.select().toArray()).length], [0, 2]);
   fail = false;
+  stopped = undefined;
   await h.until(async () => (await drained()).handled === 1);
   h.equal(h.bodies(await broker.receive("counter", { timeout: 10_000 })), [2]);
   await h.until(() => store.rows.length === 0);

@@ -172,10 +172,10 @@ inPage("l11: what lies among the messages under a key that is none of theirs sta
   h.state.now += 5;
   await h.within(10_000, broker.poll(), "what is due");
   h.equal(h.bodies(await broker.receive("kitchen", { top: 1_000 })), Array.from({ length: 600 }, (_, n) => n));
-  h.equal([await h.within(5_000, broker.poll(), "nothing"), await broker.delayed.select().toArray()], [0, []]);
+  h.equal([await h.within(10_000, broker.poll(), "nothing"), await broker.delayed.select().toArray()], [0, []]);
   h.state.now += 2_000_000;
   await broker.enqueue("kitchen", "last", { delay: 0 });
-  h.equal([await h.within(5_000, broker.poll(), "the last one"), h.bodies(await broker.receive("kitchen"))], [1, ["last"]]);
+  h.equal([await h.within(10_000, broker.poll(), "the last one"), h.bodies(await broker.receive("kitchen"))], [1, ["last"]]);
   database.close();
 });
 

@@ -350,6 +350,7 @@ test("1 000 messages in 20 conversations are done once each, in order, and answe
   await until(400);
   network.stall();
   await send(home, 25, 10);
+  await home.step((h) => h.until(async () => (await h.state.broker.transmissionQueue().toArray()).some(({ transmissionStatus }) => /2000 ms/.test(transmissionStatus)), "a timeout", 60_000));
   network.reset();
   await network.restore();
   await until(500);

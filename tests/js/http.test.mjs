@@ -374,6 +374,9 @@ inPage("an aborted call sends nothing more, gives its places up, and says what h
 
 inPage("a request that takes longer than `timeout` is cut, and tried again later, also by a fetch that heeds no signal", async (h, pb, t) => {
   const { url, mark } = t.at("/hold", { id: "never" });
+  // The time is not over before the request has arrived.
+  const arrived = h.until(async () => (await t.seen(mark)).length > 0, "the request");
+  h.patch(globalThis, "setTimeout", (original) => (work, ms, ...more) => original(ms === 300 ? () => arrived.then(work) : work, ms, ...more));
   const [first, second] = await t.send({ url, timeout: 300 }, ...((talk) => [talk.message(1), talk.message(2)])(t.conversation()));
   h.equal([first.status, second.status], ["retry", "retry"]);
   h.match(first.reason, /300 ms/);

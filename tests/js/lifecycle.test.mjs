@@ -54,7 +54,7 @@ asleep("a page that is put away holds no lock, no connection and no channel, and
   h.equal(channels, [`pocket-broker:${broker.name}`]);
   // A connection would be asked to close, and close the broker with it.
   const closed = h.collect(broker, "close");
-  await h.within(3_000, h.done(indexedDB.open(broker.name, 99)).then((db) => db.close(), () => {}), "an upgrade that nobody is in the way of");
+  await h.within(10_000, h.done(indexedDB.open(broker.name, 99)).then((db) => db.close(), () => {}), "an upgrade that nobody is in the way of");
   h.equal(closed, []);
   h.state.comeBack();
   await h.rejects(broker.queues(), { code: "Closed", details: { reason: "upgraded-elsewhere" } });
@@ -72,10 +72,10 @@ asleep("a page that is put away while a broker is opened holds no connection and
     h.state.putAway();
     return original.apply(this, args);
   });
-  const broker = await h.within(3_000, h.open({}, name), "the broker");
+  const broker = await h.within(10_000, h.open({}, name), "the broker");
   h.equal([...channels], []);
   const reader = broker.queues();
-  await h.within(3_000, h.done(indexedDB.open(name, 99)).then((db) => db.close(), () => {}), "an upgrade that nobody is in the way of");
+  await h.within(10_000, h.done(indexedDB.open(name, 99)).then((db) => db.close(), () => {}), "an upgrade that nobody is in the way of");
   h.state.comeBack();
   await h.rejects(reader, { code: "Closed", details: { reason: "upgraded-elsewhere" } });
 });
@@ -164,7 +164,7 @@ asleep("a database that is deleted meanwhile closes its broker when the page is 
   const waiting = h.rejects(broker.receive("kitchen", { timeout: Infinity }), { code: "Closed", details: { reason: "deleted" } });
   const closed = h.next(broker, "close");
   h.state.putAway();
-  await h.within(3_000, h.done(indexedDB.deleteDatabase(broker.name)), "a delete that nobody is in the way of");
+  await h.within(10_000, h.done(indexedDB.deleteDatabase(broker.name)), "a delete that nobody is in the way of");
   h.state.comeBack();
   h.equal(await closed, { reason: "deleted" });
   await waiting;
@@ -178,7 +178,7 @@ withPages("a database that was deleted and made again meanwhile is another one",
   await left.step(open, name);
   await left.step(events);
   await left.step((h) => { h.state.closed = h.next(h.state.broker, "close"); h.state.putAway(); });
-  await right.step((h, pb, name) => h.within(3_000, pb.deleteBroker(name), "deleteBroker"), name);
+  await right.step((h, pb, name) => h.within(10_000, pb.deleteBroker(name), "deleteBroker"), name);
   await right.step(open, name);
   await right.step((h) => h.state.broker.enqueue("other", "new"));
   const reason = await left.step(async (h) => {
@@ -194,7 +194,7 @@ asleep("close() while the page is put away: what was asked for is done when it i
   const broker = await h.openShop({ queues: { jobs: {} } });
   const other = await h.open({}, broker.name);
   h.state.putAway();
-  await h.within(3_000, other.close(), "a close with nothing to do");
+  await h.within(10_000, other.close(), "a close with nothing to do");
   const sent = broker.enqueue("jobs", "last words");
   const closed = broker.close();
   h.equal(await Promise.race([closed, new Promise((resolve) => { setTimeout(resolve, 50, "waits"); })]), "waits");

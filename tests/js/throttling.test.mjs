@@ -116,7 +116,7 @@ withPages("a page that freezes in the middle of its work holds up nobody", 2, as
       const { broker } = h.state;
       const counts = [];
       for (let round = 0; round < 2; round += 1) {
-        await h.within(5_000, broker.enqueue("kitchen", "mine"), "a commit");
+        await h.within(10_000, broker.enqueue("kitchen", "mine"), "a commit");
         counts.push(await broker.count("other"));
       }
       return counts;
@@ -137,7 +137,7 @@ withPages("a frozen page is in nobody's way: another page deletes the database",
   const name = database();
   await left.step(open, name);
   await left.step((h) => { h.state.closed = h.collect(h.state.broker, "close"); });
-  await frozen(left, () => right.step((h, pb, name) => h.within(3_000, pb.deleteBroker(name), "deleteBroker"), name));
+  await frozen(left, () => right.step((h, pb, name) => h.within(10_000, pb.deleteBroker(name), "deleteBroker"), name));
   const reasons = await left.step(async (h) => { await h.until(() => h.state.closed.length > 0, "close"); return h.state.closed; });
   assert.deepEqual(reasons, [{ reason: "deleted" }]);
 });

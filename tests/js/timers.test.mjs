@@ -86,9 +86,11 @@ inPage("what is wrong with a timer is said at the call", async (h) => {
 });
 
 inPage("b85, b86: after its lifetime a conversation has an Error on both sides and waits for both ENDs", async (h, pb) => {
-  const broker = await h.openShop();
+  let stopped = Date.now();
+  const broker = await h.openShop({}, { clock: { now: () => stopped ?? Date.now() } });
   const changed = h.collect(broker, "conversation-changed");
   const conversation = await h.order(broker, 1, { lifetime: 100 });
+  stopped = undefined;
   await h.until(() => changed.filter(({ state }) => state === "ER").length === 2, "both ends in state ER");
   await h.rejects(conversation.send("Order", 1), { code: "InvalidState", number: 8429, details: { state: "ER" } });
   const [error] = await conversation.receive();

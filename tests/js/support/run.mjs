@@ -1,9 +1,10 @@
 // Runs tests/js/*.test.mjs against the packed package, once per browser: node tests/js/support/run.mjs chromium firefox
 // Each test file finds the browser's name in BROWSER. FILES=name picks test files by a part of their name; in WebKit, of those below.
 import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
-import { createInterface } from "node:readline";
+import { text } from "node:stream/consumers";
 import { NAMES } from "./browsers.mjs";
 import { pack } from "./packed.mjs";
 import { ROOT } from "./paths.mjs";
@@ -28,7 +29,7 @@ const IN_CHROMIUM_ALONE = ["accessibility.test.mjs", "bench-page.test.mjs", "com
  * group, or have Web Locks for their subject.)
  */
 const WITHOUT_LOCKS = [
-  "activation", "conversation", "custom-store", "enqueue", "events", "failures", "move", "pages", "poison", "receive", "retries", "services", "stats", "stopping", "timers", "transaction", "transmitters", "waiting",
+  "activation", "conversation", "custom-store", "delayed", "enqueue", "events", "failures", "move", "pages", "poison", "receive", "retries", "services", "stats", "stopping", "timers", "transaction", "transmitters", "waiting",
 ].map((name) => `${name}.test.mjs`);
 
 const browsers = process.argv.slice(2);
@@ -51,30 +52,33 @@ if (browsers.every((browser) => filesFor(browser).length === 0)) {
   process.exit(1);
 }
 
-/** Two files at a time: one mostly waits for its browser, and more would make time limits a matter of luck on a small machine. */
-async function suite(browser, files, packed, locks = "") {
-  console.log(`--- js ${browser}${locks && " without locks"}`);
-  const left = chosen.filter((name) => !files.includes(name));
-  if (left.length > 0 && !locks) console.log(`not in ${browser}: ${left.join(", ")}`);
+/** Files at a time: each mostly waits for its browser, and more would make time limits a matter of luck on a small machine. */
+const SIDE_BY_SIDE = 2;
+
+/** Runs one file, prints its output in one piece, and adds its counts to its suite's. */
+async function run(suite, name, packed) {
+  const began = Date.now();
   const node = spawn(
     process.execPath,
-    ["--test", "--test-concurrency=2", "--test-timeout=900000", "--test-reporter=spec", "--test-reporter-destination=stdout", ...files.map((name) => join(folder, name))],
+    ["--test", "--test-timeout=900000", "--test-reporter=spec", join(folder, name)],
     // Colours would hide the counts from the reading below.
-    { cwd: ROOT, env: { ...process.env, TMPDIR: scratchRoot(), FORCE_COLOR: "0", BROWSER: browser, PACKED: packed, LOCKS: locks }, stdio: ["ignore", "pipe", "inherit"] },
+    { cwd: ROOT, env: { ...process.env, TMPDIR: scratchRoot(), FORCE_COLOR: "0", BROWSER: suite.browser, PACKED: packed, LOCKS: suite.locks }, stdio: ["ignore", "pipe", "inherit"] },
   );
-  const end = new Promise((done, failed) => {
-    node.once("error", failed);
-    node.once("close", (code) => done(code));
-  });
-  const counts = { pass: 0, fail: 0, cancelled: 0 };
-  for await (const line of createInterface({ input: node.stdout })) {
-    console.log(line);
-    const count = /^ℹ (pass|fail|cancelled) (\d+)$/.exec(line);
-    if (count) counts[count[1]] = Number(count[2]);
-  }
-  const code = await end;
-  const failed = counts.fail + counts.cancelled;
-  return { passed: counts.pass, failed: failed === 0 && (code !== 0 || counts.pass === 0) ? 1 : failed };
+  const [output, [code]] = await Promise.all([text(node.stdout), once(node, "close")]);
+  const count = (kind) => Number(new RegExp(`^ℹ ${kind} (\\d+)$`, "m").exec(output)?.[1] ?? 0);
+  const isBroken = code !== 0 || count("tests") === 0;
+  suite.passed += count("pass");
+  suite.failed += count("fail") + count("cancelled") || Number(isBroken);
+  console.log(`--- ${suite.name} ${name}: ${Math.round((Date.now() - began) / 1_000)} s\n${output.replace(/^ℹ \w+ [\d.]+\n/gm, "").trimEnd()}`);
+}
+
+const suites = [
+  ...browsers.map((browser) => ({ name: browser, browser, locks: "", files: filesFor(browser) })),
+  ...browsers.map((browser) => ({ name: `${browser}_without_locks`, browser, locks: "none", files: filesFor(browser).filter((name) => WITHOUT_LOCKS.includes(name)) })),
+].filter(({ files }) => files.length > 0).map((suite) => ({ ...suite, passed: 0, failed: 0 }));
+for (const browser of browsers) {
+  const left = chosen.filter((name) => !runsIn(browser, name));
+  if (left.length > 0) console.log(`not in ${browser}: ${left.join(", ")}`);
 }
 
 let packed;
@@ -84,19 +88,14 @@ try {
   console.error(error.stderr || error.message);
   process.exit(1);
 }
-const results = [];
+// One line for all suites, so that no core rests while the last file of one runs.
+const jobs = suites.flatMap((suite) => suite.files.map((name) => [suite, name])).values();
 try {
-  for (const browser of browsers) {
-    const files = filesFor(browser);
-    if (files.length > 0) results.push({ browser, ...(await suite(browser, files, packed.folder)) });
-    else console.log(`--- js ${browser}: none of ${chosen.join(", ")} runs there`);
-  }
-  for (const browser of browsers) {
-    const files = filesFor(browser).filter((name) => WITHOUT_LOCKS.includes(name));
-    if (files.length > 0) results.push({ browser: `${browser}_without_locks`, ...(await suite(browser, files, packed.folder, "none")) });
-  }
+  await Promise.all(Array.from({ length: SIDE_BY_SIDE }, async () => {
+    for (const [suite, name] of jobs) await run(suite, name, packed.folder);
+  }));
 } finally {
   await rm(packed.folder, { recursive: true, force: true });
 }
-for (const { browser, passed, failed } of results) console.log(`js ${browser}: ${passed} passed, ${failed} failed`);
-process.exit(results.every(({ failed }) => failed === 0) ? 0 : 1);
+for (const { name, passed, failed } of suites) console.log(`js ${name}: ${passed} passed, ${failed} failed`);
+process.exit(suites.every(({ failed }) => failed === 0) ? 0 : 1);
