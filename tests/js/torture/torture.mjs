@@ -15,6 +15,8 @@ const TABS = 3;
 const SENDERS = ["a", "b"];
 /** Longer than the 180 s after which the broker takes a lock from a holder that never lets go. */
 const PATIENCE = 240_000;
+/** For a service worker to start, before it has opened a broker. */
+const WORKER_START = 30_000;
 
 export class Torture {
   ledger = new Ledger();
@@ -136,17 +138,35 @@ export class Torture {
   async #openTabs() {
     const { living } = this.#contexts;
     while (living("tab").length < TABS) {
+      // WebKitGTK now and then goes down altogether with a renderer.
+      if (living("home").length === 0) await this.#revive("the browser has died");
       const before = living("tab");
       living("home")[0].call("openTab", `${this.#server.url}tab.html`);
-      await this.#until("a new tab", () => living("tab").some((tab) => !before.includes(tab)));
+      await this.#until("a new tab", () => living("home").length === 0 || living("tab").some((tab) => !before.includes(tab)));
     }
+  }
+
+  /** After a kill Firefox may never start the service worker again. */
+  async #awaitWorker() {
+    const isThere = () => this.#contexts.living("worker").length > 0;
+    const end = Date.now() + WORKER_START;
+    await this.#until("the service worker", () => isThere() || Date.now() > end);
+    if (isThere()) return;
+    await this.#revive("the browser starts no service worker");
+    await this.#openTabs();
+    await this.#until("the service worker", isThere);
+  }
+
+  /** A browser that does not recover from a kill is killed once more. The audit covers that, too. */
+  async #revive(why) {
+    console.log(`${this.#name}: ${why}; killed browser ${await this.#restart()}`);
   }
 
   /** Waits until every context has sent and handled something new, so that a healthy one cannot cover for one that is stuck. */
   async #progress() {
+    await this.#awaitWorker();
     const effects = this.#effects.length;
     const before = new Map(this.#working.map((context) => [context, { ...context }]));
-    await this.#until("the service worker", () => this.#contexts.living("worker").length > 0);
     for (const count of ["accepted", "handled"]) {
       await this.#until(`every context to have ${count} more`, () => this.#working.every((each) => each[count] > (before.get(each)?.[count] ?? 0)));
     }
