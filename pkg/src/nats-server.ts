@@ -69,8 +69,8 @@ export class Server {
     return !connection.isClosed() && (this.#isBroken || connection.info === undefined);
   }
 
-  /** Until the signal aborts it is known when the connection breaks; who waits for an answer then waits no longer. `connected`: at the start, and after each break. */
-  async watch(signal: AbortSignal, connected: () => void): Promise<void> {
+  /** Until the signal aborts it is known when the connection breaks; who waits for an answer then waits no longer. */
+  async watch(signal: AbortSignal, reconnected: () => void): Promise<void> {
     const connection = await this.connection();
     if (signal.aborted) return;
     const events = connection.status() as ReturnType<NatsConnection["status"]> & { stop?(): void };
@@ -78,7 +78,6 @@ export class Server {
     const stop = (): void => events.stop?.();
     signal.addEventListener("abort", stop);
     try {
-      connected();
       for await (const { type } of events) {
         if (signal.aborted) return;
         if (type === "disconnect") {
@@ -86,7 +85,7 @@ export class Server {
           for (const fail of [...this.#waiting]) fail(Object.assign(new Error("the connection broke"), { name: BROKEN }));
         } else if (type === "reconnect") {
           this.#isBroken = false;
-          connected();
+          reconnected();
         }
       }
     } finally {

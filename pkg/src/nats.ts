@@ -63,7 +63,7 @@ export function natsTransport(options: NatsOptions): Transport {
     async listen(deliver, { services, instanceId, signal, offerAgain }) {
       const desk = new Desk(server, deliver, instanceId, report);
       const queues = [server.names.brokerQueue(instanceId), ...services.map((service) => server.names.serviceQueue(service))];
-      // What was handed over before the connection broke, or by an earlier page, may not have arrived. Without a connection there is nothing to watch: those who read say so.
+      // What was handed over before the connection broke may not have arrived. Without a connection there is nothing to watch: those who read say so.
       void server.watch(signal, offerAgain).catch(() => {});
       await Promise.all(queues.map((queue) => read(server, queue, desk, signal, report)));
     },

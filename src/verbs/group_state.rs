@@ -21,13 +21,14 @@ pub(crate) struct StateRead {
 }
 
 impl StateRead {
-    /// Refuses a commit that would overwrite what it has not seen. The group's lock prevents that, unless the browser failed to give one.
+    /// Refuses a commit that rests on a state that is no more: the browser failed to give the group's lock, or the group has gone with an
+    /// acknowledgement, which takes none.
     pub(crate) fn check(&self, work: &mut Work<'_>) -> Outcome<()> {
         if membership::state_revision(work, &self.group)? == self.revision {
             return Ok(());
         }
         let text = format!(
-            "The state of the group {} has changed since this transaction read it. The transaction was rolled back; run it again and it gets the new state.",
+            "The state of the group {} has changed since this transaction read it. The transaction was rolled back; run it again.",
             self.group
         );
         Err(work.at_commit(Error::new(ErrorCode::TransactionClosed, text).with("group", &*self.group)).into())

@@ -41,6 +41,14 @@ class Side {
     await gone;
   }
 
+  /** Until it has noted that the server was away. A page that dies before offers its messages again only after hours. */
+  reconnected() {
+    return this.page.step(async (h) => {
+      await h.until(() => h.state.hasReconnected, "a new connection", 60_000);
+      await h.state.broker.stats();
+    });
+  }
+
   /** Until this page has handled so many messages; there is more to be done then. */
   handled(count) {
     return this.page.step(async (h, _, { count, DIALOGS, RECOVERY }) => {
@@ -68,6 +76,7 @@ async function work(h, pb, { url, own, far, DIALOGS, MESSAGES }) {
   Object.assign(h.state, { broker, handled: 0, critical: h.collect(broker, "critical-error"), failing: h.collect(broker, "message-failed") });
   const connection = await wsconnect({ servers: url, maxReconnectAttempts: -1, reconnectTimeWait: 100, waitOnFirstConnect: true });
   h.afterwards(() => connection.close());
+  void (async () => { for await (const { type } of connection.status()) h.state.hasReconnected ||= type === "reconnect"; })();
   await broker.route({ service: "*", transport: natsTransport({ connection, stream: "TRADE" }) });
 
   // An order is confirmed. Who began a dialog ends it when all is confirmed, and writes down what it took, as the other side does when it hears of the end.
@@ -125,6 +134,7 @@ test("20 conversations of 100 messages each way: exactly once, in order, both si
     tell("the server is killed");
     await server.start();
     for (const side of sides) {
+      await side.reconnected();
       await side.handled(300);
       await side.kill();
       tell(`the browser of ${side.own} is killed`);

@@ -260,23 +260,6 @@ inPage("nothing comes after the signal, what was fetched goes to another reader 
   h.equal(await sending.catch((reason) => reason.message), "put away");
 });
 
-inPage("a new page offers again what an earlier one handed over: the server may have lost it meanwhile", async (h) => {
-  const n = await import("/fixtures/nats.mjs");
-  const { names, connection } = await n.server();
-  const route = (broker) => broker.route({ service: "*", transport: n.natsTransport({ connection, ...names }) });
-  const earlier = await h.openShop();
-  await route(earlier);
-  await h.order(earlier, 1, { to: "Bakery" });
-  await h.until(async () => (await (await n.manager(connection)).streams.info(names.stream).catch(() => null))?.state.messages > 0, "the server to have it");
-  await earlier.transmit();
-  const broker = await h.reopen(earlier);
-  await (await n.manager(connection)).streams.delete(names.stream);
-  const bakery = new n.Peer(connection, names).listen("Bakery");
-  await route(broker);
-  await h.until(() => bakery.messages.length > 0, "the order", 60_000);
-  h.equal(bakery.messages[0].sequence, 0);
-});
-
 inPage("a queue that is deleted at the server is made again, and so is a stream", async (h) => {
   const n = await import("/fixtures/nats.mjs");
   const { names, connection } = await n.server();
