@@ -159,7 +159,8 @@ export class Torture {
 
   /** A browser that does not recover from a kill is killed once more. The audit covers that, too. */
   async #revive(why) {
-    console.log(`${this.#name}: ${why}; killed browser ${await this.#restart()}`);
+    console.log(`${this.#name}: restarting, because ${why}`);
+    await this.#restart();
   }
 
   /** Waits until every context has sent and handled something new, so that a healthy one cannot cover for one that is stuck. */
