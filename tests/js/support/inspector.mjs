@@ -1,7 +1,7 @@
 // Drives <broker-inspector> with real clicks and keys, under the Content Security Policy of on-page.mjs.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { pageTests, shows, until } from "./on-page.mjs";
+import { pageTests, press, shows } from "./on-page.mjs";
 
 export const VIEWS = ["Overview", "Queues", "Messages", "Conversations", "Groups", "Delayed", "Transmission", "Errors", "Archive"];
 
@@ -66,15 +66,7 @@ export async function driver(page) {
       return [...root.querySelectorAll("[role=rowgroup] > *")].map((row) => titles.map((title) => row.children[all.indexOf(title)]?.textContent).join("|"));
     }, titles), expected),
 
-    async click(selector, text = "") {
-      await until(page, (selector, text) => {
-        const element = [...root.querySelectorAll(selector)].find((found) => found.textContent.includes(text));
-        element?.scrollIntoView({ block: "nearest" });
-        globalThis.box = element?.getBoundingClientRect();
-        return element !== undefined;
-      }, selector, text);
-      await page.mouse.click(...await page.evaluate(() => [box.x + box.width / 2, box.y + box.height / 2]));
-    },
+    click: (selector, text) => press(page, selector, { text, within: "root", block: "nearest" }),
 
     view: (name) => ui.click(`#tab-${name}`),
     select: (text) => ui.click("[role=row][id]", text),

@@ -92,12 +92,50 @@ export const isHidden = (selector) => document.querySelector(selector)?.checkVis
 export const logged = (page, text) => until(page, (text) => document.querySelector("#log > li")?.textContent.includes(text), text)
   .catch(async () => assert.fail(`the log never said ${JSON.stringify(text)} but:\n${await page.$eval("#log", (log) => log.innerText)}`));
 
-/** A real click in the middle of the element, clear of the log that sticks to the bottom. */
-export async function press(page, selector) {
+/** In the page: finds where to click, and keeps the next click from everything but the element. Falsy while there is none to click. */
+function aim(selector, { text, within, block }) {
+  const find = () => [...(within ? globalThis[within] : document).querySelectorAll(selector)].find((found) => found.textContent.includes(text));
+  const element = find();
+  if (!element?.checkVisibility() || element.disabled) return false;
+  element.scrollIntoView({ block, behavior: "instant" });
+  const { x, y, width, height } = element.getBoundingClientRect();
+  const shot = globalThis.shot = { at: [x + width / 2, y + height / 2], guard: new AbortController(), isOver: false, isHit: false };
+  for (const type of ["pointerdown", "mousedown", "pointerup", "mouseup", "click"]) {
+    addEventListener(type, (event) => {
+      shot.isOver ||= type === "pointerup";
+      if (!event.composedPath().includes(find())) {
+        event.preventDefault();
+        event.stopImmediatePropagation();
+      } else if (type === "click") {
+        shot.isHit = true;
+        shot.guard.abort();
+      }
+    }, { capture: true, signal: shot.guard.signal });
+  }
+  return true;
+}
+
+/**
+ * A real click in the middle of the element. The pages are live: when the element has moved away under the pointer, the click does nothing and is
+ * made again. One that is covered is never hit, and fails the test.
+ * @param {import("puppeteer-core").Page} page
+ * @param {string} selector
+ * @param {object} [where]
+ * @param {string} [where.text] a part of the element's text
+ * @param {string} [where.within] the name of a global that holds the shadow root to look in
+ * @param {ScrollLogicalPosition} [where.block] where it is scrolled to; the centre is clear of the log that sticks to the bottom
+ */
+export async function press(page, selector, { text = "", within, block = "center" } = {}) {
   await page.bringToFront(); // a tab behind another gets no frames
-  await until(page, isVisible, selector);
-  await page.$eval(selector, (element) => element.scrollIntoView({ block: "center", behavior: "instant" }));
-  await page.click(selector);
+  for (const end = Date.now() + WAIT; Date.now() < end;) {
+    await until(page, aim, selector, { text, within, block });
+    await page.mouse.click(...await page.evaluate(() => shot.at));
+    // There is no shot once the click has led to another document.
+    await until(page, () => globalThis.shot?.isOver ?? true);
+    const isHit = await page.evaluate(() => (globalThis.shot?.guard.abort(), globalThis.shot?.isHit ?? true)).catch(() => true);
+    if (isHit) return;
+  }
+  assert.fail(`no click reached ${selector} ${text}`);
 }
 
 /** What is wider than its box, in words: nothing should be. */
