@@ -105,7 +105,7 @@ pub trait Store {
     /// Begins a storage transaction over `scope`.
     ///
     /// # Errors
-    /// `StorageUnavailable`, `StorageLost`, `VersionTooNew`, `UpgradeBlocked`, `Closed`: nothing has happened then.
+    /// `StorageUnavailable`, `StorageLost`, `VersionTooNew`, `Closed`: nothing has happened then.
     fn begin<'a>(&'a self, scope: &'a [StoreName], mode: Mode) -> LocalBoxFuture<'a, Result<Box<dyn Session>>>;
 
     /// Lets go of the connection. Running transactions finish; later ones are refused with `Closed`.

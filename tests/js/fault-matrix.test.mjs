@@ -9,13 +9,15 @@ import { browserName, inPage, newPage, newPrivatePage } from "./fixtures/harness
 
 const names = Object.keys(SCENARIOS).filter((name) => new RegExp(process.env.SCENARIO ?? "").test(name));
 
-inPage("every method of a broker and of a transaction has a scenario", async (h, _, covered) => {
+inPage("every method of a broker and of a transaction has a scenario", async (h, _, scenarios) => {
   const broker = await h.open();
   const methods = (object) => Object.getOwnPropertyNames(Object.getPrototypeOf(object)).filter((name) => name !== "constructor" && typeof object[name] === "function");
-  const all = [...methods(broker), ...await broker.transaction(methods), ...methods(broker.delayed).map((name) => `delayed.${name}`)];
+  const verbs = (object) => [...methods(object), ...methods(object.delayed).map((name) => `delayed.${name}`)];
+  const all = [...verbs(broker), ...(await broker.transaction(verbs)).map((name) => `${name}, in a transaction`)];
+  const covered = scenarios.map((name) => (name.endsWith(", in a transaction") ? name : name.split(/[ ,]/)[0]));
   const noVerbs = ["noticed", "closed", "watched", "detectLoss", "addEventListener"];
   h.equal(all.filter((name) => !covered.includes(name) && !noVerbs.includes(name)).join(), "");
-}, { argument: Object.keys(SCENARIOS).map((name) => name.split(/[ ,]/)[0]) });
+}, { argument: Object.keys(SCENARIOS) });
 
 test("whichever call fails, nothing is lost or repeated, the code is right and the broker works afterwards", async (context) => {
   assert.ok(names.length > 0, "SCENARIO matches nothing");

@@ -34,7 +34,7 @@ inFreshPage("a call that another connection blocks for good is rejected, and is 
   const stuck = await blocked("stuck");
   await h.until(() => tick() ?? stuck.isSettled, "giving up", 30_000);
   // The second attempt opens another connection, and the time may run out over that.
-  await h.rejects(stuck.sending, { codes: ["StorageUnavailable", "UpgradeBlocked"] });
+  await h.rejects(stuck.sending, { code: "StorageUnavailable" });
   stuck.isBlocked = false;
   await counter.send("Order", "afterwards");
   h.equal(h.bodies(await broker.receive("kitchen")), ["slow", "afterwards"]);

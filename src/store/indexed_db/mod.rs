@@ -145,7 +145,11 @@ impl IndexedDbStore {
             self.options.on_close.iter().for_each(|notify| notify(reason));
             return Err(Error::closed());
         }
-        let opened = opened?;
+        // To a verb it is storage that does not answer: nobody has asked for an upgrade.
+        let opened = opened.map_err(|error| match error.code() {
+            ErrorCode::UpgradeBlocked => open::held(ErrorCode::StorageUnavailable, &self.name),
+            _ => error,
+        })?;
         // If the store was closed meanwhile, dropping it closes it.
         if !self.closed.get() {
             self.connections.set(self.connections.get().saturating_add(1));

@@ -197,7 +197,7 @@ async fn in_time<T>(name: &str, answer: oneshot::Receiver<Result<T>>) -> Result<
         Either::Left((answer, _)) => answer,
         Either::Right(((), answer)) => match select(answer, pin!(is_alive())).await {
             Either::Left((answer, _)) => answer,
-            Either::Right((true, _)) => return Err(blocked(name)),
+            Either::Right((true, _)) => return Err(held(ErrorCode::UpgradeBlocked, name)),
             Either::Right((false, _)) => return Err(dead(name)),
         },
     };
@@ -221,11 +221,12 @@ async fn is_alive() -> bool {
     matches!(select(answered, pin!(sleep(SIGN_OF_LIFE))).await, Either::Left(_))
 }
 
-fn blocked(name: &str) -> Error {
+/// IndexedDB is alive, and still does not answer for this database.
+pub(super) fn held(code: ErrorCode, name: &str) -> Error {
     Error::new(
-        ErrorCode::UpgradeBlocked,
+        code,
         format!(
-            "Another tab holds the database \"{name}\" open, perhaps with an older build. Close or reload the other tabs of this site, then try again."
+            "Another tab holds the database \"{name}\" open, perhaps frozen or with an older build. Close or reload the other tabs of this site, then try again."
         ),
     )
     .with("name", name)
