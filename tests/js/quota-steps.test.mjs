@@ -61,6 +61,7 @@ const STEPS = {
     s.broker = await h.reopen(s.broker, { clock: s.clock });
     s.dialog = s.broker.conversation(s.dialog.handle);
   },
+  stateRead: (s) => s.broker.getGroupState(s.dialog),
   receive: (s) => s.broker.receive("kitchen", { top: 1 }),
   transaction: (s) => s.broker.transaction(async (tx) => tx.send((await tx.receive("kitchen", { top: 1 }))[0], "Confirm", s.body("reply"))),
   poll: (s) => { s.now += 60_000; return s.broker.poll(); },
@@ -77,11 +78,18 @@ const STEPS = {
   },
   deliver: (s) => s.broker.deliver({ ...s.envelope, toService: "Kitchen", conversationId: s.name, fromBroker: s.name }),
   end: (s) => s.dialog.end({ archive: true }),
+  archiveRead: (s) => s.broker.archive().toArray(),
+  purgeArchive: (s) => s.broker.purgeArchive(s.now + 1),
+  doomed: (s) => s.broker.enqueue("spare", s.body("doomed")),
+  giveUp: (s) => s.broker.drain("spare", () => { throw new Error("refused"); }, { recoverability: { immediateRetries: 0, delayedRetries: 0 } }),
+  discardFailed: (s) => s.broker.discardFailed({}),
   alterQueue: (s) => s.broker.alterQueue("jobs", { retention: true }),
   dropQueue: (s) => s.broker.dropQueue("spare"),
 };
 /** These may report a failure in their result, and are safe to repeat. */
-const REPEATABLE = ["poll", "fail", "transmit", "deliver"];
+const REPEATABLE = ["poll", "fail", "giveUp", "transmit", "deliver"];
+/** These only read or delete. */
+const NEED_NO_ROOM = ["reopen", "stateRead", "archiveRead", "purgeArchive"];
 
 // Reports: firebase/firebase-js-sdk#720
 withPages("with the quota full, each step happens whole or is QuotaExceeded, and succeeds once there is room", 1, async ([page], t) => {
@@ -92,7 +100,7 @@ withPages("with the quota full, each step happens whole or is QuotaExceeded, and
     Object.assign(h.state, { name: crypto.randomUUID(), now: Date.now(), clock, body: (label) => ({ label, noise: noise(70_000) }) });
   });
   const look = () => page.step(async ({ state: { broker } }) => broker && JSON.stringify(
-    [await broker.queues(), await broker.conversations().toArray(), await broker.delayed.count(), await broker.delayed.next()]));
+    [await broker.queues(), await broker.conversations().toArray(), await broker.delayed.count(), await broker.delayed.next(), (await broker.stats()).transmissionQueued]));
   const refused = [];
   for (const [name, step] of Object.entries(STEPS)) {
     const attempt = () => page.step(`(h) => h.within(20_000, (${step})(h.state, h), "${name}")
@@ -103,20 +111,23 @@ withPages("with the quota full, each step happens whole or is QuotaExceeded, and
     if (outcome !== "done") {
       assert.equal(outcome, "QuotaExceeded", name);
       if (!REPEATABLE.includes(name)) assert.equal(await look(), before, `${name} left a trace`);
-      refused.push(name);
     }
+    if (outcome !== "done" || (REPEATABLE.includes(name) && await look() === before)) refused.push(name);
     await storage.free();
     if (outcome !== "done" || REPEATABLE.includes(name)) assert.equal(await attempt(), "done", name);
   }
   t.diagnostic(`refused: ${refused.join(", ")}`);
-  assert.ok(refused.includes("open") && refused.length > 5, "the quota was really full");
+  // Firefox may find room inside the files that it has.
+  const mustBeRefused = browserName === "chromium" ? Object.keys(STEPS).filter((name) => !NEED_NO_ROOM.includes(name)) : ["open", "send", "sendMany", "enqueue"];
+  assert.deepEqual(mustBeRefused.filter((name) => !refused.includes(name)), [], "the quota was really full");
   await page.run(async (h) => {
-    const { broker, receive, returnToSource } = h.state;
+    const { broker, receive, returnToSource, stateRead, archiveRead, discardFailed } = h.state;
     const labels = (rows) => rows.flatMap(({ body }) => (body?.body ?? body)?.label ?? []).sort();
-    h.equal([labels(receive), returnToSource], [["sent"], 1]);
+    h.equal([labels(receive), returnToSource, stateRead.label, discardFailed], [["sent"], 1, "state", 1]);
     h.equal(labels(await broker.select("kitchen").toArray()), ["outgoing", "second"]);
     h.equal(labels(await broker.select("jobs").toArray()), ["delayed", "job"]);
-    h.equal(labels(await broker.archive().toArray()), ["first", "reply", "second", "sent", "timer"]);
+    h.equal(labels(archiveRead), ["first", "reply", "second", "sent", "timer"]);
+    h.equal(await broker.archive().toArray(), []);
     const { delayed, failed, transmissionQueued } = await broker.stats();
     h.equal([delayed, failed, transmissionQueued], [0, 0, 0]);
   });
