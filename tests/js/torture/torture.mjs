@@ -94,8 +94,13 @@ export class Torture {
     for (const end = Date.now() + PATIENCE; ; await pause(10)) {
       if (this.#problems.length > 0) throw new Error(this.#problems.join("\n"));
       if (await holds()) return;
-      if (Date.now() > end) throw new Error(`timed out waiting for ${what}\n${this.#working.join("\n")}`);
+      if (Date.now() > end) throw new Error(`timed out waiting for ${what}\n${await this.#describe()}`);
     }
+  }
+
+  async #describe() {
+    const stageOf = (context) => Promise.race([context.call("ping"), pause(5_000, "silent")]);
+    return (await Promise.all(this.#working.map(async (context) => `${context}: ${await stageOf(context)}`))).join("\n");
   }
 
   async #ask(context, command) {

@@ -1,5 +1,5 @@
 // The application that every tab and the service worker run. Each job leaves messages that carry its id; ledger.mjs says where they belong.
-const { SystemMessage, UnrecoverableError, httpTransport, openBroker } = PocketBroker;
+const { SystemMessage, UnrecoverableError, httpTransport, init, openBroker } = PocketBroker;
 
 const QUEUES = { work: {}, kitchen: {}, counter: { retention: true }, unread: {}, done: {} };
 const HANDLED = ["work", "kitchen", "counter"];
@@ -9,6 +9,9 @@ const PADDING = "0123456789".repeat(8_000);
 
 let broker;
 let handled = 0;
+/** What `begin` is at, for the report about a context that hangs. */
+let stage = "not begun";
+const ping = () => stage;
 
 const dialog = (on, from, to, reuse) => on.beginDialog({ from, to, reuse });
 const parts = (body) => [1, 2].map((part) => ({ ...body, part }));
@@ -66,7 +69,15 @@ const HANDLERS = {
 };
 
 async function begin(name) {
-  broker = await openBroker(name, { definitions: { queues: QUEUES }, wasm: "/pkg/wasm/pocket_broker_bg.wasm" });
+  stage = "asking for the wasm";
+  const response = await fetch("/pkg/wasm/pocket_broker_bg.wasm");
+  stage = "compiling the wasm";
+  await init(response);
+  stage = "opening";
+  broker = await openBroker(name);
+  stage = "defining";
+  await broker.define({ queues: QUEUES });
+  stage = "at work";
   for (const type of ["close", "queue-disabled", "message-dropped"]) {
     broker.addEventListener(type, ({ detail }) => problems.push(`${type}: ${JSON.stringify(detail)}`));
   }
