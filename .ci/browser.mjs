@@ -1,5 +1,6 @@
 // Runs the conformance suite in one browser, headless, in each kind of context:
 //   node .ci/browser.mjs chromium|firefox|webkit [CONTEXT…]        FILTER=text runs the tests whose names hold the text
+//   node .ci/browser.mjs --compile                                 only compiles the suite
 // wasm-bindgen-test-runner starts the driver, the driver the browser (webdriver.json). Around it this script adds: an X server for
 // WebKit and the settings of its compilers, a limit on the start and a second try of a start that failed (never of a test), the end
 // of every process that a run left behind, and the rule that a run without a single test has failed.
@@ -28,7 +29,8 @@ let starts = 3; // How often a suite is started at most. A browser that fails th
 const root = resolve(fileURLToPath(import.meta.url), "../..");
 const [browser, ...wanted] = process.argv.slice(2);
 const contexts = wanted.length > 0 ? wanted : CONTEXTS;
-if (!(browser in DRIVERS) || contexts.some((context) => !CONTEXTS.includes(context))) {
+const onlyCompiles = browser === "--compile";
+if (!(onlyCompiles || browser in DRIVERS) || contexts.some((context) => !CONTEXTS.includes(context))) {
   console.error(`usage: node .ci/browser.mjs ${Object.keys(DRIVERS).join("|")} [${CONTEXTS.join("|")}]…`);
   process.exit(2);
 }
@@ -105,7 +107,8 @@ for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) {
 /** Compiles the suite and tells where cargo put it. Optimizing the library pays off over twelve runs; optimizing the tests would not. */
 async function compile() {
   const args = ["rustc", "--test", "window", "--target", TARGET, "--message-format=json-render-diagnostics"];
-  const cargo = start("cargo", [...args, "--", "--cfg", "any_context", "-C", "opt-level=0"], {
+  const cargo = spawn("cargo", [...args, "--", "--cfg", "any_context", "-C", "opt-level=0"], {
+    cwd: root,
     stdio: ["ignore", "pipe", "inherit"],
     // The runner takes gigabytes to read debug information that nobody looks at; names stay.
     env: { ...process.env, CARGO_PROFILE_DEV_DEBUG: "0", CARGO_PROFILE_DEV_OPT_LEVEL: "1" },
@@ -117,7 +120,6 @@ async function compile() {
     if (message.reason === "compiler-artifact" && message.executable) file = message.executable;
   }
   const { code, error } = await end;
-  sessions.delete(cargo.pid);
   if (code !== 0) throw new Error(error ? `cargo did not start: ${error.message}` : "the suites do not compile");
   return file;
 }
@@ -204,6 +206,7 @@ async function suite(context, file, environment) {
 
 async function main() {
   const file = await compile();
+  if (onlyCompiles) return true;
   const [variable, driver] = DRIVERS[browser];
   const environment = {
     ...process.env,
