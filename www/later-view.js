@@ -30,15 +30,16 @@ async function rowsOf(broker, queue) {
 
 /** @param {Broker} broker */
 async function read(broker) {
-  const [queues, waiting, count, reminders, office, failed, stats] = await Promise.all([
+  const [queues, waiting, count, reminders, office, failed] = await Promise.all([
     broker.queues(),
     broker.delayed.select({ limit: ROWS }).toArray(),
     broker.delayed.count(),
     rowsOf(broker, REMINDERS),
     rowsOf(broker, OFFICE.queue),
     broker.failed({ limit: ROWS }).toArray(),
-    broker.stats(),
   ]);
+  // After the rows: a breaker is armed before the failure shows in a row, and no commit would make the page look again.
+  const stats = await broker.stats();
   const arrived = [...reminders, ...office].sort((one, other) => other.messageEnqueueTime.getTime() - one.messageEnqueueTime.getTime() || other.queuingOrder - one.queuingOrder);
   return { queues, waiting, count, arrived, failed, stats };
 }
