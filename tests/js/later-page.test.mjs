@@ -1,7 +1,7 @@
 /** The page of delayed delivery, driven as a person would: by the wall clock and by one that jumps; what is broken, and comes back. */
 import assert from "node:assert/strict";
 import { resize } from "./support/browsers.mjs";
-import { isHidden, isVisible, logged, MARKUP, pageTests, press, shows, showsMarkupAsText, sticksOut, until } from "./support/on-page.mjs";
+import { isHidden, isVisible, logged, MARKUP, pageTests, press, shows, showsMarkupAsText, sticksOut, stopClock, until } from "./support/on-page.mjs";
 
 const { onPage, opened } = pageTests({ path: "later.html", outcome: "opened" });
 
@@ -30,8 +30,10 @@ async function ownClock(page) {
 }
 
 async function jump(page, by) {
+  const jumps = () => page.$eval("#log", (log) => log.textContent.split("The clock jumped").length);
+  const before = await jumps();
   await press(page, `#jumps [data-action="${by}"]`);
-  await logged(page, "The clock jumped");
+  await shows(jumps, before + 1, "jumps in the log");
 }
 
 async function ownStore(page) {
@@ -65,10 +67,11 @@ const IN_30_DAYS = "2592000000";
 // ── tests ──
 
 onPage("a message waits with a countdown, survives a reload, and comes; another tab sees the same", async (page, open) => {
+  await stopClock(page);
   await schedule(page, "soon", IN_SECONDS, "conversation");
   await schedule(page, "far", IN_30_DAYS);
   await showsNames(page, "waiting", ["soon", "far"]);
-  assert.match(await countdownOf(page, "soon"), /^in [1-5] s$/);
+  assert.match(await countdownOf(page, "soon"), /^in 5 s$/);
   assert.match(await countdownOf(page, "far"), /^in (30 d 0 h|29 d 23 h)$/);
   await page.reload();
   await opened(page);

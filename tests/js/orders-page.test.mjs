@@ -2,14 +2,17 @@
 import assert from "node:assert/strict";
 import { afterEach, beforeEach } from "node:test";
 import { resize } from "./support/browsers.mjs";
-import { isHidden, isVisible, MARKUP, pageTests, press, shows, showsMarkupAsText, sticksOut, until } from "./support/on-page.mjs";
+import { isHidden, isVisible, MARKUP, pageTests, press, shows, showsMarkupAsText, sticksOut, stopClock, until } from "./support/on-page.mjs";
 import { orderServer } from "./support/orders.mjs";
 
 /** The server's side: each test has its own. */
 let server;
 let isGone = false;
+/** Lets the slow server finish. */
+let finish;
 beforeEach(() => {
-  server = orderServer({ slow: 2_000 });
+  const finished = new Promise((resolve) => { finish = resolve; });
+  server = orderServer({ slow: () => finished });
   isGone = false;
 });
 afterEach(() => server.close());
@@ -100,6 +103,7 @@ onPage("an answer that gets lost: the order is offered again, and is accepted on
   await until(page, () => Number(document.querySelector("#offered tbody tr").dataset.offered) >= 2);
   await showsNames(page, "waiting", ["Table 3: 4 × Dumplings"]);
   await showsNames(page, "receipts", []);
+  await page.focus("#attempt"); // so it stays, even if the order leaves by itself first
   await behave(page, "takes");
   await press(page, "#attempt");
   await showsTaken(page, ["Table 3: 4 × Dumplings: 1, 200"]);
@@ -111,13 +115,15 @@ onPage("an answer that gets lost: the order is offered again, and is accepted on
 
 onPage("a busy server says when to come back: the countdown is its, Try now does not wait for it, and then the order leaves by itself", async (page) => {
   await behave(page, "busy");
+  const startClock = await stopClock(page);
   await place(page, "Soup");
   await triedAtLeast(page, 1);
   assert.match(await textOf(page, "#waiting .t-why"), /429/);
-  assert.match(await textOf(page, "#waiting .countdown"), /^in [345] s$/);
+  assert.match(await textOf(page, "#waiting .countdown"), /^in 5 s$/);
   await press(page, "#attempt");
   await triedAtLeast(page, 2);
   await showsTaken(page, ["Table 1: 1 × Soup: 0, 429"]);
+  await startClock();
   await behave(page, "takes");
   await showsNames(page, "waiting", []);
   await showsTaken(page, ["Table 1: 1 × Soup: 1, 200"]);
@@ -150,6 +156,7 @@ onPage("a page that is reloaded while the server is at work asks again, and the 
   await showsTaken(page, ["Table 4: 3 × Soup: 0, at work"]);
   await page.reload();
   await opened(page);
+  finish();
   await showsNames(page, "receipts", ["Table 4: 3 × Soup"]);
   await showsTaken(page, ["Table 4: 3 × Soup: 1, 200"]);
   await showsNames(page, "waiting", []);

@@ -1,7 +1,7 @@
 /** The page of the tabs, driven as a person would in two of them: shared work, the error queue, a timer, the poison counter. */
 import assert from "node:assert/strict";
 import { resize } from "./support/browsers.mjs";
-import { isHidden, isVisible, logged, MARKUP, pageTests, press, shows, showsMarkupAsText, sticksOut, until } from "./support/on-page.mjs";
+import { isHidden, isVisible, logged, MARKUP, pageTests, press, shows, showsMarkupAsText, sticksOut, stopClock, until } from "./support/on-page.mjs";
 
 const { onPage } = pageTests({ path: "tabs.html", outcome: "opened" });
 
@@ -77,7 +77,8 @@ onPage("a tab that is closed in the middle of a job: another does it", async (pa
   const other = await open();
   await addJobs(page, 1, "Cedar");
   const [job] = await queued(page, 1);
-  await work(other, { pace: "3000" });
+  await other.$eval("#pace", (pace) => pace.append(new Option("for ever", "600000")));
+  await work(other, { pace: "600000" });
   await until(other, (job) => document.querySelector("#in-hand").textContent === job, job);
   await work(page);
   await holds(page, "other");
@@ -94,11 +95,13 @@ onPage("a bad job waits while other lanes go on, comes into the error queue, goe
   await addJobs(page, 1, "Amber");
   await addJobs(page, 1, "Birch");
   const [, next, free] = await queued(page, 3);
+  const startClocks = [await stopClock(page), await stopClock(other)];
   await work(page);
   await until(page, () => /^again in/.test(document.querySelector("#rows .t-next").textContent));
   await until(other, (bad) => document.querySelector(`#rows tr[data-what="${bad}"]`)?.innerText.includes("2 failed"), bad);
   assert.match(await page.$eval("#rows .t-why", (why) => why.textContent), /can’t be done by this tab/);
   await until(page, (free) => document.querySelector(`#done tr[data-what="${free}"]`) !== null, free);
+  for (const start of startClocks) await start();
   await showsNames(other, "failed", [bad]);
   assert.match(await other.$eval("#failed tbody", (body) => body.innerText), /4 attempts/);
   await until(page, (next) => document.querySelector("#done tbody tr").dataset.what === next, next);

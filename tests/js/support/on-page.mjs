@@ -138,6 +138,16 @@ export async function press(page, selector, { text = "", within, block = "center
   assert.fail(`no click reached ${selector} ${text}`);
 }
 
+/** Stops the page's wall clock, so that a state of a few seconds lasts until the test has seen it. A reload starts it again, or the function that this gives. */
+export async function stopClock(page) {
+  await page.evaluate(() => {
+    const [{ now }, instant] = [Date, Date.now()];
+    Date.now = () => instant;
+    globalThis.startClock = () => { Date.now = now; };
+  });
+  return () => page.evaluate(() => startClock());
+}
+
 /** What is wider than its box, in words: nothing should be. */
 export const sticksOut = (page) => page.$$eval("html, .scroll, #log", (boxes) => boxes
   .filter((box) => box.scrollWidth > box.clientWidth)

@@ -7,6 +7,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Readable } from "node:stream";
+import { setTimeout as pause } from "node:timers/promises";
 import { Refused, takeMessages } from "../fixtures/message-server.mjs";
 
 /** What the endpoint does with an order: takes it; takes it, and the answer is lost; takes its time; 429; 422. */
@@ -45,11 +46,11 @@ function parsed(bytes) {
 
 /**
  * @param {object} [options]
- * @param {number} [options.slow] milliseconds that a slow endpoint takes for an order
+ * @param {() => Promise<unknown>} [options.slow] what a slow endpoint waits for; by default 5 s
  * @returns {{ handle: (request: import("node:http").IncomingMessage, response: import("node:http").ServerResponse) => boolean, close: () => void }} `handle` is for `serve`;
  *   `close` removes what was remembered
  */
-export function orderServer({ slow = 5_000 } = {}) {
+export function orderServer({ slow = () => pause(5_000) } = {}) {
   const folder = mkdtempSync(join(tmpdir(), "pocket-broker-orders-"));
   let books = 0;
   let book;
@@ -65,7 +66,7 @@ export function orderServer({ slow = 5_000 } = {}) {
     const order = readOrder(body);
     if (messageType !== "Order" || !order) throw new Refused(400, "An Order is { table, dish, count }.");
     const { behaviour } = mine;
-    if (behaviour === "slow") await new Promise((done) => { setTimeout(done, slow); });
+    if (behaviour === "slow") await slow();
     if (behaviour === "refuses") throw new Refused(422, `The kitchen is closed: no ${order.dish} today.`);
     const row = mine.rows.get(key);
     row.accepted += 1;
