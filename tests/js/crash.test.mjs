@@ -1,6 +1,6 @@
 /**
  * Tabs that die over their messages. In Chromium the devtools protocol crashes a page. Firefox has nothing of the kind: there the process
- * of the page is killed, by the id that it was seen to have when the page was opened.
+ * of the page is killed, by the id that it was seen to have when the page was opened. In WebKit the tab is closed: see fixtures/crashing.mjs.
  */
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
@@ -9,8 +9,10 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { crash, discard, isAlive, openTab } from "./fixtures/crashing.mjs";
-import { browserName, newPage, packageDirectory, scripts } from "./fixtures/harness.mjs";
+import { browserName, launchWith, newPage, packageDirectory, scripts } from "./fixtures/harness.mjs";
 import { ROOT } from "./support/paths.mjs";
+
+if (browserName === "webkit") launchWith({ webkit: { visible: true } });
 
 const openShop = async (h, _, { name }) => { h.state.broker = await h.open({ definitions: h.shop() }, name); };
 
@@ -118,7 +120,9 @@ function groupBy(list, field) {
   return groups;
 }
 
-test("with a page crashing every second, pages and a service worker lose nothing, do nothing twice, and keep the order (D21)", { timeout: 280_000 }, async () => {
+const skip = browserName === "webkit" && "its driver can only close tabs; the kill test crashes them there";
+
+test("with a page crashing every second, pages and a service worker lose nothing, do nothing twice, and keep the order (D21)", { timeout: 280_000, skip }, async () => {
   const name = `crash-${crypto.randomUUID()}`;
   await offerWorker();
   const home = await newPage();

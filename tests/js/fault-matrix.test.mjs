@@ -1,13 +1,18 @@
 /**
  * Every call that each verb makes to IndexedDB, Web Locks, BroadcastChannel and timers fails, once and for ever: in one way, or with WHOLE=1 in every way.
  * See fixtures/faults. SCENARIO (a pattern) and FAULT (part of a case's label) narrow it down.
+ * Without WHOLE or SCENARIO, Firefox and WebKit run the scenarios of `CORE` alone.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SCENARIOS } from "./fixtures/faults/scenarios.mjs";
-import { browserName, inPage, newPage, newPrivatePage } from "./fixtures/harness.mjs";
+import { browserName, inPage, launchWith, newPage, newPrivatePage } from "./fixtures/harness.mjs";
 
-const names = Object.keys(SCENARIOS).filter((name) => new RegExp(process.env.SCENARIO ?? "").test(name));
+launchWith({ webkit: { visible: true } });
+
+const CORE = "^(send|receive|endConversation)(, in a transaction)?$";
+const pattern = process.env.SCENARIO || (process.env.WHOLE || browserName === "chromium" ? "" : CORE);
+const names = Object.keys(SCENARIOS).filter((name) => new RegExp(pattern).test(name));
 
 inPage("every method of a broker and of a transaction has a scenario", async (h, _, scenarios) => {
   const broker = await h.open();

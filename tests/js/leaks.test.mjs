@@ -2,7 +2,12 @@
 import { test } from "node:test";
 import { browserName, launchWith, newPage } from "./fixtures/harness.mjs";
 
-launchWith(browserName === "chromium" ? { args: ["--js-flags=--expose-gc"] } : { extraPrefsFirefox: { "dom.testing.testutils.enabled": true } });
+launchWith({
+  chromium: { args: ["--js-flags=--expose-gc"] },
+  firefox: { extraPrefsFirefox: { "dom.testing.testutils.enabled": true } },
+  // A page can only provoke a collection there, so each has to be a full one.
+  webkit: { webkit: { visible: true, settings: { JSC_useGenerationalGC: "0" } } },
+}[browserName]);
 
 /** `body` gets the counters of fixtures/resources.mjs as its third argument, and returns the size of the wasm memory after each round. */
 function staysFlat(title, body, options = {}) {
@@ -31,10 +36,12 @@ staysFlat("1 000 brokers that are opened, used and closed leave nothing behind",
     const own = {};
     const validator = { "~standard": { version: 1, vendor: "test", validate: () => ({ value: own }) } };
     const options = [{}, { storage: "memory" }, { clock: { own, now: Date.now } }, { delayedDelivery: { store: idleStore() } }][number % 4];
-    const isBusy = number % 25 < 4;
     const broker = own.broker = resources.track(await pb.openBroker(name, { durability: "relaxed", signal, ...options }));
-    if (!isBusy) return broker.queues().then(() => broker.close());
     await broker.define(h.shop({ queues: { jobs: { body: validator } } }));
+    // Each passes a message. Using everything else too is slow, so that is for one of each kind in every 25.
+    await broker.enqueue("jobs", number, { signal });
+    h.equal((await broker.receive("jobs", { timeout: 60_000, signal })).length, 1);
+    if (number % 25 >= 4) return broker.close();
     await broker.route({ service: "Far", transport: { own, send: async () => [], listen() {} } });
     pb.watch(broker, (views) => views.count("jobs")).subscribe(() => {});
     const waiting = h.rejects(broker.receive("counter", { timeout: 60_000, signal }), { code: "Closed" });

@@ -3,11 +3,12 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { allowErrors, browserName, inPage, newPage, scripts } from "./fixtures/harness.mjs";
+import { allowErrors, browserName, inPage, launchWith, newPage, scripts } from "./fixtures/harness.mjs";
 import { launch } from "./support/browsers.mjs";
 import { natsClient, startNats, WEBSOCKET_ERRORS } from "./support/nats.mjs";
 
 allowErrors(...WEBSOCKET_ERRORS);
+launchWith({ webkit: { visible: true } });
 
 /** Dialogs that each side begins, and messages that each side sends in each of them: 2 000 each way, and the ends. */
 const DIALOGS = 10;
@@ -123,7 +124,9 @@ async function work(h, pb, { url, own, far, DIALOGS, MESSAGES }) {
   for (const handle of handles) void (async () => { while (await sendFive(handle)); })();
 }
 
-test("20 conversations of 100 messages each way: exactly once, in order, both sides end clean", { timeout: 3 * RECOVERY }, async () => {
+const skip = browserName === "webkit" && "under automation its storage does not outlive the browser";
+
+test("20 conversations of 100 messages each way: exactly once, in order, both sides end clean", { timeout: 3 * RECOVERY, skip }, async () => {
   const sides = [new Side("Counter", "Kitchen"), new Side("Kitchen", "Counter")];
   const began = Date.now();
   const tell = (what) => console.log(`# after ${Date.now() - began} ms: ${what}`);

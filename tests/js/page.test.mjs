@@ -1,7 +1,7 @@
 /** The demo page, driven as a person would: mouse, keyboard, reload, a second tab, a phone's width. */
 import assert from "node:assert/strict";
 import { resize } from "./support/browsers.mjs";
-import { isHidden, isVisible, logged, pageTests, press, shows, sticksOut, until } from "./support/on-page.mjs";
+import { isHidden, isVisible, isWebKit, logged, pageTests, press, shows, sticksOut, until } from "./support/on-page.mjs";
 
 const { onPage, opened } = pageTests({ path: "", outcome: "conversation" });
 
@@ -243,7 +243,7 @@ onPage("320 pixels wide: nothing sticks out, and everything can be reached", asy
   await press(page, '#counter-talks [data-action="undo"]');
   await logged(page, "newest row first");
   await fits("with a list of steps in the log and rows in the archive");
-});
+}, { skip: isWebKit && "its driver sizes windows, not viewports" });
 
 onPage("start over makes a new database", async (page) => {
   const facts = () => page.$eval("#facts", (element) => element.textContent);

@@ -1,7 +1,9 @@
 /** Several pages have a route for one service: one transmits, and another takes over only when it is dead or silent. */
 import assert from "node:assert/strict";
 import { crash, discard, openTab } from "./fixtures/crashing.mjs";
-import { withPages, withoutLocks } from "./fixtures/harness.mjs";
+import { browserName, launchWith, withPages, withoutLocks } from "./fixtures/harness.mjs";
+
+if (browserName === "webkit") launchWith({ webkit: { visible: true } });
 
 /** Sends three messages by a transport that never answers. Returns the database's name. */
 const begin = async (h, _, service) => {

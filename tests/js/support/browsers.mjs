@@ -37,16 +37,16 @@ export const NAMES = [...Object.keys(BROWSERS), "webkit"];
  * Starts a headless browser with a profile of its own, which goes when the browser closes.
  * @param {"chromium" | "firefox" | "webkit"} name webkit's browser has the few methods of puppeteer's that webkit.mjs gives it
  * @param {import("puppeteer-core").LaunchOptions} [options] over ours; `args` are added to ours. With `userDataDir` the profile stays.
- *   Not for webkit.
+ *   Webkit takes only `webkit`, the options of `launchWebKit`, which the others ignore.
  * @returns {Promise<import("puppeteer-core").Browser>}
  */
-export async function launch(name, { args = [], ...options } = {}) {
+export async function launch(name, { args = [], webkit, ...options } = {}) {
   if (!NAMES.includes(name)) throw new Error(`unknown browser ${name}: one of ${NAMES.join(", ")}`);
   const known = BROWSERS[name];
-  if (known === undefined && args.length + Object.keys(options).length > 0) throw new Error(`${name} takes no options`);
+  if (known === undefined && args.length + Object.keys(options).length > 0) throw new Error(`${name} takes no options but its own`);
   for (let attempt = 1; ; attempt += 1) {
     try {
-      if (known === undefined) return await launchWebKit();
+      if (known === undefined) return await launchWebKit(webkit);
       return await puppeteer.launch({
         headless: true,
         timeout: START_LIMIT,

@@ -1,9 +1,12 @@
 // Tests that drive a page of www as a person would: real clicks, and waiting for what is on the page.
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { launch, openPage, resize } from "./browsers.mjs";
 import { packedPackage } from "./packed.mjs";
+import { ROOT } from "./paths.mjs";
 import { serve } from "./server.mjs";
 
 const TIMEOUT = 90_000;
@@ -13,6 +16,17 @@ const WAIT = 20_000;
 const PAUSE = 15;
 /** The pages keep to this: nothing inline, nothing from elsewhere. */
 const POLICY = "default-src 'self'; script-src 'self' 'wasm-unsafe-eval'; base-uri 'none'; form-action 'self'";
+
+export const isWebKit = process.env.BROWSER === "webkit";
+
+/** WebKit's driver hears of errors only from the page, so each page of www gets fixtures/errors.js before its own scripts. */
+function addErrorRecorder({ url }, response) {
+  const path = url.split("?")[0].replace(/\/$/, "/index.html");
+  const send = (type, body) => Boolean(response.writeHead(200, { "Content-Type": type, "Content-Security-Policy": POLICY }).end(body));
+  if (path === "/errors.js") return send("text/javascript", readFileSync(join(ROOT, "tests/js/fixtures/errors.js")));
+  if (!path.endsWith(".html")) return false;
+  return send("text/html; charset=utf-8", readFileSync(join(ROOT, "www", path), "utf8").replace("<head>", '<head><script src="/errors.js"></script>'));
+}
 
 /**
  * For the tests of one page of www.
@@ -24,16 +38,20 @@ const POLICY = "default-src 'self'; script-src 'self' 'wasm-unsafe-eval'; base-u
  */
 export function pageTests({ path, outcome, handle, allow = [] }) {
   let browser;
-  let server;
+  let mounts;
+  const answer = (request, response) => handle?.(request, response) || (isWebKit && addErrorRecorder(request, response));
 
   before(async () => {
-    server = await serve({ mounts: { "/pkg/": await packedPackage() }, headers: { "Content-Security-Policy": POLICY }, handle });
-    browser = await launch(process.env.BROWSER || "chromium");
+    mounts = { "/pkg/": await packedPackage() };
+    browser = await launch(process.env.BROWSER || "chromium", { webkit: { visible: true } });
   }, { timeout: 180_000 });
+
+  // WebKit's contexts share their storage, so there each test gets an origin of its own. The servers stay so that no port comes twice.
+  const servers = [];
 
   after(async () => {
     await browser?.close();
-    await server?.close();
+    for (const server of servers) await server.close();
   });
 
   async function opened(page) {
@@ -42,12 +60,14 @@ export function pageTests({ path, outcome, handle, allow = [] }) {
   }
 
   /** A test with storage of its own. It fails, too, when a page logged an error, threw, or missed a file. */
-  function onPage(name, body) {
-    test(name, { timeout: TIMEOUT }, async () => {
+  function onPage(name, body, { skip } = {}) {
+    test(name, { timeout: TIMEOUT, skip }, async () => {
+      if (isWebKit || servers.length === 0) servers.push(await serve({ mounts, headers: { "Content-Security-Policy": POLICY }, handle: answer }));
+      const server = servers.at(-1);
       const context = await browser.createBrowserContext();
       const pages = [];
       const open = async () => {
-        const page = await openPage(context, `${server.url}${path}`, { allow, before: (page) => resize(page, 1280, 900) });
+        const page = await openPage(context, `${server.url}${path}`, { allow, before: (page) => isWebKit || resize(page, 1280, 900) });
         pages.push(page);
         await opened(page);
         return page;

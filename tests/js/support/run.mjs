@@ -1,5 +1,5 @@
 // Runs tests/js/*.test.mjs against the packed package, once per browser: node tests/js/support/run.mjs chromium firefox
-// Each test file finds the browser's name in BROWSER. FILES=name picks test files by a part of their name; in WebKit, of those below.
+// Each test file finds the browser's name in BROWSER. FILES=name picks test files by a part of their name.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readdir, rm } from "node:fs/promises";
@@ -10,19 +10,18 @@ import { pack } from "./packed.mjs";
 import { ROOT } from "./paths.mjs";
 import { scratchRoot } from "./scratch.mjs";
 
-/**
- * The files that run in WebKit. The others need what webkit.mjs does not have: input and viewports (the demo and the inspector), the devtools protocol,
- * pages that crash, or a profile on disk. The kill test (torture/) covers the last two there.
- */
-const IN_WEBKIT = [
-  "delayed-crash", "delayed-elsewhere", "docs", "docs-nats", "docs-recipes", "events", "kill-findings", "outbox", "pages", "service-worker",
-  "activation", "arguments", "background-sync", "blobs", "bodies", "codec", "commit", "conversation", "corrupt", "custom-store", "definitions", "delayed", "delayed-far", "delayed-stores", "deliver", "encode", "enqueue", "failures", "http", "http-envelope", "http-route", "inline", "lifecycle", "move", "nats", "nats-server", "opening", "poison",
-  "bug-reports", "clock-jumps", "eviction", "fuzz", "schemas", "trap",
-  "react", "receive", "replay", "retention", "retries", "robbing", "send", "services", "stats", "stopping", "testing", "timers", "transaction", "transmission", "two-brokers", "unanswered", "validators", "views", "waiting", "watch",
+/** The files that run in Chromium and Firefox but not in WebKit. */
+const NOT_IN_WEBKIT = [
+  // A few cases are not repeatable there yet: see "The fault matrix" in CONTRIBUTING.md.
+  "fault-matrix",
+  // Its MiniBrowser can't be given a small quota.
+  "quota-steps",
+  // These need viewports and keys that webkit.mjs does not have, and CI has no time for them. The main demo (page) runs.
+  "inspector", "inspector-stress", "later-page", "orders-page", "tabs-page",
 ].map((name) => `${name}.test.mjs`);
 
 /** Only there can a driver hide or freeze a page, or switch the colour scheme. Other libraries are compared there, too, and what needs no browser runs once. */
-const IN_CHROMIUM_ALONE = ["accessibility.test.mjs", "bench-page.test.mjs", "comparison.test.mjs", "fault-matrix.test.mjs", "shipped.test.mjs", "throttling.test.mjs"];
+const IN_CHROMIUM_ALONE = ["accessibility.test.mjs", "bench-page.test.mjs", "comparison.test.mjs", "shipped.test.mjs", "throttling.test.mjs"];
 
 /**
  * Files about groups and who holds them: they run again, in every browser, in pages without Web Locks, as on plain http. (The others hold no
@@ -39,13 +38,13 @@ if (browsers.length === 0 || browsers.some((name) => !NAMES.includes(name))) {
 }
 const folder = join(ROOT, "tests/js");
 const all = (await readdir(folder)).filter((name) => name.endsWith(".test.mjs")).sort();
-const lost = [...IN_WEBKIT, ...IN_CHROMIUM_ALONE, ...WITHOUT_LOCKS].filter((name) => !all.includes(name));
+const lost = [...NOT_IN_WEBKIT, ...IN_CHROMIUM_ALONE, ...WITHOUT_LOCKS].filter((name) => !all.includes(name));
 if (lost.length > 0) {
   console.error(`${lost.join(", ")}: not in tests/js, but named in run.mjs`);
   process.exit(1);
 }
 const chosen = all.filter((name) => name.includes(process.env.FILES ?? ""));
-const runsIn = (browser, name) => (browser === "webkit" ? IN_WEBKIT.includes(name) : browser === "chromium" || !IN_CHROMIUM_ALONE.includes(name));
+const runsIn = (browser, name) => browser === "chromium" || !(IN_CHROMIUM_ALONE.includes(name) || (browser === "webkit" && NOT_IN_WEBKIT.includes(name)));
 const filesFor = (browser) => chosen.filter((name) => runsIn(browser, name));
 if (browsers.every((browser) => filesFor(browser).length === 0)) {
   console.error(`there is no such test file in tests/js for ${browsers.join(" and ")}`);

@@ -1,5 +1,5 @@
 // WebKitGTK, driven by the W3C WebDriver protocol: puppeteer knows no WebKit. A browser and its pages have those methods of puppeteer's
-// that `openPage` and the harness use, and no others. WebDriver has no events, so the errors of a page come from the page itself:
+// that the tests use, and no others. WebDriver has no events, so the errors of a page come from the page itself:
 // fixtures/errors.js records them, and a page without it is refused.
 import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
@@ -12,6 +12,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as pause } from "node:timers/promises";
 import { ROOT } from "./paths.mjs";
+import { keyboard, mouse } from "./webkit-input.mjs";
 import { WEBKIT_SETTINGS } from "./webkit-settings.mjs";
 
 const START_LIMIT = 60_000;
@@ -117,9 +118,12 @@ export async function startUndriven(profile, args) {
 
 /**
  * Starts WebKitGTK with an X server, a driver and a profile of its own.
+ * @param {object} [options]
+ * @param {Record<string, string>} [options.settings] more environment variables
+ * @param {boolean} [options.visible] gives each page a window. A tab is hidden: it takes no clicks, and its timers are throttled.
  * @returns {Promise<WebKitBrowser>}
  */
-export async function launchWebKit() {
+export async function launchWebKit({ settings, visible = false } = {}) {
   const folder = await mkdtemp(join(tmpdir(), "pocket-broker-webkit-"));
   folders.add(folder);
   const children = [];
@@ -134,7 +138,7 @@ export async function launchWebKit() {
   try {
     const display = await startDisplay();
     children.push(display.child);
-    const driver = await startDriver(environment(display, folder));
+    const driver = await startDriver({ ...environment(display, folder), ...settings });
     children.push(driver.child);
     const options = await browserOptions();
     const session = command(driver.base, "POST", "/session", {
@@ -142,7 +146,7 @@ export async function launchWebKit() {
     });
     const late = pause(START_LIMIT, undefined, { ref: false }).then(() => Promise.reject(new Error("no session within a minute")));
     const { sessionId } = await Promise.race([session, late]);
-    return new WebKitBrowser(`${driver.base}/session/${sessionId}`, close);
+    return new WebKitBrowser(`${driver.base}/session/${sessionId}`, close, visible ? "window" : "tab");
   } catch (error) {
     await close();
     throw error;
@@ -152,19 +156,32 @@ export async function launchWebKit() {
 class WebKitBrowser {
   #base;
   #close;
+  #type;
   #first;
   #queue = Promise.resolve();
 
-  constructor(base, close) {
+  constructor(base, close, type) {
     this.#base = base;
     this.#close = close;
+    this.#type = type;
   }
 
   /** A tab of its own. The one that the browser began with stays: a session ends with its last, and new ones come from one that is open. */
   async newPage() {
     this.#first ??= await this.#alone(() => command(this.#base, "GET", "/window"));
-    const { handle } = await this.#in(this.#first, (send) => send("POST", "/window/new", { type: "tab" }));
+    const { handle } = await this.#in(this.#first, (send) => send("POST", "/window/new", { type: this.#type }));
     return new WebKitPage((work) => this.#in(handle, work));
+  }
+
+  /** Tabs that close together. Unlike puppeteer's they share the browser's storage: a session has only one. */
+  async createBrowserContext() {
+    const pages = [];
+    return {
+      newPage: async () => pages[pages.push(await this.newPage()) - 1],
+      close: async () => {
+        for (const page of pages) if (!page.isClosed()) await page.close();
+      },
+    };
   }
 
   async close() {
@@ -188,10 +205,11 @@ class WebKitBrowser {
 }
 
 /** Runs in the page: arguments are the source and WebDriver's callback. Errors that follow the value at once are waited for. */
-const EVALUATE = `
+const evaluating = (expression) => `
   const [source, done] = arguments;
-  Promise.resolve().then(() => (0, eval)(source)).then((value) => ({ value }), (error) => ({ failure: [error, error?.stack].join(" ") }))
+  Promise.resolve().then(() => ${expression}).then((value) => ({ value }), (error) => ({ failure: [error, error?.stack].join(" ") }))
     .then((outcome) => setTimeout(() => done(JSON.stringify({ ...outcome, errors: globalThis.pageErrors?.splice(0) }))));`;
+const EVALUATE = evaluating("(0, eval)(source)");
 
 const BEGIN = `
   const [id, source] = arguments;
@@ -207,6 +225,9 @@ const POLL = `
 class WebKitPage extends EventEmitter {
   #in;
   #closed = false;
+  #perform = (source) => this.#in((send) => send("POST", "/actions", { actions: [source] }));
+  keyboard = keyboard(this.#perform);
+  mouse = mouse(this.#perform);
 
   constructor(run) {
     super();
@@ -244,8 +265,37 @@ class WebKitPage extends EventEmitter {
 
   /** The value of an expression, awaited, as JSON has it. Emits "pageerror" for what went wrong in the page since the last time. */
   async evaluate(code, ...args) {
-    const source = typeof code === "string" ? code : `(${code})(...${JSON.stringify(args)})`;
-    return this.#read(await this.#in((send) => send("POST", "/execute/async", { script: EVALUATE, args: [source] })));
+    // A function is part of the script, since a page's CSP may forbid eval.
+    const [script, source] = typeof code === "string" ? [EVALUATE, code] : [evaluating(`(${code})(...JSON.parse(source))`), JSON.stringify(args)];
+    return this.#read(await this.#in((send) => send("POST", "/execute/async", { script, args: [source] })));
+  }
+
+  $$eval(selector, code, ...args) {
+    return this.evaluate(new Function("selector", "...args", `return (${code})([...document.querySelectorAll(selector)], ...args)`), selector, ...args);
+  }
+
+  $eval(selector, code, ...args) {
+    return this.$$eval(selector, `([first], ...args) => { if (!first) throw new Error(${JSON.stringify(`there is no ${selector}`)}); return (${code})(first, ...args); }`, ...args);
+  }
+
+  focus(selector) {
+    return this.$eval(selector, (element) => element.focus());
+  }
+
+  select(selector, value) {
+    return this.$eval(selector, (element, value) => {
+      element.value = value;
+      for (const type of ["input", "change"]) element.dispatchEvent(new Event(type, { bubbles: true }));
+    }, value);
+  }
+
+  title() {
+    return this.evaluate(() => document.title);
+  }
+
+  /** Only a window of its own is visible: see `launchWebKit`. */
+  bringToFront() {
+    return this.#in(() => {});
   }
 
   /** Like `evaluate`, but polls for the value. A session runs one command at a time, so this is how several pages work at once. */
@@ -270,7 +320,7 @@ class WebKitPage extends EventEmitter {
 
   async waitForFunction(source, { timeout = 30_000 } = {}) {
     await this.evaluate(`(async () => {
-      for (const end = performance.now() + ${timeout}; !(${source}); await new Promise((next) => setTimeout(next, 10))) {
+      for (const end = performance.now() + ${timeout}; !await (${source}); await new Promise((next) => setTimeout(next, 10))) {
         if (performance.now() > end) throw new Error(${JSON.stringify(`${source} is not true within ${timeout} ms`)});
       }
     })()`);
@@ -290,6 +340,6 @@ class WebKitPage extends EventEmitter {
   }
 
   #collect() {
-    return this.evaluate("undefined");
+    return this.evaluate(() => {});
   }
 }
