@@ -36,20 +36,12 @@ for (const store of ["messages", "conversations", "turns"]) {
 
       const attempts = { send: () => broker.send(bad.handle, "Order"), receive: () => broker.receive("kitchen", { conversation: badFar }), select: () => broker.select("kitchen", { conversation: badFar }).toArray(),
         info: () => broker.conversation(bad.handle).info(), end: () => broker.transaction(async (tx) => { await tx.endConversation(bad.handle); throw new Error("only trying"); }) };
-      const named = [];
       for (const [verb, attempt] of Object.entries(attempts)) {
         const error = await h.within(10_000, attempt().then(() => null, (each) => each), verb);
         if (error === null || error.message === "only trying") continue;
-        if (error.code === "StorageCorrupt") {
-          await h.rejects(Promise.reject(error), { code: "StorageCorrupt", details: { store, key: (key) => JSON.stringify(key) === JSON.stringify(keys[0]), handle: (handle) => [bad.handle, badFar].includes(handle) } }, verb);
-          h.match(error.message, new RegExp(store), verb);
-          named.push(verb);
-        } else {
-          h.ok(pb.isBrokerError(error) && !["Terminated", "Closed", "StorageUnavailable"].includes(error.code), `${verb}: ${error.code} ${error.message}`);
-        }
+        // The record has been set aside or made anew by then.
+        h.ok(pb.isBrokerError(error) && !["StorageCorrupt", "Terminated", "Closed", "StorageUnavailable"].includes(error.code), `${verb}: ${error.code} ${error.message}`);
       }
-      // A turn is needed by who asks for nothing in particular, and by nobody else.
-      h.equal(named, [], "StorageCorrupt was said by");
       if (store !== "turns") {
         const failed = await broker.failed().toArray();
         h.equal(failed.length > 1, store === "conversations", "its messages are there, too");
@@ -98,7 +90,7 @@ inPage("a whole store emptied by hand: errors, but nothing hangs and deleteBroke
   await h.within(8_000, pb.deleteBroker(first.name), "deleteBroker");
 });
 
-// By default, the last record of each store is damaged. EVERY_RECORD=1 damages each record in turn.
+// By default, the birth record and the last record of each store are damaged. EVERY_RECORD=1 damages each record in turn.
 // Reports: dexie/Dexie.js#2228
 inPage("garbage in any object store is rebuilt, set aside or named, and costs no unrelated message", async (h, _, isExhaustive) => {
   const { dump, restore } = await import("/fixtures/database.mjs");
@@ -136,7 +128,7 @@ inPage("garbage in any object store is rebuilt, set aside or named, and costs no
 
   const problems = [];
   for (const [store, { records }] of Object.entries(intact.stores)) {
-    for (const record of isExhaustive ? records : [records.at(-1)]) {
+    for (const record of records.filter((each) => isExhaustive || each === records.at(-1) || each[0] === "birth")) {
       const [key, value] = record;
       record[1] = "garbage";
       await restore(intact, first.name);

@@ -292,7 +292,7 @@ inPage("sends under way when close is called are either stored or Closed, never 
   const settled = await h.within(8_000, Promise.allSettled(sends), "the sends");
   h.ok(settled.every((each) => each.status === "fulfilled" || each.reason.code === "Closed"), "only Closed");
   const again = await h.reopen(broker);
-  h.equal(await again.count("kitchen").catch(() => 0), settled.filter((each) => each.status === "fulfilled").length);
+  h.equal(await again.count("kitchen"), settled.filter((each) => each.status === "fulfilled").length);
 });
 
 inPage("storage: \"memory\" opens no database, is nobody else's, and is gone with the broker", async (h) => {

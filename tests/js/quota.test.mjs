@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { address, inPage, withPages } from "./fixtures/harness.mjs";
 
 // Reports: jakearchibald/idb-keyval#26, dexie/Dexie.js#776
-withPages("quota: the shared transaction aborts, only the guilty call fails, and receiving frees space", 1, async ([page]) => {
+withPages("quota: the shared transaction aborts, and only the guilty call fails", 1, async ([page]) => {
   const session = await page.page.createCDPSession();
   const origin = new URL(address()).origin;
   // Chromium looks at the quota when storage is first used, and again only when half a minute has gone by.

@@ -50,3 +50,25 @@ inFreshPage("delays and timeouts work without setTimeout", async (h) => {
   h.equal(h.bodies(await broker.receive("kitchen", { timeout: Infinity })), ["later"]);
   restore.forEach((each) => each());
 });
+
+inFreshPage("a call whose lost connection can't be opened again says StorageUnavailable, and the next one works", async (h) => {
+  const broker = await h.openShop();
+  const counter = await h.order(broker, 0);
+  // Whoever opens this database waits behind a blocked upgrade, while IndexedDB as such shows signs of life.
+  const held = h.name();
+  const blocker = await h.done(indexedDB.open(held, 1));
+  h.afterwards(() => blocker.close());
+  indexedDB.open(held, 2).onsuccess = ({ target }) => target.result.close();
+  const restore = [
+    h.patch(IDBFactory.prototype, "open", (original) => function () { return original.call(this, held); }),
+    h.patch(globalThis, "setTimeout", (original) => (work, ms) => original(work, ms === 5_000 ? 0 : ms)),
+    h.patch(IDBDatabase.prototype, "transaction", (original) => function (...args) {
+      this.close();
+      return original.apply(this, args);
+    }),
+  ];
+  await h.rejects(counter.send("Order", "lost"), { code: "StorageUnavailable", details: { name: broker.name } });
+  restore.forEach((each) => each());
+  await counter.send("Order", "afterwards");
+  h.equal(h.bodies(await broker.receive("kitchen")), ["afterwards"]);
+});

@@ -40,8 +40,7 @@ for (const browser of browsers) {
       state = await torture.run(kills);
       assert.deepEqual(ledger.audit(state), []);
       checkTheAudit(ledger, state);
-      // About every third kill cuts off an answer, so a short run may have none.
-      if (kills >= 100) assert.ok(state.repeats > 0, "no request was repeated, so nothing shows that the server acts once");
+      assert.ok(state.repeats > 0, "no request was repeated, so nothing shows that the server acts once");
     } catch (error) {
       // No seed could repeat the timing of a kill, so the evidence is kept instead.
       await writeFile(join(folder, "ledger.json"), JSON.stringify({ jobs: ledger.jobs, state }));

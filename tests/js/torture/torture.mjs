@@ -80,6 +80,8 @@ export class Torture {
       handle: (request, response) => {
         if (request.url !== "/messages") return false;
         this.#requests += 1;
+        // A short run may have no kill between an effect and its answer, so the first answer is always lost.
+        if (this.#requests === 1) response.end = () => response.destroy();
         take(request, response);
         return true;
       },
