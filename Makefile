@@ -5,7 +5,7 @@ SHELL := /bin/bash
 MAKEFLAGS += --no-builtin-rules --no-print-directory
 .DELETE_ON_ERROR:
 .DEFAULT_GOAL := help
-.PHONY: help demo test build test-native test-browser test-js test-faults test-packaging publish-check site docs test-site torture simulate bench bench-growth lint size clean
+.PHONY: help demo test build test-native test-browser test-js test-faults test-packaging publish-check site docs test-site torture simulate bench bench-gates bench-growth lint size clean
 
 CARGO_BIN := $(or $(CARGO_HOME),$(HOME)/.cargo)/bin
 export PATH := $(CARGO_BIN):$(PATH)
@@ -140,6 +140,12 @@ test-site: site ## the built documentation in Chromium: axe-core in light and da
 bench: build ## speed, as ratios to bare IndexedDB, to other libraries or to less of the same
 	@.ci/tools npm-js chromium firefox-alone
 	node bench/run.mjs --json $(TARGET)/bench.json
+
+# Lines that take seconds and reach their targets in both browsers.
+GATED := retention depth activate dispatch next-of-many growth-messages growth-delayed growth-retained
+bench-gates: build ## the quick lines of the bench that guard against a slowdown: each fails 20 % under its target
+	@.ci/tools npm-js chromium firefox-alone
+	node bench/run.mjs --quick --gate $(GATED:%=--line %)
 
 GROWTH := due-of-many next-of-many open-with-many growth-messages growth-delayed growth-retained growth-conversations
 bench-growth: build ## the lines about growth with 1 000 000 of each kind, for a night

@@ -12,8 +12,8 @@ export const ROUNDS = 11;
 export const QUICK_ROUNDS = 9;
 export const LINES = [...AGAINST_BARE, ...SCALE, ...DELAYED, ...TRANSMISSION, ...RIVALS, ...GROWTH, ...BLOCKING];
 
-/** `largest`: how much the databases of the lines about growth hold. */
-export async function runBench({ quick = false, largest = quick ? 20_000 : 100_000, lines = LINES.map((line) => line.id), tell = () => {} } = {}) {
+/** `largest`: how much the databases of the lines about growth hold. `share`: how much of its target a line has to reach. */
+export async function runBench({ quick = false, largest = quick ? 20_000 : 100_000, share = 1, lines = LINES.map((line) => line.id), tell = () => {} } = {}) {
   await init();
   const results = [];
   for (const line of LINES.filter((each) => lines.includes(each.id))) {
@@ -26,7 +26,7 @@ export async function runBench({ quick = false, largest = quick ? 20_000 : 100_0
     let measured = await attempt(false);
     let first = null;
     // A line without a target is there to be read.
-    const isBelow = () => target !== null && measured.ratio < target;
+    const isBelow = () => target !== null && measured.ratio < share * target;
     if (isBelow()) {
       first = measured.ratio;
       measured = await attempt(true);

@@ -172,7 +172,7 @@ export const LINES = [
     id: "retention",
     title: "receive top 100 with retention on",
     against: "the same with retention off",
-    target: 0.9,
+    target: 0.95,
     run: ({ rounds, quick }, tell) => withBoth(async (_, broker) => {
       const total = quick ? 1_000 : 3_000;
       const side = (name, left) => {

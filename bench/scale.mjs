@@ -22,7 +22,7 @@ export const LINES = [
     id: "tabs",
     title: "4 tabs empty one queue together",
     against: "one tab does it",
-    target: 0.8,
+    target: 0.9,
     run: ({ rounds, quick }, tell) => withBroker(async (broker, name) => {
       const [conversations, each, tabs] = [40, quick ? 25 : 50, 4];
       const total = conversations * each;
@@ -126,7 +126,7 @@ export const LINES = [
     title: "10 000 messages over 10 000 conversations: begin, send, receive",
     against: "the same messages over one conversation",
     target: null,
-    run: async ({ quick }, tell) => {
+    run: async (_, tell) => {
       const total = 10_000;
       const side = (conversations) => {
         const each = total / conversations;
@@ -150,7 +150,8 @@ export const LINES = [
           },
         };
       };
-      return interleave({ rounds: quick ? 1 : 3, warmUp: quick ? 0 : 1, operations: total, bare: side(1), ours: side(total) }, tell);
+      // One round is 10 000 storage transactions.
+      return interleave({ rounds: 1, warmUp: 0, operations: total, bare: side(1), ours: side(total) }, tell);
     },
   },
 ];
