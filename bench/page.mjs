@@ -46,7 +46,7 @@ function tell({ id, state, round, of, result }) {
   const [ratio, ours, bare] = [...row.cells].slice(3);
   ratio.textContent = `${number(result.ratio, 2)}×`;
   if (!result.reached) ratio.append(Object.assign(document.createElement("small"), { textContent: "below target" }));
-  ratio.className = `number ${result.reached ? "reached" : "missed"}`;
+  if (result.target !== null) ratio.className = `number ${result.reached ? "reached" : "missed"}`;
   ratio.title = `${number(result.lowest, 2)} to ${number(result.highest, 2)} in ${result.rounds} rounds`;
   ours.textContent = number(result.oursMs, 3);
   bare.textContent = number(result.bareMs, 3);
