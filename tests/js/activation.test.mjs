@@ -107,6 +107,7 @@ inPage("a handler that fails is tried again, with its attempts; then its convers
 
 // d35.
 inPage("a batch that fails is handed over one at a time: only the bad one waits", async (h) => {
+  h.stopClock();
   const broker = await h.openShop();
   await h.order(broker, 5);
   const calls = [];
@@ -191,6 +192,7 @@ inPage("idle and drain leave nothing behind that a reader held while they looked
 });
 
 inPage("handlerTimeout aborts tx.signal and counts as a failure; a handler that goes on is nobody's any more", async (h) => {
+  h.stopClock();
   const broker = await h.openShop();
   await h.order(broker, 1);
   let late;

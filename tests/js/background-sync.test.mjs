@@ -208,9 +208,7 @@ inPage("a registration is asked for by the first commit that leaves something, a
   const broker = await h.openShop();
   await broker.define({ queues: { mail: {}, other: {} } });
   // The second lasts until the test has made its commits.
-  let endSecond;
-  const second = new Promise((resolve) => { endSecond = resolve; });
-  h.patch(globalThis, "setTimeout", (original) => (work, ms, ...more) => original(ms === 1_000 ? () => second.then(work) : work, ms, ...more));
+  const timers = h.holdTimers((ms) => ms === 1_000);
   const registration = t.registration();
   t.register(registration, broker, { queues: ["mail"] });
   await broker.enqueue("other", 1);
@@ -221,7 +219,7 @@ inPage("a registration is asked for by the first commit that leaves something, a
   for (let count = 0; count < 50; count += 1) await conversation.send("Order", count);
   for (let count = 0; count < 50; count += 1) await broker.enqueue("mail", count);
   h.equal(registration.tags.length, 1);
-  endSecond();
+  await timers.fire(1_000);
   await h.until(() => registration.tags.length === 2, "those of the next second together");
   h.equal(registration.tags, ["pocket-broker", "pocket-broker"]);
   // Everything goes. What comes next is asked for again.
@@ -230,6 +228,7 @@ inPage("a registration is asked for by the first commit that leaves something, a
   await h.until(async () => (await broker.stats()).transmissionQueued === 0);
   const before = registration.tags.length;
   await broker.enqueue("mail", "one more");
+  await timers.fire(1_000);
   await h.until(() => registration.tags.length > before);
 });
 
@@ -237,12 +236,14 @@ inPage("what waits already is asked for at once, and what other tabs commit; aft
   const broker = await h.openShop();
   await broker.enqueue("kitchen", 1);
   const tabs = await Promise.all([0, 1].map(() => pb.openBroker(broker.name)));
+  const timers = h.holdTimers((ms) => ms === 1_000);
   const [one, two] = [t.registration(), t.registration()];
   const end = t.register(one, tabs[0], { tag: "ours", queues: ["kitchen"] });
   t.register(two, tabs[1]);
   await h.until(() => one.tags.length === 1);
   h.equal([one.tags, two.tags], [["ours"], []]);
   await (await t.far(broker)).send("Order", 1);
+  await timers.fire(1_000);
   await h.until(() => one.tags.length === 2 && two.tags.length === 1);
   end();
   await tabs[1].close();
@@ -250,6 +251,7 @@ inPage("what waits already is asked for at once, and what other tabs commit; aft
   t.register(third, broker);
   await h.until(() => third.tags.length === 1);
   await (await t.far(broker)).send("Order", 2);
+  await timers.fire(1_000);
   await h.until(() => third.tags.length === 2, "a second later");
   h.equal([one.tags.length, two.tags.length], [2, 1]);
   await tabs[0].close();
@@ -259,6 +261,7 @@ inPage("where there is no SyncManager, it is not allowed, or no worker is active
   const broker = await h.openShop();
   const told = h.collect(broker, "critical-error");
   await (await t.far(broker)).send("Order", 1);
+  const timers = h.holdTimers((ms) => ms === 1_000);
   t.register({}, broker)();
   const denied = t.registration(() => Promise.reject(new DOMException("Permission denied.", "NotAllowedError")));
   t.register(denied, broker);
@@ -267,6 +270,7 @@ inPage("where there is no SyncManager, it is not allowed, or no worker is active
   t.register(early, broker);
   await h.until(() => denied.tags.length === 1 && early.tags.length === 1);
   installing.dispatchEvent(new Event("statechange"));
+  await timers.fire(1_000);
   await h.until(() => early.tags.length === 2, "asked for when the worker is active");
   h.equal(told, []);
   const broken = t.registration(() => Promise.reject(new DOMException("the disk is full", "UnknownError")));

@@ -33,15 +33,16 @@ withPages("a large write during unload is whole or absent, and does not block th
 
 // Reports: WebKit/WebKit#67039
 inPage("behind another connection's endless transaction a call fails in time, and does not happen later", async (h) => {
+  // Before opening: that starts the first tick of the wait.
+  const timers = h.holdTimers((ms) => ms === 5_000);
   const broker = await h.openShop();
   const store = (await h.raw(broker.name)).transaction("queues", "readwrite").objectStore("queues");
   let stall = () => { store.count().onsuccess = () => stall(); };
   stall();
-  const restore = h.patch(globalThis, "setTimeout", (original) => (work, ms) => original(work, ms / 100));
   try {
-    await h.rejects(broker.enqueue("kitchen", "blocked"), { code: "StorageUnavailable" });
+    await h.rejects(timers.fireUntil(5_000, broker.enqueue("kitchen", "blocked")), { code: "StorageUnavailable" });
   } finally {
-    restore();
+    timers.restore();
     stall = () => {};
   }
   await broker.enqueue("kitchen", "afterwards");

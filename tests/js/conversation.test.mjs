@@ -7,13 +7,14 @@ inPage("a dialog from its first word to its last", async (h, pb) => {
   h.equal([counter.isInitiator, counter.service, counter.farService, counter.contract], [true, "Counter", "Kitchen", "Ordering"]);
   h.equal(new Set([counter.handle, counter.groupId, counter.conversationId]).size, 3, "three ids");
   const states = h.collect(broker, "conversation-changed");
+  const before = Date.now();
   const id = await counter.send("Order", { dish: "soup" });
   const [order] = await broker.receive("kitchen");
   h.equal([order.messageId, order.messageTypeName, order.body, order.status, order.messageSequenceNumber], [id, "Order", { dish: "soup" }, 0, 0]);
   h.equal([order.serviceName, order.serviceContractName, order.validation, order.priority, order.conversationId], ["Kitchen", "Ordering", "N", 5, counter.conversationId]);
   h.equal([order.headers, order.key, order.attempts, order.retryAt, order.lastError], [{}, null, 0, null, null]);
   h.ok(order.conversationHandle !== counter.handle && order.conversationGroupId !== counter.groupId, "the target has a handle and a group of its own");
-  h.ok(order.messageEnqueueTime instanceof Date && Math.abs(order.messageEnqueueTime - Date.now()) < 60_000, "enqueue time");
+  h.ok(order.messageEnqueueTime instanceof Date && order.messageEnqueueTime >= before && order.messageEnqueueTime <= Date.now(), "enqueue time");
   await broker.send(order, "Confirm", { minutes: 5 });
   const [confirm] = await counter.receive();
   h.equal([confirm.body, confirm.messageSequenceNumber, confirm.serviceName, confirm.conversationHandle], [{ minutes: 5 }, 0, "Counter", counter.handle]);

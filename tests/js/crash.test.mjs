@@ -11,6 +11,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { crash, discard, isAlive, openTab } from "./fixtures/crashing.mjs";
 import { browserName, launchWith, newPage, packageDirectory, scripts } from "./fixtures/harness.mjs";
 import { ROOT } from "./support/paths.mjs";
+import { onlyInTestAll } from "./support/quick.mjs";
 
 if (browserName === "webkit") launchWith({ webkit: { visible: true } });
 
@@ -32,6 +33,8 @@ test("a page that crashes lets go of its groups: the lock wakes the reader that 
       const timer = setTimeout(() => { h.state.log.push(`slept ${ms} ms`); resolve(); }, 3_600_000);
       signal.addEventListener("abort", () => clearTimeout(timer));
     });
+    // Nor may the periodic check of a lock request wake it, which does not go by that clock.
+    h.holdTimers((ms) => ms > 10_000);
     h.state.broker = await h.open({ definitions: h.shop(), clock: { now: () => Date.now(), sleep } }, name);
     await h.order(h.state.broker, 1);
   }, name);
@@ -60,7 +63,6 @@ test("a page that crashes lets go of its groups: the lock wakes the reader that 
   assert.ok(seen.log.includes(`waited for ${group}: granted`), seen.log.join(", "));
   assert.ok(!seen.log.some((entry) => entry.startsWith("slept")), seen.log.join(", "));
   assert.equal(seen.answers, 0, "what the page did never happened");
-  assert.ok(seen.at - begun < 10_000);
   await home.cleanUp();
   await discard(doomed);
   await home.close();
@@ -120,7 +122,7 @@ function groupBy(list, field) {
   return groups;
 }
 
-const skip = browserName === "webkit" && "its driver can only close tabs; the kill test crashes them there";
+const skip = onlyInTestAll || (browserName === "webkit" && "its driver can only close tabs; the kill test crashes them there");
 
 test("with a page crashing every second, pages and a service worker lose nothing, do nothing twice, and keep the order (D21)", { timeout: 280_000, skip }, async () => {
   const name = `crash-${crypto.randomUUID()}`;

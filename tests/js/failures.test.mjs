@@ -33,6 +33,7 @@ const breaking = (h) => {
 const test = (title, body) => inPage(title, `async (h, pb) => { h.held = ${held}; h.breaking = () => (${breaking})(h); await (${body})(h, pb); }`);
 
 test("d35: another broker that is closed is no reason to stop: the attempt counts, and nothing is held", async (h) => {
+  h.stopClock();
   const broker = await h.openShop();
   const other = await h.openShop();
   await other.close();
@@ -50,6 +51,7 @@ test("d35: another broker that is closed is no reason to stop: the attempt count
 });
 
 test("d35: whatever a handler rejects with counts, and the readers go on: another transaction's loss, a full disk, a lock", async (h, pb) => {
+  h.stopClock();
   const broker = await h.openShop();
   const handled = [];
   const reasons = [
@@ -128,6 +130,7 @@ withPages("d36: trouble with the storage is told in every broker of the origin, 
 });
 
 test("d35: what was put off is tried at once when online, whoever put it off: a drain that has ended, a broker that is closed", async (h, pb) => {
+  h.stopClock();
   const broker = await h.openShop();
   const conversation = await h.order(broker, 1);
   await broker.enqueue("kitchen", { n: 1 }, { ordered: false });
@@ -182,6 +185,7 @@ withPages("d35: what was put off before a reload, or in another page, is tried a
 withPages("d36: a failed attempt is told in every broker of the origin", 2, async ([here, there]) => {
   const name = `failures-${crypto.randomUUID()}`;
   const open = async (h, _, name) => {
+    h.stopClock();
     h.state.broker = await h.open({ definitions: h.shop() }, name);
     h.state.failures = h.collect(h.state.broker, "message-failed");
   };
@@ -204,6 +208,7 @@ withPages("d36: a failed attempt is told in every broker of the origin", 2, asyn
 });
 
 test("l10: another queue than error takes what fails, if the application names it", async (h, pb) => {
+  const pass = h.stopClock();
   const delayedDelivery = { errorQueue: "trouble" };
   h.match((await h.rejects(h.openShop({}, { delayedDelivery }), { code: "QueueNotFound", details: { name: "trouble" } })).message, /delayedDelivery\.errorQueue/);
   const broker = await h.openShop({ queues: { trouble: {}, jobs: {} } }, { delayedDelivery });
@@ -211,6 +216,7 @@ test("l10: another queue than error takes what fails, if the application names i
   await h.rejects(broker.dropQueue("trouble"), { code: "InvalidArgument" });
   const id = await broker.enqueue("jobs", 1, { delay: 20 });
   await broker.dropQueue("jobs");
+  pass(20);
   await h.until(async () => (await broker.stats()).failed === 1);
   await broker.enqueue("kitchen", 2);
   await broker.drain("kitchen", () => { throw new pb.UnrecoverableError("no"); });

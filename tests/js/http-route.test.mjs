@@ -13,6 +13,7 @@ import { serveScripted } from "./fixtures/scripted-endpoint.mjs";
 import { proxyTo } from "./fixtures/tcp-proxy.mjs";
 import { serveBroker } from "./fixtures/wire-server.mjs";
 import { ROOT } from "./support/paths.mjs";
+import { onlyInTestAll } from "./support/quick.mjs";
 
 const folder = await mkdtemp(join(tmpdir(), "pocket-broker-http-"));
 const endpoint = await serveScripted();
@@ -320,7 +321,7 @@ const order = async (h, _, { conversations, from, count }) => {
   await Promise.all(all.map((conversation, table) => conversation.sendMany(Array.from({ length: count }, (_, n) => ({ messageType: "Order", body: { table, n: from + n } })))));
 };
 
-test("1 000 messages in 20 conversations are done once each, in order, and answered once, with pages reloaded and crashed, the network cut and the server away", { timeout: 280_000, skip: browserName === "webkit" && "needs pages that crash: the kill test does this in WebKit" }, async () => {
+test("1 000 messages in 20 conversations are done once each, in order, and answered once, with pages reloaded and crashed, the network cut and the server away", { timeout: 280_000, skip: onlyInTestAll || (browserName === "webkit" && "needs pages that crash: the kill test does this in WebKit") }, async () => {
   const name = `http-${crypto.randomUUID()}`;
   const faults = [undefined, "late", undefined, "cut before", undefined, undefined, "cut after", undefined, "twice", undefined, "500", undefined, undefined, undefined, "429", undefined, "401", undefined, undefined, "409", undefined, "503", undefined, undefined];
   let arrived = 0;

@@ -157,7 +157,7 @@ inPage("Retry-After: seconds or an instant, up to an hour, for every answer that
   for (const none of ["0", "", "soon", "-5", "5 minutes", "1e9", "Infinity", "NaN", new Date(Date.now() - 60_000).toUTCString()]) h.equal(await after(none), undefined, none);
   const date = new Date(Math.floor(Date.now() / 1_000) * 1_000);
   const in90 = await after(new Date(Number(date) + 90_000).toUTCString());
-  h.ok(in90 > 80_000 && in90 <= 92_000, `${in90}`);
+  h.ok(in90 >= Number(date) + 90_000 - Date.now() && in90 <= 92_000, `${in90}`);
   h.equal(await after("Wed, 01 Jan 2020 00:01:30 GMT", 503, { Date: "Wed, 01 Jan 2020 00:00:00 GMT" }), 90_000, "by the server's clock, whatever ours shows");
   h.equal(await after(new Date(Date.now() + 1e9).toUTCString()), 3_600_000);
   const { url } = t.at("/answer", { status: 503, headers: { "Retry-After": "30" } });
@@ -222,12 +222,14 @@ inPage("hostile answers: long ones are not read to their end, pages are not quot
   h.equal([emoji.description.isWellFormed?.() ?? true, emoji.description.endsWith("x")], [true, true]);
   const bytes = await one({ status: 400, base64: btoa("\xff\xfe\x00ok") });
   h.equal([bytes.httpBody.endsWith("ok"), bytes.httpBody.isWellFormed?.() ?? true], [true, true]);
-  const begun = performance.now();
+  // Neither `timeout` nor the five seconds that an unneeded answer gets can run out, so whoever waits for the end hangs.
+  const timers = h.holdTimers((ms) => ms === 5_000 || ms === 20_000);
   // Firefox waits for the first of it to see what it is.
   const endless = { headers: { "Content-Type": "application/octet-stream" }, size: 10_000, endless: 1 };
-  h.equal((await one({ status: 200, ...endless })).status, "acknowledged", "an answer that never ends, and that nobody needs");
-  h.equal((await one({ status: 503, ...endless })).status, "retry");
-  h.ok(performance.now() - begun < 5_000, "nobody waited for its end");
+  h.equal((await h.within(30_000, one({ status: 200, ...endless }))).status, "acknowledged", "an answer that never ends, and that nobody needs");
+  h.equal((await h.within(30_000, one({ status: 503, ...endless }))).status, "retry", "nobody waited for its end");
+  // This cuts both connections, which later tests need.
+  await timers.fire(5_000);
 });
 
 inPage("EndDialog and Error are acknowledged on the spot, unless `request` asks for them", async (h, pb, t) => {

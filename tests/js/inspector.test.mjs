@@ -8,13 +8,25 @@ import { packedPackage } from "./support/packed.mjs";
 
 const { onPage, opened } = inspectorTests();
 
-function onShop(title, body) {
+function onShop(title, body, prepare) {
   onPage(title, async (app, open) => {
     const name = await openShop(app);
     await app.evaluate(() => shop.fill(broker));
     const page = await open();
+    if (prepare) await page.evaluate(prepare);
     await body(await inspect(page, name), app, page);
   });
+}
+
+/** In the page: its clock moves one second with each sample, however late that is, so that a stall lowers no rate. */
+function tickWithSamples() {
+  const { setInterval } = globalThis;
+  let now = Date.now();
+  Date.now = () => now;
+  globalThis.setInterval = (work, ms) => setInterval(() => {
+    if (ms === 1_000) now += ms;
+    work();
+  }, ms);
 }
 
 test("the entry can be imported in Node", async () => {
@@ -123,7 +135,7 @@ onShop("the overview shows the work, waits and breakers of other tabs, and the s
   await page.evaluate(() => { navigator.storage.persist = () => (navigator.storage.persisted = async () => true)(); });
   await ui.act("Request persistence", /granted/);
   await ui.says(".storage .badge", /Persistent/);
-});
+}, tickWithSamples);
 
 onShop("queues and their messages; an action asks first, and works by keyboard", async (ui, app, page) => {
   const keys = async (...names) => { for (const name of names) await page.keyboard.press(name); };

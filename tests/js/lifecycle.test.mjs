@@ -141,12 +141,14 @@ asleep("a storage transaction is cut off in the middle and begun again: nobody w
 
 // Reports: w3c/IndexedDB#381
 asleep("what is due meanwhile happens once, when the page is back", async (h) => {
+  const pass = h.stopClock();
   const naps = [];
   const broker = await h.open({ definitions: h.shop(), clock: { now: () => Date.now(), sleep: (ms) => new Promise((wake) => { naps.push({ ms, wake }); }) } });
   const conversation = await h.dialog(broker);
   await conversation.beginTimer(20);
   await h.until(() => naps.length === 1, "a poller that sleeps");
   h.state.putAway();
+  pass(30);
   await new Promise((resolve) => { setTimeout(resolve, 30); });
   naps.splice(0).forEach(({ wake }) => wake());
   await new Promise((resolve) => { setTimeout(resolve, 30); });

@@ -132,10 +132,19 @@ inPage("a delete that waits elsewhere: UpgradeBlocked after five seconds, and th
   h.forget(name);
   const holder = await h.raw(name);
   const deletion = h.done(indexedDB.deleteDatabase(name));
-  const begun = performance.now();
-  const error = await h.rejects(h.within(9_000, pb.openBroker(name), "openBroker"), { code: "UpgradeBlocked", details: { name } });
+  // After the five seconds IndexedDB gets two to show that it is alive. Those never run out here.
+  const timers = h.holdTimers((ms) => ms === 5_000 || ms === 2_000);
+  const opening = pb.openBroker(name);
+  let isSettled = false;
+  Promise.allSettled([opening]).then(() => { isSettled = true; });
+  await timers.started(5_000);
+  // A round trip through IndexedDB, in which an early refusal would arrive.
+  await h.done(indexedDB.deleteDatabase(h.name()));
+  h.ok(!isSettled, "not before the five seconds are over");
+  await timers.fire(5_000);
+  const error = await h.rejects(h.within(9_000, opening, "openBroker"), { code: "UpgradeBlocked", details: { name } });
+  timers.restore();
   h.ok(error.message.includes(name), error.message);
-  h.ok(performance.now() - begun > 3_500, `rejected after ${performance.now() - begun} ms`);
   h.ok(error.retryable);
   holder.close();
   await h.within(5_000, deletion, "the waiting delete");
@@ -150,10 +159,15 @@ inPage("an upgrade blocked by an old page: UpgradeBlocked after five seconds", a
   const broker = await h.openShop();
   await broker.close();
   const holder = await h.raw(broker.name);
+  let isBlocked = false;
   const restore = h.patch(IDBFactory.prototype, "open", (original) => function (name, version) {
-    return original.call(this, name, name === broker.name ? holder.version + 1 : version);
+    const request = original.call(this, name, name === broker.name ? holder.version + 1 : version);
+    request.addEventListener("blocked", () => { isBlocked = true; });
+    return request;
   });
-  await h.rejects(h.within(9_000, pb.openBroker(broker.name), "openBroker"), { code: "UpgradeBlocked" });
+  const timers = h.holdTimers((ms) => ms === 5_000 || ms === 2_000);
+  const timeRunsOut = h.until(() => isBlocked, "the blocked upgrade").then(() => timers.fire(5_000));
+  await Promise.all([h.rejects(h.within(9_000, pb.openBroker(broker.name), "openBroker"), { code: "UpgradeBlocked" }), timeRunsOut]);
   restore();
   holder.close();
 });
@@ -195,7 +209,9 @@ inFreshPage("an open that throws, fails or never answers: StorageUnavailable wit
     request.addEventListener("success", () => request.result.close());
     return request;
   });
-  await h.rejects(h.within(10_000, pb.openBroker(h.name())), { codes: ["StorageUnavailable", "UpgradeBlocked"] }, "never answers");
+  const timers = h.holdTimers((ms) => ms === 5_000);
+  await Promise.all([h.rejects(h.within(10_000, pb.openBroker(h.name())), { codes: ["StorageUnavailable", "UpgradeBlocked"] }, "never answers"), timers.fire(5_000)]);
+  timers.restore();
   restore();
   h.ok((await h.open()).instanceId, "and afterwards it opens");
 });

@@ -89,6 +89,7 @@ inPage("a stored request arrives as it was, with the message's id as its key, in
 
 // Reports: pwa-wp#101
 inPage("answers mean what they mean for messages: done, later, or the error queue", async (h, pb, t) => {
+  h.stopClock();
   const broker = await t.open();
   const one = async (parameters, path = "/answer") => {
     await broker.enqueue("requests", await t.post(t.at(path, parameters).url, "x"), { key: crypto.randomUUID() });
@@ -118,6 +119,7 @@ inPage("answers mean what they mean for messages: done, later, or the error queu
 });
 
 inPage("what is no stored request goes to the error queue, and says why; an answer that does not come in time is another attempt", async (h, pb, t) => {
+  h.stopClock();
   const broker = await t.open();
   const url = "http://127.0.0.1/";
   const bodies = [undefined, null, "text", 5, {}, { url }, { url, method: 5, headers: {} }, { url: "/relative", method: "GET", headers: {} }, { url: "ftp://x/", method: "GET", headers: {} }, { url, method: "CONNECT", headers: {} },

@@ -92,13 +92,14 @@ inPage("d35: five readers that fail in the same moment are five conversations th
 });
 
 inPage("d35: RetryLater and UnrecoverableError are recognised by their names; RetryLater takes an instant", async (h) => {
+  h.stopClock();
   const broker = await h.openShop();
   const own = (name, more = {}) => Object.assign(new Error("own"), { name, ...more });
   const at = new Date(Date.now() + 7_200_000);
   await h.order(broker, 1);
   h.equal(await broker.drain("kitchen", () => { throw own("RetryLater", { after: at }); }), { handled: 0, failed: 1, remaining: 1 });
   const row = await broker.select("kitchen").first();
-  h.ok(row.attempts === 0 && Math.abs(row.retryAt - at) < 2_000, `${row.attempts} ${row.retryAt}`);
+  h.equal([row.attempts, row.retryAt], [0, at]);
   globalThis.dispatchEvent(new Event("online"));
   await h.until(async () => (await broker.select("kitchen").first()).retryAt === null, "its turn");
   h.equal(await broker.drain("kitchen", () => { throw own("UnrecoverableError"); }), { handled: 0, failed: 1, remaining: 0 });

@@ -39,7 +39,9 @@ for (const file of readdirSync(folder)) {
 const becomeNewer = (h) => {
   h.patch(IDBFactory.prototype, "open", (original) => function (name, version) {
     const request = original.call(this, name, version && version + 1);
+    request.addEventListener("blocked", () => { h.state.isBlocked = true; });
     request.addEventListener("upgradeneeded", () => {
+      h.state.isUpgrading = true;
       const store = request.result.createObjectStore("added");
       const stall = () => { if (h.state.isStuck) store.count().onsuccess = stall; };
       stall();
@@ -86,7 +88,13 @@ withPages("an upgrade that an old tab blocks fails for every caller, and succeed
   await older.step(async (h, _, name) => { await h.raw(name); }, name);
   await newer.step(becomeNewer);
   await newer.step(async (h, pb, name) => {
-    await h.within(14_000, Promise.all([1, 2, 3].map(() => h.rejects(pb.openBroker(name), { code: "UpgradeBlocked" }))), "the refusals");
+    // The five seconds pass once, for all callers. The two that IndexedDB then gets to show that it is alive never run out.
+    const timers = h.holdTimers((ms) => ms === 5_000 || ms === 2_000);
+    const refusals = Promise.all([1, 2, 3].map(() => h.rejects(pb.openBroker(name), { code: "UpgradeBlocked" })));
+    await h.until(() => h.state.isBlocked, "the blocked upgrade");
+    await timers.fire(5_000);
+    await h.within(14_000, refusals, "the refusals");
+    timers.restore();
   }, name);
   await older.reload();
   await newer.run(findEverything, name);
@@ -97,7 +105,11 @@ withPages("an upgrade that gets stuck is reported, and leaves the data intact wh
   await newer.step(becomeNewer);
   await newer.step(async (h, pb, name) => {
     h.state.isStuck = true;
-    await h.rejects(pb.openBroker(name), { code: "UpgradeBlocked" });
+    const timers = h.holdTimers((ms) => ms === 5_000 || ms === 2_000);
+    const refusal = h.rejects(pb.openBroker(name), { code: "UpgradeBlocked" });
+    await h.until(() => h.state.isUpgrading, "the upgrade");
+    await timers.fire(5_000);
+    await refusal;
   }, name);
   await newer.reload();
   await older.run(findEverything, name);

@@ -2,13 +2,16 @@
 import { inPage } from "./fixtures/harness.mjs";
 
 inPage("a timer sends a DialogTimer to its own side, once", async (h, pb) => {
-  const broker = await h.openShop();
+  // The clock stands still until the timer is seen waiting.
+  let stopped = Date.now();
+  const broker = await h.openShop({}, { clock: { now: () => stopped ?? Date.now() } });
   const conversation = await h.dialog(broker);
   const enqueued = h.next(broker, "message-enqueued");
-  const before = Date.now();
+  const before = stopped;
   h.equal(await conversation.beginTimer(50), undefined);
   const { dialogTimer } = await conversation.info();
-  h.ok(dialogTimer instanceof Date && dialogTimer >= before + 50 && dialogTimer <= Date.now() + 50, String(dialogTimer));
+  h.equal(dialogTimer, new Date(before + 50));
+  stopped = undefined;
   h.equal(await enqueued, { queue: "counter" });
   h.ok(Date.now() >= before + 50, "not before its time");
   const [message, ...others] = await conversation.receive();
@@ -105,6 +108,7 @@ inPage("b85, b86: after its lifetime a conversation has an Error on both sides a
 // P68.
 // Reports: pubkey/broadcast-channel#1042
 inPage("nothing is due: no timer and no storage transaction; and none is left after close", async (h) => {
+  h.stopClock();
   const timers = new Set();
   h.patch(globalThis, "setTimeout", (original) => (work, ms, ...more) => {
     const id = original(() => { timers.delete(id); work(...more); }, ms);

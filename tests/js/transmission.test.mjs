@@ -46,6 +46,7 @@ inPage("routes are checked at the call, and taken back", async (h) => {
 });
 
 inPage("what a transport answers may be anything: nothing is lost by it", async (h) => {
+  h.stopClock();
   const broker = await h.openShop();
   let answer;
   await broker.route({ service: "*", transport: { send: (envelopes, { signal }) => answer(envelopes, signal) } });

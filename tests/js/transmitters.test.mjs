@@ -25,21 +25,39 @@ const join = async (h, _, { name, service }) => {
 };
 
 withPages("transmit leaves a slow transmitter alone while it answers, and takes over when it falls silent", 2, async ([holder, waiter]) => {
+  // A second passes only when the test says so: a holder on a slow machine is not taken for silent, and its lease does not run out.
+  const start = Date.now();
+  for (const page of [holder, waiter]) await page.step((h, _, start) => { h.state.pass = h.stopClock(start); }, start);
   await waiter.step(join, { name: await holder.step(begin, "*"), service: "Bank" });
   await waiter.step(async (h) => {
     const { broker, sent } = h.state;
     let questions = 0;
+    let answers = 0;
     h.patch(BroadcastChannel.prototype, "postMessage", (post) => function (notice) {
       if (notice.role?.[1] === "ping") questions += 1;
       post.call(this, notice);
     });
+    const channel = new BroadcastChannel(`pocket-broker:${broker.name}`);
+    h.afterwards(() => channel.close());
+    channel.onmessage = ({ data }) => { if (data.role?.[1] === "pong") answers += 1; };
+    const timers = h.holdTimers((ms) => ms === 1_000);
+    h.state.ask = async () => {
+      const before = questions;
+      h.state.pass(1_000);
+      await h.until(async () => questions > before || sent.length > 0 || timers.fire(1_000), "a question");
+    };
     h.state.attempt = broker.transmit();
-    await h.until(() => questions > 6 || sent.length > 0, "more than five seconds of questions", 30_000);
+    for (let seconds = 0; seconds < 7; seconds += 1) {
+      await h.state.ask();
+      await h.until(() => answers >= questions || sent.length > 0, "the holder's answer");
+    }
     h.equal(sent, []);
   });
   await holder.step((h) => void h.patch(BroadcastChannel.prototype, "postMessage", () => () => {}));
   await waiter.step(async (h) => {
-    const { attempt, broker, sent } = h.state;
+    const { ask, attempt, broker, sent } = h.state;
+    // The sixth question comes five seconds after the first that got no answer.
+    for (let questions = 0; questions < 6; questions += 1) await ask();
     h.equal([await h.within(30_000, attempt), sent], [{ sent: 3, remaining: 0 }, [0, 1, 2]]);
     await broker.close();
   });

@@ -109,13 +109,13 @@ withPages("a page that goes away lets go of its groups: the lock wakes the reade
   for (const page of [left, right, third]) await page.step(open, name);
   await left.step((h) => h.order(h.state.broker, 1).then(() => {}));
   assert.deepEqual(await left.step(hold), [0]);
-  const began = Date.now();
+  // The reader's next look never comes, so only the lock can wake it.
+  await right.step((h) => void h.holdTimers((ms) => ms > 10_000));
   const waiting = right.step(async (h) => (await h.state.broker.receive("kitchen", { timeout: Infinity })).map(({ body }) => body.n));
   // It queues for the lock only after it has looked: the third page sees that.
   await third.step(async (h) => { while ((await navigator.locks.query()).pending.length === 0); });
   await left.reload();
-  assert.deepEqual(await waiting, [0]);
-  assert.ok(Date.now() - began < 10_000, "it did not wait for the next look");
+  assert.deepEqual(await waiting, [0], "it did not wait for the next look");
 }, { locks: true });
 
 // d03.
