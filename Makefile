@@ -5,7 +5,7 @@ SHELL := /bin/bash
 MAKEFLAGS += --no-builtin-rules --no-print-directory
 .DELETE_ON_ERROR:
 .DEFAULT_GOAL := help
-.PHONY: help demo test build test-native test-browser test-js test-faults test-packaging publish-check site docs test-site torture simulate bench bench-gates bench-growth lint size clean
+.PHONY: help demo test test-all build git-package lint-rust lint-js test-native test-browser test-js test-faults test-packaging publish-check site docs test-site torture simulate bench bench-gates bench-growth lint size clean
 
 CARGO_BIN := $(or $(CARGO_HOME),$(HOME)/.cargo)/bin
 export PATH := $(CARGO_BIN):$(PATH)
@@ -38,8 +38,11 @@ demo: build ## build and serve the demo pages (PORT=8080; PORT=0 picks a free on
 	@.ci/tools npm-js $(if $(ONCE),chromium)
 	@PORT="$(PORT)" ONCE="$(ONCE)" node tests/js/support/demo.mjs
 
-test: ## everything that must pass, with a count at the end
-	@.ci/test
+test: ## the quick suite, which CI runs: every feature once, with the time of each step and a count at the end
+	@.ci/test quick
+
+test-all: ## every test in every browser, and the long and the timed ones
+	@.ci/test all
 
 build: $(DIST) ## the wasm and the npm package, in pkg/
 
@@ -59,13 +62,18 @@ $(DIST): $(WASM) $(TS_SOURCES)
 	npm --prefix pkg run --silent build:ts
 	touch $@
 
-test-native: ## the rules and the conformance suite without a browser, and the doctests
+# npm runs this when it installs from git (package.json). The result has the layout of the published package.
+git-package: build
+	rm -rf dist wasm
+	cp -R pkg/dist pkg/wasm pkg/LICENSE-THIRD-PARTY .
+
+test-native: ## the rules and the conformance suite without a browser, and the doctests (QUICK=1: fewer simulation seeds)
 	@.ci/tools rust
 	cargo test --no-fail-fast
 
 simulate: ## the simulation of several tabs, and that of several brokers, for a night (SEEDS=20000, FROM=1; one seed: SEED=17, which tells every call)
 	@.ci/tools rust
-	CARGO_PROFILE_TEST_OPT_LEVEL=1 SEEDS="$(or $(SEEDS),20000)" cargo test --test simulation -- seeds brokers_hear --nocapture
+	SEEDS="$(or $(SEEDS),20000)" cargo test --profile optimized --test simulation -- seeds brokers_hear --nocapture
 
 # Sanitizers need nightly Rust and would add little: the crate has no unsafe code. Overflow checks are on.
 FUZZ := cargo fuzz run --fuzz-dir tests/fuzz --target-dir $(TARGET)/fuzz --sanitizer none $(if $(DEV),--dev)
@@ -76,13 +84,12 @@ fuzz: ## cargo-fuzz on rows, envelopes and verbs, TIME=60 seconds each (ONLY=row
 		$(FUZZ) $$target $(INPUT) -- -max_total_time=$(or $(TIME),60) -timeout=20 -max_len=512 -len_control=0; \
 	done
 
-# By hand, with nothing to set: `wasm-pack test --headless --chrome` or `--firefox` (`.ci/tools wasm-pack` installs it).
-test-browser: ## the conformance suite in BROWSER=chromium|firefox|webkit (CONTEXT=window and FILTER=text narrow it down)
+test-browser: ## the conformance suite in BROWSER=chromium|firefox|webkit (QUICK=1, CONTEXT=window and FILTER=text narrow it down)
 	$(if $(filter-out chromium firefox webkit,$(BROWSER)),$(error BROWSER is chromium, firefox or webkit))
 	@.ci/tools node wasm-target wasm-bindgen $(or $(BROWSER),chromium)
 	node .ci/browser.mjs $(or $(BROWSER),chromium) $(CONTEXT)
 
-test-js: build ## the packed package in Chromium, Firefox and WebKit, or in BROWSER (FILES=name narrows it down)
+test-js: build ## the packed package in Chromium, Firefox and WebKit, or in BROWSER (QUICK=1 and FILES=name narrow it down)
 	$(if $(filter-out chromium firefox webkit,$(BROWSER)),$(error BROWSER is chromium, firefox or webkit))
 	@.ci/tools npm-js nats $(or $(BROWSER:firefox=firefox-alone),chromium firefox-alone webkit)
 	node tests/js/support/run.mjs $(or $(BROWSER),chromium firefox webkit)
@@ -90,8 +97,8 @@ test-js: build ## the packed package in Chromium, Firefox and WebKit, or in BROW
 torture: build ## kill renderers and browsers under load, then audit: KILLS=200 times in each browser, or in BROWSER
 	$(if $(filter-out chromium firefox webkit,$(BROWSER)),$(error BROWSER is chromium, firefox or webkit))
 	@.ci/tools npm-js wasm-target wasm-bindgen $(or $(BROWSER:firefox=firefox-alone),chromium firefox-alone webkit)
-	CARGO_PROFILE_DEV_DEBUG=0 CARGO_PROFILE_DEV_OPT_LEVEL=1 cargo build --example audit --target $(WASM32)
-	wasm-bindgen --target web --no-typescript --out-dir target/audit $(TARGET)/$(WASM32)/debug/examples/audit.wasm
+	cargo build --profile optimized --example audit --target $(WASM32)
+	wasm-bindgen --target web --no-typescript --out-dir target/audit $(TARGET)/$(WASM32)/optimized/examples/audit.wasm
 	node --test-reporter=spec tests/js/torture/run.mjs $(or $(KILLS),200) $(or $(BROWSER),chromium firefox webkit)
 
 test-faults: build ## the whole fault matrix in BROWSER=chromium|firefox|webkit (SCENARIO=pattern and FAULT=text narrow it down)
@@ -152,15 +159,21 @@ bench-growth: build ## the lines about growth with 1 000 000 of each kind, for a
 	@.ci/tools npm-js chromium firefox-alone
 	node bench/run.mjs --largest 1000000 $(GROWTH:%=--line %) --json $(TARGET)/bench-growth.json
 
-lint: build ## formatting, clippy and rustdoc (native and wasm32), TypeScript and its docs, warnings denied
-	@.ci/tools rustfmt-clippy npm-js
+lint: lint-rust lint-js ## both of the next two, warnings denied
+
+lint-rust: ## formatting, clippy and rustdoc, native and wasm32
+	@.ci/tools rustfmt-clippy wasm-target
 	cargo fmt --all --check
 	cargo clippy --all-targets -- -D warnings
 	cargo fmt --manifest-path tests/fuzz/Cargo.toml --check
 	cargo clippy --manifest-path tests/fuzz/Cargo.toml --target-dir $(TARGET) --no-default-features -- -D warnings
-	cargo clippy --workspace --lib --examples --test window --target $(WASM32) -- -D warnings
+	cargo clippy --workspace --lib --examples --test window --test dedicated_worker --target $(WASM32) -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps
 	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --target $(WASM32)
+
+lint-js: build ## Biome, and TypeScript's types and doc comments
+	@.ci/tools npm-js
+	tests/js/node_modules/.bin/biome lint --error-on-warnings
 	npm --prefix pkg run --silent check
 	node --test --test-reporter=spec tests/js/types/compile.mjs
 	node .ci/docs.mjs
@@ -169,4 +182,4 @@ size: build ## what a page downloads, gzip, against the budget
 	@node .ci/size.mjs
 
 clean: ## remove everything that was built
-	rm -rf target site/content site/dist site/node_modules pkg/dist pkg/wasm pkg/node_modules tests/*/node_modules
+	rm -rf target dist wasm LICENSE-THIRD-PARTY site/content site/dist site/node_modules pkg/dist pkg/wasm pkg/node_modules tests/*/node_modules

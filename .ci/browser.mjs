@@ -1,6 +1,7 @@
 // Runs the conformance suite in one browser, headless, in each kind of context:
 //   node .ci/browser.mjs chromium|firefox|webkit [CONTEXT…]        FILTER=text runs the tests whose names hold the text
 //   node .ci/browser.mjs --compile                                 only compiles the suite
+// With QUICK=1 the suite is the short one, tests/conformance/short.rs.
 // wasm-bindgen-test-runner starts the driver, the driver the browser (webdriver.json). Around it this script adds: an X server for
 // WebKit and the settings of its compilers, a limit on the start and a second try of a start that failed (never of a test), the end
 // of every process that a run left behind, and the rule that a run without a single test has failed.
@@ -10,6 +11,7 @@ import { access, constants, mkdtemp, readdir, readFile, rm } from "node:fs/promi
 import { delimiter, join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
+import { isQuick } from "../tests/js/support/quick.mjs";
 import { scratchRoot } from "../tests/js/support/scratch.mjs";
 import { WEBKIT_SETTINGS } from "../tests/js/support/webkit-settings.mjs";
 
@@ -104,15 +106,11 @@ for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) {
   });
 }
 
-/** Compiles the suite and tells where cargo put it. Optimizing the library pays off over twelve runs; optimizing the tests would not. */
+/** Compiles the suite and tells where cargo put it. Optimizing the library pays off over twelve runs of the whole suite; optimizing the tests would not. */
 async function compile() {
-  const args = ["rustc", "--test", "window", "--target", TARGET, "--message-format=json-render-diagnostics"];
-  const cargo = spawn("cargo", [...args, "--", "--cfg", "any_context", "-C", "opt-level=0"], {
-    cwd: root,
-    stdio: ["ignore", "pipe", "inherit"],
-    // The runner takes gigabytes to read debug information that nobody looks at; names stay.
-    env: { ...process.env, CARGO_PROFILE_DEV_DEBUG: "0", CARGO_PROFILE_DEV_OPT_LEVEL: "1" },
-  });
+  const suite = isQuick ? ["--test", "dedicated_worker", "--profile", "test"] : ["--test", "window", "--profile", "optimized"];
+  const args = ["rustc", ...suite, "--target", TARGET, "--message-format=json-render-diagnostics"];
+  const cargo = spawn("cargo", [...args, "--", "--cfg", "any_context", "-C", "opt-level=0"], { cwd: root, stdio: ["ignore", "pipe", "inherit"] });
   const end = ended(cargo);
   let file;
   for await (const line of createInterface({ input: cargo.stdout })) {

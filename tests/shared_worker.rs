@@ -1,6 +1,7 @@
-//! The conformance suite in a shared worker, on a real IndexedDB.
+//! The short conformance suite in a shared worker, on a real IndexedDB.
 #![cfg(target_arch = "wasm32")]
 
+#[path = "conformance/short.rs"]
 mod conformance;
 
 wasm_bindgen_test::wasm_bindgen_test_configure!(run_in_shared_worker);

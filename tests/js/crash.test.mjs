@@ -122,9 +122,9 @@ function groupBy(list, field) {
   return groups;
 }
 
-const skip = onlyInTestAll || (browserName === "webkit" && "its driver can only close tabs; the kill test crashes them there");
+const skip = browserName === "webkit" && "its driver can only close tabs; the kill test crashes them there";
 
-test("with a page crashing every second, pages and a service worker lose nothing, do nothing twice, and keep the order (D21)", { timeout: 280_000, skip }, async () => {
+test("with a page crashing every second, pages and a service worker lose nothing, do nothing twice, and keep the order (D21)", { timeout: 280_000, skip: onlyInTestAll || skip }, async () => {
   const name = `crash-${crypto.randomUUID()}`;
   await offerWorker();
   const home = await newPage();

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { inspect, inspectorTests, openShop, VIEWS } from "./support/inspector.mjs";
 import { shows, until } from "./support/on-page.mjs";
+import { onlyInTestAll } from "./support/quick.mjs";
 
 const { onPage } = inspectorTests();
 
@@ -40,7 +41,7 @@ for (const [view, status] of [["Messages", "on"], ["Transmission", "off"]]) {
     const longest = Math.max(...beats.slice(1).map((beat, index) => beat - beats[index]));
     const whole = beats.at(-1) - beats[0];
     assert.ok(longest < whole / 4, `the page was blocked for ${longest} of ${whole} ms`);
-  });
+  }, { skip: onlyInTestAll });
 }
 
 onPage("live updates keep the scroll position, the selection and the focus", async (page) => {

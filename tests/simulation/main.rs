@@ -58,6 +58,8 @@ use self::sabotage::Sabotage;
 
 /// Without a wish.
 const SEEDS: u64 = 2_000;
+/// The same with `QUICK=1`, as in `make test`.
+const QUICK_SEEDS: u64 = 320;
 /// So many seeds see a broken broker, if it takes that many: what is rare is met in one of hundreds.
 const SABOTAGED: usize = 1_500;
 
@@ -75,7 +77,8 @@ fn seeds_are_what_the_model_says() {
     }
     let first = number("FROM").unwrap_or(1);
     let step = number("STEP").unwrap_or(1);
-    let end = first + number("SEEDS").unwrap_or(SEEDS) * step;
+    let usual = if number("QUICK") == Some(1) { QUICK_SEEDS } else { SEEDS };
+    let end = first + number("SEEDS").unwrap_or(usual) * step;
     let next = AtomicU64::new(first);
     let work = || {
         loop {

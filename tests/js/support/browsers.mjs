@@ -8,6 +8,7 @@ process.once("beforeExit", () => process.once("exit", () => process.exit()));
 
 const STARTS = 3;
 const START_LIMIT = 60_000;
+export const PROTOCOL_TIMEOUT = 300_000;
 
 const BROWSERS = {
   chromium: {
@@ -50,7 +51,7 @@ export async function launch(name, { args = [], webkit, ...options } = {}) {
       return await puppeteer.launch({
         headless: true,
         timeout: START_LIMIT,
-        protocolTimeout: 300_000,
+        protocolTimeout: PROTOCOL_TIMEOUT,
         ...known,
         ...options,
         extraPrefsFirefox: { ...FIREFOX_PREFS, ...options.extraPrefsFirefox },

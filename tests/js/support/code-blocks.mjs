@@ -44,10 +44,10 @@ function excerptProblem(code, file, test = file) {
   if (test !== file && !telling.some((name) => read(test).includes(name))) return `${test} does not mention ${file}`;
 }
 
-/** The commands of a shell block, without the `make` targets that the test suite runs anyway. */
+/** The commands of a shell block, without the `make` targets and `wasm-pack` commands that the test suites run anyway. */
 function commands(code) {
   const suite = read(".ci/run") + read(".ci/test");
-  const isStep = (command) => /^make [a-z-]+$/.test(command) && new RegExp(`${command}(?![\\w-])`).test(suite);
+  const isStep = (command) => /^(make [a-z-]+|wasm-pack test[a-z -]+)$/.test(command) && new RegExp(`${command}(?![\\w-])`).test(suite);
   return code.split("\n").map((line) => line.replace(/(^|\s)#.*/, "").trim()).filter((line) => line && !isStep(line));
 }
 

@@ -4,10 +4,11 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
-import { launch, openPage, resize } from "./browsers.mjs";
+import { openPage, resize } from "./browsers.mjs";
 import { packedPackage } from "./packed.mjs";
 import { ROOT } from "./paths.mjs";
 import { serve } from "./server.mjs";
+import { connectOrLaunch } from "./shared-browser.mjs";
 
 const TIMEOUT = 90_000;
 /** How long what is waited for may take. */
@@ -43,7 +44,7 @@ export function pageTests({ path, outcome, handle, allow = [] }) {
 
   before(async () => {
     mounts = { "/pkg/": await packedPackage() };
-    browser = await launch(process.env.BROWSER || "chromium", { webkit: { visible: true } });
+    browser = await connectOrLaunch(process.env.BROWSER || "chromium", { webkit: { visible: true } });
   }, { timeout: 180_000 });
 
   // WebKit's contexts share their storage, so there each test gets an origin of its own. The servers stay so that no port comes twice.

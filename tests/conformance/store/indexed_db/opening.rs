@@ -21,10 +21,23 @@ fn close_elsewhere() {
     js("globalThis.other.close();");
 }
 
-async fn fails_to_open(name: &str) -> (ErrorCode, f64) {
-    let start = js_sys::Date::now();
-    let error = IndexedDbStore::open(name, IndexedDbOptions::default()).await.expect_err("it can't be opened");
-    (error.code(), js_sys::Date::now() - start)
+async fn fails_to_open(name: &str) -> ErrorCode {
+    IndexedDbStore::open(name, IndexedDbOptions::default()).await.expect_err("it can't be opened").code()
+}
+
+/// Timers with one of these delays fire at once, and other timers of a second or more never do. [`waits`] lists both kinds.
+fn skip_waits(delays: &[u32]) -> Undo {
+    js("globalThis.waits = [];");
+    let wrapper = format!(
+        "original => (work, ms) => {{ if (!(ms >= 1000)) return original(work, ms); \
+           globalThis.waits.push(ms); return original(work, {delays:?}.includes(ms) ? 0 : 2 ** 31 - 1); }}"
+    );
+    patch("globalThis", "setTimeout", &wrapper)
+}
+
+/// The delays that were asked for since [`skip_waits`], longest first.
+fn waits() -> String {
+    js("return globalThis.waits.sort((a, b) => b - a).join();").as_string().expect("a text")
 }
 
 /// Opens a store and lets another tab do something that makes it close.
@@ -75,7 +88,7 @@ async_test! { async fn a_newer_database_is_refused() {
     let name = random_name();
     open_elsewhere(&name, 99).await;
     close_elsewhere();
-    assert_eq!(fails_to_open(&name).await.0, ErrorCode::VersionTooNew);
+    assert_eq!(fails_to_open(&name).await, ErrorCode::VersionTooNew);
     remove(&name).await;
 }}
 
@@ -83,11 +96,13 @@ async_test! { async fn a_tab_that_does_not_let_go_blocks_for_five_seconds() {
     let name = random_name();
     open_elsewhere(&name, 1).await;
     // The delete is blocked by the other tab, and the open by the delete, which raises no event.
+    let timers = skip_waits(&[5_000]);
     let delete = async { delete_database(&name).await.expect_err("it is blocked").code() };
-    let (deleted, (opened, waited)) = join(delete, fails_to_open(&name)).await;
+    let (deleted, opened) = join(delete, fails_to_open(&name)).await;
     assert_eq!(deleted, ErrorCode::UpgradeBlocked);
     assert_eq!(opened, ErrorCode::UpgradeBlocked);
-    assert!((4_900.0..9_900.0).contains(&waited), "{waited} ms");
+    assert_eq!(waits(), "5000,5000,2000,2000", "each waits once, then gives IndexedDB time to show that it is alive");
+    drop(timers);
     // What comes true now, too late, is closed at once: else this would be blocked again.
     close_elsewhere();
     remove(&name).await;
@@ -96,17 +111,17 @@ async_test! { async fn a_tab_that_does_not_let_go_blocks_for_five_seconds() {
 async_test! { async fn an_indexed_db_that_never_answers_is_unavailable() {
     let _open = patch("IDBFactory.prototype", "open", "() => () => new EventTarget()");
     let _delete = patch("IDBFactory.prototype", "deleteDatabase", "() => () => new EventTarget()");
-    let (code, waited) = fails_to_open("never").await;
-    assert_eq!(code, ErrorCode::StorageUnavailable);
-    assert!(waited < 10_000.0, "{waited} ms");
+    let _timers = skip_waits(&[5_000, 2_000]);
+    assert_eq!(fails_to_open("never").await, ErrorCode::StorageUnavailable);
+    assert_eq!(waits(), "5000,2000");
 }}
 
 async_test! { async fn a_missing_indexed_db_is_unavailable() {
     for getter in ["() => { throw new DOMException('Denied.', 'SecurityError'); }", "() => undefined", "() => null", "() => 7"] {
         let _missing = patch_getter("globalThis", "indexedDB", getter);
-        assert_eq!(fails_to_open("missing").await.0, ErrorCode::StorageUnavailable, "{getter}");
+        assert_eq!(fails_to_open("missing").await, ErrorCode::StorageUnavailable, "{getter}");
         assert!(delete_database("missing").await.is_err(), "{getter}");
     }
     let _refuse = patch("IDBFactory.prototype", "open", "() => () => { throw new DOMException('Denied.', 'SecurityError'); }");
-    assert_eq!(fails_to_open("refused").await.0, ErrorCode::StorageUnavailable);
+    assert_eq!(fails_to_open("refused").await, ErrorCode::StorageUnavailable);
 }}

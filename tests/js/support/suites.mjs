@@ -1,0 +1,73 @@
+// Which test file runs in which browser. Files are named without ".test.mjs". A file that no list names runs in every browser in
+// `make test-all`, and in Chromium in `make test`.
+import { readdirSync } from "node:fs";
+import { join } from "node:path";
+import { ROOT } from "./paths.mjs";
+import { isQuick } from "./quick.mjs";
+
+/** The files that run in Chromium and Firefox but not in WebKit. */
+const NOT_IN_WEBKIT = [
+  // A few cases are not repeatable there yet: see "The fault matrix" in CONTRIBUTING.md.
+  "fault-matrix",
+  // Its MiniBrowser can't be given a small quota.
+  "quota-steps",
+  // These need viewports and keys that webkit.mjs does not have. The main demo (page) runs.
+  "inspector", "inspector-stress", "later-page", "orders-page", "tabs-page",
+];
+
+/** Only there can a driver hide or freeze a page, or switch the colour scheme. Other libraries are compared there, too, and what needs no browser runs once. */
+const IN_CHROMIUM_ALONE = ["accessibility", "bench-page", "comparison", "repository", "shipped", "throttling"];
+
+/**
+ * Files about groups and who holds them: they run again, in every browser, in pages without Web Locks, as on plain http. (The others hold no
+ * group, or have Web Locks for their subject.)
+ */
+const WITHOUT_LOCKS = [
+  "activation", "conversation", "custom-store", "delayed", "enqueue", "events", "failures", "move", "pages", "poison", "receive", "retries",
+  "services", "stats", "stopping", "timers", "transaction", "transmitters", "waiting",
+];
+
+/** What the quick suite leaves out in Chromium. */
+export const SLOW = [
+  // Long runs over features that other files test.
+  "delayed-crash", "fault-matrix", "fuzz", "leaks", "nats-conversations", "quota-steps",
+  // These measure real time.
+  "bench-page", "throttling",
+  // Further demo pages, and other libraries.
+  "accessibility", "comparison", "later-page", "orders-page", "tabs-page",
+];
+
+/** What the quick suite runs in Firefox and WebKit: storage, locks, Blobs and the page lifecycle differ between engines. */
+const ENGINE_SPECIFIC = ["blobs", "commit", "contexts", "lifecycle", "waiting"];
+
+/** What the quick suite runs without Web Locks, in Chromium. */
+const QUICK_WITHOUT_LOCKS = ["transaction", "waiting"];
+
+const SUFFIX = ".test.mjs";
+const all = readdirSync(join(ROOT, "tests/js")).filter((name) => name.endsWith(SUFFIX)).map((name) => name.slice(0, -SUFFIX.length)).sort();
+const lost = [NOT_IN_WEBKIT, IN_CHROMIUM_ALONE, WITHOUT_LOCKS, SLOW, ENGINE_SPECIFIC, QUICK_WITHOUT_LOCKS].flat().filter((name) => !all.includes(name));
+if (lost.length > 0) throw new Error(`${lost.join(", ")}: not in tests/js, but named in suites.mjs`);
+
+function runsIn(browser, name) {
+  if (browser === "chromium") return !(isQuick && SLOW.includes(name));
+  if (isQuick) return ENGINE_SPECIFIC.includes(name);
+  return !IN_CHROMIUM_ALONE.includes(name) && !(browser === "webkit" && NOT_IN_WEBKIT.includes(name));
+}
+
+const runsWithoutLocks = (browser, name) => (isQuick ? browser === "chromium" && QUICK_WITHOUT_LOCKS.includes(name) : WITHOUT_LOCKS.includes(name));
+
+/**
+ * The suites to run, without empty ones.
+ * @param {string[]} browsers
+ * @param {string} filter a part of the names of the files to run
+ * @returns {{name: string, browser: string, locks: "" | "none", files: string[]}[]}
+ */
+export function suitesFor(browsers, filter) {
+  return browsers.flatMap((browser) => {
+    const files = (runs) => all.filter((name) => runsIn(browser, name) && runs(name)).map((name) => name + SUFFIX).filter((file) => file.includes(filter));
+    return [
+      { name: browser, browser, locks: "", files: files(() => true) },
+      { name: `${browser}_without_locks`, browser, locks: "none", files: files((name) => runsWithoutLocks(browser, name)) },
+    ];
+  }).filter(({ files }) => files.length > 0);
+}

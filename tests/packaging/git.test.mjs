@@ -1,0 +1,54 @@
+// The repository as a git dependency of npm and of Cargo, with the commands that README.md and docs/rust.md give.
+import assert from "node:assert/strict";
+import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { blocks, read, statedOutput } from "../js/support/code-blocks.mjs";
+import { ROOT } from "../js/support/paths.mjs";
+import { ANSWER, host, open, outputOf, visit } from "./support/browser.mjs";
+import { copy, filesIn, packed, run, VITE } from "./support/project.mjs";
+
+// Outside the repository, so that nothing is found in a parent folder.
+const scratch = await mkdtemp(join(tmpdir(), "pocket-broker-git-"));
+after(() => rm(scratch, { recursive: true, force: true }));
+
+// A commit of the working tree, so that the test sees changes that are not committed yet.
+const repository = join(scratch, "pocket-broker.git");
+await run(ROOT, `
+  set -e
+  git init --quiet --bare "${repository}"
+  export GIT_DIR="${repository}" GIT_WORK_TREE=.
+  git add --all
+  git -c user.name=test -c user.email=test@example.com -c commit.gpgsign=false commit --quiet --message "Working tree"
+`);
+
+const fixture = (name) => read(`tests/packaging/fixtures/git/${name}`).replace("/path/to/pocket-broker", repository);
+
+test("npm installs the same files from git as from the tarball, and the README's quick start runs", async (t) => {
+  const app = await mkdtemp(join(scratch, "app-"));
+  // Deployments set NODE_ENV=production, under which npm leaves out the tools of the build unless it is told otherwise.
+  await run(app, `export NODE_ENV=production; ${fixture("install.sh")}`);
+  assert.deepEqual(await filesIn(join(app, "node_modules/pocket-broker")), await filesIn((await packed()).root));
+
+  const { code } = blocks(read("README.md")).find(({ language }) => language === "js");
+  await writeFile(join(app, "main.js"), `console.log = (value) => { document.querySelector("output").value = JSON.stringify(value); };\n${code}`);
+  await writeFile(join(app, "index.html"), await readFile(join(ROOT, "tests/packaging/fixtures/app/index.html")));
+  await run(app, `"${VITE[8]}" build`);
+  assert.deepEqual(statedOutput(code), ["{ minutes: 5 }"]);
+  assert.deepEqual(await visit(t, await host(t, join(app, "dist"))), { text: '{"minutes":5}', wasm: 1 });
+});
+
+test("Cargo builds examples/rust-app with the crate from git, and it runs a conversation", async (t) => {
+  const app = await copy("../../examples/rust-app");
+  // The empty table keeps the project out of the repository's workspace. The lock file pins the wasm-bindgen that is installed.
+  await writeFile(join(app, "Cargo.toml"), `${fixture("Cargo.toml")}\n[workspace]\n`);
+  await writeFile(join(app, "Cargo.lock"), read("Cargo.lock"));
+  await run(app, `
+    set -e
+    cargo build --target wasm32-unknown-unknown --target-dir target
+    wasm-bindgen --target web --out-dir dist target/wasm32-unknown-unknown/debug/rust_app.wasm
+  `);
+  assert.match(await readFile(join(app, "Cargo.lock"), "utf8"), /^name = "pocket-broker"\nversion = .*\nsource = "git\+file:/m);
+  assert.equal(await outputOf(await open(t, await host(t, app))), ANSWER);
+});
