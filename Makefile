@@ -161,12 +161,14 @@ bench-growth: build ## the lines about growth with 1 000 000 of each kind, for a
 
 lint: lint-rust lint-js ## both of the next two, warnings denied
 
+# In a folder of its own, so that it does not wait for Cargo's lock while the tests compile.
+lint-rust: export CARGO_TARGET_DIR := $(TARGET)/lint
 lint-rust: ## formatting, clippy and rustdoc, native and wasm32
 	@.ci/tools rustfmt-clippy wasm-target
 	cargo fmt --all --check
 	cargo clippy --all-targets -- -D warnings
 	cargo fmt --manifest-path tests/fuzz/Cargo.toml --check
-	cargo clippy --manifest-path tests/fuzz/Cargo.toml --target-dir $(TARGET) --no-default-features -- -D warnings
+	cargo clippy --manifest-path tests/fuzz/Cargo.toml --config profile.dev.debug=false --no-default-features -- -D warnings
 	cargo clippy --workspace --lib --examples --test window --test dedicated_worker --target $(WASM32) -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps
 	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --target $(WASM32)

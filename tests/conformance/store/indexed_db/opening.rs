@@ -25,11 +25,12 @@ async fn fails_to_open(name: &str) -> ErrorCode {
     IndexedDbStore::open(name, IndexedDbOptions::default()).await.expect_err("it can't be opened").code()
 }
 
-/// Timers with one of these delays fire at once, and other timers of a second or more never do. [`waits`] lists both kinds.
+/// Timers with one of these delays fire at once, and other timers of 1 to 20 seconds never do. [`waits`] lists both kinds.
+/// Longer ones are left alone, because WebKit's driver sets its own in the page.
 fn skip_waits(delays: &[u32]) -> Undo {
     js("globalThis.waits = [];");
     let wrapper = format!(
-        "original => (work, ms) => {{ if (!(ms >= 1000)) return original(work, ms); \
+        "original => (work, ms, ...more) => {{ if (!(ms >= 1000 && ms <= 20000)) return original(work, ms, ...more); \
            globalThis.waits.push(ms); return original(work, {delays:?}.includes(ms) ? 0 : 2 ** 31 - 1); }}"
     );
     patch("globalThis", "setTimeout", &wrapper)
