@@ -15,6 +15,10 @@ ifneq ($(origin BROWSER),command line)
 BROWSER :=
 endif
 
+# Scripts and tests see QUICK=1 or QUICK=0, however it was spelt.
+override QUICK := $(if $(filter-out 0 false no,$(QUICK)),1,0)
+export QUICK
+
 WASM32 := wasm32-unknown-unknown
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 WASM := pkg/wasm/pocket_broker_bg.wasm
@@ -29,7 +33,7 @@ WASM_FEATURES := mutable-globals sign-ext nontrapping-float-to-int bulk-memory m
 # In the order of their names the copies of a generic function lie side by side, where gzip finds them.
 WASM_OPT := -O1 --reorder-functions-by-name $(WASM_FEATURES:%=--enable-%) --strip-debug --strip-producers --strip-target-features
 # Panic locations of dependencies are absolute paths, which would publish the builder's home directory.
-REMAP = --remap-path-prefix=$(CARGO_BIN:/bin=)=cargo --remap-path-prefix=$(shell rustc --print sysroot)=rust
+REMAP = --remap-path-prefix=$(CARGO_BIN:/bin=)=cargo --remap-path-prefix=$(shell PATH="$(PATH)" rustc --print sysroot 2>/dev/null)=rust
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -63,6 +67,9 @@ $(DIST): $(WASM) $(TS_SOURCES)
 	touch $@
 
 # npm runs this when it installs from git (package.json). The result has the layout of the published package.
+# wasm-bindgen goes into a folder of its own, because the user's projects may need another version of it.
+git-package: export CARGO_INSTALL_ROOT := $(CARGO_BIN:/bin=)/pocket-broker
+git-package: export PATH := $(CARGO_BIN:/bin=)/pocket-broker/bin:$(PATH)
 git-package: build
 	rm -rf dist wasm
 	cp -R pkg/dist pkg/wasm pkg/LICENSE-THIRD-PARTY .
@@ -159,7 +166,7 @@ bench-growth: build ## the lines about growth with 1 000 000 of each kind, for a
 	@.ci/tools npm-js chromium firefox-alone
 	node bench/run.mjs --largest 1000000 $(GROWTH:%=--line %) --json $(TARGET)/bench-growth.json
 
-lint: lint-rust lint-js ## both of the next two, warnings denied
+lint: lint-rust lint-js ## lint-rust and lint-js, warnings denied
 
 # In a folder of its own, so that it does not wait for Cargo's lock while the tests compile.
 lint-rust: export CARGO_TARGET_DIR := $(TARGET)/lint
@@ -175,6 +182,7 @@ lint-rust: ## formatting, clippy and rustdoc, native and wasm32
 
 lint-js: build ## Biome, and TypeScript's types and doc comments
 	@.ci/tools npm-js
+	node --test --test-reporter=spec .ci/lint-ignore.test.mjs
 	tests/js/node_modules/.bin/biome lint --error-on-warnings
 	npm --prefix pkg run --silent check
 	node --test --test-reporter=spec tests/js/types/compile.mjs

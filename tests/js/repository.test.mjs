@@ -1,10 +1,7 @@
 /** Files of the repository that must agree with each other. Needs no browser. */
 import assert from "node:assert/strict";
-import { existsSync } from "node:fs";
-import { join } from "node:path";
 import { test } from "node:test";
 import { read } from "./support/code-blocks.mjs";
-import { ROOT } from "./support/paths.mjs";
 import { SLOW } from "./support/suites.mjs";
 
 const readJson = (path) => JSON.parse(read(path));
@@ -14,16 +11,12 @@ test("the manifest for installs from git describes the same package as pkg/packa
   assert.deepEqual(describe(readJson("package.json")), describe(readJson("pkg/package.json")));
 });
 
-test("every file on the linter's ignore list exists", () => {
-  const ignored = readJson(".ci/lint-ignore.json").files.includes.filter((pattern) => pattern.startsWith("!"));
-  assert.deepEqual(ignored.filter((pattern) => !existsSync(join(ROOT, pattern.slice(1)))), []);
-});
-
 test("the docs mark a cited test with † exactly if `make test` leaves it out", () => {
   const citations = [...(read("docs/guarantees.md") + read("docs/security.md")).matchAll(/\[“?([^[\]]+?)”?\]\(\.\.\/(tests\/js\/.+?)\)( †)?/g)];
   const isLeftOut = (title, file) => file.includes("/torture/")
     || SLOW.some((name) => file.endsWith(`/${name}.test.mjs`))
     || read(file).split("\n").some((line) => line.includes(title) && line.includes("onlyInTestAll"));
   assert.ok(citations.length > 0);
-  assert.deepEqual(citations.filter(([, title, file, mark]) => isLeftOut(title, file) !== Boolean(mark)).map(([link]) => link), []);
+  const wrong = citations.filter(([, title, file, mark]) => isLeftOut(title, file) !== Boolean(mark)).map(([link]) => link);
+  assert.deepEqual(wrong, [], `Add or remove the † after these links in docs/guarantees.md or docs/security.md:\n${wrong.join("\n")}`);
 });

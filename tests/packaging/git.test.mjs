@@ -25,7 +25,7 @@ await run(ROOT, `
 
 const fixture = (name) => read(`tests/packaging/fixtures/git/${name}`).replace("/path/to/pocket-broker", repository);
 
-test("npm installs the same files from git as from the tarball, and the README's quick start runs", async (t) => {
+test("an install from git has the layout of the tarball, and the README's quick start runs", async (t) => {
   const app = await mkdtemp(join(scratch, "app-"));
   // Deployments set NODE_ENV=production, under which npm leaves out the tools of the build unless it is told otherwise.
   await run(app, `export NODE_ENV=production; ${fixture("install.sh")}`);

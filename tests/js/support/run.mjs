@@ -18,11 +18,6 @@ if (browsers.length === 0 || browsers.some((name) => !NAMES.includes(name))) {
   process.exit(2);
 }
 const folder = join(ROOT, "tests/js");
-const suites = suitesFor(browsers, process.env.FILES ?? "").map((suite) => ({ ...suite, passed: 0, failed: 0 }));
-if (suites.length === 0) {
-  console.error(`there is no such test file in tests/js for ${browsers.join(" and ")}: see support/suites.mjs`);
-  process.exit(1);
-}
 
 /** Files at a time: each mostly waits for its browser, and more would make time limits a matter of luck on a small machine. */
 const SIDE_BY_SIDE = 2;
@@ -47,8 +42,10 @@ async function run(suite, name, packed, shared) {
   console.log(`--- ${suite.name} ${name}: ${Math.round((Date.now() - began) / 1_000)} s\n${output.replace(/^ℹ \w+ [\d.]+\n/gm, "").trimEnd()}`);
 }
 
+let suites;
 let packed;
 try {
+  suites = suitesFor(browsers, process.env.FILES ?? "").map((suite) => ({ ...suite, passed: 0, failed: 0 }));
   packed = await pack();
 } catch (error) {
   console.error(error.stderr || error.message);

@@ -1,7 +1,7 @@
 // Which test file runs in which browser. Files are named without ".test.mjs". A file that no list names runs in every browser in
 // `make test-all`, and in Chromium in `make test`.
 import { readdirSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { ROOT } from "./paths.mjs";
 import { isQuick } from "./quick.mjs";
 
@@ -43,10 +43,9 @@ const ENGINE_SPECIFIC = ["blobs", "commit", "contexts", "lifecycle", "waiting"];
 /** What the quick suite runs without Web Locks, in Chromium. */
 const QUICK_WITHOUT_LOCKS = ["transaction", "waiting"];
 
+const LISTS = "tests/js/support/suites.mjs";
 const SUFFIX = ".test.mjs";
 const all = readdirSync(join(ROOT, "tests/js")).filter((name) => name.endsWith(SUFFIX)).map((name) => name.slice(0, -SUFFIX.length)).sort();
-const lost = [NOT_IN_WEBKIT, IN_CHROMIUM_ALONE, WITHOUT_LOCKS, SLOW, ENGINE_SPECIFIC, QUICK_WITHOUT_LOCKS].flat().filter((name) => !all.includes(name));
-if (lost.length > 0) throw new Error(`${lost.join(", ")}: not in tests/js, but named in suites.mjs`);
 
 function runsIn(browser, name) {
   if (browser === "chromium") return !(isQuick && SLOW.includes(name));
@@ -57,17 +56,23 @@ function runsIn(browser, name) {
 const runsWithoutLocks = (browser, name) => (isQuick ? browser === "chromium" && QUICK_WITHOUT_LOCKS.includes(name) : WITHOUT_LOCKS.includes(name));
 
 /**
- * The suites to run, without empty ones.
+ * The suites to run, without empty ones. Throws if there is none, or if a list above names a file that does not exist.
  * @param {string[]} browsers
- * @param {string} filter a part of the names of the files to run
+ * @param {string} filter a part of the names of the files to run, or a file's path
  * @returns {{name: string, browser: string, locks: "" | "none", files: string[]}[]}
  */
 export function suitesFor(browsers, filter) {
-  return browsers.flatMap((browser) => {
-    const files = (runs) => all.filter((name) => runsIn(browser, name) && runs(name)).map((name) => name + SUFFIX).filter((file) => file.includes(filter));
-    return [
-      { name: browser, browser, locks: "", files: files(() => true) },
-      { name: `${browser}_without_locks`, browser, locks: "none", files: files((name) => runsWithoutLocks(browser, name)) },
-    ];
+  const lost = [NOT_IN_WEBKIT, IN_CHROMIUM_ALONE, WITHOUT_LOCKS, SLOW, ENGINE_SPECIFIC, QUICK_WITHOUT_LOCKS].flat().filter((name) => !all.includes(name));
+  if (lost.length > 0) throw new Error(`${LISTS} names test files that do not exist: ${lost.join(", ")}. Change or remove them there.`);
+  const chosen = all.filter((name) => (name + SUFFIX).includes(basename(filter)));
+  if (chosen.length === 0) throw new Error(`No test file in tests/js has "${filter}" in its name. FILES takes a part of one name.`);
+
+  const suites = browsers.flatMap((browser) => {
+    const names = chosen.filter((name) => runsIn(browser, name));
+    const suite = (name, locks, some) => ({ name, browser, locks, files: some.map((each) => each + SUFFIX) });
+    return [suite(browser, "", names), suite(`${browser}_without_locks`, "none", names.filter((name) => runsWithoutLocks(browser, name)))];
   }).filter(({ files }) => files.length > 0);
+  if (suites.length > 0) return suites;
+  const reason = isQuick ? "The quick suite leaves out" : `${LISTS} leaves out`;
+  throw new Error(`${reason} ${chosen.join(", ")} in ${browsers.join(", ")}.${isQuick ? " Run it without QUICK." : ""}`);
 }
