@@ -167,7 +167,13 @@ impl Unread {
 }
 
 /// Moves a message to the error queue; its conversation goes on.
-pub(crate) fn bury(work: &mut Work<'_>, unread: Unread, attempts: u64, failure: &Failure) -> Outcome<()> {
+pub(crate) fn bury(
+    work: &mut Work<'_>,
+    unread: Unread,
+    attempts: u64,
+    failure: &Failure,
+    headers: &[(&'static str, Rc<str>)],
+) -> Outcome<()> {
     let Some(conversation) = work.conversation(unread.id.conversation)? else { return Ok(()) };
     let failed = FailedAt {
         queue: Rc::clone(&failure.queue),
@@ -182,7 +188,7 @@ pub(crate) fn bury(work: &mut Work<'_>, unread: Unread, attempts: u64, failure: 
         was_delayed: false,
     };
     unread.take(work)?;
-    put(work, failed, unread.row)
+    put(work, failed, unread.row.with_headers(headers))
 }
 
 /// Puts a message into the error queue.

@@ -98,6 +98,18 @@ pub(crate) struct Row {
     pub(crate) body: Body,
 }
 
+impl Row {
+    /// The same message with more headers.
+    pub(crate) fn with_headers(mut self, more: &[(&'static str, Rc<str>)]) -> Self {
+        if !more.is_empty() {
+            let own = self.headers.as_ref().map(Part::value).unwrap_or_default();
+            let more = more.iter().map(|(name, value)| (*name, Value::from(&**value))).collect();
+            self.headers = Some(own.with_fields(more).into());
+        }
+        self
+    }
+}
+
 /// A record of the store `messages`.
 #[derive(Clone, Debug)]
 pub(crate) struct Run {

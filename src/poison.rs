@@ -36,6 +36,8 @@ pub(crate) struct Trial {
     pub(crate) rollbacks: u64,
     /// Attempts that began, and of whose end nobody has heard.
     pub(crate) unfinished: u64,
+    /// An attempt began and made no report, so it may have sent the rows to a server.
+    pub(crate) was_begun: bool,
 }
 
 /// What becomes of an attempt.
@@ -62,7 +64,7 @@ pub(crate) fn count(work: &mut Work<'_>, id: SideId, attempt: Attempt) -> Outcom
     let before = side.trial.of(epoch);
     let mut trial = before;
     match attempt {
-        Attempt::Begun => trial.unfinished += 1,
+        Attempt::Begun => (trial.unfinished, trial.was_begun) = (trial.unfinished + 1, true),
         Attempt::Failed | Attempt::Withdrawn => trial.unfinished = trial.unfinished.saturating_sub(1),
         Attempt::Refused => {}
     }
@@ -203,6 +205,6 @@ pub(crate) fn settle(work: &mut Work<'_>, side: &mut Side) -> Outcome<()> {
 impl Trial {
     /// What it says in an epoch.
     pub(crate) fn of(self, epoch: u64) -> Self {
-        if self.epoch == epoch { self } else { Self { epoch, ..Self::default() } }
+        if self.epoch == epoch { self } else { Self { epoch, was_begun: self.was_begun, ..Self::default() } }
     }
 }

@@ -4,6 +4,7 @@ use crate::body::Value;
 use crate::clock::Instant;
 use crate::conversation::{Conversation, Side, State};
 use crate::error::Result;
+use crate::history::Pause;
 use crate::ids::Role;
 use crate::map::Map;
 use crate::record::{self, Fields, Read, Unreadable};
@@ -51,11 +52,22 @@ pub(crate) struct Queue {
     pub(crate) services: Map<u32, Counters>,
     /// When its oldest retained row is too old, if there is a due row that says so.
     pub(crate) oldest_due: Option<Instant>,
+    /// The pauses that servers asked for. Some may have ended.
+    pub(crate) pauses: Vec<Pause>,
 }
 
 impl Queue {
     pub(crate) fn new(number: u32, stamp: u64) -> Self {
-        Self { number, stamp, next_order: 0, end_of_orders: 0, turns: 0, services: Map::default(), oldest_due: None }
+        Self {
+            number,
+            stamp,
+            next_order: 0,
+            end_of_orders: 0,
+            turns: 0,
+            services: Map::default(),
+            oldest_due: None,
+            pauses: Vec::new(),
+        }
     }
 
     /// Changes the counters of one service.
@@ -96,6 +108,7 @@ impl Queue {
             turns: fields.number()?,
             services: fields.list()?.iter().map(read_counters).collect::<Read<_>>()?,
             oldest_due: fields.any().number(),
+            pauses: fields.list()?.iter().map(Pause::read).collect::<Read<_>>()?,
         })
     }
 
@@ -104,6 +117,9 @@ impl Queue {
         record.extend([self.stamp, self.next_order, self.end_of_orders, self.turns].map(record::value));
         record.push(Value::list(self.services.iter().map(|(service, counters)| counters.record(*service)).collect()));
         record.push(self.oldest_due.map_or_else(Value::null, Value::from));
+        if !self.pauses.is_empty() {
+            record.push(Value::list(self.pauses.iter().map(Pause::record).collect()));
+        }
         Value::list(record)
     }
 }

@@ -8,15 +8,15 @@ use std::rc::Rc;
 
 use crate::clock::Instant;
 use crate::conversation::Side;
-use crate::due::{self, Due, DueKind};
+use crate::due::{self, Due};
 use crate::error::Error;
 use crate::error_queue;
+use crate::history::{self, Report};
 use crate::ids::SideId;
 use crate::message::Class;
 use crate::notice::Failed;
 use crate::poison::{self, Attempt};
 use crate::stop::Outcome;
-use crate::store::{Range, StoreName};
 use crate::waits;
 use crate::work::Work;
 
@@ -151,6 +151,28 @@ pub(crate) struct Retry {
     pub(crate) until: Option<(Instant, u64)>,
     /// What the last attempt failed with.
     pub(crate) error: Option<Rc<str>>,
+    /// None of the attempts can have reached a server.
+    pub(crate) is_unsent: bool,
+    /// See [`History::refused_since`](crate::History::refused_since).
+    pub(crate) refused_since: Option<Instant>,
+    /// A server asked for the wait, so it does not end early.
+    pub(crate) is_firm: bool,
+}
+
+impl Retry {
+    /// Before the first attempt.
+    fn new(row: (Class, u64)) -> Self {
+        Self {
+            row,
+            attempts: 0,
+            postponed: 0,
+            until: None,
+            error: None,
+            is_unsent: true,
+            refused_since: None,
+            is_firm: false,
+        }
+    }
 }
 
 /// A failure is counted, and says what comes next.
@@ -162,6 +184,7 @@ pub(crate) struct Recover {
     pub(crate) attempts: Vec<SideId>,
     pub(crate) failure: Failure,
     pub(crate) policy: Recoverability,
+    pub(crate) report: Report,
 }
 
 impl Recover {
@@ -182,7 +205,13 @@ impl Recover {
             return Ok(nothing);
         };
         let known = forget(work, self.id, side).filter(|retry| retry.row == self.row);
-        let mut retry = known.unwrap_or(Retry { row: self.row, attempts: 0, postponed: 0, until: None, error: None });
+        let mut retry = known.unwrap_or_else(|| Retry::new(self.row));
+        let report = &self.report;
+        // From here on `retry` says whether the row may have been sent.
+        side.trial.was_begun = false;
+        (retry.is_unsent, retry.refused_since, retry.is_firm) =
+            (report.sent == Some(0), report.refused_since, report.is_firm);
+        history::store_pause(work, side.service, report)?;
         retry.error = Some(Rc::clone(&self.failure.error.message));
         let (mut next, mut wait) = self.decide(&mut retry);
         let is_loose =
@@ -204,7 +233,9 @@ impl Recover {
             handle: Rc::clone(&handle),
         };
         match (moved, next) {
-            (Some(unread), Next::ErrorQueue) => error_queue::bury(work, unread, retry.attempts, &self.failure)?,
+            (Some(unread), Next::ErrorQueue) => {
+                error_queue::bury(work, unread, retry.attempts, &self.failure, &report.headers)?;
+            }
             (Some(unread), _) => {
                 recovered.handle = error_queue::step_aside(work, unread, retry, recovered.retry_at)?;
             }
@@ -226,7 +257,8 @@ impl Recover {
         let policy = &self.policy;
         if let FailureKind::Later(after) = self.failure.kind {
             retry.postponed += 1;
-            return (Next::Delayed, Some(after.unwrap_or_else(|| doubling(retry.postponed))));
+            let share = 1.0 - self.report.jitter.clamp(0.0, 1.0);
+            return (Next::Delayed, Some(after.unwrap_or_else(|| (doubling(retry.postponed) * share).round())));
         }
         retry.postponed = 0;
         retry.attempts += 1;
@@ -296,35 +328,4 @@ pub(crate) fn forget(work: &mut Work<'_>, id: SideId, side: &mut Side) -> Option
     let retry = side.retry.take()?;
     retry.until.into_iter().for_each(|until| work.drop_due(&Due::retry(id, until)));
     Some(*retry)
-}
-
-/// The waits of all that was put off are over, whoever put it off. What has failed waits on.
-pub(crate) fn resume_all(work: &mut Work<'_>) -> Outcome<()> {
-    // What the verbs before this one did is to be seen.
-    work.after_others()?;
-    let due = work.get_keys(StoreName::Due, Range::all(), None)?.iter().filter_map(Due::read);
-    let waits = due.filter(|due| due.kind == DueKind::Retry);
-    let sides: Vec<SideId> = waits.map(|due| SideId::from_number(due.number)).collect();
-    work.need(sides.iter().map(|side| side.conversation), [])?;
-    sides.into_iter().try_for_each(|side| resume(work, side, None))
-}
-
-/// The wait is over: the side is in line again. Its first row is not forgotten. `at`: the wait that is meant; else the one of what was put off.
-pub(crate) fn resume(work: &mut Work<'_>, id: SideId, at: Option<(Instant, u64)>) -> Outcome<()> {
-    let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(()) };
-    let Some(side) = conversation.side_mut(id.role).as_mut() else { return Ok(()) };
-    let service = side.service;
-    let is_meant = |retry: &Retry| if at.is_none() { retry.postponed > 0 } else { retry.until == at };
-    let Some(retry) = side.retry.as_mut().filter(|retry| retry.until.is_some() && is_meant(retry)) else {
-        return Ok(());
-    };
-    let until = retry.until.take();
-    if at.is_none() {
-        until.into_iter().for_each(|until| work.drop_due(&Due::retry(id, until)));
-    }
-    let queue = work.queue_of(service)?;
-    work.changes.notice.enqueue(&queue.name);
-    work.changes.notice.touch(&queue.name);
-    work.save(conversation);
-    Ok(())
 }

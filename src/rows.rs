@@ -8,6 +8,7 @@ use crate::columns::Column;
 use crate::conversation::Conversation;
 use crate::definitions::{Catalog, DEFAULT};
 use crate::error_queue::FailedAt;
+use crate::history::History;
 use crate::ids::Role;
 use crate::lane::Place;
 use crate::message::{Class, Run, Status, count, system};
@@ -52,6 +53,8 @@ pub struct Rows {
     pub archived: Option<(Instant, Rc<str>)>,
     /// What handlers have made of the first of them.
     pub(crate) retry: Option<Box<Retry>>,
+    /// Of rows that activation receives: what is known about earlier attempts.
+    pub(crate) history: Option<Box<History>>,
     /// Of a message in the error queue: where and how it failed.
     pub(crate) failed: Option<Rc<FailedAt>>,
     pub(crate) types: Column<Rc<str>>,
@@ -129,6 +132,7 @@ impl Rows {
             packings: cut(&run.columns.packings),
             is_reversed: false,
             archived: None,
+            history: None,
             failed: owner.lane.as_ref().and_then(|lane| lane.failed.clone()),
             retry: owner.retry.clone().filter(|retry| retry.row == (run.class, run.first() + count(from))),
             types,
@@ -156,6 +160,12 @@ impl Rows {
     /// Of the first row: what the last attempt failed with.
     pub fn last_error(&self) -> Option<&str> {
         self.retry.as_ref().and_then(|retry| retry.error.as_deref())
+    }
+
+    /// What is known about earlier attempts. Only the first rows of a receive with
+    /// [`activated`](crate::ReceiveOptions::activated) have it, and only if there is something to know.
+    pub fn history(&self) -> Option<&History> {
+        self.history.as_deref()
     }
 
     /// One message a row.

@@ -9,10 +9,9 @@ use crate::clock::Instant;
 use crate::delayed::{self, Place};
 use crate::due::{Due, DueKind};
 use crate::error::Result;
-use crate::ids::SideId;
 use crate::lease::BLUR;
 use crate::numbers::Numbers;
-use crate::recoverability;
+use crate::resume;
 use crate::stop::{Outcome, Stop, pass_over};
 use crate::store::{Bound, Key, Range, StoreName, Tx};
 use crate::work::{Number, Work};
@@ -83,8 +82,7 @@ pub(crate) fn end(work: &mut Work<'_>, range: Range) -> Outcome<Option<Range>> {
     for (due, record) in too_long {
         match due.kind {
             DueKind::Retry => {
-                let side = SideId::from_number(due.number);
-                let resumed = recoverability::resume(work, side, Some((due.at, due.stamp)));
+                let resumed = resume::when_due(work, &due);
                 // The row of a conversation that can't be read goes with that.
                 if pass_over(resumed, &mut None)?.is_none() {
                     continue;

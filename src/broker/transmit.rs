@@ -9,6 +9,7 @@ use crate::call::{Call, unexpected};
 use crate::definitions::check_name;
 use crate::erased::join_all;
 use crate::error::{Error, ErrorCode, Result};
+use crate::resume::Resume;
 use crate::transmission::{Route, Transport};
 use crate::verbs::Verb;
 use crate::views::{Extent, Seen, View};
@@ -85,12 +86,16 @@ impl Broker {
         }
     }
 
-    /// Conversations that handlers have put off are in line again at once.
+    /// Ends the waits of messages that handlers have postponed, except those that a server asked for.
     ///
     /// # Errors
     /// Those of the store.
     pub async fn resume(&self) -> Result<()> {
-        self.call(Call::Verb(Verb::Resume), None).await.map(drop)
+        self.end_waits(Resume::All { failed_in: Vec::new() }).await
+    }
+
+    pub(crate) async fn end_waits(&self, which: Resume) -> Result<()> {
+        self.call(Call::Verb(Verb::Resume(which)), None).await.map(drop)
     }
 
     /// What has failed is tried again at once, in whatever context.

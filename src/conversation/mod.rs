@@ -101,6 +101,10 @@ pub(crate) struct Outgoing {
     pub(crate) via: Option<Rc<str>>,
     /// What waits is an Error: it goes although nothing else may be sent any more.
     pub(crate) is_last_word: bool,
+    /// How many of the last messages that were handed over are known not to have been sent.
+    pub(crate) unsent: u64,
+    /// See [`History::refused_since`](crate::History::refused_since).
+    pub(crate) refused_since: Option<Instant>,
 }
 
 /// The most messages of a conversation that are handed over and not acknowledged.

@@ -301,7 +301,9 @@ impl Trial {
         if self == Self::default() {
             return Value::null();
         }
-        Value::list([self.epoch, self.rollbacks, self.unfinished].map(record::value).to_vec())
+        let mut trial = [self.epoch, self.rollbacks, self.unfinished].map(record::value).to_vec();
+        trial.push(Value::from(self.was_begun));
+        Value::list(trial)
     }
 
     fn read(value: &Value) -> Read<Self> {
@@ -309,7 +311,9 @@ impl Trial {
             return Ok(Self::default());
         }
         let mut fields = Fields::part(value)?;
-        Ok(Self { epoch: fields.number()?, rollbacks: fields.number()?, unfinished: fields.number()? })
+        let (epoch, rollbacks, unfinished) = (fields.number()?, fields.number()?, fields.number()?);
+        // Older records lack the flag.
+        Ok(Self { epoch, rollbacks, unfinished, was_begun: fields.any().boolean().unwrap_or(unfinished > 0) })
     }
 }
 
@@ -324,6 +328,9 @@ impl Retry {
             self.until.map_or_else(Value::null, |(at, _)| Value::from(at)),
             optional(self.until.map(|(_, stamp)| stamp)),
             record::optional(self.error.as_deref()),
+            Value::from(self.is_unsent),
+            self.refused_since.map_or_else(Value::null, Value::from),
+            Value::from(self.is_firm),
         ])
     }
 
@@ -339,6 +346,9 @@ impl Retry {
             postponed: fields.number()?,
             until: fields.any().number().zip(fields.optional_number()?),
             error: fields.optional_text()?,
+            is_unsent: fields.flag()?,
+            refused_since: fields.any().number(),
+            is_firm: fields.flag()?,
         }))
     }
 }
@@ -358,6 +368,8 @@ impl Outgoing {
             Value::from(self.is_confirmed),
             record::optional(self.via.as_deref()),
             Value::from(self.is_last_word),
+            record::value(self.unsent),
+            time(self.refused_since),
         ])
     }
 
@@ -378,6 +390,8 @@ impl Outgoing {
             is_confirmed: fields.any().boolean() == Some(true),
             via: fields.optional_text()?,
             is_last_word: fields.any().boolean() == Some(true),
+            unsent: fields.optional_number()?.unwrap_or_default(),
+            refused_since: fields.any().number(),
         }))
     }
 }

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use super::{Loss, Phase, Transaction};
 use crate::call::unexpected;
 use crate::error::{Error, ErrorCode, Result};
+use crate::history::Report;
 use crate::poison::Attempt;
 use crate::recoverability::{Failure, Recover, Recoverability, Recovered};
 use crate::stats::Counts;
@@ -83,6 +84,20 @@ impl Transaction {
     /// # Errors
     /// Those of the store: nothing was counted.
     pub async fn recover(&self, failure: Failure, policy: Recoverability) -> Result<Option<Recovered>> {
+        self.recover_with(failure, policy, Report::default()).await
+    }
+
+    /// [`recover`](Self::recover) for a handler that sends messages to a server. The report becomes the next attempt's
+    /// [`Rows::history`](crate::Rows::history).
+    ///
+    /// # Errors
+    /// As `recover`.
+    pub async fn recover_with(
+        &self,
+        failure: Failure,
+        policy: Recoverability,
+        report: Report,
+    ) -> Result<Option<Recovered>> {
         let first = self.first.borrow_mut().take();
         let Some((id, row)) = first.filter(|_| !self.is_lost() && !self.is_unstored()) else {
             self.rollback();
@@ -93,7 +108,7 @@ impl Transaction {
             self.phase.set(Phase::Committing);
             self.core.runs.clear();
         }
-        let recover = Recover { id, row, attempts: self.attempts.take(), failure, policy };
+        let recover = Recover { id, row, attempts: self.attempts.take(), failure, policy, report };
         let purpose = if is_open { Purpose::CommitOf(self.number) } else { Purpose::Commit };
         let outcome =
             self.core.commit(Rc::new(Verb::Recover(recover)), purpose, 0, None, Some(Rc::clone(&self.tally))).await;

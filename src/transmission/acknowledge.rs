@@ -40,6 +40,7 @@ fn go(work: &mut Work<'_>, conversation: &mut Conversation, role: Role, end: u64
     outgoing.acknowledged = end;
     outgoing.handed = outgoing.handed.max(end);
     outgoing.is_confirmed |= has_arrived;
+    outgoing.refused_since = None;
     (outgoing.attempts, outgoing.retry_at, outgoing.reason) = (0, None, "".into());
     outgoing.offer_again_at = outgoing.offer_again_at.filter(|_| outgoing.accepted > end);
     let next = runs.iter().find(|run| run.last >= end);

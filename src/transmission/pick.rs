@@ -12,6 +12,7 @@ use crate::clock::Instant;
 use crate::conversation::Conversation;
 use crate::erased::sort_by_key;
 use crate::error::{Error, ErrorCode};
+use crate::history::{self, History};
 use crate::ids::{Role, SideId};
 use crate::message::{Class, count};
 use crate::reading::{missing, read_sent};
@@ -85,6 +86,7 @@ pub(crate) struct Handed {
     /// The number of the first.
     pub(crate) first: u64,
     pub(crate) envelopes: Vec<MessageEnvelope>,
+    pub(crate) history: History,
 }
 
 impl Pick {
@@ -212,9 +214,14 @@ impl Pick {
         if first >= end {
             return Ok(None);
         }
+        // Both are asked for before either stops the verb, so that they are read together.
+        let pauses = work.queue_of(side.service).and_then(|queue| history::pauses(work, queue.number));
         let envelopes = self
             .envelopes(work, &conversation, id, first, end)
             .map_err(|stop| stop.about(&conversation.handle(id.role)))?;
+        let sent_end = outgoing.handed.saturating_sub(outgoing.unsent);
+        let history =
+            History { sent: sent_end.saturating_sub(first), refused_since: outgoing.refused_since, pauses: pauses? };
         let handed = first + count(envelopes.len());
         let Some(outgoing) = conversation.side_mut(id.role).as_mut().and_then(|side| side.outgoing.as_mut()) else {
             return Ok(None);
@@ -224,11 +231,12 @@ impl Pick {
             (outgoing.accepted, outgoing.offer_again_at) = (outgoing.acknowledged, None);
         }
         outgoing.handed = outgoing.handed.max(handed);
+        outgoing.unsent = outgoing.handed.saturating_sub(sent_end.max(handed));
         outgoing.via = Some(Rc::clone(&self.via));
         if *outgoing != before {
             work.save(conversation);
         }
-        Ok(Some(Handed { side: id, first, envelopes }))
+        Ok(Some(Handed { side: id, first, envelopes, history }))
     }
 
     fn envelopes(

@@ -8,13 +8,16 @@ use futures_channel::oneshot;
 
 use super::Transport;
 use super::claims::Claims;
-use super::pick::Services;
+use super::pick::{Handed, Services};
 use crate::clock::Instant;
 use crate::ids::SideId;
 use crate::role::Role;
 
 /// The name of a route for every service that has none of its own.
 pub(crate) const ANY: &str = "*";
+
+/// At most so many conversations are passed over because they were probed. Each makes a pick read one more record.
+const PROBED: usize = 256;
 
 /// The role of transmitting for a service, or for [`ANY`].
 pub(super) fn role_of(name: &str) -> Rc<Role> {
@@ -48,6 +51,8 @@ pub(crate) struct Route {
     pub(super) after: RefCell<Option<Rc<str>>>,
     /// Conversations that can't be read, and can't be mended.
     pub(super) unreadable: RefCell<Vec<SideId>>,
+    /// Conversations that were tried one at a time while the transport was slow. Others go before they are tried again.
+    pub(super) probed: RefCell<Vec<SideId>>,
 }
 
 impl fmt::Debug for Route {
@@ -74,7 +79,20 @@ impl Route {
             sent: Cell::new(0),
             after: RefCell::default(),
             unreadable: RefCell::default(),
+            probed: RefCell::default(),
         }
+    }
+
+    /// Notes which conversations a pick has given. Returns whether to pick again, because it gave none while some were
+    /// passed over.
+    pub(super) fn rotate(&self, picked: &[Handed], is_slow: bool) -> bool {
+        let mut probed = self.probed.borrow_mut();
+        let was_limited = !probed.is_empty();
+        if !is_slow || picked.is_empty() || probed.len() >= PROBED {
+            probed.clear();
+        }
+        probed.extend(picked.iter().filter(|_| is_slow).map(|handed| handed.side));
+        was_limited && picked.is_empty()
     }
 
     /// Lets go of its roles.

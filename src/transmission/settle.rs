@@ -5,10 +5,11 @@ use std::rc::Rc;
 use super::acknowledge::{acknowledge, let_go};
 use super::{Refusal, Reply, SendResult, backoff, failing};
 use crate::arrival;
-use crate::body::{Part, Value};
+use crate::body::Value;
 use crate::conversation::{Conversation, State};
 use crate::definitions::FIRST_QUEUE;
 use crate::error_queue::{self, FailedAt};
+use crate::history::{self, Report};
 use crate::ids::{Role, SideId, is_id, text};
 use crate::message::{Class, Row, system};
 use crate::reading::read_runs;
@@ -33,6 +34,8 @@ pub(crate) struct Settle {
     pub(crate) results: Vec<SendResult>,
     /// What the transport has answered could not be stored.
     pub(crate) is_failure: bool,
+    /// What the transport says about the first result that is a retry.
+    pub(crate) report: Report,
 }
 
 impl Settle {
@@ -90,7 +93,10 @@ impl Settle {
                     accept(work, &mut conversation, role, number, *again);
                     true
                 }
-                SendResult::Retry { after, reason } => put_off(work, &mut conversation, role, *after, reason),
+                SendResult::Retry { after, reason } => {
+                    self.store_report(work, &mut conversation)?;
+                    put_off(work, &mut conversation, role, *after, reason)
+                }
                 SendResult::Refused(refusal) => refuse(work, &mut conversation, role, number, refusal)?,
             };
             work.save(conversation);
@@ -101,6 +107,15 @@ impl Settle {
             }
         }
         Ok(sent)
+    }
+
+    fn store_report(&self, work: &mut Work<'_>, conversation: &mut Conversation) -> Outcome<()> {
+        let Some(side) = conversation.side_mut(self.side.role) else { return Ok(()) };
+        if let (Some(outgoing), Some(sent)) = (&mut side.outgoing, self.report.sent) {
+            outgoing.unsent = outgoing.handed.saturating_sub(self.first.saturating_add(sent));
+            outgoing.refused_since = self.report.refused_since;
+        }
+        history::store_pause(work, side.service, &self.report)
     }
 }
 
@@ -227,8 +242,7 @@ fn refuse(
         was_delayed: true,
     };
     work.changes.notice.failed.push(failed.notice(text(row.id)));
-    let headers = with_headers(&row, &refusal.headers);
-    error_queue::put(work, failed, Row { headers, ..row })?;
+    error_queue::put(work, failed, row.with_headers(&refusal.headers))?;
     let_go(work, conversation, role, number + 1)?;
     if conversation.far_broker.is_some() {
         // A broker would wait for this number forever.
@@ -236,16 +250,6 @@ fn refuse(
         return Ok(false);
     }
     Ok(true)
-}
-
-/// The headers of a message, and more.
-fn with_headers(row: &Row, more: &[(&'static str, Rc<str>)]) -> Option<Part> {
-    if more.is_empty() {
-        return row.headers.clone();
-    }
-    let own = row.headers.as_ref().map(Part::value).unwrap_or_default();
-    let more = more.iter().map(|(name, value)| (*name, Value::from(&**value))).collect();
-    Some(own.with_fields(more).into())
 }
 
 /// A message that came with an answer arrives as if the far side had sent it.

@@ -18,6 +18,7 @@ use crate::clock::Instant;
 use crate::core::Core;
 use crate::erased::join_all;
 use crate::error::{Error, Result};
+use crate::history::Report;
 use crate::ids::SideId;
 use crate::role::lead;
 use crate::store::{Mode, StoreName};
@@ -44,7 +45,9 @@ pub(super) async fn run(core: Weak<Core>, route: Rc<Route>) {
         if !matches!(next, Ok(Some(at)) if at <= now) {
             route.claims.forget_denied();
         }
+        let back_off = route.transport.back_off();
         let wait = match next {
+            Ok(Some(_)) if back_off > 0.0 => back_off,
             Ok(Some(at)) if at <= now && !route.role.is_held() => {
                 lead(this, Rc::clone(&route.role), rung).await;
                 continue;
@@ -137,14 +140,25 @@ impl Core {
             }
             let may_go_on = self.may_go_on(route);
             route.is_wanted.set(false);
-            let most = if route.transport.is_slow() { 1 } else { SIDES };
+            let is_slow = route.transport.is_slow();
+            let most = if route.transport.back_off() > 0.0 {
+                0
+            } else if is_slow {
+                1
+            } else {
+                SIDES
+            };
             let free = most.saturating_sub(under_way.len());
             let pick = (may_go_on && free > 0).then(|| self.pick(route, &under_way, free));
+            let is_picking = pick.is_some();
             let picked = self.round(route, &mut settled, pick).await?;
+            let passed_over = is_picking && route.rotate(&picked.handed, is_slow);
             wraps = if picked.handed.is_empty() { wraps + u32::from(picked.has_wrapped) } else { 0 };
             // Between two wraps every service has been looked at.
-            let picks_again =
-                (picked.is_partial && wraps < 2) || !picked.unclaimed.is_empty() || picked.problem.is_some();
+            let picks_again = passed_over
+                || (picked.is_partial && wraps < 2)
+                || !picked.unclaimed.is_empty()
+                || picked.problem.is_some();
             for service in picked.unclaimed {
                 route.claims.claim(self, service).await;
             }
@@ -215,7 +229,7 @@ impl Core {
             claimed,
             after: route.after.borrow().clone(),
             via: Rc::clone(&route.name),
-            except: under_way.iter().chain(route.unreadable.borrow().iter()).copied().collect(),
+            except: [under_way, &route.unreadable.borrow(), &route.probed.borrow()].concat(),
             sides,
             batch: route.batch,
         }
@@ -242,7 +256,7 @@ impl Core {
                 Err(error) => {
                     let reason = format!("What came of it could not be stored: {error}").into();
                     let results = vec![SendResult::Retry { after: None, reason }];
-                    settled.push(Settle { side, first, results, is_failure: true });
+                    settled.push(Settle { side, first, results, is_failure: true, report: Report::default() });
                 }
             }
         }
@@ -290,23 +304,29 @@ impl Core {
     fn call(&self, route: &Route, handed: Handed) -> LocalBoxFuture<'static, Called> {
         let (side, first, count) = (handed.side, handed.first, handed.envelopes.len());
         let closed = route.closed();
-        let sending = route.transport.send(handed.envelopes);
-        let limit = self.host.pulse.timer.sleep(CALL);
+        let sending = route.transport.send_with_history(handed.envelopes, handed.history);
+        let (transport, timer) = (Rc::clone(&route.transport), Rc::clone(&self.host.pulse.timer));
+        let first_limit = timer.sleep(CALL);
+        let limit = async move {
+            first_limit.await;
+            while transport.needs_more_time() {
+                timer.sleep(CALL).await;
+            }
+        };
         async move {
             let retry = |reason: Rc<str>| SendResult::Retry { after: None, reason };
-            let mut results = match select(closed, select(sending, limit)).await {
+            let failed = |reason| (vec![retry(reason)], Report::default());
+            let (mut results, report) = match select(closed, select(sending, limit.boxed_local())).await {
                 Either::Left(_) => return (side, None),
                 Either::Right((Either::Left((Ok(results), _)), _)) => results,
-                Either::Right((Either::Left((Err(error), _)), _)) => vec![retry(error.to_string().into())],
-                Either::Right((Either::Right(_), _)) => {
-                    vec![retry("The transport has not answered for 120 s.".into())]
-                }
+                Either::Right((Either::Left((Err(error), _)), _)) => failed(error.to_string().into()),
+                Either::Right((Either::Right(_), _)) => failed("The transport has not answered for 120 s.".into()),
             };
             results.truncate(count);
             if results.len() < count {
                 results.push(retry("The transport gave fewer results than there were messages.".into()));
             }
-            (side, Some(Settle { side, first, results, is_failure: false }))
+            (side, Some(Settle { side, first, results, is_failure: false, report }))
         }
         .boxed_local()
     }

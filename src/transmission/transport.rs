@@ -7,12 +7,34 @@ use futures_util::future::LocalBoxFuture;
 use super::MessageEnvelope;
 use crate::body::Body;
 use crate::error::Result;
+use crate::history::{History, Report};
 
 /// Carries envelopes to another broker, or to a server. It may lose, repeat, delay and reorder them.
 pub trait Transport {
     /// Hands envelopes of one conversation over, in their order: one result for each, in order. An error means that all of them are to be tried
     /// again. Dropping the future says that nobody waits for the answer any more.
     fn send(&self, envelopes: Vec<MessageEnvelope>) -> LocalBoxFuture<'static, Result<Vec<SendResult>>>;
+
+    /// [`send`](Self::send) for a transport that needs to know about earlier attempts. This is the method that the broker
+    /// calls. The report is about the first result that is a retry, and becomes the next history.
+    fn send_with_history(
+        &self,
+        envelopes: Vec<MessageEnvelope>,
+        _history: History,
+    ) -> LocalBoxFuture<'static, Result<(Vec<SendResult>, Report)>> {
+        let sending = self.send(envelopes);
+        Box::pin(async move { Ok((sending.await?, Report::default())) })
+    }
+
+    /// For how many milliseconds the route hands nothing over, because the transport's destination is down.
+    fn back_off(&self) -> f64 {
+        0.0
+    }
+
+    /// Whether a call is within a time limit of the transport's own. While one is, the broker waits beyond its usual 120 s.
+    fn needs_more_time(&self) -> bool {
+        false
+    }
 
     /// Whether it will probably reach nobody now: then one conversation at a time is tried. It never stops anything.
     fn is_slow(&self) -> bool {

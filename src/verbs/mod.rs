@@ -53,7 +53,8 @@ use crate::membership;
 use crate::mend::{Mended, Place, mend};
 use crate::poison::{self, Attempt};
 use crate::reads::Reads;
-use crate::recoverability::{self, Finally, Recover, Recovered};
+use crate::recoverability::{Finally, Recover, Recovered};
+use crate::resume::Resume;
 use crate::rows::Rows;
 use crate::stop::Outcome;
 use crate::store::StoreName;
@@ -100,7 +101,7 @@ pub(crate) enum Verb {
     /// A handler has failed.
     Recover(Recover),
     /// Conversations that wait after a failure wait no longer.
-    Resume,
+    Resume(Resume),
     /// Messages leave the error queue.
     Unbury(Unbury),
     /// An envelope that came from another broker.
@@ -237,7 +238,7 @@ impl Verb {
                 Ok(Answer::Done)
             }
             Self::Recover(recover) => recover.run(work).map(Answer::Recovered),
-            Self::Resume => recoverability::resume_all(work).map(|()| Answer::Done),
+            Self::Resume(resume) => resume.run(work).map(|()| Answer::Done),
             Self::Unbury(unbury) => unbury.run(work).map(Answer::Unburied),
             Self::Deliver(deliver) => deliver.run(work).map(Answer::Delivered),
             Self::Mend(place) => mend(work, place).map(Answer::Mended),

@@ -12,7 +12,7 @@ use crate::delayed::due::read_due;
 use crate::due::{Due, DueKind, timer_body};
 use crate::error::Error;
 use crate::ids::{Role, SideId};
-use crate::recoverability;
+use crate::resume;
 use crate::seen;
 use crate::stop::{Outcome, Stop};
 use crate::store::{Bound, Key, Range, StoreName};
@@ -119,7 +119,7 @@ impl Poll {
                     rows
                 }
                 (DueKind::Retry, None) => {
-                    recoverability::resume(work, SideId::from_number(due.number), Some((due.at, due.stamp)))?;
+                    resume::when_due(work, due)?;
                     0
                 }
                 (DueKind::PutBack, None) => 0,

@@ -7,6 +7,7 @@ use num_traits::ToPrimitive;
 use super::Take;
 use crate::definitions::QueueDefinition;
 use crate::error::{Error, ErrorCode, Result};
+use crate::history::{self, History};
 use crate::ids::Role;
 use crate::line::{Line, Sides, members_in_line};
 use crate::membership;
@@ -95,7 +96,7 @@ pub(crate) fn receive(work: &mut Work<'_>, name: &str, options: &ReceiveOptions)
         return Err(error.into());
     }
     let top = options.top.and_then(|top| top.to_u64());
-    let received = match (&options.conversation, &options.group) {
+    let mut received = match (&options.conversation, &options.group) {
         (Some(handle), _) => {
             let sides = one_conversation(work, &queue, handle)?;
             read_sides(work, sides, top)?
@@ -106,10 +107,29 @@ pub(crate) fn receive(work: &mut Work<'_>, name: &str, options: &ReceiveOptions)
         }
         (None, None) => first_in_line(work, &queue, top)?,
     };
+    if options.activated {
+        add_history(work, &queue, &mut received)?;
+    }
     if work.is_view() {
         received.takes.iter().for_each(|take| note(work, take));
     }
     Ok(received)
+}
+
+/// Tells a handler about earlier attempts. The records have been read already.
+fn add_history(work: &mut Work<'_>, queue: &QueueDefinition, received: &mut Received) -> Outcome<()> {
+    let (Some(rows), Some(take)) = (received.rows.first_mut(), received.takes.first()) else { return Ok(()) };
+    let conversation = work.stored(take.side.conversation)?;
+    let was_begun =
+        conversation.is_some_and(|stored| stored.side(take.side.role).is_some_and(|side| side.trial.was_begun));
+    let retry = rows.retry.as_deref();
+    let history = History {
+        sent: if was_begun { take.count() } else { u64::from(retry.is_some_and(|retry| !retry.is_unsent)) },
+        refused_since: retry.and_then(|retry| retry.refused_since),
+        pauses: history::pauses(work, queue.number)?,
+    };
+    rows.history = (history != History::default()).then(|| Box::new(history));
+    Ok(())
 }
 
 /// Reads side by side, as far as an allowance goes. One that can't be read is passed over, unless there is no other.

@@ -358,14 +358,9 @@ impl RawBroker {
         })
     }
 
-    /// Conversations that handlers have put off, or that could not be transmitted, wait no longer.
-    pub fn resume(&self) -> Promise {
-        let member = Rc::clone(&self.member);
-        promise(async move {
-            member.broker.resume().await?;
-            member.broker.hurry().await?;
-            Ok(JsValue::UNDEFINED)
-        })
+    /// The time by the broker's clock, in epoch milliseconds.
+    pub fn now(&self) -> f64 {
+        self.member.broker.core.host.clock.now()
     }
 
     /// Something goes wrong that is no message's fault: every open broker of the origin hears of it.

@@ -133,6 +133,7 @@ pub(super) fn recovered(recovered: &Recovered) -> Value {
         ("attempts", value(recovered.attempts)),
         ("next", Value::from(recovered.next.name())),
         ("retryAt", recovered.retry_at.map_or_else(Value::null, Value::from)),
+        ("handle", Value::from(&*recovered.handle)),
     ])
 }
 
@@ -307,6 +308,9 @@ fn rows(rows: &Rows) -> Value {
     }
     if let Some(failed) = &rows.failed {
         batch.push(("failed", failed_at(failed)));
+    }
+    if let Some(history) = rows.history() {
+        batch.push(("history", super::history::to_js(history)));
     }
     if rows.is_reversed {
         batch.push(("reverse", Value::from(true)));

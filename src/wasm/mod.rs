@@ -11,6 +11,7 @@ mod delayed_store;
 mod deliver;
 mod error;
 mod given;
+mod history;
 mod notice;
 mod outgoing;
 mod page;

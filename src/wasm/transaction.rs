@@ -8,6 +8,7 @@ use web_sys::AbortSignal;
 
 use super::convert;
 use super::error::{promise, to_js};
+use super::history;
 use super::outgoing::{self, Columns};
 use super::signal;
 use crate::call::Call;
@@ -206,7 +207,8 @@ impl RawTransaction {
     pub fn recover(&self, failure: JsValue, policy: JsValue) -> Promise {
         let transaction = Rc::clone(&self.transaction);
         promise(async move {
-            let recovered = transaction.recover(convert::failure(&failure), convert::recoverability(&policy)).await?;
+            let (policy, report) = (convert::recoverability(&policy), history::report(&failure));
+            let recovered = transaction.recover_with(convert::failure(&failure), policy, report).await?;
             Ok(recovered.map_or(JsValue::NULL, |recovered| convert::recovered(&recovered).0))
         })
     }

@@ -2,16 +2,18 @@
 
 use std::rc::Rc;
 
-use js_sys::Promise;
+use js_sys::{Array, Promise};
 use num_traits::ToPrimitive;
 use wasm_bindgen::prelude::*;
 
 use super::broker::RawBroker;
+use super::convert;
 use super::error::{promise, to_js};
 use super::transport::GivenTransport;
 use crate::Transmitted;
 use crate::body::Value;
 use crate::record::{float, value};
+use crate::resume::Resume;
 
 #[wasm_bindgen]
 impl RawBroker {
@@ -49,6 +51,40 @@ impl RawBroker {
     pub fn is_transmittable(&self) -> Promise {
         let member = Rc::clone(&self.member);
         promise(async move { Ok(member.broker.is_transmittable().await?.into()) })
+    }
+
+    /// Ends the waits of messages that handlers have postponed or that could not be transmitted.
+    pub fn resume(&self) -> Promise {
+        self.resume_queues(&Array::new())
+    }
+
+    /// As `resume`, and also ends the waits of failed messages in these queues.
+    #[wasm_bindgen(js_name = resumeQueues)]
+    pub fn resume_queues(&self, queues: &Array) -> Promise {
+        let (member, failed_in) = (Rc::clone(&self.member), convert::names(queues));
+        promise(async move {
+            member.broker.end_waits(Resume::All { failed_in }).await?;
+            member.broker.hurry().await?;
+            Ok(JsValue::UNDEFINED)
+        })
+    }
+
+    /// Ends the waits of postponed messages in these conversations.
+    #[wasm_bindgen(js_name = resumeConversations)]
+    pub fn resume_conversations(&self, handles: &Array) -> Promise {
+        let (member, which) = (Rc::clone(&self.member), Resume::Conversations(convert::names(handles)));
+        promise(async move { member.broker.end_waits(which).await.map(|()| JsValue::UNDEFINED) })
+    }
+
+    /// Ends the waits of messages that could not be transmitted, and wakes this context's routes.
+    #[wasm_bindgen(js_name = resumeTransmission)]
+    pub fn resume_transmission(&self) -> Promise {
+        let member = Rc::clone(&self.member);
+        promise(async move {
+            member.broker.hurry().await?;
+            member.broker.core.transmit_by();
+            Ok(JsValue::UNDEFINED)
+        })
     }
 
     /// One full attempt to transmit what waits.

@@ -6,9 +6,10 @@ use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 use wasm_bindgen::prelude::*;
 
-use super::{convert, given};
+use super::{convert, given, history};
 use crate::body::{Part, Value};
 use crate::error::{Error, ErrorCode, Result};
+use crate::history::{History, Report};
 use crate::ids::text;
 use crate::record::{optional, value};
 use crate::{MessageEnvelope, Refusal, Reply, SendResult, Transport};
@@ -17,14 +18,31 @@ use crate::{MessageEnvelope, Refusal, Reply, SendResult, Transport};
 #[derive(Clone, Debug)]
 pub(super) struct GivenTransport(pub(super) JsValue);
 
+impl GivenTransport {
+    /// Calls a method that takes no argument and answers at once.
+    fn ask(&self, method: &str) -> JsValue {
+        given::method(&self.0, method).and_then(|method| method.call0(&JsValue::UNDEFINED).ok()).unwrap_or_default()
+    }
+}
+
 impl Transport for GivenTransport {
     fn send(&self, envelopes: Vec<MessageEnvelope>) -> LocalBoxFuture<'static, Result<Vec<SendResult>>> {
+        self.send_with_history(envelopes, History::default()).map(|sent| Ok(sent?.0)).boxed_local()
+    }
+
+    fn send_with_history(
+        &self,
+        envelopes: Vec<MessageEnvelope>,
+        earlier: History,
+    ) -> LocalBoxFuture<'static, Result<(Vec<SendResult>, Report)>> {
         let envelopes = Value::list(envelopes.iter().map(envelope).collect());
-        let call = given::call(&self.0, "send", &[envelopes.0]);
+        let call = given::call(&self.0, "send", &[envelopes.0, history::to_js(&earlier).0]);
         async move {
             match call.await {
-                Ok(results) => {
-                    Ok(Value(results.unwrap_or_default()).items().iter().map(|given| result(&given.0)).collect())
+                Ok(answer) => {
+                    let answer = answer.unwrap_or_default();
+                    let results = convert::field(&answer, "results").items();
+                    Ok((results.iter().map(|given| result(&given.0)).collect(), history::report(&answer)))
                 }
                 Err(thrown) => {
                     let problem = convert::field(&thrown, "message").text().filter(|problem| !problem.is_empty());
@@ -36,9 +54,16 @@ impl Transport for GivenTransport {
         .boxed_local()
     }
 
+    fn back_off(&self) -> f64 {
+        self.ask("backOff").as_f64().unwrap_or_default()
+    }
+
+    fn needs_more_time(&self) -> bool {
+        self.ask("needsMoreTime").is_truthy()
+    }
+
     fn is_slow(&self) -> bool {
-        let asked = given::method(&self.0, "isSlow").and_then(|is_slow| is_slow.call0(&JsValue::UNDEFINED).ok());
-        asked.is_some_and(|answer| answer.is_truthy())
+        self.ask("isSlow").is_truthy()
     }
 }
 
@@ -75,10 +100,7 @@ fn result(given: &JsValue) -> SendResult {
             code: convert::number(given, "code").unwrap_or_default(),
             description: convert::text(given, "description").unwrap_or_default(),
             ends: convert::flag(given, "ends").unwrap_or_default(),
-            headers: [("HttpStatus", "httpStatus"), ("HttpBody", "httpBody")]
-                .into_iter()
-                .filter_map(|(name, field)| Some((name, convert::text(given, field)?)))
-                .collect(),
+            headers: history::headers(given),
         }),
         _ => SendResult::Retry {
             after: convert::number(given, "after"),

@@ -39,6 +39,7 @@ mod events;
 mod groups;
 mod groups_view;
 mod heartbeats;
+mod history;
 mod incoming;
 mod incoming_ends;
 #[cfg(not(target_arch = "wasm32"))]
