@@ -1,6 +1,9 @@
 // Activation: readers start while there is work, one group and one transaction each. What a failure means is decided by the wasm side.
 import { unlisten } from "./abort.js";
 import { activationSettings, type Settings } from "./activation-settings.js";
+import { ONE_AT_A_TIME } from "./attempt-hook.js";
+import type { Attempt } from "./attempt.js";
+import { Backlog } from "./backlog.js";
 import { text } from "./check.js";
 import { openRaw, reasonOf, rethrowOf, type Core } from "./core.js";
 import { BrokerError, isBrokerError, isLoss, reading } from "./errors.js";
@@ -10,6 +13,7 @@ import { expand } from "./messages.js";
 import type { RawRecovered } from "./raw.js";
 import { UnitOfWork } from "./transaction.js";
 import type { Activation, ActivationOptions } from "./types/activation.js";
+import type { Views } from "./types/broker.js";
 import type { Message } from "./types/messages.js";
 
 /** A queue that is off is looked at this often by itself, and trouble with the storage is waited for at most so long, in milliseconds. */
@@ -27,7 +31,7 @@ export interface Owner {
   /** Transactions that are open: `close` ends them. */
   readonly open: Set<UnitOfWork>;
   /** Where events come from and go to. */
-  readonly events: EventTarget;
+  readonly events: EventTarget & Pick<Views, "select">;
   /** Activations that run. */
   readonly activations: Set<ReaderPool>;
 }
@@ -39,6 +43,7 @@ export interface Drained { handled: number; failed: number; remaining: number }
 export class ReaderPool implements Activation {
   readonly queue: string;
   readonly done: Promise<void>;
+  readonly backlog: Backlog;
   readonly #owner: Owner;
   readonly #work: Work;
   readonly #settings: Settings;
@@ -67,12 +72,21 @@ export class ReaderPool implements Activation {
     this.#work = work;
     this.#settings = settings;
     this.#isDrain = isDrain;
+    this.backlog = new Backlog(owner.core, queue, owner.events, () => this.#wake());
+    const notify = (event: Event): void => {
+      if ((event as CustomEvent<{ queue: string }>).detail?.queue !== queue) return;
+      this.backlog.notify();
+      if (this.backlog.isRestricted) this.#wake();
+    };
+    owner.events.addEventListener("message-enqueued", notify);
     owner.activations.add(this);
     const stop = (): void => this.#stop();
     settings.signal?.addEventListener("abort", stop, { once: true });
     if (settings.signal?.aborted) this.#stopping = true;
     this.done = this.#run().finally(() => {
       unlisten(settings.signal, stop);
+      owner.events.removeEventListener("message-enqueued", notify);
+      this.backlog.close();
       owner.activations.delete(this);
     });
     this.done.catch(() => {});
@@ -107,6 +121,7 @@ export class ReaderPool implements Activation {
 
   #stop(): void {
     this.#stopping = true;
+    this.backlog.close();
     this.#wake();
   }
 
@@ -155,8 +170,10 @@ export class ReaderPool implements Activation {
     const asking = this.#idlers.splice(0);
     const ended = this.#ended;
     try {
-      rows = await this.#receive(unit, {}, undefined);
-      const isOld = this.#ended !== ended;
+      const wasRestricted = this.backlog.isRestricted;
+      rows = await this.backlog.take((group) => this.#receive(unit, group === undefined ? {} : { group }, undefined));
+      const { isRestricted } = this.backlog;
+      const isOld = this.#ended !== ended || isRestricted !== wasRestricted || (isRestricted && this.backlog.hasNews);
       if (rows.length > 0 || this.#running > 0 || isOld) this.#idlers.push(...asking.splice(0));
       if (rows.length === 0 && isOld) return true;
       if (rows.length === 0) {
@@ -168,6 +185,10 @@ export class ReaderPool implements Activation {
         }
         // Somebody has asked since the look began.
         if (this.#isAsked) return true;
+        if (isRestricted) {
+          if (!this.#stopping && this.#owner.core.closed === undefined) await this.#pause(this.backlog.sleep);
+          return true;
+        }
         const sleeping = new AbortController();
         this.#wake = () => sleeping.abort();
         rows = this.#stopping ? [] : await this.#receive(unit, { timeout: Infinity }, sleeping.signal);
@@ -240,15 +261,17 @@ export class ReaderPool implements Activation {
   }
 
   #discard(unit: UnitOfWork): void {
+    unit.attempt?.end();
     unit.rollback(undefined);
     this.#owner.open.delete(unit);
     unit.release();
   }
 
-  async #receive(unit: UnitOfWork, more: { timeout?: number; conversation?: string; top?: number }, signal: AbortSignal | undefined): Promise<Message[]> {
+  async #receive(unit: UnitOfWork, more: { timeout?: number; conversation?: string; group?: string; top?: number }, signal: AbortSignal | undefined): Promise<Message[]> {
     const batches = await unit.raw.receive(this.queue, { top: this.#suspects > 0 ? 1 : this.#settings.top, activated: true, ...more }, signal);
     const { codec } = this.#owner.core;
     if (batches.length === 0) return [];
+    unit.history = batches[0]?.history;
     const rows = codec === undefined ? expand(batches) : codec.batches(batches, (error) => this.#damaged.set(unit, error)).then(expand);
     return Array.isArray(rows) ? rows : Promise.race([unit.stopped, rows]);
   }
@@ -259,6 +282,7 @@ export class ReaderPool implements Activation {
     this.#owner.core.activations += 1;
     void this.#read(unit, rows).catch((error: unknown) => { this.#trouble(reasonOf(this.#owner.core, error)); }).finally(() => {
       this.#discard(unit);
+      this.backlog.released(rows[0] as Message);
       this.#running -= 1;
       this.#ended += 1;
       this.#wake();
@@ -267,22 +291,26 @@ export class ReaderPool implements Activation {
 
   /** One batch, and what becomes of it. */
   async #read(unit: UnitOfWork, rows: Message[]): Promise<void> {
-    const failed = await this.#attempt(unit, rows);
+    const memo = rows.length > 1 ? new Map<string, unknown>() : undefined;
+    const failed = await this.#attempt(unit, rows, memo);
     const [first] = rows;
     if (failed === undefined || first === undefined || this.#isNobodys(unit, failed.reason)) return;
-    if (rows.length > 1 && failureOf(failed.reason, first, this.queue, "").kind !== "later") {
+    // Requests that were sent before the failure are to commit, even if the rest has to wait.
+    const hasProgressed = [...unit.attempt?.results.values() ?? []].some(({ isRetried }) => !isRetried);
+    if (rows.length > 1 && (hasProgressed || failureOf(failed.reason, first, this.queue, "").kind !== "later")) {
       // Only the one that fails is to suffer.
+      unit.attempt?.end();
       unit.rollback(failed.reason);
       const counts = new Map<string, number>();
       for (const { conversationHandle: handle } of rows) counts.set(handle, (counts.get(handle) ?? 0) + 1);
-      for (const [handle, count] of counts) await this.#singly(handle, count);
+      for (const [handle, count] of counts) await this.#singly(handle, count, memo);
     } else if (await this.#isToBeTriedAgain(unit, first, failed.reason)) {
       await this.#singly(first.conversationHandle, 1);
     }
   }
 
   /** The next messages of a conversation, one at a time, up to one that has to wait. */
-  async #singly(conversation: string, count: number): Promise<void> {
+  async #singly(conversation: string, count: number, memo?: Map<string, unknown>): Promise<void> {
     for (let left = count; left > 0 && !this.#stopping;) {
       const unit = this.#begin();
       try {
@@ -291,7 +319,7 @@ export class ReaderPool implements Activation {
         if (message === undefined) this.#suspects = Math.max(this.#suspects, left);
         // Somebody else has it, or has failed with it.
         if (message === undefined || message.retryAt !== null) return;
-        const failed = await this.#attempt(unit, [message]);
+        const failed = await this.#attempt(unit, [message], memo);
         if (failed === undefined) left -= 1;
         else if (this.#isNobodys(unit, failed.reason) || !await this.#isToBeTriedAgain(unit, message, failed.reason)) return;
       } catch (error) {
@@ -305,7 +333,8 @@ export class ReaderPool implements Activation {
   }
 
   /** Hands messages over and commits. Gives why it failed. */
-  async #attempt(unit: UnitOfWork, rows: Message[]): Promise<{ reason: unknown } | undefined> {
+  async #attempt(unit: UnitOfWork, rows: Message[], memo: Map<string, unknown> | undefined): Promise<{ reason: unknown } | undefined> {
+    unit.attempt = this.backlog.begin(rows, unit.history, memo);
     if (this.#damaged.has(unit)) return { reason: this.#damaged.get(unit) };
     const { handlerTimeout } = this.#settings;
     let timer: ReturnType<typeof setTimeout> | undefined;
@@ -321,6 +350,7 @@ export class ReaderPool implements Activation {
       await unit.commit();
       this.#handled += rows.length;
       this.#failures = 0;
+      this.backlog.succeed(rows[0] as Message);
       return undefined;
     } catch (reason) {
       return { reason };
@@ -338,11 +368,13 @@ export class ReaderPool implements Activation {
 
   /** Counts a failure. Gives whether the message is to be tried again at once. */
   async #isToBeTriedAgain(unit: UnitOfWork, message: Message, reason: unknown): Promise<boolean> {
-    const failure = failureOf(reason, message, this.queue, this.#owner.core.name);
+    const attempt = unit.attempt as Attempt;
+    const failure = this.backlog.fail(attempt, message, failureOf(reason, message, this.queue, this.#owner.core.name), !this.#isDrain);
     const recovered: RawRecovered | null = await unit.recover(failure, this.#settings.policy, reason);
     // It was lost a moment ago.
     if (recovered === null) return false;
     if (recovered.next === "immediate") return true;
+    if (failure.kind === "later") this.backlog.postponed(attempt, message, recovered.handle);
     // Where nothing switches the queue off, nothing else would ever make it pause.
     if (recovered.next === "rollback" && recovered.attempts >= POISON) this.#backOff();
     this.#failed += 1;
@@ -355,6 +387,6 @@ export function activate(owner: Owner, queue: unknown, handler: unknown, given: 
   return reading(() => {
     const [name, work, settings] = [text(queue, "queue"), workOf(handler), activationSettings(given)] as const;
     openRaw(owner.core);
-    return new ReaderPool(owner, name, work, settings, isDrain);
+    return new ReaderPool(owner, name, work, ONE_AT_A_TIME in work ? { ...settings, top: 1 } : settings, isDrain);
   });
 }

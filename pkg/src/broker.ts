@@ -1,5 +1,6 @@
 import { unlessAborted } from "./abort.js";
 import { activate, type Drained, type Owner } from "./activation.js";
+import { resumeEverywhere } from "./backoff.js";
 import { abortSignal, instant, options, plain, text } from "./check.js";
 import type { Watched } from "./clock-hook.js";
 import type { Codec } from "./codec.js";
@@ -54,7 +55,7 @@ export class PocketBroker extends Target implements Broker {
   /** What handlers have put off, here or anywhere, is tried at once. */
   readonly #resume = async (): Promise<void> => {
     try {
-      await this.#core.raw.resume();
+      await this.#endWaits([]);
     } catch {
       // Its time comes anyway.
     }
@@ -77,7 +78,7 @@ export class PocketBroker extends Target implements Broker {
       validators: raw.validators, storesBlobs: undefined, activations: 0, closed: undefined, readers: (queue) => this.#readers(queue),
     };
     this.#core = core;
-    this.#owner = { core, open: this.#open, events: this as unknown as EventTarget, activations: new Set() };
+    this.#owner = { core, open: this.#open, events: this as unknown as Owner["events"], activations: new Set() };
     this.#views = new ViewCalls(core, () => this.#verbs);
     this.#verbs = new VerbCalls({ core, line: this.#line, target: () => openRaw(core), views: this.#views, speaker: () => this.#verbs });
     this.#routes = new Routes(core, (envelopes, context, via) => deliver(core, envelopes, context, via));
@@ -178,6 +179,7 @@ export class PocketBroker extends Target implements Broker {
   async transmit(given?: { signal?: AbortSignal }): Promise<{ sent: number; remaining: number }> {
     const { signal } = reading(() => options(given, "options", { signal: abortSignal }));
     signal?.throwIfAborted();
+    this.#routes.resume();
     return unlessAborted(this.#inTurn((raw) => raw.transmit()), signal);
   }
 
@@ -224,7 +226,11 @@ export class PocketBroker extends Target implements Broker {
     const core = this.#core;
     const { activations } = this.#owner;
     return {
-      next: async () => core.raw.nextDue(),
+      next: async () => {
+        const probes = [...[...activations].map(({ backlog }) => backlog.dueAt), ...this.#routes.probes].filter((at) => at > core.raw.now());
+        const next = Math.min(await core.raw.nextDue() ?? Infinity, ...probes);
+        return next === Infinity ? null : next;
+      },
       poll: async () => core.raw.poll(),
       idle: () => Promise.all([...activations].map((activation) => activation.idle().catch(() => {}))),
       get isClosed() { return core.closed !== undefined; },
@@ -235,7 +241,7 @@ export class PocketBroker extends Target implements Broker {
   get [SYNC](): SyncHook {
     const core = this.#core;
     return {
-      resume: () => openRaw(core).resume().catch(rethrowOf(core)),
+      resume: (queues = []) => this.#endWaits(queues),
       isTransmittable: () => openRaw(core).isTransmittable().catch(rethrowOf(core)),
       warn: (source, error) => { if (core.closed === undefined) core.raw.warn(source, ...thrown(error)); },
     };
@@ -243,6 +249,15 @@ export class PocketBroker extends Target implements Broker {
 
   /** For the inspector. */
   [REPORT](): Promise<Report> { return this.#reporter.read(false); }
+
+  /** Ends every back-off and the waits of postponed messages, and in the queues `failedIn` those of failed messages too. */
+  #endWaits(failedIn: readonly string[]): Promise<void> {
+    const raw = openRaw(this.#core);
+    this.#routes.resume();
+    for (const { backlog } of this.#owner.activations) backlog.backoffs.resume();
+    resumeEverywhere(this.instanceId);
+    return raw.resumeQueues(failedIn).catch(rethrowOf(this.#core));
+  }
 
   /** Makes a call after the sends before it, whose bodies may not be ready yet. */
   #inTurn<T>(task: (raw: RawBroker) => Promise<T>): Promise<T> {

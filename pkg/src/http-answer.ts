@@ -20,29 +20,26 @@ export interface Arrived {
   cut(): void;
 }
 
-/** `isRepeatable`: 409 and 412 say that the request has arrived before. Reads the body of a refusal, and no other. */
-export async function judge(arrived: Arrived, isRepeatable: boolean): Promise<Answer> {
+/** For the envelope protocol; http-verdict.ts has the table for plain requests. Reads the body of a refusal, and no other. */
+export async function judge(arrived: Arrived): Promise<Answer> {
   const { response } = arrived;
   if (response.ok) return { kind: "done" };
   const { status, headers, type } = response;
-  const after = retryAfter(headers);
-  // A 409 that asks for another attempt speaks of one that is still being worked on.
-  if (isRepeatable && (status === 412 || (status === 409 && !headers.has("retry-after")))) {
-    drain(arrived);
-    return { kind: "done" };
-  }
-  const isRefused = status >= 400 && status < 500 && ![401, 403, 408, 425, 429].includes(status) && !(status === 409 && isRepeatable);
-  if (!isRefused) {
-    drain(arrived);
-    return { kind: "retry", after, reason: waiting(status, type, named(response)) };
-  }
-  const body = text(await readUpTo(arrived, KEPT, true));
-  const isPage = /html/i.test(headers.get("content-type") ?? "");
-  const quoted = isPage ? "" : clip(body.trim(), QUOTED);
-  return { kind: "refused", status, description: `The server answered ${named(response)}${quoted === "" ? "." : `: ${quoted}`}`, body };
+  if (status >= 400 && status < 500 && ![401, 403, 408, 425, 429].includes(status)) return { kind: "refused", status, ...await readRefusal(arrived) };
+  drain(arrived);
+  return { kind: "retry", after: retryAfter(headers), reason: waiting(status, type, named(response)) };
 }
 
-function named({ status, statusText }: Response): string {
+/** The start of the body, and a sentence with the status that quotes it. */
+export async function readRefusal(arrived: Arrived): Promise<{ description: string; body: string }> {
+  const { response } = arrived;
+  const body = text(await readUpTo(arrived, KEPT, true));
+  const isPage = /html/i.test(response.headers.get("content-type") ?? "") && body.includes("<");
+  const quoted = isPage ? "" : clip(body.trim(), QUOTED);
+  return { description: `The server answered ${named(response)}${quoted === "" ? "." : `: ${quoted}`}`, body };
+}
+
+export function named({ status, statusText }: Response): string {
   return statusText === "" ? String(status) : `${status} (${clip(statusText, 100)})`;
 }
 
@@ -59,8 +56,19 @@ export function retryAfter(headers: Headers, now = Date.now()): number | undefin
   let wait = NaN;
   if (/^\d+(\.\d+)?$/.test(given)) wait = Number(given) * 1_000;
   // An instant is by the server's clock, which its Date shows, where a page may see that.
-  else if (/^(Mon|Tue|Wed|Thu|Fri|Sat|Sun).*GMT$/i.test(given)) wait = Date.parse(given) - (Date.parse(headers.get("date") ?? "") || now);
+  else wait = httpDate(given, now) - (httpDate(headers.get("date") ?? "", now) || now);
   return wait >= LEAST_WAIT ? Math.min(wait, LONGEST_WAIT) : undefined;
+}
+
+/** Reads the three date forms of RFC 9110; NaN for anything else. `Date.parse` is reliable for the first form only. */
+function httpDate(given: string, now: number): number {
+  const form = /^\w+, +(?<day>\d\d?)[ -](?<month>\w{3})[ -](?<year>\d\d|\d{4}) (?<time>[\d:]{8}) GMT$/i.exec(given)
+    ?? /^\w{3} (?<month>\w{3}) +(?<day>\d\d?) (?<time>[\d:]{8}) (?<year>\d{4})$/.exec(given);
+  if (form === null) return NaN;
+  const { day, month, year, time } = form.groups as Record<"day" | "month" | "year" | "time", string>;
+  // A year of two digits is the latest one that is at most 50 years ahead.
+  const latest = new Date(now).getUTCFullYear() + 50;
+  return Date.parse(`${day} ${month} ${year.length === 4 ? year : latest - (latest - Number(year)) % 100} ${time} GMT`);
 }
 
 /** What was read of a body. `isWhole`: there is no more of it. */

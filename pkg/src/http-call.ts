@@ -4,6 +4,8 @@ import type { RequestSettings } from "./http-options.js";
 
 /** Requests under way at once to one origin: browsers have six connections to it, and the page needs some. */
 const MOST = 4;
+/** The slowest upload that the default time limit allows for, in bytes per second. */
+const SLOW_LINK = 10_000;
 /** A longer timer fires at once. */
 const LONGEST_TIMER = 2 ** 31 - 1;
 
@@ -71,26 +73,57 @@ export interface Call {
   readonly init: RequestInit;
 }
 
-/**
- * Sends a request when it is its turn, and reads its answer. Rejects when there is none in time, or with the signal's reason.
- * @param isLate asked when it is its turn: whether it is too late to begin. Then this gives undefined.
- */
-export async function exchange<T>({ input, init }: Call, settings: RequestSettings, signal: AbortSignal, read: (arrived: Arrived) => Promise<T>, isLate = (): boolean => false): Promise<T | undefined> {
-  const leave = await enter(new URL(typeof input === "string" ? input : input.url).origin, signal);
+export function originOf({ input }: Call): string {
+  return new URL(typeof input === "string" ? input : input.url).origin;
+}
+
+/** Runs `work` when a connection to the origin is free. Rejects with the signal's reason. */
+export async function inTurn<T>(origin: string, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+  const leave = await enter(origin, signal);
   try {
-    if (isLate()) return undefined;
-    return await limited(settings.timeout, signal, "The answer", async (own) => {
-      let response: Response;
-      try {
-        response = await settings.fetch(input, { ...init, signal: own.signal });
-      } catch (cause) {
-        throw new Error(`${textOf(cause)}: the server can't be reached, or does not allow this page to send this or to read its answer (CORS). The browser's console says which.`, { cause });
-      }
-      return read({ response, cut: () => own.abort() });
-    });
+    return await work();
   } finally {
     leave();
   }
+}
+
+/** Sends a request when it is its turn, and reads its answer. Rejects when there is none in time, or with the signal's reason. */
+export function exchange<T>(call: Call, settings: RequestSettings, signal: AbortSignal, read: (arrived: Arrived) => Promise<T>): Promise<T> {
+  return inTurn(originOf(call), signal, async () => fetchWithin(call, settings, await limitOf(call, settings), signal, read));
+}
+
+/** Sends a request now, and reads its answer within `limit` milliseconds. */
+export function fetchWithin<T>(call: Call, settings: RequestSettings, limit: number, signal: AbortSignal, read: (arrived: Arrived) => Promise<T>): Promise<T> {
+  return limited(limit, signal, "The answer", async (own) => {
+    // With "error", a redirect looks like a network error, and a request that was applied would be retried for ever.
+    const forbidsRedirects = (call.init.redirect ?? (call.input as Request).redirect) === "error";
+    let response: Response;
+    try {
+      response = await settings.fetch(call.input, { ...call.init, ...(forbidsRedirects && { redirect: "manual" }), signal: own.signal });
+    } catch (cause) {
+      throw new Error(`${textOf(cause).replace(/\.$/, "")}: ${whyUnanswered(call)}`, { cause });
+    }
+    return read({ response, cut: () => own.abort() });
+  });
+}
+
+/** Browsers tell a script nothing about why a request failed. */
+function whyUnanswered(call: Call): string {
+  if (originOf(call) === globalThis.location?.origin) return "the server can't be reached, or redirects to another origin that does not allow this page (CORS).";
+  const key = new Headers(call.init.headers).has("idempotency-key") ? " Its Access-Control-Allow-Headers must include Idempotency-Key, unless you pass `idempotencyKey: false`." : "";
+  return `the server can't be reached, or does not allow this page to send the request or to read its answer (CORS).${key} The browser's console says which.`;
+}
+
+/** The time limit of a request. `fetch` shows no upload progress, so the default allows for the body on a slow link. */
+export async function limitOf(call: Call, { timeout, isTimeoutGiven }: RequestSettings): Promise<number> {
+  return isTimeoutGiven ? timeout : timeout + 1_000 * Math.floor(await sizeOf(call) / SLOW_LINK);
+}
+
+/** The bytes of a request's body, or 0 if they can't be known beforehand. */
+async function sizeOf({ input, init: { body } }: Call): Promise<number> {
+  if (typeof input !== "string") return input.clone().blob().then(({ size }) => size, () => 0);
+  if (body === undefined || body === null || body instanceof ReadableStream) return 0;
+  return new Blob(body instanceof FormData ? [...body as unknown as Iterable<BlobPart[]>].flat() : [body as BlobPart]).size;
 }
 
 /** The text of what was thrown, whatever it is. */

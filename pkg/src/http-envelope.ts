@@ -129,8 +129,8 @@ class Link {
     const headers = await limited(settings.timeout, signal, "Asking for the headers", () => settings.headers());
     headers.set("content-type", "application/json");
     const call = { input: settings.url, init: { method: "POST", redirect: "manual", headers, body } as const };
-    const posted = await exchange<Posted>(call, settings, signal, async (arrived) => {
-      const answer = await judge(arrived, false);
+    return exchange<Posted>(call, settings, signal, async (arrived) => {
+      const answer = await judge(arrived);
       if (arrived.response.status === 413) this.#tooLarge = Math.min(this.#tooLarge, body.length);
       if (answer.kind !== "done") return answer;
       const content = await readUpTo(arrived, LONGEST_ANSWER);
@@ -144,8 +144,6 @@ class Link {
       if (!Array.isArray(value)) return { kind: "retry", after: undefined, reason: `The server answered ${arrived.response.status}, but with no JSON array of envelopes: does it speak the wire protocol?` };
       return { kind: "done", envelopes: value as unknown[], after: retryAfter(arrived.response.headers) };
     });
-    // Nothing is too late here.
-    return posted as Posted;
   }
 
   // ── envelopes for this broker ──

@@ -2,7 +2,7 @@
 import { describe, number, oneOf, options } from "./check.js";
 import { checked } from "./checked.js";
 import { invalid, shown } from "./errors.js";
-import type { HttpOptions, HttpTransportOptions } from "./types/http.js";
+import type { HttpOptions, HttpTransportOptions, ReplayOptions } from "./types/http.js";
 
 const TIMEOUT = 30_000;
 const PROTOCOLS = ["plain", "envelope"] as const;
@@ -14,7 +14,14 @@ export interface RequestSettings {
   /** The same, unless a function has to be asked for them. */
   readonly fixedHeaders: readonly [string, string][] | undefined;
   readonly timeout: number;
+  readonly isTimeoutGiven: boolean;
   readonly fetch: typeof fetch;
+  readonly idempotencyKey: HttpOptions["idempotencyKey"];
+}
+
+export interface ReplaySettings extends RequestSettings {
+  readonly request: ReplayOptions["request"];
+  readonly onResponse: ReplayOptions["onResponse"];
 }
 
 export interface TransportSettings extends RequestSettings {
@@ -22,37 +29,47 @@ export interface TransportSettings extends RequestSettings {
   readonly protocol: "plain" | "envelope";
   readonly request: HttpTransportOptions["request"];
   readonly reply: HttpTransportOptions["reply"];
+  readonly onResponse: HttpTransportOptions["onResponse"];
   readonly onRefused: "error-queue" | "end";
 }
 
-const READERS = { headers: readHeaders, timeout: readTimeout, fetch: readFunction<typeof fetch> };
+const READERS = { headers: readHeaders, timeout: readTimeout, fetch: readFunction<typeof fetch>, idempotencyKey: readIdempotencyKey };
 
 export function transportOptions(given: HttpTransportOptions): TransportSettings {
   return checked(() => {
     const read = options(given, "options", {
       url: readUrl, protocol: (value, argument) => oneOf(value, argument, PROTOCOLS), request: readFunction<NonNullable<HttpTransportOptions["request"]>>,
-      reply: readFunction<NonNullable<HttpTransportOptions["reply"]>>, onRefused: (value, argument) => oneOf(value, argument, ON_REFUSED), ...READERS,
+      reply: readFunction<NonNullable<HttpTransportOptions["reply"]>>, onRefused: (value, argument) => oneOf(value, argument, ON_REFUSED),
+      onResponse: readFunction<NonNullable<HttpTransportOptions["onResponse"]>>, ...READERS,
     });
-    const { url, protocol = "plain", request, reply, onRefused = protocol === "plain" ? "error-queue" : "end" } = read;
+    const { url, protocol = "plain", request, reply, onResponse, onRefused = protocol === "plain" ? "error-queue" : "end" } = read;
     if (url === undefined) throw invalid("url", "must be given: where messages are POSTed");
     if (protocol === "envelope") {
       if (request !== undefined) throw invalid("request", "is of the plain protocol: an endpoint that speaks the wire protocol gets envelopes as they are; leave it out");
       if (reply !== undefined) throw invalid("reply", "is of the plain protocol: an endpoint that speaks the wire protocol answers with envelopes; leave it out");
+      for (const name of ["onResponse", "idempotencyKey"] as const) {
+        if (read[name] !== undefined) throw invalid(name, "is an option of the plain protocol: envelopes carry their own numbers and acknowledgements; leave it out");
+      }
       if (onRefused !== "end") throw invalid("onRefused", "is \"end\" with the envelope protocol: leave it out");
     }
-    return { url, protocol, request, reply, onRefused, ...requestSettings(read) };
+    return { url, protocol, request, reply, onResponse, onRefused, ...requestSettings(read) };
   });
 }
 
-export function replayOptions(given: HttpOptions | undefined): RequestSettings {
-  return checked(() => requestSettings(options(given, "options", READERS)));
+export function replayOptions(given: ReplayOptions | undefined): ReplaySettings {
+  return checked(() => {
+    const read = options(given, "options", { ...READERS, request: readFunction<NonNullable<ReplayOptions["request"]>>, onResponse: readFunction<NonNullable<ReplayOptions["onResponse"]>> });
+    return { request: read.request, onResponse: read.onResponse, ...requestSettings(read) };
+  });
 }
 
-function requestSettings({ headers, timeout = TIMEOUT, fetch: own }: HttpOptions): RequestSettings {
+function requestSettings({ headers, timeout, fetch: own, idempotencyKey }: HttpOptions): RequestSettings {
   return {
     headers: async () => new Headers(typeof headers === "function" ? await headers() : headers),
     fixedHeaders: typeof headers === "function" ? undefined : [...new Headers(headers)],
-    timeout,
+    timeout: timeout ?? TIMEOUT,
+    isTimeoutGiven: timeout !== undefined,
+    idempotencyKey,
     // The global one is looked up at each call, as any script of the page would do it.
     fetch: own ?? ((...call) => fetch(...call)),
   };
@@ -86,6 +103,11 @@ function readHeaders(value: unknown, argument: string): NonNullable<HttpOptions[
 function readTimeout(value: unknown, argument: string): number {
   if (!(number(value, argument) > 0)) throw invalid(argument, `must be above 0, not ${String(value)}`);
   return value as number;
+}
+
+function readIdempotencyKey(value: unknown, argument: string): NonNullable<HttpOptions["idempotencyKey"]> {
+  if (value !== false && typeof value !== "function") throw invalid(argument, `must be false, or a function from the default key to the header's value, not ${describe(value)}`);
+  return value as false | ((key: string) => string);
 }
 
 function readFunction<F>(value: unknown, argument: string): F {

@@ -1,7 +1,10 @@
 // One POST for each message, to an endpoint that need not know what a conversation is.
+import { attemptHookOf, type AttemptHook } from "./attempt-hook.js";
 import { describe } from "./check.js";
-import { drain, judge, readUpTo, text, type Arrived } from "./http-answer.js";
-import { exchange, limited, textOf, type Call } from "./http-call.js";
+import { readUpTo, text, type Arrived } from "./http-answer.js";
+import { attempt, standaloneHook, unprepared, type Outcome } from "./http-attempt.js";
+import { limited, originOf, textOf, type Call } from "./http-call.js";
+import { KEY_HEADER, newKey, setKey } from "./http-key.js";
 import type { TransportSettings } from "./http-options.js";
 import { decodeBody, SystemMessage } from "./index.js";
 import { jsonProblem } from "./json.js";
@@ -14,6 +17,9 @@ const LONGEST_REPLY = 4 * 1024 * 1024;
 /** SQL Server's number for a message whose body is not what it has to be. */
 const UNSENDABLE = -9615;
 
+/** What a message has got in the error queue is not for the server. */
+const FAILURE_HEADERS = ["HttpStatus", "HttpBody", "HttpRetryKey"];
+
 const NOT_BEGUN: SendResult = { status: "retry", after: 0, reason: "Not sent yet: the requests before it have taken long." };
 
 type Reply = Extract<SendResult, { status: "acknowledged" }>["reply"];
@@ -22,8 +28,11 @@ type Reply = Extract<SendResult, { status: "acknowledged" }>["reply"];
 class Unsendable extends Error {}
 
 export function plainTransport(settings: TransportSettings): Transport {
+  const standalone = standaloneHook();
   return {
-    async send(envelopes, { signal }) {
+    async send(envelopes, context) {
+      const { signal } = context;
+      const hook = attemptHookOf(context) ?? standalone;
       const last = performance.now() + Math.max(0, LONGEST_CALL - settings.timeout);
       const results: SendResult[] = [];
       const conversations = new Map<string, number[]>();
@@ -36,7 +45,7 @@ export function plainTransport(settings: TransportSettings): Transport {
         let rest: SendResult | undefined;
         for (const [place, index] of indices.entries()) {
           // The first is sent whatever the time.
-          const result: SendResult = rest ?? await sendOne(settings, envelopes[index] as MessageEnvelope, signal, () => place > 0 && performance.now() > last) ?? NOT_BEGUN;
+          const result: SendResult = rest ?? await sendOne(settings, envelopes[index] as MessageEnvelope, hook, signal, () => place > 0 && performance.now() > last) ?? NOT_BEGUN;
           results[index] = result;
           rest ??= following(result);
         }
@@ -54,27 +63,35 @@ function following(result: SendResult): SendResult | undefined {
 }
 
 /** undefined when it was too late to begin. */
-async function sendOne(settings: TransportSettings, envelope: MessageEnvelope, signal: AbortSignal, isLate: () => boolean): Promise<SendResult | undefined> {
+async function sendOne(settings: TransportSettings, envelope: MessageEnvelope, hook: AttemptHook, signal: AbortSignal, isLate: () => boolean): Promise<SendResult | undefined> {
+  const { messageId } = envelope;
+  const { onResponse } = settings;
+  let call: Call | null;
   try {
     const make = (): Promise<Call | null> => callFor(settings, envelope);
     // Only the application's functions can hang.
     const mayHang = settings.request !== undefined || settings.fixedHeaders === undefined;
-    const call = await (mayHang ? limited(settings.timeout, signal, "Making the request", make) : make());
-    if (call === null) return { status: "acknowledged" };
-    return await exchange<SendResult>(call, settings, signal, async (arrived) => {
-      const answer = await judge(arrived, true);
-      if (answer.kind === "retry") return { status: "retry", ...(answer.after !== undefined && { after: answer.after }), reason: answer.reason };
-      if (answer.kind === "refused") {
-        const { status, description, body } = answer;
-        return { status: "refused", code: status, description, then: settings.onRefused, httpStatus: status, httpBody: body };
-      }
-      const reply = arrived.response.ok ? await replyIn(arrived, envelope, settings) : undefined;
-      return { status: "acknowledged", ...(reply !== undefined && { reply }) };
-    }, isLate);
+    call = await (mayHang ? limited(settings.timeout, signal, "Making the request", make) : make());
   } catch (error) {
     if (error instanceof Unsendable) return { status: "refused", code: UNSENDABLE, description: error.message };
-    return { status: "retry", reason: textOf(error) };
+    return resultOf(unprepared(hook, messageId, new URL(settings.url).origin, error), settings);
   }
+  if (call === null) return { status: "acknowledged" };
+  const outcome = await attempt<Reply>({
+    messageId, call, destination: originOf(call), isLate,
+    onResponse: onResponse && ((response) => onResponse(response, envelope)),
+    read: async (arrived) => (arrived.response.ok ? replyIn(arrived, envelope, settings) : undefined),
+    // A message that comes back from the error queue has a new sequence number, and with it a new default key.
+    retryKey: (mayBeApplied) => (mayBeApplied ? keyOf(envelope) : envelope.headers["HttpRetryKey"] && newKey()),
+  }, settings, hook, signal).catch((error: unknown): Outcome<Reply> => ({ kind: "retry", after: undefined, reason: textOf(error) }));
+  return outcome && resultOf(outcome, settings);
+}
+
+function resultOf(outcome: Outcome<Reply>, { onRefused }: TransportSettings): SendResult {
+  if (outcome.kind === "done") return { status: "acknowledged", ...(outcome.value !== undefined && { reply: outcome.value }) };
+  if (outcome.kind === "retry") return { status: "retry", ...(outcome.after !== undefined && { after: outcome.after }), reason: outcome.reason };
+  const { status, description, body } = outcome;
+  return { status: "refused", code: status, description, then: onRefused, httpStatus: status, httpBody: body };
 }
 
 // ── the request ──
@@ -88,8 +105,8 @@ async function callFor(settings: TransportSettings, envelope: MessageEnvelope): 
     if (typeof given !== "object") throw new TypeError(`\`request\` must give a RequestInit, a Request, or null to send nothing, not ${describe(given)}.`);
     if (isRequest(given)) {
       const headers = new Headers(given.headers);
-      if (!headers.has("idempotency-key")) headers.set("idempotency-key", keyOf(envelope));
-      return { input: given, init: { headers, redirect: "manual" } };
+      if (!headers.has(KEY_HEADER)) setKey(headers, keyOf(envelope), settings);
+      return { input: given, init: { headers } };
     }
     own = given;
   } else if (envelope.messageType === SystemMessage.EndDialog || envelope.messageType === SystemMessage.Error) {
@@ -103,14 +120,14 @@ async function callFor(settings: TransportSettings, envelope: MessageEnvelope): 
     body = content?.body;
     if (content !== undefined) headers.set("content-type", content.type);
   }
-  for (const [name, value] of Object.entries(envelope.headers)) headers.set(...fieldOf(name, value));
+  addHeaders(headers, envelope, settings.url);
   for (const [name, value] of settings.fixedHeaders ?? await settings.headers()) headers.set(name, value);
-  headers.set("idempotency-key", keyOf(envelope));
+  headers.delete(KEY_HEADER);
+  setKey(headers, keyOf(envelope), settings);
   headers.set("x-conversation-id", envelope.conversationId);
   headers.set(...fieldOf("x-message-type", envelope.messageType));
   if (own.headers !== undefined) for (const [name, value] of new Headers(own.headers)) headers.set(name, value);
-  // A redirect that is followed turns a POST into a GET: the page that it leads to would say 200.
-  const init: RequestInit = { redirect: "manual", ...own, method, headers, ...(body != null && { body }) };
+  const init: RequestInit = { ...own, method, headers, ...(body != null && { body }) };
   if (settings.request !== undefined) checkInit(settings.url, init);
   return { input: settings.url, init };
 }
@@ -130,16 +147,30 @@ function checkInit(url: string, { body: _, ...init }: RequestInit): void {
 }
 
 /** The same at each attempt. */
-function keyOf({ conversationId, fromInitiator, sequence }: MessageEnvelope): string {
-  return `${conversationId}/${fromInitiator ? "i" : "t"}/${sequence}`;
+function keyOf({ conversationId, fromInitiator, sequence, headers }: MessageEnvelope): string {
+  return headers["HttpRetryKey"] ?? `${conversationId}/${fromInitiator ? "i" : "t"}/${sequence}`;
 }
 
-/** As a header's value: printable ASCII as it is; any other text so that decodeURIComponent gives it back. */
+/** Adds the message's own headers. One that would not arrive is an error. */
+function addHeaders(headers: Headers, envelope: MessageEnvelope, url: string): void {
+  const given = Object.entries(envelope.headers).filter(([name]) => !FAILURE_HEADERS.includes(name));
+  if (given.length === 0) return;
+  // The headers of a Request drop what only the browser may set.
+  const allowed = new Request(url).headers;
+  for (const [name, value] of given) {
+    const field = fieldOf(name, value);
+    if (allowed.has(name)) throw new Unsendable(`The message has the header ${JSON.stringify(name)} twice, in different case, which HTTP does not tell apart. Rename one.`);
+    allowed.set(...field);
+    if (!allowed.has(name)) throw new Unsendable(`The message has a header ${JSON.stringify(name)}, which browsers do not let a script send. Rename it, to ${JSON.stringify(`X-App-${name}`)} for example.`);
+    headers.set(...field);
+  }
+}
+
+/** As a header's value, so that decodeURIComponent gives it back. Printable ASCII other than "%" stays as it is. */
 function fieldOf(name: string, value: string): [string, string] {
   if (!/^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/.test(name)) {
     throw new Unsendable(`The message has a header ${JSON.stringify(name)}, which is no name that HTTP knows: letters, digits and !#$%&'*+-.^_\`|~ make one. Call it something else.`);
   }
-  if (/^([!-~]([ -~]*[!-~])?)?$/.test(value)) return [name, value];
   try {
     return [name, value.replace(/[^ -$&-~]+|^ +| +$/gu, encodeURIComponent)];
   } catch {
@@ -174,17 +205,13 @@ async function replyIn(arrived: Arrived, envelope: MessageEnvelope, { reply }: T
   const { response } = arrived;
   if (reply !== undefined) {
     const own: unknown = await reply(response, envelope);
-    drain(arrived);
     if (own === undefined || own === null) return undefined;
     if (typeof own !== "object") throw new TypeError(`\`reply\` must give an object with messageType and body, or nothing, not ${describe(own)}.`);
     const { messageType, body } = own as NonNullable<Reply>;
     if (messageType !== undefined && typeof messageType !== "string") throw new TypeError(`The \`messageType\` that \`reply\` gives must be a string, not ${describe(messageType)}.`);
     return { ...(messageType !== undefined && { messageType }), ...(body !== undefined && { body }) };
   }
-  if (!/^application\/([\w.+-]+\+)?json\b/i.test(response.headers.get("content-type") ?? "")) {
-    drain(arrived);
-    return undefined;
-  }
+  if (!/^application\/([\w.+-]+\+)?json\b/i.test(response.headers.get("content-type") ?? "")) return undefined;
   const content = await readUpTo(arrived, LONGEST_REPLY);
   if (!content.isWhole) return undefined;
   let value: unknown;

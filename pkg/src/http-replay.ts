@@ -1,111 +1,139 @@
-// An outbox without services: requests as bodies of messages, and the handler that sends them.
+// An outbox without services: the handler that sends stored requests.
+import { attemptHookOf, ONE_AT_A_TIME, type AttemptHook, type AttemptResult } from "./attempt-hook.js";
 import { describe } from "./check.js";
-import { checked } from "./checked.js";
-import { drain, judge } from "./http-answer.js";
-import { exchange, limited, textOf, type Call } from "./http-call.js";
-import { replayOptions, type RequestSettings } from "./http-options.js";
-import { invalid } from "./errors.js";
-import { BrokerError, RetryLater, SystemMessage, UnrecoverableError } from "./index.js";
+import { attempt, standaloneHook, unprepared, type Outcome } from "./http-attempt.js";
+import { limited, type Call } from "./http-call.js";
+import { KEY_HEADER, newKey, setKey } from "./http-key.js";
+import { replayOptions, type ReplaySettings } from "./http-options.js";
+import { fetchSettingsOf, fromStoredRequest } from "./http-stored-request.js";
+import { RetryLater, SystemMessage, UnrecoverableError } from "./index.js";
 import type { Handler } from "./types/activation.js";
 import type { Transaction } from "./types/broker.js";
-import type { HttpOptions, StoredRequest } from "./types/http.js";
+import type { ReplayOptions, StoredRequest } from "./types/http.js";
 import type { Message } from "./types/messages.js";
 
-/** From here on bytes are kept as a Blob, which need not lie in memory. */
-const LARGE = 1024 * 1024;
-const TEXT = /^(text\/|application\/([\w.+-]+\+)?(json|xml)\b|application\/x-www-form-urlencoded\b)/i;
-
-/** What a service worker sees of these the browser sends by itself. */
-const OF_THE_BROWSER = /^(sec-.*|user-agent|upgrade-insecure-requests)$/;
-
-/**
- * A request as data, to be stored: `enqueue(queue, await toStoredRequest(request))`. The request may still be used afterwards, but must not have been before: give a service worker's
- * `event.request.clone()` to `fetch`. Kept are address, method, headers and body; not mode, credentials, cache and redirect, which `replay` leaves to its `fetch`.
- *
- * Errors: InvalidArgument.
- */
-export async function toStoredRequest(request: Request): Promise<StoredRequest> {
-  const { url, method, headers } = checked(() => {
-    if (Object.prototype.toString.call(request) !== "[object Request]") throw invalid("request", `must be a Request, not ${describe(request)}`);
-    if (request.bodyUsed) throw invalid("request", "has had its body read already. Give `request.clone()` to whoever reads it first, to `fetch` say");
-    if (!/^https?:/.test(request.url)) throw invalid("request", `must be of http or https, not of ${new URL(request.url).protocol.slice(0, -1)}`);
-    return { url: request.url, method: request.method, headers: Object.fromEntries([...request.headers].filter(([name]) => !OF_THE_BROWSER.test(name))) };
-  });
-  let bytes: ArrayBuffer;
-  try {
-    bytes = await request.clone().arrayBuffer();
-  } catch (cause) {
-    throw new BrokerError("InvalidArgument", `The body of \`request\` can't be read: ${textOf(cause)}.`, { details: { argument: "request" }, cause });
-  }
-  if (bytes.byteLength === 0) return { url, method, headers };
-  // A Blob without a type: the header says what it is.
-  if (bytes.byteLength >= LARGE) return { url, method, headers, body: new Blob([bytes]) };
-  return { url, method, headers, body: (TEXT.test(headers["content-type"] ?? "") ? asText(bytes) : undefined) ?? bytes };
-}
-
-/** undefined when it would not be the same bytes again. */
-function asText(bytes: ArrayBuffer): string | undefined {
-  try {
-    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
-  } catch {
-    return undefined;
-  }
+/** What came of a message in a batch. If the batch is rolled back and handed over again one by one, the request is not sent again. */
+interface Sent {
+  readonly outcome: Outcome<never>;
+  readonly result: AttemptResult | undefined;
+  /** For `onResponse`, whose work on the transaction was rolled back with the batch. */
+  readonly response: Response | undefined;
 }
 
 /**
- * A handler for `activate` and `drain` that sends stored requests. Each gets the message's id as `Idempotency-Key`, the same at each attempt, unless it has one. 2xx, 409 and 412 mean
- * done; no answer, 401, 403, 408, 425, 429, 5xx and redirects mean `RetryLater`, with the server's `Retry-After` up to an hour; another 4xx means the error queue.
- * A conversation that the far side has ended is ended here, too.
+ * A handler for `activate` and `drain` that sends stored requests. Each gets the message's id as `Idempotency-Key`, the same at each attempt, unless it has one.
+ * A request is removed when the answer shows that the server applied it, retried while that can help, and otherwise moved to the error queue; docs/replay.md has the table.
+ * Each request commits by itself, whatever `top` is. A conversation that the far side has ended is ended here, too.
  *
  * Errors: InvalidArgument.
  */
-export function replay(options?: HttpOptions): Handler<StoredRequest> {
+export function replay(options?: ReplayOptions): Handler<StoredRequest> {
   const settings = replayOptions(options);
-  return async (messages: Message<StoredRequest>[], tx: Transaction) => {
+  const standalone = standaloneHook();
+  const handler = async (messages: Message<StoredRequest>[], tx: Transaction): Promise<void> => {
+    const hook = attemptHookOf(tx) ?? standalone;
+    hook.classify?.(destinationOf);
     for (const message of messages) {
       const { messageTypeName: type } = message;
-      if (type === SystemMessage.EndDialog || type === SystemMessage.Error) await tx.endConversation(message);
-      else await send(settings, message, tx.signal);
+      if (type === SystemMessage.EndDialog || type === SystemMessage.Error) {
+        await tx.endConversation(message);
+        continue;
+      }
+      const outcome = await (hook.memo === undefined ? send(settings, message, tx, hook) : sendInBatch(settings, message, tx, hook, hook.memo));
+      if (outcome.kind === "retry") throw new RetryLater(outcome.after, outcome.reason, outcome.cause === undefined ? undefined : { cause: outcome.cause });
+      if (outcome.kind === "fail") throw new UnrecoverableError(outcome.description);
     }
   };
+  return Object.defineProperty(handler, ONE_AT_A_TIME, { value: true });
 }
 
-async function send(settings: RequestSettings, message: Message<StoredRequest>, signal: AbortSignal): Promise<void> {
-  let outcome: Awaited<ReturnType<typeof judge>>;
+function destinationOf({ body }: Message): string {
   try {
-    const call = await limited(settings.timeout, signal, "Asking for the headers", async () => callFor(message, await settings.headers()));
-    outcome = await exchange(call, settings, signal, async (arrived) => {
-      const answer = await judge(arrived, true);
-      if (arrived.response.ok) drain(arrived);
-      return answer;
-    }) as typeof outcome;
+    return new URL((body as StoredRequest).url).origin;
+  } catch {
+    // It goes nowhere, so no outage holds it up.
+    return "none";
+  }
+}
+
+/** A handler of the application's around `replay` can get several messages in one transaction. */
+async function sendInBatch(settings: ReplaySettings, message: Message<StoredRequest>, tx: Transaction, hook: AttemptHook, memo: Map<string, unknown>): Promise<Outcome<never>> {
+  const { messageId } = message;
+  const sent = memo.get(messageId) as Sent | undefined;
+  if (sent !== undefined) {
+    if (sent.outcome.kind !== "done") memo.delete(messageId);
+    else if (sent.response !== undefined) await settings.onResponse?.(sent.response.clone(), message, tx);
+    // The destination's health was counted when the answer came.
+    if (sent.result !== undefined) hook.finish(messageId, { ...sent.result, health: "unknown" });
+    return sent.outcome;
+  }
+  let result: AttemptResult | undefined;
+  let response: Response | undefined;
+  const { onResponse } = settings;
+  const outcome = await send({
+    ...settings,
+    onResponse: onResponse && ((given, ...rest) => {
+      response = given.clone();
+      return onResponse(given, ...rest);
+    }),
+  }, message, tx, {
+    now: () => hook.now(),
+    past: (id) => hook.past(id),
+    hold: (destination) => hook.hold(destination),
+    finish(id, given) {
+      result = given;
+      hook.finish(id, given);
+    },
+  });
+  memo.set(messageId, { outcome, result, response } satisfies Sent);
+  return outcome;
+}
+
+async function send(settings: ReplaySettings, message: Message<StoredRequest>, tx: Transaction, hook: AttemptHook): Promise<Outcome<never>> {
+  const { messageId } = message;
+  const { onResponse } = settings;
+  const destination = destinationOf(message);
+  let call: Call;
+  try {
+    call = await limited(settings.timeout, tx.signal, "Making the request", () => callFor(settings, message, tx));
   } catch (error) {
     if (error instanceof UnrecoverableError) throw error;
-    signal.throwIfAborted();
-    throw new RetryLater(undefined, textOf(error), { cause: error });
+    tx.signal.throwIfAborted();
+    return unprepared(hook, messageId, destination, error);
   }
-  if (outcome.kind === "retry") throw new RetryLater(outcome.after, outcome.reason);
-  if (outcome.kind === "refused") throw new UnrecoverableError(outcome.description);
+  return await attempt<never>({
+    messageId, call, destination,
+    onResponse: onResponse && ((response) => onResponse(response, message, tx)),
+    // Servers answer a known key with the response that they saved for it.
+    retryKey: (mayBeApplied) => (mayBeApplied ? undefined : newKey()),
+  }, settings, hook, tx.signal) as Outcome<never>;
 }
 
-function callFor({ body: stored, messageId }: Message<StoredRequest>, more: Headers): Call {
-  const wrong = (what: string, cause?: unknown): UnrecoverableError => new UnrecoverableError(`The message's body is no stored request: ${what}. toStoredRequest makes one.`, { cause });
-  if (typeof stored !== "object" || stored === null) throw wrong(`it is ${describe(stored)}`);
-  const { url, method, headers: own, body } = stored;
-  if (typeof url !== "string" || typeof method !== "string") throw wrong("url and method must be strings");
-  if (!/^https?:/i.test(url)) throw wrong("its url must be an absolute one, of http or https");
-  const isBody = body === undefined || typeof body === "string" || body instanceof ArrayBuffer || body instanceof Blob;
-  if (!isBody) throw wrong(`its body must be a string, an ArrayBuffer or a Blob, not ${describe(body)}`);
-  let headers: Headers;
-  try {
-    headers = new Headers(own);
-    // fetch would refuse these, with an error that looks like a network's.
-    new Request(url, { method, headers });
-    if (body !== undefined && /^(get|head)$/i.test(method)) throw new TypeError(`${method} has no body`);
-  } catch (cause) {
-    throw wrong(textOf(cause), cause);
-  }
-  for (const [name, value] of more) headers.set(name, value);
-  if (!headers.has("idempotency-key")) headers.set("idempotency-key", messageId);
-  return { input: url, init: { method, headers, redirect: "manual", ...(body !== undefined && { body }) } };
+async function callFor(settings: ReplaySettings, message: Message<StoredRequest>, tx: Transaction): Promise<Call> {
+  const { url, init } = fromStoredRequest(message.body);
+  const { headers } = init;
+  const given = await settings.headers();
+  for (const [name, value] of given) headers.set(name, value);
+  const own = headers.get(KEY_HEADER);
+  const retryKey = message.headers["HttpRetryKey"];
+  if (own === null) setKey(headers, retryKey ?? message.messageId, settings);
+  else if (retryKey !== undefined) setKey(headers, own.startsWith("\"") && settings.idempotencyKey === undefined ? `"${retryKey}"` : retryKey, settings);
+  if (settings.request === undefined) return { input: url, init };
+
+  const request = new Request(url, init);
+  // Firefox has no `body` on a request, so `new Request(url, request)` would lose it.
+  if (init.body !== undefined && (request as Partial<Request>).body === undefined) Object.defineProperty(request, "body", { value: init.body });
+  const other: unknown = await settings.request(request, message, tx) ?? request;
+  if (other === request) return { input: url, init: { ...init, headers: new Headers(request.headers) } };
+  if (Object.prototype.toString.call(other) !== "[object Request]") throw new TypeError(`\`request\` must return a Request or nothing, not ${describe(other)}.`);
+  return callInstead(other as Request, [...given, ...[...headers].filter(([name]) => name === KEY_HEADER)]);
+}
+
+/** Reads the body first: it may be a stream, which browsers can't upload to every server, and whose size the time limit needs. */
+async function callInstead(request: Request, defaults: [string, string][]): Promise<Call> {
+  const headers = new Headers(request.headers);
+  for (const [name, value] of defaults) if (!headers.has(name)) headers.set(name, value);
+  const body = await request.arrayBuffer();
+  const { url, method, mode } = request;
+  return { input: url, init: { method, headers, ...fetchSettingsOf(request), ...(mode !== "cors" && mode !== "navigate" && { mode }), ...(body.byteLength > 0 && { body }) } };
 }

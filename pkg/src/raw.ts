@@ -1,4 +1,5 @@
 // The lower side: the one class that the wasm exports, and what crosses the boundary. Times are epoch milliseconds.
+import type { FailureHeaders } from "./attempt-hook.js";
 import type { BrokerErrorCode } from "./types/errors.js";
 import type { BrokerEvents } from "./types/broker.js";
 import type { StandardSchemaV1 } from "./types/definitions.js";
@@ -69,12 +70,18 @@ export interface RawEnqueue extends RawWhen { key?: string; ordered?: boolean; d
 /** `activated`: refused while the queue's activation is off. */
 export interface RawReceive { top?: number; conversation?: string; group?: string; timeout?: number; activated?: boolean }
 /** `after`: milliseconds, of what is put off. */
-export interface RawFailure {
+export interface RawFailure extends RawReport {
   kind: "ordinary" | "unrecoverable" | "later"; after?: number; name: string; message: string; code?: BrokerErrorCode; messageId: string; queue: string;
   stack: string; endpoint: string;
 }
+/** What is stored about earlier attempts; src/history.rs explains the fields. */
+export interface RawHistory { sent: number; refusedSince: number | null; pauses: [destination: string, since: number, until: number][] }
+/** What is stored with a failed attempt; src/history.rs explains the fields. */
+export interface RawReport {
+  sent?: number; refusedSince?: number | undefined; destination?: string; pausedUntil?: number; isFirm?: boolean | undefined; jitter?: number; headers?: FailureHeaders | undefined;
+}
 export interface RawRecoverability { immediateRetries?: number; delayedRetries?: number; timeIncrease?: number; finally?: "error-queue" | "retry-forever" | "rollback" }
-export interface RawRecovered { attempts: number; next: BrokerEvents["message-failed"]["next"]; retryAt: number | null }
+export interface RawRecovered { attempts: number; next: BrokerEvents["message-failed"]["next"]; retryAt: number | null; handle: string }
 export interface RawEnd { error?: { code: number; description: string }; cleanup?: boolean; archive?: boolean }
 
 export interface RawEndpoint extends Omit<ConversationEndpoint, "lifetime" | "dialogTimer" | "createdAt"> {
@@ -104,6 +111,8 @@ export interface Batch {
   bodies: unknown[];
   /** null: all 0. */
   packings: null | number[];
+  /** Of the first batch that activation receives. */
+  history?: RawHistory;
   /** Of the first row. */
   attempts: number; retryAt: number | null; lastError: string | null;
   archivedAt?: number; queue?: string;
@@ -123,10 +132,14 @@ export type RawSendResult =
   | { status: "acknowledged"; upTo: number | undefined; fromBroker: string | undefined; reply?: RawReply }
   | { status: "accepted"; retryAfter: number }
   | { status: "retry"; after?: number | undefined; reason: string }
-  | { status: "refused"; code: number; description: string; ends: boolean; httpStatus?: string; httpBody?: string };
+  | { status: "refused"; code: number; description: string; ends: boolean; headers?: FailureHeaders };
 /** A transport of the application's, for the wasm side. Rejections are `{ message }`. */
 export interface RawTransport {
-  send(envelopes: RawEnvelope[], signal: AbortSignal): Promise<RawSendResult[]>;
+  send(envelopes: RawEnvelope[], history: RawHistory, signal: AbortSignal): Promise<RawReport & { results: RawSendResult[] }>;
+  /** For how many milliseconds nothing is to be handed over. */
+  backOff(): number;
+  /** Whether a call is still within a time limit of its own. */
+  needsMoreTime(): boolean;
   /** Whether it will probably reach nobody now. */
   isSlow(): boolean;
 }
@@ -245,6 +258,12 @@ export interface RawBroker extends RawVerbs {
   unbury(filter: RawFailedFilter, discard: boolean): Promise<number>;
   /** Conversations that handlers have put off, or that could not be transmitted, wait no longer. */
   resume(): Promise<void>;
+  /** The same, and failed messages of these queues wait no longer either. */
+  resumeQueues(queues: readonly string[]): Promise<void>;
+  resumeConversations(handles: readonly string[]): Promise<void>;
+  resumeTransmission(): Promise<void>;
+  /** By the broker's clock. */
+  now(): number;
   /** Gives the number to remove it by. Throws. */
   route(service: string, transport: RawTransport, batch: number): number;
   removeRoute(number: number): void;

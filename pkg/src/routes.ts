@@ -1,11 +1,14 @@
 // Routes: where messages for far services go, as the wasm side calls it, in plain values; and what comes from there.
+import { ATTEMPT } from "./attempt-hook.js";
+import { Attempt } from "./attempt.js";
+import { Backoffs, type Backoff } from "./backoff.js";
 import { takeIncoming } from "./bodies.js";
 import { unpack } from "./blobs.js";
 import { describe, items, options, text, whole } from "./check.js";
 import { isCodecError } from "./codec.js";
 import { openRaw, reasonOf, type Core } from "./core.js";
 import { encodeBody } from "./encode.js";
-import { invalid, reading, shown } from "./errors.js";
+import { invalid, reading, safely, shown } from "./errors.js";
 import type { RawEnvelope, RawReply, RawSendResult, RawTransport } from "./raw.js";
 import type {} from "./types/disposable.js";
 import type { Delivery, MessageEnvelope, Route, SendResult, Transport } from "./types/transmission.js";
@@ -30,6 +33,8 @@ export class Routes {
   readonly #core: Core;
   readonly #deliver: Deliver;
   readonly #listening = new Map<Transport, Listening>();
+  /** By the number of the route. */
+  readonly #backoffs = new Map<number, Backoffs>();
 
   constructor(core: Core, deliver: Deliver) {
     this.#core = core;
@@ -40,12 +45,14 @@ export class Routes {
     const { service, transport, batch } = reading(() => readRoute(given));
     const listens = reading(() => counts(transport));
     const raw = openRaw(this.#core);
+    const backoffs = backoffsOf(this.#core);
     let number: number;
     try {
-      number = raw.route(service, rawTransport(transport, this.#core), batch);
+      number = raw.route(service, rawTransport(transport, this.#core, backoffs), batch);
     } catch (error) {
       throw reasonOf(this.#core, error);
     }
+    this.#backoffs.set(number, backoffs);
     if (listens) this.#listen(transport, { name: service, number });
     let removed: Promise<void> | undefined;
     const remove = (): Promise<void> => removed ??= this.#remove(transport, number);
@@ -63,12 +70,25 @@ export class Routes {
     }
   }
 
+  /** When the routes probe a destination that is down, by the broker's clock. */
+  get probes(): number[] {
+    return [...this.#backoffs.values()].flatMap(({ all }) => [...all.values()].flatMap(({ nextProbe }) => nextProbe ?? []));
+  }
+
+  /** Every destination counts as up again. */
+  resume(): void {
+    for (const backoffs of this.#backoffs.values()) backoffs.resume();
+  }
+
   close(): void {
+    for (const backoffs of this.#backoffs.values()) backoffs.close();
     for (const { controller } of this.#listening.values()) controller.abort();
     this.#listening.clear();
   }
 
   async #remove(transport: Transport, number: number): Promise<void> {
+    this.#backoffs.get(number)?.close();
+    this.#backoffs.delete(number);
     const listening = this.#listening.get(transport);
     if (listening !== undefined) {
       listening.routes = listening.routes.filter((route) => route.number !== number);
@@ -135,24 +155,41 @@ function readRoute(given: Route): Required<Route> {
   return { service, transport, batch };
 }
 
+function backoffsOf(core: Core): Backoffs {
+  // If this fails, the conversations are retried at their own times.
+  const resume = (): void => { safely(() => openRaw(core).resumeTransmission().catch(() => {})); };
+  return new Backoffs({ instanceId: core.raw.instanceId, now: () => safely(() => core.raw.now()) ?? Date.now(), recovered: resume, resumed: resume });
+}
+
 /** A transport of the application's, for the wasm side. Rejections are `{ message }`. */
-function rawTransport(transport: Transport, core: Core): RawTransport {
+function rawTransport(transport: Transport, core: Core, backoffs: Backoffs): RawTransport {
+  const running = new Set<Attempt>();
+  // A route with several destinations goes on, and the transport holds back the requests for the one that is down.
+  const down = (): Backoff | undefined => (backoffs.all.size === 1 ? [...backoffs.all.values()].find(({ isDown }) => isDown) : undefined);
   return {
-    send: async (raws, signal) => {
+    send: async (raws, history, signal) => {
       // Outside of the wasm side.
       await undefined;
+      const attempt = new Attempt(backoffs, raws, history);
+      running.add(attempt);
       try {
         signal.throwIfAborted();
-        return await send(transport, core, raws, signal);
+        const results = await send(transport, core, raws, attempt, signal);
+        return { ...attempt.report(), results };
       } catch (error) {
         throw { message: shown(error).message };
+      } finally {
+        attempt.end();
+        running.delete(attempt);
       }
     },
-    isSlow: () => (globalThis.navigator as { onLine?: boolean } | undefined)?.onLine === false,
+    isSlow: () => (globalThis.navigator as { onLine?: boolean } | undefined)?.onLine === false || down() !== undefined,
+    backOff: () => down()?.probeIn(backoffs.now()) ?? 0,
+    needsMoreTime: () => [...running].some(({ deadline }) => deadline > performance.now()),
   };
 }
 
-async function send(transport: Transport, core: Core, raws: readonly RawEnvelope[], signal: AbortSignal): Promise<RawSendResult[]> {
+async function send(transport: Transport, core: Core, raws: readonly RawEnvelope[], attempt: Attempt, signal: AbortSignal): Promise<RawSendResult[]> {
   const envelopes: MessageEnvelope[] = [];
   let unfit: RawSendResult | undefined;
   for (const raw of raws) {
@@ -165,10 +202,13 @@ async function send(transport: Transport, core: Core, raws: readonly RawEnvelope
       break;
     }
   }
-  const results = envelopes.length === 0 ? [] : await transport.send(envelopes, { signal });
+  const results = envelopes.length === 0 ? [] : await transport.send(envelopes, { signal, ...{ [ATTEMPT]: attempt } });
   if (!Array.isArray(results)) throw new TypeError(`The transport must resolve with an array of results, not ${describe(results)}`);
   const read: RawSendResult[] = [];
-  for (const result of items(results, "results").slice(0, envelopes.length)) read.push(await readResult(core, result, counts(transport)));
+  for (const [index, result] of items(results, "results").slice(0, envelopes.length).entries()) {
+    const retryKey = attempt.results.get((raws[index] as RawEnvelope).messageId)?.headers?.HttpRetryKey;
+    read.push(await readResult(core, result, counts(transport), retryKey));
+  }
   if (unfit !== undefined && read.length === envelopes.length) {
     read.push(unfit);
     if (unfit.status === "refused" && read.length < raws.length) read.push({ status: "retry", after: 0, reason: "It goes with the next call." });
@@ -184,7 +224,7 @@ async function envelope({ body, packing, headers, ...raw }: RawEnvelope): Promis
 }
 
 /** A result as it was given; one that makes no sense is no answer. */
-async function readResult(core: Core, given: unknown, ends: boolean): Promise<RawSendResult> {
+async function readResult(core: Core, given: unknown, ends: boolean, retryKey: string | undefined): Promise<RawSendResult> {
   try {
     if (typeof given !== "object" || given === null) throw new TypeError(`must be an object with a \`status\`, not ${describe(given)}`);
     const result = given as SendResult;
@@ -201,7 +241,9 @@ async function readResult(core: Core, given: unknown, ends: boolean): Promise<Ra
         const { code, description, then, httpStatus, httpBody } = result;
         return {
           status: "refused", code: Number.isFinite(code) ? code : 0, description: String(description ?? "It gave no reason."), ends: then === undefined ? ends : then === "end",
-          ...(httpStatus === undefined ? {} : { httpStatus: String(httpStatus) }), ...(httpBody === undefined ? {} : { httpBody: String(httpBody) }),
+          headers: {
+            ...(httpStatus !== undefined && { HttpStatus: String(httpStatus) }), ...(httpBody !== undefined && { HttpBody: String(httpBody) }), ...(retryKey !== undefined && { HttpRetryKey: retryKey }),
+          },
         };
       }
       default: throw new TypeError(`has a \`status\` that is none: ${describe((given as { status?: unknown }).status)}`);

@@ -88,7 +88,7 @@ export class SyncAttempts {
     const isFull = this.#isAsked;
     this.#isAsked = false;
     const hook = syncHookOf(broker);
-    if (isFull && this.#queues.size > 0) await this.#telling(broker, "transmission", hook?.resume());
+    if (isFull && this.#queues.size > 0) await this.#telling(broker, "transmission", hook?.resume([...this.#queues.keys()]));
     const moved = await Promise.allSettled([
       this.#telling(broker, "transmission", isFull ? broker.transmit().then(({ sent }) => sent) : broker.poll()),
       ...[...this.#queues].map(([queue, handler]) => this.#telling(broker, "recovery", broker.drain(queue, handler).then(({ handled }) => handled))),

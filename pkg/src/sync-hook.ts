@@ -2,8 +2,8 @@
 
 /** What the entry for service workers wants of a broker. */
 export interface SyncHook {
-  /** What handlers have put off, or what could not be transmitted, waits no longer. */
-  resume(): Promise<void>;
+  /** What handlers have put off, or what could not be transmitted, waits no longer. Nor do failed messages of `queues`. */
+  resume(queues?: readonly string[]): Promise<void>;
   /** Whether something waits that a route of this context could hand over, now or after a failure. */
   isTransmittable(): Promise<boolean>;
   /** Every open broker of the origin hears of it, by `critical-error`. */

@@ -1,3 +1,4 @@
+import { ATTEMPT, type AttemptHook } from "./attempt-hook.js";
 import { refuseClone } from "./conversation.js";
 import { DelayedCalls } from "./delayed.js";
 import type { Transaction, Views } from "./types/broker.js";
@@ -13,9 +14,11 @@ export class TransactionFacade implements Transaction {
   readonly #verbs: VerbCalls;
   readonly #views: ViewCalls;
   readonly #conversations: ViewCalls;
+  readonly #attempt: () => AttemptHook | undefined;
 
   /** `conversations`: the views of the conversations that are looked up here, which outlive the transaction. */
-  constructor(signal: AbortSignal, verbs: VerbCalls, views: ViewCalls, conversations: ViewCalls) {
+  constructor(signal: AbortSignal, verbs: VerbCalls, views: ViewCalls, conversations: ViewCalls, attempt: () => AttemptHook | undefined) {
+    this.#attempt = attempt;
     this.signal = signal;
     this.#verbs = verbs;
     this.#views = views;
@@ -49,6 +52,9 @@ export class TransactionFacade implements Transaction {
   failed(filter?: Parameters<Views["failed"]>[0]): ReturnType<Views["failed"]> { return this.#views.failed(filter); }
   get delayed(): DelayedMessages { return new DelayedCalls(this.#views, this.#verbs); }
   archive(filter?: Parameters<Views["archive"]>[0]): ReturnType<Views["archive"]> { return this.#views.archive(filter); }
+
+  /** For `replay`. */
+  get [ATTEMPT](): AttemptHook | undefined { return this.#attempt(); }
 
   get [Symbol.toStringTag](): string { return "Transaction"; }
 }

@@ -1,10 +1,11 @@
 import { unlisten } from "./abort.js";
+import type { Attempt } from "./attempt.js";
 import { abortSignal, describe, options } from "./check.js";
 import { allDecoded } from "./codec-receive.js";
 import { openRaw, reasonOf, rethrowOf, type Core } from "./core.js";
 import { BrokerError, fromRaw, invalid, isBrokerError, reading } from "./errors.js";
 import { Line } from "./line.js";
-import type { RawFailure, RawRecoverability, RawRecovered, RawTransaction, RawVerbs } from "./raw.js";
+import type { RawFailure, RawHistory, RawRecoverability, RawRecovered, RawTransaction, RawVerbs } from "./raw.js";
 import { release } from "./release.js";
 import { TransactionFacade } from "./transaction-facade.js";
 import type { Transaction } from "./types/broker.js";
@@ -16,6 +17,9 @@ export class UnitOfWork {
   readonly facade: TransactionFacade;
   /** Rejects when the work is stopped from outside: an abort, `close`, a lost lock. */
   readonly stopped: Promise<never>;
+  /** In an activation: what is stored about earlier attempts at its messages, and the present one. */
+  history: RawHistory | undefined;
+  attempt: Attempt | undefined;
   readonly #core: Core;
   readonly #raw: RawTransaction;
   readonly #line = new Line();
@@ -57,7 +61,7 @@ export class UnitOfWork {
       this.#openRaw();
       return openRaw(core);
     });
-    this.facade = new TransactionFacade(this.#controller.signal, verbs, ownViews, views);
+    this.facade = new TransactionFacade(this.#controller.signal, verbs, ownViews, views, () => this.attempt);
   }
 
   /** For the package's own readers. */

@@ -101,6 +101,17 @@ inPage("an event fails while anything is left that could go, and the next one tr
   h.equal([await page.count("mail"), (await page.stats()).failed], [0, 0]);
 });
 
+inPage("an event runs a handler that is in its error back-off, in its own queues only", async (h, pb, t) => {
+  const page = await h.openShop();
+  await page.define({ queues: { mail: {}, other: {} } });
+  for (const queue of ["mail", "other"]) {
+    await page.enqueue(queue, 1);
+    await page.drain(queue, () => { throw new Error("broken"); }, { recoverability: { immediateRetries: 0, timeIncrease: 3_600_000 } });
+  }
+  t.handle(() => pb.openBroker(page.name), { queues: { mail() {} } });
+  h.equal([await t.sync(), await page.count("mail"), (await page.select("other").first()).retryAt !== null], ["sent", 0, true]);
+});
+
 inPage("what can't go does not fail it: what has no route here, what was accepted, what a queue holds that is off or paused", async (h, pb, t) => {
   const page = await h.openShop();
   await page.define({ queues: { off: {}, paused: { activation: "off" } } });

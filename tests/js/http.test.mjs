@@ -36,9 +36,9 @@ inPage("options are checked by name, and the errors are those of the main entry"
   await refused({ url: "/x", protocol: "grpc" }, "protocol", /"plain" or "envelope"/);
   await refused({ url: "/x", onRefused: "drop" }, "onRefused");
   for (const timeout of [0, -1, NaN, "5"]) await refused({ url: "/x", timeout }, "timeout");
-  for (const option of ["request", "reply", "fetch"]) await refused({ url: "/x", [option]: {} }, option, /must be a function/);
+  for (const option of ["request", "reply", "fetch", "onResponse"]) await refused({ url: "/x", [option]: {} }, option, /must be a function/);
   for (const headers of [5, { "no name": "x" }, { name: "żółć" }, [["one"]]]) await refused({ url: "/x", headers }, "headers");
-  for (const option of [{ request: () => null }, { reply: async () => {} }, { onRefused: "error-queue" }]) await refused({ url: "/x", protocol: "envelope", ...option }, Object.keys(option)[0], /leave it out/);
+  for (const option of [{ request: () => null }, { reply: async () => {} }, { onRefused: "error-queue" }, { onResponse() {} }, { idempotencyKey: false }]) await refused({ url: "/x", protocol: "envelope", ...option }, Object.keys(option)[0], /leave it out/);
   await refused({ get url() { throw new Error("hostile"); } }, undefined, /hostile/);
   for (const url of ["/x", new URL("http://127.0.0.1/"), "https://example.org/?q=1"]) h.equal(typeof httpTransport({ url, timeout: Infinity, headers: [["a", "b"]] }).send, "function");
   h.equal([httpTransport({ url: "/x" }).listen, typeof httpTransport({ url: "/x", protocol: "envelope", onRefused: "end" }).listen], [undefined, "function"], "a plain endpoint says nothing by itself");
@@ -55,7 +55,7 @@ inPageAndWorkers("a message is one POST: JSON, its Idempotency-Key, its type, it
   const sent = (key) => seen.find(({ headers }) => headers["idempotency-key"] === key);
   const first = sent(`${talk.conversationId}/i/0`);
   h.equal([first.method, first.headers["content-type"], JSON.parse(t.text(first.body))], ["POST", "application/json", body]);
-  h.equal([first.headers["x-message-type"], first.headers["x-conversation-id"], first.headers.trace, first.headers["x-percent"], first.headers.empty, first.headers.authorization], ["Order", talk.conversationId, "t1", "100%", "", "Bearer x"]);
+  h.equal([first.headers["x-message-type"], first.headers["x-conversation-id"], first.headers.trace, first.headers["x-percent"], first.headers.empty, first.headers.authorization], ["Order", talk.conversationId, "t1", "100%25", "", "Bearer x"]);
   const empty = sent(`${talk.conversationId}/i/1`);
   h.equal([empty.method, empty.body, empty.headers["content-type"], empty.headers["content-length"], empty.headers["x-message-type"]], ["POST", "", undefined, "0", "Cancel"]);
   h.equal(t.text(sent(`${talk.conversationId}/i/2`).body), '"text"');
@@ -94,7 +94,7 @@ inPage("what JSON does not carry unchanged, and what is no header, is refused an
   }
   const twice = { n: 1 };
   h.equal((await t.send({ url }, talk.message([twice, twice])))[0].status, "acknowledged", "what stands in two places is the same in JSON");
-  for (const name of ["", "two words", "naïve", "a:b", "a\nb"]) {
+  for (const name of ["", "two words", "naïve", "a:b", "a\nb", "Date", "cookie", "Sec-Own", "FINE"]) {
     const [refused] = await t.send({ url, onRefused: "end" }, talk.message(1, { headers: { fine: "1", [name]: "x" } }));
     h.equal([refused.status, refused.then ?? "error-queue"], ["refused", "error-queue"], name);
     h.ok(refused.description.includes(JSON.stringify(name)), refused.description);
@@ -103,13 +103,13 @@ inPage("what JSON does not carry unchanged, and what is no header, is refused an
   h.equal((await t.seen(mark)).length, Object.keys(bodies).length + 1, "nothing of it was sent");
 });
 
-inPage("values of headers outside of printable ASCII are percent-encoded, so that decodeURIComponent gives them back", async (h, pb, t) => {
+inPage("\"%\" and what is not printable ASCII is percent-encoded in headers, so that decodeURIComponent gives them back", async (h, pb, t) => {
   const { url, mark } = t.at("/answer");
-  const values = { a: "żółć 🎉 100% \"quoted\"", b: "two\r\nlines: x", c: " edges  ", d: "\u0000\u007f", e: "plain ~ !", f: "a%20b", g: "   " };
+  const values = { a: "żółć 🎉 100% \"quoted\"", b: "two\r\nlines: x", c: " edges  ", d: "\u0000\u007f", e: "plain ~ !", f: "a%2Fb", g: "   ", h: "50% off" };
   h.equal((await t.send({ url }, t.conversation().message(1, { headers: values })))[0].status, "acknowledged");
   const [{ headers }] = await t.seen(mark);
-  for (const key of ["a", "b", "c", "d", "g"]) h.equal(decodeURIComponent(headers[key]), values[key], key);
-  h.equal([headers.e, headers.f, headers.lines], [values.e, values.f, undefined], "printable ASCII goes as it is");
+  for (const key of Object.keys(values)) h.equal(decodeURIComponent(headers[key]), values[key], key);
+  h.equal([headers.e, headers.lines], [values.e, undefined], "other printable ASCII goes as it is");
 });
 
 inPage("nobody's headers take the place of ours", async (h, pb, t) => {
@@ -128,7 +128,7 @@ inPage("the answer table: what each status means", async (h, pb, t) => {
     const given = await t.send({ url, ...options }, talk.message(1), talk.message(2));
     return [...given, (await t.seen(mark)).length];
   };
-  for (const status of [200, 201, 202, 204, 205, 206, 299, 409, 412]) h.equal(await results(status), [{ status: "acknowledged" }, { status: "acknowledged" }, 2], `${status}`);
+  for (const status of [200, 201, 202, 204, 205, 206, 299]) h.equal(await results(status), [{ status: "acknowledged" }, { status: "acknowledged" }, 2], `${status}`);
   for (const status of [401, 403, 408, 425, 429, 500, 501, 502, 503, 504, 599]) {
     const [first, second, requests] = await results(status, { text: "As It Is" });
     h.equal([first.status, first.after, second.status], ["retry", undefined, "retry"], `${status}`);
@@ -136,7 +136,7 @@ inPage("the answer table: what each status means", async (h, pb, t) => {
     h.ok(requests === 1 || status === 408, `${status}: ${requests} requests`);
     h.ok(first.reason.includes(`${status} (As It Is)`) && second.reason.length > 10, `${status}: ${first.reason} ${second.reason}`);
   }
-  for (const status of [400, 402, 404, 405, 410, 411, 413, 415, 418, 422, 426, 428, 431, 451, 499]) {
+  for (const status of [400, 402, 404, 405, 409, 410, 411, 412, 413, 415, 418, 422, 426, 428, 431, 451, 499]) {
     const refusal = { status: "refused", code: status, description: `The server answered ${status} (No): no such dish`, httpStatus: status, httpBody: "no such dish" };
     h.equal(await results(status, { text: "No", body: "no such dish" }), [{ ...refusal, then: "error-queue" }, { ...refusal, then: "error-queue" }, 2], `${status}`);
     const [first, second, requests] = await results(status, { text: "No", body: "no such dish" }, { onRefused: "end" });
@@ -181,18 +181,6 @@ inPage("no answer means another attempt: a connection that is cut, a server that
   h.ok('{"messageType":'.startsWith(refused.httpBody), refused.httpBody);
 });
 
-inPage("redirects are not followed: the page that one leads to would say 200", async (h, pb, t) => {
-  for (const status of [301, 302, 303, 307, 308]) {
-    const { url, mark } = t.at("/loop", { status });
-    const [result] = await t.send({ url }, t.conversation().message(1));
-    h.equal([result.status, (await t.seen(mark)).length], ["retry", 1], `${status}`);
-    h.match(result.reason, /redirect/);
-  }
-  const { url } = t.at("/loop", {});
-  const [result] = await t.send({ url, request: () => ({ redirect: "follow" }) }, t.conversation().message(1));
-  h.equal(result.status, "retry", "a loop, for who wants to follow them");
-});
-
 inPage("an answer in JSON with a messageType is a message on the conversation; no other is", async (h, pb, t) => {
   const json = { "Content-Type": "application/json; charset=utf-8" };
   const replyTo = async (body, headers = json, more = {}) => {
@@ -205,7 +193,6 @@ inPage("an answer in JSON with a messageType is a message on the conversation; n
   h.equal(await replyTo({ messageType: "Confirmed", body: null }), { messageType: "Confirmed", body: null });
   for (const none of ["", "{", "<!doctype html><title>Welcome</title>", "[]", "null", "5", "{}", { messageType: 5 }, { messageType: null }, { body: 1 }, [{ messageType: "Confirmed" }], '{"__proto__":{"messageType":"Confirmed"}}']) h.equal(await replyTo(none), undefined, JSON.stringify(none));
   for (const type of ["text/html", "text/plain", "application/jsonx", ""]) h.equal(await replyTo({ messageType: "Confirmed" }, type === "" ? {} : { "Content-Type": type }), undefined, type);
-  h.equal(await replyTo({ messageType: "Confirmed" }, json, { status: 409 }), undefined, "409 says that it was there, not what was answered");
   h.equal(await replyTo(`{"messageType":"Big","body":"${"x".repeat(1_000)}"}`, json, { size: 5 * 1024 * 1024 }), undefined, "more than 4 MiB");
 });
 

@@ -58,13 +58,25 @@ inPage("toStoredRequest keeps address, method, headers and body: text as text, b
   h.equal((await t.toStoredRequest(new Request(url, { headers: { "Upgrade-Insecure-Requests": "1", "X-Mine": "1" } }))).headers, { "x-mine": "1" }, "what the browser sends by itself");
 });
 
+inPage("toStoredRequest keeps credentials, redirect, referrerPolicy and cache, and replay passes them to fetch", async (h, pb, t) => {
+  const settings = { credentials: "omit", redirect: "manual", referrerPolicy: "no-referrer", cache: "no-store" };
+  const stored = await t.toStoredRequest(new Request("http://127.0.0.1/", settings));
+  h.equal(stored, { url: "http://127.0.0.1/", method: "GET", headers: {}, ...settings });
+  const broker = await t.open();
+  await broker.enqueueMany("requests", [stored, { url: stored.url, method: "GET", headers: {} }]);
+  const passed = [];
+  const fetch = async (_, { method, headers, signal, ...rest }) => { passed.push(rest); return new Response(); };
+  await broker.drain("requests", t.replay({ fetch }));
+  h.equal(passed, [settings, {}]);
+});
+
 inPage("what is no request that could be sent later is refused, by name", async (h, pb, t) => {
   for (const request of [undefined, null, "http://127.0.0.1/", { url: "http://127.0.0.1/", method: "GET", headers: new Headers() }]) await h.rejects(t.toStoredRequest(request), { code: "InvalidArgument", details: { argument: "request" } });
   const used = new Request("/x", { method: "POST", body: "once" });
   await used.text();
   h.match((await h.rejects(t.toStoredRequest(used), { code: "InvalidArgument" })).message, /clone/);
   await h.rejects(t.toStoredRequest(new Request("data:text/plain,x")), { code: "InvalidArgument" });
-  for (const options of [{ timeout: 0 }, { fetch: 5 }, { headers: 5 }, { retries: 1 }]) await h.rejects((async () => t.replay(options))(), { code: "InvalidArgument", details: { argument: Object.keys(options)[0] } });
+  for (const options of [{ timeout: 0 }, { fetch: 5 }, { request: 5 }, { onResponse: "done" }, { headers: 5 }, { retries: 1 }]) await h.rejects((async () => t.replay(options))(), { code: "InvalidArgument", details: { argument: Object.keys(options)[0] } });
 });
 
 inPage("a stored request arrives as it was, with the message's id as its key, in the order of the queue", async (h, pb, t) => {
@@ -95,8 +107,8 @@ inPage("answers mean what they mean for messages: done, later, or the error queu
     await broker.enqueue("requests", await t.post(t.at(path, parameters).url, "x"), { key: crypto.randomUUID() });
     return broker.drain("requests", t.replay());
   };
-  for (const status of [200, 201, 204, 409, 412]) h.equal(await one({ status }), { handled: 1, failed: 0, remaining: 0 }, `${status}`);
-  const refusals = [400, 404, 405, 410, 422];
+  for (const status of [200, 201, 204]) h.equal(await one({ status }), { handled: 1, failed: 0, remaining: 0 }, `${status}`);
+  const refusals = [400, 404, 405, 409, 410, 412, 422];
   for (const status of refusals) h.equal(await one({ status, text: "No", body: "no such dish" }), { handled: 0, failed: 1, remaining: 0 }, `${status}`);
   const failed = await broker.failed().toArray();
   h.equal(failed.map(({ exceptionType, exceptionMessage, attempts }) => [exceptionType, exceptionMessage, attempts]), refusals.map((status) => ["UnrecoverableError", `The server answered ${status} (No): no such dish`, 1]));
@@ -141,7 +153,7 @@ inPage("a request that has to wait holds up its own lane alone, and stays the fi
   let isDown = true;
   const fetch = async (url, { headers }) => {
     log.push(new URL(url).pathname);
-    return new Response(null, { status: isDown && url.includes("/a/") ? 503 : 200, headers: { "Retry-After": "30" } });
+    return new Response(null, { status: isDown && url.includes("/a/") ? 500 : 200, headers: { "Retry-After": "30" } });
   };
   for (const path of ["/a/1", "/a/2", "/b/1", "/b/2"]) await broker.enqueue("requests", await t.post(path, "x"), { key: path[1] });
   h.equal(await broker.drain("requests", t.replay({ fetch })), { handled: 2, failed: 1, remaining: 2 });

@@ -8,7 +8,8 @@ const broker = await openBroker("feedback", { definitions: { queues: { outbox: {
 // Store each submission in IndexedDB, online or not.
 form.addEventListener("submit", async (event) => {
   event.preventDefault();
-  const request = new Request(form.action, { method: "POST", body: new FormData(form) });
+  const body = new URLSearchParams([...new FormData(form)] as string[][]); // with files: the FormData itself
+  const request = new Request(form.action, { method: "POST", body });
   await broker.enqueue("outbox", await toStoredRequest(request));
   form.reset();
 });

@@ -1,13 +1,31 @@
+import type { Transaction } from "./broker.js";
+import type { Message } from "./messages.js";
 import type { MessageEnvelope } from "./transmission.js";
+
+/** What a response means: remove the message, send it again later, or move it to the error queue. */
+export type Verdict = "done" | "retry" | "fail";
 
 /** What `httpTransport` and `replay` have in common. */
 export interface HttpOptions {
   /** Headers of every request, a token say; or a function that gives them, asked before each request. What it throws means: not now. */
   headers?: HeadersInit | (() => HeadersInit | Promise<HeadersInit>);
-  /** Milliseconds for one request and its answer. Default 30 000; Infinity: no limit but the broker's own of 120 s for a call. */
+  /** Milliseconds for one request and its answer. Default: 30 000, and 1 000 more for each 10 kB of the body. Infinity: no limit, except 120 s for a call of a route. */
   timeout?: number;
   /** In place of the global `fetch`. */
   fetch?: typeof fetch;
+  /** false: no `Idempotency-Key` header is added. A function maps the default key to the header's value. Not for the envelope protocol. */
+  idempotencyKey?: false | ((key: string) => string);
+}
+
+/** Options of `replay`. */
+export interface ReplayOptions extends HttpOptions {
+  /** Called before each attempt. May return another request to send, which gets the `Idempotency-Key` and the `headers` that it lacks. If it throws, the message is retried. */
+  request?(request: Request, message: Message<StoredRequest>, tx: Transaction): Request | void | Promise<Request | void>;
+  /**
+   * Called with every response, whose body is unread. Returns a verdict, or nothing to leave it to the answer table. Its calls on `tx` commit only if the request is done.
+   * If it throws, the message is retried.
+   */
+  onResponse?(response: Response, message: Message<StoredRequest>, tx: Transaction): Verdict | void | Promise<Verdict | void>;
 }
 
 /** Options of `httpTransport`. */
@@ -35,8 +53,10 @@ export interface HttpTransportOptions extends HttpOptions {
     /** Any structured-clone value. */
     body?: unknown;
   } | void>;
+  /** Plain only. Called with every response, whose body is unread. Returns a verdict, or nothing to leave it to the answer table. If it throws, the message is retried. */
+  onResponse?(response: Response, envelope: MessageEnvelope): Verdict | void | Promise<Verdict | void>;
   /**
-   * What another 4xx means. "error-queue", the default of "plain": the message moves there, and the conversation goes on. "end", and always so with "envelope": an Error message on
+   * What a refusal means. "error-queue", the default of "plain": the message moves there, and the conversation goes on. "end", and always so with "envelope": an Error message on
    * the conversation, whose code is the status.
    */
   onRefused?: "error-queue" | "end";
@@ -52,4 +72,12 @@ export interface StoredRequest {
   headers: Record<string, string>;
   /** Text as a string; other bytes as an ArrayBuffer, or as a Blob from 1 MiB on. Absent when there is none. */
   body?: Blob | ArrayBuffer | string;
+  /** As in `fetch`. Absent for the default, "same-origin". */
+  credentials?: RequestCredentials;
+  /** As in `fetch`. Absent for the default, "follow". */
+  redirect?: RequestRedirect;
+  /** As in `fetch`. Absent for the default, the policy of the page. */
+  referrerPolicy?: ReferrerPolicy;
+  /** As in `fetch`. Absent for "default". */
+  cache?: RequestCache;
 }
