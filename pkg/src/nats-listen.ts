@@ -1,7 +1,9 @@
 // What arrives: claimed, delivered, acknowledged to its sender, and only then to the server.
+// When the stream is full, the last two steps change places: removing the message makes room for its acknowledgement.
 import type { JsMsg } from "@nats-io/jetstream";
 import { isId, token, type Names } from "./nats-names.js";
-import { wordsFor, type Server } from "./nats-server.js";
+import type { Outbox, Publication } from "./nats-outbox.js";
+import { isFull, isOutOfStorage, wordsFor, type Server } from "./nats-server.js";
 import type { Acknowledgement, Delivery, MessageEnvelope, Transport } from "./types/transmission.js";
 
 type Deliver = Parameters<NonNullable<Transport["listen"]>>[0];
@@ -18,13 +20,15 @@ interface Letter { readonly message: JsMsg; readonly envelope: unknown; readonly
 
 export class Desk {
   readonly #server: Server;
+  readonly #outbox: Outbox;
   readonly #names: Names;
   readonly #deliver: Deliver;
   readonly #broker: string;
   readonly #report: (error: Error) => void;
 
-  constructor(server: Server, deliver: Deliver, broker: string, report: (error: Error) => void) {
+  constructor(server: Server, outbox: Outbox, deliver: Deliver, broker: string, report: (error: Error) => void) {
     this.#server = server;
+    this.#outbox = outbox;
     this.#names = server.names;
     this.#deliver = deliver;
     this.#broker = broker;
@@ -57,13 +61,61 @@ export class Desk {
     // Nobody gets in by one service's door to reach another.
     if (token(envelope.toService) !== tail.at(-2) || tail.length > 3) return this.#refuse(message, `it is addressed to the service ${JSON.stringify(envelope.toService)}`);
     if (wasPassedOn || envelope.fromBroker !== from) return letter;
-    const winner = await this.#winner(message, envelope);
+    let winner: string | undefined;
+    try {
+      winner = await this.#winner(message, envelope);
+    } catch (error) {
+      if (!isOutOfStorage(error)) throw error;
+      // The claim needs the room that the message takes. Afterwards the message goes to the owner's queue, even if this broker is the owner.
+      await this.#makeRoom([message], this.#forwarding(message, envelope));
+      return undefined;
+    }
     if (winner === this.#broker) return letter;
     if (winner === undefined) return undefined;
     if (!isId(winner)) return this.#refuse(message, "its conversation was claimed for what is no broker");
-    await this.#server.publish(this.#names.passedOn(winner, token(envelope.toService), from), message.string(), `${idOf(envelope)}.${winner}`);
+    await this.#publishFor([message], this.#forwarding(message, envelope, winner));
     quietly(() => message.ack());
     return undefined;
+  }
+
+  /** Forwards a first message to the owner of its conversation. Without `owner`, it claims the conversation first. */
+  #forwarding(message: JsMsg, envelope: MessageEnvelope, owner?: string): Publication {
+    const payload = message.string();
+    const subjectFor = (broker: string): string => this.#names.passedOn(broker, token(envelope.toService), envelope.fromBroker);
+    const publish = async (): Promise<void> => {
+      const winner = owner ?? await this.#server.claim(envelope.conversationId, this.#broker);
+      if (!isId(winner)) return this.#refuse(message, "its conversation was claimed for what is no broker");
+      await this.#server.publish(subjectFor(winner), payload, `${idOf(envelope)}.${winner}`);
+    };
+    const subject = subjectFor(owner ?? this.#broker);
+    return { key: `${subject} ${idOf(envelope)}`, sequence: 0, subject, size: payload.length, publish };
+  }
+
+  /** An acknowledgement or an Error reply for the broker `to`. */
+  #answer(to: string, answer: Acknowledgement | MessageEnvelope): Publication {
+    const subject = this.#names.to(to, this.#broker);
+    const payload = JSON.stringify(answer);
+    const publish = (): Promise<boolean> => this.#server.publish(subject, payload, answer.kind === "message" ? idOf(answer) : undefined);
+    const key = `${subject} ${answer.kind} ${answer.conversationId} ${answer.fromInitiator}`;
+    return { key, sequence: answer.sequence, subject, size: payload.length, publish };
+  }
+
+  /** Publishes what these messages call for. When it resolves, they may leave the stream, or have left it. When it rejects, they must stay. */
+  async #publishFor(messages: readonly JsMsg[], publication: Publication): Promise<void> {
+    try {
+      await publication.publish();
+      this.#outbox.forget(publication);
+    } catch (error) {
+      if (!isFull(error)) throw error;
+      await this.#makeRoom(messages, publication);
+    }
+  }
+
+  /** Removes the messages before the publication is stored. That loses nothing, because their sender keeps them until they are acknowledged. */
+  async #makeRoom(messages: readonly JsMsg[], publication: Publication): Promise<void> {
+    // The publication is due whether or not the server confirms. A message that it did not remove is delivered again.
+    await Promise.allSettled(messages.map((message) => this.#server.remove(message)));
+    await this.#outbox.add(publication);
   }
 
   /** The broker that has the conversation; undefined: not known yet. */
@@ -107,10 +159,10 @@ export class Desk {
     await Promise.all([...sent, ...[...answers.values()].map((answer) => this.#acknowledge(answer))]);
   }
 
-  /** The message stays at the server until the acknowledgement is there: delivered once more it gives the same one. */
+  /** Unless the stream is full, the message stays at the server until the acknowledgement is there: delivered once more it gives the same one. */
   async #acknowledge({ acknowledgement, messages }: { acknowledgement: Acknowledgement; messages: readonly JsMsg[] }): Promise<void> {
     try {
-      await this.#server.publish(this.#names.to(acknowledgement.toBroker, this.#broker), JSON.stringify(acknowledgement));
+      await this.#publishFor(messages, this.#answer(acknowledgement.toBroker, acknowledgement));
     } catch (error) {
       for (const message of messages) this.#later(message);
       this.#report(asError(error, "An acknowledgement could not be sent, which is tried again"));
@@ -121,7 +173,7 @@ export class Desk {
 
   async #sendBack(message: JsMsg, from: string, reply: MessageEnvelope | undefined): Promise<void> {
     try {
-      if (reply !== undefined) await this.#server.publish(this.#names.to(from, this.#broker), JSON.stringify(reply), idOf(reply));
+      if (reply !== undefined) await this.#publishFor([message], this.#answer(from, reply));
     } catch (error) {
       this.#later(message, error);
       return;

@@ -1,5 +1,5 @@
 // The server's side: streams and consumers that are made when they are absent, publishing, claims.
-import { jetstream, jetstreamManager, type ConsumerConfig, type ConsumerMessages, type JetStreamClient, type JetStreamManager, type StreamConfig } from "@nats-io/jetstream";
+import { jetstream, jetstreamManager, type ConsumerConfig, type ConsumerMessages, type JetStreamClient, type JetStreamManager, type JsMsg, type StreamConfig } from "@nats-io/jetstream";
 import type { NatsConnection } from "@nats-io/nats-core";
 import type { Names, Queue } from "./nats-names.js";
 
@@ -23,6 +23,9 @@ const CONSUMER_EXISTS = [10013, 10105, 10148];
 const NO_MESSAGE = 10037;
 const STREAM_NOT_FOUND = 10059;
 const STREAM_EXISTS = 10058;
+const STORE_FAILED = 10077;
+/** The storage limit of the account, and that of the server. */
+const OUT_OF_STORAGE = [10002, 10023];
 const WRONG_LAST_SEQUENCE = 10071;
 
 interface Client { readonly connection: NatsConnection; readonly js: JetStreamClient; readonly manager: JetStreamManager }
@@ -35,6 +38,17 @@ function numberOf(error: unknown): number | undefined {
 /** No stream takes the subject, or JetStream is off: by name, since there may be two copies of the client. */
 function nobodyAnswered(error: unknown): boolean {
   return (error as Error | undefined)?.name === "JetStreamNotEnabled";
+}
+
+/** Whether the account or the server has reached its storage limit, which all streams share. */
+export function isOutOfStorage(error: unknown): boolean {
+  return OUT_OF_STORAGE.includes(numberOf(error) ?? 0);
+}
+
+/** Whether a publication failed on a limit that removing messages from the stream can lift. */
+export function isFull(error: unknown): boolean {
+  // The limits of a stream share their number with disk errors, so only the text tells them apart.
+  return isOutOfStorage(error) || (numberOf(error) === STORE_FAILED && /maximum (messages|bytes)/.test((error as Error).message));
 }
 
 export const CLOSED = "the NATS connection is closed: give the route a transport with a new one, and connect with `maxReconnectAttempts: -1`";
@@ -112,6 +126,11 @@ export class Server {
       await this.#makeStreams();
       return (await this.#answer(js.publish(subject, payload, options))).duplicate;
     }
+  }
+
+  /** Removes a message from the stream, and resolves when the server has confirmed it. */
+  async remove(message: JsMsg): Promise<void> {
+    await this.#answer(message.ackAck());
   }
 
   /** Claims a conversation for a broker, and gives the one who has it: the first who claimed it. */

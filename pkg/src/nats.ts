@@ -9,6 +9,7 @@ import { checked } from "./checked.js";
 import { invalid, type BrokerError } from "./errors.js";
 import { asError, Desk, idOf } from "./nats-listen.js";
 import { isId, Names, type Queue } from "./nats-names.js";
+import { Outbox } from "./nats-outbox.js";
 import { readOn } from "./nats-reader.js";
 import { CLOSED, Server, wordsFor } from "./nats-server.js";
 import type { MessageEnvelope, SendResult, Transport } from "./types/transmission.js";
@@ -57,15 +58,17 @@ export function natsTransport(options: NatsOptions): Transport {
       queueMicrotask(() => { throw thrown; });
     }
   };
+  // It outlives a call of `listen`, which the broker repeats whenever its services change.
+  const outbox = new Outbox((error) => report(asError(error, "Acknowledgements or other answers are waiting for room in the stream")));
   return {
     send: (envelopes, { signal }) => until(signal, Promise.all(envelopes.map((envelope) => sendOne(server, envelope)))),
     /** Rejects when the connection is closed: nobody listens any more then. */
     async listen(deliver, { services, instanceId, signal, offerAgain }) {
-      const desk = new Desk(server, deliver, instanceId, report);
+      const desk = new Desk(server, outbox, deliver, instanceId, report);
       const queues = [server.names.brokerQueue(instanceId), ...services.map((service) => server.names.serviceQueue(service))];
       // What was handed over before the connection broke may not have arrived. Without a connection there is nothing to watch: those who read say so.
       void server.watch(signal, offerAgain).catch(() => {});
-      await Promise.all(queues.map((queue) => read(server, queue, desk, signal, report)));
+      await outbox.retryDuring(Promise.all(queues.map((queue) => read(server, queue, desk, signal, report))));
     },
   };
 }

@@ -1,5 +1,5 @@
 // nats-server with JetStream and websocket on this machine alone, and its client as one module for pages. The server is the system's own: `make` installs it.
-import { execFile, spawn } from "node:child_process";
+import { execFile, execFileSync, spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -11,6 +11,16 @@ import { ROOT } from "./paths.mjs";
 const DEBIANS = "/usr/sbin/nats-server";
 export const PROGRAM = process.env.NATS_SERVER ?? (existsSync(DEBIANS) ? DEBIANS : "nats-server");
 const START_LIMIT = 30_000;
+
+/**
+ * A value for a test's `skip` option: the reason if the server is older than `version`, or false. NATS_SERVER selects another server.
+ * @param {string} version
+ * @returns {string | false}
+ */
+export function olderThan(version) {
+  const [installed] = /\d+\.\d+\.\d+/.exec(execFileSync(PROGRAM, ["-v"], { encoding: "utf8" }));
+  return installed.localeCompare(version, "en", { numeric: true }) < 0 && `needs nats-server ${version}, not ${installed}`;
+}
 
 /** What browsers say of connections that break or can't be made. Chromium does not like how nats-server 2.9 closes a websocket, either. */
 export const WEBSOCKET_ERRORS = [/WebSocket connection to/, /connection to (the server at )?ws:/, /^request: http:\/\/127\.0\.0\.1:\d+\/: NS_ERROR_(CONNECTION_REFUSED|NET_RESET|NET_INTERRUPT)$/];
