@@ -3,7 +3,7 @@
 import type { JsMsg } from "@nats-io/jetstream";
 import { isId, token, type Names } from "./nats-names.js";
 import type { Outbox, Publication } from "./nats-outbox.js";
-import { isFull, isOutOfStorage, wordsFor, type Server } from "./nats-server.js";
+import { isFull, isOutOfStorage, isTooLarge, wordsFor, type Server } from "./nats-server.js";
 import type { Acknowledgement, Delivery, MessageEnvelope, Transport } from "./types/transmission.js";
 
 type Deliver = Parameters<NonNullable<Transport["listen"]>>[0];
@@ -85,7 +85,7 @@ export class Desk {
     const publish = async (): Promise<void> => {
       const winner = owner ?? await this.#server.claim(envelope.conversationId, this.#broker);
       if (!isId(winner)) return this.#refuse(message, "its conversation was claimed for what is no broker");
-      await this.#server.publish(subjectFor(winner), payload, `${idOf(envelope)}.${winner}`);
+      await this.#publish(subjectFor(winner), payload, `${idOf(envelope)}.${winner}`);
     };
     const subject = subjectFor(owner ?? this.#broker);
     return { key: `${subject} ${idOf(envelope)}`, sequence: 0, subject, size: payload.length, publish };
@@ -95,9 +95,21 @@ export class Desk {
   #answer(to: string, answer: Acknowledgement | MessageEnvelope): Publication {
     const subject = this.#names.to(to, this.#broker);
     const payload = JSON.stringify(answer);
-    const publish = (): Promise<boolean> => this.#server.publish(subject, payload, answer.kind === "message" ? idOf(answer) : undefined);
+    const publish = (): Promise<void> => this.#publish(subject, payload, answer.kind === "message" ? idOf(answer) : undefined);
     const key = `${subject} ${answer.kind} ${answer.conversationId} ${answer.fromInitiator}`;
     return { key, sequence: answer.sequence, subject, size: payload.length, publish };
+  }
+
+  /** Publishes a payload, or drops and reports it if it can never fit the stream's max_msg_size. */
+  async #publish(subject: string, payload: string, id: string | undefined): Promise<void> {
+    try {
+      await this.#server.publish(subject, payload, id);
+    } catch (error) {
+      if (!isTooLarge(error)) throw error;
+      // The id counts towards the size, and forwarding makes it longer. Brokers drop duplicates without it too.
+      if (id !== undefined) return this.#publish(subject, payload, undefined);
+      this.#report(new Error(`A message for the subject ${subject} was dropped because it is larger than the stream's max_msg_size. Raise that limit.`, { cause: error }));
+    }
   }
 
   /** Publishes what these messages call for. When it resolves, they may leave the stream, or have left it. When it rejects, they must stay. */

@@ -20,6 +20,7 @@ const FETCHED = 100;
 /** Numbers of the JetStream API. */
 const CONSUMER_NOT_FOUND = 10014;
 const CONSUMER_EXISTS = [10013, 10105, 10148];
+const MESSAGE_TOO_LARGE = 10054;
 const NO_MESSAGE = 10037;
 const STREAM_NOT_FOUND = 10059;
 const STREAM_EXISTS = 10058;
@@ -49,6 +50,11 @@ export function isOutOfStorage(error: unknown): boolean {
 export function isFull(error: unknown): boolean {
   // The limits of a stream share their number with disk errors, so only the text tells them apart.
   return isOutOfStorage(error) || (numberOf(error) === STORE_FAILED && /maximum (messages|bytes)/.test((error as Error).message));
+}
+
+/** Whether a message, with its headers, is larger than the stream's max_msg_size. */
+export function isTooLarge(error: unknown): boolean {
+  return numberOf(error) === MESSAGE_TOO_LARGE;
 }
 
 export const CLOSED = "the NATS connection is closed: give the route a transport with a new one, and connect with `maxReconnectAttempts: -1`";

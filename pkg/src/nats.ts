@@ -11,7 +11,7 @@ import { asError, Desk, idOf } from "./nats-listen.js";
 import { isId, Names, type Queue } from "./nats-names.js";
 import { Outbox } from "./nats-outbox.js";
 import { readOn } from "./nats-reader.js";
-import { CLOSED, Server, wordsFor } from "./nats-server.js";
+import { CLOSED, isTooLarge, Server, wordsFor } from "./nats-server.js";
 import type { MessageEnvelope, SendResult, Transport } from "./types/transmission.js";
 
 /** What {@link natsTransport} works with. */
@@ -79,16 +79,17 @@ async function sendOne(server: Server, envelope: MessageEnvelope): Promise<SendR
   if (!isId(fromBroker) || !(toBroker === null || isId(toBroker))) return { status: "refused", code: 400, description: "The broker that the message is from or for has no id that can be part of a NATS subject.", then: "end" };
   const subject = toBroker === null ? names.any(toService, fromBroker) : names.to(toBroker, fromBroker);
   const payload = JSON.stringify(envelope);
+  const size = new TextEncoder().encode(payload).length;
   try {
     const connection = await server.connection();
     if (await server.isConnecting()) return { status: "retry", reason: "there is no connection to the NATS server" };
     const most = connection.info?.max_payload ?? Infinity;
-    const size = new TextEncoder().encode(payload).length;
     // The far side waits for this number and gets no further: a message of its own must tell it.
     if (size + HEADER > most) return { status: "refused", code: 413, description: `The message takes ${size} bytes, and the NATS server takes ${most - HEADER}: raise its max_payload, or send less.`, then: "end" };
     const wasThere = await server.publish(subject, payload, idOf(envelope));
     return { status: "accepted", retryAfter: wasThere ? OFFER_SOON : OFFER_AGAIN };
   } catch (error) {
+    if (isTooLarge(error)) return { status: "refused", code: 413, description: `The message takes ${size} bytes plus headers, more than the NATS stream allows: raise its max_msg_size, or send less.`, then: "end" };
     return { status: "retry", reason: wordsFor(error) };
   }
 }

@@ -83,10 +83,7 @@ inPage("Error replies and forwarded messages get through a full stream", async (
     const order = customer.first("Kitchen");
     const reply = owner.first("Counter", { conversationId: order.conversationId, fromInitiator: false, toBroker: customer.id, messageType: "Error" });
     await customer.send(order);
-    if (purpose === "forward") {
-      await (await n.manager(connection)).streams.add({ name: `${names.stream}-claims`, subjects: [`${names.subjectPrefix}.claim.*`] });
-      await n.jetstream(connection).publish(`${names.subjectPrefix}.claim.${order.conversationId}`, owner.id);
-    }
+    if (purpose === "forward") await n.claim(connection, names, order.conversationId, owner.id);
     new n.Peer(connection, names, { answer: () => ({ status: "refused", reason: "contract", reply }) }).listen("Kitchen");
     const [receiver, expected] = purpose === "reply" ? [customer, reply] : [owner, order];
     customer.listen();
