@@ -16,10 +16,13 @@ const ACK_WAIT = 30_000 * NANOS;
 const CLAIMS = 3;
 /** Messages per reader that the server may have under way. */
 const FETCHED = 100;
+/** Every broker needs a consumer. From nats-server 2.15, a stream that sets no positive limit allows only 1 000. */
+const MAX_CONSUMERS = 1_000_000;
 
 /** Numbers of the JetStream API. */
 const CONSUMER_NOT_FOUND = 10014;
 const CONSUMER_EXISTS = [10013, 10105, 10148];
+const CONSUMER_LIMIT = 10026;
 const MESSAGE_TOO_LARGE = 10054;
 const NO_MESSAGE = 10037;
 const STREAM_NOT_FOUND = 10059;
@@ -63,6 +66,7 @@ export const CLOSED = "the NATS connection is closed: give the route a transport
 export function wordsFor(error: unknown): string {
   const { name, message } = error instanceof Error ? error : { name: "", message: String(error) };
   if (nobodyAnswered(error)) return "no stream takes the message: JetStream is off at the NATS server, or the stream is missing and may not be made with these permissions";
+  if (numberOf(error) === CONSUMER_LIMIT) return "the NATS server has reached its limit on consumers, and every broker needs one: raise max_consumers of the stream or the account (from nats-server 2.15 the default is 1000)";
   if (name === "TimeoutError") return `the NATS server did not answer within ${TIMEOUT / 1_000} s`;
   if (name === BROKEN) return "the connection to the NATS server broke before it answered";
   if (name === "ClosedConnectionError" || name === "DrainingConnectionError") return CLOSED;
@@ -187,7 +191,12 @@ export class Server {
     const { names } = this;
     // What is there stays as it is: whoever made it knows how many copies and how much room it is to have.
     const common = { storage: "file", max_age: KEPT, discard: "new" } as const;
-    await this.#makeStream({ ...common, name: names.stream, subjects: names.subjects, retention: "workqueue" });
+    const messages = { ...common, name: names.stream, subjects: names.subjects, retention: "workqueue" } as const;
+    await this.#makeStream({ ...messages, max_consumers: MAX_CONSUMERS }).catch((error: unknown) => {
+      if (numberOf(error) !== CONSUMER_LIMIT) throw error;
+      // The server refuses a limit above the account's. A stream without one gets the account's limit.
+      return this.#makeStream(messages);
+    });
     await this.#makeStream({ ...common, name: names.claims, subjects: names.claimSubjects, retention: "limits", max_msgs_per_subject: 1, deny_delete: true });
   }
 
