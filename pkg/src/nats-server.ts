@@ -93,8 +93,8 @@ export class Server {
     return !connection.isClosed() && (this.#isBroken || connection.info === undefined);
   }
 
-  /** Until the signal aborts it is known when the connection breaks; who waits for an answer then waits no longer. */
-  async watch(signal: AbortSignal, reconnected: () => void): Promise<void> {
+  /** Until the signal aborts it is known when the connection breaks; who waits for an answer then waits no longer. `failed` gets the errors that the server sends. */
+  async watch(signal: AbortSignal, reconnected: () => void, failed: (error: Error) => void): Promise<void> {
     const connection = await this.connection();
     if (signal.aborted) return;
     const events = connection.status() as ReturnType<NatsConnection["status"]> & { stop?(): void };
@@ -102,7 +102,8 @@ export class Server {
     const stop = (): void => events.stop?.();
     signal.addEventListener("abort", stop);
     try {
-      for await (const { type } of events) {
+      for await (const event of events) {
+        const { type } = event;
         if (signal.aborted) return;
         if (type === "disconnect") {
           this.#isBroken = true;
@@ -110,7 +111,7 @@ export class Server {
         } else if (type === "reconnect") {
           this.#isBroken = false;
           reconnected();
-        }
+        } else if (type === "error") failed(event.error);
       }
     } finally {
       this.#isBroken = false;

@@ -7,6 +7,7 @@ import type { NatsConnection } from "@nats-io/nats-core";
 import { describe } from "./check.js";
 import { checked } from "./checked.js";
 import { invalid, type BrokerError } from "./errors.js";
+import { denialReporter } from "./nats-denials.js";
 import { asError, Desk, idOf } from "./nats-listen.js";
 import { isId, Names, type Queue } from "./nats-names.js";
 import { Outbox } from "./nats-outbox.js";
@@ -67,7 +68,7 @@ export function natsTransport(options: NatsOptions): Transport {
       const desk = new Desk(server, outbox, deliver, instanceId, report);
       const queues = [server.names.brokerQueue(instanceId), ...services.map((service) => server.names.serviceQueue(service))];
       // What was handed over before the connection broke may not have arrived. Without a connection there is nothing to watch: those who read say so.
-      void server.watch(signal, offerAgain).catch(() => {});
+      void server.watch(signal, offerAgain, denialReporter(stream, queues, report)).catch(() => {});
       await outbox.retryDuring(Promise.all(queues.map((queue) => read(server, queue, desk, signal, report))));
     },
   };

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { test, before } from "node:test";
 import assert from "node:assert/strict";
 import { allowErrors, newPage, scripts } from "./fixtures/harness.mjs";
-import { natsClient, startNats, WEBSOCKET_ERRORS } from "./support/nats.mjs";
+import { natsClient, olderThan, startNats, WEBSOCKET_ERRORS } from "./support/nats.mjs";
 import { ROOT } from "./support/paths.mjs";
 
 allowErrors(...WEBSOCKET_ERRORS);
@@ -12,8 +12,8 @@ allowErrors(...WEBSOCKET_ERRORS);
 before(async () => { scripts.set("/nats-client.js", await natsClient()); }, { timeout: 120_000 });
 
 /** A test with a server and a page of its own. */
-function withServer(title, body, config = async () => "") {
-  test(title, { timeout: 90_000 }, async () => {
+function withServer(title, body, config = async () => "", skip = false) {
+  test(title, { timeout: 90_000, skip }, async () => {
     const server = await startNats(await config());
     try {
       const page = await newPage();
@@ -135,3 +135,66 @@ withServer("the documented permissions are enough, and nobody speaks, listens or
     h.equal(curious.got, []);
   }, url);
 }, documentedUsers);
+
+/** A message and its acknowledgement pass between the two documented users, and both leave the stream. */
+const removesWhatItTakes = (page, { url }) => page.step(async (h, pb, url) => {
+  const n = await import("/fixtures/nats.mjs");
+  const names = { stream: "POCKET", subjectPrefix: "pocket-broker" };
+  const admin = await n.connect(url, { user: "admin", pass: "secret" });
+  await n.limitedStream(admin, names, {});
+  await n.claim(admin, names, crypto.randomUUID(), crypto.randomUUID());
+  const peer = async (user, id) => new n.Peer(await n.connect(url, { user, pass: "secret", inboxPrefix: `_INBOX_${id}` }), names, { id });
+  const customer = (await peer("customer", "11111111-1111-4111-8111-111111111111")).listen();
+  const kitchen = (await peer("kitchen", "22222222-2222-4222-8222-222222222222")).listen("Kitchen");
+  await customer.send(customer.first("Kitchen"), customer.first("Kitchen", { toBroker: kitchen.id }));
+  await h.until(() => customer.acknowledgements.length === 2, "the acknowledgements");
+  await n.empty(admin, names.stream);
+  h.equal([customer.errors, kitchen.errors], [[], []]);
+}, url);
+
+withServer("the documented permissions let brokers remove messages", removesWhatItTakes, documentedUsers);
+withServer("they do so with js_ack_fc_v2 too", removesWhatItTakes, async () => `feature_flags { js_ack_fc_v2: true }\n${await documentedUsers()}`, olderThan("2.14.0"));
+
+withServer("the documented permissions cover the ack subjects of js_ack_fc_v2, for the user's own consumers only", async (page, { url }) => {
+  await page.step(async (h, pb, url) => {
+    const n = await import("/fixtures/nats.mjs");
+    const [customerId, kitchenId] = ["11111111-1111-4111-8111-111111111111", "22222222-2222-4222-8222-222222222222"];
+    for (const [user, id, own, foreign] of [["customer", customerId, [`to-${customerId}`], `to-${kitchenId}`], ["kitchen", kitchenId, [`to-${kitchenId}`, "svc-S2l0Y2hlbg"], `to-${customerId}`]]) {
+      const connection = await n.connect(url, { user, pass: "secret", inboxPrefix: `_INBOX_${id}` });
+      // No consumer exists, so a permitted request fails for lack of a responder.
+      const isDenied = (subject) => connection.request(subject).then(() => false, (error) => /Permissions Violation/.test(error.message));
+      h.equal(await isDenied(`$JS.ACK._.hash.POCKET.${foreign}.1.2.3.4.5`), true);
+      for (const durable of own) {
+        h.equal(await isDenied(`$JS.ACK._.hash.POCKET.${durable}.1.2.3.4.5`), false, durable);
+        h.equal(await isDenied(`$JS.ACK.POCKET.${foreign}.POCKET.${durable}.3.4.5`), true, "the short subject of another consumer");
+      }
+    }
+  }, url);
+}, documentedUsers);
+
+const USERS_WITH_A_DENIAL = `authorization { users: [
+  { user: admin, password: secret }
+  { user: ack, password: secret, permissions: { publish: { deny: ["$JS.ACK.>"] } } }
+  { user: pull, password: secret, permissions: { publish: { deny: ["$JS.API.CONSUMER.MSG.NEXT.>"] } } }
+] }`;
+
+withServer("onError reports denied acks and pull requests, once for many, and not the application's own", async (page, { url }) => {
+  await page.step(async (h, pb, url) => {
+    const n = await import("/fixtures/nats.mjs");
+    const names = n.freshNames();
+    const peer = async (user) => new n.Peer(await n.connect(url, { user, pass: "secret" }), names);
+    const [customer, shop, deaf] = [await peer("admin"), await peer("ack"), await peer("pull")];
+    h.stopClock();
+    await customer.send(...Array.from({ length: 5 }, () => customer.first("Kitchen", { toBroker: shop.id })));
+    customer.listen();
+    shop.listen();
+    await h.until(() => customer.acknowledgements.length === 5 && shop.errors.length > 0, "five messages taken, and a report");
+    shop.connection.publish("$JS.ACK.OTHER.worker.1.2.3.4.5");
+    await shop.connection.flush();
+    deaf.listen();
+    await h.until(() => deaf.errors.length > 0, "a report of the pull request");
+    h.match(deaf.errors[0], /denied a pull request for the queue to-.*\$JS\.API\.CONSUMER\.MSG\.NEXT/);
+    h.equal(shop.errors.length, 1);
+    h.match(shop.errors[0], new RegExp(`denied an ack for the queue to-${shop.id}.*\\$JS\\.ACK\\.`));
+  }, url);
+}, async () => USERS_WITH_A_DENIAL);
