@@ -1,14 +1,14 @@
 /** The setup that docs/nats.md shows, against a real server. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { mkdtemp, rm } from "node:fs/promises";
+import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { promisify } from "node:util";
 import { launch } from "./support/browsers.mjs";
 import { runExample } from "./support/example.mjs";
-import { PROGRAM, startNats, WEBSOCKET_ERRORS } from "./support/nats.mjs";
+import { olderThan, PROGRAM, startNats, WEBSOCKET_ERRORS } from "./support/nats.mjs";
 import { ROOT } from "./support/paths.mjs";
 
 const run = promisify(execFile);
@@ -42,6 +42,10 @@ test("the server accepts the documented configuration", async (context) => {
   const cwd = await mkdtemp(join(tmpdir(), "pocket-broker-nats-"));
   context.after(() => rm(cwd, { recursive: true }));
   await run("openssl", "req -x509 -newkey rsa:2048 -nodes -subj /CN=test -keyout key.pem -out cert.pem".split(" "), { cwd });
-  const { stderr } = await run(PROGRAM, ["-t", "-c", join(ROOT, "tests/js/fixtures/nats-server.conf")], { cwd });
+  const sample = await readFile(join(ROOT, "tests/js/fixtures/nats-server.conf"), "utf8");
+  const syncLine = /^ *sync_interval: always # on nats-server 2\.9, delete this line\n/m;
+  assert.match(sample, syncLine);
+  await writeFile(join(cwd, "nats.conf"), olderThan("2.10.0") ? sample.replace(syncLine, "") : sample);
+  const { stderr } = await run(PROGRAM, ["-t", "-c", "nats.conf"], { cwd });
   assert.match(stderr, /is valid/);
 });

@@ -28,8 +28,8 @@ export const WEBSOCKET_ERRORS = [/WebSocket connection to/, /connection to (the 
 /**
  * Starts a server of its own in a temporary folder, on a free port that it keeps when it is started again.
  * @param {string} [config] added to its configuration: users and their permissions, for example
- * @returns {Promise<{url: string, kill: () => Promise<void>, start: () => Promise<void>, close: () => Promise<void>}>} `url` is the websocket's; `kill` ends it as a power
- *   failure would, `start` starts it again over the same storage
+ * @returns {Promise<{url: string, kill: () => Promise<void>, start: () => Promise<void>, close: () => Promise<void>}>} `url` is the websocket's; `kill` ends it with SIGKILL,
+ *   which keeps unflushed writes, `start` starts it again over the same storage
  */
 export async function startNats(config = "") {
   const folder = await mkdtemp(join(tmpdir(), "pocket-broker-nats-"));
