@@ -8,6 +8,8 @@ export interface SyncManager { register(tag: string): Promise<void> }
 
 /** Commits within so many milliseconds of the last asking are asked for together. */
 const PAUSE = 1_000;
+/** Chromium refuses a longer tag. */
+const MAX_TAG_LENGTH = 10_240;
 
 /**
  * One `registerBackgroundSync`. The first commit is asked for at once, and those of the next second together at its end, or when the page is hidden. To ask again for what is asked
@@ -101,6 +103,9 @@ export class BackgroundSync {
     } catch (error) {
       // Not allowed, or no worker is active yet: open pages do the work. The next commit asks again.
       const name = safely(() => (error as Error).name);
+      // Chromium gives InvalidAccessError when no top-level page shares this storage, as in a cross-site iframe. It gives the same error for
+      // a tag that is too long, which the application must hear about.
+      if (name === "InvalidAccessError" && this.#tag.length <= MAX_TAG_LENGTH) return;
       if (name === "NotAllowedError" || name === "InvalidStateError" || this.#hasFailed || this.#isOver) return;
       this.#hasFailed = true;
       syncHookOf(this.#broker)?.warn("transmission", error);

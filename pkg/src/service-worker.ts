@@ -49,7 +49,8 @@ export function handleSync<D extends Definitions = any>(open: () => Promise<Brok
 
 /**
  * Asks the browser for a `sync` event after each commit, of whatever tab, that leaves messages waiting in the transmission queue or in `queues`, and for those that wait already. Not
- * more often than once in a second. Does nothing where there is no Background Sync (`SyncManager`, in Chromium alone) and where it is not allowed: pages that are open do the work there.
+ * more often than once in a second. Does nothing where there is no Background Sync (`SyncManager`, in Chromium alone) and where it is not allowed, as in a cross-site iframe:
+ * pages that are open do the work there.
  *
  * Errors: InvalidArgument.
  * @param registration The service worker's ServiceWorkerRegistration. It need not be active yet.
