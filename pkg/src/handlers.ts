@@ -17,9 +17,10 @@ export class UnrecoverableError extends Error {
 /**
  * Thrown by a handler: not now (offline, signed out, asked to come back later). Rolls back; the conversation waits and others go on; it is not
  * counted as a failure. With the event `online` in any page of the origin it is tried at once. Recognised by its name.
+ * After five different messages in a row without `after`, the whole backlog waits, and one message at a time probes.
  */
 export class RetryLater extends Error {
-  /** Milliseconds, or an instant. Default: one second, doubling up to a minute each time in a row. */
+  /** Milliseconds, or an instant. Default: up to one second, doubling up to a minute each time in a row. */
   readonly after: number | Date | undefined;
 
   constructor(after?: number | Date, message = "The message was put off.", options?: ErrorOptions) {

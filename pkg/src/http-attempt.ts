@@ -18,6 +18,8 @@ export interface Job<T> {
   /** The origin whose back-off applies. */
   readonly destination: string;
   readonly onResponse: ((response: Response) => unknown) | undefined;
+  /** The application has tried the request before it stored it. */
+  readonly wasAttempted?: boolean;
   /** Reads the response to a request that is done. */
   readonly read?: (arrived: Arrived) => Promise<T>;
   /** The key to send if the message comes back from the error queue; undefined if the default is right. */
@@ -54,7 +56,7 @@ function withhold<T>({ messageId, destination }: Job<T>, hook: AttemptHook): End
 }
 
 async function send<T>(job: Job<T>, settings: RequestSettings, hook: AttemptHook, signal: AbortSignal): Promise<Ended<T>> {
-  const past = hook.past(job.messageId);
+  const past = { ...hook.past(job.messageId), ...(job.wasAttempted && { isRepeated: true }) };
   const wasOffline = isOffline();
   let isAnswered = false;
   try {

@@ -103,6 +103,7 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
   }
   return await attempt<never>({
     messageId, call, destination,
+    wasAttempted: message.headers["HttpAttempted"] === "true" && message.headers["HttpRetryKey"] === undefined,
     onResponse: onResponse && ((response) => onResponse(response, message, tx)),
     // Servers answer a known key with the response that they saved for it.
     retryKey: (mayBeApplied) => (mayBeApplied ? undefined : newKey()),

@@ -94,6 +94,14 @@ impl Broker {
         self.end_waits(Resume::All { failed_in: Vec::new() }).await
     }
 
+    /// [`resume`](Self::resume) for the conversations with these handles. A handle that names none is ignored.
+    ///
+    /// # Errors
+    /// Those of the store.
+    pub async fn resume_conversations(&self, handles: Vec<Rc<str>>) -> Result<()> {
+        self.end_waits(Resume::Conversations(handles)).await
+    }
+
     pub(crate) async fn end_waits(&self, which: Resume) -> Result<()> {
         self.call(Call::Verb(Verb::Resume(which)), None).await.map(drop)
     }

@@ -72,8 +72,8 @@ impl RawBroker {
     /// Ends the waits of postponed messages in these conversations.
     #[wasm_bindgen(js_name = resumeConversations)]
     pub fn resume_conversations(&self, handles: &Array) -> Promise {
-        let (member, which) = (Rc::clone(&self.member), Resume::Conversations(convert::names(handles)));
-        promise(async move { member.broker.end_waits(which).await.map(|()| JsValue::UNDEFINED) })
+        let (member, handles) = (Rc::clone(&self.member), convert::names(handles));
+        promise(async move { member.broker.resume_conversations(handles).await.map(|()| JsValue::UNDEFINED) })
     }
 
     /// Ends the waits of messages that could not be transmitted, and wakes this context's routes.

@@ -40,9 +40,9 @@ async function observe(scenario, library) {
     if (script) return response.writeHead(200, { "Content-Type": "text/javascript" }).end(script);
     if (url === "/requests") return response.end(JSON.stringify(requests));
     if (!url.startsWith("/api/")) return false;
-    requests.push({ url, key: headers["idempotency-key"] });
+    requests.push({ url, key: headers["idempotency-key"], at: Date.now() });
     if (url === "/api/down") return response.socket.end(GARBLED);
-    return url === "/api/hang" || response.writeHead(Number(url.slice(-3))).end();
+    return url === "/api/hang" || response.writeHead(Number(url.slice(-3)), url === "/api/429" ? { "Retry-After": "5" } : {}).end();
   };
   const server = await serve({ mounts: { "/pkg/": await packedPackage(), "/fixtures/": join(ROOT, "tests/js/fixtures") }, handle });
   const context = await browser.createBrowserContext();

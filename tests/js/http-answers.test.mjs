@@ -63,6 +63,14 @@ forBothSenders("an attempt that never left an offline device, and a message behi
   h.equal([(await other.failed()).map(({ headers }) => headers.HttpStatus), await other.waiting()], [["409"], []]);
 });
 
+forReplay("a request that the application has tried before storing it is a repeated one", async (h, _, t) => {
+  const sender = await t.open({ fetch: t.scriptedServer(409).fetch });
+  const stored = await t.toStoredRequest(new Request("/api/x", { method: "POST" }));
+  for (const HttpAttempted of ["true", "false"]) await sender.broker.enqueue("requests", stored, { key: HttpAttempted, headers: { HttpAttempted } });
+  await sender.start();
+  h.equal([(await sender.waiting()).length, (await sender.failed()).map(({ headers }) => headers.HttpAttempted)], [1, ["false"]]);
+});
+
 forBothSenders("404 and 410 mean done only for a repeated DELETE", async (h, _, t) => {
   const failures = async (method, ...answers) => {
     const sender = await t.open({ fetch: t.scriptedServer(...answers).fetch, init: { method } });

@@ -13,6 +13,7 @@ mount! {
     a_wait_that_a_server_asked_for_is_not_resumed,
     an_attempt_without_a_report_may_have_sent_its_messages,
     jitter_shortens_only_the_default_wait,
+    only_the_named_conversations_are_resumed,
     the_report_is_the_next_history_of_its_message_alone,
 }
 
@@ -80,6 +81,16 @@ async fn a_wait_that_a_server_asked_for_is_not_resumed(shop: &Shop) {
     assert!(shop.receive("kitchen").await.is_empty());
     shop.pass(5_000.0).await;
     assert_eq!(shop.receive("kitchen").await, ["0 DEFAULT 0 m1"]);
+}
+
+async fn only_the_named_conversations_are_resumed(shop: &Shop) {
+    shop.enqueue_key("kitchen", "a", "m1").await;
+    postpone(shop, None, Report::default()).await;
+    shop.enqueue_key("kitchen", "b", "m2").await;
+    let second = postpone(shop, None, Report::default()).await.handle;
+    shop.broker.resume_conversations(vec![second, "no handle".into()]).await.expect("the broker is open");
+    assert_eq!(shop.receive("kitchen").await, ["0 DEFAULT 0 m2"]);
+    assert!(shop.receive("kitchen").await.is_empty());
 }
 
 async fn jitter_shortens_only_the_default_wait(shop: &Shop) {

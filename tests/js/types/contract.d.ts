@@ -334,13 +334,18 @@ export function httpTransport(options: HttpOptions & {
 
   request?: (envelope: MessageEnvelope) => RequestInit | Request | null | Promise<RequestInit | Request | null>;
   reply?: (response: Response, envelope: MessageEnvelope) => Promise<{ messageType?: string; body?: unknown } | void>;
+  onResponse?(response: Response, envelope: MessageEnvelope): Verdict | void | Promise<Verdict | void>;
   onRefused?: "error-queue" | "end";
 }): Transport;
-export interface HttpOptions { headers?: HeadersInit | (() => HeadersInit | Promise<HeadersInit>); timeout?: number; fetch?: typeof fetch }
+export type Verdict = "done" | "retry" | "fail";
+export interface HttpOptions { headers?: HeadersInit | (() => HeadersInit | Promise<HeadersInit>); timeout?: number; fetch?: typeof fetch; idempotencyKey?: false | ((key: string) => string) }
 
 export function toStoredRequest(request: Request): Promise<StoredRequest>;
 export function replay(options?: HttpOptions): Handler<StoredRequest>;
-export interface StoredRequest { url: string; method: string; headers: Record<string, string>; body?: Blob | ArrayBuffer | string }
+export interface StoredRequest {
+  url: string; method: string; headers: Record<string, string>; body?: Blob | ArrayBuffer | string;
+  credentials?: RequestCredentials; redirect?: RequestRedirect; referrerPolicy?: ReferrerPolicy; cache?: RequestCache;
+}
 
 export function natsTransport(options: { connection: unknown; stream: string; subjectPrefix?: string }): Transport;
 
