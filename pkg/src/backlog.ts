@@ -24,11 +24,13 @@ const GOLDEN_RATIO = 0.618034;
 /** Receives from one group, or from whichever is next. Gives nothing if the group is locked or waits. */
 export type Receive = (group?: string) => Promise<Message[]>;
 
-/** The groups whose first message is for one destination. */
+/** The groups that have messages for one destination. A keyed lane counts by its first message, which the others can't overtake. */
 interface Groups {
   readonly ready: Set<string>;
   /** Locked or waiting when they were last seen. */
   readonly busy: Set<string>;
+  /** For groups without a key, the queuing order of their last such message. With `ordered: false`, those before it can step aside. */
+  readonly last: Map<string, number>;
   /** The group of the newest message that has come since the last probe. */
   arrival?: string | undefined;
 }
@@ -148,7 +150,11 @@ export class Backlog {
 
   /** A reader has released a group, which may have more messages. */
   released(message: Message): void {
-    if (this.#cursor !== undefined && !this.#isBlocked(this.#destination(message))) this.#groupsOf(this.#destination(message)).ready.add(message.conversationGroupId);
+    const { conversationGroupId: group, queuingOrder } = message;
+    for (const [destination, { ready, last }] of this.#groups) {
+      const mayHaveMore = destination === this.#destination(message) || (last.get(group) ?? 0) > queuingOrder;
+      if (mayHaveMore && !this.#isBlocked(destination)) ready.add(group);
+    }
   }
 
   #isAllDown(): boolean { return this.backoffs.all.get(EVERYWHERE)?.isDown === true; }
@@ -178,7 +184,7 @@ export class Backlog {
   }
 
   #groupsOf(destination: string): Groups {
-    const groups = this.#groups.get(destination) ?? { ready: new Set(), busy: new Set() };
+    const groups = this.#groups.get(destination) ?? { ready: new Set(), busy: new Set(), last: new Map() };
     this.#groups.set(destination, groups);
     return groups;
   }
@@ -207,10 +213,11 @@ export class Backlog {
     try {
       for await (const message of this.#views.select(this.#queue, { status: 1, ...(after !== undefined && { after }) })) {
         if (this.#isClosed) break;
-        const { conversationGroupId: group, retryAt, lastError } = message;
+        const { conversationGroupId: group, key, retryAt, lastError } = message;
         const groups = this.#groupsOf(this.#destination(message));
         if (after !== undefined && lastError === null) groups.arrival = group;
-        if (!this.#listed.has(group)) (retryAt === null ? groups.ready : groups.busy).add(group);
+        if (key === null) groups.last.set(group, message.queuingOrder);
+        if (key === null || !this.#listed.has(group)) (retryAt === null ? groups.ready : groups.busy).add(group);
         this.#listed.add(group);
         cursor = message.queuingOrder;
       }

@@ -2,7 +2,7 @@
 import type { AttemptHook, AttemptResult, Past } from "./attempt-hook.js";
 import { describe } from "./check.js";
 import { drain, named, readRefusal, retryAfter, type Arrived } from "./http-answer.js";
-import { fetchWithin, inTurn, limitOf, originOf, textOf, type Call } from "./http-call.js";
+import { fetchWithin, inTurn, isOffline, limitOf, originOf, textOf, type Call } from "./http-call.js";
 import type { RequestSettings } from "./http-options.js";
 import { decide, type Asked, type Decision } from "./http-verdict.js";
 
@@ -115,7 +115,8 @@ async function ask<T>({ onResponse }: Job<T>, arrived: Arrived): Promise<Decisio
   try {
     const verdict = await onResponse(response.clone());
     if (verdict === undefined || verdict === null) return undefined;
-    if (verdict === "done" || verdict === "fail") return { verdict };
+    if (verdict === "done") return { verdict };
+    if (verdict === "fail") return { verdict, note: `\`onResponse\` returned "fail"${response.redirected ? ` after a redirect to ${response.url}` : ""}.` };
     if (verdict === "retry") return { verdict, reason: `The server answered ${named(response)}${response.redirected ? ` from ${response.url}` : ""}, and \`onResponse\` asked for a retry.` };
     throw new TypeError(`\`onResponse\` must return "done", "retry", "fail" or nothing, not ${typeof verdict === "string" ? JSON.stringify(verdict) : describe(verdict)}.`);
   } catch (error) {
@@ -127,10 +128,6 @@ async function ask<T>({ onResponse }: Job<T>, arrived: Arrived): Promise<Decisio
 function askedBy({ input, init }: Call, isRepeated: boolean, refusedFor: number): Asked {
   const method = init.method ?? (typeof input === "string" ? "GET" : input.method);
   return { method: method.toUpperCase(), accept: new Headers(init.headers).get("accept") ?? "", isRepeated, refusedFor };
-}
-
-function isOffline(): boolean {
-  return globalThis.navigator?.onLine === false;
 }
 
 /** The wait of a `RetryLater` that a function of the application's has thrown. */

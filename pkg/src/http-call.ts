@@ -1,4 +1,5 @@
 // One request: its turn, its time, its answer.
+import { describe } from "./check.js";
 import type { Arrived } from "./http-answer.js";
 import type { RequestSettings } from "./http-options.js";
 
@@ -97,18 +98,26 @@ export function fetchWithin<T>(call: Call, settings: RequestSettings, limit: num
   return limited(limit, signal, "The answer", async (own) => {
     // With "error", a redirect looks like a network error, and a request that was applied would be retried for ever.
     const forbidsRedirects = (call.init.redirect ?? (call.input as Request).redirect) === "error";
+    // Not as a method: the browser's own fetch refuses a `this`.
+    const { fetch: send } = settings;
     let response: Response;
     try {
-      response = await settings.fetch(call.input, { ...call.init, ...(forbidsRedirects && { redirect: "manual" }), signal: own.signal });
+      response = await send(call.input, { ...call.init, ...(forbidsRedirects && { redirect: "manual" }), signal: own.signal });
     } catch (cause) {
       throw new Error(`${textOf(cause).replace(/\.$/, "")}: ${whyUnanswered(call)}`, { cause });
     }
+    if (typeof (response as Partial<Response> | undefined)?.status !== "number") throw new TypeError(`\`fetch\` must resolve with a Response, not ${describe(response)}.`);
     return read({ response, cut: () => own.abort() });
   });
 }
 
+export function isOffline(): boolean {
+  return globalThis.navigator?.onLine === false;
+}
+
 /** Browsers tell a script nothing about why a request failed. */
 function whyUnanswered(call: Call): string {
+  if (isOffline()) return "the device is offline.";
   if (originOf(call) === globalThis.location?.origin) return "the server can't be reached, or redirects to another origin that does not allow this page (CORS).";
   const key = new Headers(call.init.headers).has("idempotency-key") ? " Its Access-Control-Allow-Headers must include Idempotency-Key, unless you pass `idempotencyKey: false`." : "";
   return `the server can't be reached, or does not allow this page to send the request or to read its answer (CORS).${key} The browser's console says which.`;

@@ -1,6 +1,8 @@
 // An outbox without services: the handler that sends stored requests.
 import { attemptHookOf, ONE_AT_A_TIME, type AttemptHook, type AttemptResult } from "./attempt-hook.js";
 import { describe } from "./check.js";
+import { checked } from "./checked.js";
+import { invalid } from "./errors.js";
 import { attempt, standaloneHook, unprepared, type Outcome } from "./http-attempt.js";
 import { limited, type Call } from "./http-call.js";
 import { KEY_HEADER, newKey, setKey } from "./http-key.js";
@@ -28,9 +30,11 @@ interface Sent {
  * Errors: InvalidArgument.
  */
 export function replay(options?: ReplayOptions): Handler<StoredRequest> {
+  if (Array.isArray(options)) checked(() => { throw invalid("options", "must be an object, not an array. To use the handler, pass `replay()` to `activate`, not `replay`"); });
   const settings = replayOptions(options);
   const standalone = standaloneHook();
   const handler = async (messages: Message<StoredRequest>[], tx: Transaction): Promise<void> => {
+    if (typeof tx !== "object" || tx === null) throw new TypeError("The handler from `replay` needs the transaction as its second argument: call it with `(messages, tx)`.");
     const hook = attemptHookOf(tx) ?? standalone;
     hook.classify?.(destinationOf);
     for (const message of messages) {

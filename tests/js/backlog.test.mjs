@@ -122,6 +122,23 @@ forReplay("requests to a healthy origin go at once, wherever they stand and when
   }
 });
 
+forReplay("with ordered: false, requests to a healthy origin pass those to one that is down", async (h, _, t) => {
+  for (const [answer, readers] of [[503, 4], ["drop", 1], [[429, { "Retry-After": "600" }], 1]]) {
+    const server = t.fakeServer(({ url }) => (url.includes("healthy") ? 200 : answer));
+    const sender = await t.open({ fetch: server.fetch, readers });
+    for (const [host, count] of [["down", 40], ["healthy", 20], ["down", 5]]) {
+      const stored = await t.toStoredRequest(new Request(`https://${host}.example/`));
+      await Promise.all(Array.from({ length: count }, () => sender.broker.enqueue("requests", stored, { ordered: false })));
+    }
+    await sender.start();
+    h.equal((await sender.waiting()).length, 45);
+    h.ok(server.requests.length <= 20 + 10, `${server.requests.length} requests`);
+    server.answer = () => 200;
+    await sender.advance(10 * t.MINUTE);
+    h.equal(await sender.waiting(), []);
+  }
+});
+
 forReplay("a handler that postpones some messages still gets the others, and new ones, without a wait", async (h, pb, t) => {
   for (const after of [undefined, 3_600_000]) {
     const { broker, clock } = await t.open();

@@ -49,6 +49,7 @@ forBothSenders("an attempt that never left an offline device, and a message behi
   const sender = await t.open({ fetch: server.fetch });
   await sender.add("a", "offline");
   await sender.start();
+  h.match((await sender.waiting())[0].reason, /the device is offline\.$/);
   isOnline = true;
   server.answer = ({ body }) => (body === "offline" ? 409 : 200);
   await sender.advance(t.MINUTE);
@@ -224,6 +225,20 @@ forReplay("request changes or replaces the request before each attempt, which ke
   h.equal(await send(async (request) => { request.headers.set("X-Own", await request.text()); }), ["/api/x", "milk", true, "token", "milk"]);
   h.match(await send(() => { throw new Error("no id yet"); }), /no id yet/);
   h.match(await send(() => "/api/7"), /`request` must return a Request or nothing/);
+});
+
+forReplay("mistakes in using replay are named, and the browser's own fetch may be passed", async (h, _, t) => {
+  const lastError = async (handler) => {
+    const { broker, add } = await t.open({ url: "/fixtures/empty.html", init: { method: "GET", body: undefined } });
+    await add("a");
+    await broker.drain("requests", handler);
+    return (await broker.select("requests").first())?.lastError;
+  };
+  h.equal(await lastError(t.replay({ fetch })), undefined);
+  h.match(await lastError(t.replay), /pass `replay\(\)` to `activate`/);
+  h.match(await lastError((messages) => t.replay()(messages)), /needs the transaction as its second argument/);
+  h.match(await lastError(t.replay({ fetch() {} })), /`fetch` must resolve with a Response/);
+  h.match((await h.rejects((await t.open()).broker.enqueue("requests", new Request("/x")), {})).message, /toStoredRequest/);
 });
 
 forReplay("with top above 1, each request is sent once, also through a handler around replay", async (h, _, t) => {

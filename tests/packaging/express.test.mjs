@@ -16,7 +16,7 @@ async function build(edit = (source) => source) {
   const folder = await project("../../examples/offline-form");
   await copyFile(join(ROOT, "tests/js/fixtures/replay-forms.js"), join(folder, "src/replay-forms.js"));
   const main = join(folder, "src/main.ts");
-  await writeFile(main, `${edit(await readFile(main, "utf8"))}\nObject.assign(globalThis, { broker });\n`);
+  await writeFile(main, `${edit(await readFile(main, "utf8"))}\nObject.assign(globalThis, { broker, toStoredRequest });\n`);
   await run(folder, `"${VITE[8]}" build`);
   return join(folder, "dist");
 }
@@ -39,6 +39,11 @@ async function serveApp(t, dist) {
     .get("/csrf-token", (request, response) => response.type("text").send(generateToken(request)))
     .post("/api/feedback", signedIn, csrfSynchronisedProtection, (request, response) => {
       saved.push(request.body.message);
+      response.redirect(303, "/thanks");
+    })
+    .post("/upload", express.raw({ type: "multipart/form-data" }), async (request, response) => {
+      const fields = await new Response(request.body, { headers: request.headers }).formData();
+      saved.push([fields.get("_csrf") === generateToken(request), ...new Uint8Array(await fields.get("file").arrayBuffer())]);
       response.redirect(303, "/thanks");
     })
     .get("/thanks", (_, response) => response.send("<h1>Thank you</h1>"))
@@ -93,4 +98,12 @@ test("with the options of docs/replay.md, a submission waits for the next sign-i
   await signIn();
   await emptied(page);
   assert.deepEqual([saved, await failures(page)], [["one", "two", "three"], []]);
+
+  await page.evaluate(async () => {
+    const body = new FormData();
+    body.set("file", new Blob([Uint8Array.of(0, 255)]));
+    await globalThis.broker.enqueue("outbox", await globalThis.toStoredRequest(new Request("/upload", { method: "POST", body })));
+  });
+  await emptied(page);
+  assert.deepEqual(saved.at(-1), [true, 0, 255], "a form with a file");
 });

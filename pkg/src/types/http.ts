@@ -19,7 +19,7 @@ export interface HttpOptions {
 
 /** Options of `replay`. */
 export interface ReplayOptions extends HttpOptions {
-  /** Called before each attempt. May return another request to send, which gets the `Idempotency-Key` and the `headers` that it lacks. If it throws, the message is retried. */
+  /** Called before each attempt. May return another request to send, to which `Idempotency-Key` and `headers` are added if missing. If it throws anything but UnrecoverableError, the message is retried. */
   request?(request: Request, message: Message<StoredRequest>, tx: Transaction): Request | void | Promise<Request | void>;
   /**
    * Called with every response, whose body is unread. Returns a verdict, or nothing to leave it to the answer table. Its calls on `tx` commit only if the request is done.
