@@ -229,7 +229,11 @@ async fn run(core: Weak<Core>) {
                 None => this.host.pulse.timer.sleep(LOOK),
             };
             drop(this);
-            if matches!(select(sleep, rung).await, Either::Right(_)) {
+            let was_woken = matches!(select(sleep, rung).await, Either::Right(_));
+            // A hidden page's timers are late. Sleeping anew at every wake would put off what is overdue for ever.
+            let is_overdue =
+                |this: Rc<Core>| pause == 0.0 && next.is_some_and(|next| next + SHORTEST <= this.host.clock.now());
+            if was_woken && !core.upgrade().is_some_and(is_overdue) {
                 continue;
             }
         }
