@@ -43,6 +43,8 @@ export class Backlog {
   /** By destination, the conversations that were postponed since its last success. */
   readonly #postponed = new Map<string, Set<string>>();
   #resuming: Promise<unknown> | undefined;
+  /** One for the whole activation: messages that failed together are then woken by one storage transaction. */
+  readonly #jitter = jitter();
   #arrivalProbedAt = -Infinity;
   #isClosed = false;
 
@@ -139,7 +141,7 @@ export class Backlog {
     else this.succeed(message);
     // The back-off decides when a probe's message is tried again. A short wait of its own would only cost storage transactions.
     const waitsLong = isLasting && (this.backoffs.all.get(this.#destination(message))?.probes ?? 0) > 0;
-    return { ...(waitsLong && { after: Math.round(LONGEST_WAIT * (1 - jitter())) }), ...failure, ...attempt.report(), jitter: jitter() };
+    return { ...(waitsLong && { after: Math.round(LONGEST_WAIT * (1 - this.#jitter)) }), ...failure, ...attempt.report(), jitter: this.#jitter };
   }
 
   /** A message was postponed, and waits in the conversation `handle`. */

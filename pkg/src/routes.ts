@@ -1,7 +1,7 @@
 // Routes: where messages for far services go, as the wasm side calls it, in plain values; and what comes from there.
 import { ATTEMPT } from "./attempt-hook.js";
 import { Attempt } from "./attempt.js";
-import { Backoffs, type Backoff } from "./backoff.js";
+import { Backoffs, jitter, LONGEST_WAIT, type Backoff } from "./backoff.js";
 import { takeIncoming } from "./bodies.js";
 import { unpack } from "./blobs.js";
 import { describe, items, options, text, whole } from "./check.js";
@@ -175,6 +175,8 @@ function rawTransport(transport: Transport, core: Core, backoffs: Backoffs): Raw
       try {
         signal.throwIfAborted();
         const results = await send(transport, core, raws, attempt, signal);
+        // The back-off decides when a probe's conversation is tried again. A short wait of its own would only cost storage transactions.
+        for (const result of results) if (result.status === "retry" && down() !== undefined) result.after ??= Math.round(LONGEST_WAIT * (1 - jitter()));
         return { ...attempt.report(), results };
       } catch (error) {
         throw { message: shown(error).message };

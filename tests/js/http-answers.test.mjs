@@ -238,7 +238,7 @@ forReplay("mistakes in using replay are named, and the browser's own fetch may b
   h.match(await lastError(t.replay), /pass `replay\(\)` to `activate`/);
   h.match(await lastError((messages) => t.replay()(messages)), /needs the transaction as its second argument/);
   h.match(await lastError(t.replay({ fetch() {} })), /`fetch` must resolve with a Response/);
-  h.match((await h.rejects((await t.open()).broker.enqueue("requests", new Request("/x")), {})).message, /toStoredRequest/);
+  h.match((await h.rejects((await t.open()).broker.enqueue("requests", new Request("/x")), { code: "NotCloneable" })).message, /toStoredRequest/);
 });
 
 forReplay("with top above 1, each request is sent once, also through a handler around replay", async (h, _, t) => {
