@@ -230,10 +230,10 @@ async fn run(core: Weak<Core>) {
             };
             drop(this);
             let was_woken = matches!(select(sleep, rung).await, Either::Right(_));
-            // A hidden page's timers are late. Sleeping anew at every wake would put off what is overdue for ever.
-            let is_overdue =
-                |this: Rc<Core>| pause == 0.0 && next.is_some_and(|next| next + SHORTEST <= this.host.clock.now());
-            if was_woken && !core.upgrade().is_some_and(is_overdue) {
+            // A hidden page's timers are late. Restarting the shortest sleep at every wake would put off what is due for ever.
+            let was_shortest = pause == 0.0 && next.is_some_and(|next| next <= now);
+            let is_late = was_shortest && core.upgrade().is_some_and(|this| this.host.clock.now() > now + SHORTEST);
+            if was_woken && !is_late {
                 continue;
             }
         }

@@ -170,15 +170,17 @@ forReplay("a drain stops after a few attempts, and the next one tries again at o
   h.equal(await broker.drain("requests", send), { handled: 100, failed: 0, remaining: 0 });
 });
 
-forReplay("a wait that is over ends at the online event, even if the page's timers are late", async (h, _, t) => {
+forReplay("online events that come faster than a hidden page's timers do not put off a retry that is due", async (h, _, t) => {
   let now = Date.now();
   const server = t.scriptedServer([429, { "Retry-After": "5" }], 200);
   const { broker, add } = await t.open({ clock: { now: () => now, sleep: () => new Promise(() => {}) } });
   await add("a");
   await broker.activate("requests", t.replay({ fetch: server.fetch })).idle();
-  now += 6_000;
-  dispatchEvent(new Event("online"));
-  await h.until(async () => await broker.count("requests") === 0, "the retry");
+  await h.until(async () => {
+    now += 1_000;
+    dispatchEvent(new Event("online"));
+    return await broker.count("requests") === 0;
+  }, "the retry");
   h.equal(server.requests.length, 2);
 });
 
