@@ -61,6 +61,7 @@ pub(crate) struct Pick {
     /// At most so many conversations, and messages of each.
     pub(crate) sides: usize,
     pub(crate) batch: u64,
+    pub(crate) wants_pauses: bool,
 }
 
 /// What it gets.
@@ -215,7 +216,11 @@ impl Pick {
             return Ok(None);
         }
         // Both are asked for before either stops the verb, so that they are read together.
-        let pauses = work.queue_of(side.service).and_then(|queue| history::pauses(work, queue.number));
+        let pauses = if self.wants_pauses {
+            work.queue_of(side.service).and_then(|queue| history::pauses(work, queue.number))
+        } else {
+            Ok(Vec::new())
+        };
         let envelopes = self
             .envelopes(work, &conversation, id, first, end)
             .map_err(|stop| stop.about(&conversation.handle(id.role)))?;

@@ -232,6 +232,7 @@ impl Core {
             except: [under_way, &route.unreadable.borrow(), &route.probed.borrow()].concat(),
             sides,
             batch: route.batch,
+            wants_pauses: route.transport.wants_pauses(),
         }
     }
 

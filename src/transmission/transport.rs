@@ -26,6 +26,11 @@ pub trait Transport {
         Box::pin(async move { Ok((sending.await?, Report::default())) })
     }
 
+    /// Whether the history is to include [`History::pauses`]. That costs a read for each call.
+    fn wants_pauses(&self) -> bool {
+        false
+    }
+
     /// For how many milliseconds the route hands nothing over, because the transport's destination is down.
     fn back_off(&self) -> f64 {
         0.0

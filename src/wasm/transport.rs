@@ -54,6 +54,10 @@ impl Transport for GivenTransport {
         .boxed_local()
     }
 
+    fn wants_pauses(&self) -> bool {
+        true
+    }
+
     fn back_off(&self) -> f64 {
         self.ask("backOff").as_f64().unwrap_or_default()
     }
