@@ -27,7 +27,7 @@ const OF_THE_BROWSER = /^(sec-.*|user-agent|upgrade-insecure-requests)$/;
 export async function toStoredRequest(request: Request): Promise<StoredRequest> {
   const stored = checked(() => {
     if (Object.prototype.toString.call(request) !== "[object Request]") throw invalid("request", `must be a Request, not ${describe(request)}`);
-    if (request.bodyUsed) throw invalid("request", "has had its body read already. Give `request.clone()` to whoever reads it first, to `fetch` say");
+    if (request.bodyUsed) throw invalid("request", "has had its body read already. Pass `request.clone()` to the code that reads it first, such as `fetch`");
     if (!/^https?:/.test(request.url)) throw invalid("request", `must be of http or https, not of ${new URL(request.url).protocol.slice(0, -1)}`);
     return { url: request.url, method: request.method, headers: Object.fromEntries([...request.headers].filter(([name]) => !OF_THE_BROWSER.test(name))), ...fetchSettingsOf(request) };
   });
