@@ -7,6 +7,7 @@ import { Backoffs, EVERYWHERE, jitter, LONGEST_WAIT, type Backoff } from "./back
 import { openRaw, type Core } from "./core.js";
 import { safely } from "./errors.js";
 import type { RawFailure, RawHistory } from "./raw.js";
+import { isOffline } from "./retry-later.js";
 import type { Views } from "./types/broker.js";
 import type { Message } from "./types/messages.js";
 
@@ -135,9 +136,8 @@ export class Backlog {
 
   /** The handler has failed. Returns the failure to store. `isLasting`: the activation will be there to end long waits when a probe succeeds. */
   fail(attempt: Attempt, message: Message, failure: RawFailure, isLasting: boolean): RawFailure {
-    const isOffline = globalThis.navigator?.onLine === false;
     // A handler that names a time means this message, unless the device is offline.
-    if (attempt.results.size === 0 && failure.kind === "later" && (failure.after === undefined || isOffline)) attempt.fail(EVERYWHERE, message.messageId);
+    if (attempt.results.size === 0 && failure.kind === "later" && (failure.after === undefined || isOffline())) attempt.fail(EVERYWHERE, message.messageId);
     else this.succeed(message);
     // The back-off decides when a probe's message is tried again. A short wait of its own would only cost storage transactions.
     const waitsLong = isLasting && (this.backoffs.all.get(this.#destination(message))?.probes ?? 0) > 0;

@@ -3,6 +3,7 @@ import { describe, isPlain } from "./check.js";
 import { invalid, isBrokerError, safely } from "./errors.js";
 import { SystemMessage } from "./messages.js";
 import type { RawFailure } from "./raw.js";
+import { waitOf } from "./retry-later.js";
 import type { Handler } from "./types/activation.js";
 import type { Transaction } from "./types/broker.js";
 import type { Message } from "./types/messages.js";
@@ -96,9 +97,4 @@ function parts(reason: unknown): { name: string; message: string; stack: string;
   } catch {
     return { name: "Error", message: "The handler threw something that can't be read.", stack: "", after: undefined };
   }
-}
-
-function waitOf(after: unknown): number | undefined {
-  const ms = after instanceof Date ? Number(after) - Date.now() : after;
-  return typeof ms === "number" && Number.isFinite(ms) ? Math.max(0, ms) : undefined;
 }

@@ -1,10 +1,12 @@
 // One attempt to send one message, for `replay` and for the plain transport.
 import type { AttemptHook, AttemptResult, Past } from "./attempt-hook.js";
 import { describe } from "./check.js";
+import { safely } from "./errors.js";
 import { drain, named, readRefusal, retryAfter, type Arrived } from "./http-answer.js";
-import { fetchWithin, inTurn, isOffline, limitOf, originOf, textOf, type Call } from "./http-call.js";
+import { fetchWithin, inTurn, limitOf, originOf, textOf, type Call } from "./http-call.js";
 import type { RequestSettings } from "./http-options.js";
 import { decide, type Asked, type Decision } from "./http-verdict.js";
+import { isOffline, waitOf } from "./retry-later.js";
 
 export type Outcome<T> =
   | { readonly kind: "done"; readonly value: T | undefined }
@@ -132,13 +134,10 @@ function askedBy({ input, init }: Call, isRepeated: boolean, refusedFor: number)
 
 /** The wait of a `RetryLater` that a function of the application's has thrown. */
 function requestedWait(error: unknown): number | undefined {
-  try {
+  return safely(() => {
     const { name, after } = error as { name?: unknown; after?: unknown };
-    const ms = after instanceof Date ? Number(after) - Date.now() : after;
-    return name === "RetryLater" && typeof ms === "number" && Number.isFinite(ms) ? Math.max(0, ms) : undefined;
-  } catch {
-    return undefined;
-  }
+    return name === "RetryLater" ? waitOf(after) : undefined;
+  });
 }
 
 /** For a handler or transport that is called directly, not by an activation or a route. It remembers in memory, and backs nothing off. */

@@ -2,6 +2,7 @@
 import { describe } from "./check.js";
 import type { Arrived } from "./http-answer.js";
 import type { RequestSettings } from "./http-options.js";
+import { isOffline } from "./retry-later.js";
 
 /** Requests under way at once to one origin: browsers have six connections to it, and the page needs some. */
 const MOST = 4;
@@ -109,10 +110,6 @@ export function fetchWithin<T>(call: Call, settings: RequestSettings, limit: num
     if (typeof (response as Partial<Response> | undefined)?.status !== "number") throw new TypeError(`\`fetch\` must resolve with a Response, not ${describe(response)}.`);
     return read({ response, cut: () => own.abort() });
   });
-}
-
-export function isOffline(): boolean {
-  return globalThis.navigator?.onLine === false;
 }
 
 /** Browsers tell a script nothing about why a request failed. */

@@ -10,6 +10,7 @@ import { openRaw, reasonOf, type Core } from "./core.js";
 import { encodeBody } from "./encode.js";
 import { invalid, reading, safely, shown } from "./errors.js";
 import type { RawEnvelope, RawReply, RawSendResult, RawTransport } from "./raw.js";
+import { isOffline } from "./retry-later.js";
 import type {} from "./types/disposable.js";
 import type { Delivery, MessageEnvelope, Route, SendResult, Transport } from "./types/transmission.js";
 import { validate } from "./validation.js";
@@ -185,7 +186,7 @@ function rawTransport(transport: Transport, core: Core, backoffs: Backoffs): Raw
         running.delete(attempt);
       }
     },
-    isSlow: () => (globalThis.navigator as { onLine?: boolean } | undefined)?.onLine === false || down() !== undefined,
+    isSlow: () => isOffline() || down() !== undefined,
     backOff: () => down()?.probeIn(backoffs.now()) ?? 0,
     needsMoreTime: () => [...running].some(({ deadline }) => deadline > performance.now()),
   };
