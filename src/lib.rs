@@ -89,100 +89,63 @@
 //! # Ok::<(), Error>(())
 //! ```
 
-mod archive;
-mod arrival;
-#[cfg(feature = "audit")]
-mod audit;
-pub mod body;
+mod base;
 mod broker;
-mod cache;
-mod call;
-mod changes;
-pub mod clock;
-mod columns;
-mod commit;
-pub mod conversation;
-mod core;
-pub mod definitions;
-mod delayed;
-mod driver;
-mod due;
-mod erased;
-pub mod error;
-mod error_queue;
-mod flush;
-mod group;
-mod heart;
-mod history;
-pub mod ids;
-mod lane;
-mod lease;
-mod line;
-mod map;
-mod membership;
-mod mend;
-pub mod message;
-mod notice;
-mod numbers;
-mod poison;
-mod poller;
-mod queue;
-mod reading;
-mod reads;
-mod record;
-mod recoverability;
-mod resume;
-mod retention;
-mod reuse;
-mod role;
-mod rows;
-mod seen;
-mod siege;
-mod stats;
-mod stop;
+mod context;
+mod features;
+mod model;
+mod rules;
+mod runtime;
 pub mod store;
-mod suspend;
-mod sweep;
-mod transaction;
-mod transmission;
-mod turn;
 mod verbs;
-mod views;
-mod visible;
-mod waiting;
-mod waits;
 #[cfg(target_arch = "wasm32")]
 pub mod wasm;
 #[cfg(target_arch = "wasm32")]
 mod web;
 mod work;
 
+pub use base::circuit_breaker::BreakerState;
+pub use base::{body, clock, error, ids};
+pub use broker::deliver::MOST_FROM_OUTSIDE;
+pub use broker::transmit::Transmitted;
+pub use broker::{Broker, LOCK_TIMEOUT};
+pub use context::host::Host;
+pub use context::locks::{Guard, Locks, Sharing};
 #[cfg(feature = "audit")]
-pub use audit::audit;
-pub use broker::{Broker, LOCK_TIMEOUT, MOST_FROM_OUTSIDE, Transmitted};
-pub use commit::Cancelled;
-pub use core::{Host, Listener};
-pub use delayed::{BreakerState, Delay, DelayedMessageStore, DelayedSettings, Fetched, TransactionMode};
-pub use error_queue::FailedFilter;
-pub use group::{Guard, Locks, Sharing};
-pub use history::{History, Pause, Report};
-pub use notice::{Critical, Dropped, Failed, Notice, RoleKind, RoleNotice};
-pub use recoverability::{Failure, FailureKind, Finally, Next, Recoverability, Recovered, Thrown};
-pub use rows::{Message, Rows};
-pub use stats::Counts;
-pub use transaction::Transaction;
-pub use transmission::{
-    Acknowledgement, DeliverContext, Delivery, GivenBody, GivenEnvelope, MessageEnvelope, Refusal, Reply, SendResult,
-    Transport,
-};
-pub use verbs::{
-    BeginDialog, ConversationInfo, DEDUPE_WINDOW, Destination, EndError, EndOptions, EndResult, EnqueueOptions,
-    OutgoingMessage, ReceiveOptions, Send, TimerOptions,
-};
-pub use views::{
-    BrokerStats, ConversationGroup, DelayedFilter, DelayedMessage, Endpoint, EndpointFilter, Extent, Gauges, HeldBy,
-    Page, QueueInfo, RowFilter, TransmissionRow,
-};
+pub use features::audit::audit;
+pub use features::views::endpoints::{Endpoint, EndpointFilter};
+pub use features::views::groups::{ConversationGroup, HeldBy};
+pub use features::views::queues::QueueInfo;
+pub use features::views::stats::{BrokerStats, Gauges};
+pub use features::views::transmission::TransmissionRow;
+pub use features::views::{Extent, Page};
+pub use model::delayed::Delay;
+pub use model::delayed::settings::DelayedSettings;
+pub use model::delayed::store::{DelayedFilter, DelayedMessage};
+pub use model::delayed::store::{DelayedMessageStore, Fetched, TransactionMode};
+pub use model::failure::{Failure, FailureKind, Finally, Next, Recoverability, Recovered, Thrown};
+pub use model::history::{History, Pause, Report};
+pub use model::message::OutgoingMessage;
+pub use model::notification::{Critical, Dropped, Failed, Notice, RoleKind, RoleNotice};
+pub use model::row_filter::RowFilter;
+pub use model::rows::{Message, Rows};
+pub use model::stats::Counts;
+pub use model::transmission::envelope::{Acknowledgement, MessageEnvelope};
+pub use model::transmission::inbound::{GivenBody, GivenEnvelope};
+pub use model::transmission::transport::{Refusal, Reply, SendResult, Transport};
+pub use model::{conversation, definitions, message};
+pub use runtime::commit::Cancelled;
+pub use runtime::core::Listener;
+pub use runtime::transaction::Transaction;
+pub use verbs::begin_dialog::{BeginDialog, ConversationInfo};
+pub use verbs::deliver::delivery::{DeliverContext, Delivery};
+pub use verbs::end_conversation::{EndError, EndOptions, EndResult};
+pub use verbs::enqueue::{DEDUPE_WINDOW, EnqueueOptions};
+pub use verbs::move_conversation::Destination;
+pub use verbs::receive::ReceiveOptions;
+pub use verbs::redrive::FailedFilter;
+pub use verbs::send::Send;
+pub use verbs::timer::TimerOptions;
 #[cfg(target_arch = "wasm32")]
 #[doc(inline)]
 pub use wasm::BrowserBroker;

@@ -2,16 +2,21 @@
 //! The package encodes and decodes; the database only remembers which codec it was created with.
 
 use super::Broker;
-use crate::body::Value;
-use crate::core::{Core, Host};
-use crate::definitions::check_codec;
-use crate::error::Result;
+use crate::base::body::Value;
+use crate::base::error::Result;
+use crate::context::host::Host;
+use crate::features::custom_store::api::initialize_store;
+use crate::rules::definitions::load::check_codec;
+use crate::runtime::core::Core;
 
 #[doc(hidden)]
 impl Broker {
     /// As [`Broker::open`]. A new database stores `codec`, and an existing one refuses another.
     pub async fn open_with_codec(host: Host, codec: Value) -> Result<Self> {
-        Ok(Self::on(Core::open(host, codec).await?))
+        let (core, due) = Core::open(host, codec).await?;
+        initialize_store(&core).await?;
+        core.start(due);
+        Ok(Self::on(core))
     }
 
     /// Refuses any codec but the database's.

@@ -5,14 +5,23 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use super::Broker;
-use crate::call::{Call, unexpected};
-use crate::clock::Instant;
-use crate::commit::Cancelled;
-use crate::delayed::{Came, Cancel, Delay, Reschedule, Withdrawn};
-use crate::error::Result;
-use crate::transaction::Transaction;
-use crate::verbs::{Answer, Enqueue, EnqueueOptions, OutgoingMessage, Send, Verb};
-use crate::views::{DelayedFilter, DelayedMessage, Extent, Page, Seen, View};
+use crate::base::clock::Instant;
+use crate::base::error::Result;
+use crate::features::custom_store::api::cancel_in_store;
+use crate::features::custom_store::api::{recall, withdraw};
+use crate::features::views::{Extent, Page, Seen, View};
+use crate::model::delayed::Delay;
+use crate::model::delayed::store::{DelayedFilter, DelayedMessage};
+use crate::model::message::OutgoingMessage;
+use crate::runtime::call::{Call, unexpected};
+use crate::runtime::commit::Cancelled;
+use crate::runtime::transaction::Transaction;
+use crate::verbs::change_delayed::{Cancel, Reschedule};
+use crate::verbs::custom_store::Came;
+use crate::verbs::custom_store::change::Withdrawn;
+use crate::verbs::enqueue::{Enqueue, EnqueueOptions};
+use crate::verbs::send::Send;
+use crate::verbs::{Answer, Verb};
 
 fn send(to: Vec<Rc<str>>, messages: Vec<OutgoingMessage>, delay: Delay) -> Call {
     Call::Verb(Verb::Send(Send { to, messages, delay: Some(delay), validated_by: None }))
@@ -81,7 +90,7 @@ impl Broker {
     /// # Errors
     /// `InvalidArgument`; those of the store.
     pub async fn cancel(&self, id: &str) -> Result<bool> {
-        Ok(was(self.call(cancel(id), None).await?)? || self.core.cancel_in_store(id).await?)
+        Ok(was(self.call(cancel(id), None).await?)? || cancel_in_store(&self.core, id).await?)
     }
 
     /// The message is delivered then. False: it does not wait any more.
@@ -92,7 +101,7 @@ impl Broker {
         if was(self.call(reschedule(id, to), None).await?)? {
             return Ok(true);
         }
-        let Some(recall) = self.core.recall(id, to).await? else { return Ok(false) };
+        let Some(recall) = recall(&self.core, id, to).await? else { return Ok(false) };
         was_custom(self.call(recall, None).await?)
     }
 
@@ -189,7 +198,7 @@ impl Transaction {
         if was(self.call(cancel(id), None).await?)? {
             return Ok(true);
         }
-        let Some(withdraw) = self.core.withdraw(id).await? else { return Ok(false) };
+        let Some(withdraw) = withdraw(&self.core, id).await? else { return Ok(false) };
         was_custom(self.call(withdraw, None).await?)
     }
 
@@ -201,7 +210,7 @@ impl Transaction {
         if was(self.call(reschedule(id, to), None).await?)? {
             return Ok(true);
         }
-        let Some(recall) = self.core.recall(id, to).await? else { return Ok(false) };
+        let Some(recall) = recall(&self.core, id, to).await? else { return Ok(false) };
         was_custom(self.call(recall, None).await?)
     }
 }

@@ -3,12 +3,14 @@
 use std::rc::Rc;
 
 use super::Broker;
-use crate::call::{Call, unexpected};
-use crate::erased::join_all;
-use crate::error::{ErrorCode, Result};
-use crate::notice::Notice;
-use crate::stats::Counts;
-use crate::transmission::{Deliver, DeliverContext, Delivery, GivenEnvelope, refuse_given};
+use crate::base::algorithms::join_all;
+use crate::base::error::{ErrorCode, Result};
+use crate::model::notification::Notice;
+use crate::model::stats::Counts;
+use crate::model::transmission::inbound::GivenEnvelope;
+use crate::runtime::call::{Call, unexpected};
+use crate::verbs::deliver::Deliver;
+use crate::verbs::deliver::delivery::{DeliverContext, Delivery, refuse_given};
 use crate::verbs::{Answer, Verb};
 
 /// The most endpoints of one queue that were begun from outside and are not finished.
@@ -40,7 +42,7 @@ impl Broker {
                 Err(refusal) => Err(refuse_given(&given, &refusal, &mut notice)),
             })
             .collect();
-        let dropped = crate::message::count(notice.dropped.len());
+        let dropped = crate::model::message::count(notice.dropped.len());
         self.tally.add(&Counts { dropped, ..Counts::default() });
         self.core.announce(&notice);
         // They share a storage transaction, and one that fails fails alone.

@@ -3,11 +3,13 @@
 use uuid::Uuid;
 
 use super::Broker;
-use crate::call::Call;
-use crate::commit::Cancelled;
-use crate::error::Result;
-use crate::transaction::Transaction;
-use crate::verbs::{Answer, Enqueue, EnqueueOptions, OutgoingMessage, Verb};
+use crate::base::error::Result;
+use crate::model::message::OutgoingMessage;
+use crate::runtime::call::Call;
+use crate::runtime::commit::Cancelled;
+use crate::runtime::transaction::Transaction;
+use crate::verbs::enqueue::{Enqueue, EnqueueOptions};
+use crate::verbs::{Answer, Verb};
 
 impl Broker {
     /// Puts messages into a queue without a dialog: into the lane of their key, all or none. Gives the id of the message that was there already

@@ -5,14 +5,16 @@ use std::rc::Rc;
 use futures_util::future::{Either, select};
 
 use super::Broker;
-use crate::call::{Call, unexpected};
-use crate::definitions::check_name;
-use crate::erased::join_all;
-use crate::error::{Error, ErrorCode, Result};
-use crate::resume::Resume;
-use crate::transmission::{Route, Transport};
+use crate::base::algorithms::join_all;
+use crate::base::error::{Error, ErrorCode, Result};
+use crate::context::route::Route;
+use crate::features::transmitter::keep_transmitting;
+use crate::features::views::{Extent, Seen, View};
+use crate::model::definitions::check_name;
+use crate::model::transmission::transport::Transport;
+use crate::rules::resume::Resume;
+use crate::runtime::call::{Call, unexpected};
 use crate::verbs::Verb;
-use crate::views::{Extent, Seen, View};
 
 /// How often another context that transmits is pinged, in milliseconds.
 const PING: f64 = 1_000.0;
@@ -44,7 +46,7 @@ impl Broker {
         let number = self.core.unique();
         self.core.transmission.add(&Rc::new(Route::new(number, service.into(), transport, batch)));
         self.routes.borrow_mut().push(number);
-        self.core.keep_transmitting();
+        keep_transmitting(&self.core);
         Ok(number)
     }
 

@@ -3,13 +3,16 @@
 use std::rc::Rc;
 
 use super::Broker;
-use crate::call::unexpected;
-use crate::error::Result;
-use crate::rows::Rows;
-use crate::views::{
-    BrokerStats, ConversationGroup, Endpoint, EndpointFilter, Extent, Page, QueueInfo, RowFilter, Seen,
-    TransmissionRow, View,
-};
+use crate::base::error::Result;
+use crate::features::views::endpoints::{Endpoint, EndpointFilter};
+use crate::features::views::groups::ConversationGroup;
+use crate::features::views::queues::QueueInfo;
+use crate::features::views::stats::BrokerStats;
+use crate::features::views::transmission::TransmissionRow;
+use crate::features::views::{Extent, Page, Seen, View, query};
+use crate::model::row_filter::RowFilter;
+use crate::model::rows::Rows;
+use crate::runtime::call::unexpected;
 
 impl Broker {
     /// The rows of a queue, every status, in queuing order.
@@ -153,7 +156,7 @@ impl Broker {
         self.check_open()?;
         let mut seen = loop {
             let closings = self.core.gate.closings();
-            match self.core.see_all(view, position, extent).await {
+            match query(&self.core, view, position, extent).await {
                 Err(error) if self.core.was_suspended(&error, closings) => {}
                 seen => break seen?,
             }

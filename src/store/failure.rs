@@ -1,6 +1,6 @@
 //! The storage failures that every adapter reports in the same words.
 
-use crate::error::{Error, ErrorCode};
+use crate::base::error::{Error, ErrorCode};
 
 /// The store refuses: `name` is what IndexedDB calls the refusal, and `text` what it says.
 pub(super) fn refused(name: &str, text: &str) -> Error {

@@ -14,8 +14,8 @@ use self::plan::Open;
 pub use self::plan::{Fault, Faults, Operation};
 use super::failure::{connection_lost, outcome_unknown};
 use super::{Change, Direction, Key, Mode, Range, Session, Source, Store, StoreName};
-use crate::body::Value;
-use crate::error::{Error, Result};
+use crate::base::body::Value;
+use crate::base::error::{Error, Result};
 
 /// Another store, failing where [`Faults`] says so.
 pub struct FaultStore {

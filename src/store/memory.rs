@@ -20,8 +20,8 @@ use self::engine::Engine;
 use self::tables::Tables;
 use super::failure::{finished, out_of_scope, read_only};
 use super::{Change, Direction, Key, Mode, Range, Session, Source, Store, StoreName};
-use crate::body::Value;
-use crate::error::{Error, Result};
+use crate::base::body::Value;
+use crate::base::error::{Error, Result};
 
 /// A store in memory. A clone is another connection to the same data.
 #[derive(Debug, Default)]

@@ -7,23 +7,22 @@ mod failure;
 mod fault;
 #[cfg(target_arch = "wasm32")]
 mod indexed_db;
-mod key;
 mod memory;
 mod schema;
 mod transact;
 
+pub use crate::base::key::{Bound, Key, Range};
 pub use fault::{Fault, FaultStore, Faults, Operation};
 #[cfg(target_arch = "wasm32")]
 pub use indexed_db::{CloseReason, IndexedDbOptions, IndexedDbStore, delete_database};
-pub use key::{Bound, Key, Range};
 pub use memory::MemoryStore;
 pub use schema::{ORDER_INDEX, ORDER_INDEX_PATH, StoreName, VERSION};
 pub use transact::{Tx, transact};
 
 use futures_util::future::LocalBoxFuture;
 
-use crate::body::Value;
-use crate::error::Result;
+use crate::base::body::Value;
+use crate::base::error::Result;
 
 /// Whether a storage transaction may write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,8 +9,8 @@ use std::task::Poll;
 use futures_util::future::poll_fn;
 
 use super::{Change, Direction, Key, Mode, Range, Session, Source, Store, StoreName};
-use crate::body::Value;
-use crate::error::{Error, Result};
+use crate::base::body::Value;
+use crate::base::error::{Error, Result};
 
 /// The view that a closure given to [`transact`] has of its storage transaction.
 ///

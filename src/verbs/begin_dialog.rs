@@ -4,16 +4,20 @@ use std::rc::Rc;
 
 use serde::Deserialize;
 
-use super::Answer;
-use crate::conversation::{Conversation, Side, State};
-use crate::definitions::{DEFAULT, MAX_NAME, check_name};
-use crate::due::{self, Due};
-use crate::error::{Error, ErrorCode, Result};
-use crate::ids::{Bits, Decoded, Role, SideId, is_id};
-use crate::membership;
-use crate::reuse::Reuse;
-use crate::stop::Outcome;
-use crate::work::{Number, Purpose, Work};
+use crate::base::error::{Error, ErrorCode, Result};
+use crate::base::ids::{Bits, Decoded, Role, SideId, is_id};
+use crate::model::conversation::Conversation;
+use crate::model::conversation::State;
+use crate::model::conversation::endpoint::Side;
+use crate::model::definitions::DEFAULT;
+use crate::model::definitions::{MAX_NAME, check_name};
+use crate::model::due::{self, Due};
+use crate::model::sequences::Number;
+use crate::rules::membership;
+use crate::rules::reuse::Reuse;
+use crate::verbs::Answer;
+use crate::work::interrupt::Outcome;
+use crate::work::{Purpose, Work};
 
 /// The longest lifetime, in milliseconds: 2^31 − 1 seconds.
 const MAX_LIFETIME: f64 = 2_147_483_647_000.0;
@@ -167,7 +171,7 @@ impl Begun {
             target_service: options.to.as_str().into(),
             to_broker: options.to_broker.as_deref().map(|broker| match broker.to_ascii_lowercase() {
                 // However it is said: this one.
-                own if *own == *work.core.instance_id => "current".into(),
+                own if *own == *work.context.instance_id => "current".into(),
                 other => other.into(),
             }),
             far_broker: None,

@@ -2,23 +2,25 @@
 
 use std::rc::Rc;
 
-use super::deliver::drop_outgoing;
-use super::dropped::{HAS_ENDED, IS_GONE, drop_rows, drop_stored};
-use super::end_lane::end_lane;
-use super::{change_state, wrong_state};
-use crate::arrival;
-use crate::body::Body;
-use crate::changes::Pending;
-use crate::conversation::{Conversation, Outgoing, Side, State};
-use crate::due::Due;
-use crate::error::{Error, ErrorCode, Result};
-use crate::ids::{Role, SideId};
-use crate::message::{self, Class, Row, system};
-use crate::poison;
-use crate::stop::Outcome;
+use crate::base::body::Body;
+use crate::base::error::{Error, ErrorCode, Result};
+use crate::base::ids::{Role, SideId};
+use crate::model::conversation::Conversation;
+use crate::model::conversation::State;
+use crate::model::conversation::endpoint::Side;
+use crate::model::due::Due;
+use crate::model::message::{self, Class, Row, system};
+use crate::rules::delayed::schedule;
+use crate::rules::dropped::{HAS_ENDED, IS_GONE, drop_rows, drop_stored};
+use crate::rules::local_delivery::drop_outgoing;
+use crate::rules::remote::closed;
+use crate::rules::send::{append_last_word, change_state};
+use crate::rules::{archive, arrival, poison, recoverability, reuse, sweep};
 use crate::store::{Change, StoreName};
+use crate::verbs::end_lane::end_lane;
+use crate::verbs::send::wrong_state;
 use crate::work::Work;
-use crate::{archive, delayed, recoverability, reuse, sweep, transmission};
+use crate::work::interrupt::Outcome;
 
 /// The longest description of an error, in code points.
 const MAX_DESCRIPTION: usize = 3_000;
@@ -125,7 +127,7 @@ impl End {
             poison::settle(work, side)?;
             recoverability::forget(work, id, side);
         }
-        delayed::forget_all(work, id, &side)?;
+        schedule::forget_all(work, id, &side)?;
         remove_rows(work, &mut conversation, role, &side)?;
         // The far side's turn is not where it was, or what it had sent is gone.
         work.changes.notice.transmission |= side.held_count() > 0;
@@ -156,9 +158,9 @@ impl End {
         if waits_outside {
             change_state(work, &mut conversation, role, State::DisconnectedOutbound)?;
         } else if self.options.cleanup {
-            transmission::remove(work, &mut conversation, role)?;
+            closed::remove(work, &mut conversation, role)?;
         } else {
-            transmission::finish(work, &mut conversation, role)?;
+            closed::finish(work, &mut conversation, role)?;
         }
         work.changes.ended.push(conversation.id_of(role));
         work.save(conversation);
@@ -220,74 +222,6 @@ impl End {
         let drops = !is_told || self.options.error.is_some();
         append_last_word(work, conversation, role, is_told.then_some(row), drops, self.why_dropped())?;
         Ok(is_told)
-    }
-}
-
-/// The last row that an endpoint has for the far side, if it has one. `drops`: what waits before it goes nowhere. Copies of it stay.
-pub(crate) fn append_last_word(
-    work: &mut Work<'_>,
-    conversation: &mut Conversation,
-    role: Role,
-    row: Option<Row>,
-    drops: bool,
-    reason: &str,
-) -> Outcome<()> {
-    let (id, now, is_told) = (conversation.id_of(role), work.now, row.is_some());
-    let Some(side) = conversation.side_mut(role).as_mut() else { return Ok(()) };
-    let (service, next) = (side.service, side.next_send);
-    // The last number of one that has ended is its EndDialog's.
-    let messages_end = next.saturating_sub(u64::from(side.state == State::DisconnectedOutbound));
-    let outgoing = side.outgoing.get_or_insert_with(Outgoing::default);
-    let first = outgoing.acknowledged;
-    let waiting = if outgoing.turn.is_some() { next.saturating_sub(first) } else { 0 };
-    if drops {
-        outgoing.acknowledged = next;
-        outgoing.is_last_word |= is_told;
-        let copied: Vec<_> = side.copied_intervals.iter().map(|interval| (interval.from, interval.to)).collect();
-        let is_copied = |number: u64| copied.iter().any(|(from, to)| (*from..*to).contains(&number));
-        work.changes
-            .drop_rows(|pending| pending.side == id && pending.class == Class::Sent && !is_copied(pending.first));
-        // Not the number of the Error that takes their place.
-        let mut from = 0;
-        for (copy, end) in copied.iter().copied().chain([(next, next)]) {
-            if from < copy {
-                let range = message::keys_between(id, Class::Sent, from, copy - 1);
-                work.write(Change::DeleteRange(StoreName::Bodies, range.clone()));
-                work.write(Change::DeleteRange(StoreName::Messages, range));
-            }
-            from = end;
-        }
-    }
-    outgoing.turn = is_told.then(|| outgoing.turn.unwrap_or(now));
-    if let Some(row) = row {
-        side.next_send += 1;
-        work.append(Pending {
-            side: id,
-            class: Class::Sent,
-            service,
-            is_visible: false,
-            first: next,
-            sequence: next,
-            rows: vec![row],
-        });
-    }
-    work.changes.notice.transmission = true;
-    work.count(service, |counters| {
-        if drops {
-            counters.outgoing = counters.outgoing.saturating_sub(waiting);
-        }
-        counters.outgoing += u64::from(is_told);
-    })?;
-    if drops {
-        drop_stored(work, conversation, role, (first, messages_end.saturating_sub(first)), reason);
-    }
-    Ok(())
-}
-
-impl Side {
-    /// What it still has to say is an Error.
-    pub(crate) fn has_last_word(&self) -> bool {
-        self.outgoing.as_ref().is_some_and(|outgoing| outgoing.is_last_word && outgoing.acknowledged < self.next_send)
     }
 }
 

@@ -1,18 +1,17 @@
 //! END CONVERSATION of a lane (D24).
 
-use super::EndResult;
-use crate::conversation::{Conversation, Side, System, SystemRow};
-use crate::due::Due;
-use crate::ids::text;
-use crate::lane::{self, Place, ROLE};
-use crate::membership;
-use crate::message::{self, Class, count};
-use crate::poison::{self, Trial};
-use crate::recoverability::{self, Retry};
-use crate::stop::Outcome;
+use crate::base::ids::text;
+use crate::model::conversation::endpoint::Side;
+use crate::model::conversation::{Conversation, System, SystemRow};
+use crate::model::due::Due;
+use crate::model::failure::{Retry, Trial};
+use crate::model::lane::{Place, ROLE};
+use crate::model::message::{self, Class, count};
+use crate::rules::{lane, membership, poison, recoverability, sweep};
 use crate::store::{Change, StoreName};
-use crate::sweep;
+use crate::verbs::end_conversation::EndResult;
 use crate::work::Work;
+use crate::work::interrupt::Outcome;
 
 /// What was received goes, and with it the timers. What is unread begins the next lane, under another handle and in a group of its own; `all`
 /// (WITH CLEANUP) takes it as well. Nobody is at the other end to be told.
@@ -87,8 +86,8 @@ pub(crate) fn end_lane(
         ..side
     };
     conversation.target = Some(next);
-    conversation.bits = work.core.host.ids.bits();
-    conversation.id = text(work.core.host.ids.uuid());
+    conversation.bits = work.context.host.ids.bits();
+    conversation.id = text(work.context.host.ids.uuid());
     conversation.created_at = work.now;
     if let Some(Place { base, .. }) = &mut conversation.lane {
         *base = conversation.target.as_ref().map_or(0, |side| side.cursor);

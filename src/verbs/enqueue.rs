@@ -4,19 +4,20 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use super::OutgoingMessage;
-use crate::arrival;
-use crate::core::Core;
-use crate::definitions::{Catalog, DEFAULT};
-use crate::delayed::{Delay, To, schedule};
-use crate::error::{Error, ErrorCode, Result};
-use crate::lane::{LOOSE, Lane, LaneKey, ROLE};
-use crate::message::Row;
-use crate::reads::Reads;
-use crate::seen::SeenId;
-use crate::stop::Outcome;
+use crate::base::error::{Error, ErrorCode, Result};
+use crate::context::Context;
+use crate::model::definitions::DEFAULT;
+use crate::model::definitions::catalog::Catalog;
+use crate::model::delayed::{Delay, To};
+use crate::model::lane::{LOOSE, Lane, LaneKey, ROLE};
+use crate::model::message::{OutgoingMessage, Row};
+use crate::rules::dedupe::SeenId;
+use crate::rules::delayed::schedule::schedule;
+use crate::rules::{arrival, lane};
 use crate::store::StoreName;
 use crate::work::Work;
+use crate::work::interrupt::Outcome;
+use crate::work::read_set::Reads;
 
 /// How long an id is kept, in milliseconds, if nothing else is said.
 pub const DEDUPE_WINDOW: f64 = 300_000.0;
@@ -116,14 +117,14 @@ impl Enqueue {
         let service = work.look_up(|catalog| catalog.service(&self.queue))?;
         let shares = self.shares(service.number);
         // A lane that can't be read is refused before there is an effect.
-        Lane::read_ahead(work, shares.iter().map(|(lane, _)| lane))?;
+        lane::read_ahead(work, shares.iter().map(|(lane, _)| lane))?;
         if let (Some(id), Some(message)) = (self.seen_id(queue.number), self.messages.first())
             && let Some(first) = id.take(work, message.id, self.options.dedupe_window)?
         {
             return Ok(Enqueued::Before(first));
         }
         for (lane, messages) in shares {
-            let mut conversation = lane.open(work, &service.name)?;
+            let mut conversation = lane::open(&lane, work, &service.name)?;
             let rows = messages.into_iter().map(|message| row(work, message)).collect();
             arrival::arrive(work, &mut conversation, ROLE, rows, false)?;
             work.save(conversation);
@@ -161,13 +162,13 @@ impl Enqueue {
     }
 
     /// Asks for what it will probably need.
-    pub(super) fn guess(&self, core: &Core, reads: &mut Reads) {
-        let catalog = core.catalog();
+    pub(super) fn guess(&self, context: &Context, reads: &mut Reads) {
+        let catalog = context.catalog();
         let (Ok(queue), Ok(service)) = (catalog.queue(&self.queue), catalog.service(&self.queue)) else { return };
         reads.want_queue(queue.number);
         self.seen_id(queue.number).into_iter().for_each(|id| reads.want(StoreName::Seen, id.key()));
         for (lane, _) in self.shares(service.number) {
-            match core.lanes.get(&lane) {
+            match context.lanes.get(&lane) {
                 Some(number) => reads.want_conversation(number),
                 None => reads.want(StoreName::Members, lane.name()),
             }

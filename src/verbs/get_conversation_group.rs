@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
-use super::receivable;
-use crate::line::Line;
-use crate::stop::Outcome;
+use crate::rules::receive_order::Line;
+use crate::verbs::receive::receivable;
 use crate::work::Work;
+use crate::work::interrupt::Outcome;
 
 /// The next group of a queue that has something to receive and that nobody holds, this transaction included. The transaction holds it from
 /// here on. Nothing is read, and nothing changes.

@@ -2,13 +2,13 @@
 
 use std::rc::Rc;
 
-use crate::body::Body;
-use crate::conversation::Conversation;
-use crate::error::{Error, ErrorCode};
-use crate::ids::Role;
-use crate::membership;
-use crate::stop::Outcome;
+use crate::base::body::Body;
+use crate::base::error::{Error, ErrorCode};
+use crate::base::ids::Role;
+use crate::model::conversation::Conversation;
+use crate::rules::membership;
 use crate::work::Work;
+use crate::work::interrupt::Outcome;
 
 /// A group, by its id or by the handle of a conversation in it.
 pub(crate) struct GroupState<'a>(pub(crate) &'a Rc<str>);

@@ -1,67 +1,59 @@
 //! The verbs, one file each. A verb reads like its specification: the preconditions in order, each with its error; then the effects.
 
-mod begin_dialog;
-mod deliver;
-mod dropped;
-mod end_conversation;
-mod end_lane;
-mod enqueue;
-mod get_conversation_group;
-mod group_state;
-mod move_conversation;
-mod poll;
-mod receive;
-mod send;
-mod take;
-mod timer;
+pub(crate) mod alter;
+pub(crate) mod begin_dialog;
+pub(crate) mod change_delayed;
+pub(crate) mod custom_store;
+pub(crate) mod deliver;
+pub(crate) mod drop;
+pub(crate) mod end_conversation;
+pub(crate) mod end_lane;
+pub(crate) mod enqueue;
+pub(crate) mod get_conversation_group;
+pub(crate) mod group_state;
+pub(crate) mod move_conversation;
+pub(crate) mod poll;
+mod prefetch;
+pub(crate) mod receive;
+pub(crate) mod redrive;
+pub(crate) mod send;
+pub(crate) mod timer;
+pub(crate) mod transmit;
 
 use std::rc::Rc;
 
 use uuid::Uuid;
 
-pub(crate) use begin_dialog::Begun;
-pub use begin_dialog::{BeginDialog, ConversationInfo};
-pub(crate) use deliver::drop_outgoing;
-pub(crate) use deliver::{deliver_later, is_local};
-pub(crate) use dropped::{HAS_ENDED, drop_rows, drop_stored, shared_columns};
-pub(crate) use end_conversation::{End, append_last_word};
-pub use end_conversation::{EndError, EndOptions, EndResult};
-pub(crate) use end_lane::end_lane;
-pub use enqueue::{DEDUPE_WINDOW, EnqueueOptions};
-pub(crate) use enqueue::{Enqueue, Enqueued};
-pub(crate) use get_conversation_group::get_conversation_group;
-pub(crate) use group_state::{GroupState, StateRead};
-pub use move_conversation::Destination;
-pub(crate) use move_conversation::Move;
-pub(crate) use poll::{Poll, Polled, Which};
-pub use receive::ReceiveOptions;
-pub(crate) use receive::{Received, check_timeout, receivable, receive};
-pub use send::{OutgoingMessage, Send};
-pub(crate) use send::{change_state, send, wrong_state};
-pub(crate) use take::{Take, TakenRun};
-pub(crate) use timer::BeginTimer;
-pub use timer::TimerOptions;
-
-use crate::body::Body;
-use crate::core::Core;
-use crate::definitions::{self, Definitions, QueueOptions, ServiceChange};
-use crate::delayed::{Came, Cancel, Reschedule, Step};
-use crate::error::Result;
-use crate::error_queue::{Unburied, Unbury};
-use crate::ids::{Decoded, SideId};
-use crate::membership;
-use crate::mend::{Mended, Place, mend};
-use crate::poison::{self, Attempt};
-use crate::reads::Reads;
-use crate::recoverability::{Finally, Recover, Recovered};
-use crate::resume::Resume;
-use crate::rows::Rows;
-use crate::stop::Outcome;
+use crate::base::body::Body;
+use crate::base::error::Result;
+use crate::base::ids::SideId;
+use crate::model::definitions::{Definitions, QueueOptions, ServiceChange};
+use crate::model::failure::{Finally, Loss, Recovered};
+use crate::model::rows::Rows;
+use crate::rules::consume::Take;
+use crate::rules::definitions::define;
+use crate::rules::poison::{self, Attempt};
+use crate::rules::recoverability::Recover;
+use crate::rules::repair::{Mended, Place, mend};
+use crate::rules::resume::Resume;
 use crate::store::StoreName;
-use crate::transaction::Loss;
-use crate::transmission::{self, Deliver, Delivery};
-use crate::waiting::{MaybeNothing, Wait};
+use crate::verbs::begin_dialog::{Begun, ConversationInfo};
+use crate::verbs::change_delayed::{Cancel, Reschedule};
+use crate::verbs::custom_store::{Came, Step};
+use crate::verbs::deliver::Deliver;
+use crate::verbs::deliver::delivery::Delivery;
+use crate::verbs::end_conversation::{End, EndResult};
+use crate::verbs::enqueue::{Enqueue, Enqueued};
+use crate::verbs::get_conversation_group::get_conversation_group;
+use crate::verbs::group_state::{GroupState, StateRead};
+use crate::verbs::move_conversation::Move;
+use crate::verbs::poll::{Poll, Polled};
+use crate::verbs::receive::{ReceiveOptions, Received, check_timeout, receive};
+use crate::verbs::redrive::{Unburied, Unbury};
+use crate::verbs::send::Send;
+use crate::verbs::timer::BeginTimer;
 use crate::work::Work;
+use crate::work::interrupt::Outcome;
 
 /// A verb with its arguments. It can be run again from the start.
 #[derive(Debug)]
@@ -95,7 +87,7 @@ pub(crate) enum Verb {
     /// What becomes of messages that a store of the application's own has, or is to have.
     Custom(Step),
     /// What becomes of messages for far brokers.
-    Transmit(transmission::Step),
+    Transmit(transmit::Step),
     /// What became of the attempts of a transaction is counted.
     Attempts(Vec<SideId>, Attempt),
     /// A handler has failed.
@@ -135,7 +127,7 @@ pub(crate) enum Answer {
     Count(u64),
     Polled(Polled),
     Custom(Came),
-    Transmission(transmission::Came),
+    Transmission(transmit::Came),
     Recovered(Recovered),
     Unburied(Unburied),
     Delivered(Delivery),
@@ -173,7 +165,7 @@ impl Verb {
     pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<Answer> {
         match self {
             Self::All(verbs, closings) => {
-                if work.core.gate.closings() != *closings {
+                if work.context.gate.closings() != *closings {
                     // Its groups were let go of before it could begin, and others may have had them since.
                     return Err(work.at_commit(Loss::Suspended.error()).into());
                 }
@@ -222,12 +214,12 @@ impl Verb {
             }
             Self::CheckGroupState(read) => read.check(work).map(|()| Answer::Done),
             Self::SetGroupState(group, state) => GroupState(group).set(work, state).map(|()| Answer::Done),
-            Self::Define(definitions) => definitions::define(work, definitions).map(|()| Answer::Done),
-            Self::AlterQueue(name, options) => definitions::alter_queue(work, name, options).map(|()| Answer::Done),
-            Self::AlterService(name, change) => definitions::alter_service(work, name, change).map(|()| Answer::Done),
-            Self::DropService(name) => definitions::drop_service(work, name).map(|()| Answer::Done),
-            Self::DropQueue(name) => definitions::drop_queue(work, name).map(|()| Answer::Done),
-            Self::PurgeArchive(before) => crate::archive::purge(work, *before).map(Answer::Count),
+            Self::Define(definitions) => define::define(work, definitions).map(|()| Answer::Done),
+            Self::AlterQueue(name, options) => alter::alter_queue(work, name, options).map(|()| Answer::Done),
+            Self::AlterService(name, change) => alter::alter_service(work, name, change).map(|()| Answer::Done),
+            Self::DropService(name) => drop::drop_service(work, name).map(|()| Answer::Done),
+            Self::DropQueue(name) => drop::drop_queue(work, name).map(|()| Answer::Done),
+            Self::PurgeArchive(before) => crate::rules::archive::purge(work, *before).map(Answer::Count),
             Self::Poll(poll) => poll.run(work).map(Answer::Polled),
             Self::Custom(step) => step.run(work).map(Answer::Custom),
             Self::Transmit(step) => step.run(work).map(Answer::Transmission),
@@ -245,81 +237,6 @@ impl Verb {
             // A transaction holds no transaction.
             Self::All(..) => Ok(Answer::Done),
         }
-    }
-
-    /// Asks for what it will probably need: read together, in one phase.
-    pub(crate) fn guess(&self, core: &Core, reads: &mut Reads) {
-        let named = |handle: &str| Decoded::parse(handle).map(|decoded| decoded.side);
-        match self {
-            Self::Send(send) => {
-                for side in send.to.iter().filter_map(|handle| named(handle)) {
-                    reads.want_conversation(side.conversation);
-                    let (own, far) = (core.routes.get(side), core.routes.get(side.far()));
-                    // Its own queue counts what is kept, or what goes elsewhere.
-                    let retains = |queue: &u32| core.catalog().queue_by_number(*queue).is_some_and(|own| own.retention);
-                    let own = own.filter(|queue| far.is_none() || retains(queue));
-                    own.into_iter().chain(far).for_each(|queue| reads.want_queue(queue));
-                }
-            }
-            Self::Enqueue(enqueue) => enqueue.guess(core, reads),
-            Self::Move(Move { handle, to: Destination::Conversation(to) | Destination::Named(to) }) => {
-                for side in [handle, to].into_iter().filter_map(|handle| named(handle)) {
-                    reads.want_conversation(side.conversation);
-                    core.routes.get(side).into_iter().for_each(|queue| reads.want_queue(queue));
-                }
-            }
-            Self::BeginTimer(timer) => {
-                named(timer.handle()).into_iter().for_each(|side| reads.want_conversation(side.conversation));
-            }
-            Self::End(end) => {
-                if let Some(side) = named(&end.handle) {
-                    reads.want_conversation(side.conversation);
-                    let queues = [side, side.far()].map(|side| core.routes.get(side));
-                    queues.into_iter().flatten().for_each(|queue| reads.want_queue(queue));
-                }
-            }
-            Self::Receive(name, options) => {
-                let queue = core.catalog().queues.get(name).map(|queue| queue.number);
-                let side = match &options.conversation {
-                    Some(handle) => named(handle),
-                    None => queue.and_then(|queue| core.heads.guess(queue)).map(|turn| turn.side),
-                };
-                let own = side.and_then(|side| core.routes.get(side));
-                queue.or(own).into_iter().for_each(|queue| reads.want_queue(queue));
-                side.into_iter().for_each(|side| reads.want_conversation(side.conversation));
-            }
-            Self::CheckGroupState(read) => reads.want(StoreName::Members, membership::state_key(&read.group)),
-            Self::Take(takes) => takes.iter().for_each(|take| guess_side(core, reads, take.side)),
-            Self::Attempts(sides, _) => sides.iter().for_each(|side| guess_side(core, reads, *side)),
-            Self::Deliver(deliver) => deliver.guess(&core.catalog(), reads),
-            Self::All(verbs, _) => verbs.iter().for_each(|verb| verb.guess(core, reads)),
-            _ => {}
-        }
-    }
-
-    /// The groups that it will probably lock, or find held.
-    pub(crate) fn guess_groups(&self, core: &Core) -> Vec<Rc<str>> {
-        let own = |handle: &str| Decoded::parse(handle).map(|decoded| Decoded { is_group: true, ..decoded }.text());
-        let one = match self {
-            Self::Receive(_, options) => match (&options.conversation, &options.group) {
-                (Some(handle), _) => own(handle),
-                (None, Some(group)) => Some(Rc::clone(group)),
-                (None, None) => return self.line(core).map(|queue| core.heads.guess_groups(queue)).unwrap_or_default(),
-            },
-            Self::End(end) => own(&end.handle),
-            Self::BeginTimer(timer) => own(timer.handle()),
-            // The other one is asked for when it is known: a handle does not say which group its conversation is in now.
-            Self::Move(moved) => own(&moved.handle),
-            Self::GetGroupState(group) | Self::SetGroupState(group, _) => own(group),
-            _ => None,
-        };
-        one.into_iter().collect()
-    }
-
-    /// The queue from which it receives whatever is first in line, if it does.
-    pub(crate) fn line(&self, core: &Core) -> Option<u32> {
-        let Self::Receive(name, _) = self else { return None };
-        core.catalog().queues.get(name).map(|queue| queue.number).filter(|_| !self.names_a_group())
     }
 
     /// How long it waits for something to come, if it is one that may.
@@ -373,7 +290,15 @@ impl Verb {
     }
 }
 
-fn guess_side(core: &Core, reads: &mut Reads, side: SideId) {
-    reads.want_conversation(side.conversation);
-    core.routes.get(side).into_iter().for_each(|queue| reads.want_queue(queue));
+/// How long to wait for what.
+#[derive(Clone, Debug)]
+pub(crate) struct Wait {
+    pub(crate) queue: Rc<str>,
+    /// In milliseconds.
+    pub(crate) timeout: f64,
+}
+
+/// Something that may be there or not.
+pub(crate) trait MaybeNothing {
+    fn is_nothing(&self) -> bool;
 }

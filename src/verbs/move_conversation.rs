@@ -2,13 +2,13 @@
 
 use std::rc::Rc;
 
-use super::wrong_state;
-use crate::conversation::{Conversation, State};
-use crate::error::{Error, ErrorCode, Result};
-use crate::ids::{Role, is_id};
-use crate::membership;
-use crate::stop::Outcome;
+use crate::base::error::{Error, ErrorCode, Result};
+use crate::base::ids::{Role, is_id};
+use crate::model::conversation::Conversation;
+use crate::rules::membership;
+use crate::verbs::send::wrong_state;
 use crate::work::Work;
+use crate::work::interrupt::Outcome;
 
 /// Where a conversation is moved to.
 #[derive(Clone, Debug)]
@@ -113,11 +113,4 @@ fn check_service(work: &mut Work<'_>, service: u32, group: &Rc<str>, member: &Co
     );
     let number = if own_queue.number == other_queue.number { 9610 } else { 8439 };
     Err(work.at_commit(error.numbered(number).with("group", &**group)).into())
-}
-
-impl State {
-    /// Whether MOVE is allowed.
-    fn may_move(self) -> bool {
-        matches!(self, Self::StartedOutbound | Self::Conversing | Self::DisconnectedInbound | Self::Error)
-    }
 }

@@ -2,23 +2,20 @@
 
 use num_traits::ToPrimitive;
 
-use super::{change_state, deliver};
-use crate::arrival;
-use crate::body::{Body, Value};
-use crate::clock::Instant;
-use crate::conversation::State;
-use crate::definitions::FIRST_QUEUE;
-use crate::delayed::due::read_due;
-use crate::due::{Due, DueKind, timer_body};
-use crate::error::Error;
-use crate::ids::{Role, SideId};
-use crate::resume;
-use crate::seen;
-use crate::stop::{Outcome, Stop};
+use crate::base::body::{Body, Value};
+use crate::base::clock::Instant;
+use crate::base::error::Error;
+use crate::base::ids::{Role, SideId};
+use crate::model::conversation::State;
+use crate::model::definitions::FIRST_QUEUE;
+use crate::model::due::{Due, DueKind, timer_body};
+use crate::rules::delayed::due::read_due;
+use crate::rules::remote::closed;
+use crate::rules::send::change_state;
+use crate::rules::{arrival, clock_skew, dedupe, local_delivery, resume};
 use crate::store::{Bound, Key, Range, StoreName};
-use crate::transmission::closed;
-use crate::waits;
 use crate::work::Work;
+use crate::work::interrupt::{Outcome, Stop};
 
 /// Some of what is due.
 #[derive(Debug)]
@@ -66,17 +63,17 @@ impl Poll {
             Which::Delayed(_) => None,
             Which::Waits(range) => {
                 // What is due by that is read in a storage transaction of its own.
-                let waits = waits::end(work, range.clone())?;
+                let waits = clock_skew::end(work, range.clone())?;
                 return Ok(Polled { waits, next: Some(f64::NEG_INFINITY), ..Polled::default() });
             }
         };
         // Both stores at once.
         let keys = range.map(|range| work.get_keys(StoreName::Due, range, Some(most + 1)).map(<[Value]>::to_vec));
         let delayed = (!matches!(self.which, Which::Due(_))).then(|| read_due(work, most));
-        let was_set_back = if matches!(self.which, Which::All) { waits::are_too_long(work) } else { Ok(false) };
+        let was_set_back = if matches!(self.which, Which::All) { clock_skew::are_too_long(work) } else { Ok(false) };
         let (mut keys, delayed) = (keys.transpose()?.unwrap_or_default(), delayed.transpose()?);
         if was_set_back? {
-            return Ok(Polled { waits: Some(waits::ahead(now)), ..Polled::default() });
+            return Ok(Polled { waits: Some(clock_skew::ahead(now)), ..Polled::default() });
         }
         let mut rows: Vec<Due> = keys.iter().filter_map(Due::read).collect();
         // Behind a page of which a newer build knows more, there is another one.
@@ -109,12 +106,12 @@ impl Poll {
             moved += match (&due.kind, body) {
                 (_, Some(body)) => fire(work, due, body)?,
                 (DueKind::Seen(_), None) => {
-                    seen::expire(work, due);
+                    dedupe::expire(work, due);
                     0
                 }
                 (DueKind::Retention, None) => age(work, due)?,
                 (DueKind::Delivery, None) => {
-                    let (rows, is_more) = deliver::go_on(work, due)?;
+                    let (rows, is_more) = local_delivery::go_on(work, due)?;
                     next = if is_more { Some(next.map_or(due.at, |next| next.min(due.at))) } else { next };
                     rows
                 }
@@ -210,7 +207,7 @@ fn expire(work: &mut Work<'_>, due: &Due) -> Outcome<u64> {
         let state = conversation.side(role).map(|side| side.state);
         if state == Some(State::DisconnectedOutbound) && conversation.local == Some(false) {
             // Nobody takes it from then on.
-            deliver::drop_outgoing(
+            local_delivery::drop_outgoing(
                 work,
                 &mut conversation,
                 role,

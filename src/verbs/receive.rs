@@ -4,17 +4,17 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use super::Take;
-use crate::definitions::QueueDefinition;
-use crate::error::{Error, ErrorCode, Result};
-use crate::history::{self, History};
-use crate::ids::Role;
-use crate::line::{Line, Sides, members_in_line};
-use crate::membership;
-use crate::reading::{Allowance, read_rows};
-use crate::rows::{Owner, Rows};
-use crate::stop::{Outcome, pass_over};
+use crate::base::error::{Error, ErrorCode, Result};
+use crate::base::ids::Role;
+use crate::model::definitions::catalog::QueueDefinition;
+use crate::model::history::History;
+use crate::model::rows::{Owner, Rows};
+use crate::rules::consume::Take;
+use crate::rules::message_reader::{Allowance, read_rows};
+use crate::rules::receive_order::{Line, Sides, members_in_line};
+use crate::rules::{membership, recoverability};
 use crate::work::Work;
+use crate::work::interrupt::{Outcome, pass_over};
 
 /// What RECEIVE takes.
 #[derive(Clone, Debug, Default)]
@@ -126,7 +126,7 @@ fn add_history(work: &mut Work<'_>, queue: &QueueDefinition, received: &mut Rece
     let history = History {
         sent: if was_begun { take.count() } else { u64::from(retry.is_some_and(|retry| !retry.is_unsent)) },
         refused_since: retry.and_then(|retry| retry.refused_since),
-        pauses: history::pauses(work, queue.number)?,
+        pauses: recoverability::pauses(work, queue.number)?,
     };
     rows.history = (history != History::default()).then(|| Box::new(history));
     Ok(())
@@ -158,7 +158,7 @@ fn read_sides(work: &mut Work<'_>, Sides { sides, mut problem }: Sides, top: Opt
 /// It is mended beside: the others do not wait for it.
 fn note_passed_over(work: &Work<'_>, problem: Option<Error>) {
     if problem.is_some() {
-        work.core.passed_over.replace(problem);
+        work.context.passed_over.replace(problem);
     }
 }
 
@@ -226,25 +226,25 @@ fn first_in_line(work: &mut Work<'_>, queue: &QueueDefinition, top: Option<u64>)
             Ok(true) => {
                 note_passed_over(work, line.problem.take());
                 let left = received.takes.iter().find(|take| take.side == turn.side).and_then(|take| take.left);
-                work.core.heads.expect(queue.number, line.after(turn, left));
+                work.context.heads.expect(queue.number, line.after(turn, left));
                 return Ok(received);
             }
             Ok(false) => {}
             Err(wanted) => {
-                work.core.heads.expect(queue.number, line.before(turn));
+                work.context.heads.expect(queue.number, line.before(turn));
                 return Err(wanted);
             }
         }
     }
     let (expected, problem) = line.after_all();
-    work.core.heads.expect(queue.number, expected);
+    work.context.heads.expect(queue.number, expected);
     problem.map_or_else(|| Ok(Received::default()), |problem| Err(problem.into()))
 }
 
 fn is_on(
     work: &Work<'_>,
     queue: &QueueDefinition,
-    conversation: &crate::conversation::Conversation,
+    conversation: &crate::model::conversation::Conversation,
     role: Role,
 ) -> bool {
     conversation

@@ -4,33 +4,18 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use super::deliver::{deliver, is_local};
-use super::dropped::drop_rows;
-use crate::body::{Body, Part};
-use crate::changes::Pending;
-use crate::clock::Instant;
-use crate::conversation::{Conversation, Outgoing, Side, State};
-use crate::definitions::Catalog;
-use crate::delayed::{Delay, To, check_lifetime, schedule};
-use crate::error::{Error, ErrorCode};
-use crate::ids::{Role, SideId};
-use crate::message::{Class, Row, count, system};
-use crate::stop::Outcome;
-use crate::transmission;
-use crate::work::{Purpose, Work};
-
-/// A message that is to be sent.
-#[derive(Clone, Debug)]
-pub struct OutgoingMessage {
-    /// `MESSAGE TYPE`.
-    pub message_type: Rc<str>,
-    /// The same at every attempt.
-    pub id: Uuid,
-    /// A plain object of texts.
-    pub headers: Option<Part>,
-    /// The body.
-    pub body: Body,
-}
+use crate::base::clock::Instant;
+use crate::base::error::{Error, ErrorCode};
+use crate::base::ids::{Role, SideId};
+use crate::model::conversation::Conversation;
+use crate::model::conversation::State;
+use crate::model::definitions::catalog::Catalog;
+use crate::model::delayed::{Delay, To};
+use crate::model::message::{OutgoingMessage, Row, count, system};
+use crate::rules::delayed::schedule::{check_lifetime, schedule};
+use crate::rules::send::{is_late, send};
+use crate::work::Work;
+use crate::work::interrupt::Outcome;
 
 /// SEND: many messages on one conversation, or one message, with an id each, on several.
 #[derive(Clone, Debug)]
@@ -178,7 +163,7 @@ fn check_type(work: &mut Work<'_>, conversation: &Conversation, role: Role, mess
         Some((_, sent_by)) => *sent_by,
         None => {
             // It may have grown meanwhile.
-            work.queue(crate::definitions::FIRST_QUEUE)?;
+            work.queue(crate::model::definitions::FIRST_QUEUE)?;
             let error = Error::new(
                 ErrorCode::NotInContract,
                 format!(
@@ -212,132 +197,6 @@ fn check_type(work: &mut Work<'_>, conversation: &Conversation, role: Role, mess
             .into());
     }
     Ok(())
-}
-
-/// Sends rows on a conversation whose state allows it.
-pub(crate) fn send(
-    work: &mut Work<'_>,
-    mut conversation: Box<Conversation>,
-    role: Role,
-    rows: Vec<Row>,
-) -> Outcome<()> {
-    let Some(side) = conversation.side(role).cloned() else { return Ok(()) };
-    work.changes.counts.sends += count(rows.len());
-    if conversation.local.is_none() {
-        conversation.local = Some(is_local(work, &conversation)?);
-    }
-    let is_local = !conversation.transmits(role);
-    let has_said_its_last = side.outgoing.as_ref().is_some_and(|outgoing| outgoing.is_last_word);
-    // Nothing comes behind the Error of a side that has failed, which may have gone already.
-    if (is_local || has_said_its_last) && is_late(work, side.state) {
-        // No other queue's record says whether the definitions are current.
-        work.queue_of(side.service)?;
-        drop_rows(
-            work,
-            &conversation,
-            role,
-            &rows,
-            "the far side ended the conversation before the transaction committed",
-        );
-        return Ok(());
-    }
-
-    let sequence = side.next_send;
-    let end = sequence + count(rows.len());
-    if let Some(sender) = conversation.side_mut(role) {
-        sender.next_send = end;
-    }
-    keep_copies(work, &mut conversation, role, sequence, &rows, is_local)?;
-    if side.state == State::StartedOutbound {
-        change_state(work, &mut conversation, role, State::Conversing)?;
-    }
-    if is_local {
-        deliver(work, &mut conversation, role, rows)?;
-    } else {
-        transmit(work, &mut conversation, role, count(rows.len()))?;
-    }
-    work.save(conversation);
-    Ok(())
-}
-
-/// Retention at the sender keeps a copy with status 3. A row that has to be transmitted is the same row.
-fn keep_copies(
-    work: &mut Work<'_>,
-    conversation: &mut Conversation,
-    role: Role,
-    sequence: u64,
-    rows: &[Row],
-    is_local: bool,
-) -> Outcome<()> {
-    let id = conversation.id_of(role);
-    let Some(sender) = conversation.side_mut(role).as_mut() else { return Ok(()) };
-    let service = sender.service;
-    let retains = work.catalog.queue_of(service).is_some_and(|queue| queue.retention);
-    if !retains && is_local {
-        return Ok(());
-    }
-    if retains {
-        let added = count(rows.len());
-        Side::add_interval(&mut sender.copied_intervals, sequence, sequence + added);
-        sender.copies += added;
-        work.count(service, |counters| counters.copies += added)?;
-    }
-    work.append(Pending {
-        side: id,
-        class: Class::Sent,
-        service,
-        is_visible: retains,
-        first: sequence,
-        sequence,
-        rows: rows.to_vec(),
-    });
-    Ok(())
-}
-
-/// The rows wait for a route to a service that is not here.
-fn transmit(work: &mut Work<'_>, conversation: &mut Conversation, role: Role, added: u64) -> Outcome<()> {
-    let now = work.now;
-    let (handle, far) = (conversation.handle(role), Rc::clone(conversation.service(role.other())));
-    let Some(sender) = conversation.side_mut(role).as_mut() else { return Ok(()) };
-    let may_go = sender.state.may_send();
-    if sender.outgoing.is_none() && !work.core.transmission.leads_to(&far) {
-        // Once: who has misspelt it is to see it.
-        let reason = format!("There is no service \"{far}\" here, and this context has no route to it.");
-        work.changes.notice.unsent.push((handle, reason.into()));
-    }
-    let outgoing = sender.outgoing.get_or_insert_with(Outgoing::default);
-    if may_go {
-        outgoing.turn = outgoing.turn.or(Some(now));
-    }
-    let service = sender.service;
-    work.changes.notice.transmission |= may_go;
-    work.count(service, |counters| counters.outgoing += if may_go { added } else { 0 })
-}
-
-/// In the commit of a transaction: the far side ended, or failed, after the transaction had sent. That is not the transaction's fault.
-fn is_late(work: &Work<'_>, state: State) -> bool {
-    matches!(work.purpose, Purpose::CommitOf(_)) && matches!(state, State::DisconnectedInbound | State::Error)
-}
-
-/// An endpoint goes into another state.
-pub(crate) fn change_state(work: &mut Work<'_>, conversation: &mut Conversation, role: Role, to: State) -> Outcome<()> {
-    let Some(side) = conversation.side_mut(role).as_mut() else { return Ok(()) };
-    let from = std::mem::replace(&mut side.state, to);
-    let (service, next) = (side.service, side.next_send);
-    let goes = side.has_last_word();
-    if matches!(to, State::DisconnectedInbound | State::Error)
-        && let Some(outgoing) = side.outgoing.as_mut().filter(|_| !goes)
-        && outgoing.turn.take().is_some()
-    {
-        // What is still to be transmitted is held from then on, and goes with END.
-        let waiting = next.saturating_sub(outgoing.acknowledged);
-        work.changes.notice.transmission = true;
-        work.count(service, |counters| counters.outgoing = counters.outgoing.saturating_sub(waiting))?;
-    }
-    if to == State::Error {
-        transmission::drop_parked(work, conversation, role)?;
-    }
-    work.move_state(conversation, role, service, Some(from), Some(to))
 }
 
 /// The error for a verb that the state of its endpoint does not allow.

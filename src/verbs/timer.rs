@@ -2,17 +2,18 @@
 
 use std::rc::Rc;
 
-use super::wrong_state;
-use crate::body::Body;
-use crate::clock::Instant;
-use crate::conversation::Timer;
-use crate::core::Host;
-use crate::definitions::MAX_NAME;
-use crate::delayed::check_lifetime;
-use crate::due::{self, Due};
-use crate::error::{Error, Result};
-use crate::stop::Outcome;
-use crate::work::{Number, Work};
+use crate::base::body::Body;
+use crate::base::clock::Instant;
+use crate::base::error::{Error, Result};
+use crate::context::host::Host;
+use crate::model::conversation::Timer;
+use crate::model::definitions::MAX_NAME;
+use crate::model::due::{self, Due};
+use crate::model::sequences::Number;
+use crate::rules::delayed::schedule::check_lifetime;
+use crate::verbs::send::wrong_state;
+use crate::work::Work;
+use crate::work::interrupt::Outcome;
 
 /// The last instant that a JavaScript Date has.
 const LATEST: Instant = 8.64e15;

@@ -6,25 +6,25 @@ use js_sys::{Array, Function, Promise, Reflect};
 use wasm_bindgen::prelude::*;
 use web_sys::AbortSignal;
 
-use super::convert;
 use super::delayed_store::GivenStore;
-use super::error::{promise, to_js};
+use super::error::promise;
+use super::error::to_js;
 use super::outgoing::{self, Columns};
 use super::registry::{self, Callbacks, Member};
 use super::settings::{Given, GivenClock, Settings};
-use super::signal;
 use super::transaction::RawTransaction;
-use crate::call::Call;
-use crate::error::Result;
-use crate::recoverability::Thrown;
+use super::{convert, signal};
+use crate::base::error::Result;
+use crate::features::views::{Extent, View};
+use crate::model::failure::Thrown;
+use crate::runtime::call::Call;
 use crate::verbs::Verb;
-use crate::views::{Extent, View};
 
 /// Deletes a database. Brokers over it close first, here and in other contexts.
 #[wasm_bindgen(js_name = deleteBroker)]
 pub fn delete_broker(name: String) -> Promise {
     promise(async move {
-        super::BrowserBroker::delete(&name).await?;
+        crate::wasm::browser_broker::BrowserBroker::delete(&name).await?;
         Ok(JsValue::UNDEFINED)
     })
 }
@@ -354,7 +354,7 @@ impl RawBroker {
         let member = Rc::clone(&self.member);
         promise(async move {
             let count = member.broker.unbury(&convert::failed_filter(&filter), discard).await?;
-            Ok(crate::record::value(count).0)
+            Ok(crate::model::record::value(count).0)
         })
     }
 
@@ -372,7 +372,7 @@ impl RawBroker {
     /// Does what is due now; gives how many messages came of it.
     pub fn poll(&self) -> Promise {
         let member = Rc::clone(&self.member);
-        promise(async move { Ok(crate::record::value(member.broker.poll().await?).0) })
+        promise(async move { Ok(crate::model::record::value(member.broker.poll().await?).0) })
     }
 
     /// Begins a transaction.

@@ -13,9 +13,10 @@ use wasm_bindgen_futures::spawn_local;
 use super::notice;
 use super::registry::{self, Callbacks, Member};
 use super::settings::{Given, GivenClock, Settings};
-use crate::body::{Body, Value};
-use crate::error::Result;
-use crate::{Broker, OutgoingMessage};
+use crate::base::body::{Body, Value};
+use crate::base::error::Result;
+use crate::broker::Broker;
+use crate::model::message::OutgoingMessage;
 
 type Listeners = RefCell<Vec<Rc<dyn Fn(&[Rc<str>])>>>;
 

@@ -2,7 +2,7 @@
 
 use wasm_bindgen::prelude::*;
 
-use super::RawBroker;
+use super::broker::RawBroker;
 
 #[wasm_bindgen]
 impl RawBroker {

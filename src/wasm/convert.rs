@@ -8,20 +8,27 @@ use serde::de::DeserializeOwned;
 use uuid::Uuid;
 use wasm_bindgen::prelude::*;
 
-use crate::body::{Body, Value};
-use crate::columns::Column;
-use crate::core::Host;
-use crate::definitions::ServiceChange;
-use crate::error::{Error, ErrorCode, Result};
-use crate::error_queue::{FailedAt, FailedFilter};
-use crate::record::{optional, value};
-use crate::recoverability::{Failure, FailureKind, Finally, Recoverability, Recovered, Thrown};
-use crate::rows::Rows;
-use crate::verbs::{
-    Answer, BeginTimer, ConversationInfo, Destination, End, EndError, EndOptions, Move, ReceiveOptions, TimerOptions,
-    Verb,
-};
-use crate::views::{DelayedFilter, Endpoint, EndpointFilter, QueueInfo, RowFilter, Seen, TransmissionRow, View};
+use crate::base::body::{Body, Value};
+use crate::base::error::{Error, ErrorCode, Result};
+use crate::context::host::Host;
+use crate::features::views::endpoints::{Endpoint, EndpointFilter};
+use crate::features::views::queues::QueueInfo;
+use crate::features::views::transmission::TransmissionRow;
+use crate::features::views::{Seen, View};
+use crate::model::columns::Column;
+use crate::model::definitions::ServiceChange;
+use crate::model::delayed::store::DelayedFilter;
+use crate::model::failure::{FailedAt, Failure, FailureKind, Finally, Recoverability, Recovered, Thrown};
+use crate::model::record::{optional, value};
+use crate::model::row_filter::RowFilter;
+use crate::model::rows::Rows;
+use crate::verbs::begin_dialog::ConversationInfo;
+use crate::verbs::end_conversation::{End, EndError, EndOptions};
+use crate::verbs::move_conversation::{Destination, Move};
+use crate::verbs::receive::ReceiveOptions;
+use crate::verbs::redrive::FailedFilter;
+use crate::verbs::timer::{BeginTimer, TimerOptions};
+use crate::verbs::{Answer, Verb};
 
 /// Options, as the package has checked them.
 pub(super) fn options<T: DeserializeOwned>(options: JsValue) -> Result<T> {
@@ -234,16 +241,16 @@ pub(super) fn seen(view: &View, seen: &Seen) -> JsValue {
     match seen {
         Seen::Rows(batches) => page(&batches.rows, batches.next.as_deref(), rows),
         Seen::Count(count) => value(*count).0,
-        Seen::Groups(groups) => page(&groups.rows, groups.next.as_deref(), super::shown::group),
+        Seen::Groups(groups) => page(&groups.rows, groups.next.as_deref(), crate::wasm::shown::group),
         Seen::Queues(queues) => list(queues, queue),
-        Seen::Stats(stats) => super::shown::stats(stats).0,
+        Seen::Stats(stats) => crate::wasm::shown::stats(stats).0,
         Seen::Endpoints(endpoints) if matches!(view, View::Info(_)) => {
             endpoints.rows.first().map_or(JsValue::NULL, |found| endpoint(found).0)
         }
         Seen::Endpoints(endpoints) => page(&endpoints.rows, endpoints.next.as_deref(), endpoint),
         Seen::TransmissionQueue(queue) => page(&queue.rows, queue.next.as_deref(), transmission_row),
         Seen::Transmittable(is_transmittable) => JsValue::from(*is_transmittable),
-        Seen::Delayed(messages) => page(&messages.rows, messages.next.as_deref(), super::shown::delayed),
+        Seen::Delayed(messages) => page(&messages.rows, messages.next.as_deref(), crate::wasm::shown::delayed),
         Seen::Next(next) => next.map_or(JsValue::NULL, JsValue::from),
     }
 }
@@ -281,7 +288,7 @@ fn conversation(info: &ConversationInfo) -> JsValue {
 /// Rows as columns: the package expands them to messages.
 fn rows(rows: &Rows) -> Value {
     let mut batch = vec![
-        ("count", value(crate::message::count(rows.count))),
+        ("count", value(crate::model::message::count(rows.count))),
         ("status", Value::from(rows.status.number())),
         ("priority", Value::from(rows.priority)),
         ("order", value(rows.order)),
@@ -310,7 +317,7 @@ fn rows(rows: &Rows) -> Value {
         batch.push(("failed", failed_at(failed)));
     }
     if let Some(history) = rows.history() {
-        batch.push(("history", super::history::to_js(history)));
+        batch.push(("history", crate::wasm::history::to_js(history)));
     }
     if rows.is_reversed {
         batch.push(("reverse", Value::from(true)));

@@ -7,10 +7,9 @@ use futures_util::future::LocalBoxFuture;
 use wasm_bindgen::prelude::*;
 
 use super::{convert, given, shown};
-use crate::body::Value;
-use crate::error::{Error, ErrorCode, Result};
-use crate::views::DelayedFilter;
-use crate::{DelayedMessage, DelayedMessageStore, Fetched, TransactionMode};
+use crate::base::body::Value;
+use crate::base::error::{Error, ErrorCode, Result};
+use crate::model::delayed::store::{DelayedFilter, DelayedMessage, DelayedMessageStore, Fetched, TransactionMode};
 
 /// The store of the package: a method that the application's store lacks is not there.
 #[derive(Clone, Debug, PartialEq)]
@@ -68,7 +67,7 @@ fn message(given: &JsValue) -> DelayedMessage {
     }
 }
 
-fn body(given: &JsValue) -> crate::body::Body {
+fn body(given: &JsValue) -> crate::base::body::Body {
     let packing = convert::whole(given, "packing").and_then(|packing| u32::try_from(packing).ok());
     let size = convert::number(given, "size").unwrap_or_default();
     convert::body(convert::field(given, "body").0, packing.unwrap_or_default(), size)

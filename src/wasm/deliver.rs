@@ -5,13 +5,15 @@ use std::rc::Rc;
 use js_sys::{Array, Promise};
 use wasm_bindgen::prelude::*;
 
-use super::RawBroker;
+use super::broker::RawBroker;
 use super::convert::{self, field, number, text, whole};
 use super::error::promise;
 use super::transport::envelope;
-use crate::body::Value;
-use crate::record::float;
-use crate::transmission::{Acknowledgement, DeliverContext, Delivery, GivenBody, GivenEnvelope};
+use crate::base::body::Value;
+use crate::model::record::float;
+use crate::model::transmission::envelope::Acknowledgement;
+use crate::model::transmission::inbound::{GivenBody, GivenEnvelope};
+use crate::verbs::deliver::delivery::{DeliverContext, Delivery};
 
 #[wasm_bindgen]
 impl RawBroker {

@@ -5,9 +5,9 @@ use std::rc::Rc;
 use wasm_bindgen::JsValue;
 
 use super::convert::{field, flag, number, text, whole};
-use crate::body::Value;
-use crate::history::{History, Pause, Report};
-use crate::record::value;
+use crate::base::body::Value;
+use crate::model::history::{History, Pause, Report};
+use crate::model::record::value;
 
 /// The headers that the package may add to a message in the error queue.
 const HEADERS: [&str; 3] = ["HttpStatus", "HttpBody", "HttpRetryKey"];

@@ -5,10 +5,10 @@ use std::rc::Rc;
 use wasm_bindgen::prelude::*;
 
 use super::convert::{field, number};
-use crate::body::Value;
-use crate::notice::{Failed, Notice, RoleKind, RoleNotice};
-use crate::record::{optional, value};
-use crate::recoverability::Thrown;
+use crate::base::body::Value;
+use crate::model::failure::Thrown;
+use crate::model::notification::{Failed, Notice, RoleKind, RoleNotice};
+use crate::model::record::{optional, value};
 
 /// The queues that another context has touched.
 pub(super) fn touched(notice: &JsValue) -> Vec<Rc<str>> {

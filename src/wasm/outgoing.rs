@@ -6,10 +6,13 @@ use js_sys::Array;
 use wasm_bindgen::prelude::*;
 
 use super::convert::{self, flag, names, number, text};
-use crate::body::{Body, Part, Value};
-use crate::core::Core;
-use crate::delayed::Delay;
-use crate::verbs::{Enqueue, EnqueueOptions, OutgoingMessage, Send, Verb};
+use crate::base::body::{Body, Part, Value};
+use crate::model::delayed::Delay;
+use crate::model::message::OutgoingMessage;
+use crate::runtime::core::Core;
+use crate::verbs::Verb;
+use crate::verbs::enqueue::{Enqueue, EnqueueOptions};
+use crate::verbs::send::Send;
 
 /// SEND of one message on several conversations, and the ids of the messages.
 pub(super) fn send(

@@ -5,8 +5,9 @@ use num_traits::ToPrimitive;
 use serde::Deserialize;
 
 use super::delayed_store::GivenStore;
-use crate::body::Value;
-use crate::{DelayedSettings, TransactionMode};
+use crate::base::body::Value;
+use crate::model::delayed::settings::DelayedSettings;
+use crate::model::delayed::store::TransactionMode;
 
 /// What has to be the same for every broker over one connection.
 #[derive(Clone, Debug, Deserialize)]
@@ -24,7 +25,7 @@ impl Default for Settings {
         Self {
             durability: "strict".into(),
             storage: "indexeddb".into(),
-            lock_timeout: crate::LOCK_TIMEOUT,
+            lock_timeout: crate::broker::LOCK_TIMEOUT,
             delayed: DelayedOptions {
                 transaction_mode: delayed.mode.name().into(),
                 number_of_retries: delayed.number_of_retries.to_f64().unwrap_or_default(),

@@ -1,9 +1,11 @@
 //! What the views of the broker as a whole show.
 
-use crate::body::{Part, Value};
-use crate::conversation::State;
-use crate::record::{optional, value};
-use crate::views::{BrokerStats, ConversationGroup, DelayedMessage, HeldBy};
+use crate::base::body::{Part, Value};
+use crate::features::views::groups::{ConversationGroup, HeldBy};
+use crate::features::views::stats::BrokerStats;
+use crate::model::conversation::State;
+use crate::model::delayed::store::DelayedMessage;
+use crate::model::record::{optional, value};
 
 pub(super) fn group(group: &ConversationGroup) -> Value {
     let held_by = group.held_by.map(|holder| match holder {

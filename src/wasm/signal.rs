@@ -5,7 +5,7 @@ use std::rc::Rc;
 use wasm_bindgen::prelude::*;
 use web_sys::AbortSignal;
 
-use crate::commit::Cancelled;
+use crate::runtime::commit::Cancelled;
 
 /// A signal that is listened to as long as this lives.
 struct Listening {

@@ -6,14 +6,12 @@ use js_sys::{Array, Function, Promise};
 use wasm_bindgen::prelude::*;
 use web_sys::AbortSignal;
 
-use super::convert;
 use super::error::{promise, to_js};
-use super::history;
 use super::outgoing::{self, Columns};
-use super::signal;
-use crate::call::Call;
-use crate::error::{ErrorCode, Result};
-use crate::transaction::Transaction;
+use super::{convert, history, signal};
+use crate::base::error::{ErrorCode, Result};
+use crate::runtime::call::Call;
+use crate::runtime::transaction::Transaction;
 use crate::verbs::Verb;
 
 /// A transaction.

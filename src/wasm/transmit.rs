@@ -8,12 +8,13 @@ use wasm_bindgen::prelude::*;
 
 use super::broker::RawBroker;
 use super::convert;
-use super::error::{promise, to_js};
+use super::error::promise;
+use super::error::to_js;
 use super::transport::GivenTransport;
-use crate::Transmitted;
-use crate::body::Value;
-use crate::record::{float, value};
-use crate::resume::Resume;
+use crate::base::body::Value;
+use crate::broker::transmit::Transmitted;
+use crate::model::record::{float, value};
+use crate::rules::resume::Resume;
 
 #[wasm_bindgen]
 impl RawBroker {

@@ -7,12 +7,13 @@ use futures_util::future::LocalBoxFuture;
 use wasm_bindgen::prelude::*;
 
 use super::{convert, given, history};
-use crate::body::{Part, Value};
-use crate::error::{Error, ErrorCode, Result};
-use crate::history::{History, Report};
-use crate::ids::text;
-use crate::record::{optional, value};
-use crate::{MessageEnvelope, Refusal, Reply, SendResult, Transport};
+use crate::base::body::{Part, Value};
+use crate::base::error::{Error, ErrorCode, Result};
+use crate::base::ids::text;
+use crate::model::history::{History, Report};
+use crate::model::record::{optional, value};
+use crate::model::transmission::envelope::MessageEnvelope;
+use crate::model::transmission::transport::{Refusal, Reply, SendResult, Transport};
 
 /// The transport of the package.
 #[derive(Clone, Debug)]

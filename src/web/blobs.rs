@@ -2,8 +2,8 @@
 
 use web_sys::Blob;
 
-use crate::body::Value;
-use crate::error::{Error, ErrorCode};
+use crate::base::body::Value;
+use crate::base::error::{Error, ErrorCode};
 use crate::store::{Key, Mode, Store, StoreName, transact};
 
 /// Tries it, in a transaction that is rolled back.

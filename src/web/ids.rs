@@ -5,8 +5,8 @@ use std::cell::RefCell;
 use js_sys::Uint8Array;
 use wasm_bindgen::prelude::*;
 
-use crate::error::{Error, ErrorCode, Result};
-use crate::ids::Ids;
+use crate::base::error::{Error, ErrorCode, Result};
+use crate::base::ids::Ids;
 
 #[wasm_bindgen]
 extern "C" {

@@ -12,11 +12,11 @@ use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::{JsFuture, spawn_local};
 use web_sys::AbortController;
 
-use super::timer::sleep;
-use crate::body::Value;
-use crate::group::{Guard, Locks, NoLock};
-use crate::map::Map;
-use crate::waiting::first_of;
+use crate::base::algorithms::first_of;
+use crate::base::body::Value;
+use crate::base::browser::sleep;
+use crate::base::map::Map;
+use crate::context::locks::{Guard, Locks, NoLock};
 
 /// How many seconds the browser may take over a request that waits for nobody.
 const PATIENCE: u32 = 10;

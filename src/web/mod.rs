@@ -2,7 +2,6 @@
 
 pub(crate) mod blobs;
 pub(crate) mod clock;
-pub(crate) mod close;
 pub(crate) mod ids;
 pub(crate) mod lifecycle;
 pub(crate) mod locks;

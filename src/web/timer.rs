@@ -4,30 +4,13 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
-use gloo_timers::future::TimeoutFuture;
 use js_sys::{Function, Promise};
 use wasm_bindgen::{JsCast, JsValue};
 use wasm_bindgen_futures::{JsFuture, spawn_local};
 use web_sys::AbortController;
 
-use crate::clock::Timer;
-
-/// `setTimeout` takes 31 bits of milliseconds; a longer wait would end at once.
-const LONGEST: u32 = i32::MAX.unsigned_abs();
-
-/// Waits. Dropping the future cancels the timer.
-pub(crate) async fn sleep(duration: Duration) {
-    let mut left = duration.as_millis();
-    loop {
-        // What does not fit is longer than the longest.
-        let step = u32::try_from(left).unwrap_or(LONGEST).min(LONGEST);
-        TimeoutFuture::new(step).await;
-        left = left.saturating_sub(step.into());
-        if left == 0 {
-            return;
-        }
-    }
-}
+use crate::base::browser::sleep;
+use crate::base::clock::Timer;
 
 /// Waits by the clock that an application gives, as far as that works.
 async fn sleep_by(clock: Function, ms: f64, duration: Duration) {

@@ -8,8 +8,8 @@ use gloo_timers::callback::Timeout;
 use wasm_bindgen::prelude::*;
 use web_sys::{BroadcastChannel, MessageEvent};
 
-use super::close::close;
-use crate::notice::Notice;
+use crate::base::browser::close;
+use crate::model::notification::Notice;
 
 /// A commit is told at once. Those that follow within so many milliseconds are told together: a post costs as much as a write.
 const TOGETHER: u32 = 25;

@@ -17,9 +17,9 @@ use super::sys::{self, TransactionArguments};
 use super::transaction::{Running, Transactions};
 use super::watchdog::Watchdog;
 use super::{CloseReason, IndexedDbOptions};
-use crate::error::Result;
-use crate::map::Map;
-use crate::web::close::close;
+use crate::base::browser::close;
+use crate::base::error::Result;
+use crate::base::map::Map;
 
 /// What has become of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,8 +5,8 @@ use wasm_bindgen::JsValue;
 use web_sys::IdbTransaction;
 
 use super::super::failure::{connection_lost, outcome_unknown, refused};
-use crate::body::Value;
-use crate::error::{Error, ErrorCode};
+use crate::base::body::Value;
+use crate::base::error::{Error, ErrorCode};
 
 /// What WebKit tells the running transactions when its network process dies. One that was committing may have committed.
 const SERVER_DIED: &str = "internal error was encountered in the Indexed Database server";

@@ -6,7 +6,7 @@ use wasm_bindgen::prelude::*;
 
 use super::super::{Bound, Key, Range};
 use super::error::from_idb;
-use crate::error::{Error, Result};
+use crate::base::error::{Error, Result};
 
 pub(super) fn to_js(key: &Key) -> JsValue {
     match key {

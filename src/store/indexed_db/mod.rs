@@ -29,7 +29,7 @@ use self::connection::{Connection, Fate};
 pub use self::open::delete_database;
 use self::session::IndexedDbSession;
 use super::{Durability, Mode, Session, Store, StoreName};
-use crate::error::{Error, ErrorCode, Result};
+use crate::base::error::{Error, ErrorCode, Result};
 
 /// Why a connection was closed from outside.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

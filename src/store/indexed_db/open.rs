@@ -15,10 +15,10 @@ use web_sys::IdbDatabase;
 
 use super::super::{ORDER_INDEX, ORDER_INDEX_PATH, StoreName, VERSION};
 use super::error::{exception_of, from_idb, from_opening, is_loss};
-use crate::body::Value;
-use crate::error::{Error, ErrorCode, Result};
-use crate::web::close::close;
-use crate::web::timer::sleep;
+use crate::base::body::Value;
+use crate::base::browser::close;
+use crate::base::browser::sleep;
+use crate::base::error::{Error, ErrorCode, Result};
 
 /// How long an open may take.
 const PATIENCE: Duration = Duration::from_secs(5);

@@ -11,7 +11,7 @@ use web_sys::{Event, IdbRequest};
 
 use super::error::{from_exception, from_idb, is_loss};
 use super::transaction::Running;
-use crate::error::Result;
+use crate::base::error::Result;
 
 /// What comes of a request.
 pub(super) type Answer = oneshot::Receiver<Result<JsValue>>;

@@ -6,7 +6,7 @@ use web_sys::{IdbIndex, IdbObjectStore, IdbRequest};
 
 use super::error::{from_exception, from_idb};
 use super::sys;
-use crate::error::Result;
+use crate::base::error::Result;
 
 pub(super) enum Rows {
     Store(ObjectStore),

@@ -19,8 +19,8 @@ use super::request::Answer;
 use super::rows::Rows;
 use super::transaction::{Outcome, Running};
 use super::{keys, stall, sys};
-use crate::body::Value;
-use crate::error::Result;
+use crate::base::body::Value;
+use crate::base::error::Result;
 
 pub(super) struct IndexedDbSession {
     connection: Rc<Connection>,

@@ -8,7 +8,7 @@ use wasm_bindgen::prelude::*;
 use web_sys::{Event, IdbTransaction};
 
 use super::error::{cause_of_abort, lost, unanswered};
-use crate::error::{Error, Result};
+use crate::base::error::{Error, Result};
 
 /// What comes of a transaction.
 pub(super) type Outcome = oneshot::Receiver<Result<()>>;

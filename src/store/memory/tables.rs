@@ -1,9 +1,9 @@
 //! The records of a memory store, and how to undo what was done to them.
 
 use super::super::{Change, Direction, Key, ORDER_INDEX_PATH, Range, Source, StoreName};
-use crate::body::Value;
-use crate::error::Result;
-use crate::map::Map;
+use crate::base::body::Value;
+use crate::base::error::Result;
+use crate::base::map::Map;
 
 /// A record as it was before a write; `None` where there was none.
 pub(super) type Before = (StoreName, Key, Option<Value>);

@@ -1,0 +1,71 @@
+//! Library algorithms that are large in code, compiled once instead of once per type: a page downloads every copy.
+
+use std::cmp::Ordering;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::task::Poll;
+
+use futures_util::future::{LocalBoxFuture, maybe_done};
+use futures_util::{FutureExt, future};
+
+/// A stable sort by a key. Keys are numbers that are never NaN.
+pub(crate) fn sort_by_key<T, K: PartialOrd>(items: &mut [T], key: impl Fn(&T) -> K) {
+    let compare = |one: usize, other: usize| items.get(one).map(&key).partial_cmp(&items.get(other).map(&key));
+    for (one, other) in swaps(items.len(), &compare) {
+        items.swap(one, other);
+    }
+}
+
+/// The swaps that put so many items in order.
+fn swaps(length: usize, compare: &dyn Fn(usize, usize) -> Option<Ordering>) -> Vec<(usize, usize)> {
+    let mut sources: Vec<usize> = (0..length).collect();
+    sources.sort_unstable_by(|one, other| compare(*one, *other).unwrap_or(Ordering::Equal).then(one.cmp(other)));
+    let mut swaps = Vec::new();
+    // Once around each cycle of the permutation. A place that has its item is its own source.
+    for start in 0..length {
+        let mut place = start;
+        while let Some(source) = sources.get_mut(place).map(|source| std::mem::replace(source, place))
+            && source != start
+        {
+            swaps.push((place, source));
+            place = source;
+        }
+    }
+    swaps
+}
+
+/// Runs futures side by side, starting them in order, and gives their outputs in that order.
+pub(crate) async fn join_all<F: Future>(futures: impl IntoIterator<Item = F>) -> Vec<F::Output> {
+    let mut slots: Vec<_> = futures.into_iter().map(|future| Box::pin(maybe_done(future))).collect();
+    let waits: Vec<_> = slots.iter_mut().map(|slot| -> Pin<&mut dyn Future<Output = ()>> { slot.as_mut() }).collect();
+    future::join_all(waits).await;
+    slots.iter_mut().filter_map(|slot| slot.as_mut().take_output()).collect()
+}
+
+/// What the first of several futures gives. The others are dropped.
+pub(crate) async fn first_of<T>(mut futures: Vec<LocalBoxFuture<'_, T>>) -> T {
+    poll_fn(|context| {
+        let first = futures.iter_mut().find_map(|future| match future.poll_unpin(context) {
+            Poll::Ready(value) => Some(value),
+            Poll::Pending => None,
+        });
+        first.map_or(Poll::Pending, Poll::Ready)
+    })
+    .await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sorts_as_the_standard_library_does() {
+        for digits in 0..4_096_u32 {
+            let mut items: Vec<_> = (0..6).map(|place| ((digits >> (2 * place)) & 3, place)).collect();
+            let mut expected = items.clone();
+            expected.sort_by_key(|item| item.0);
+            sort_by_key(&mut items, |item| item.0);
+            assert_eq!(items, expected);
+        }
+    }
+}

@@ -1,0 +1,37 @@
+//! Closing a connection or a channel. web-sys would let an exception unwind through Rust, past whoever waits for the close.
+
+use std::time::Duration;
+
+use gloo_timers::future::TimeoutFuture;
+use wasm_bindgen::JsCast;
+use wasm_bindgen::prelude::*;
+
+#[wasm_bindgen]
+extern "C" {
+    type Closable;
+
+    #[wasm_bindgen(method, catch)]
+    fn close(this: &Closable) -> Result<(), JsValue>;
+}
+
+pub(crate) fn close(closable: &JsValue) {
+    // What refuses to close is left to the garbage collector.
+    let _ = closable.unchecked_ref::<Closable>().close();
+}
+
+/// `setTimeout` takes 31 bits of milliseconds; a longer wait would end at once.
+const LONGEST: u32 = i32::MAX.unsigned_abs();
+
+/// Waits. Dropping the future cancels the timer.
+pub(crate) async fn sleep(duration: Duration) {
+    let mut left = duration.as_millis();
+    loop {
+        // What does not fit is longer than the longest.
+        let step = u32::try_from(left).unwrap_or(LONGEST).min(LONGEST);
+        TimeoutFuture::new(step).await;
+        left = left.saturating_sub(step.into());
+        if left == 0 {
+            return;
+        }
+    }
+}

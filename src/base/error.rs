@@ -1,0 +1,328 @@
+//! Errors: one code per meaning, in one table.
+
+use std::fmt;
+
+use crate::base::body::Value;
+use crate::base::key::Key;
+
+/// The result of everything that can fail here.
+pub type Result<T, E = Error> = std::result::Result<T, E>;
+
+/// What went wrong, why, and what to do.
+// In a box: results are everywhere, and errors are rare.
+#[derive(Clone)]
+pub struct Error(Box<Facts>);
+
+#[derive(Clone)]
+struct Facts {
+    code: ErrorCode,
+    message: String,
+    number: Option<u16>,
+    details: Vec<(&'static str, Value)>,
+    cause: Option<Value>,
+}
+
+macro_rules! codes {
+    ($($(#[doc = $doc:literal])+ $name:ident, $retryable:literal, $number:expr;)+) => {
+        /// The meaning of an [`Error`]. JavaScript sees the name.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+        #[non_exhaustive]
+        pub enum ErrorCode { $($(#[doc = $doc])+ $name,)+ }
+
+        impl ErrorCode {
+            /// Every code.
+            pub const ALL: &'static [Self] = &[$(Self::$name,)+];
+
+            /// The name, as JavaScript sees it.
+            pub fn name(self) -> &'static str {
+                match self { $(Self::$name => stringify!($name),)+ }
+            }
+
+            /// Whether the same call may work later.
+            pub fn is_retryable(self) -> bool {
+                match self { $(Self::$name => $retryable,)+ }
+            }
+
+            /// SQL Server's number for the same condition, where there is one. A verb may give a more exact one.
+            pub fn number(self) -> Option<u16> {
+                match self { $(Self::$name => $number,)+ }
+            }
+        }
+    };
+}
+
+codes! {
+    /// An argument or option is invalid.
+    /// The message names it and says what is expected.
+    InvalidArgument, false, None;
+    /// Something with this name already exists.
+    /// Remove it first, or use another name.
+    AlreadyExists, false, None;
+    /// A definition contradicts the stored one.
+    /// Use a new name, or alter the queue or service.
+    DefinitionConflict, false, None;
+    /// Something else still depends on it.
+    /// End or drop that first.
+    InUse, false, None;
+    /// There is no queue with this name.
+    /// Check the spelling, or define it.
+    QueueNotFound, false, None;
+    /// This broker has no service with this name.
+    /// Check the spelling, or define it.
+    ServiceNotFound, false, Some(8423);
+    /// There is no contract with this name.
+    /// Check the spelling, or define it.
+    ContractNotFound, false, Some(8425);
+    /// There is no message type with this name.
+    /// Check the spelling, or define it.
+    MessageTypeNotFound, false, Some(8428);
+    /// No endpoint has this handle: it has ended, or never existed.
+    /// Begin a new dialog.
+    ConversationNotFound, false, Some(8426);
+    /// No conversation is in this group.
+    /// Use a group only until its last conversation ends.
+    GroupNotFound, false, Some(8436);
+    /// The group belongs to another service.
+    /// Group only conversations of one service.
+    GroupInvalid, false, Some(9610);
+    /// Another reader holds the group.
+    /// Try again. Inside a transaction, call the transaction instead of the broker.
+    GroupLocked, true, Some(1222);
+    /// The endpoint's state does not allow the call.
+    /// If the other side has ended or failed, end this side.
+    InvalidState, false, None;
+    /// The contract does not include this message type.
+    /// Add it to the contract, or send another type.
+    NotInContract, false, Some(8431);
+    /// Only the other side may send this message type.
+    /// Check the contract and the endpoint you send on.
+    WrongDirection, false, None;
+    /// The body failed its validation.
+    /// Correct the body; the message says what is wrong.
+    ValidationFailed, false, Some(8430);
+    /// Structured clone cannot copy the value.
+    /// Replace the function, proxy or other value at the reported path.
+    NotCloneable, false, None;
+    /// The body exceeds the size limit.
+    /// Split it, or raise the limit when opening the broker.
+    MessageTooLarge, false, Some(8459);
+    /// The queue is off.
+    /// Fix any poison message, then switch the queue on.
+    QueueDisabled, true, Some(9617);
+    /// The lifetime is out of range.
+    /// Pass a positive number of milliseconds, or omit it.
+    InvalidLifetime, false, Some(8411);
+    /// The time is after the conversation's lifetime ends.
+    /// Choose an earlier time.
+    TimerBeyondLifetime, false, Some(8410);
+    /// The error that should end a conversation is invalid.
+    /// Pass a code above 0 and a description.
+    InvalidEndError, false, Some(8422);
+    /// No answer came in time.
+    /// Ask again, or allow more time. The first request may still be handled.
+    Timeout, true, None;
+    /// The other side answered with an error, or ended without answering.
+    /// See the details for its code and description.
+    RemoteError, false, None;
+    /// A concurrent change came first.
+    /// Run the call or transaction again.
+    Conflict, true, None;
+    /// The transaction has finished or lost its locks.
+    /// Await every call inside it; if it was interrupted, run it again.
+    TransactionClosed, true, None;
+    /// The delayed message store cannot honour the transaction mode.
+    /// Choose a mode that it supports.
+    UnsupportedTransactionMode, false, None;
+    /// The custom delayed message store failed.
+    /// Try again when it is reachable.
+    DelayedStoreFailed, true, None;
+    /// This build, browser or store lacks the feature.
+    /// Omit the option or call that the message names.
+    NotSupported, false, None;
+    /// The origin's storage quota is full.
+    /// Receive messages, end conversations or purge the archive.
+    QuotaExceeded, true, None;
+    /// IndexedDB is missing, blocked or failing.
+    /// Try again, or fall back to memory storage.
+    StorageUnavailable, true, None;
+    /// The database or its connection was lost.
+    /// If the outcome is "unknown", check before repeating the call.
+    StorageLost, true, None;
+    /// A stored record cannot be read.
+    /// The details name its store and key.
+    StorageCorrupt, false, None;
+    /// Another tab holds the database open and blocks an upgrade or deletion.
+    /// Close or reload that tab.
+    UpgradeBlocked, true, None;
+    /// A newer build wrote the database.
+    /// Reload the page to get that build.
+    VersionTooNew, false, None;
+    /// The WebAssembly module could not be loaded.
+    /// Check its address and the Content Security Policy.
+    LoadFailed, true, None;
+    /// The broker is closed.
+    /// Open it again.
+    Closed, false, None;
+    /// The WebAssembly instance has crashed.
+    /// Reload the page, and report the bug.
+    Terminated, false, None;
+}
+
+impl ErrorCode {
+    /// Whether a commit that failed with it says nothing about the messages in it: it is the storage's trouble.
+    pub(crate) fn is_trouble(self) -> bool {
+        let error = Error::new(self, "");
+        error.is_storage() || error.is_corrupt() || matches!(self, Self::QuotaExceeded | Self::Terminated)
+    }
+
+    /// Whether an error of this code, which ended an application's transaction, says nothing about the messages in it: it is the storage's
+    /// trouble, or another reader's.
+    pub(crate) fn is_circumstance(self) -> bool {
+        self.is_trouble() || matches!(self, Self::TransactionClosed | Self::GroupLocked)
+    }
+
+    /// The code with a name.
+    pub fn named(name: &str) -> Option<Self> {
+        Self::ALL.iter().copied().find(|code| code.name() == name)
+    }
+}
+
+impl Error {
+    /// An error with the code's own number and no details.
+    pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
+        Self(Box::new(Facts { code, message: message.into(), number: code.number(), details: Vec::new(), cause: None }))
+    }
+
+    /// An argument that the call can't take.
+    pub fn invalid_argument(argument: &str, problem: &str) -> Self {
+        Self::new(ErrorCode::InvalidArgument, format!("`{argument}` {problem}.")).with("argument", argument)
+    }
+
+    /// A stored value that can't be read.
+    pub fn corrupt(store: &str, key: &Key, problem: &str) -> Self {
+        Self::new(
+            ErrorCode::StorageCorrupt,
+            format!(
+                "A record of the object store \"{store}\" can't be read ({problem}). Key: {key}. It was left as it is."
+            ),
+        )
+        .with("store", store)
+        .with("key", key.to_value())
+        .with("problem", problem)
+    }
+
+    /// A broker, or its connection, that has been closed.
+    pub fn closed() -> Self {
+        Self::new(ErrorCode::Closed, "The broker is closed. Open it again with openBroker.")
+    }
+
+    /// A storage transaction awaited something that is not its own.
+    pub(crate) fn foreign_await() -> Self {
+        Self::new(
+            ErrorCode::StorageUnavailable,
+            "A storage transaction awaited something that is not one of its own requests. IndexedDB would have committed half of it; it was rolled back.",
+        )
+        .with("foreignAwait", true)
+    }
+
+    /// The same error with one more detail.
+    #[must_use]
+    pub fn with(mut self, name: &'static str, value: impl Into<Value>) -> Self {
+        self.0.details.push((name, value.into()));
+        self
+    }
+
+    /// The same error with another number of SQL Server's.
+    #[must_use]
+    pub fn numbered(mut self, number: u16) -> Self {
+        self.0.number = Some(number);
+        self
+    }
+
+    /// Whether somebody has not answered in time.
+    pub(crate) fn is_timeout(&self) -> bool {
+        self.details().iter().any(|(name, _)| *name == "timeout")
+    }
+
+    /// The same error with what caused it.
+    #[must_use]
+    pub fn caused_by(mut self, cause: Value) -> Self {
+        self.0.cause = Some(cause);
+        self
+    }
+
+    /// What it means.
+    pub fn code(&self) -> ErrorCode {
+        self.0.code
+    }
+
+    /// Whether the same call may work later.
+    pub fn is_retryable(&self) -> bool {
+        self.0.code.is_retryable()
+    }
+
+    /// SQL Server's number for the same condition, where there is one.
+    pub fn number(&self) -> Option<u16> {
+        self.0.number
+    }
+
+    /// What it is about, by name.
+    pub fn details(&self) -> &[(&'static str, Value)] {
+        &self.0.details
+    }
+
+    /// What caused it, if anything did.
+    pub fn cause(&self) -> Option<&Value> {
+        self.0.cause.as_ref()
+    }
+
+    /// Whether it is the storage's fault and not the call's: all that shared the storage transaction fail with it.
+    pub fn is_storage(&self) -> bool {
+        matches!(
+            self.0.code,
+            ErrorCode::StorageUnavailable
+                | ErrorCode::StorageLost
+                | ErrorCode::UpgradeBlocked
+                | ErrorCode::VersionTooNew
+                | ErrorCode::Closed
+        )
+    }
+
+    /// Whether a stored value can't be read.
+    pub(crate) fn is_corrupt(&self) -> bool {
+        self.0.code == ErrorCode::StorageCorrupt
+    }
+
+    /// Whether it is the storage's fault, certainly nothing was written, and the next attempt may do better.
+    pub(crate) fn is_rolled_back(&self) -> bool {
+        matches!(self.0.code, ErrorCode::StorageUnavailable | ErrorCode::StorageLost)
+            && !self.0.details.iter().any(|(name, _)| *name == "outcome")
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0.message)
+    }
+}
+
+impl fmt::Debug for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.0.code.name(), self.0.message)
+    }
+}
+
+impl std::error::Error for Error {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_code_has_a_name_of_its_own() {
+        let mut names: Vec<_> = ErrorCode::ALL.iter().map(|code| code.name()).collect();
+        names.sort_unstable();
+        names.dedup();
+        assert_eq!(names.len(), ErrorCode::ALL.len());
+    }
+}

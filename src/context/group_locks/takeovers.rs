@@ -1,0 +1,25 @@
+//! TODO
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use futures_channel::oneshot;
+
+use crate::base::map::Map;
+
+/// The groups under siege. Dropping a sender gives one up.
+#[derive(Debug, Default)]
+pub(crate) struct Sieges(pub(crate) RefCell<Map<Rc<str>, oneshot::Sender<()>>>);
+
+impl Sieges {
+    /// Gives all of them up.
+    pub(crate) fn clear(&self) {
+        drop(self.0.take());
+    }
+
+    /// This context has got the group: who goes on watching would besiege himself.
+    pub(crate) fn lift(&self, group: &str) {
+        let siege = self.0.borrow_mut().remove(group);
+        drop(siege);
+    }
+}

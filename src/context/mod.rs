@@ -1,0 +1,117 @@
+//! TODO
+
+pub(crate) mod cache;
+pub(crate) mod election;
+pub(crate) mod gate;
+pub(crate) mod group_locks;
+pub(crate) mod host;
+pub(crate) mod lease;
+pub(crate) mod locks;
+pub(crate) mod route;
+pub(crate) mod route_claims;
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+
+use crate::base::error::Error;
+use crate::base::ids::{self};
+use crate::context::cache::{DeadEntries, Heads, Lanes, Routes, Runs};
+use crate::context::gate::Gate;
+use crate::context::group_locks::{GroupLocks, Locking};
+use crate::context::host::Host;
+use crate::context::lease::Leases;
+use crate::context::locks::Sharing;
+use crate::context::route::Transmission;
+use crate::model::definitions::catalog::Catalog;
+
+/// The state of one database in one tab or worker. Verbs read it through their unit of work.
+pub(crate) struct Context {
+    /// Its store and locks are behind `gate`.
+    pub(crate) host: Host,
+    pub(crate) gate: Rc<Gate>,
+    pub(crate) instance_id: Rc<str>,
+    pub(crate) locks: GroupLocks,
+    /// `None` when no other context shares the database.
+    pub(crate) leases: Option<Rc<Leases>>,
+    pub(crate) runs: Runs,
+    pub(crate) heads: Heads,
+    pub(crate) routes: Routes,
+    pub(crate) lanes: Lanes,
+    pub(crate) dead: DeadEntries,
+    pub(crate) transmission: Transmission,
+    /// An unreadable record that a verb skipped. The runtime repairs it after the call.
+    pub(crate) passed_over: RefCell<Option<Error>>,
+    catalog: RefCell<Rc<Catalog>>,
+    /// The next conversation number, and the end of its block.
+    pub(crate) conversations: Cell<(u64, u64)>,
+    counter: Cell<u64>,
+}
+
+impl Context {
+    pub(crate) fn new(host: Host, gate: Rc<Gate>, instance_id: Rc<str>, catalog: Catalog) -> Self {
+        let is_shared = !matches!(host.sharing, Sharing::Alone);
+        let leases = is_shared.then(|| Rc::new(Leases::new(&host, ids::text(host.ids.uuid()))));
+        Self {
+            locks: GroupLocks::new(host.sharing.clone(), leases.clone()),
+            host,
+            gate,
+            instance_id,
+            leases,
+            runs: Runs::default(),
+            heads: Heads::default(),
+            routes: Routes::default(),
+            lanes: Lanes::default(),
+            dead: DeadEntries::default(),
+            transmission: Transmission::default(),
+            passed_over: RefCell::default(),
+            catalog: RefCell::new(Rc::new(catalog)),
+            conversations: Cell::new((0, 0)),
+            counter: Cell::new(0),
+        }
+    }
+
+    pub(crate) fn catalog(&self) -> Rc<Catalog> {
+        Rc::clone(&self.catalog.borrow())
+    }
+
+    /// Keeps a catalogue, unless a later one is known. Whether it is the present one shows at every queue's record.
+    pub(crate) fn keep_catalog(&self, catalog: Rc<Catalog>) {
+        let mut known = self.catalog.borrow_mut();
+        if catalog.stamp >= known.stamp {
+            *known = catalog;
+        }
+    }
+
+    /// The next number of the block that this context has, if there is one left.
+    pub(crate) fn next_number(&self) -> Option<u64> {
+        let (next, end) = self.conversations.get();
+        self.conversations.set((next + u64::from(next < end), end));
+        (next < end).then_some(next)
+    }
+
+    /// Keeps what is left of a block that was claimed by a commit.
+    pub(crate) fn keep_block(&self, block: (u64, u64)) {
+        let (next, end) = self.conversations.get();
+        if end - next < block.1 - block.0 {
+            self.conversations.set(block);
+        }
+    }
+
+    /// A storage transaction was rolled back: what was remembered from within it is wrong, and bodies that were handed out with it are not
+    /// handed out again but read anew.
+    pub(crate) fn forget_uncommitted(&self) {
+        self.runs.clear();
+        self.heads.clear();
+    }
+
+    /// A number that is unique in this context.
+    pub(crate) fn unique(&self) -> u64 {
+        self.counter.set(self.counter.get() + 1);
+        self.counter.get()
+    }
+
+    /// A call that may lock groups.
+    pub(crate) fn locking(&self) -> Locking<'_> {
+        Locking { locks: &self.locks, call: self.unique() }
+    }
+}

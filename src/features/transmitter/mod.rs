@@ -1,0 +1,314 @@
+//! The transmitter of a route: one among the contexts that have the route. It hands over what waits, and sleeps until a commit or the poller wakes it.
+
+pub(crate) mod next;
+
+use std::rc::{Rc, Weak};
+
+use futures_util::future::{Either, LocalBoxFuture, select};
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
+
+use crate::base::algorithms::join_all;
+use crate::base::clock::Instant;
+use crate::base::error::{Error, Result};
+use crate::base::ids::SideId;
+use crate::context::route::{Route, role_of};
+use crate::context::route_claims::ASK_AGAIN;
+use crate::model::history::Report;
+use crate::model::transmission::Services;
+use crate::model::transmission::transport::SendResult;
+use crate::runtime::core::Core;
+use crate::runtime::election::lead;
+use crate::store::{Mode, StoreName};
+use crate::verbs::transmit::pick::{Handed, Pick, Picked};
+use crate::verbs::transmit::settle::Settle;
+use crate::verbs::transmit::{Came, Step};
+
+/// So many conversations are under way at a time.
+const SIDES: usize = 6;
+/// So long a call may take, in milliseconds of real time.
+const CALL: f64 = 120_000.0;
+/// The longest sleep, in milliseconds.
+const LONGEST: f64 = 60_000.0;
+/// The first pause after the storage has failed; it doubles.
+const PAUSE: f64 = 1_000.0;
+
+/// Lives as long as its route is given and a broker is open. It does not keep the database open.
+pub(crate) async fn run(core: Weak<Core>, route: Rc<Route>) {
+    let mut failures = 0;
+    while let Some(this) = core.upgrade().filter(|this| this.is_open() && !route.is_removed.get()) {
+        let rung = route.bells.listen();
+        route.is_wanted.set(false);
+        let now = this.host.clock.now();
+        let next = next_to_transmit(&this, &route).await;
+        if !matches!(next, Ok(Some(at)) if at <= now) {
+            route.claims.forget_denied();
+        }
+        let back_off = route.transport.back_off();
+        let wait = match next {
+            Ok(Some(_)) if back_off > 0.0 => back_off,
+            Ok(Some(at)) if at <= now && !route.role.is_held() => {
+                lead(this, Rc::clone(&route.role), rung).await;
+                continue;
+            }
+            Ok(Some(at)) if at <= now => match drain(&this, &route).await {
+                // What can't be read is passed over, and looked at again later.
+                Ok(0) if route.role.leads() => {
+                    route.unreadable.take();
+                    LONGEST
+                }
+                Ok(_) => {
+                    failures = 0;
+                    if !route.role.leads() {
+                        route.let_go();
+                    }
+                    continue;
+                }
+                Err(error) => trouble(&this, &mut failures, &error),
+            },
+            // A retry is a due row.
+            Ok(_) => LONGEST,
+            Err(error) => trouble(&this, &mut failures, &error),
+        };
+        // Nobody keeps a role without anything to do.
+        let is_denied = route.claims.is_any_denied();
+        route.let_go();
+        if !is_denied {
+            route.idle.notify();
+        }
+        let wait = if is_denied { ASK_AGAIN } else { wait };
+        if route.is_wanted.get() && failures == 0 {
+            continue;
+        }
+        let sleep = this.host.timer.sleep(wait.min(LONGEST));
+        drop(this);
+        // Either way it looks.
+        select(sleep, rung).await;
+    }
+    route.is_running.set(false);
+    route.let_go();
+    route.idle.notify();
+}
+
+/// A call of the transport, and the conversation that it is about.
+type Called = (SideId, Option<Settle>);
+
+/// Sees to it that each route has its transmitter.
+pub(crate) fn keep_transmitting(core: &Rc<Core>) {
+    if !core.is_open() {
+        return;
+    }
+    for route in core.transmission.routes() {
+        if !route.is_running.replace(true) {
+            (core.host.spawn)(run(Rc::downgrade(core), route).boxed_local());
+        }
+    }
+}
+
+/// The storage fails: tells it, and gives the pause before it is tried again.
+fn trouble(core: &Rc<Core>, failures: &mut u32, error: &Error) -> f64 {
+    if *failures == 0 && core.is_open() {
+        core.warn("transmission", error.into());
+    }
+    *failures = failures.saturating_add(1);
+    PAUSE * f64::from(1u32 << failures.saturating_sub(1).min(6))
+}
+
+/// When a route may hand something over; 0: at once.
+async fn next_to_transmit(core: &Core, route: &Route) -> Result<Option<Instant>> {
+    let services = core.transmission.services(route);
+    core.transact(&[StoreName::Turns], Mode::ReadOnly, async |tx| next::first(tx, &services).await).await
+}
+
+/// Hands over what may go, some conversations side by side, until nothing may.
+/// Returns how many calls there were.
+async fn drain(core: &Rc<Core>, route: &Rc<Route>) -> Result<u64> {
+    let mut called = 0;
+    let mut calls: FuturesUnordered<LocalBoxFuture<'static, Called>> = FuturesUnordered::new();
+    let (mut under_way, mut settled): (Vec<SideId>, Vec<Settle>) = (Vec::new(), Vec::new());
+    let (mut mended, mut wraps) = (None, 0);
+    loop {
+        if route.claims.is_any_stale(&core.transmission.services(route)) {
+            route.role.leave();
+        }
+        let goes_on = may_go_on(core, route);
+        route.is_wanted.set(false);
+        let is_slow = route.transport.is_slow();
+        let most = if route.transport.back_off() > 0.0 {
+            0
+        } else if is_slow {
+            1
+        } else {
+            SIDES
+        };
+        let free = most.saturating_sub(under_way.len());
+        let pick = (goes_on && free > 0).then(|| pick(core, route, &under_way, free));
+        let is_picking = pick.is_some();
+        let picked = round(core, route, &mut settled, pick).await?;
+        let sides: Vec<SideId> = picked.handed.iter().map(|handed| handed.side).collect();
+        let passed_over = is_picking && route.rotate(&sides, is_slow);
+        wraps = if picked.handed.is_empty() { wraps + u32::from(picked.has_wrapped) } else { 0 };
+        // Between two wraps every service has been looked at.
+        let picks_again =
+            passed_over || (picked.is_partial && wraps < 2) || !picked.unclaimed.is_empty() || picked.problem.is_some();
+        for service in picked.unclaimed {
+            claim(core, route, service).await;
+        }
+        if let Some((side, error)) = picked.problem
+            && !core.mend(&error, &mut mended).await.unwrap_or(false)
+        {
+            core.warn("transmission", (&error).into());
+            route.unreadable.borrow_mut().push(side);
+        }
+        // While that was committed the route may have been removed, or the broker closed: then nobody would end a call any more.
+        for handed in picked.handed.into_iter().filter(|_| may_go_on(core, route)) {
+            under_way.push(handed.side);
+            calls.push(call(core, route, handed));
+            called += 1;
+        }
+        if picks_again {
+            continue;
+        }
+        wraps = 0;
+        loop {
+            if calls.is_empty() {
+                if settled.is_empty() {
+                    return Ok(called);
+                }
+                break;
+            }
+            if route.is_wanted.get() && goes_on && under_way.len() < most {
+                break;
+            }
+            let ask_again = if route.claims.is_any_denied() {
+                core.host.pulse.timer.sleep(ASK_AGAIN)
+            } else {
+                std::future::pending().boxed_local()
+            };
+            match select(calls.next(), select(route.bells.listen(), ask_again)).await {
+                Either::Left((Some((side, outcome)), _)) => {
+                    under_way.retain(|other| *other != side);
+                    settled.extend(outcome);
+                }
+                Either::Left((None, _)) => break,
+                // Somebody else may have something to send.
+                Either::Right(_) if under_way.len() < most => break,
+                Either::Right(_) => continue,
+            }
+            // What has come meanwhile is settled together.
+            while let Some(Some((side, outcome))) = calls.next().now_or_never() {
+                under_way.retain(|other| *other != side);
+                settled.extend(outcome);
+            }
+            break;
+        }
+    }
+}
+
+/// Takes the role of a service for the route "*", or notes that another context holds it.
+async fn claim(core: &Rc<Core>, route: &Route, service: Rc<str>) {
+    let role = role_of(&service);
+    if core.try_lead(&role).await {
+        route.claims.hold(service, role);
+    } else {
+        core.besiege_lock(Rc::clone(&role.lock));
+        route.claims.deny(service, core.host.pulse.clock.now());
+    }
+}
+
+/// Whether something more may be handed over. A holder of the role that is to hand it on begins nothing new.
+fn may_go_on(core: &Core, route: &Route) -> bool {
+    core.is_open() && !route.is_removed.get() && route.role.leads()
+}
+
+fn pick(core: &Core, route: &Route, under_way: &[SideId], sides: usize) -> Pick {
+    let (mut services, mut claimed) = (core.transmission.services(route), None);
+    if let Services::AllBut(others) = &mut services {
+        others.append(&mut route.claims.denied(core.host.pulse.clock.now()));
+        claimed = Some(route.claims.services());
+    }
+    Pick {
+        services,
+        claimed,
+        after: route.after.borrow().clone(),
+        via: Rc::clone(&route.name),
+        except: [under_way, &route.unreadable.borrow(), &route.probed.borrow()].concat(),
+        sides,
+        batch: route.batch,
+        wants_pauses: route.transport.wants_pauses(),
+    }
+}
+
+/// What has been answered is stored, and the next is picked: one storage transaction. An answer that can't be stored is no answer, and is told next time.
+async fn round(core: &Rc<Core>, route: &Route, settled: &mut Vec<Settle>, pick: Option<Pick>) -> Result<Picked> {
+    let settling: Vec<_> = std::mem::take(settled)
+        .into_iter()
+        .map(|settle| {
+            let (side, first, is_failure) = (settle.side, settle.first, settle.is_failure);
+            core.transmission_step(Step::Settle(settle)).map(move |came| (side, first, is_failure, came)).boxed_local()
+        })
+        .collect();
+    let picking = pick.map(|pick| core.transmission_step(Step::Pick(pick)));
+    let mut failed = None;
+    for (side, first, is_failure, came) in join_all(settling).await {
+        match came {
+            Ok(Came::Sent(sent)) => route.sent.set(route.sent.get() + sent),
+            Ok(_) => {}
+            Err(error) if is_failure || error.is_storage() => failed = Some(error),
+            Err(error) => {
+                let reason = format!("What came of it could not be stored: {error}").into();
+                let results = vec![SendResult::Retry { after: None, reason }];
+                settled.push(Settle { side, first, results, is_failure: true, report: Report::default() });
+            }
+        }
+    }
+    let mut picked = match picking {
+        Some(picking) => match picking.await? {
+            Came::Picked(picked) => picked,
+            _ => return Err(crate::runtime::call::unexpected()),
+        },
+        None => return failed.map_or(Ok(Picked::default()), Err),
+    };
+    // The answers are lost, and what they were about is handed over again: it arrives once all the same.
+    if let Some(error) = failed {
+        return Err(error);
+    }
+    if picked.after.is_some() {
+        route.after.replace(picked.after.take());
+    }
+    // What came of it is not known in the database: nothing more of it goes before it is.
+    let is_known = |handed: &Handed| settled.iter().all(|settle| settle.side != handed.side);
+    picked.handed.retain(is_known);
+    Ok(picked)
+}
+
+/// One call of the transport. `None`: nobody waits for the answer any more.
+fn call(core: &Core, route: &Route, handed: Handed) -> LocalBoxFuture<'static, Called> {
+    let (side, first, count) = (handed.side, handed.first, handed.envelopes.len());
+    let closed = route.closing.listen();
+    let sending = route.transport.send_with_history(handed.envelopes, handed.history);
+    let (transport, timer) = (Rc::clone(&route.transport), Rc::clone(&core.host.pulse.timer));
+    let first_limit = timer.sleep(CALL);
+    let limit = async move {
+        first_limit.await;
+        while transport.needs_more_time() {
+            timer.sleep(CALL).await;
+        }
+    };
+    async move {
+        let retry = |reason: Rc<str>| SendResult::Retry { after: None, reason };
+        let failed = |reason| (vec![retry(reason)], Report::default());
+        let (mut results, report) = match select(closed, select(sending, limit.boxed_local())).await {
+            Either::Left(_) => return (side, None),
+            Either::Right((Either::Left((Ok(results), _)), _)) => results,
+            Either::Right((Either::Left((Err(error), _)), _)) => failed(error.to_string().into()),
+            Either::Right((Either::Right(_), _)) => failed("The transport has not answered for 120 s.".into()),
+        };
+        results.truncate(count);
+        if results.len() < count {
+            results.push(retry("The transport gave fewer results than there were messages.".into()));
+        }
+        (side, Some(Settle { side, first, results, is_failure: false, report }))
+    }
+    .boxed_local()
+}

@@ -1,0 +1,31 @@
+//! When something may be handed over: a short read for each far service that something waits for.
+
+use crate::base::clock::Instant;
+use crate::base::error::Result;
+use crate::model::ready_index::OutgoingTurn;
+use crate::model::transmission::Services;
+use crate::store::{Bound, StoreName, Tx};
+
+/// So many services are looked at.
+const SERVICES: usize = 1_024;
+
+/// When something for these services may be handed over; 0: at once. `None`: nothing waits.
+pub(crate) async fn first(tx: &Tx, services: &Services) -> Result<Option<Instant>> {
+    let mut first: Option<Instant> = None;
+    let mut range = match services {
+        Services::One(service) => OutgoingTurn::of_service(service),
+        Services::AllBut(_) => OutgoingTurn::by_service(),
+    };
+    for _ in 0..SERVICES {
+        let keys = tx.get_keys(StoreName::Turns, &range, Some(1)).await?;
+        let Some((service, at)) = keys.first().and_then(OutgoingTurn::place) else { break };
+        range.lower = Bound::Including(OutgoingTurn::after_service(&service));
+        if services.has(&service) {
+            first = Some(first.map_or(at, |first| first.min(at)));
+        }
+        if matches!(services, Services::One(_)) {
+            break;
+        }
+    }
+    Ok(first)
+}

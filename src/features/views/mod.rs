@@ -1,0 +1,187 @@
+//! Views: reading without locks, from what is committed.
+
+pub(crate) mod archived;
+pub(crate) mod delayed;
+pub(crate) mod endpoints;
+pub(crate) mod groups;
+pub(crate) mod queues;
+pub(crate) mod select;
+pub(crate) mod stats;
+pub(crate) mod transmission;
+pub(crate) mod transmittable;
+
+use std::rc::Rc;
+
+use crate::base::clock::Instant;
+use crate::base::error::Result;
+use crate::features::custom_store::views::query_delayed;
+use crate::features::views::archived::select_archive;
+use crate::features::views::delayed::{next_delayed, next_due, select_delayed};
+use crate::features::views::endpoints::{Endpoint, EndpointFilter, conversations, info};
+use crate::features::views::groups::{ConversationGroup, groups, say_who_holds};
+use crate::features::views::queues::{QueueInfo, count_rows, queues};
+use crate::features::views::select::select;
+use crate::features::views::stats::{BrokerStats, gauges};
+use crate::features::views::transmission::{TransmissionRow, transmission_queue};
+use crate::features::views::transmittable::is_transmittable;
+use crate::model::delayed::store::{DelayedFilter, DelayedMessage};
+use crate::model::row_filter::RowFilter;
+use crate::model::rows::Rows;
+use crate::model::transmission::Services;
+use crate::runtime::core::Core;
+use crate::runtime::driver::{Driver, SCOPE};
+use crate::store::{Mode, StoreName, transact};
+use crate::work::Work;
+use crate::work::change_set::Changes;
+use crate::work::interrupt::{Outcome, Stop};
+use crate::work::read_set::Reads;
+
+/// How much of a view is wanted at once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Extent {
+    /// A page: at most 256 rows or 4 MiB.
+    Page,
+    /// Everything, as one snapshot.
+    All,
+}
+
+/// Rows a page at a time.
+pub(crate) const PAGE_ROWS: u64 = 256;
+pub(crate) const PAGE_BYTES: f64 = 4_194_304.0;
+/// The most records that a page looks at: where a filter lets little through, a page that is not the last may be short, or empty.
+pub(crate) const PAGE_RECORDS: u64 = 4_096;
+
+/// A part of a view, and where the next one begins.
+#[derive(Clone, Debug)]
+pub struct Page<T> {
+    /// The rows.
+    pub rows: Vec<T>,
+    /// Numbers to give back for the next page; `None`: there is none.
+    pub next: Option<Vec<f64>>,
+}
+
+/// A question that changes nothing.
+#[derive(Clone, Debug)]
+pub(crate) enum View {
+    Select(Rc<str>, RowFilter),
+    /// The rows of all queues that hold failed messages.
+    SelectFailed(RowFilter),
+    Count(Rc<str>, RowFilter),
+    Queues,
+    Stats,
+    Conversations(EndpointFilter),
+    /// Of one service, or all.
+    Groups(Option<Rc<str>>),
+    Info(Rc<str>),
+    TransmissionQueue(Option<Rc<str>>),
+    /// Whether something waits for one of these routes.
+    Transmittable(Vec<Services>),
+    Archive(RowFilter),
+    Delayed(DelayedFilter),
+    CountDelayed,
+    NextDelayed,
+    NextDue,
+}
+
+/// Its answer.
+#[derive(Debug)]
+pub(crate) enum Seen {
+    Rows(Page<Rows>),
+    Count(u64),
+    Queues(Vec<QueueInfo>),
+    Stats(BrokerStats),
+    Endpoints(Page<Endpoint>),
+    Groups(Page<ConversationGroup>),
+    TransmissionQueue(Page<TransmissionRow>),
+    Transmittable(bool),
+    Delayed(Page<DelayedMessage>),
+    Next(Option<Instant>),
+}
+
+/// Answers in one read-only storage transaction. A record that can't be read is set aside first, if it can be.
+/// With what is delayed elsewhere.
+pub(crate) async fn query(core: &Rc<Core>, view: &View, position: Option<&[f64]>, extent: Extent) -> Result<Seen> {
+    match query_delayed(core, view, position).await? {
+        Some(seen) => Ok(seen),
+        None => query_database(core, view, position, extent).await,
+    }
+}
+
+pub(crate) async fn query_database(
+    core: &Rc<Core>,
+    view: &View,
+    position: Option<&[f64]>,
+    extent: Extent,
+) -> Result<Seen> {
+    let mut mended = None;
+    loop {
+        match query_once(core, view, position, extent).await {
+            Err(error) if core.mend(&error, &mut mended).await? => {}
+            seen => return seen,
+        }
+    }
+}
+
+async fn query_once(core: &Rc<Core>, view: &View, position: Option<&[f64]>, extent: Extent) -> Result<Seen> {
+    if let View::Select(_, filter) | View::SelectFailed(filter) | View::Count(_, filter) | View::Archive(filter) = view
+    {
+        filter.check()?;
+    }
+    if let View::Delayed(filter) = view {
+        filter.check()?;
+    }
+    let scope: &[StoreName] = match view {
+        View::Archive(_) => &[StoreName::Meta, StoreName::Archive],
+        View::Delayed(_) | View::NextDelayed => &[StoreName::Meta, StoreName::Delayed, StoreName::Bodies],
+        View::NextDue => &[StoreName::Meta, StoreName::Delayed, StoreName::Due, StoreName::Turns],
+        _ => &SCOPE,
+    };
+    let seen = transact(&*core.host.store, scope, Mode::ReadOnly, async |tx| {
+        core.check_database(tx).await?;
+        let (mut reads, mut changes) = (Reads::default(), Changes::default());
+        let mut driver = Driver::new(core, tx, &mut reads, &mut changes);
+        match answer(&mut driver, view, position, extent).await {
+            Err(Stop::Stale) => {
+                driver.read_definitions().await?;
+                answer(&mut driver, view, position, extent).await
+            }
+            seen => seen,
+        }
+    });
+    let mut seen = seen.await?;
+    if let Seen::Groups(page) = &mut seen {
+        say_who_holds(core, &mut page.rows).await;
+    }
+    Ok(seen)
+}
+
+async fn answer(driver: &mut Driver<'_>, view: &View, position: Option<&[f64]>, extent: Extent) -> Outcome<Seen> {
+    match view {
+        View::Select(queue, filter) => select(driver, Some(queue), filter, position, extent).await.map(Seen::Rows),
+        View::SelectFailed(filter) => select(driver, None, filter, position, extent).await.map(Seen::Rows),
+        View::Count(queue, filter) => count_rows(driver, queue, filter).await.map(Seen::Count),
+        View::Conversations(filter) => conversations(driver, filter, position, extent).await.map(Seen::Endpoints),
+        View::Groups(service) => groups(driver, service.as_deref(), position, extent).await.map(Seen::Groups),
+        View::Archive(filter) => select_archive(driver, filter, position, extent).await.map(Seen::Rows),
+        View::Delayed(filter) => select_delayed(driver, filter, position, extent).await.map(Seen::Delayed),
+        View::TransmissionQueue(sender) => {
+            transmission_queue(driver, sender.as_deref(), position, extent).await.map(Seen::TransmissionQueue)
+        }
+        View::NextDelayed => next_delayed(driver).await.map(Seen::Next),
+        View::NextDue => next_due(driver).await.map(Seen::Next),
+        // These read what they need without paging.
+        _ => driver.look(|work| look(work, view)).await,
+    }
+}
+
+fn look(work: &mut Work<'_>, view: &View) -> Outcome<Seen> {
+    match view {
+        View::Info(handle) => {
+            info(work, handle).map(|found| Seen::Endpoints(Page { rows: found.into_iter().collect(), next: None }))
+        }
+        View::Transmittable(routes) => is_transmittable(work, routes).map(Seen::Transmittable),
+        View::CountDelayed => work.numbers().map(|numbers| Seen::Count(numbers.delayed)),
+        View::Stats => gauges(work).map(|gauges| Seen::Stats(BrokerStats { gauges, ..BrokerStats::default() })),
+        _ => queues(work).map(Seen::Queues),
+    }
+}

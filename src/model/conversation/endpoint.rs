@@ -1,0 +1,204 @@
+//! TODO
+
+use std::rc::Rc;
+
+use super::State;
+use super::reorder::Ahead;
+use super::{Held, Interval, Outgoing, SystemRow, Timer};
+use crate::model::failure::{Retry, Trial};
+use crate::model::message::{Class, Run};
+
+/// One end of a conversation.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Side {
+    pub(crate) service: u32,
+    pub(crate) state: State,
+    pub(crate) priority: u32,
+    /// The group that it was put into; `None`: its own.
+    pub(crate) group: Option<Rc<str>>,
+    /// The next number to send, and the next that is expected.
+    pub(crate) next_send: u64,
+    pub(crate) next_expected: u64,
+    /// The first number that has not been received by a reader.
+    pub(crate) cursor: u64,
+    /// Rows by what they are, for queue counters and `count`.
+    pub(crate) unread: u64,
+    pub(crate) kept: u64,
+    pub(crate) copies: u64,
+    pub(crate) parked: u64,
+    /// Which received rows stay, and which sent ones.
+    pub(crate) kept_intervals: Vec<Interval>,
+    pub(crate) copied_intervals: Vec<Interval>,
+    pub(crate) system: Vec<SystemRow>,
+    pub(crate) next_system: u64,
+    /// The order in the key of its turn to receive, while there is one: not above that of its oldest unread row.
+    pub(crate) turn: Option<u64>,
+    pub(crate) held: Option<Held>,
+    /// The order in the key of its turn to come back in, while the queue is off and something waits.
+    pub(crate) held_turn: Option<u64>,
+    /// Another one when the side was made anew from a record that could not be read.
+    pub(crate) fence: u64,
+    /// Runs on disk, about: END sweeps many of them in slices.
+    pub(crate) runs: u64,
+    /// The orders of its first and last row, for the walk that removes dead index entries.
+    pub(crate) first_order: u64,
+    pub(crate) last_order: u64,
+    /// Some of its bodies have records of their own.
+    pub(crate) has_bodies: bool,
+    /// Its own group has a state.
+    pub(crate) has_group_state: bool,
+    /// With a far broker, or a service that is not here.
+    pub(crate) outgoing: Option<Outgoing>,
+    pub(crate) timers: Vec<Timer>,
+    /// How transactions have fared with its rows.
+    pub(crate) trial: Trial,
+    /// How handlers have fared with its first row.
+    pub(crate) retry: Option<Box<Retry>>,
+    /// How many messages it has under way in the delayed store.
+    pub(crate) delayed: u64,
+    /// Which rows are parked, and what is known of those that are still to come.
+    pub(crate) ahead: Ahead,
+}
+
+impl Side {
+    pub(crate) fn new(service: u32, state: State, priority: u32, group: Option<Rc<str>>) -> Self {
+        Self {
+            service,
+            state,
+            priority,
+            group,
+            next_send: 0,
+            next_expected: 0,
+            cursor: 0,
+            unread: 0,
+            kept: 0,
+            copies: 0,
+            parked: 0,
+            kept_intervals: Vec::new(),
+            copied_intervals: Vec::new(),
+            system: Vec::new(),
+            next_system: 0,
+            turn: None,
+            held: None,
+            held_turn: None,
+            fence: 0,
+            runs: 0,
+            first_order: 0,
+            last_order: 0,
+            has_bodies: false,
+            has_group_state: false,
+            outgoing: None,
+            timers: Vec::new(),
+            trial: Trial::default(),
+            retry: None,
+            delayed: 0,
+            ahead: Ahead::default(),
+        }
+    }
+
+    /// The first number in sequence that is hidden, or the next expected.
+    pub(crate) fn visible_end(&self) -> u64 {
+        self.held.map_or(self.next_expected, |held| held.from)
+    }
+
+    /// Unread rows in sequence: everything unread but system rows.
+    pub(crate) fn unread_in_sequence(&self) -> u64 {
+        self.visible_end().saturating_sub(self.cursor)
+    }
+
+    /// Rows that wait outside.
+    pub(crate) fn held_count(&self) -> u64 {
+        self.held_rows(|_| true)
+    }
+
+    /// Those of them that the far side has sent.
+    pub(crate) fn held_from_far(&self) -> u64 {
+        self.held_rows(|row| !row.own)
+    }
+
+    fn held_rows(&self, counts: impl Fn(&SystemRow) -> bool) -> u64 {
+        let system = self.system.iter().filter(|row| row.held && counts(row)).count();
+        self.next_expected.saturating_sub(self.visible_end()) + u64::try_from(system).unwrap_or_default()
+    }
+
+    /// Adds a stretch to a list of intervals; a stretch that follows the last one lengthens it.
+    pub(crate) fn add_interval(intervals: &mut Vec<Interval>, from: u64, to: u64) {
+        match intervals.last_mut().filter(|last| last.to == from) {
+            Some(last) => last.to = to,
+            None if from < to => intervals.push(Interval { from, to }),
+            None => {}
+        }
+    }
+}
+
+impl Side {
+    /// It is passed over until a time: something of it has failed.
+    pub(crate) fn waits(&self) -> bool {
+        self.retry.as_ref().is_some_and(|retry| retry.until.is_some())
+    }
+
+    /// Whether a row is the next of its class to be received.
+    pub(crate) fn has_unread(&self, (class, number): (Class, u64)) -> bool {
+        match class {
+            Class::System => self.system.iter().any(|row| row.number == number && !row.held),
+            _ => self.cursor == number && number < self.visible_end(),
+        }
+    }
+}
+
+impl Side {
+    /// Rows of a run's class below `end` are not retained any more: they were the oldest.
+    pub(crate) fn forget(&mut self, run: &Run, end: u64) {
+        let intervals = match run.class {
+            Class::Received => &mut self.kept_intervals,
+            Class::Sent => &mut self.copied_intervals,
+            // What is not listed as unread is retained as long as it is stored.
+            Class::System | Class::Parked => return,
+        };
+        intervals.iter_mut().for_each(|interval| interval.from = interval.from.max(end));
+        intervals.retain(|interval| interval.from < interval.to);
+    }
+
+    /// Whether something of a run is retained, unread, or to be transmitted.
+    pub(crate) fn needs(&self, run: &Run) -> bool {
+        let overlaps = |intervals: &[Interval]| {
+            intervals.iter().any(|interval| interval.from <= run.last && run.first() < interval.to)
+        };
+        match run.class {
+            Class::System => self.system.iter().any(|row| row.number == run.last),
+            Class::Received => run.last >= self.cursor || overlaps(&self.kept_intervals),
+            Class::Parked => true,
+            Class::Sent => {
+                overlaps(&self.copied_intervals)
+                    || self.outgoing.as_ref().is_some_and(|outgoing| run.last >= outgoing.acknowledged)
+            }
+        }
+    }
+}
+
+impl Side {
+    /// Whether a number has come already, or is not wanted any more.
+    pub(crate) fn is_here(&self, number: u64) -> bool {
+        number < self.next_expected
+            || self.ahead.has(number)
+            || (self.has_failed_there() && self.ahead.last.is_some_and(|last| number <= last))
+    }
+
+    /// The highest number below which nothing is missing.
+    pub(crate) fn arrived(&self) -> Option<u64> {
+        let last = self.ahead.last.filter(|_| self.has_failed_there());
+        last.or(self.next_expected.checked_sub(1))
+    }
+
+    /// The far side has ended with an Error: what is missing before it never comes.
+    fn has_failed_there(&self) -> bool {
+        self.state == State::Error
+    }
+}
+
+impl Side {
+    /// What it still has to say is an Error.
+    pub(crate) fn has_last_word(&self) -> bool {
+        self.outgoing.as_ref().is_some_and(|outgoing| outgoing.is_last_word && outgoing.acknowledged < self.next_send)
+    }
+}

@@ -1,0 +1,65 @@
+//! What is remembered about earlier attempts to send a message, and about servers that asked for a pause.
+//!
+//! An HTTP answer can mean different things on a first attempt and on a repeated one. A handler or a transport gets a
+//! [`History`] with its messages, and gives a [`Report`] with a failure. Both are stored, so they hold across reloads and tabs.
+
+use std::rc::Rc;
+
+use crate::base::body::Value;
+use crate::base::clock::{BLUR, Instant};
+use crate::model::record::{Fields, Read};
+
+/// What is known about earlier attempts, for messages that are handed to a handler or a transport.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct History {
+    /// How many of the messages, counted from the first, may have been sent before.
+    pub sent: u64,
+    /// Since when the server has refused the first message in a way that may pass.
+    pub refused_since: Option<Instant>,
+    /// The destinations that must not be contacted yet.
+    pub pauses: Vec<Pause>,
+}
+
+/// What a handler or a transport says about a failed attempt, besides the error.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Report {
+    /// The next [`History::sent`]. `None`: every message that was handed over may have been sent.
+    pub sent: Option<u64>,
+    /// The next [`History::refused_since`].
+    pub refused_since: Option<Instant>,
+    /// A destination and the end of the pause that it asked for. The pause applies to the message's whole queue.
+    pub pause: Option<(Rc<str>, Instant)>,
+    /// For handlers: a server asked for this wait, so [`Broker::resume`](crate::broker::Broker::resume) does not end it.
+    pub is_firm: bool,
+    /// For handlers: the fraction, from 0 to 1, by which the default wait is shortened.
+    pub jitter: f64,
+    /// For handlers: headers that the message gets if it moves to the error queue.
+    pub headers: Vec<(&'static str, Rc<str>)>,
+}
+
+/// A time during which a destination gets no message of a queue.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Pause {
+    /// The destination, as the sender names it: an origin, for HTTP.
+    pub destination: Rc<str>,
+    /// When the pause began.
+    pub since: Instant,
+    /// When it ends.
+    pub until: Instant,
+}
+
+impl Pause {
+    /// A pause that began in the future is over: the clock was set back.
+    pub(crate) fn lasts_at(&self, now: Instant) -> bool {
+        self.since <= now + BLUR && now < self.until
+    }
+
+    pub(crate) fn record(&self) -> Value {
+        Value::list(vec![Value::from(&*self.destination), Value::from(self.since), Value::from(self.until)])
+    }
+
+    pub(crate) fn read(value: &Value) -> Read<Self> {
+        let mut fields = Fields::part(value)?;
+        Ok(Self { destination: fields.text()?, since: fields.float()?, until: fields.float()? })
+    }
+}

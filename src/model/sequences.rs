@@ -1,0 +1,86 @@
+//! Numbers that are given once.
+
+use crate::base::body::Value;
+use crate::base::clock::Instant;
+use crate::base::error::Result;
+use crate::store::{Key, StoreName};
+
+/// Conversation numbers are claimed in blocks of this size; what a context does not use is never used.
+pub(crate) const CONVERSATIONS: u64 = 4_096;
+
+/// Kinds of numbers that are given once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Number {
+    Conversation,
+    Order,
+    Queue,
+    Service,
+    /// Of the definitions, and of due and archived rows.
+    Stamp,
+}
+
+/// The next number of each kind: a record of the store `meta`. Whoever stores a delayed message claims a number for it, so the count of those is
+/// beside them.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Numbers {
+    next: [u64; 5],
+    /// How many messages are delayed.
+    pub(crate) delayed: u64,
+    /// When the last wait began, of those that are to be over when the clock is set back ([`crate::rules::clock_skew`]).
+    pub(crate) waited: Instant,
+}
+
+impl Default for Numbers {
+    fn default() -> Self {
+        Self { next: [1; 5], delayed: 0, waited: f64::MIN }
+    }
+}
+
+impl Numbers {
+    /// Where the record is.
+    pub(crate) fn key() -> Key {
+        Key::from("numbers")
+    }
+
+    /// The next of each kind, in their order, and how many messages are delayed. When a wait began nobody knows: whoever polls next looks.
+    pub(crate) fn beginning_with(next: [u64; 5], delayed: u64) -> Self {
+        Self { next, delayed, waited: f64::MAX }
+    }
+
+    pub(crate) fn read(record: Option<&Value>) -> Result<Self> {
+        let mut numbers = Self::default();
+        let mut read = || {
+            // Every database is born with it.
+            let record = record.ok_or(crate::model::record::Unreadable::Field("it is missing"))?;
+            let mut fields = crate::model::record::Fields::open(record)?;
+            for number in &mut numbers.next {
+                *number = fields.optional_number()?.unwrap_or(1);
+            }
+            numbers.delayed = fields.optional_number()?.unwrap_or(0);
+            numbers.waited = Some(fields.any()).and_then(|waited| waited.number()).unwrap_or(f64::MIN);
+            Ok(())
+        };
+        read().map_err(|problem: crate::model::record::Unreadable| problem.at(StoreName::Meta, &Self::key()))?;
+        Ok(numbers)
+    }
+
+    pub(crate) fn record(&self) -> Value {
+        let mut record = vec![Value::from(1u32)];
+        record.extend(self.next.map(crate::model::record::value));
+        record.push(crate::model::record::value(self.delayed));
+        record.push(Value::from(self.waited));
+        Value::list(record)
+    }
+
+    pub(crate) fn claim(&mut self, number: Number, count: u64) -> u64 {
+        let position = match number {
+            Number::Conversation => 0,
+            Number::Order => 1,
+            Number::Queue => 2,
+            Number::Service => 3,
+            Number::Stamp => 4,
+        };
+        let place = self.next.get_mut(position);
+        place.map_or(1, |place| std::mem::replace(place, *place + count))
+    }
+}

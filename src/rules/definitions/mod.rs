@@ -1,0 +1,4 @@
+//! TODO
+
+pub(crate) mod define;
+pub(crate) mod load;

@@ -1,0 +1,98 @@
+//! TODO
+
+use std::rc::Rc;
+
+use uuid::Uuid;
+
+use super::{handoff, runs};
+use crate::base::body::Value;
+use crate::base::clock::Instant;
+use crate::model::delayed::{Delayed, Place, To};
+use crate::model::record::{Fields, Read};
+use crate::model::sequences::Number;
+use crate::store::{Change, StoreName};
+use crate::work::Work;
+use crate::work::interrupt::{Outcome, Stop, pass_over};
+
+/// The message at a place has waited for long enough: it is due now, but not before its own time.
+pub(crate) fn resume(work: &mut Work<'_>, place: Place) -> Outcome<()> {
+    // What can't be read goes to the error queue when it is due.
+    let run = pass_over(runs::at(work, place), &mut None)?.flatten();
+    let delayed = run.and_then(|run| run.messages.into_iter().find(|delayed| delayed.place == place));
+    let Some(found) = delayed.map(Found::stored) else { return Ok(()) };
+    let at = found.delayed.time.max(work.now).ceil();
+    let moved = found.delayed_to(work, at)?;
+    work.shift(moved.id, found.in_run(), Some(moved));
+    Ok(())
+}
+
+/// A message that waits.
+pub(crate) struct Found {
+    pub(crate) delayed: Rc<Delayed>,
+    /// Where the store has it; `None`: this unit of work has stored or moved it.
+    pub(crate) stored: Option<Place>,
+}
+
+impl Found {
+    fn stored(delayed: Delayed) -> Self {
+        Self { stored: Some(delayed.place), delayed: Rc::new(delayed) }
+    }
+
+    /// Where it is to be taken out of a run. The hop has none.
+    pub(crate) fn in_run(&self) -> Option<Place> {
+        self.stored.filter(|_| self.delayed.hop.is_none())
+    }
+
+    /// The same at another time. A large body goes along: it lies under the stamp of its message.
+    pub(crate) fn delayed_to(&self, work: &mut Work<'_>, at: Instant) -> Outcome<Delayed> {
+        let mut moved = Delayed::clone(&self.delayed);
+        if let Some(place) = self.stored.filter(|_| moved.is_large() && !work.is_view()) {
+            moved.body.value = work.get(StoreName::Bodies, place.body())?.unwrap_or_default().into();
+            work.write(Change::Delete(StoreName::Bodies, place.body()));
+        }
+        (moved.place, moved.is_named) = (Place { at, stamp: work.claim(Number::Stamp, 1)? }, true);
+        Ok(moved)
+    }
+
+    /// Not one whose conversation has ended in this unit of work, and took it along.
+    fn if_wanted(self, work: &mut Work<'_>) -> Outcome<Option<Self>> {
+        if let To::Conversation(handle) = &self.delayed.to {
+            let found = work.find(handle)?;
+            let waiting = found.and_then(|(conversation, role)| Some(conversation.side(role)?.delayed));
+            return Ok(waiting.filter(|waiting| *waiting > 0).map(|_| self));
+        }
+        Ok(Some(self))
+    }
+}
+
+/// The message with an id, if it waits.
+pub(crate) fn find(work: &mut Work<'_>, id: &str) -> Outcome<Option<Found>> {
+    let Ok(id) = Uuid::try_parse(id) else { return Ok(None) };
+    if let Some(known) = work.changes.delayed.get(&id) {
+        return Ok(known.to.clone().map(|delayed| Found { delayed, stored: None }));
+    }
+    work.after_others()?;
+    // All at once.
+    let run = Place::of(id).map(|place| runs::at(work, place));
+    let name = work.get(StoreName::Members, Delayed::name(id));
+    let in_hop = handoff::find_by_id(work, id);
+    if matches!(name, Err(Stop::Missing)) {
+        return Err(Stop::Missing);
+    }
+    if let Some(in_hop) = in_hop? {
+        return Found::stored(in_hop).if_wanted(work);
+    }
+    let run = match name? {
+        Some(name) => {
+            let place = read_name(&name).map_err(|problem| problem.at(StoreName::Members, &Delayed::name(id)))?;
+            runs::at(work, place)?
+        }
+        None => run.transpose()?.flatten(),
+    };
+    run.and_then(|run| run.take(id)).map_or(Ok(None), |delayed| Found::stored(delayed).if_wanted(work))
+}
+
+fn read_name(name: &Value) -> Read<Place> {
+    let mut fields = Fields::open(name)?;
+    Ok(Place { at: fields.float()?, stamp: fields.number()? })
+}

@@ -1,0 +1,74 @@
+//! TODO
+
+use std::rc::Rc;
+
+use crate::base::body::Value;
+use crate::model::delayed::run::{Mark, Run, RunKey, record};
+use crate::model::delayed::{Delayed, Place};
+use crate::model::message::{RUN_ROWS, count};
+use crate::model::record::float;
+use crate::store::{Bound, Change, Key, Range, StoreName};
+use crate::work::Work;
+use crate::work::interrupt::{Outcome, Stop};
+
+/// The large bodies that are there, read all at once.
+pub(crate) fn marked_bodies(mark: &Mark, work: &mut Work<'_>) -> Outcome<Vec<Value>> {
+    let (mut bodies, mut is_missing) = (Vec::new(), false);
+    for stamp in &mark.large {
+        match work.get(StoreName::Bodies, Place { at: 0.0, stamp: *stamp }.body()) {
+            Ok(body) => bodies.extend(body),
+            Err(Stop::Missing) => is_missing = true,
+            Err(stop) => return Err(stop),
+        }
+    }
+    if is_missing { Err(Stop::Missing) } else { Ok(bodies) }
+}
+
+/// Deletes what leads to the messages, and their bodies.
+pub(crate) fn delete_marked(mark: &Mark, work: &mut Work<'_>) {
+    for id in &mark.names {
+        work.write(Change::Delete(StoreName::Members, Delayed::name(*id)));
+    }
+    for stamp in &mark.large {
+        work.write(Change::Delete(StoreName::Bodies, Place { at: 0.0, stamp: *stamp }.body()));
+    }
+}
+
+/// Writes a run and what its side knows of it.
+pub(crate) fn put(work: &mut Work<'_>, messages: &[Rc<Delayed>]) {
+    let Some(key) = RunKey::of(messages) else { return };
+    if let Some(mark) = key.mark() {
+        work.write(Change::Put(StoreName::Members, mark, Mark::of(messages).record()));
+    }
+    work.write(Change::Put(StoreName::Delayed, key.key(), record(messages)));
+}
+
+/// Deletes a run and what its side knows of it.
+pub(crate) fn delete(work: &mut Work<'_>, key: RunKey) {
+    if let Some(mark) = key.mark() {
+        work.write(Change::Delete(StoreName::Members, mark));
+    }
+    work.write(Change::Delete(StoreName::Delayed, key.key()));
+}
+
+/// The run that a message with this place is in, as it is stored, if it is in one.
+pub(crate) fn at(work: &mut Work<'_>, Place { at, stamp }: Place) -> Outcome<Option<Run>> {
+    let end = Key::list([at.into(), float(stamp + count(RUN_ROWS)).into()]);
+    let range =
+        Range { lower: Bound::Including(Key::list([at.into(), float(stamp).into()])), upper: Bound::Excluding(end) };
+    // Both at once.
+    let key = work.get_keys(StoreName::Delayed, range.clone(), Some(1)).map(|keys| keys.first().cloned());
+    let record = work.get_range(StoreName::Delayed, range, Some(1)).map(|records| records.first().cloned());
+    let (key, record) = (key?, record?);
+    let Some((key, record)) = key.zip(record) else { return Ok(None) };
+    Run::read(&key, &record).map(Some).map_err(|problem| Stop::from(problem.of_delayed(&key)))
+}
+
+/// Reads the runs of several places, all at once. One that can't be read is the trouble of who asks for it.
+pub(crate) fn read_ahead(work: &mut Work<'_>, places: impl Iterator<Item = Place>) -> Outcome<()> {
+    let mut is_missing = false;
+    for place in places {
+        is_missing |= matches!(at(work, place), Err(Stop::Missing));
+    }
+    if is_missing { Err(Stop::Missing) } else { Ok(()) }
+}

@@ -1,0 +1,182 @@
+//! From changed records to writes: runs, turns, conversations, queues.
+
+use crate::base::body::Value;
+use crate::base::ids::{Role, SideId};
+use crate::base::map::Map;
+use crate::model::conversation::Conversation;
+use crate::model::conversation::endpoint::Side;
+use crate::model::due::Due;
+use crate::model::lane::Lane;
+use crate::model::message::{self, Class};
+use crate::model::ready_index::{HeldTurn, OutgoingTurn, Turn};
+use crate::model::record::float;
+use crate::rules::delayed::pending::flush_delayed;
+use crate::rules::lane;
+use crate::rules::remote::name::flush_names;
+use crate::store::{Change, Key, StoreName};
+use crate::work::Work;
+use crate::work::change_set::Pending;
+use crate::work::interrupt::Outcome;
+
+/// Turns everything that has changed into writes.
+pub(crate) fn flush(work: &mut Work<'_>) -> Outcome<()> {
+    flush_delayed(work)?;
+    remove_empty_lanes(work)?;
+    work.claim_orders()?;
+    let arrivals = flush_rows(work)?;
+    let numbers: Vec<u64> =
+        work.changes.conversations.iter().filter(|(_, cached)| cached.dirty).map(|(number, _)| *number).collect();
+    for number in numbers {
+        for role in [Role::Initiator, Role::Target] {
+            let id = SideId { conversation: number, role };
+            reconcile(work, id, &arrivals);
+            remember_route(work, id);
+        }
+        flush_names(work, number);
+        let Some(cached) = work.changes.conversations.get(&number) else { continue };
+        let lane = |conversation: &Option<Box<Conversation>>| conversation.as_deref().and_then(Lane::of);
+        match (lane(&cached.stored), lane(&cached.current)) {
+            (_, Some(lane)) => work.context.lanes.put(lane, number),
+            (Some(gone), None) => work.context.lanes.forget(&gone),
+            (None, None) => {}
+        }
+        let key = Key::from(float(number));
+        let write = match &cached.current {
+            Some(conversation) => Some(Change::Put(StoreName::Conversations, key, conversation.record())),
+            None => cached.stored.is_some().then_some(Change::Delete(StoreName::Conversations, key)),
+        };
+        work.changes.writes.extend(write);
+    }
+    let changed = work.changes.queues.iter().filter(|(_, cached)| cached.dirty);
+    let writes = changed.map(|(number, cached)| match &cached.current {
+        Some(queue) => Change::Put(StoreName::Queues, Key::from(*number), queue.record()),
+        None => Change::Delete(StoreName::Queues, Key::from(*number)),
+    });
+    work.changes.writes.extend(writes);
+    Ok(())
+}
+
+/// A lane is there as long as it has something.
+fn remove_empty_lanes(work: &mut Work<'_>) -> Outcome<()> {
+    let changed = work.changes.conversations.values().filter(|cached| cached.dirty);
+    let lanes = changed.filter_map(|cached| cached.current.as_ref());
+    let empty: Vec<_> = lanes.filter(|conversation| conversation.is_empty_lane()).cloned().collect();
+    empty.into_iter().try_for_each(|conversation| lane::remove(work, conversation))
+}
+
+/// Writes the pending rows as runs. Gives the first order of what each side got, to be received or held.
+fn flush_rows(work: &mut Work<'_>) -> Outcome<Map<SideId, u64>> {
+    let mut arrivals = Map::default();
+    for pending in std::mem::take(&mut work.changes.pending).into_iter().filter(|pending| !pending.rows.is_empty()) {
+        let order = work.orders(pending.service, message::count(pending.rows.len()))?;
+        if matches!(pending.class, Class::System | Class::Received) && !arrivals.contains_key(&pending.side) {
+            arrivals.insert(pending.side, order);
+        }
+        put_runs(work, &pending, order);
+    }
+    Ok(arrivals)
+}
+
+fn put_runs(work: &mut Work<'_>, pending: &Pending, first_order: u64) {
+    let (mut runs, mut has_bodies) = (0, false);
+    for (run, bodies) in pending.runs(first_order) {
+        for (number, value) in bodies {
+            has_bodies = true;
+            work.changes.writes.push(Change::Put(
+                StoreName::Bodies,
+                message::key(pending.side, pending.class, number),
+                value,
+            ));
+        }
+        work.changes.writes.push(Change::Put(StoreName::Messages, run.key(), run.record()));
+        runs += 1;
+    }
+    let cached =
+        work.changes.conversations.get_mut(&pending.side.conversation).and_then(|cached| cached.current.as_mut());
+    if let Some(side) = cached.and_then(|conversation| conversation.side_mut(pending.side.role).as_mut()) {
+        side.runs += runs;
+        side.has_bodies |= has_bodies;
+        if side.first_order == 0 {
+            side.first_order = first_order;
+        }
+        side.last_order = first_order + message::count(pending.rows.len()).saturating_sub(1);
+    }
+}
+
+/// Remembers which queue a side is on: the next verbs of the conversation will want to read it ahead.
+fn remember_route(work: &Work<'_>, id: SideId) {
+    let conversation = work.changes.conversations.get(&id.conversation).and_then(|cached| cached.current.as_ref());
+    let side = conversation.and_then(|conversation| conversation.side(id.role));
+    if let Some(queue) = side.and_then(|side| work.catalog.queue_of(side.service)) {
+        work.context.routes.put(id, queue.number);
+    }
+}
+
+/// Makes the turns of a side what its record says: there is one to receive exactly while something is unread, one to come in exactly
+/// while something is held, one to transmit exactly while something is outgoing.
+fn reconcile(work: &mut Work<'_>, id: SideId, arrivals: &Map<SideId, u64>) {
+    let Some(cached) = work.changes.conversations.get_mut(&id.conversation) else { return };
+    let before = cached.stored.as_ref().and_then(|stored| stored.side(id.role));
+    // One that has waited has older rows than those that come with the end of its wait.
+    let has_waited = before.is_some_and(Side::waits);
+    if let Some(side) = cached.current.as_mut().and_then(|conversation| conversation.side_mut(id.role).as_mut()) {
+        let arrived = arrivals.get(&id).copied().unwrap_or(side.first_order);
+        let turn = if has_waited { side.first_order } else { side.turn.unwrap_or(arrived) };
+        side.turn = (side.unread > 0 && !side.waits()).then_some(turn);
+        side.held_turn = (side.held_count() > 0).then(|| side.held_turn.unwrap_or(arrived));
+    }
+    let queue = |side: &Side| work.catalog.queue_of(side.service).map_or(0, |queue| queue.number);
+    let turn = |conversation: &Option<Box<Conversation>>| {
+        let conversation = conversation.as_ref()?;
+        Turn::of(conversation, id, queue(conversation.side(id.role)?))
+    };
+    let turns = (turn(&cached.stored), turn(&cached.current));
+    let (before, after) = (
+        cached.stored.as_ref().and_then(|stored| stored.side(id.role)),
+        cached.current.as_ref().and_then(|current| current.side(id.role)),
+    );
+    // The columns of the transmission queue: attempts, next attempt, status.
+    let [was, is] = [before, after].map(|side| side?.outgoing.as_ref().filter(|outgoing| outgoing.turn.is_some()));
+    work.changes.notice.transmission |= was != is;
+    let held = |side: &Side| side.held_turn.map(|order| HeldTurn { queue: queue(side), order, side: id });
+    let outgoing = |conversation: &Option<Box<Conversation>>| OutgoingTurn::of(conversation.as_ref()?, id.role);
+    let outgoing = (outgoing(&cached.stored), outgoing(&cached.current));
+
+    let mut writes = Vec::new();
+    if turns.0 != turns.1 {
+        let old = turns.0.iter().flat_map(|turn| [Some(turn.key()), turn.twin_key()]).flatten();
+        writes.extend(old.map(|key| Change::Delete(StoreName::Turns, key)));
+        let new = turns
+            .1
+            .iter()
+            .flat_map(|turn| [Some((turn.key(), turn.record())), turn.twin_key().map(|key| (key, turn.record()))])
+            .flatten();
+        writes.extend(new.map(|(key, record)| Change::Put(StoreName::Turns, key, record)));
+    }
+    let may_go = |turn: &OutgoingTurn| outgoing.0.as_ref().is_none_or(|before| turn.at < before.at);
+    work.changes.notice.outgoing |= outgoing.1.as_ref().is_some_and(may_go);
+    if outgoing.0 != outgoing.1 {
+        writes.extend(outgoing.0.iter().flat_map(OutgoingTurn::keys).map(|key| Change::Delete(StoreName::Turns, key)));
+        let puts = |turn: &OutgoingTurn| {
+            let record = turn.record();
+            turn.keys().map(move |key| Change::Put(StoreName::Turns, key, record.clone()))
+        };
+        writes.extend(outgoing.1.iter().flat_map(puts));
+    }
+    let (old, new) = (before.and_then(held), after.and_then(held));
+    if old != new {
+        writes.extend(old.map(|turn| Change::Delete(StoreName::Turns, turn.key())));
+        writes.extend(new.map(|turn| Change::Put(StoreName::Turns, turn.key(), turn.record())));
+    }
+    work.changes.writes.extend(writes);
+    let [old, new] = [&outgoing.0, &outgoing.1].map(|turn| turn.as_ref().and_then(Due::transmit));
+    if old != new {
+        old.iter().for_each(|due| work.drop_due(due));
+        new.iter().for_each(|due| work.put_due(due, Value::list(vec![Value::from(1u32)])));
+    }
+    if turns.0 != turns.1 {
+        for turn in [turns.0, turns.1].into_iter().flatten() {
+            work.change_queue(turn.queue, |queue| queue.turns += 1);
+        }
+    }
+}

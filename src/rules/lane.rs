@@ -1,0 +1,128 @@
+//! Lanes: where `enqueue` puts its messages. A lane is a queue, a key and a priority.
+//!
+//! It is a conversation with one end, the receiving one, at the queue's own service. A record of the store `members` names it, and it says which
+//! lane it is: each the other. It is there while it has a row of any status or a timer; the commit that empties it removes it, so that a
+//! million different keys leave nothing behind.
+
+use std::rc::Rc;
+
+use crate::base::body::Value;
+use crate::base::ids::text;
+use crate::model::conversation::Conversation;
+use crate::model::conversation::State;
+use crate::model::conversation::endpoint::Side;
+use crate::model::definitions::DEFAULT;
+use crate::model::failure::FailedAt;
+use crate::model::lane::{Lane, LaneKey, Place, ROLE, named};
+use crate::model::record;
+use crate::rules::{membership, poison, recoverability, sweep};
+use crate::store::{Change, StoreName};
+use crate::work::Work;
+use crate::work::interrupt::{Outcome, Stop};
+
+/// The number of its conversation, if it has one.
+pub(crate) fn number(lane: &Lane, work: &mut Work<'_>) -> Outcome<Option<u64>> {
+    // One of this unit of work the store does not know yet; a remembered one says itself whether it still is the lane.
+    let known = work.changes.lanes.get(lane).copied().into_iter().chain(work.context.lanes.get(lane));
+    for number in known {
+        if work.conversation(number)?.is_some_and(|conversation| Lane::of(&conversation).as_ref() == Some(lane)) {
+            return Ok(Some(number));
+        }
+    }
+    let Some(record) = work.get(StoreName::Members, lane.name())? else { return Ok(None) };
+    named(&record).map(Some).map_err(|problem| problem.at(StoreName::Members, &lane.name()).into())
+}
+
+/// Its conversation.
+fn find(lane: &Lane, work: &mut Work<'_>) -> Outcome<Option<Box<Conversation>>> {
+    let Some(number) = number(lane, work)? else { return Ok(None) };
+    Ok(work.conversation(number)?.filter(|conversation| Lane::of(conversation).as_ref() == Some(lane)))
+}
+
+/// Reads several at once.
+pub(crate) fn read_ahead<'a>(work: &mut Work<'_>, lanes: impl Iterator<Item = &'a Lane>) -> Outcome<()> {
+    let mut is_missing = false;
+    for lane in lanes {
+        match find(lane, work) {
+            Err(Stop::Missing) => is_missing = true,
+            found => _ = found?,
+        }
+    }
+    if is_missing { Err(Stop::Missing) } else { Ok(()) }
+}
+
+/// Its conversation, which is begun if there is none.
+pub(crate) fn open(lane: &Lane, work: &mut Work<'_>, service: &Rc<str>) -> Outcome<Box<Conversation>> {
+    if let Some(conversation) = find(lane, work)? {
+        return Ok(conversation);
+    }
+    let number = work.conversation_number()?;
+    begin(lane, work, number, service, None)
+}
+
+/// One for a single message.
+pub(crate) fn of_one(
+    work: &mut Work<'_>,
+    (service, name): (u32, &Rc<str>),
+    priority: u32,
+    failed: Option<FailedAt>,
+) -> Outcome<Box<Conversation>> {
+    let number = work.conversation_number()?;
+    begin(&Lane { service, priority, key: LaneKey::Own(number) }, work, number, name, failed)
+}
+
+fn begin(
+    lane: &Lane,
+    work: &mut Work<'_>,
+    number: u64,
+    service: &Rc<str>,
+    failed: Option<FailedAt>,
+) -> Outcome<Box<Conversation>> {
+    let conversation = Box::new(Conversation {
+        number,
+        bits: work.context.host.ids.bits(),
+        id: text(work.context.host.ids.uuid()),
+        contract: DEFAULT.into(),
+        created_at: work.now,
+        lifetime: None,
+        initiator_service: Rc::clone(service),
+        target_service: Rc::clone(service),
+        to_broker: None,
+        far_broker: None,
+        local: Some(true),
+        initiator: None,
+        target: Some(Side::new(lane.service, State::Conversing, lane.priority, None)),
+        reuse: None,
+        lane: Some(Place { key: lane.key.clone(), base: 0, failed: failed.map(Rc::new) }),
+        closes: None,
+    });
+    work.move_state(&conversation, ROLE, lane.service, None, Some(State::Conversing))?;
+    if conversation.has_failed() {
+        work.count(lane.service, |counters| counters.failed += 1)?;
+    }
+    work.changes.name_lane(lane.clone(), number);
+    let record = Value::list(vec![Value::from(1u32), record::value(number)]);
+    work.write(Change::Put(StoreName::Members, lane.name(), record));
+    Ok(conversation)
+}
+
+/// A lane goes, and whatever rows it still has on disk.
+pub(crate) fn remove(work: &mut Work<'_>, mut conversation: Box<Conversation>) -> Outcome<()> {
+    let (Some(lane), Some(side)) = (Lane::of(&conversation), conversation.side(ROLE).cloned()) else { return Ok(()) };
+    let id = conversation.id_of(ROLE);
+    if let Some(side) = conversation.side_mut(ROLE) {
+        poison::settle(work, side)?;
+        recoverability::forget(work, id, side);
+    }
+    membership::leave(work, &conversation, ROLE)?;
+    work.move_state(&conversation, ROLE, side.service, Some(side.state), None)?;
+    if conversation.has_failed() {
+        work.count(side.service, |counters| counters.failed = counters.failed.saturating_sub(1))?;
+    }
+    work.changes.drop_rows(|pending| pending.side == id);
+    sweep::remove(work, id, &side);
+    work.write(Change::Delete(StoreName::Members, lane.name()));
+    conversation.target = None;
+    work.save(conversation);
+    Ok(())
+}

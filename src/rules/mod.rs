@@ -1,0 +1,26 @@
+//! TODO
+
+pub(crate) mod archive;
+pub(crate) mod arrival;
+pub(crate) mod clock_skew;
+pub(crate) mod consume;
+pub(crate) mod dedupe;
+pub(crate) mod definitions;
+pub(crate) mod delayed;
+pub(crate) mod dropped;
+pub(crate) mod error_queue;
+pub(crate) mod flush;
+pub(crate) mod lane;
+pub(crate) mod local_delivery;
+pub(crate) mod membership;
+pub(crate) mod message_reader;
+pub(crate) mod poison;
+pub(crate) mod receive_order;
+pub(crate) mod recoverability;
+pub(crate) mod remote;
+pub(crate) mod repair;
+pub(crate) mod resume;
+pub(crate) mod retention;
+pub(crate) mod reuse;
+pub(crate) mod send;
+pub(crate) mod sweep;

@@ -1,0 +1,186 @@
+//! Recoverability: what a handler's failure means (D35).
+//!
+//! A message that failed stays where it is, the first of its conversation, and keeps its place. It is tried again at once, a few times; then its
+//! conversation waits, and the others go on; after the last round it is moved, or waits again, or is left to the poison rule. The attempts are
+//! counted with the conversation, so they go over reloads and tabs.
+
+use std::rc::Rc;
+
+use crate::base::clock::Instant;
+use crate::base::ids::SideId;
+use crate::model::conversation::endpoint::Side;
+use crate::model::due::{self, Due};
+use crate::model::failure::{Failure, FailureKind, Finally, Next, Recoverability, Recovered, Retry};
+use crate::model::history::{Pause, Report};
+use crate::model::message::Class;
+use crate::model::notification::Failed;
+use crate::rules::poison::{self, Attempt};
+use crate::rules::{clock_skew, error_queue};
+use crate::work::Work;
+use crate::work::interrupt::Outcome;
+
+/// The longest that a conversation waits, in milliseconds, when the wait grows from time to time.
+const LONGEST: Instant = 60_000.0;
+/// The first wait of a message that is put off without a time.
+const FIRST: Instant = 1_000.0;
+
+/// A failure is counted, and says what comes next.
+#[derive(Debug)]
+pub(crate) struct Recover {
+    pub(crate) id: SideId,
+    pub(crate) row: (Class, u64),
+    /// The attempts of the transaction: their marks are taken off.
+    pub(crate) attempts: Vec<SideId>,
+    pub(crate) failure: Failure,
+    pub(crate) policy: Recoverability,
+    pub(crate) report: Report,
+}
+
+impl Recover {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<Recovered> {
+        let is_counted =
+            self.policy.finally == Finally::Rollback && !matches!(self.failure.kind, FailureKind::Later(_));
+        for side in &self.attempts {
+            poison::count(work, *side, if is_counted { Attempt::Failed } else { Attempt::Withdrawn })?;
+        }
+        if is_counted && self.attempts.is_empty() {
+            poison::count(work, self.id, Attempt::Refused)?;
+        }
+        let nothing = Recovered { attempts: 0, next: Next::Rollback, retry_at: None, handle: "".into() };
+        let Some(mut conversation) = work.conversation(self.id.conversation)? else { return Ok(nothing) };
+        let handle = conversation.handle(self.id.role);
+        // Somebody has received it, or ENDed the conversation: there is nothing left to try.
+        let Some(side) = conversation.side_mut(self.id.role).as_mut().filter(|side| side.has_unread(self.row)) else {
+            return Ok(nothing);
+        };
+        let known = forget(work, self.id, side).filter(|retry| retry.row == self.row);
+        let mut retry = known.unwrap_or_else(|| Retry::new(self.row));
+        let report = &self.report;
+        // From here on `retry` says whether the row may have been sent.
+        side.trial.was_begun = false;
+        (retry.is_unsent, retry.refused_since, retry.is_firm) =
+            (report.sent == Some(0), report.refused_since, report.is_firm);
+        store_pause(work, side.service, report)?;
+        retry.error = Some(Rc::clone(&self.failure.error.message));
+        let (mut next, mut wait) = self.decide(&mut retry);
+        let is_loose =
+            self.row.0 == Class::Received && conversation.lane.as_ref().is_some_and(|lane| lane.key.is_loose());
+        work.save(conversation);
+        let mut moved = None;
+        if next == Next::ErrorQueue || (is_loose && wait.is_some()) {
+            let unread = error_queue::Unread::read(work, self.id, self.row)?;
+            if next == Next::ErrorQueue && !unread.may_be_moved(work, &self.failure.queue)? {
+                (next, wait) = (Next::Delayed, Some(LONGEST));
+            } else {
+                moved = Some(unread);
+            }
+        }
+        let mut recovered = Recovered {
+            attempts: retry.attempts,
+            next,
+            retry_at: wait.map(|wait| work.now + wait),
+            handle: Rc::clone(&handle),
+        };
+        match (moved, next) {
+            (Some(unread), Next::ErrorQueue) => {
+                error_queue::bury(work, unread, retry.attempts, &self.failure, &report.headers)?;
+            }
+            (Some(unread), _) => {
+                recovered.handle = error_queue::step_aside(work, unread, retry, recovered.retry_at)?;
+            }
+            (None, _) => keep(work, self.id, retry, recovered.retry_at)?,
+        }
+        work.changes.notice.failed.push(Failed {
+            message_id: Rc::clone(&self.failure.message_id),
+            queue: Rc::clone(&self.failure.queue),
+            handle,
+            error: self.failure.error.clone(),
+            recovered: recovered.clone(),
+        });
+        work.changes.notice.touch(&self.failure.queue);
+        Ok(recovered)
+    }
+
+    /// What comes next, and after what wait.
+    fn decide(&self, retry: &mut Retry) -> (Next, Option<f64>) {
+        let policy = &self.policy;
+        if let FailureKind::Later(after) = self.failure.kind {
+            retry.postponed += 1;
+            let share = 1.0 - self.report.jitter.clamp(0.0, 1.0);
+            return (Next::Delayed, Some(after.unwrap_or_else(|| (doubling(retry.postponed) * share).round())));
+        }
+        retry.postponed = 0;
+        retry.attempts += 1;
+        if policy.finally == Finally::Rollback {
+            return (Next::Rollback, None);
+        }
+        let round = policy.immediate_retries + 1;
+        let is_last =
+            self.failure.kind == FailureKind::Unrecoverable || retry.attempts >= round * (policy.delayed_retries + 1);
+        if !is_last && !retry.attempts.is_multiple_of(round) {
+            return (Next::Immediate, None);
+        }
+        let rounds = crate::model::record::float(retry.attempts.div_ceil(round));
+        let wait = policy.time_increase * rounds;
+        if is_last && policy.finally == Finally::ErrorQueue {
+            return (Next::ErrorQueue, None);
+        }
+        if is_last {
+            return (Next::Delayed, Some(wait.clamp(FIRST, LONGEST)));
+        }
+        (Next::Delayed, Some(wait))
+    }
+}
+
+/// One second, two, four, up to a minute.
+fn doubling(times: u64) -> f64 {
+    let exponent = i32::try_from(times.saturating_sub(1)).unwrap_or(i32::MAX).min(16);
+    (FIRST * 2.0_f64.powi(exponent)).min(LONGEST)
+}
+
+/// Keeps what is said of a side's first row. With a time, the side is passed over until then.
+pub(crate) fn keep(work: &mut Work<'_>, id: SideId, mut retry: Retry, retry_at: Option<Instant>) -> Outcome<()> {
+    let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(()) };
+    let Some(side) = conversation.side_mut(id.role).as_mut() else { return Ok(()) };
+    retry.until = match retry_at {
+        Some(at) => {
+            let until = (at, clock_skew::begin(work)?);
+            work.put_due(&Due::retry(id, until), due::retry_record(id, work.now));
+            Some(until)
+        }
+        None => None,
+    };
+    side.retry = Some(Box::new(retry));
+    // Its turn changes: whoever remembers the line is to see that by the queue's record.
+    work.count(side.service, |_| {})?;
+    work.save(conversation);
+    Ok(())
+}
+
+/// Nothing is said of the side's first row any more, and it waits for nothing. Gives what was said.
+pub(crate) fn forget(work: &mut Work<'_>, id: SideId, side: &mut Side) -> Option<Retry> {
+    let retry = side.retry.take()?;
+    retry.until.into_iter().for_each(|until| work.drop_due(&Due::retry(id, until)));
+    Some(*retry)
+}
+
+/// The pauses of a queue that have not ended.
+pub(crate) fn pauses(work: &mut Work<'_>, queue: u32) -> Outcome<Vec<Pause>> {
+    let now = work.now;
+    let mut pauses = work.queue(queue)?.pauses.clone();
+    pauses.retain(|pause| pause.lasts_at(now));
+    Ok(pauses)
+}
+
+/// Stores the pause of a report in the queue of a service. A pause never shortens an earlier one.
+pub(crate) fn store_pause(work: &mut Work<'_>, service: u32, report: &Report) -> Outcome<()> {
+    let Some((destination, until)) = report.pause.clone() else { return Ok(()) };
+    let queue = work.queue_of(service)?.number;
+    let mut pauses = pauses(work, queue)?;
+    match pauses.iter_mut().find(|pause| pause.destination == destination) {
+        Some(pause) => pause.until = pause.until.max(until),
+        None => pauses.push(Pause { destination, since: work.now, until }),
+    }
+    work.change_queue(queue, |queue| queue.pauses = pauses);
+    Ok(())
+}

@@ -1,0 +1,69 @@
+//! Ends the waits of conversations whose handlers have postponed a message or failed.
+
+use std::rc::Rc;
+
+use crate::base::clock::Instant;
+use crate::base::ids::{Decoded, SideId};
+use crate::model::due::{Due, DueKind};
+use crate::model::failure::Retry;
+use crate::store::{Range, StoreName};
+use crate::work::Work;
+use crate::work::interrupt::Outcome;
+
+/// Which waits end early. A wait that a server asked for never does.
+#[derive(Debug)]
+pub(crate) enum Resume {
+    /// Those of all postponed messages, and those of failed messages in these queues.
+    All { failed_in: Vec<Rc<str>> },
+    /// Those of postponed messages in the conversations with these handles.
+    Conversations(Vec<Rc<str>>),
+}
+
+impl Resume {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<()> {
+        // Earlier verbs of this storage transaction may have begun waits.
+        work.after_others()?;
+        let (sides, failed_in): (Vec<SideId>, &[Rc<str>]) = match self {
+            Self::All { failed_in } => {
+                let due = work.get_keys(StoreName::Due, Range::all(), None)?.iter().filter_map(Due::read);
+                let waits = due.filter(|due| due.kind == DueKind::Retry);
+                (waits.map(|due| SideId::from_number(due.number)).collect(), failed_in)
+            }
+            Self::Conversations(handles) => {
+                (handles.iter().filter_map(|handle| Some(Decoded::parse(handle)?.side)).collect(), &[])
+            }
+        };
+        work.need(sides.iter().map(|side| side.conversation), [])?;
+        let is_meant =
+            |retry: &Retry, queue: &Rc<str>| !retry.is_firm && (retry.postponed > 0 || failed_in.contains(queue));
+        for side in sides {
+            if let Some(until) = end_wait(work, side, &is_meant)? {
+                work.drop_due(&Due::retry(side, until));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Ends the wait that a due row stands for. The caller deletes the row.
+pub(crate) fn when_due(work: &mut Work<'_>, due: &Due) -> Outcome<()> {
+    let is_meant = |retry: &Retry, _: &Rc<str>| retry.until == Some((due.at, due.stamp));
+    end_wait(work, SideId::from_number(due.number), &is_meant).map(drop)
+}
+
+/// Makes a waiting side receivable again, and keeps its count of attempts. Returns the time and stamp of the wait that ended.
+fn end_wait(
+    work: &mut Work<'_>,
+    id: SideId,
+    is_meant: &dyn Fn(&Retry, &Rc<str>) -> bool,
+) -> Outcome<Option<(Instant, u64)>> {
+    let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(None) };
+    let Some(side) = conversation.side_mut(id.role).as_mut().filter(|side| side.waits()) else { return Ok(None) };
+    let queue = work.queue_of(side.service)?;
+    let Some(retry) = side.retry.as_mut().filter(|retry| is_meant(retry, &queue.name)) else { return Ok(None) };
+    let until = retry.until.take();
+    work.changes.notice.enqueue(&queue.name);
+    work.changes.notice.touch(&queue.name);
+    work.save(conversation);
+    Ok(until)
+}

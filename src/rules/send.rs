@@ -1,0 +1,203 @@
+//! TODO
+
+use std::rc::Rc;
+
+use crate::base::ids::Role;
+use crate::model::conversation::State;
+use crate::model::conversation::endpoint::Side;
+use crate::model::conversation::{Conversation, Outgoing};
+use crate::model::message::{self, Class, Row, count};
+use crate::rules::dropped::{drop_rows, drop_stored};
+use crate::rules::local_delivery::{deliver, is_local};
+use crate::rules::remote::arriving;
+use crate::store::{Change, StoreName};
+use crate::work::change_set::Pending;
+use crate::work::interrupt::Outcome;
+use crate::work::{Purpose, Work};
+
+/// The last row that an endpoint has for the far side, if it has one. `drops`: what waits before it goes nowhere. Copies of it stay.
+pub(crate) fn append_last_word(
+    work: &mut Work<'_>,
+    conversation: &mut Conversation,
+    role: Role,
+    row: Option<Row>,
+    drops: bool,
+    reason: &str,
+) -> Outcome<()> {
+    let (id, now, is_told) = (conversation.id_of(role), work.now, row.is_some());
+    let Some(side) = conversation.side_mut(role).as_mut() else { return Ok(()) };
+    let (service, next) = (side.service, side.next_send);
+    // The last number of one that has ended is its EndDialog's.
+    let messages_end = next.saturating_sub(u64::from(side.state == State::DisconnectedOutbound));
+    let outgoing = side.outgoing.get_or_insert_with(Outgoing::default);
+    let first = outgoing.acknowledged;
+    let waiting = if outgoing.turn.is_some() { next.saturating_sub(first) } else { 0 };
+    if drops {
+        outgoing.acknowledged = next;
+        outgoing.is_last_word |= is_told;
+        let copied: Vec<_> = side.copied_intervals.iter().map(|interval| (interval.from, interval.to)).collect();
+        let is_copied = |number: u64| copied.iter().any(|(from, to)| (*from..*to).contains(&number));
+        work.changes
+            .drop_rows(|pending| pending.side == id && pending.class == Class::Sent && !is_copied(pending.first));
+        // Not the number of the Error that takes their place.
+        let mut from = 0;
+        for (copy, end) in copied.iter().copied().chain([(next, next)]) {
+            if from < copy {
+                let range = message::keys_between(id, Class::Sent, from, copy - 1);
+                work.write(Change::DeleteRange(StoreName::Bodies, range.clone()));
+                work.write(Change::DeleteRange(StoreName::Messages, range));
+            }
+            from = end;
+        }
+    }
+    outgoing.turn = is_told.then(|| outgoing.turn.unwrap_or(now));
+    if let Some(row) = row {
+        side.next_send += 1;
+        work.append(Pending {
+            side: id,
+            class: Class::Sent,
+            service,
+            is_visible: false,
+            first: next,
+            sequence: next,
+            rows: vec![row],
+        });
+    }
+    work.changes.notice.transmission = true;
+    work.count(service, |counters| {
+        if drops {
+            counters.outgoing = counters.outgoing.saturating_sub(waiting);
+        }
+        counters.outgoing += u64::from(is_told);
+    })?;
+    if drops {
+        drop_stored(work, conversation, role, (first, messages_end.saturating_sub(first)), reason);
+    }
+    Ok(())
+}
+
+/// Sends rows on a conversation whose state allows it.
+pub(crate) fn send(
+    work: &mut Work<'_>,
+    mut conversation: Box<Conversation>,
+    role: Role,
+    rows: Vec<Row>,
+) -> Outcome<()> {
+    let Some(side) = conversation.side(role).cloned() else { return Ok(()) };
+    work.changes.counts.sends += count(rows.len());
+    if conversation.local.is_none() {
+        conversation.local = Some(is_local(work, &conversation)?);
+    }
+    let is_local = !conversation.transmits(role);
+    let has_said_its_last = side.outgoing.as_ref().is_some_and(|outgoing| outgoing.is_last_word);
+    // Nothing comes behind the Error of a side that has failed, which may have gone already.
+    if (is_local || has_said_its_last) && is_late(work, side.state) {
+        // No other queue's record says whether the definitions are current.
+        work.queue_of(side.service)?;
+        drop_rows(
+            work,
+            &conversation,
+            role,
+            &rows,
+            "the far side ended the conversation before the transaction committed",
+        );
+        return Ok(());
+    }
+
+    let sequence = side.next_send;
+    let end = sequence + count(rows.len());
+    if let Some(sender) = conversation.side_mut(role) {
+        sender.next_send = end;
+    }
+    keep_copies(work, &mut conversation, role, sequence, &rows, is_local)?;
+    if side.state == State::StartedOutbound {
+        change_state(work, &mut conversation, role, State::Conversing)?;
+    }
+    if is_local {
+        deliver(work, &mut conversation, role, rows)?;
+    } else {
+        transmit(work, &mut conversation, role, count(rows.len()))?;
+    }
+    work.save(conversation);
+    Ok(())
+}
+
+/// Retention at the sender keeps a copy with status 3. A row that has to be transmitted is the same row.
+fn keep_copies(
+    work: &mut Work<'_>,
+    conversation: &mut Conversation,
+    role: Role,
+    sequence: u64,
+    rows: &[Row],
+    is_local: bool,
+) -> Outcome<()> {
+    let id = conversation.id_of(role);
+    let Some(sender) = conversation.side_mut(role).as_mut() else { return Ok(()) };
+    let service = sender.service;
+    let retains = work.catalog.queue_of(service).is_some_and(|queue| queue.retention);
+    if !retains && is_local {
+        return Ok(());
+    }
+    if retains {
+        let added = count(rows.len());
+        Side::add_interval(&mut sender.copied_intervals, sequence, sequence + added);
+        sender.copies += added;
+        work.count(service, |counters| counters.copies += added)?;
+    }
+    work.append(Pending {
+        side: id,
+        class: Class::Sent,
+        service,
+        is_visible: retains,
+        first: sequence,
+        sequence,
+        rows: rows.to_vec(),
+    });
+    Ok(())
+}
+
+/// The rows wait for a route to a service that is not here.
+fn transmit(work: &mut Work<'_>, conversation: &mut Conversation, role: Role, added: u64) -> Outcome<()> {
+    let now = work.now;
+    let (handle, far) = (conversation.handle(role), Rc::clone(conversation.service(role.other())));
+    let Some(sender) = conversation.side_mut(role).as_mut() else { return Ok(()) };
+    let may_go = sender.state.may_send();
+    if sender.outgoing.is_none() && !work.context.transmission.leads_to(&far) {
+        // Once: who has misspelt it is to see it.
+        let reason = format!("There is no service \"{far}\" here, and this context has no route to it.");
+        work.changes.notice.unsent.push((handle, reason.into()));
+    }
+    let outgoing = sender.outgoing.get_or_insert_with(Outgoing::default);
+    if may_go {
+        outgoing.turn = outgoing.turn.or(Some(now));
+    }
+    let service = sender.service;
+    work.changes.notice.transmission |= may_go;
+    work.count(service, |counters| counters.outgoing += if may_go { added } else { 0 })
+}
+
+/// In the commit of a transaction: the far side ended, or failed, after the transaction had sent. That is not the transaction's fault.
+pub(crate) fn is_late(work: &Work<'_>, state: State) -> bool {
+    matches!(work.purpose, Purpose::CommitOf(_)) && matches!(state, State::DisconnectedInbound | State::Error)
+}
+
+/// An endpoint goes into another state.
+pub(crate) fn change_state(work: &mut Work<'_>, conversation: &mut Conversation, role: Role, to: State) -> Outcome<()> {
+    let Some(side) = conversation.side_mut(role).as_mut() else { return Ok(()) };
+    let from = std::mem::replace(&mut side.state, to);
+    let (service, next) = (side.service, side.next_send);
+    let goes = side.has_last_word();
+    if matches!(to, State::DisconnectedInbound | State::Error)
+        && let Some(outgoing) = side.outgoing.as_mut().filter(|_| !goes)
+        && outgoing.turn.take().is_some()
+    {
+        // What is still to be transmitted is held from then on, and goes with END.
+        let waiting = next.saturating_sub(outgoing.acknowledged);
+        work.changes.notice.transmission = true;
+        work.count(service, |counters| counters.outgoing = counters.outgoing.saturating_sub(waiting))?;
+    }
+    if to == State::Error {
+        arriving::drop_parked(work, conversation, role)?;
+    }
+    work.move_state(conversation, role, service, Some(from), Some(to))
+}

@@ -1,0 +1,55 @@
+//! Sweeping: what can be deleted later is deleted in slices, so that END takes the same time at any size.
+
+use crate::base::body::Value;
+use crate::base::ids::SideId;
+use crate::context::cache::DEAD;
+use crate::model::conversation::endpoint::Side;
+use crate::model::message;
+use crate::model::record::{self, float};
+use crate::store::{Change, Key, StoreName};
+use crate::work::Work;
+
+/// More runs than this are left to the sweep.
+const MANY: u64 = 512;
+
+pub(crate) fn key(side: SideId) -> Key {
+    Key::list(["sweep".into(), float(side.number()).into()])
+}
+
+/// Leaves the runs of a side that has ENDed to the sweep. Nobody sees them: the side is gone.
+fn later(work: &mut Work<'_>, id: SideId, side: &Side) {
+    let record = vec![
+        Value::from(1u32),
+        record::value(id.number()),
+        Value::from(side.service),
+        record::value(side.first_order),
+        record::value(side.last_order),
+    ];
+    work.write(Change::Put(StoreName::Meta, key(id), Value::list(record)));
+    work.context.dead.count.set(work.context.dead.count.get().saturating_add(DEAD));
+}
+
+/// The runs of a side that nobody needs any more: now, or later if there are many.
+pub(crate) fn remove(work: &mut Work<'_>, id: SideId, side: &Side) {
+    if side.runs > MANY {
+        later(work, id, side);
+    } else if side.runs > 0 {
+        work.write(Change::DeleteRange(StoreName::Messages, message::keys_of(id)));
+        if side.has_bodies {
+            work.write(Change::DeleteRange(StoreName::Bodies, message::keys_of(id)));
+        }
+        note(work, side.service, side.first_order, side.last_order, side.runs);
+    }
+}
+
+/// Notes the index entries of runs that are deleted.
+pub(crate) fn note(work: &Work<'_>, service: u32, first_order: u64, last_order: u64, runs: u64) {
+    if work.is_view() {
+        return;
+    }
+    let dead = &work.context.dead;
+    dead.count.set(dead.count.get().saturating_add(runs));
+    let mut spans = dead.spans.borrow_mut();
+    let (first, last) = spans.get(&service).copied().unwrap_or((first_order, last_order));
+    spans.insert(service, (first.min(first_order), last.max(last_order)));
+}

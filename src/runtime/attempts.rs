@@ -1,0 +1,134 @@
+//! TODO
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use crate::base::error::{Error, ErrorCode, Result};
+use crate::base::ids::SideId;
+use crate::base::map::Map;
+use crate::context::group_locks::Caller;
+use crate::model::definitions::catalog::Catalog;
+use crate::model::notification::Notice;
+use crate::rules::poison::{Attempt, ROLLBACKS, UNFINISHED, count};
+use crate::rules::receive_order;
+use crate::runtime::core::Core;
+use crate::runtime::driver::Driver;
+use crate::verbs::Verb;
+use crate::work::change_set::{Cached, Changes};
+use crate::work::interrupt::Outcome;
+use crate::work::read_set::Reads;
+use crate::work::{Purpose, Work};
+
+/// Goes along the line as it was last seen until it has the lock of a group. Finding out in the store that a group is held would cost a
+/// storage transaction for each.
+pub(crate) async fn ask_along(core: &Core, queue: u32, caller: Caller) {
+    while let Some(turn) = core.heads.guess(queue).filter(|_| core.locks.are_asked_for_cheaply()) {
+        if !core.locks.is_held_by_another(&turn.group, caller) {
+            core.locks.ask(&turn.group, caller.call).await;
+            if !core.locks.is_held_by_another(&turn.group, caller) {
+                return;
+            }
+        }
+        core.heads.pass(queue, turn.side);
+    }
+}
+
+/// The begin of an attempt, stored with the first rows that a transaction receives from a queue.
+#[derive(Debug)]
+pub(crate) struct Begun {
+    queue: u32,
+    side: SideId,
+    is_poison: bool,
+    notice: Notice,
+    catalog: Rc<Catalog>,
+}
+
+/// The attempts of one transaction: by queue, whose rows it received first.
+#[derive(Debug, Default)]
+pub(crate) struct Attempts(RefCell<Map<u32, SideId>>);
+
+impl Attempts {
+    /// Whether an attempt may begin with a verb: it may be the first to receive from its queue.
+    pub(crate) fn may_begin(&self, core: &Core, verb: &Verb) -> bool {
+        let Verb::Receive(name, _) = verb else { return false };
+        let catalog = core.catalog();
+        let number = catalog.queues.get(name).map(|queue| queue.number);
+        number.is_none_or(|number| !self.0.borrow().contains_key(&number))
+    }
+
+    /// Counts the begin of an attempt, in the storage transaction that reads the rows, and puts turns that were found too far in front
+    /// where they belong. What `reader` has read is not read again.
+    pub(crate) async fn begin(&self, reader: &Driver<'_>, side: SideId) -> Outcome<Option<Begun>> {
+        let (mut reads, mut changes) = (Reads::default(), Changes::default());
+        let late = &reader.changes.late;
+        for number in late.iter().map(|(late, _)| late.conversation).chain([side.conversation]) {
+            if let Some(record) = reader.reads.stored(number) {
+                changes.read_conversation(number, Some(record));
+            }
+        }
+        for (number, queue) in reader.changes.queues.iter() {
+            changes.queues.insert(*number, Cached::read(queue.stored.clone()));
+        }
+        let catalog = Rc::clone(&reader.catalog);
+        let mut driver = Driver { catalog, ..Driver::new(reader.core, reader.tx, &mut reads, &mut changes) };
+        let begin = |work: &mut Work<'_>| {
+            work.need(late.iter().map(|(late, _)| late.conversation), [])?;
+            late.iter().try_for_each(|(late, order)| receive_order::correct(work, *late, *order))?;
+            self.count_begin(work, side)
+        };
+        let counted = driver.run(Purpose::Commit, begin).await?;
+        let Some((queue, is_poison)) = counted else { return Ok(None) };
+        driver.hand_over().await?;
+        let catalog = driver.catalog;
+        Ok(Some(Begun { queue, side, is_poison, notice: changes.notice, catalog }))
+    }
+
+    fn count_begin(&self, work: &mut Work<'_>, id: SideId) -> Outcome<Option<(u32, bool)>> {
+        let conversation = work.conversation(id.conversation)?;
+        let Some(service) = conversation.and_then(|conversation| Some(conversation.side(id.role)?.service)) else {
+            return Ok(None);
+        };
+        let queue = work.queue_of(service)?.number;
+        if self.0.borrow().contains_key(&queue) {
+            return Ok(None);
+        }
+        Ok(Some((queue, count(work, id, Attempt::Begun)?)))
+    }
+
+    /// After that commit.
+    pub(crate) fn begun(&self, core: &Rc<Core>, begun: Begun) -> Result<()> {
+        if !begun.is_poison {
+            self.0.borrow_mut().insert(begun.queue, begun.side);
+            return Ok(());
+        }
+        core.keep_catalog(begun.catalog);
+        core.announce(&begun.notice);
+        let text = format!(
+            "The queue was switched off: {ROLLBACKS} attempts in a row to handle the next messages of one conversation have failed, or {UNFINISHED} have begun and never ended. Look at them with select, mend the handler or END the conversation, then switch the queue on with alterQueue."
+        );
+        Err(Error::new(ErrorCode::QueueDisabled, text).with("reason", "poison"))
+    }
+
+    /// The transaction has committed: the commit has set the counts to 0.
+    pub(crate) fn succeed(&self) {
+        self.0.borrow_mut().clear();
+    }
+
+    /// What counts their end, if any has begun.
+    pub(crate) fn end(&self, attempt: Attempt) -> Option<Rc<Verb>> {
+        let attempts = self.take();
+        (!attempts.is_empty()).then(|| Rc::new(Verb::Attempts(attempts, attempt)))
+    }
+
+    /// Whose marks are to be taken off.
+    pub(crate) fn take(&self) -> Vec<SideId> {
+        self.0.take().values().copied().collect()
+    }
+
+    /// They were ended by something else than a failure of the application: they do not count.
+    pub(crate) fn withdraw(&self, core: &Rc<Core>) {
+        if let Some(verb) = self.end(Attempt::Withdrawn) {
+            drop(core.commit(verb, Purpose::Commit, 0, None, None));
+        }
+    }
+}

@@ -1,0 +1,244 @@
+//! What all brokers of one database share in one context: the store, the catalogue, the commits under way, the locks.
+
+use std::cell::{Cell, RefCell};
+use std::ops::Deref;
+use std::rc::{Rc, Weak};
+
+use crate::base::body::Value;
+use crate::base::clock::Instant;
+use crate::base::error::{Error, ErrorCode, Result};
+use crate::context::Context;
+use crate::context::gate::{Gate, gated};
+use crate::context::host::Host;
+use crate::context::locks::Sharing;
+
+use crate::model::failure::{Loss, Thrown};
+use crate::model::notification::{Critical, Notice};
+use crate::model::sequences::{CONVERSATIONS, Number, Numbers};
+use crate::model::stats::{Counts, Tally};
+use crate::rules::definitions::load;
+use crate::runtime::commit::GroupCommit;
+use crate::runtime::poller::{Poller, first_due};
+use crate::runtime::store_poller::StorePoller;
+use crate::runtime::transaction::Transaction;
+use crate::runtime::wait_for::Bell;
+use crate::store::{Key, Mode, StoreName, Tx, transact};
+
+/// Gets every notice.
+pub type Listener = Rc<dyn Fn(&Notice)>;
+
+/// Called once, when the database is gone: `true` if it may have been deleted while the page slept, `false` if the browser has thrown it away.
+pub(crate) type OnLost = Rc<dyn Fn(bool)>;
+
+/// A [`Context`] with the state of its running tasks. All brokers of one database in one tab or worker share it.
+pub(crate) struct Core {
+    context: Context,
+    /// The id of the database's codec and a sample of its output; undefined without one.
+    pub(crate) codec: Value,
+    /// Whether the heartbeat task runs.
+    pub(crate) is_beating: Cell<bool>,
+    /// Cancels the timer of the next heartbeat when the core is dropped.
+    pub(crate) next_beat: Cell<Option<futures_channel::oneshot::Sender<()>>>,
+    pub(crate) bell: Bell,
+    pub(crate) commits: GroupCommit,
+    pub(crate) poller: Poller,
+    /// The poller of a custom delayed message store.
+    pub(crate) stored: StorePoller,
+    /// How many brokers are open.
+    pub(crate) brokers: Cell<u32>,
+    pub(crate) closed: Cell<bool>,
+    transactions: RefCell<Vec<Weak<Transaction>>>,
+    /// One for each open broker.
+    pub(crate) tallies: RefCell<Vec<Weak<Tally>>>,
+    /// The connection that is known to lead to this broker's database, and how often the page had slept by then.
+    connection: Cell<(u64, u64)>,
+    on_lost: RefCell<Option<OnLost>>,
+    listeners: RefCell<Vec<(u64, Listener)>>,
+}
+
+impl Deref for Core {
+    type Target = Context;
+
+    fn deref(&self) -> &Context {
+        &self.context
+    }
+}
+
+/// Claims numbers in a storage transaction of its own.
+async fn claim(tx: &Tx, number: Number, count: u64) -> Result<u64> {
+    let mut numbers = Numbers::read(tx.get(StoreName::Meta, &Numbers::key()).await?.as_ref())?;
+    let first = numbers.claim(number, count);
+    tx.put(StoreName::Meta, Numbers::key(), numbers.record());
+    Ok(first)
+}
+
+impl Core {
+    /// Opens the database: gives it its birth record if it has none, and reads the definitions. Independent of the number of rows.
+    /// Also returns when the first thing is due.
+    pub(crate) async fn open(host: Host, codec: Value) -> Result<(Rc<Self>, Option<Instant>)> {
+        let gate = Rc::<Gate>::default();
+        let host = gated(host, &gate);
+        let scope = [StoreName::Meta, StoreName::Definitions, StoreName::Queues, StoreName::Due, StoreName::Delayed];
+        let ids = Rc::clone(&host.ids);
+        let ((instance_id, codec, catalog), due) = transact(&*host.store, &scope, Mode::ReadWrite, async |tx| {
+            let birth = load::birth(tx, &*ids, &codec).await?;
+            Ok::<_, Error>((birth, first_due(tx, host.clock.now()).await?))
+        })
+        .await?;
+        let core = Self {
+            context: Context::new(host, gate, instance_id, catalog),
+            codec,
+            is_beating: Cell::new(false),
+            next_beat: Cell::new(None),
+            bell: Bell::default(),
+            commits: GroupCommit::default(),
+            poller: Poller::default(),
+            stored: StorePoller::default(),
+            brokers: Cell::new(0),
+            closed: Cell::new(false),
+            transactions: RefCell::default(),
+            tallies: RefCell::default(),
+            connection: Cell::new((1, 0)),
+            on_lost: RefCell::default(),
+            listeners: RefCell::default(),
+        };
+        Ok((Rc::new(core), due))
+    }
+
+    /// Starts the background work of an opened database. `due` is the time that [`Core::open`] returned.
+    pub(crate) fn start(self: &Rc<Self>, due: Option<Instant>) {
+        if let Sharing::Locks(locks) = &self.host.sharing {
+            let core = Rc::downgrade(self);
+            locks.on_lost(Rc::new(move |group| _ = core.upgrade().map(|core| core.lost(group, None))));
+        }
+        crate::runtime::sweeper::resume(self);
+        due.into_iter().for_each(|at| self.poll_by(at));
+    }
+
+    /// After a lost connection: whether the database is still the one that was opened. A browser may have thrown it away.
+    pub(crate) async fn check_database(&self, tx: &Tx) -> Result<()> {
+        let (connection, closings) = (self.host.store.connections(), self.gate.closings());
+        let (known, slept) = self.connection.get();
+        if connection == known {
+            return Ok(());
+        }
+        let birth = tx.get(StoreName::Meta, &Key::from("birth")).await?;
+        if birth.and_then(|birth| birth.item(1).text()).as_deref() == Some(&*self.instance_id) {
+            self.connection.set((connection, closings));
+            return Ok(());
+        }
+        self.closed.set(true);
+        let on_lost = self.on_lost.take();
+        // While the page slept, nobody told it who was at work.
+        let was_deleted = slept != closings;
+        on_lost.into_iter().for_each(|lost| lost(was_deleted));
+        if was_deleted {
+            return Err(Error::closed());
+        }
+        let text = "The browser has thrown the database away: what was stored in it is gone. Open the broker again to begin with an empty one.";
+        Err(Error::new(ErrorCode::StorageLost, text).with("outcome", "nothing was done"))
+    }
+
+    pub(crate) fn on_lost(&self, lost: OnLost) {
+        self.on_lost.replace(Some(lost));
+    }
+
+    /// Whether anybody may ask for something now.
+    pub(crate) fn is_open(&self) -> bool {
+        self.brokers.get() > 0 && !self.closed.get() && !self.gate.is_closed()
+    }
+
+    /// A conversation number that nobody has ever had.
+    pub(crate) async fn conversation_number(self: &Rc<Self>) -> Result<u64> {
+        let mut mended = None;
+        loop {
+            if let Some(number) = self.next_number() {
+                return Ok(number);
+            }
+            let claim = self.transact(&[StoreName::Meta], Mode::ReadWrite, async |tx| {
+                claim(tx, Number::Conversation, CONVERSATIONS).await
+            });
+            let claimed = match claim.await {
+                Err(error) if self.mend(&error, &mut mended).await? => continue,
+                claimed => claimed?,
+            };
+            // Another BEGIN may have claimed a block meanwhile: one of the two goes unused.
+            self.conversations.set((claimed, claimed + CONVERSATIONS));
+        }
+    }
+
+    pub(crate) fn add(&self, transaction: &Rc<Transaction>) {
+        let mut transactions = self.transactions.borrow_mut();
+        transactions.retain(|transaction| transaction.strong_count() > 0);
+        transactions.push(Rc::downgrade(transaction));
+    }
+
+    /// Of all brokers, those that somebody still has.
+    pub(crate) fn transactions(&self) -> Vec<Rc<Transaction>> {
+        self.transactions.borrow().iter().filter_map(Weak::upgrade).collect()
+    }
+
+    /// Rolls back the transactions that can't commit any more.
+    pub(crate) fn lose(&self, loss: Loss, is_meant: impl Fn(&Transaction) -> bool) {
+        let lost = self.transactions();
+        lost.iter().filter(|transaction| is_meant(transaction)).for_each(|transaction| transaction.lose(loss));
+    }
+
+    pub(crate) fn listen(&self, listener: Listener) -> u64 {
+        let number = self.unique();
+        self.listeners.borrow_mut().push((number, listener));
+        number
+    }
+
+    pub(crate) fn forget(&self, number: u64) {
+        self.listeners.borrow_mut().retain(|(other, _)| *other != number);
+    }
+
+    /// Tells this context what a commit touched.
+    pub(crate) fn tell(&self, notice: &Notice) {
+        self.bell.ring(&notice.queues);
+        // A copy: a listener may open or close brokers.
+        let listeners = self.listeners.borrow().clone();
+        listeners.iter().for_each(|(_, listener)| listener(notice));
+    }
+
+    /// Tells whoever is open of trouble that is no message's fault.
+    pub(crate) fn warn(self: &Rc<Self>, source: &str, error: Thrown) {
+        let critical = vec![Critical { source: source.into(), error }];
+        self.announce(&Notice { critical, ..Notice::default() });
+    }
+
+    /// Tells this context and the others.
+    pub(crate) fn announce(self: &Rc<Self>, notice: &Notice) {
+        if !notice.is_empty() {
+            (self.host.wake)(notice);
+            self.tell(notice);
+            notice.due.into_iter().for_each(|at| self.poll_by(at));
+            if notice.hop {
+                self.pump_by();
+            }
+            if notice.outgoing {
+                self.transmit_by();
+            }
+        }
+    }
+}
+
+impl Core {
+    /// The tally of a broker that opens.
+    pub(crate) fn new_tally(&self) -> Rc<Tally> {
+        let tally = Rc::new(Tally::default());
+        let mut tallies = self.tallies.borrow_mut();
+        tallies.retain(|tally| tally.strong_count() > 0);
+        tallies.push(Rc::downgrade(&tally));
+        tally
+    }
+
+    /// Counts for the broker that did it; `None`: nobody asked for it.
+    pub(crate) fn count(&self, whose: Option<&Rc<Tally>>, counts: &Counts) {
+        match whose {
+            Some(tally) => tally.add(counts),
+            None => self.tallies.borrow().iter().filter_map(Weak::upgrade).for_each(|tally| tally.add(counts)),
+        }
+    }
+}

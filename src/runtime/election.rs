@@ -1,0 +1,206 @@
+//! Who does a thing for all contexts of the origin: the one that holds a lock. An economy, and no matter of correctness: storage decides what happens.
+//!
+//! Whoever can do it waits in line for the lock. The browser gives it to the next when the holder is gone. A holder that is hidden, where timers are
+//! late, hands over to a context that can be seen and asks for it.
+//! A holder that shows no sign of life is robbed, as that of a group is (D26).
+//!
+//! Without Web Locks a route is held by a lease. A custom delayed message store is then polled by every context: that
+//! role is never idle, so its lease would have to be written all the time, and the store has locks of its own.
+
+use std::rc::{Rc, Weak};
+
+use futures_channel::oneshot;
+use futures_util::FutureExt;
+use futures_util::future::{Either, select};
+
+use crate::context::election::{Role, Tenure};
+use crate::context::lease::{Leases, ROLE, ROLE_LIFE};
+use crate::context::locks::{Guard, Sharing};
+use crate::model::notification::{Notice, RoleKind, RoleNotice};
+use crate::runtime::core::Core;
+use crate::runtime::heartbeat::BEAT;
+
+/// How long a holder may leave pings unanswered, in milliseconds.
+const PATIENCE: f64 = 5_000.0;
+
+/// Waits until this context has the role, or is to look again. The caller checks which it is.
+pub(crate) async fn lead(core: Rc<Core>, role: Rc<Role>, rung: oneshot::Receiver<()>) {
+    let weak = Rc::downgrade(&core);
+    let turn = if let Sharing::Locks(locks) = &core.host.sharing {
+        let mut lock = locks.lock(&role.lock);
+        let (weak, name) = (Weak::clone(&weak), Rc::clone(&role.lock));
+        let wait = async move {
+            loop {
+                // A siege ends with its holder, and the next in line may be wedged, too.
+                let again = weak.upgrade().map(|core| {
+                    core.besiege_lock(Rc::clone(&name));
+                    core.host.pulse.timer.sleep(BEAT)
+                })?;
+                if let Either::Left((guard, _)) = select(&mut lock, again).await {
+                    return Some(guard);
+                }
+            }
+        };
+        wait.boxed_local()
+    } else if core.try_lead(&role).await {
+        return;
+    } else {
+        let (leases, name) = (core.leases.clone(), Rc::clone(&role.lock));
+        async move { leases?.wait(&name).map(|()| None).await }.boxed_local()
+    };
+    role.is_waiting.set(true);
+    core.ask_for(&role);
+    drop(core);
+    let granted = select(turn, rung).await;
+    role.is_waiting.set(false);
+    if let (Either::Left((Some(guard), _)), Some(core)) = (granted, weak.upgrade()) {
+        core.assume(&role, Some(guard), None);
+    }
+}
+
+/// Writes signs of life until the tenure is over. It does not keep the database open.
+async fn beat(core: Weak<Core>, role: Weak<Role>, leases: Rc<Leases>, mut over: oneshot::Receiver<()>) {
+    let pause = if leases.is_lock() { ROLE_LIFE / 3.0 } else { BEAT };
+    while let Either::Right(_) = select(&mut over, leases.sleep(pause)).await {
+        let (Some(core), Some(role)) = (core.upgrade(), role.upgrade()) else { return };
+        if let Some(tenure) = role.tenure.borrow_mut().as_mut() {
+            tenure.leases = Some(Rc::clone(&leases));
+        }
+        // One that can't be written is missed. At worst two contexts then do the same work.
+        if leases.renew(&[((Rc::clone(&role.lock), ROLE), false)]).await.is_ok_and(|lost| !lost.is_empty()) {
+            core.lose_role(&role.lock);
+        }
+    }
+}
+
+impl Core {
+    /// Takes a role if it is free. Returns whether it was.
+    pub(crate) async fn try_lead(self: &Rc<Self>, role: &Rc<Role>) -> bool {
+        match (&self.host.sharing, &self.leases) {
+            (Sharing::Locks(locks), _) => match locks.try_lock(&role.lock).await {
+                None => return false,
+                guard => self.assume(role, guard, None),
+            },
+            (_, Some(leases)) if !Rc::ptr_eq(role, &self.stored.role) => {
+                // Or the end of the last tenure would delete the new lease.
+                leases.given_back().await;
+                // A lease that can't be written stops nobody: transmitting is what makes room.
+                let is_others = matches!(leases.take(&role.lock, ROLE).await, Ok(Some(_)));
+                if is_others || self.holds_role(&role.lock) {
+                    return false;
+                }
+                self.assume(role, None, Some(Rc::clone(leases)));
+            }
+            _ => self.assume(role, None, None),
+        }
+        true
+    }
+
+    fn assume(self: &Rc<Self>, role: &Rc<Role>, guard: Option<Guard>, leases: Option<Rc<Leases>>) {
+        self.locks.sieges.lift(&role.lock);
+        self.end_silence(&role.name);
+        let (beating, over) = oneshot::channel();
+        if let Some(leases) = self.leases.clone().filter(|_| guard.is_some() || leases.is_some()) {
+            (self.host.spawn)(beat(Rc::downgrade(self), Rc::downgrade(role), leases, over).boxed_local());
+        }
+        role.tenure.replace(Some(Tenure { _guard: guard, _beating: beating, leases }));
+        if self.is_open() { self.offer(role) } else { role.let_go() }
+    }
+
+    /// Whether the lock is that of a role held in this context, by whichever broker.
+    pub(crate) fn holds_role(&self, lock: &str) -> bool {
+        self.roles().iter().any(|role| *role.lock == *lock && role.is_held())
+    }
+
+    /// Pings the holder of a role, and takes the role away from one that stays silent. This is for callers that cannot
+    /// wait for a siege, such as a service worker's event.
+    pub(crate) async fn ping(&self, role: &Role) {
+        if self.holds_role(&role.lock) {
+            return;
+        }
+        self.tell_others(role, RoleKind::Ping);
+        let (silent, now) = (&self.transmission.silent, self.host.pulse.clock.now());
+        let since = silent.borrow().iter().find(|(name, _)| *name == role.name).map(|(_, since)| *since);
+        let Some(since) = since else { return silent.borrow_mut().push((Rc::clone(&role.name), now)) };
+        if (now - since).abs() < PATIENCE {
+            return;
+        }
+        self.end_silence(&role.name);
+        if let Sharing::Locks(locks) = &self.host.sharing {
+            // The next in line gets it.
+            drop(locks.steal(&role.lock).await);
+        } else if let Some(leases) = &self.leases {
+            leases.seize(&role.lock).await;
+        }
+    }
+
+    fn end_silence(&self, role: &str) {
+        self.transmission.silent.borrow_mut().retain(|(name, _)| **name != *role);
+    }
+
+    /// Another context has taken a lock away, which may be that of a role.
+    pub(crate) fn lose_role(&self, lock: &str) {
+        for role in self.roles().iter().filter(|role| *role.lock == *lock) {
+            role.let_go();
+            self.stored.ring();
+            self.transmission.ring();
+        }
+    }
+
+    /// The roles that this context can have.
+    fn roles(&self) -> Vec<Rc<Role>> {
+        self.host.delayed_store.iter().map(|_| Rc::clone(&self.stored.role)).chain(self.transmission.roles()).collect()
+    }
+
+    /// Asks holders that are hidden to hand over to this context, which waits and can be seen.
+    pub(crate) fn ask_for_roles(&self) {
+        self.roles().iter().for_each(|role| self.ask_for(role));
+    }
+
+    fn ask_for(&self, role: &Role) {
+        // Leases have no line: a holder that let go would take its lease again at once.
+        if matches!(self.host.sharing, Sharing::Locks(_)) && role.is_waiting.get() && !(self.host.is_hidden)() {
+            self.tell_others(role, RoleKind::Wanted);
+        }
+    }
+
+    /// Whoever can be seen, and waits, may have what this context holds: it has just been hidden, perhaps.
+    pub(crate) fn offer_roles(&self) {
+        self.roles().iter().for_each(|role| self.offer(role));
+    }
+
+    fn offer(&self, role: &Role) {
+        if role.is_held() && (self.host.is_hidden)() {
+            self.tell_others(role, RoleKind::Hidden);
+        }
+    }
+
+    /// What another context has said of a role.
+    pub(crate) fn hear_of_role(self: &Rc<Self>, notice: &RoleNotice) {
+        if notice.kind == RoleKind::Pong {
+            self.end_silence(&notice.role);
+        }
+        for role in self.roles().iter().filter(|role| role.name == notice.role) {
+            match notice.kind {
+                RoleKind::Hidden => self.ask_for(role),
+                RoleKind::Wanted if role.is_held() && (self.host.is_hidden)() => {
+                    // Of one conversation two calls are never under way: a transmitter waits for the answers that it will get.
+                    if Rc::ptr_eq(role, &self.stored.role) {
+                        role.let_go()
+                    } else {
+                        role.leave()
+                    }
+                    self.stored.ring();
+                    self.transmission.ring();
+                }
+                RoleKind::Ping if role.is_held() => self.tell_others(role, RoleKind::Pong),
+                RoleKind::Wanted | RoleKind::Ping | RoleKind::Pong => {}
+            }
+        }
+    }
+
+    fn tell_others(&self, role: &Role, kind: RoleKind) {
+        let role = Some(RoleNotice { role: Rc::clone(&role.name), kind });
+        (self.host.wake)(&Notice { role, ..Notice::default() });
+    }
+}

@@ -1,0 +1,56 @@
+//! TODO
+
+use std::rc::Rc;
+
+use futures_util::FutureExt;
+use futures_util::future::LocalBoxFuture;
+
+use crate::base::error::{Error, Result};
+use crate::rules::repair::{Mended, Place, place_of};
+use crate::runtime::core::Core;
+use crate::verbs::{Answer, Verb};
+use crate::work::Purpose;
+
+impl Core {
+    /// Mends what a call has failed by; false: it can't be mended, or was mended for this call already. `last`: what was mended for it last.
+    pub(crate) fn mend<'a>(
+        self: &'a Rc<Self>,
+        error: &Error,
+        last: &'a mut Option<Place>,
+    ) -> LocalBoxFuture<'a, Result<bool>> {
+        let place = place_of(error).filter(|place| last.as_ref() != Some(place));
+        // One future for all who may need it: it is small where it is not.
+        async move {
+            let Some(place) = place else { return Ok(false) };
+            *last = Some(place.clone());
+            let (mut met, mut next) = (vec![place.clone()], place.clone());
+            loop {
+                let verb = Rc::new(Verb::Mend(next.clone()));
+                let answer = self.commit(verb, Purpose::Commit, 0, None, None).await.map_err(Error::from);
+                // Bodies that were handed out with what failed are read anew.
+                self.forget_uncommitted();
+                match answer {
+                    Ok(Answer::Mended(Mended::Partly)) => {}
+                    Ok(Answer::Mended(Mended::Yes)) if next != place => next = place.clone(),
+                    Ok(answer) => return Ok(matches!(answer, Answer::Mended(Mended::Yes))),
+                    // Whatever else stands in the way is mended first, once.
+                    Err(error) => match place_of(&error).filter(|other| !met.contains(other)) {
+                        Some(other) => {
+                            met.push(other.clone());
+                            next = other;
+                        }
+                        None => return Err(error),
+                    },
+                }
+            }
+        }
+        .boxed_local()
+    }
+
+    /// Mends what was passed over, beside whatever else goes on.
+    pub(crate) fn mend_beside(self: &Rc<Self>) {
+        if let Some(place) = self.passed_over.take().as_ref().and_then(place_of) {
+            drop(self.commit(Rc::new(Verb::Mend(place)), Purpose::Commit, 0, None, None));
+        }
+    }
+}

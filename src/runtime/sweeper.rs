@@ -1,0 +1,92 @@
+//! TODO
+
+use std::rc::Rc;
+
+use futures_util::FutureExt;
+
+use crate::base::body::Value;
+use crate::base::error::Result;
+use crate::base::ids::SideId;
+use crate::context::cache::DEAD;
+use crate::model::message;
+use crate::model::record::{Fields, Read, float};
+use crate::rules::sweep::key;
+use crate::runtime::core::Core;
+use crate::store::{Key, Mode, Range, Source, StoreName, Tx};
+
+/// Runs in a slice.
+const SLICE: u32 = 128;
+
+/// After a commit: sweeps when there is enough to sweep.
+pub(crate) fn after_commit(core: &Rc<Core>) {
+    if core.dead.count.get() >= DEAD {
+        resume(core);
+    }
+}
+
+/// Sweeps beside whatever else goes on.
+pub(crate) fn resume(core: &Rc<Core>) {
+    if core.dead.sweeping.replace(true) {
+        return;
+    }
+    let core = Rc::clone(core);
+    let sweep = {
+        let core = Rc::clone(&core);
+        async move {
+            // What fails is left for the next time: nobody waits for it.
+            let _ = sweep(&core).await;
+            core.dead.sweeping.set(false);
+        }
+    };
+    (core.host.spawn)(sweep.boxed_local());
+}
+
+async fn sweep(core: &Core) -> Result<()> {
+    core.dead.count.set(0);
+    while !core.closed.get()
+        && core
+            .transact(&[StoreName::Meta, StoreName::Messages, StoreName::Bodies], Mode::ReadWrite, sweep_slice)
+            .await?
+    {}
+    let spans = core.dead.spans.take();
+    if spans.is_empty() || core.closed.get() {
+        return Ok(());
+    }
+    core.transact(&[StoreName::Messages], Mode::ReadWrite, async |tx| {
+        for (service, (first, last)) in spans.iter() {
+            walk(tx, *service, *first, *last).await?;
+        }
+        Ok(())
+    })
+    .await
+}
+
+/// Deletes one slice of one side that has ended; false when there is none.
+async fn sweep_slice(tx: &Tx) -> Result<bool> {
+    let range = Range::prefix(vec!["sweep".into()]);
+    let Some(record) = tx.first(StoreName::Meta, &range).await? else { return Ok(false) };
+    let read = |record: &Value| -> Read<(SideId, u32, u64, u64)> {
+        let mut fields = Fields::open(record)?;
+        Ok((SideId::from_number(fields.number()?), fields.small()?, fields.number()?, fields.number()?))
+    };
+    let (side, service, first, last) = read(&record).map_err(|problem| problem.at(StoreName::Meta, &"sweep".into()))?;
+    let keys = tx.get_keys(StoreName::Messages, &message::keys_of(side), Some(SLICE)).await?;
+    match (keys.first(), keys.last()) {
+        (Some(from), Some(to)) => {
+            let range = Range::between(from.clone(), to.clone());
+            tx.delete_range(StoreName::Bodies, range.clone());
+            tx.delete_range(StoreName::Messages, range);
+        }
+        _ => {
+            tx.delete_range(StoreName::Bodies, message::keys_of(side));
+            tx.delete(StoreName::Meta, key(side));
+            walk(tx, service, first, last).await?;
+        }
+    }
+    Ok(true)
+}
+
+async fn walk(tx: &Tx, service: u32, first: u64, last: u64) -> Result<()> {
+    let order = |order: u64| Key::list([service.into(), float(order).into()]);
+    tx.count(Source::Order, &Range::between(order(first), order(last))).await.map(drop)
+}

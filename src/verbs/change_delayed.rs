@@ -1,0 +1,139 @@
+//! Cancelling and rescheduling. Whoever takes the message out of its run has won: exactly one of these and the dispatch.
+
+use std::rc::Rc;
+
+use uuid::Uuid;
+
+use crate::base::clock::Instant;
+use crate::base::error::{Error, ErrorCode, Result};
+use crate::base::ids::is_id;
+use crate::model::delayed::{Delay, Delayed, Hop, To};
+use crate::rules::dedupe::SeenId;
+use crate::rules::delayed::change::find;
+use crate::rules::delayed::handoff;
+use crate::rules::delayed::schedule::check_lifetime;
+use crate::store::{Change, StoreName};
+use crate::verbs::custom_store::change;
+use crate::work::interrupt::Outcome;
+use crate::work::{Purpose, Work};
+
+/// A delayed message is not to be delivered.
+#[derive(Debug)]
+pub(crate) struct Cancel {
+    pub(crate) id: Rc<str>,
+}
+
+/// It is to be delivered at another time.
+#[derive(Debug)]
+pub(crate) struct Reschedule {
+    pub(crate) id: Rc<str>,
+    pub(crate) to: Instant,
+}
+
+fn check_id(id: &str) -> Result<()> {
+    if is_id(id) {
+        Ok(())
+    } else {
+        Err(Error::invalid_argument("id", "is not the id of a message: a UUID, as the call that sent it gave it"))
+    }
+}
+
+impl Cancel {
+    pub(crate) fn check(&self) -> Result<()> {
+        check_id(&self.id)
+    }
+
+    /// Gives whether it was there.
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<bool> {
+        let Some(found) = find(work, &self.id)? else {
+            return match Uuid::try_parse(&self.id) {
+                Ok(id) if change::cancel(work, id)? => Ok(true),
+                _ => is_gone(work, &self.id),
+            };
+        };
+        let delayed = &found.delayed;
+        work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(1))?;
+        if let To::Conversation(handle) = &delayed.to
+            && let Some((mut conversation, role)) = work.find(&handle)?
+        {
+            if let Some(side) = conversation.side_mut(role) {
+                side.delayed = side.delayed.saturating_sub(1);
+            }
+            work.save(conversation);
+        }
+        if let (To::Lane { queue, .. }, Some(id)) = (&delayed.to, &delayed.seen)
+            && let Ok(queue) = work.look_up(|catalog| catalog.queue(&queue))
+            && !work.is_view()
+        {
+            // What is never delivered keeps nobody from asking for it again.
+            SeenId { queue: queue.number, id: Rc::clone(id) }.forget(work, delayed.id)?;
+        }
+        if delayed.hop.is_some() {
+            handoff::withdraw(work, delayed, true);
+        } else if delayed.is_named {
+            work.write(Change::Delete(StoreName::Members, Delayed::name(delayed.id)));
+        }
+        if found.stored.is_some() && delayed.is_large() {
+            work.write(Change::Delete(StoreName::Bodies, delayed.body_key()));
+        }
+        work.shift(delayed.id, found.in_run(), None);
+        Ok(true)
+    }
+}
+
+impl Reschedule {
+    pub(crate) fn check(&self) -> Result<()> {
+        check_id(&self.id)?;
+        match Delay::At(self.to).check(0.0) {
+            Ok(()) => Ok(()),
+            Err(_) => Err(Error::invalid_argument("to", "is not an instant, or beyond the last one that a Date has")),
+        }
+    }
+
+    /// Gives whether it was there.
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<bool> {
+        let Some(found) = find(work, &self.id)? else {
+            return if handoff::is_in_store(work, &self.id)? {
+                is_handed_over(work, &self.id)
+            } else {
+                is_gone(work, &self.id)
+            };
+        };
+        let at = Delay::At(self.to).due(work.now);
+        if let To::Conversation(handle) = &found.delayed.to
+            && let Some((conversation, _)) = work.find(&handle)?
+        {
+            check_lifetime(work, &conversation, &handle, at, "The message would be delivered")?;
+        }
+        let moved = found.delayed_to(work, at)?;
+        if moved.hop.is_some() {
+            handoff::withdraw(work, &found.delayed, false);
+        }
+        // The store may have been offered it under its old time.
+        let hop = moved.hop.map(Hop::moved);
+        work.shift(moved.id, found.in_run(), Some(Delayed { time: at, waits: 0, hop, ..moved }));
+        Ok(true)
+    }
+}
+
+/// What is not there any more when a transaction commits was dispatched, or cancelled, since it was seen.
+pub(crate) fn is_gone(work: &Work<'_>, id: &str) -> Outcome<bool> {
+    if !matches!(work.purpose, Purpose::CommitOf(_)) {
+        return Ok(false);
+    }
+    let text = format!(
+        "The delayed message {id} was delivered or cancelled before the transaction committed. Run the transaction again: it sees what is there now."
+    );
+    Err(work.at_commit(Error::new(ErrorCode::Conflict, text)).with("messageId", id).into())
+}
+
+/// What lay here when it was seen, and is in a store of the application's own when the transaction commits, is asked for there.
+fn is_handed_over(work: &Work<'_>, id: &str) -> Outcome<bool> {
+    if !matches!(work.purpose, Purpose::CommitOf(_)) {
+        return Ok(false);
+    }
+    let text = format!(
+        "The delayed message {id} was handed over to the delayed message store before the transaction committed. Run the transaction again: it is found there now."
+    );
+    Err(work.at_commit(Error::new(ErrorCode::Conflict, text)).with("messageId", id).into())
+}

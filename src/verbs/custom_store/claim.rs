@@ -1,0 +1,49 @@
+//! Who is about to have the store remove what a row of the hop takes the place of: one at a time.
+
+use uuid::Uuid;
+
+use crate::base::clock::Instant;
+use crate::model::delayed::{CLAIM, Hop};
+use crate::rules::delayed::handoff::{find, find_by_id, key, row};
+use crate::store::{Change, StoreName};
+use crate::work::Work;
+use crate::work::interrupt::Outcome;
+
+/// Somebody is about to have the store remove what a row takes the place of.
+#[derive(Debug)]
+pub(crate) struct Claim(pub(crate) u64);
+
+impl Claim {
+    /// Gives the claim if that is to be done, and by nobody else.
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<Option<Claimed>> {
+        work.after_others()?;
+        let Some(delayed) = find(work, self.0)? else { return Ok(None) };
+        let hop = delayed.hop.unwrap_or_default();
+        if hop.claimed_until(work.now).is_some() {
+            return Ok(None);
+        }
+        let until = work.now + CLAIM;
+        work.write(Change::Put(StoreName::Delayed, key(self.0), row(&delayed, Hop { claimed: until, ..hop })));
+        Ok(Some(Claimed { id: delayed.id, until }))
+    }
+}
+
+/// Who is at a message. While that lasts nobody else makes such a claim, so the instant tells this one from another.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Claimed {
+    id: Uuid,
+    until: Instant,
+}
+
+/// The store has answered. A message that was moved meanwhile took the claim along, and would wait for its end.
+pub(crate) fn give_back(work: &mut Work<'_>, claimed: Option<&Claimed>) -> Outcome<()> {
+    let Some(Claimed { id, until }) = claimed else { return Ok(()) };
+    let Some(delayed) = find_by_id(work, *id)? else { return Ok(()) };
+    let hop = delayed.hop.unwrap_or_default();
+    if hop.claimed.total_cmp(until).is_eq() {
+        let row = row(&delayed, Hop { claimed: 0.0, ..hop });
+        work.write(Change::Put(StoreName::Delayed, key(delayed.place.stamp), row));
+        work.changes.notice.hop = true;
+    }
+    Ok(())
+}

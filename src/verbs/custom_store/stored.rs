@@ -1,0 +1,75 @@
+//! TODO
+
+use super::claim::{Claimed, give_back};
+use crate::base::clock::Instant;
+use crate::base::error::Error;
+use crate::model::delayed::Hop;
+use crate::rules::delayed::dispatch::fail_one;
+use crate::rules::delayed::handoff::{find, key, name, name_record, row, withdraw};
+use crate::store::{Change, StoreName};
+use crate::work::Work;
+use crate::work::interrupt::Outcome;
+
+/// The store has taken messages of the hop, by their stamps, and somebody had claimed them for that.
+#[derive(Debug)]
+pub(crate) struct Stored(pub(crate) Vec<(u64, Option<Claimed>)>);
+
+impl Stored {
+    /// Those that were withdrawn meanwhile are remembered as that already.
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<()> {
+        work.after_others()?;
+        self.0.iter().for_each(|(stamp, _)| work.reads.want(StoreName::Delayed, key(*stamp)));
+        let mut taken = 0;
+        for (stamp, claimed) in &self.0 {
+            let Some(delayed) = find(work, *stamp)? else {
+                give_back(work, claimed.as_ref())?;
+                continue;
+            };
+            taken += 1;
+            work.write(Change::Delete(StoreName::Delayed, key(*stamp)));
+            if delayed.is_large() {
+                work.write(Change::Delete(StoreName::Bodies, delayed.body_key()));
+            }
+            work.write(Change::Put(StoreName::Members, name(delayed.id), name_record(&delayed, true)));
+        }
+        work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(taken))?;
+        work.changes.notice.delayed = true;
+        Ok(())
+    }
+}
+
+/// The store has failed to take one.
+#[derive(Debug)]
+pub(crate) struct NotStored {
+    pub(crate) stamp: u64,
+    pub(crate) claimed: Option<Claimed>,
+    pub(crate) error: Error,
+    /// `None`: it never will.
+    pub(crate) again_at: Option<Instant>,
+}
+
+impl NotStored {
+    /// It waits, and holds up nobody; or it goes to the error queue.
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<()> {
+        work.after_others()?;
+        let Some(mut delayed) = find(work, self.stamp)? else {
+            // What was not answered may still be done.
+            return give_back(work, self.claimed.as_ref().filter(|_| !self.error.is_timeout()));
+        };
+        let hop = delayed.hop.unwrap_or_default();
+        if let Some(not_before) = self.again_at {
+            let claimed = if self.error.is_timeout() { hop.claimed } else { 0.0 };
+            let hop = Hop { not_before, failures: hop.failures + 1, claimed, ..hop };
+            work.write(Change::Put(StoreName::Delayed, key(self.stamp), row(&delayed, hop)));
+            return Ok(());
+        }
+        if delayed.is_large() {
+            let body = work.get(StoreName::Bodies, delayed.body_key())?;
+            delayed.body.value = body.unwrap_or_default().into();
+        }
+        crate::verbs::custom_store::dispatch::leave_all(work, &delayed)?;
+        withdraw(work, &delayed, true);
+        work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(1))?;
+        fail_one(work, &delayed, &self.error, hop.failures + 1)
+    }
+}

@@ -1,0 +1,54 @@
+//! What is wrong with a message that is none of its contract.
+
+use std::rc::Rc;
+
+use super::delivery::{Delivery, later};
+use crate::base::error::ErrorCode;
+use crate::base::ids::Role;
+use crate::model::definitions::FIRST_QUEUE;
+use crate::model::transmission::envelope::MessageEnvelope;
+use crate::model::transmission::inbound::{MOST_DESCRIPTION, Verdict};
+use crate::rules::remote::failing::Fault;
+use crate::work::Work;
+use crate::work::interrupt::{Outcome, Stop};
+
+/// Why a message is none of its contract; `Err`: nobody can tell for now.
+pub(crate) fn fault(
+    work: &mut Work<'_>,
+    contract: &str,
+    message: &MessageEnvelope,
+    verdict: &Verdict,
+) -> Outcome<Option<Result<Fault, Delivery>>> {
+    let definition = match work.look_up(|catalog| catalog.contract(contract)) {
+        Ok(definition) => definition,
+        Err(Stop::Failed(error)) if error.code() == ErrorCode::ContractNotFound => {
+            return Ok(Some(Err(later(None, error.to_string()))));
+        }
+        Err(stop) => return Err(stop),
+    };
+    let entry = definition.entries.iter().find(|(name, _)| *name == message.message_type);
+    let Some((_, sent_by)) = entry else {
+        // It may have grown meanwhile.
+        work.queue(FIRST_QUEUE)?;
+        let text = format!("The contract \"{contract}\" does not have the message type \"{}\".", message.message_type);
+        return Ok(Some(Ok(Fault { code: -8431, text })));
+    };
+    let sender = if message.from_initiator { Role::Initiator } else { Role::Target };
+    if !sent_by.lets(sender) {
+        let code = if message.from_initiator { -8457 } else { -8437 };
+        let text = format!(
+            "Only the {} may send \"{}\" on the contract \"{contract}\".",
+            sent_by.name(),
+            message.message_type
+        );
+        return Ok(Some(Ok(Fault { code, text })));
+    }
+    Ok(match verdict {
+        Verdict::Fine => None,
+        Verdict::Invalid(problem) => {
+            // It travels as an Error's description.
+            Some(Ok(Fault { code: -9615, text: problem.chars().take(MOST_DESCRIPTION).collect() }))
+        }
+        Verdict::Unchecked(problem) => Some(Err(later(None, Rc::clone(problem)))),
+    })
+}

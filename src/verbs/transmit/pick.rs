@@ -1,0 +1,299 @@
+//! What is handed over next: the rows of some conversations, by priority, then by how long they have waited.
+//!
+//! A row that waits gains one level of priority every 30 s, so nothing waits for ever behind others. Of one conversation rows go in their order, and
+//! never two batches at a time; until its far broker has acknowledged something, one row alone: the first message decides which broker it is.
+
+use std::rc::Rc;
+
+use num_traits::ToPrimitive;
+
+use crate::base::algorithms::sort_by_key;
+use crate::base::clock::Instant;
+use crate::base::error::{Error, ErrorCode};
+use crate::base::ids::{Role, SideId};
+use crate::model::conversation::Conversation;
+use crate::model::history::History;
+use crate::model::message::{Class, count};
+use crate::model::ready_index::OutgoingTurn;
+use crate::model::transmission::Services;
+use crate::model::transmission::envelope::MessageEnvelope;
+use crate::rules::message_reader::{copy_row, missing, read_sent};
+use crate::rules::recoverability;
+use crate::store::{Bound, Key, StoreName};
+use crate::work::Work;
+use crate::work::interrupt::{Outcome, Stop};
+
+/// A row gains one level of priority in so many milliseconds.
+const LEVEL: f64 = 30_000.0;
+/// At most so many bytes of bodies are handed over at once; one larger message goes alone.
+const BYTES: f64 = 4_194_304.0;
+/// So many services are looked at in one storage transaction, and so many conversations of each that wait for a time.
+const SERVICES: usize = 16;
+const WAITING: u32 = 64;
+
+/// What a route asks for.
+#[derive(Debug)]
+pub(crate) struct Pick {
+    pub(crate) services: Services,
+    /// The service looked at last: the others come before it.
+    pub(crate) after: Option<Rc<str>>,
+    /// The name of the route.
+    pub(crate) via: Rc<str>,
+    /// The services whose roles the route holds; `None`: it needs none besides its own.
+    pub(crate) claimed: Option<Vec<Rc<str>>>,
+    /// Conversations that a call of the transport is under way for, or that can't be read.
+    pub(crate) except: Vec<SideId>,
+    /// At most so many conversations, and messages of each.
+    pub(crate) sides: usize,
+    pub(crate) batch: u64,
+    pub(crate) wants_pauses: bool,
+}
+
+/// What it gets.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Picked {
+    pub(crate) handed: Vec<Handed>,
+    /// The service looked at last.
+    pub(crate) after: Option<Rc<str>>,
+    /// There may be services that were not looked at.
+    pub(crate) is_partial: bool,
+    /// The search began again at the first service.
+    pub(crate) has_wrapped: bool,
+    /// Nothing was picked, because these services have to be claimed first.
+    pub(crate) unclaimed: Vec<Rc<str>>,
+    /// Why a conversation was passed over, and which.
+    pub(crate) problem: Option<(SideId, Error)>,
+}
+
+/// Messages of one conversation that are handed over together.
+#[derive(Clone, Debug)]
+pub(crate) struct Handed {
+    pub(crate) side: SideId,
+    /// The number of the first.
+    pub(crate) first: u64,
+    pub(crate) envelopes: Vec<MessageEnvelope>,
+    pub(crate) history: History,
+}
+
+impl Pick {
+    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<Picked> {
+        // What the verbs before this one did is to be seen.
+        work.after_others()?;
+        let mut picked = Picked::default();
+        let services = self.services(work, &mut picked)?;
+        let mut turns = self.turns(work, &services)?;
+        turns.retain(|turn| turn.at <= work.now);
+        turns.truncate(self.sides);
+        if let Some(claimed) = &self.claimed {
+            let mut unclaimed = services;
+            unclaimed.retain(|service| !claimed.contains(service) && turns.iter().any(|turn| turn.service == *service));
+            if !unclaimed.is_empty() {
+                return Ok(Picked { unclaimed, ..Picked::default() });
+            }
+        }
+        work.need(turns.iter().map(|turn| turn.side.conversation), [])?;
+        let mut is_missing = false;
+        for turn in turns {
+            match self.hand_over(work, turn.side) {
+                Err(Stop::Missing) => is_missing = true,
+                Err(Stop::Failed(error)) if error.is_corrupt() || error.code() == ErrorCode::VersionTooNew => {
+                    picked.problem = Some((turn.side, error));
+                }
+                handed => picked.handed.extend(handed?),
+            }
+        }
+        if is_missing { Err(Stop::Missing) } else { Ok(picked) }
+    }
+
+    /// The services that something waits for, from the one behind that of the last time on.
+    fn services(&self, work: &mut Work<'_>, picked: &mut Picked) -> Outcome<Vec<Rc<str>>> {
+        if let Services::One(service) = &self.services {
+            return Ok(vec![Rc::clone(service)]);
+        }
+        let mut services: Vec<Rc<str>> = Vec::new();
+        let mut range = OutgoingTurn::by_service();
+        if let Some(after) = &self.after {
+            range.lower = Bound::Including(OutgoingTurn::after_service(after));
+        }
+        let mut is_second_round = self.after.is_none();
+        // One read for each, those that have a route of their own included: there are no more of them than routes.
+        while services.len() < SERVICES {
+            let key = work.get_keys(StoreName::Turns, range.clone(), Some(1))?.first().and_then(Key::from_value);
+            let Some((service, _)) = key.as_ref().and_then(OutgoingTurn::place) else {
+                if std::mem::replace(&mut is_second_round, true) {
+                    break;
+                }
+                range = OutgoingTurn::by_service();
+                continue;
+            };
+            if services.contains(&service) {
+                break;
+            }
+            range.lower = Bound::Including(OutgoingTurn::after_service(&service));
+            if self.services.has(&service) {
+                services.push(service);
+            } else if is_second_round && self.after.as_ref() == Some(&service) {
+                break;
+            }
+        }
+        picked.after = services.last().cloned();
+        (picked.is_partial, picked.has_wrapped) = (services.len() == SERVICES, is_second_round);
+        Ok(services)
+    }
+
+    /// Who may hand something over, now or later, in their order.
+    fn turns(&self, work: &mut Work<'_>, services: &[Rc<str>]) -> Outcome<Vec<OutgoingTurn>> {
+        let limit = (self.sides + self.except.len()).to_u32().unwrap_or(u32::MAX).saturating_add(1);
+        let (mut found, mut is_missing) = (Vec::new(), false);
+        let mut read = |work: &mut Work<'_>, range, limit| match work.read_range(
+            StoreName::Turns,
+            range,
+            Some(limit),
+            OutgoingTurn::read,
+        ) {
+            Ok(turns) => {
+                let read = turns.len().to_u32().unwrap_or(u32::MAX);
+                found.extend(turns);
+                Ok(read)
+            }
+            // Those that are missing are read together.
+            Err(Stop::Missing) => {
+                is_missing = true;
+                Ok(0)
+            }
+            Err(stop) => Err(stop),
+        };
+        // Mostly that is all of them; else those of the lower levels may have waited for long enough to come first.
+        let mut is_full = Vec::new();
+        for service in services {
+            is_full.push(read(work, OutgoingTurn::ready(service), limit)? >= limit);
+            read(work, OutgoingTurn::waiting(service), WAITING.saturating_add(limit))?;
+        }
+        for (service, _) in services.iter().zip(is_full).filter(|(_, is_full)| *is_full) {
+            for priority in 1..=10 {
+                read(work, OutgoingTurn::ready_of(service, priority), limit)?;
+            }
+        }
+        if is_missing {
+            return Err(Stop::Missing);
+        }
+        sort_by_key(&mut found, |turn: &OutgoingTurn| turn.side);
+        found.dedup_by_key(|turn| turn.side);
+        let now = work.now;
+        found.retain(|turn| !self.except.contains(&turn.side));
+        let rank = |turn: &OutgoingTurn| (10.0 - level(turn, now), turn.time, turn.side);
+        sort_by_key(&mut found, rank);
+        Ok(found)
+    }
+
+    /// The next messages of a conversation. That they are handed over is noted before it happens: what acknowledges them is believed.
+    fn hand_over(&self, work: &mut Work<'_>, id: SideId) -> Outcome<Option<Handed>> {
+        let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(None) };
+        let Some(side) = conversation.side(id.role) else { return Ok(None) };
+        let Some(outgoing) = side.outgoing.as_ref().filter(|outgoing| outgoing.turn.is_some()) else { return Ok(None) };
+        // Its time has come: what was accepted is offered again, unless there is something else, or that has failed.
+        let is_over = outgoing.offer_again_at.is_some_and(|at| at <= work.now);
+        let window_end = outgoing.window_end(side.next_send);
+        let offers_again = is_over || outgoing.next() >= window_end;
+        let first = if offers_again { outgoing.acknowledged } else { outgoing.next() };
+        let end = window_end.min(first.saturating_add(self.batch.max(1)));
+        if first >= end {
+            return Ok(None);
+        }
+        // Both are asked for before either stops the verb, so that they are read together.
+        let pauses = if self.wants_pauses {
+            work.queue_of(side.service).and_then(|queue| recoverability::pauses(work, queue.number))
+        } else {
+            Ok(Vec::new())
+        };
+        let envelopes = self
+            .envelopes(work, &conversation, id, first, end)
+            .map_err(|stop| stop.about(&conversation.handle(id.role)))?;
+        let sent_end = outgoing.handed.saturating_sub(outgoing.unsent);
+        let history =
+            History { sent: sent_end.saturating_sub(first), refused_since: outgoing.refused_since, pauses: pauses? };
+        let handed = first + count(envelopes.len());
+        let Some(outgoing) = conversation.side_mut(id.role).as_mut().and_then(|side| side.outgoing.as_mut()) else {
+            return Ok(None);
+        };
+        let before = outgoing.clone();
+        if offers_again {
+            (outgoing.accepted, outgoing.offer_again_at) = (outgoing.acknowledged, None);
+        }
+        outgoing.handed = outgoing.handed.max(handed);
+        outgoing.unsent = outgoing.handed.saturating_sub(sent_end.max(handed));
+        outgoing.via = Some(Rc::clone(&self.via));
+        if *outgoing != before {
+            work.save(conversation);
+        }
+        Ok(Some(Handed { side: id, first, envelopes, history }))
+    }
+
+    fn envelopes(
+        &self,
+        work: &mut Work<'_>,
+        conversation: &Conversation,
+        id: SideId,
+        first: u64,
+        end: u64,
+    ) -> Outcome<Vec<MessageEnvelope>> {
+        let runs = read_sent(work, id, first, end - first)?;
+        let (mut envelopes, mut bytes, mut is_missing, mut next) = (Vec::new(), 0.0, false, first);
+        'runs: for run in runs {
+            // One that is missing in between ends it.
+            let Some(from) = next.checked_sub(run.first()).and_then(|from| from.to_usize()) else { break };
+            for index in from..run.count {
+                if next >= end || (bytes > 0.0 && bytes + run.size_of(index) > BYTES) {
+                    break 'runs;
+                }
+                bytes += run.size_of(index).max(1.0);
+                match copy_row(&run, work, index) {
+                    Ok(row) => envelopes.push(envelope(work, conversation, id.role, next, row)),
+                    // Those that are missing are read together.
+                    Err(Stop::Missing) => is_missing = true,
+                    // What comes before it can be had.
+                    Err(Stop::Failed(error)) if error.is_corrupt() && next > first => break 'runs,
+                    Err(stop) => return Err(stop),
+                }
+                next += 1;
+            }
+        }
+        if is_missing {
+            return Err(Stop::Missing);
+        }
+        if envelopes.is_empty() {
+            return Err(missing((id, Class::Sent), first).into());
+        }
+        Ok(envelopes)
+    }
+}
+
+/// The priority of what has waited since a time.
+fn level(turn: &OutgoingTurn, now: Instant) -> f64 {
+    (f64::from(turn.priority) + ((now - turn.time).max(0.0) / LEVEL).floor()).min(10.0)
+}
+
+fn envelope(
+    work: &Work<'_>,
+    conversation: &Conversation,
+    role: Role,
+    sequence: u64,
+    row: crate::model::message::Row,
+) -> MessageEnvelope {
+    let asked = conversation.to_broker.clone().filter(|broker| **broker != *"current");
+    MessageEnvelope {
+        message_id: row.id,
+        conversation_id: Rc::clone(&conversation.id),
+        from_initiator: role == Role::Initiator,
+        sequence,
+        from_service: Rc::clone(conversation.service(role)),
+        from_broker: Rc::clone(&work.context.instance_id),
+        to_service: Rc::clone(conversation.service(role.other())),
+        to_broker: conversation.far_broker.clone().or(asked),
+        contract: Rc::clone(&conversation.contract),
+        message_type: row.message_type,
+        lifetime: conversation.lifetime.map(|(at, _)| (at - work.now).max(0.0)),
+        headers: row.headers,
+        body: row.body,
+    }
+}

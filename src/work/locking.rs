@@ -1,0 +1,73 @@
+//! How a verb takes the locks of conversation groups.
+
+use crate::context::group_locks::{Caller, Claim};
+use crate::context::lease;
+use crate::model::failure::Loss;
+use crate::store::{Change, StoreName};
+use crate::work::interrupt::{Outcome, Stop};
+use crate::work::{Purpose, Work};
+use std::rc::Rc;
+
+impl Work<'_> {
+    /// Refuses with [`Stop::Held`] when another transaction holds the group; takes it for this one otherwise.
+    pub(crate) fn lock(&self, group: &Rc<str>) -> Outcome<()> {
+        if self.try_lock(group)? { Ok(()) } else { Err(Stop::Held(Rc::clone(group))) }
+    }
+
+    /// Several groups, all or none: who held some and waited for another would keep others from them.
+    pub(crate) fn lock_all(&self, groups: &[&Rc<str>]) -> Outcome<()> {
+        if let Some(held) = groups.iter().find(|group| !self.is_free(group)) {
+            return Err(Stop::Held(Rc::clone(held)));
+        }
+        let is_commit = matches!(self.purpose, Purpose::CommitOf(_));
+        let wanted = |group: &&&Rc<str>| !is_commit && self.context.locks.is_wanted(group, self.caller());
+        if let Some(wanted) = groups.iter().find(wanted) {
+            return Err(Stop::Wanted(Rc::clone(wanted)));
+        }
+        groups.iter().try_for_each(|group| self.lock(group))
+    }
+
+    /// Whether the group is free, or ours already. A transaction takes it.
+    pub(crate) fn try_lock(&self, group: &Rc<str>) -> Outcome<bool> {
+        if let Purpose::CommitOf(transaction) = self.purpose {
+            return Ok(self.context.locks.keep(group, transaction));
+        }
+        match self.context.locks.claim(group, self.caller()) {
+            Claim::Ours => Ok(true),
+            Claim::Held => Ok(false),
+            Claim::Wanted => Err(Stop::Wanted(Rc::clone(group))),
+        }
+    }
+
+    /// In the commit of a transaction: gives its leases back, and refuses if another context has taken one over.
+    pub(crate) fn check_leases(&mut self) -> Outcome<()> {
+        let (Purpose::CommitOf(transaction), Some(leases)) = (self.purpose, &self.context.leases) else {
+            return Ok(());
+        };
+        for (group, number) in self.context.locks.leases_of(transaction) {
+            if !self.get(StoreName::Meta, lease::key(&group))?.is_some_and(|record| leases.is_ours(&record, number)) {
+                return self.reject(Loss::Robbed.error());
+            }
+            self.write(Change::Delete(StoreName::Meta, lease::key(&group)));
+        }
+        Ok(())
+    }
+
+    /// Whether the group is free, or ours already, as far as is known.
+    pub(crate) fn is_free(&self, group: &Rc<str>) -> bool {
+        self.context.locks.is_free(group, self.caller())
+    }
+
+    /// Whether the transaction holds the group already.
+    pub(crate) fn holds(&self, group: &str) -> bool {
+        self.caller().transaction.is_some_and(|transaction| self.context.locks.is_held_by(group, transaction))
+    }
+
+    fn caller(&self) -> Caller {
+        let transaction = match self.purpose {
+            Purpose::Commit => None,
+            Purpose::CommitOf(transaction) | Purpose::View(transaction) => Some(transaction),
+        };
+        Caller { call: self.call, transaction }
+    }
+}

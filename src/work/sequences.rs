@@ -1,0 +1,104 @@
+//! TODO
+
+use crate::base::body::Value;
+use crate::base::map::Map;
+use crate::model::due::Due;
+use crate::model::message;
+use crate::model::sequences::{CONVERSATIONS, Number, Numbers};
+use crate::store::{Change, StoreName};
+use crate::work::Work;
+use crate::work::interrupt::Outcome;
+
+impl Work<'_> {
+    /// Stores a due row, and tells those who wait for the earliest one.
+    pub(crate) fn put_due(&mut self, due: &Due, record: Value) {
+        self.changes.notice.due_by(due.at);
+        self.write(Change::Put(StoreName::Due, due.key(), record));
+    }
+
+    pub(crate) fn drop_due(&mut self, due: &Due) {
+        self.write(Change::Delete(StoreName::Due, due.key()));
+    }
+}
+
+/// Order numbers are claimed in blocks of this size.
+const ORDERS: u64 = 65_536;
+
+impl Work<'_> {
+    /// Sees to it that every queue has as many order numbers left as rows were added to it.
+    pub(crate) fn claim_orders(&mut self) -> Outcome<()> {
+        let mut wanted: Map<u32, u64> = Map::default();
+        for index in 0..self.changes.pending.len() {
+            let pending =
+                self.changes.pending.get(index).map(|pending| (pending.service, message::count(pending.rows.len())));
+            if let Some((service, rows)) = pending {
+                wanted.update(self.queue_of(service)?.number, |count| *count += rows);
+            }
+        }
+        for (number, count) in wanted.iter() {
+            let queue = self.queue(*number)?;
+            if queue.next_order + count > queue.end_of_orders {
+                // A commit of more rows than a block has takes as many blocks in one piece.
+                let size = count.div_ceil(ORDERS).max(1) * ORDERS;
+                let first = self.claim(Number::Order, size)?;
+                self.change_queue(*number, |queue| (queue.next_order, queue.end_of_orders) = (first, first + size));
+            }
+        }
+        Ok(())
+    }
+
+    /// The first of `count` order numbers of a service's queue.
+    pub(crate) fn orders(&mut self, service: u32, count: u64) -> Outcome<u64> {
+        let number = self.queue_of(service)?.number;
+        let first = self.queue(number)?.next_order;
+        self.change_queue(number, |queue| queue.next_order += count);
+        Ok(first)
+    }
+}
+
+impl Work<'_> {
+    /// The number of a new conversation.
+    pub(crate) fn conversation_number(&mut self) -> Outcome<u64> {
+        let (next, end) = self.changes.block;
+        if next < end {
+            self.changes.block.0 += 1;
+            return Ok(next);
+        }
+        if let Some(number) = self.context.next_number() {
+            return Ok(number);
+        }
+        let first = self.claim(Number::Conversation, CONVERSATIONS)?;
+        self.changes.block = (first + 1, first + CONVERSATIONS);
+        Ok(first)
+    }
+
+    /// The first of `count` numbers of a kind that have never been given before.
+    pub(crate) fn claim(&mut self, number: Number, count: u64) -> Outcome<u64> {
+        self.change_numbers(|numbers| numbers.claim(number, count))
+    }
+
+    /// Changes the record of the numbers. In a view nothing is written: any number does.
+    pub(crate) fn change_numbers<T: Default>(&mut self, change: impl FnOnce(&mut Numbers) -> T) -> Outcome<T> {
+        if self.is_view() {
+            return Ok(T::default());
+        }
+        self.numbers()?;
+        self.changes.effects += 1;
+        let numbers = self.changes.numbers.get_or_insert_default();
+        let changed = change(numbers);
+        let record = numbers.record();
+        self.changes.writes.push(Change::Put(StoreName::Meta, Numbers::key(), record));
+        Ok(changed)
+    }
+
+    /// The numbers as they are.
+    pub(crate) fn numbers(&mut self) -> Outcome<Numbers> {
+        if let Some(numbers) = self.changes.numbers {
+            return Ok(numbers);
+        }
+        let record = self.get(StoreName::Meta, Numbers::key())?;
+        let numbers = Numbers::read(record.as_ref())?;
+        self.changes.numbers = Some(numbers);
+        Ok(numbers)
+    }
+}
