@@ -61,7 +61,7 @@
 //!     timer: Rc::new(NoTime),
 //!     ids: Rc::new(Fixed),
 //!     sharing: Sharing::Alone,
-//!     pulse: clock::Pulse { clock: Rc::new(NoTime), timer: Rc::new(NoTime) },
+//!     pulse: clock::RealTime { clock: Rc::new(NoTime), timer: Rc::new(NoTime) },
 //!     delayed: Default::default(),
 //!     delayed_store: None,
 //!     is_hidden: Rc::new(|| false),
@@ -106,7 +106,9 @@ mod work;
 
 pub use base::circuit_breaker::BreakerState;
 pub use base::{body, clock, error, ids};
-pub use broker::deliver::MOST_FROM_OUTSIDE;
+pub use broker::deliver::MAX_INBOUND_CONVERSATIONS;
+#[expect(deprecated)]
+pub use broker::deprecated::{MOST_FROM_OUTSIDE, Notice, RoleNotice};
 pub use broker::transmit::Transmitted;
 pub use broker::{Broker, LOCK_TIMEOUT};
 pub use context::host::Host;
@@ -126,7 +128,7 @@ pub use model::delayed::store::{DelayedMessageStore, Fetched, TransactionMode};
 pub use model::failure::{Failure, FailureKind, Finally, Next, Recoverability, Recovered, Thrown};
 pub use model::history::{History, Pause, Report};
 pub use model::message::OutgoingMessage;
-pub use model::notification::{Critical, Dropped, Failed, Notice, RoleKind, RoleNotice};
+pub use model::notification::{Critical, Dropped, ElectionMessage, Failed, Notification, RoleKind};
 pub use model::row_filter::RowFilter;
 pub use model::rows::{Message, Rows};
 pub use model::stats::Counts;

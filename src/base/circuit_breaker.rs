@@ -45,7 +45,7 @@ pub(crate) struct Failing {
     /// To wait for so long.
     pub(crate) pause: f64,
     /// To tell it: once, until there was a success.
-    pub(crate) is_to_be_told: bool,
+    pub(crate) should_report: bool,
 }
 
 /// Counts on the time that failures go on.
@@ -75,14 +75,14 @@ impl CircuitBreaker {
         let armed_at = self.armed_at.get().filter(|at| *at <= now).unwrap_or(now);
         self.armed_at.set(Some(armed_at));
         let is_over = now - armed_at >= length;
-        let is_to_be_told = is_over && self.state.get() != BreakerState::Triggered;
+        let should_report = is_over && self.state.get() != BreakerState::Triggered;
         if is_over {
             self.state.set(BreakerState::Triggered);
         } else if self.state.get() == BreakerState::Disarmed {
             self.state.set(BreakerState::Armed);
         }
         let pause = if self.state.get() == BreakerState::Triggered { TRIGGERED } else { ARMED };
-        Failing { pause, is_to_be_told }
+        Failing { pause, should_report }
     }
 
     /// What it failed with, to be told when the time is over.
@@ -115,7 +115,7 @@ pub(crate) struct FailureRate {
 
 impl FailureRate {
     /// A failure. Gives whether it is to be told: it is the first beyond `most` a second, on average over the window.
-    pub(crate) fn failure(&self, now: Instant, most: f64) -> bool {
+    pub(crate) fn failure(&self, now: Instant, max: f64) -> bool {
         let (began, failures) = self.window.get();
         // The windows follow each other; after a clock was set back they begin anew.
         let passed = ((now - began) / WINDOW).floor();
@@ -125,7 +125,7 @@ impl FailureRate {
             _ => (began, failures),
         };
         self.window.set((began, failures + 1.0));
-        let bound = most * WINDOW / 1_000.0;
+        let bound = max * WINDOW / 1_000.0;
         failures <= bound && failures + 1.0 > bound
     }
 }
@@ -135,8 +135,8 @@ mod tests {
     use super::*;
 
     fn fails(breaker: &CircuitBreaker, now: Instant) -> (f64, bool, &'static str) {
-        let Failing { pause, is_to_be_told } = breaker.failure(now, 30_000.0);
-        (pause, is_to_be_told, breaker.state().name())
+        let Failing { pause, should_report } = breaker.failure(now, 30_000.0);
+        (pause, should_report, breaker.state().name())
     }
 
     #[test]
@@ -211,6 +211,6 @@ mod tests {
     #[test]
     fn no_time_at_all_triggers_at_once() {
         let breaker = CircuitBreaker::default();
-        assert_eq!(breaker.failure(5.0, 0.0), Failing { pause: 10_000.0, is_to_be_told: true });
+        assert_eq!(breaker.failure(5.0, 0.0), Failing { pause: 10_000.0, should_report: true });
     }
 }

@@ -22,14 +22,14 @@ pub trait Timer {
 
 /// Real time, whatever clock an application has given: by it contexts show each other that they are alive.
 #[derive(Clone)]
-pub struct Pulse {
+pub struct RealTime {
     /// The time of the machine.
     pub clock: Rc<dyn Clock>,
     /// To wait with.
     pub timer: Rc<dyn Timer>,
 }
 
-impl fmt::Debug for Pulse {
+impl fmt::Debug for RealTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Pulse")
     }
@@ -37,3 +37,7 @@ impl fmt::Debug for Pulse {
 
 /// By so much the clocks of two contexts of one machine may differ, in milliseconds: browsers blur them.
 pub(crate) const BLUR: f64 = 1_000.0;
+
+/// The released name of [`RealTime`].
+#[deprecated(note = "renamed to `RealTime`")]
+pub type Pulse = RealTime;

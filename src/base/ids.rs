@@ -76,14 +76,25 @@ impl Role {
 
 /// A side of a conversation, by number. Rows, turns and memberships are keyed by it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct SideId {
+pub struct EndpointId {
     /// The conversation's number.
     pub conversation: u64,
     /// Which of its ends.
     pub role: Role,
 }
 
-impl SideId {
+/// The released name of [`EndpointId`].
+#[deprecated(note = "renamed to `EndpointId`")]
+pub type SideId = EndpointId;
+
+impl EndpointId {
+    /// The released name of [`EndpointId::peer`].
+    #[deprecated(note = "renamed to `peer`")]
+    #[must_use]
+    pub fn far(self) -> Self {
+        self.peer()
+    }
+
     /// The number that stands in keys: 2 × conversation, plus 1 for the target.
     pub fn number(self) -> u64 {
         self.conversation * 2 + u64::from(self.role == Role::Target)
@@ -91,7 +102,7 @@ impl SideId {
 
     /// The other end.
     #[must_use]
-    pub fn far(self) -> Self {
+    pub fn peer(self) -> Self {
         Self { role: self.role.other(), ..self }
     }
 
@@ -106,7 +117,7 @@ impl SideId {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Decoded {
     /// Whose it is.
-    pub side: SideId,
+    pub side: EndpointId,
     /// Whether it is the id of the side's own group rather than its handle.
     pub is_group: bool,
     /// To be compared with the record's.
@@ -118,7 +129,7 @@ impl Decoded {
     pub fn parse(text: &str) -> Option<Self> {
         let id = Uuid::try_parse(text).ok().filter(|id| text.len() == 36 && id.get_version_num() == 8)?.as_u128();
         let head = id >> 80;
-        let side = SideId {
+        let side = EndpointId {
             conversation: u64::try_from(head & NUMBER_MASK).ok()?,
             role: if head >> 46 & 1 == 0 { Role::Initiator } else { Role::Target },
         };
@@ -164,7 +175,7 @@ mod tests {
             ((1 << 46) - 1, Role::Target, true),
             (77, Role::Initiator, true),
         ] {
-            let made = Decoded { side: SideId { conversation, role }, is_group, bits: Bits(BITS_MASK / 3) };
+            let made = Decoded { side: EndpointId { conversation, role }, is_group, bits: Bits(BITS_MASK / 3) };
             assert_eq!(Decoded::parse(&made.text()), Some(made));
             let (high, low) = made.bits.halves();
             assert_eq!(Bits::from_halves(high, low), made.bits);

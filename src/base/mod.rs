@@ -11,3 +11,12 @@ pub mod ids;
 pub(crate) mod key;
 pub(crate) mod map;
 pub(crate) mod notifier;
+
+pub(crate) use algorithms::{first_of, join_all, sort_by_key};
+pub(crate) use body::{Body, LARGE_BODY, Part, Value};
+pub(crate) use circuit_breaker::{BreakerState, CircuitBreaker, FailureRate};
+pub(crate) use clock::{BLUR, Clock, Instant, RealTime, Timer};
+pub(crate) use error::{Error, ErrorCode, Result};
+pub(crate) use ids::{Bits, Decoded, EndpointId, Ids, Role};
+pub(crate) use map::Map;
+pub(crate) use notifier::Notifier;

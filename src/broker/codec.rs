@@ -2,8 +2,7 @@
 //! The package encodes and decodes; the database only remembers which codec it was created with.
 
 use super::Broker;
-use crate::base::body::Value;
-use crate::base::error::Result;
+use crate::base::{Result, Value};
 use crate::context::host::Host;
 use crate::features::custom_store::api::initialize_store;
 use crate::rules::definitions::load::check_codec;

@@ -5,11 +5,9 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use super::Broker;
-use crate::base::clock::Instant;
-use crate::base::error::Result;
-use crate::features::custom_store::api::cancel_in_store;
-use crate::features::custom_store::api::{recall, withdraw};
-use crate::features::views::{Extent, Page, Seen, View};
+use crate::base::{Instant, Result};
+use crate::features::custom_store::api::{cancel_in_store, recall, withdraw};
+use crate::features::views::{Extent, Page, QueryResult, View};
 use crate::model::delayed::Delay;
 use crate::model::delayed::store::{DelayedFilter, DelayedMessage};
 use crate::model::message::OutgoingMessage;
@@ -17,7 +15,7 @@ use crate::runtime::call::{Call, unexpected};
 use crate::runtime::commit::Cancelled;
 use crate::runtime::transaction::Transaction;
 use crate::verbs::change_delayed::{Cancel, Reschedule};
-use crate::verbs::custom_store::Came;
+use crate::verbs::custom_store::StepResult;
 use crate::verbs::custom_store::change::Withdrawn;
 use crate::verbs::enqueue::{Enqueue, EnqueueOptions};
 use crate::verbs::send::Send;
@@ -42,7 +40,7 @@ fn reschedule(id: &str, to: Instant) -> Call {
 fn ids(answer: Answer) -> Result<Vec<Uuid>> {
     match answer {
         Answer::Delayed(ids) => Ok(ids),
-        Answer::Seen(first) => Ok(vec![first]),
+        Answer::Duplicate(first) => Ok(vec![first]),
         _ => Err(unexpected()),
     }
 }
@@ -116,7 +114,7 @@ impl Broker {
         extent: Extent,
     ) -> Result<Page<DelayedMessage>> {
         match self.see(&View::Delayed(filter.clone()), position, extent).await? {
-            Seen::Delayed(page) => Ok(page),
+            QueryResult::Delayed(page) => Ok(page),
             _ => Err(unexpected()),
         }
     }
@@ -127,7 +125,7 @@ impl Broker {
     /// Those of the store.
     pub async fn count_delayed(&self) -> Result<u64> {
         match self.see(&View::CountDelayed, None, Extent::All).await? {
-            Seen::Count(count) => Ok(count),
+            QueryResult::Count(count) => Ok(count),
             _ => Err(unexpected()),
         }
     }
@@ -138,7 +136,7 @@ impl Broker {
     /// Those of the store.
     pub async fn next_delayed(&self) -> Result<Option<Instant>> {
         match self.see(&View::NextDelayed, None, Extent::All).await? {
-            Seen::Next(next) => Ok(next),
+            QueryResult::Next(next) => Ok(next),
             _ => Err(unexpected()),
         }
     }
@@ -149,7 +147,7 @@ impl Broker {
     /// Those of the store.
     pub async fn next_due(&self) -> Result<Option<Instant>> {
         match self.see(&View::NextDue, None, Extent::All).await? {
-            Seen::Next(next) => Ok(next),
+            QueryResult::Next(next) => Ok(next),
             _ => Err(unexpected()),
         }
     }
@@ -157,8 +155,8 @@ impl Broker {
 
 fn was_custom(answer: Answer) -> Result<bool> {
     match answer {
-        Answer::Custom(Came::Was(was)) => Ok(was),
-        Answer::Custom(Came::Withdrawn(withdrawn)) => Ok(withdrawn != Withdrawn::No),
+        Answer::Custom(StepResult::Was(was)) => Ok(was),
+        Answer::Custom(StepResult::Withdrawn(withdrawn)) => Ok(withdrawn != Withdrawn::No),
         _ => Err(unexpected()),
     }
 }

@@ -3,9 +3,8 @@
 use std::rc::Rc;
 
 use super::Broker;
-use crate::base::algorithms::join_all;
-use crate::base::error::{ErrorCode, Result};
-use crate::model::notification::Notice;
+use crate::base::{ErrorCode, Result, join_all};
+use crate::model::notification::Notification;
 use crate::model::stats::Counts;
 use crate::model::transmission::inbound::GivenEnvelope;
 use crate::runtime::call::{Call, unexpected};
@@ -14,13 +13,13 @@ use crate::verbs::deliver::delivery::{DeliverContext, Delivery, refuse_given};
 use crate::verbs::{Answer, Verb};
 
 /// The most endpoints of one queue that were begun from outside and are not finished.
-pub const MOST_FROM_OUTSIDE: u64 = 10_000;
+pub const MAX_INBOUND_CONVERSATIONS: u64 = 10_000;
 
 impl Broker {
     /// The same with another number of endpoints of one queue that may be begun from outside.
     #[must_use]
-    pub fn with_most_from_outside(mut self, most: u64) -> Self {
-        self.most_from_outside = most;
+    pub fn with_max_inbound_conversations(mut self, max: u64) -> Self {
+        self.max_inbound = max;
         self
     }
 
@@ -31,20 +30,20 @@ impl Broker {
     /// `Closed`.
     pub async fn deliver(&self, envelopes: Vec<GivenEnvelope>, context: DeliverContext) -> Result<Vec<Delivery>> {
         self.check_open()?;
-        let (context, mut notice) = (Rc::new(context), Notice::default());
+        let (context, mut notification) = (Rc::new(context), Notification::default());
         let read: Vec<_> = envelopes
             .into_iter()
             .map(|given| match given.read() {
                 Ok(envelope) => {
                     let (shown, context) = (given.shown(), Rc::clone(&context));
-                    Ok(Deliver { envelope, shown, context, most: self.most_from_outside })
+                    Ok(Deliver { envelope, shown, context, max: self.max_inbound })
                 }
-                Err(refusal) => Err(refuse_given(&given, &refusal, &mut notice)),
+                Err(refusal) => Err(refuse_given(&given, &refusal, &mut notification)),
             })
             .collect();
-        let dropped = crate::model::message::count(notice.dropped.len());
+        let dropped = crate::model::message::count(notification.dropped.len());
         self.tally.add(&Counts { dropped, ..Counts::default() });
-        self.core.announce(&notice);
+        self.core.announce(&notification);
         // They share a storage transaction, and one that fails fails alone.
         let all = join_all(read.into_iter().map(|read| self.deliver_one(read))).await;
         all.into_iter().collect()

@@ -3,7 +3,7 @@
 use uuid::Uuid;
 
 use super::Broker;
-use crate::base::error::Result;
+use crate::base::Result;
 use crate::model::message::OutgoingMessage;
 use crate::runtime::call::Call;
 use crate::runtime::commit::Cancelled;
@@ -27,7 +27,7 @@ impl Broker {
     ) -> Result<Option<Uuid>> {
         let enqueue = Enqueue { queue: queue.into(), messages, options, validated_by: None };
         match self.call(Call::Verb(Verb::Enqueue(enqueue)), cancelled).await? {
-            Answer::Seen(first) => Ok(Some(first)),
+            Answer::Duplicate(first) => Ok(Some(first)),
             _ => Ok(None),
         }
     }

@@ -14,10 +14,10 @@ impl Broker {
             return;
         }
         core.lose(Loss::Suspended, |_| true);
-        core.locks.sieges.clear();
-        core.locks.let_go_of_all();
+        core.locks.takeovers.clear();
+        core.locks.release_all();
         core.host.store.let_go();
-        core.poller.bell.notify();
+        core.poller.wake.notify();
         core.stored.close();
         core.transmission.close();
     }
@@ -29,24 +29,24 @@ impl Broker {
             return;
         }
         core.locks.wake();
-        core.bell.ring_all();
+        core.wake.notify_all();
         // What is due may be another thing by now, or in another database.
         core.poll_by(core.host.clock.now());
         core.keep_polling();
-        core.pump_eagerly();
+        core.wake_store_poller_eagerly();
         keep_polling_store(core);
         core.transmit_by();
         keep_transmitting(core);
         core.ask_for_roles();
-        core.tell(&core.anything_changed());
+        core.publish_locally(&core.anything_changed());
     }
 
     /// The page may have been in the background, where timers are late: what is due by now is done, if anything is.
     pub fn wake(&self) {
         // Not by what is known alone: a tab that died between its commit and its hint told nobody.
         self.core.poll_by(self.core.host.clock.now());
-        self.core.poller.bell.notify();
-        self.core.pump_eagerly();
+        self.core.poller.wake.notify();
+        self.core.wake_store_poller_eagerly();
         self.core.transmit_by();
         self.core.ask_for_roles();
         self.core.offer_roles();

@@ -3,6 +3,7 @@
 pub(crate) mod codec;
 pub(crate) mod delayed;
 pub(crate) mod deliver;
+pub(crate) mod deprecated;
 pub(crate) mod enqueue;
 pub(crate) mod lifecycle;
 pub(crate) mod signals;
@@ -13,9 +14,8 @@ use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::rc::Rc;
 
-use crate::base::body::{Body, Value};
-use crate::base::error::{Error, Result};
-use crate::broker::deliver::MOST_FROM_OUTSIDE;
+use crate::base::{Body, Error, Result, Value};
+use crate::broker::deliver::MAX_INBOUND_CONVERSATIONS;
 use crate::context::host::Host;
 use crate::features::custom_store::poller::{keep_polling_store, poll_store};
 use crate::features::transmitter::keep_transmitting;
@@ -32,7 +32,7 @@ use crate::verbs::begin_dialog::{BeginDialog, ConversationInfo};
 use crate::verbs::end_conversation::{End, EndOptions, EndResult};
 use crate::verbs::move_conversation::{Destination, Move};
 use crate::verbs::receive::ReceiveOptions;
-use crate::verbs::redrive::{FailedFilter, Unbury};
+use crate::verbs::redrive::{FailedFilter, Redrive};
 use crate::verbs::send::Send;
 use crate::verbs::timer::{BeginTimer, TimerOptions};
 use crate::verbs::{Answer, Verb};
@@ -47,7 +47,7 @@ pub const LOCK_TIMEOUT: f64 = 5_000.0;
 pub struct Broker {
     pub(crate) core: Rc<Core>,
     lock_timeout: f64,
-    most_from_outside: u64,
+    max_inbound: u64,
     tally: Rc<Tally>,
     closed: Cell<bool>,
     listeners: RefCell<Vec<u64>>,
@@ -85,7 +85,7 @@ impl Broker {
             tally: core.new_tally(),
             core,
             lock_timeout: LOCK_TIMEOUT,
-            most_from_outside: MOST_FROM_OUTSIDE,
+            max_inbound: MAX_INBOUND_CONVERSATIONS,
             closed: Cell::new(false),
             listeners: RefCell::default(),
             routes: RefCell::default(),
@@ -278,7 +278,7 @@ impl Broker {
     /// # Errors
     /// `InvalidArgument`; those of the store.
     pub async fn return_to_source(&self, filter: &FailedFilter) -> Result<u64> {
-        self.unbury(filter, false).await
+        self.redrive(filter, false).await
     }
 
     /// Deletes messages of the error queue. Gives how many.
@@ -286,15 +286,15 @@ impl Broker {
     /// # Errors
     /// `InvalidArgument`; those of the store.
     pub async fn discard_failed(&self, filter: &FailedFilter) -> Result<u64> {
-        self.unbury(filter, true).await
+        self.redrive(filter, true).await
     }
 
-    pub(crate) async fn unbury(&self, filter: &FailedFilter, discard: bool) -> Result<u64> {
+    pub(crate) async fn redrive(&self, filter: &FailedFilter, discard: bool) -> Result<u64> {
         let limit = filter.limit();
         let (mut count, mut from) = (0, None);
         loop {
-            let page = Unbury { filter: filter.clone(), discard, from, limit: limit - count };
-            let Answer::Unburied(page) = self.call(Call::Verb(Verb::Unbury(page)), None).await? else {
+            let page = Redrive { filter: filter.clone(), discard, from, limit: limit - count };
+            let Answer::Redriven(page) = self.call(Call::Verb(Verb::Redrive(page)), None).await? else {
                 return Err(unexpected());
             };
             count += page.count;
@@ -343,12 +343,12 @@ impl Broker {
     pub async fn close(&self) {
         if !self.closed.replace(true) {
             self.core.brokers.set(self.core.brokers.get().saturating_sub(1));
-            self.core.poller.bell.notify();
+            self.core.poller.wake.notify();
         }
         self.remove_routes();
         if !self.core.is_open() {
             self.core.stored.close();
-            self.core.locks.sieges.clear();
+            self.core.locks.takeovers.clear();
         }
         for number in self.listeners.take() {
             self.core.forget(number);
@@ -360,7 +360,7 @@ impl Broker {
             .for_each(|transaction| transaction.close());
         // Verbs that wait for a group find the broker closed.
         self.core.locks.wake();
-        self.core.bell.ring_all();
+        self.core.wake.notify_all();
         self.core.idle().await;
         if !self.core.is_open() {
             self.core.stored.calls.ended(&self.core.host).await;

@@ -4,53 +4,53 @@ use std::rc::Rc;
 
 use super::Broker;
 use crate::model::failure::Thrown;
-use crate::model::notification::RoleNotice;
+use crate::model::notification::ElectionMessage;
 
 impl Broker {
     /// Another context has committed something that touches these queues.
-    pub fn hear(&self, queues: &[Rc<str>]) {
-        self.core.bell.ring(queues);
+    pub fn on_commit(&self, queues: &[Rc<str>]) {
+        self.core.wake.notify(queues);
     }
 
     /// Another context has given a group back.
-    pub fn released_elsewhere(&self) {
+    pub fn on_release(&self) {
         self.core.locks.wake();
-        self.core.bell.ring_all();
+        self.core.wake.notify_all();
     }
 
     /// Lets whoever waits look whether it is still wanted.
     pub fn nudge(&self) {
-        self.core.bell.ring_all();
+        self.core.wake.notify_all();
     }
 
     /// The connection is gone, or nobody needs it any more: whatever is asked of any broker over it is refused from now on.
     pub fn abandon(&self) {
         self.core.closed.set(true);
         self.core.gate.unlock();
-        self.core.locks.sieges.clear();
-        self.core.poller.bell.notify();
+        self.core.locks.takeovers.clear();
+        self.core.poller.wake.notify();
         self.core.stored.close();
         self.core.transmission.close();
     }
 
     /// Another context has committed something that is due at a time.
-    pub fn due_elsewhere(&self, at: f64) {
+    pub fn on_due(&self, at: f64) {
         self.core.poll_by(at);
     }
 
     /// Another context has committed something for a store of the application's own.
-    pub fn hop_elsewhere(&self) {
-        self.core.pump_by();
+    pub fn on_handoff(&self) {
+        self.core.wake_store_poller();
     }
 
     /// Another context has committed something that is to be transmitted.
-    pub fn transmission_elsewhere(&self) {
+    pub fn on_outgoing(&self) {
         self.core.transmit_by();
     }
 
     /// What another context says about who does a thing for all.
-    pub fn hear_of_role(&self, notice: &RoleNotice) {
-        self.core.hear_of_role(notice);
+    pub fn on_election_message(&self, notification: &ElectionMessage) {
+        self.core.on_election_message(notification);
     }
 
     /// Something goes wrong that is no message's fault: whoever is open hears of it.

@@ -5,11 +5,10 @@ use std::rc::Rc;
 use futures_util::future::{Either, select};
 
 use super::Broker;
-use crate::base::algorithms::join_all;
-use crate::base::error::{Error, ErrorCode, Result};
+use crate::base::{Error, ErrorCode, Result, join_all};
 use crate::context::route::Route;
 use crate::features::transmitter::keep_transmitting;
-use crate::features::views::{Extent, Seen, View};
+use crate::features::views::{Extent, QueryResult, View};
 use crate::model::definitions::check_name;
 use crate::model::transmission::transport::Transport;
 use crate::rules::resume::Resume;
@@ -67,7 +66,7 @@ impl Broker {
     pub async fn transmit(&self) -> Result<Transmitted> {
         self.check_open()?;
         let before = self.waiting_outside().await?;
-        self.core.hurry().await?;
+        self.core.reset_backoffs().await?;
         let sent = self.transmit_due().await;
         self.check_open()?;
         let remaining = self.waiting_outside().await?;
@@ -83,7 +82,7 @@ impl Broker {
         let transmission = &self.core.transmission;
         let routes = transmission.routes().iter().map(|route| transmission.services(route)).collect();
         match self.see(&View::Transmittable(routes), None, Extent::All).await? {
-            Seen::Transmittable(is_transmittable) => Ok(is_transmittable),
+            QueryResult::Transmittable(is_transmittable) => Ok(is_transmittable),
             _ => Err(unexpected()),
         }
     }
@@ -112,9 +111,9 @@ impl Broker {
     ///
     /// # Errors
     /// Those of the store; `Closed`.
-    pub async fn hurry(&self) -> Result<()> {
+    pub async fn reset_backoffs(&self) -> Result<()> {
         self.check_open()?;
-        self.core.hurry().await
+        self.core.reset_backoffs().await
     }
 
     /// What a transport has accepted and nobody has acknowledged is offered again at once by the route with a number: what it was handed to may have

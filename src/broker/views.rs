@@ -3,13 +3,13 @@
 use std::rc::Rc;
 
 use super::Broker;
-use crate::base::error::Result;
+use crate::base::Result;
 use crate::features::views::endpoints::{Endpoint, EndpointFilter};
 use crate::features::views::groups::ConversationGroup;
 use crate::features::views::queues::QueueInfo;
 use crate::features::views::stats::BrokerStats;
 use crate::features::views::transmission::TransmissionRow;
-use crate::features::views::{Extent, Page, Seen, View, query};
+use crate::features::views::{Extent, Page, QueryResult, View, query};
 use crate::model::row_filter::RowFilter;
 use crate::model::rows::Rows;
 use crate::runtime::call::unexpected;
@@ -27,7 +27,7 @@ impl Broker {
         extent: Extent,
     ) -> Result<Page<Rows>> {
         match self.see(&View::Select(queue.into(), filter.clone()), position, extent).await? {
-            Seen::Rows(page) => Ok(page),
+            QueryResult::Rows(page) => Ok(page),
             _ => Err(unexpected()),
         }
     }
@@ -43,7 +43,7 @@ impl Broker {
         extent: Extent,
     ) -> Result<Page<Rows>> {
         match self.see(&View::SelectFailed(filter.clone()), position, extent).await? {
-            Seen::Rows(page) => Ok(page),
+            QueryResult::Rows(page) => Ok(page),
             _ => Err(unexpected()),
         }
     }
@@ -54,7 +54,7 @@ impl Broker {
     /// `QueueNotFound`, `InvalidArgument`.
     pub async fn count(&self, queue: &str, filter: &RowFilter) -> Result<u64> {
         match self.see(&View::Count(queue.into(), filter.clone()), None, Extent::All).await? {
-            Seen::Count(count) => Ok(count),
+            QueryResult::Count(count) => Ok(count),
             _ => Err(unexpected()),
         }
     }
@@ -65,7 +65,7 @@ impl Broker {
     /// Those of the store.
     pub async fn queues(&self) -> Result<Vec<QueueInfo>> {
         match self.see(&View::Queues, None, Extent::All).await? {
-            Seen::Queues(queues) => Ok(queues),
+            QueryResult::Queues(queues) => Ok(queues),
             _ => Err(unexpected()),
         }
     }
@@ -76,7 +76,7 @@ impl Broker {
     /// Those of the store.
     pub async fn stats(&self) -> Result<BrokerStats> {
         match self.see(&View::Stats, None, Extent::All).await? {
-            Seen::Stats(stats) => Ok(stats),
+            QueryResult::Stats(stats) => Ok(stats),
             _ => Err(unexpected()),
         }
     }
@@ -92,7 +92,7 @@ impl Broker {
         extent: Extent,
     ) -> Result<Page<Endpoint>> {
         match self.see(&View::Conversations(filter.clone()), position, extent).await? {
-            Seen::Endpoints(page) => Ok(page),
+            QueryResult::Endpoints(page) => Ok(page),
             _ => Err(unexpected()),
         }
     }
@@ -108,7 +108,7 @@ impl Broker {
         extent: Extent,
     ) -> Result<Page<ConversationGroup>> {
         match self.see(&View::Groups(service.map(Rc::from)), position, extent).await? {
-            Seen::Groups(page) => Ok(page),
+            QueryResult::Groups(page) => Ok(page),
             _ => Err(unexpected()),
         }
     }
@@ -119,7 +119,7 @@ impl Broker {
     /// Those of the store.
     pub async fn info(&self, handle: &str) -> Result<Option<Endpoint>> {
         match self.see(&View::Info(handle.into()), None, Extent::All).await? {
-            Seen::Endpoints(mut page) => Ok(page.rows.pop()),
+            QueryResult::Endpoints(mut page) => Ok(page.rows.pop()),
             _ => Err(unexpected()),
         }
     }
@@ -135,7 +135,7 @@ impl Broker {
         extent: Extent,
     ) -> Result<Page<TransmissionRow>> {
         match self.see(&View::TransmissionQueue(conversation.map(Rc::from)), position, extent).await? {
-            Seen::TransmissionQueue(page) => Ok(page),
+            QueryResult::TransmissionQueue(page) => Ok(page),
             _ => Err(unexpected()),
         }
     }
@@ -146,27 +146,27 @@ impl Broker {
     /// `InvalidArgument`.
     pub async fn archive(&self, filter: &RowFilter, position: Option<&[f64]>, extent: Extent) -> Result<Page<Rows>> {
         match self.see(&View::Archive(filter.clone()), position, extent).await? {
-            Seen::Rows(page) => Ok(page),
+            QueryResult::Rows(page) => Ok(page),
             _ => Err(unexpected()),
         }
     }
 
     /// Whatever view it is.
-    pub(crate) async fn see(&self, view: &View, position: Option<&[f64]>, extent: Extent) -> Result<Seen> {
+    pub(crate) async fn see(&self, view: &View, position: Option<&[f64]>, extent: Extent) -> Result<QueryResult> {
         self.check_open()?;
-        let mut seen = loop {
+        let mut result = loop {
             let closings = self.core.gate.closings();
             match query(&self.core, view, position, extent).await {
                 Err(error) if self.core.was_suspended(&error, closings) => {}
-                seen => break seen?,
+                result => break result?,
             }
         };
-        if let Seen::Stats(stats) = &mut seen {
+        if let QueryResult::Stats(stats) = &mut result {
             stats.counts = self.tally.counts();
             let (poller, stored) = (&self.core.poller, &self.core.stored);
             let fetch = poller.breaker.state().max(stored.fetch.state());
             stats.breakers = [stored.store.state(), fetch, stored.dispatch.state()];
         }
-        Ok(seen)
+        Ok(result)
     }
 }

@@ -4,11 +4,10 @@ use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use crate::base::ids::SideId;
-use crate::base::map::Map;
+use crate::base::{EndpointId, Map};
 use crate::model::lane::Lane;
 use crate::model::message::{Run, count};
-use crate::model::ready_index::Turn;
+use crate::model::ready_index::ReadyEntry;
 
 /// Runs that somebody is in the middle of, or about to read. A run never changes and a side's number is never given again, so what the cursor points into is
 /// right as long as the side is there.
@@ -16,7 +15,7 @@ use crate::model::ready_index::Turn;
 /// A body that was handed out must not be handed out again: after a rollback the runs are forgotten and read anew.
 #[derive(Debug, Default)]
 pub(crate) struct Runs {
-    begun: RefCell<Map<SideId, Rc<Run>>>,
+    begun: RefCell<Map<EndpointId, Rc<Run>>>,
     /// The end of what RECEIVE has read from the store last: runs of one side that follow each other.
     stretch: RefCell<Vec<Rc<Run>>>,
 }
@@ -26,7 +25,7 @@ const RUNS: usize = 16;
 
 impl Runs {
     /// The run of a side in which the row with this number is.
-    pub(crate) fn get(&self, side: SideId, number: u64) -> Option<Rc<Run>> {
+    pub(crate) fn get(&self, side: EndpointId, number: u64) -> Option<Rc<Run>> {
         let (begun, stretch) = (self.begun.borrow(), self.stretch.borrow());
         let mut runs = begun.get(&side).into_iter().chain(&*stretch);
         runs.find(|run| run.side == side && (run.first()..=run.last).contains(&number)).cloned()
@@ -42,7 +41,7 @@ impl Runs {
 
     /// How many runs are worth reading from a row on. A reader that goes on where it has stopped gets twice as many as last time, as from a
     /// file system: the calls that follow save a phase of reads. Readers that take turns would only throw them away.
-    pub(crate) fn read_ahead(&self, side: SideId, number: u64) -> u64 {
+    pub(crate) fn read_ahead(&self, side: EndpointId, number: u64) -> u64 {
         let stretch = self.stretch.borrow();
         let goes_on = stretch.last().is_some_and(|run| run.side == side && run.last + 1 == number);
         if goes_on { count(RUNS.min(2 * stretch.len())) } else { 1 }
@@ -71,20 +70,20 @@ pub(crate) struct Expected {
     /// Groups before it that somebody held.
     pub(crate) held: Vec<Rc<str>>,
     /// Whose turn it is, and who follows.
-    pub(crate) turns: VecDeque<Turn>,
+    pub(crate) entries: VecDeque<ReadyEntry>,
 }
 
 /// The first turns of one queue, and as of which number.
-type Head = (u64, Rc<Vec<Turn>>);
+type Head = (u64, Rc<Vec<ReadyEntry>>);
 
 impl Heads {
     /// The turns of a queue as of `version`.
-    pub(crate) fn get(&self, queue: u32, version: u64) -> Option<Rc<Vec<Turn>>> {
-        self.first.borrow().get(&queue).filter(|(known, _)| *known == version).map(|(_, turns)| Rc::clone(turns))
+    pub(crate) fn get(&self, queue: u32, version: u64) -> Option<Rc<Vec<ReadyEntry>>> {
+        self.first.borrow().get(&queue).filter(|(known, _)| *known == version).map(|(_, entries)| Rc::clone(entries))
     }
 
-    pub(crate) fn put(&self, queue: u32, version: u64, turns: Rc<Vec<Turn>>) {
-        self.first.borrow_mut().insert(queue, (version, turns));
+    pub(crate) fn put(&self, queue: u32, version: u64, entries: Rc<Vec<ReadyEntry>>) {
+        self.first.borrow_mut().insert(queue, (version, entries));
     }
 
     pub(crate) fn clear(&self) {
@@ -92,23 +91,23 @@ impl Heads {
     }
 
     /// Whose turn it probably is: worth reading ahead.
-    pub(crate) fn guess(&self, queue: u32) -> Option<Turn> {
-        self.next.borrow().get(&queue).and_then(|expected| expected.turns.front().cloned())
+    pub(crate) fn predict(&self, queue: u32) -> Option<ReadyEntry> {
+        self.next.borrow().get(&queue).and_then(|expected| expected.entries.front().cloned())
     }
 
     /// The guess is held by somebody else: the one behind it is the better guess.
-    pub(crate) fn pass(&self, queue: u32, side: SideId) {
+    pub(crate) fn pass(&self, queue: u32, side: EndpointId) {
         if let Some(expected) = self.next.borrow_mut().get_mut(&queue) {
-            expected.turns.pop_front_if(|turn| turn.side == side);
+            expected.entries.pop_front_if(|entry| entry.side == side);
         }
     }
 
     /// Which locks are worth asking for before a storage transaction.
-    pub(crate) fn guess_groups(&self, queue: u32) -> Vec<Rc<str>> {
+    pub(crate) fn predict_groups(&self, queue: u32) -> Vec<Rc<str>> {
         let next = self.next.borrow();
         let expected = next.get(&queue);
-        let turn = expected.and_then(|expected| expected.turns.front()).map(|turn| Rc::clone(&turn.group));
-        expected.into_iter().flat_map(|expected| expected.held.iter().cloned()).chain(turn).collect()
+        let entry = expected.and_then(|expected| expected.entries.front()).map(|entry| Rc::clone(&entry.group));
+        expected.into_iter().flat_map(|expected| expected.held.iter().cloned()).chain(entry).collect()
     }
 
     pub(crate) fn expect(&self, queue: u32, expected: Expected) {
@@ -118,17 +117,17 @@ impl Heads {
 
 /// Which queue each side is on: worth reading ahead, together with its conversation.
 #[derive(Debug, Default)]
-pub(crate) struct Routes(RefCell<Map<SideId, u32>>);
+pub(crate) struct Routes(RefCell<Map<EndpointId, u32>>);
 
 /// How many are kept.
 const ROUTES: usize = 2_048;
 
 impl Routes {
-    pub(crate) fn get(&self, side: SideId) -> Option<u32> {
+    pub(crate) fn get(&self, side: EndpointId) -> Option<u32> {
         self.0.borrow().get(&side).copied()
     }
 
-    pub(crate) fn put(&self, side: SideId, queue: u32) {
+    pub(crate) fn put(&self, side: EndpointId, queue: u32) {
         let mut routes = self.0.borrow_mut();
         if routes.len() >= ROUTES && !routes.contains_key(&side) {
             routes.pop_first();

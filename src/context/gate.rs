@@ -7,8 +7,7 @@ use std::rc::Rc;
 use futures_util::FutureExt;
 use futures_util::future::{Either, LocalBoxFuture, select};
 
-use crate::base::error::Result;
-use crate::base::notifier::Notifier;
+use crate::base::{Notifier, Result};
 use crate::context::host::Host;
 use crate::context::locks::{Guard, Locks, Sharing};
 use crate::store::{Mode, Session, Store, StoreName};

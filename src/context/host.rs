@@ -5,12 +5,11 @@ use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
 
-use crate::base::clock::{Clock, Pulse, Timer};
-use crate::base::ids::Ids;
+use crate::base::{Clock, Ids, RealTime, Timer};
 use crate::context::locks::Sharing;
 use crate::model::delayed::settings::DelayedSettings;
 use crate::model::delayed::store::DelayedMessageStore;
-use crate::model::notification::Notice;
+use crate::model::notification::Notification;
 use crate::store::Store;
 
 /// Everything the rules need and do not have: storage, time, chance, a place to run.
@@ -29,7 +28,7 @@ pub struct Host {
     /// What keeps other contexts from the groups that this one reads.
     pub sharing: Sharing,
     /// Real time, to tell the living from the dead by.
-    pub pulse: Pulse,
+    pub pulse: RealTime,
     /// Settings of delayed delivery.
     pub delayed: DelayedSettings,
     /// Where delayed messages wait, if not in the broker's database.
@@ -39,7 +38,7 @@ pub struct Host {
     /// Runs a task beside the caller.
     pub spawn: Rc<dyn Fn(LocalBoxFuture<'static, ()>)>,
     /// Tells other contexts what a commit touched. A hint: nothing depends on its arrival.
-    pub wake: Rc<dyn Fn(&Notice)>,
+    pub wake: Rc<dyn Fn(&Notification)>,
 }
 
 impl fmt::Debug for Host {

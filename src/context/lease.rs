@@ -11,13 +11,10 @@ use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 use num_traits::ToPrimitive;
 
-use crate::base::body::Value;
-use crate::base::clock::{BLUR, Instant};
-use crate::base::error::Result;
-use crate::base::notifier::Notifier;
+use crate::base::{BLUR, Instant, Notifier, Result, Value};
 use crate::context::host::Host;
 use crate::context::locks::Sharing;
-use crate::model::notification::Notice;
+use crate::model::notification::Notification;
 use crate::model::record::{self, Fields, Read};
 use crate::store::{Bound, Key, Mode, Range, StoreName, Tx, transact};
 
@@ -233,7 +230,7 @@ impl Leases {
                 })
                 .await;
             if is_waited_for {
-                this.tell();
+                this.publish_release();
             }
             this.left.set(this.left.get() + 1);
             this.waiting.notify();
@@ -256,8 +253,8 @@ impl Leases {
     }
 
     /// Tells the other contexts that a group was given back.
-    pub(crate) fn tell(&self) {
-        (self.host.wake)(&Notice { released: true, ..Notice::default() });
+    pub(crate) fn publish_release(&self) {
+        (self.host.wake)(&Notification { released: true, ..Notification::default() });
     }
 
     /// The groups that have a living holder.

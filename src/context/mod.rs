@@ -13,8 +13,7 @@ pub(crate) mod route_claims;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use crate::base::error::Error;
-use crate::base::ids::{self};
+use crate::base::{Error, ids};
 use crate::context::cache::{DeadEntries, Heads, Lanes, Routes, Runs};
 use crate::context::gate::Gate;
 use crate::context::group_locks::{GroupLocks, Locking};

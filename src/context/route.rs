@@ -6,10 +6,8 @@ use std::rc::Rc;
 
 use futures_channel::oneshot;
 
-use crate::base::clock::Instant;
-use crate::base::ids::SideId;
-use crate::base::notifier::Notifier;
-use crate::context::election::Role;
+use crate::base::{EndpointId, Instant, Notifier};
+use crate::context::election::Election;
 use crate::context::route_claims::Claims;
 use crate::model::transmission::Services;
 use crate::model::transmission::transport::Transport;
@@ -21,8 +19,8 @@ pub(crate) const ANY: &str = "*";
 const PROBED: usize = 256;
 
 /// The role of transmitting for a service, or for [`ANY`].
-pub(crate) fn role_of(name: &str) -> Rc<Role> {
-    Rc::new(Role::new(&format!("route:{name}")))
+pub(crate) fn role_of(name: &str) -> Rc<Election> {
+    Rc::new(Election::new(&format!("route:{name}")))
 }
 
 /// A route, and how it stands.
@@ -34,14 +32,14 @@ pub(crate) struct Route {
     pub(crate) transport: Rc<dyn Transport>,
     /// At most so many messages are handed over at once.
     pub(crate) batch: u64,
-    pub(crate) role: Rc<Role>,
+    pub(crate) role: Rc<Election>,
     pub(crate) claims: Claims,
     pub(crate) is_removed: Cell<bool>,
     pub(crate) is_running: Cell<bool>,
     /// Something has come since it last looked.
     pub(crate) is_wanted: Cell<bool>,
     /// What the transmitter is woken by.
-    pub(crate) bells: Notifier,
+    pub(crate) wake: Notifier,
     /// Of the calls that are under way: told when nobody waits for their answers any more.
     pub(crate) closing: Notifier,
     /// Who waits until there is nothing to do.
@@ -51,9 +49,9 @@ pub(crate) struct Route {
     /// The service looked at last.
     pub(crate) after: RefCell<Option<Rc<str>>>,
     /// Conversations that can't be read, and can't be mended.
-    pub(crate) unreadable: RefCell<Vec<SideId>>,
+    pub(crate) unreadable: RefCell<Vec<EndpointId>>,
     /// Conversations that were tried one at a time while the transport was slow. Others go before they are tried again.
-    pub(crate) probed: RefCell<Vec<SideId>>,
+    pub(crate) probed: RefCell<Vec<EndpointId>>,
 }
 
 impl fmt::Debug for Route {
@@ -74,7 +72,7 @@ impl Route {
             is_removed: Cell::new(false),
             is_running: Cell::new(false),
             is_wanted: Cell::new(false),
-            bells: Notifier::default(),
+            wake: Notifier::default(),
             closing: Notifier::default(),
             idle: Notifier::default(),
             sent: Cell::new(0),
@@ -86,7 +84,7 @@ impl Route {
 
     /// Notes which conversations a pick has given. Returns whether to pick again, because it gave none while some were
     /// passed over.
-    pub(crate) fn rotate(&self, picked: &[SideId], is_slow: bool) -> bool {
+    pub(crate) fn rotate(&self, picked: &[EndpointId], is_slow: bool) -> bool {
         let mut probed = self.probed.borrow_mut();
         let was_limited = !probed.is_empty();
         if !is_slow || picked.is_empty() || probed.len() >= PROBED {
@@ -97,22 +95,22 @@ impl Route {
     }
 
     /// Lets go of its roles.
-    pub(crate) fn let_go(&self) {
-        self.claims.let_go();
-        self.role.let_go();
+    pub(crate) fn release(&self) {
+        self.claims.release();
+        self.role.release();
     }
 
     /// Wakes it, whatever it waits for.
-    pub(crate) fn ring(&self) {
+    pub(crate) fn notify(&self) {
         self.is_wanted.set(true);
-        self.bells.notify();
+        self.wake.notify();
     }
 
     /// Something is to be transmitted. Who waits for the role keeps its place in the line.
     pub(crate) fn want(&self) {
         self.is_wanted.set(true);
         if !self.role.is_waiting() {
-            self.ring();
+            self.notify();
         }
     }
 
@@ -122,7 +120,7 @@ impl Route {
     }
 
     /// The roles that it needs and somebody else holds.
-    pub(crate) fn awaited(&self) -> Vec<Rc<Role>> {
+    pub(crate) fn awaited(&self) -> Vec<Rc<Election>> {
         if self.role.is_waiting() { vec![Rc::clone(&self.role)] } else { self.claims.denied_roles() }
     }
 
@@ -146,25 +144,25 @@ impl Transmission {
     pub(crate) fn add(&self, route: &Rc<Route>) {
         self.routes.borrow_mut().push(Rc::clone(route));
         // Another one may not be for this service any more.
-        self.ring();
+        self.notify();
     }
 
     pub(crate) fn remove(&self, number: u64) {
         let removed = self.routes.borrow().iter().position(|route| route.number == number);
         let Some(route) = removed.map(|index| self.routes.borrow_mut().remove(index)) else { return };
         route.is_removed.set(true);
-        route.let_go();
+        route.release();
         route.closing.notify();
-        route.ring();
+        route.notify();
         // "*" may be for its service from now on.
-        self.ring();
+        self.notify();
     }
 
     pub(crate) fn routes(&self) -> Vec<Rc<Route>> {
         self.routes.borrow().clone()
     }
 
-    pub(crate) fn roles(&self) -> Vec<Rc<Role>> {
+    pub(crate) fn roles(&self) -> Vec<Rc<Election>> {
         let mut roles = Vec::new();
         for route in self.routes() {
             roles.push(Rc::clone(&route.role));
@@ -194,8 +192,8 @@ impl Transmission {
     }
 
     /// Wakes all.
-    pub(crate) fn ring(&self) {
-        self.routes().iter().for_each(|route| route.ring());
+    pub(crate) fn notify(&self) {
+        self.routes().iter().for_each(|route| route.notify());
     }
 
     /// Something is to be transmitted.
@@ -206,9 +204,9 @@ impl Transmission {
     /// The page sleeps, or the last broker is closed: another context is to transmit, and no answer is waited for.
     pub(crate) fn close(&self) {
         for route in self.routes() {
-            route.let_go();
+            route.release();
             route.closing.notify();
-            route.ring();
+            route.notify();
         }
     }
 }

@@ -4,8 +4,8 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use crate::base::clock::Instant;
-use crate::context::election::Role;
+use crate::base::Instant;
+use crate::context::election::Election;
 use crate::context::route::role_of;
 use crate::model::transmission::Services;
 
@@ -15,13 +15,13 @@ pub(crate) const ASK_AGAIN: f64 = 1_000.0;
 /// The services that a route has asked for.
 #[derive(Default)]
 pub(crate) struct Claims {
-    held: RefCell<Vec<(Rc<str>, Rc<Role>)>>,
+    held: RefCell<Vec<(Rc<str>, Rc<Election>)>>,
     denied: RefCell<Vec<Rc<str>>>,
     denied_at: Cell<Instant>,
 }
 
 impl Claims {
-    pub(crate) fn hold(&self, service: Rc<str>, role: Rc<Role>) {
+    pub(crate) fn hold(&self, service: Rc<str>, role: Rc<Election>) {
         self.held.borrow_mut().push((service, role));
     }
 
@@ -34,7 +34,7 @@ impl Claims {
         self.held.borrow().iter().map(|(service, _)| Rc::clone(service)).collect()
     }
 
-    pub(crate) fn roles(&self) -> Vec<Rc<Role>> {
+    pub(crate) fn roles(&self) -> Vec<Rc<Election>> {
         self.held.borrow().iter().map(|(_, role)| Rc::clone(role)).collect()
     }
 
@@ -55,15 +55,15 @@ impl Claims {
         self.held.borrow().iter().any(|(service, role)| !role.leads() || !services.has(service))
     }
 
-    pub(crate) fn let_go(&self) {
-        self.held.take().iter().for_each(|(_, role)| role.let_go());
+    pub(crate) fn release(&self) {
+        self.held.take().iter().for_each(|(_, role)| role.release());
     }
 
     pub(crate) fn forget_denied(&self) {
         self.denied.take();
     }
 
-    pub(crate) fn denied_roles(&self) -> Vec<Rc<Role>> {
+    pub(crate) fn denied_roles(&self) -> Vec<Rc<Election>> {
         self.denied.borrow().iter().map(|service| role_of(service)).collect()
     }
 }

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 use uuid::Uuid;
 
-use crate::base::body::{Body, Part, Value};
+use crate::base::{Body, Part, Value};
 use crate::model::message::{RUN_BYTES, RUN_ROWS, Row, count};
 use crate::model::record::{self, Fields, Read, Unreadable};
 

@@ -17,11 +17,9 @@
 
 use std::rc::Rc;
 
-use crate::base::body::{Body, Value};
-use crate::base::clock::Instant;
-use crate::base::ids::SideId;
+use crate::base::{Body, EndpointId, Instant, Value};
 use crate::model::conversation::{Conversation, Timer};
-use crate::model::ready_index::OutgoingTurn;
+use crate::model::ready_index::OutgoingEntry;
 use crate::model::record::{self, Fields, Read, Unreadable, float};
 use crate::store::Key;
 
@@ -33,7 +31,7 @@ pub(crate) enum DueKind {
     /// The end of a conversation's lifetime.
     Lifetime,
     /// An id that has expired.
-    Seen(Rc<str>),
+    Dedupe(Rc<str>),
     /// The oldest row that a queue retains is too old.
     Retention,
     /// The end of a side's wait after a failure.
@@ -60,12 +58,12 @@ pub(crate) struct Due {
 
 impl Due {
     /// The row of a timer.
-    pub(crate) fn timer(side: SideId, timer: &Timer) -> Self {
+    pub(crate) fn timer(side: EndpointId, timer: &Timer) -> Self {
         Self { at: timer.at, stamp: timer.stamp, kind: DueKind::Timer, number: side.number() }
     }
 
     /// The row of a wait that ends then.
-    pub(crate) fn retry(side: SideId, (at, stamp): (Instant, u64)) -> Self {
+    pub(crate) fn retry(side: EndpointId, (at, stamp): (Instant, u64)) -> Self {
         Self { at, stamp, kind: DueKind::Retry, number: side.number() }
     }
 
@@ -76,16 +74,16 @@ impl Due {
     }
 
     /// The row of a turn that has to wait before it is transmitted.
-    pub(crate) fn transmit(turn: &OutgoingTurn) -> Option<Self> {
-        let waits = turn.is_far && turn.at > 0.0;
-        waits.then(|| Self { at: turn.at, stamp: 0, kind: DueKind::Transmit, number: turn.side.number() })
+    pub(crate) fn transmit(entry: &OutgoingEntry) -> Option<Self> {
+        let waits = entry.is_far && entry.at > 0.0;
+        waits.then(|| Self { at: entry.at, stamp: 0, kind: DueKind::Transmit, number: entry.side.number() })
     }
 
     pub(crate) fn key(&self) -> Key {
         let kind: u32 = match self.kind {
             DueKind::Timer => 0,
             DueKind::Lifetime => 1,
-            DueKind::Seen(_) => 2,
+            DueKind::Dedupe(_) => 2,
             DueKind::Retention => 3,
             DueKind::Retry => 4,
             DueKind::Delivery => 5,
@@ -94,7 +92,7 @@ impl Due {
             DueKind::Transmit => 8,
         };
         let mut parts = vec![self.at.into(), float(self.stamp).into(), kind.into(), float(self.number).into()];
-        if let DueKind::Seen(id) = &self.kind {
+        if let DueKind::Dedupe(id) = &self.kind {
             parts.push(Key::Text(Rc::clone(id)));
         }
         Key::List(parts)
@@ -109,7 +107,7 @@ impl Due {
             let kind = match kind {
                 0 => DueKind::Timer,
                 1 => DueKind::Lifetime,
-                2 => DueKind::Seen(parts.text()?),
+                2 => DueKind::Dedupe(parts.text()?),
                 3 => DueKind::Retention,
                 4 => DueKind::Retry,
                 5 => DueKind::Delivery,
@@ -126,15 +124,17 @@ impl Due {
     /// The conversation that it is about.
     pub(crate) fn conversation(&self) -> Option<u64> {
         match self.kind {
-            DueKind::Timer | DueKind::Retry | DueKind::Transmit => Some(SideId::from_number(self.number).conversation),
+            DueKind::Timer | DueKind::Retry | DueKind::Transmit => {
+                Some(EndpointId::from_number(self.number).conversation)
+            }
             DueKind::Lifetime | DueKind::Closed => Some(self.number),
-            DueKind::Seen(_) | DueKind::Retention | DueKind::Delivery | DueKind::PutBack => None,
+            DueKind::Dedupe(_) | DueKind::Retention | DueKind::Delivery | DueKind::PutBack => None,
         }
     }
 }
 
 /// The value of a timer's row.
-pub(crate) fn timer_record(side: SideId, name: &str, body: &Body) -> Value {
+pub(crate) fn timer_record(side: EndpointId, name: &str, body: &Body) -> Value {
     Value::list(vec![
         Value::from(1u32),
         record::value(side.number()),
@@ -154,7 +154,7 @@ pub(crate) fn timer_body(record: &Value) -> Read<Body> {
 }
 
 /// The value of the row of a wait that begins now.
-pub(crate) fn retry_record(side: SideId, since: Instant) -> Value {
+pub(crate) fn retry_record(side: EndpointId, since: Instant) -> Value {
     Value::list(vec![Value::from(1u32), record::value(side.number()), Value::from(since)])
 }
 

@@ -2,9 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::base::body::Value;
-use crate::base::clock::Instant;
-use crate::base::error::{Error, ErrorCode};
+use crate::base::{Error, ErrorCode, Instant, Value};
 use crate::model::lane::LaneKey;
 use crate::model::message::Class;
 use crate::model::notification::Failed;
@@ -35,7 +33,7 @@ pub(crate) struct FailedAt {
 
 impl FailedAt {
     /// What is told of it.
-    pub(crate) fn notice(&self, message_id: Rc<str>) -> Failed {
+    pub(crate) fn notification(&self, message_id: Rc<str>) -> Failed {
         let handle = Rc::clone(&self.handle);
         Failed {
             message_id,
@@ -96,7 +94,7 @@ impl FailedAt {
 
 /// What transactions have made of the rows that a side has to give.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Trial {
+pub(crate) struct AttemptCounts {
     /// The counts are of this epoch of the service's counters: in another one they are 0.
     pub(crate) epoch: u64,
     /// Rollbacks in a row.
@@ -107,7 +105,7 @@ pub(crate) struct Trial {
     pub(crate) was_begun: bool,
 }
 
-impl Trial {
+impl AttemptCounts {
     /// What it says in an epoch.
     pub(crate) fn of(self, epoch: u64) -> Self {
         if self.epoch == epoch { self } else { Self { epoch, was_begun: self.was_begun, ..Self::default() } }
@@ -268,7 +266,7 @@ impl Retry {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Loss {
     /// Another context took its group over: it had shown no sign of life for too long.
-    Robbed,
+    LockStolen,
     /// The page was put away or frozen.
     Suspended,
 }
@@ -276,7 +274,7 @@ pub(crate) enum Loss {
 impl Loss {
     pub(crate) fn error(self) -> Error {
         let (reason, text) = match self {
-            Self::Robbed => (
+            Self::LockStolen => (
                 "robbed",
                 "The transaction was rolled back: it had held its group and shown no sign of life for so long that another tab took the group over. Run it again and it gets what is there now.",
             ),

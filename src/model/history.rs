@@ -5,8 +5,7 @@
 
 use std::rc::Rc;
 
-use crate::base::body::Value;
-use crate::base::clock::{BLUR, Instant};
+use crate::base::{BLUR, Instant, Value};
 use crate::model::record::{Fields, Read};
 
 /// What is known about earlier attempts, for messages that are handed to a handler or a transport.

@@ -4,10 +4,9 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::body::Value;
-use crate::base::ids::Role;
+use crate::base::{Role, Value};
 use crate::model::conversation::Conversation;
-use crate::model::conversation::endpoint::Side;
+use crate::model::conversation::endpoint::EndpointRecord;
 use crate::model::failure::FailedAt;
 use crate::model::record::{self, Fields, Read, Unreadable};
 use crate::store::{Key, Range};
@@ -118,7 +117,7 @@ impl Conversation {
 
     /// Whether it is a lane with nothing in it.
     pub(crate) fn is_empty_lane(&self) -> bool {
-        let is_empty = |side: &Side| {
+        let is_empty = |side: &EndpointRecord| {
             side.unread + side.kept + side.copies + side.parked + side.held_count() == 0 && side.timers.is_empty()
         };
         self.lane.is_some() && self.side(ROLE).is_some_and(is_empty)

@@ -8,9 +8,7 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 use uuid::Uuid;
 
-use crate::base::body::{Body, Part, Value};
-use crate::base::clock::Instant;
-use crate::base::ids::SideId;
+use crate::base::{Body, EndpointId, Instant, Part, Value};
 use crate::model::columns::{Column, Columns};
 use crate::model::record::{self, Fields, Read, Unreadable};
 use crate::store::{Key, Range};
@@ -96,7 +94,7 @@ impl Row {
 /// A record of the store `messages`.
 #[derive(Clone, Debug)]
 pub(crate) struct Run {
-    pub(crate) side: SideId,
+    pub(crate) side: EndpointId,
     pub(crate) class: Class,
     /// The service whose queue shows it; `None`: it is in no queue.
     pub(crate) service: Option<u32>,
@@ -118,7 +116,7 @@ impl Run {
     /// Makes runs of rows that follow each other. `last` counts up from the number of the first row. The rows of class system are numbered
     /// apart from what they show as sequence number; the others are not.
     pub(crate) fn of(
-        side: SideId,
+        side: EndpointId,
         class: Class,
         service: Option<u32>,
         first_order: u64,
@@ -190,7 +188,7 @@ impl Run {
     pub(crate) fn read(record: &Value) -> Read<Self> {
         let head = Value::list(["v", "c", "k", "l", "n", "q", "o"].map(|name| record.field(name)).into());
         let mut head = Fields::open(&head)?;
-        let side = SideId::from_number(head.number()?);
+        let side = EndpointId::from_number(head.number()?);
         let class = head.small()?;
         let run = Self {
             side,
@@ -212,15 +210,15 @@ impl Run {
 }
 
 /// The key of the run, or of the large body, with this last number.
-pub(crate) fn key(side: SideId, class: Class, last: u64) -> Key {
+pub(crate) fn key(side: EndpointId, class: Class, last: u64) -> Key {
     Key::list([record::float(side.number()).into(), class.number().into(), record::float(last).into()])
 }
 
 /// Whose run a key is of.
-pub(crate) fn side_of(key: &Key) -> Option<SideId> {
+pub(crate) fn side_of(key: &Key) -> Option<EndpointId> {
     match key {
         Key::List(parts) => match parts.first()? {
-            Key::Number(number) => number.to_u64().map(SideId::from_number),
+            Key::Number(number) => number.to_u64().map(EndpointId::from_number),
             _ => None,
         },
         _ => None,
@@ -228,12 +226,12 @@ pub(crate) fn side_of(key: &Key) -> Option<SideId> {
 }
 
 /// Every key of a side.
-pub(crate) fn keys_of(side: SideId) -> Range {
+pub(crate) fn keys_of(side: EndpointId) -> Range {
     Range::prefix(vec![record::float(side.number()).into()])
 }
 
 /// The keys of one class of a side from number `from` to `to`, both included.
-pub(crate) fn keys_between(side: SideId, class: Class, from: u64, to: u64) -> Range {
+pub(crate) fn keys_between(side: EndpointId, class: Class, from: u64, to: u64) -> Range {
     Range::between(key(side, class, from), key(side, class, to))
 }
 

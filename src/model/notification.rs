@@ -2,14 +2,12 @@
 
 use std::rc::Rc;
 
-use crate::base::body::Value;
-use crate::base::clock::Instant;
-use crate::base::map::Map;
+use crate::base::{Instant, Map, Value};
 use crate::model::failure::{Recovered, Thrown};
 
 /// What a commit touched. Every open broker of the origin hears it once.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Notice {
+pub struct Notification {
     /// The queues whose rows or options changed.
     pub queues: Vec<Rc<str>>,
     /// The queues in which something became ready.
@@ -43,14 +41,14 @@ pub struct Notice {
     /// Something came into the hop, or is to be removed from a store of the application's own.
     pub hop: bool,
     /// Not a commit: what contexts tell each other about who leads. Alone in its notice.
-    pub role: Option<RoleNotice>,
+    pub role: Option<ElectionMessage>,
     /// Not a commit: a group was given back, and whoever waits may look. For other contexts, and alone in its notice.
     pub released: bool,
 }
 
 /// What contexts tell each other about who does a thing for all of them.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RoleNotice {
+pub struct ElectionMessage {
     /// The name of the role: "poller", or "route:" and the name of the far service.
     pub role: Rc<str>,
     /// What is said of it.
@@ -122,23 +120,23 @@ pub struct Dropped {
     pub envelope: Option<Value>,
 }
 
-/// What a notice told at a time: [`Notice::back_to`] takes back what was added since.
+/// What a notice told at a time: [`Notification::back_to`] takes back what was added since.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Told {
+pub(crate) struct Checkpoint {
     lengths: [usize; 9],
     flags: [bool; 6],
     due: Option<Instant>,
 }
 
-impl Notice {
+impl Notification {
     /// What it tells by now.
-    pub(crate) fn told(&self) -> Told {
+    pub(crate) fn checkpoint(&self) -> Checkpoint {
         let (queues, enqueued) = (self.queues.len(), self.enqueued.len());
         let (transmitted, unsent) = (self.transmitted.len(), self.unsent.len());
         let critical = self.critical.len();
         let (states, dropped) = (self.states.len(), self.dropped.len());
         let (disabled, failed) = (self.disabled.len(), self.failed.len());
-        Told {
+        Checkpoint {
             lengths: [queues, enqueued, states, dropped, disabled, failed, transmitted, unsent, critical],
             flags: [self.conversations, self.delayed, self.transmission, self.outgoing, self.archive, self.hop],
             due: self.due,
@@ -146,8 +144,8 @@ impl Notice {
     }
 
     /// Tells no more than it did then.
-    pub(crate) fn back_to(&mut self, told: Told) {
-        let [queues, enqueued, states, dropped, disabled, failed, transmitted, unsent, critical] = told.lengths;
+    pub(crate) fn back_to(&mut self, checkpoint: Checkpoint) {
+        let [queues, enqueued, states, dropped, disabled, failed, transmitted, unsent, critical] = checkpoint.lengths;
         self.queues.truncate(queues);
         self.enqueued.truncate(enqueued);
         self.states.truncate(states);
@@ -157,8 +155,8 @@ impl Notice {
         self.transmitted.truncate(transmitted);
         self.unsent.truncate(unsent);
         self.critical.truncate(critical);
-        [self.conversations, self.delayed, self.transmission, self.outgoing, self.archive, self.hop] = told.flags;
-        self.due = told.due;
+        [self.conversations, self.delayed, self.transmission, self.outgoing, self.archive, self.hop] = checkpoint.flags;
+        self.due = checkpoint.due;
     }
 
     /// Before it is told: of what happened to an endpoint or a queue several times, only the last.
@@ -209,10 +207,10 @@ impl Notice {
     }
 }
 
-fn keep_last(told: &mut Vec<(Rc<str>, &'static str)>) {
+fn keep_last(checkpoint: &mut Vec<(Rc<str>, &'static str)>) {
     let mut later = Map::default();
     // From the last on: the first that is met of each stays.
-    told.reverse();
-    told.retain(|(whose, _)| later.insert(Rc::clone(whose), ()).is_none());
-    told.reverse();
+    checkpoint.reverse();
+    checkpoint.retain(|(whose, _)| later.insert(Rc::clone(whose), ()).is_none());
+    checkpoint.reverse();
 }

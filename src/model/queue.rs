@@ -1,13 +1,8 @@
 //! The queue record: counters that the commits keep, so that nobody ever counts rows.
 
-use crate::base::body::Value;
-use crate::base::clock::Instant;
-use crate::base::error::Result;
-use crate::base::ids::Role;
-use crate::base::map::Map;
-use crate::model::conversation::Conversation;
-use crate::model::conversation::State;
-use crate::model::conversation::endpoint::Side;
+use crate::base::{Instant, Map, Result, Role, Value};
+use crate::model::conversation::endpoint::EndpointRecord;
+use crate::model::conversation::{Conversation, State};
 use crate::model::due::{Due, DueKind};
 use crate::model::history::Pause;
 use crate::model::record::{self, Fields, Read, Unreadable};
@@ -51,7 +46,7 @@ pub(crate) struct Queue {
     pub(crate) next_order: u64,
     pub(crate) end_of_orders: u64,
     /// Rises with every change to who has something to receive.
-    pub(crate) turns: u64,
+    pub(crate) index_version: u64,
     pub(crate) services: Map<u32, Counters>,
     /// When its oldest retained row is too old, if there is a due row that says so.
     pub(crate) oldest_due: Option<Instant>,
@@ -66,7 +61,7 @@ impl Queue {
             stamp,
             next_order: 0,
             end_of_orders: 0,
-            turns: 0,
+            index_version: 0,
             services: Map::default(),
             oldest_due: None,
             pauses: Vec::new(),
@@ -108,7 +103,7 @@ impl Queue {
             stamp: fields.number()?,
             next_order: fields.number()?,
             end_of_orders: fields.number()?,
-            turns: fields.number()?,
+            index_version: fields.number()?,
             services: fields.list()?.iter().map(read_counters).collect::<Read<_>>()?,
             oldest_due: fields.any().number(),
             pauses: fields.list()?.iter().map(Pause::read).collect::<Read<_>>()?,
@@ -117,7 +112,7 @@ impl Queue {
 
     pub(crate) fn record(&self) -> Value {
         let mut record = vec![Value::from(1u32), Value::from(self.number)];
-        record.extend([self.stamp, self.next_order, self.end_of_orders, self.turns].map(record::value));
+        record.extend([self.stamp, self.next_order, self.end_of_orders, self.index_version].map(record::value));
         record.push(Value::list(self.services.iter().map(|(service, counters)| counters.record(*service)).collect()));
         record.push(self.oldest_due.map_or_else(Value::null, Value::from));
         if !self.pauses.is_empty() {
@@ -172,18 +167,18 @@ impl Counters {
     }
 
     /// Counts what an endpoint says of its rows. How transactions have fared with them is forgotten.
-    pub(crate) fn add_side(&mut self, conversation: &Conversation, role: Role, side: &Side) {
+    pub(crate) fn add_side(&mut self, conversation: &Conversation, role: Role, side: &EndpointRecord) {
         self.ready += side.unread;
         self.kept += side.kept;
         self.copies += side.copies;
         self.parked += side.parked;
         self.held += side.held_count();
-        let outgoing = side.outgoing.as_ref().filter(|outgoing| outgoing.turn.is_some());
+        let outgoing = side.outgoing.as_ref().filter(|outgoing| outgoing.entry.is_some());
         self.outgoing += outgoing.map_or(0, |outgoing| side.next_send.saturating_sub(outgoing.acknowledged));
         self.from_outside += u64::from(conversation.is_from_outside(role));
         self.failed += u64::from(conversation.has_failed());
         self.moved(None, Some(side.state));
-        self.epoch = self.epoch.max(side.trial.epoch + 1);
+        self.epoch = self.epoch.max(side.attempt_counts.epoch + 1);
     }
 
     /// Takes over what another service had.

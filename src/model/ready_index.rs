@@ -15,20 +15,18 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::body::Value;
-use crate::base::clock::Instant;
-use crate::base::ids::{Role, SideId};
+use crate::base::{EndpointId, Instant, Role, Value};
 use crate::model::conversation::Conversation;
 use crate::model::record::{self, Fields, Read};
 use crate::store::{Bound, Key, Range};
 
 /// A turn to receive.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Turn {
+pub(crate) struct ReadyEntry {
     pub(crate) queue: u32,
     pub(crate) priority: u32,
     pub(crate) order: u64,
-    pub(crate) side: SideId,
+    pub(crate) side: EndpointId,
     pub(crate) service: u32,
     /// The group that has to be held to receive.
     pub(crate) group: Rc<str>,
@@ -37,10 +35,10 @@ pub(crate) struct Turn {
 }
 
 /// Whose turn a key is.
-pub(crate) fn side_of(key: &Key) -> Option<SideId> {
+pub(crate) fn side_of(key: &Key) -> Option<EndpointId> {
     let Key::List(parts) = key else { return None };
     match parts.last()? {
-        Key::Number(number) => number.to_u64().map(SideId::from_number),
+        Key::Number(number) => number.to_u64().map(EndpointId::from_number),
         _ => None,
     }
 }
@@ -53,7 +51,7 @@ fn number(number: u64) -> Key {
     Key::from(record::float(number))
 }
 
-impl Turn {
+impl ReadyEntry {
     /// Every turn to receive of a queue, the first in line first.
     pub(crate) fn of_queue(queue: u32) -> Range {
         Range::prefix(vec![queue.into(), 0u32.into()])
@@ -75,12 +73,12 @@ impl Turn {
     }
 
     /// The turn of a side; `None`: it has nothing to receive.
-    pub(crate) fn of(conversation: &Conversation, id: SideId, queue: u32) -> Option<Self> {
+    pub(crate) fn of(conversation: &Conversation, id: EndpointId, queue: u32) -> Option<Self> {
         let side = conversation.side(id.role)?;
         Some(Self {
             queue,
             priority: side.priority,
-            order: side.turn?,
+            order: side.entry?,
             side: id,
             service: side.service,
             group: conversation.group(id.role),
@@ -126,7 +124,7 @@ impl Turn {
             queue: fields.small()?,
             priority: fields.small()?,
             order: fields.number()?,
-            side: SideId::from_number(fields.number()?),
+            side: EndpointId::from_number(fields.number()?),
             service: fields.small()?,
             group: fields.text()?,
             is_shared: fields.flag()?,
@@ -136,13 +134,13 @@ impl Turn {
 
 /// The turn of a side whose messages wait outside because the queue is off.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) struct HeldTurn {
+pub(crate) struct HeldEntry {
     pub(crate) queue: u32,
     pub(crate) order: u64,
-    pub(crate) side: SideId,
+    pub(crate) side: EndpointId,
 }
 
-impl HeldTurn {
+impl HeldEntry {
     pub(crate) fn of_queue(queue: u32) -> Range {
         Range::prefix(vec![queue.into(), 2u32.into()])
     }
@@ -162,13 +160,13 @@ impl HeldTurn {
 
     pub(crate) fn read(value: &Value) -> Read<Self> {
         let mut fields = Fields::open(value)?;
-        Ok(Self { queue: fields.small()?, order: fields.number()?, side: SideId::from_number(fields.number()?) })
+        Ok(Self { queue: fields.small()?, order: fields.number()?, side: EndpointId::from_number(fields.number()?) })
     }
 }
 
 /// The turns of a side with rows to transmit: one among those for the same service, and one among all.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct OutgoingTurn {
+pub(crate) struct OutgoingEntry {
     /// The far service.
     pub(crate) service: Rc<str>,
     /// When something may be handed over; 0: at once.
@@ -176,12 +174,12 @@ pub(crate) struct OutgoingTurn {
     pub(crate) priority: u32,
     /// Since when something waits.
     pub(crate) time: Instant,
-    pub(crate) side: SideId,
+    pub(crate) side: EndpointId,
     /// It may go by a route. What comes in here, or is for this very broker, has no turn among those of the service.
     pub(crate) is_far: bool,
 }
 
-impl OutgoingTurn {
+impl OutgoingEntry {
     /// The one of a side; `None`: it has nothing to transmit, or may not.
     pub(crate) fn of(conversation: &Conversation, role: Role) -> Option<Self> {
         let side = conversation.side(role)?;
@@ -190,7 +188,7 @@ impl OutgoingTurn {
             service: Rc::clone(conversation.service(role.other())),
             at: outgoing.ready_at(side.next_send),
             priority: side.priority,
-            time: outgoing.turn?,
+            time: outgoing.entry?,
             side: conversation.id_of(role),
             is_far: conversation.local != Some(true) && conversation.to_broker.as_deref() != Some("current"),
         })
@@ -285,7 +283,7 @@ impl OutgoingTurn {
             at: fields.float()?,
             priority: fields.small()?,
             time: fields.float()?,
-            side: SideId::from_number(fields.number()?),
+            side: EndpointId::from_number(fields.number()?),
             is_far: fields.flag()?,
         })
     }

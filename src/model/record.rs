@@ -4,8 +4,7 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::body::Value;
-use crate::base::error::{Error, ErrorCode};
+use crate::base::{Error, ErrorCode, Value};
 use crate::store::{Key, StoreName};
 
 /// A number as a value or key part. Our numbers stay below 2^53.

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::error::{Error, Result};
+use crate::base::{Error, Result};
 use crate::model::message::{Run, Status, count};
 use crate::model::record::float;
 use crate::store::Direction;

@@ -2,9 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::base::body::Value;
-use crate::base::clock::Instant;
-use crate::base::ids::Role;
+use crate::base::{Instant, Role, Value};
 use crate::model::columns::Column;
 use crate::model::conversation::Conversation;
 use crate::model::definitions::DEFAULT;
@@ -254,7 +252,7 @@ pub struct Message {
     pub headers: Value,
     /// The body, as it was stored.
     pub body: Value,
-    /// How the body is packed: see [`crate::base::body::Body`].
+    /// How the body is packed: see [`crate::base::Body`].
     pub packing: f64,
     /// Attempts of handlers that have failed.
     pub attempts: u64,

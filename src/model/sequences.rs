@@ -1,8 +1,6 @@
 //! Numbers that are given once.
 
-use crate::base::body::Value;
-use crate::base::clock::Instant;
-use crate::base::error::Result;
+use crate::base::{Instant, Result, Value};
 use crate::store::{Key, StoreName};
 
 /// Conversation numbers are claimed in blocks of this size; what a context does not use is never used.

@@ -11,11 +11,11 @@
 //! Everything else is not in the queue, even where its run still is on disk. An endpoint in state DO or CD has no rows.
 
 use crate::model::conversation::Interval;
-use crate::model::conversation::endpoint::Side;
+use crate::model::conversation::endpoint::EndpointRecord;
 use crate::model::message::{Class, Run, Status, count};
 
 /// The rows of a run that are in the queue: stretches `from` (included) to `to` (excluded) with their status, in order.
-pub(crate) fn segments(side: &Side, run: &Run) -> Vec<(usize, usize, Status)> {
+pub(crate) fn segments(side: &EndpointRecord, run: &Run) -> Vec<(usize, usize, Status)> {
     if side.state.is_over() {
         return Vec::new();
     }

@@ -4,10 +4,7 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::algorithms::sort_by_key;
-use crate::base::body::Value;
-use crate::base::clock::Instant;
-use crate::base::ids::Role;
+use crate::base::{Instant, Role, Value, sort_by_key};
 use crate::model::columns::Columns;
 use crate::model::conversation::Conversation;
 use crate::model::lane::{LaneKey, Place};
@@ -16,14 +13,13 @@ use crate::model::record::{Fields, Read, float};
 use crate::model::rows::{Owner, Rows};
 use crate::model::sequences::Number;
 use crate::model::visibility::segments;
-use crate::rules::repair::rows::read_or_bury;
+use crate::rules::repair::rows::read_or_quarantine;
 use crate::store::{Bound, Change, Key, Range, StoreName};
-use crate::work::Work;
-use crate::work::interrupt::{Outcome, Stop};
+use crate::work::{Interrupt, Outcome, UnitOfWork};
 
 /// Copies every row of a side, or those that have been received. Gives how many there are.
 pub(crate) fn copy(
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     conversation: &Conversation,
     role: Role,
     queue: &Rc<str>,
@@ -40,7 +36,7 @@ pub(crate) fn copy(
         (false, true) => side.unread + side.kept + side.copies + side.parked,
         (false, false) => (side.unread + side.kept + side.copies + side.parked).saturating_sub(taken),
     };
-    if work.is_view() || rows == 0 {
+    if work.is_dry_run() || rows == 0 {
         return Ok(rows);
     }
     let mut range = message::keys_of(id);
@@ -56,7 +52,7 @@ pub(crate) fn copy(
         )?;
         range.upper = Bound::Excluding(message::key(id, Class::Received, side.cursor));
     }
-    let mut runs = read_or_bury(work, conversation, range)?;
+    let mut runs = read_or_quarantine(work, conversation, range)?;
     runs.append(&mut partly);
     let bodies = large_bodies(work, &runs)?;
     let stamp = work.claim(Number::Stamp, 1)?;
@@ -97,23 +93,23 @@ pub(crate) fn copy(
             copied += count(rows.count);
         }
     }
-    work.changes.notice.archive = true;
+    work.changes.notification.archive = true;
     Ok(copied)
 }
 
 fn read_runs(
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     conversation: &Conversation,
     role: Role,
     range: Range,
     limit: Option<u32>,
 ) -> Outcome<Vec<Run>> {
     let runs = work.read_range(StoreName::Messages, range, limit, Run::read);
-    runs.map_err(|stop| stop.about(&conversation.handle(role)))
+    runs.map_err(|interrupt| interrupt.about(&conversation.handle(role)))
 }
 
 /// The bodies with records of their own, by class and number.
-fn large_bodies(work: &mut Work<'_>, runs: &[Run]) -> Outcome<Vec<((Class, u64), Value)>> {
+fn large_bodies(work: &mut UnitOfWork<'_>, runs: &[Run]) -> Outcome<Vec<((Class, u64), Value)>> {
     let places =
         runs.iter().flat_map(|run| run.large_between(0, run.count).map(move |index| (run, run.first() + count(index))));
     let mut bodies = Vec::new();
@@ -122,11 +118,11 @@ fn large_bodies(work: &mut Work<'_>, runs: &[Run]) -> Outcome<Vec<((Class, u64),
         match work.get(StoreName::Bodies, message::key(run.side, run.class, number)) {
             Ok(body) => bodies.extend(body.map(|body| ((run.class, number), body))),
             // Those that are missing are read together.
-            Err(Stop::Missing) => is_missing = true,
-            Err(stop) => return Err(stop),
+            Err(Interrupt::NeedsRead) => is_missing = true,
+            Err(interrupt) => return Err(interrupt),
         }
     }
-    if is_missing { Err(Stop::Missing) } else { Ok(bodies) }
+    if is_missing { Err(Interrupt::NeedsRead) } else { Ok(bodies) }
 }
 
 fn archived(owner: &Owner, queue: &str, key: [f64; 4], run: &Run, from: usize, rows: &Rows) -> Value {
@@ -211,14 +207,14 @@ impl Archived {
 }
 
 /// Deletes what was archived before `before`. Gives how many rows: their number stands in the keys.
-pub(crate) fn purge(work: &mut Work<'_>, before: Instant) -> Outcome<u64> {
+pub(crate) fn purge(work: &mut UnitOfWork<'_>, before: Instant) -> Outcome<u64> {
     // What is archived by the verbs before this one is to be seen.
     work.after_others()?;
     let range = Range { lower: Bound::Open, upper: Bound::Excluding(Key::List(vec![before.into()])) };
     let keys = work.get_keys(StoreName::Archive, range.clone(), None)?;
     let purged = keys.iter().filter_map(|key| key.item(3).number()).filter_map(|rows| rows.to_u64()).sum();
     if !keys.is_empty() {
-        work.changes.notice.archive = true;
+        work.changes.notification.archive = true;
         work.write(Change::DeleteRange(StoreName::Archive, range));
     }
     Ok(purged)

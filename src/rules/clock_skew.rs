@@ -4,23 +4,20 @@
 //! The record of the numbers says when the last of them began, so nobody looks for any unless the clock was set back. A lease says by its own end
 //! whether that can be ([`crate::lease`]).
 
-use crate::base::body::Value;
-use crate::base::clock::{BLUR, Instant};
-use crate::base::error::Result;
+use crate::base::{BLUR, Instant, Result, Value};
 use crate::model::delayed::Place;
 use crate::model::due::{Due, DueKind};
 use crate::model::sequences::{Number, Numbers};
 use crate::rules::delayed::{change, runs};
 use crate::rules::resume;
 use crate::store::{Bound, Key, Range, StoreName, Tx};
-use crate::work::Work;
-use crate::work::interrupt::{Outcome, Stop, pass_over};
+use crate::work::{Interrupt, Outcome, UnitOfWork, pass_over};
 
 /// The most due rows that are looked at in one storage transaction.
 const PAGE: u32 = 1_024;
 
 /// Such a wait begins. Gives the stamp for its row.
-pub(crate) fn begin(work: &mut Work<'_>) -> Outcome<u64> {
+pub(crate) fn begin(work: &mut UnitOfWork<'_>) -> Outcome<u64> {
     let now = work.now;
     work.change_numbers(|numbers| {
         numbers.waited = numbers.waited.max(now);
@@ -34,7 +31,7 @@ fn is_to_come(since: Instant, now: Instant) -> bool {
 }
 
 /// Whether there may be waits that began in the future.
-pub(crate) fn are_too_long(work: &mut Work<'_>) -> Outcome<bool> {
+pub(crate) fn are_too_long(work: &mut UnitOfWork<'_>) -> Outcome<bool> {
     let now = work.now;
     work.numbers().map(|numbers| is_to_come(numbers.waited, now))
 }
@@ -53,7 +50,7 @@ pub(crate) fn ahead(now: Instant) -> Range {
 }
 
 /// Ends those in the first page of a range. Returns the rest of the range, if any.
-pub(crate) fn end(work: &mut Work<'_>, range: Range) -> Outcome<Option<Range>> {
+pub(crate) fn expire_backoffs(work: &mut UnitOfWork<'_>, range: Range) -> Outcome<Option<Range>> {
     let now = work.now;
     let keys = work.get_keys(StoreName::Due, range, Some(PAGE))?;
     let last = keys.last().filter(|_| u32::try_from(keys.len()) == Ok(PAGE)).and_then(Key::from_value);
@@ -105,14 +102,14 @@ fn place(due: &Due) -> Place {
 }
 
 /// Reads records, all at once.
-fn read(work: &mut Work<'_>, store: StoreName, keys: impl Iterator<Item = Key>) -> Outcome<Vec<Value>> {
+fn read(work: &mut UnitOfWork<'_>, store: StoreName, keys: impl Iterator<Item = Key>) -> Outcome<Vec<Value>> {
     let (mut records, mut is_missing) = (Vec::new(), false);
     for key in keys {
         match work.get(store, key) {
             Ok(record) => records.push(record.unwrap_or_default()),
-            Err(Stop::Missing) => is_missing = true,
-            Err(stop) => return Err(stop),
+            Err(Interrupt::NeedsRead) => is_missing = true,
+            Err(interrupt) => return Err(interrupt),
         }
     }
-    if is_missing { Err(Stop::Missing) } else { Ok(records) }
+    if is_missing { Err(Interrupt::NeedsRead) } else { Ok(records) }
 }

@@ -2,20 +2,18 @@
 
 use std::rc::Rc;
 
-use crate::base::error::{Error, ErrorCode};
-use crate::base::ids::SideId;
-use crate::model::conversation::endpoint::Side;
+use crate::base::{EndpointId, Error, ErrorCode};
+use crate::model::conversation::endpoint::EndpointRecord;
 use crate::model::conversation::{Interval, System};
 use crate::model::message::{self, Class};
 use crate::rules::{poison, recoverability, sweep};
 use crate::store::{Change, StoreName};
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, UnitOfWork};
 
 /// What was received from one side.
 #[derive(Clone, Debug)]
-pub(crate) struct Take {
-    pub(crate) side: SideId,
+pub(crate) struct Consume {
+    pub(crate) side: EndpointId,
     /// The group that was held meanwhile.
     pub(crate) group: Rc<str>,
     /// What the side was when the rows were read.
@@ -25,21 +23,21 @@ pub(crate) struct Take {
     pub(crate) to: u64,
     pub(crate) system: Vec<(System, u64)>,
     /// The runs that the rows were in.
-    pub(crate) runs: Vec<TakenRun>,
+    pub(crate) runs: Vec<ConsumedRun>,
     /// What comes after them in sequence has no lower order; `None`: nothing does.
     pub(crate) left: Option<u64>,
 }
 
 /// A run that rows were taken from.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct TakenRun {
+pub(crate) struct ConsumedRun {
     pub(crate) first: u64,
     pub(crate) last: u64,
     pub(crate) first_order: u64,
     pub(crate) last_order: u64,
 }
 
-impl Take {
+impl Consume {
     /// How many rows.
     pub(crate) fn count(&self) -> u64 {
         self.to.saturating_sub(self.from) + message::count(self.system.len())
@@ -67,7 +65,7 @@ impl Take {
 
     /// Moves the cursor. Whoever comes late, because the group was taken from him or another reader was faster, is refused: nothing is
     /// received twice.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<()> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         let conversation = work.conversation(self.side.conversation)?;
         let Some(mut conversation) = conversation.filter(|conversation| conversation.side(self.side.role).is_some())
         else {
@@ -108,7 +106,7 @@ impl Take {
         let retains = work.queue_of(service)?.retention;
         if retains {
             side.kept += taken;
-            Side::add_interval(&mut side.kept_intervals, self.from, self.to);
+            EndpointRecord::add_interval(&mut side.kept_intervals, self.from, self.to);
         } else {
             self.delete(work, side);
         }
@@ -121,7 +119,7 @@ impl Take {
     }
 
     /// Deletes the runs that nobody needs any more: all their rows are received, and none is retained.
-    fn delete(&self, work: &mut Work<'_>, side: &mut Side) {
+    fn delete(&self, work: &mut UnitOfWork<'_>, side: &mut EndpointRecord) {
         for (_, number) in &self.system {
             work.write(Change::Delete(StoreName::Messages, message::key(self.side, Class::System, *number)));
             if side.has_bodies {
@@ -129,10 +127,10 @@ impl Take {
             }
             side.runs = side.runs.saturating_sub(1);
         }
-        let is_kept = |run: &TakenRun| {
+        let is_kept = |run: &ConsumedRun| {
             side.kept_intervals.iter().any(|Interval { from, to }| *from <= run.last && run.first < *to)
         };
-        let gone: Vec<&TakenRun> = self.runs.iter().filter(|run| run.last < self.to && !is_kept(run)).collect();
+        let gone: Vec<&ConsumedRun> = self.runs.iter().filter(|run| run.last < self.to && !is_kept(run)).collect();
         let (Some(first), Some(last)) = (gone.first(), gone.last()) else { return };
         // They follow each other, unless a retained one is between them.
         let ranges = if gone.len() == self.runs.len() || side.kept_intervals.is_empty() {

@@ -2,20 +2,25 @@
 
 use std::rc::Rc;
 
-use crate::base::body::Value;
-use crate::base::ids::Role;
+use crate::base::{Role, Value};
 use crate::model::conversation::Conversation;
 use crate::model::message::{Row, count};
 use crate::model::notification::Dropped;
 use crate::model::record;
-use crate::work::Work;
+use crate::work::UnitOfWork;
 
 /// Why a message is dropped.
 pub(crate) const HAS_ENDED: &str = "the far side has ended the conversation";
 pub(crate) const IS_GONE: &str = "the far endpoint is gone";
 
 /// Rows that `role` has sent go nowhere: every broker hears of each.
-pub(crate) fn drop_rows(work: &mut Work<'_>, conversation: &Conversation, role: Role, rows: &[Row], reason: &str) {
+pub(crate) fn drop_rows(
+    work: &mut UnitOfWork<'_>,
+    conversation: &Conversation,
+    role: Role,
+    rows: &[Row],
+    reason: &str,
+) {
     let reason: Rc<str> = reason.into();
     for row in rows {
         let mut message = shared_columns(conversation, role);
@@ -24,14 +29,14 @@ pub(crate) fn drop_rows(work: &mut Work<'_>, conversation: &Conversation, role: 
             ("messageTypeName", Value::from(&*row.message_type)),
             ("messageEnqueueTime", Value::from(row.time)),
         ]);
-        work.changes.notice.dropped.push(Dropped { reason: Rc::clone(&reason), message, envelope: None });
+        work.changes.notification.dropped.push(Dropped { reason: Rc::clone(&reason), message, envelope: None });
     }
     work.changes.counts.dropped += count(rows.len());
 }
 
 /// The same for rows that are stored, so many from a number on. They are not read for it: every broker hears of all of them together.
 pub(crate) fn drop_stored(
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     conversation: &Conversation,
     role: Role,
     (first, rows): (u64, u64),
@@ -44,7 +49,7 @@ pub(crate) fn drop_stored(
     };
     let mut message = shared_columns(conversation, role);
     message.push(("messageSequenceNumber", record::value(first)));
-    work.changes.notice.dropped.push(Dropped { reason, message, envelope: None });
+    work.changes.notification.dropped.push(Dropped { reason, message, envelope: None });
     work.changes.counts.dropped += rows;
 }
 

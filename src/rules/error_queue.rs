@@ -8,25 +8,22 @@
 
 use std::rc::Rc;
 
-use crate::base::algorithms::sort_by_key;
-use crate::base::clock::Instant;
-use crate::base::ids::SideId;
+use crate::base::{EndpointId, Instant, sort_by_key};
 use crate::model::definitions::catalog::ServiceDefinition;
 use crate::model::definitions::{ERROR_QUEUE, FIRST_QUEUE};
 use crate::model::failure::{FailedAt, Failure, Retry, Thrown};
 use crate::model::lane::{Lane, ROLE};
 use crate::model::message::{Class, Row, Run, system};
 use crate::model::notification::Critical;
-use crate::rules::consume::{Take, TakenRun};
+use crate::rules::consume::{Consume, ConsumedRun};
 use crate::rules::message_reader::read_row;
 use crate::rules::{arrival, lane, recoverability};
-use crate::work::Work;
-use crate::work::interrupt::{Outcome, Stop};
+use crate::work::{Interrupt, Outcome, UnitOfWork};
 
 /// An unread row that is to be moved.
 #[derive(Debug)]
 pub(crate) struct Unread {
-    id: SideId,
+    id: EndpointId,
     class: Class,
     number: u64,
     sequence: u64,
@@ -35,26 +32,26 @@ pub(crate) struct Unread {
 }
 
 impl Unread {
-    pub(crate) fn read(work: &mut Work<'_>, id: SideId, (class, number): (Class, u64)) -> Outcome<Self> {
+    pub(crate) fn read(work: &mut UnitOfWork<'_>, id: EndpointId, (class, number): (Class, u64)) -> Outcome<Self> {
         let (row, sequence, run) = read_row(work, id, class, number)?;
         Ok(Self { id, class, number, sequence, row, run })
     }
 
     /// System messages stay: nobody else would ever handle them. So does what fails in the error queue itself, and what has failed before.
-    pub(crate) fn may_be_moved(&self, work: &mut Work<'_>, queue: &str) -> Outcome<bool> {
+    pub(crate) fn may_be_moved(&self, work: &mut UnitOfWork<'_>, queue: &str) -> Outcome<bool> {
         let conversation = work.conversation(self.id.conversation)?;
         let has_failed = conversation.is_some_and(|conversation| conversation.has_failed());
         Ok(!system::is_system(&self.row.message_type) && !has_failed && queue != &*service(work)?.0.name)
     }
 
     /// Takes it out of its side, as RECEIVE does.
-    fn take(&self, work: &mut Work<'_>) -> Outcome<()> {
+    fn take(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         let Some(conversation) = work.conversation(self.id.conversation)? else { return Ok(()) };
         let Some(side) = conversation.side(self.id.role) else { return Ok(()) };
         let run = &self.run;
         let is_system = self.class == Class::System;
         let kind = side.system.iter().find(|row| row.number == self.number).map(|row| row.kind);
-        let take = Take {
+        let take = Consume {
             side: self.id,
             group: conversation.group(self.id.role),
             fence: side.fence,
@@ -62,7 +59,7 @@ impl Unread {
             to: side.cursor + u64::from(!is_system),
             system: kind.filter(|_| is_system).map(|kind| (kind, self.number)).into_iter().collect(),
             runs: (!is_system)
-                .then(|| TakenRun {
+                .then(|| ConsumedRun {
                     first: run.first(),
                     last: run.last,
                     first_order: run.first_order,
@@ -77,8 +74,8 @@ impl Unread {
 }
 
 /// Moves a message to the error queue; its conversation goes on.
-pub(crate) fn bury(
-    work: &mut Work<'_>,
+pub(crate) fn dead_letter(
+    work: &mut UnitOfWork<'_>,
     unread: Unread,
     attempts: u64,
     failure: &Failure,
@@ -102,9 +99,9 @@ pub(crate) fn bury(
 }
 
 /// Puts a message into the error queue.
-pub(crate) fn put(work: &mut Work<'_>, failed: FailedAt, row: Row) -> Outcome<()> {
+pub(crate) fn put(work: &mut UnitOfWork<'_>, failed: FailedAt, row: Row) -> Outcome<()> {
     let (service, missing) = service(work)?;
-    work.changes.notice.critical.extend(missing);
+    work.changes.notification.critical.extend(missing);
     let mut lane = lane::of_one(work, (service.number, &service.name), 5, Some(failed))?;
     arrival::arrive(work, &mut lane, ROLE, vec![row], false)?;
     work.save(lane);
@@ -113,12 +110,12 @@ pub(crate) fn put(work: &mut Work<'_>, failed: FailedAt, row: Row) -> Outcome<()
 
 /// Where failed messages go: the own service of the queue that the application has named. Where that queue is missing nothing is lost, and it is told:
 /// "error" is always there.
-fn service(work: &mut Work<'_>) -> Outcome<(ServiceDefinition, Option<Critical>)> {
+fn service(work: &mut UnitOfWork<'_>) -> Outcome<(ServiceDefinition, Option<Critical>)> {
     let name = Rc::clone(&work.context.host.delayed.error_queue);
     let error = match work.look_up(|catalog| catalog.queue(&name).and_then(|_| catalog.service(&name))) {
         Ok(service) => return Ok((service, None)),
-        Err(Stop::Failed(error)) => error,
-        Err(stop) => return Err(stop),
+        Err(Interrupt::Failed(error)) => error,
+        Err(interrupt) => return Err(interrupt),
     };
     let service = work.look_up(|catalog| catalog.service(ERROR_QUEUE))?;
     let message = format!(
@@ -129,7 +126,7 @@ fn service(work: &mut Work<'_>) -> Outcome<(ServiceDefinition, Option<Critical>)
 }
 
 /// The queues that failed messages may be in, by number: the one where they go, "error", and all that hold some.
-pub(crate) fn queues(work: &mut Work<'_>) -> Outcome<Vec<u32>> {
+pub(crate) fn queues(work: &mut UnitOfWork<'_>) -> Outcome<Vec<u32>> {
     let catalog = Rc::clone(&work.catalog);
     work.need([], catalog.queues.values().map(|queue| queue.number))?;
     // The first queue's stamp says whether a queue is missing here.
@@ -147,7 +144,7 @@ pub(crate) fn queues(work: &mut Work<'_>) -> Outcome<Vec<u32>> {
 
 /// Puts a message whose order does not matter into a lane of its own, where it waits and holds up nobody. Gives the lane's handle.
 pub(crate) fn step_aside(
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     unread: Unread,
     retry: Retry,
     retry_at: Option<Instant>,

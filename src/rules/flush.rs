@@ -1,25 +1,21 @@
 //! From changed records to writes: runs, turns, conversations, queues.
 
-use crate::base::body::Value;
-use crate::base::ids::{Role, SideId};
-use crate::base::map::Map;
+use crate::base::{EndpointId, Map, Role, Value};
 use crate::model::conversation::Conversation;
-use crate::model::conversation::endpoint::Side;
+use crate::model::conversation::endpoint::EndpointRecord;
 use crate::model::due::Due;
 use crate::model::lane::Lane;
 use crate::model::message::{self, Class};
-use crate::model::ready_index::{HeldTurn, OutgoingTurn, Turn};
+use crate::model::ready_index::{HeldEntry, OutgoingEntry, ReadyEntry};
 use crate::model::record::float;
 use crate::rules::delayed::pending::flush_delayed;
 use crate::rules::lane;
 use crate::rules::remote::name::flush_names;
 use crate::store::{Change, Key, StoreName};
-use crate::work::Work;
-use crate::work::change_set::Pending;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, Pending, UnitOfWork};
 
 /// Turns everything that has changed into writes.
-pub(crate) fn flush(work: &mut Work<'_>) -> Outcome<()> {
+pub(crate) fn flush(work: &mut UnitOfWork<'_>) -> Outcome<()> {
     flush_delayed(work)?;
     remove_empty_lanes(work)?;
     work.claim_orders()?;
@@ -28,7 +24,7 @@ pub(crate) fn flush(work: &mut Work<'_>) -> Outcome<()> {
         work.changes.conversations.iter().filter(|(_, cached)| cached.dirty).map(|(number, _)| *number).collect();
     for number in numbers {
         for role in [Role::Initiator, Role::Target] {
-            let id = SideId { conversation: number, role };
+            let id = EndpointId { conversation: number, role };
             reconcile(work, id, &arrivals);
             remember_route(work, id);
         }
@@ -57,7 +53,7 @@ pub(crate) fn flush(work: &mut Work<'_>) -> Outcome<()> {
 }
 
 /// A lane is there as long as it has something.
-fn remove_empty_lanes(work: &mut Work<'_>) -> Outcome<()> {
+fn remove_empty_lanes(work: &mut UnitOfWork<'_>) -> Outcome<()> {
     let changed = work.changes.conversations.values().filter(|cached| cached.dirty);
     let lanes = changed.filter_map(|cached| cached.current.as_ref());
     let empty: Vec<_> = lanes.filter(|conversation| conversation.is_empty_lane()).cloned().collect();
@@ -65,7 +61,7 @@ fn remove_empty_lanes(work: &mut Work<'_>) -> Outcome<()> {
 }
 
 /// Writes the pending rows as runs. Gives the first order of what each side got, to be received or held.
-fn flush_rows(work: &mut Work<'_>) -> Outcome<Map<SideId, u64>> {
+fn flush_rows(work: &mut UnitOfWork<'_>) -> Outcome<Map<EndpointId, u64>> {
     let mut arrivals = Map::default();
     for pending in std::mem::take(&mut work.changes.pending).into_iter().filter(|pending| !pending.rows.is_empty()) {
         let order = work.orders(pending.service, message::count(pending.rows.len()))?;
@@ -77,7 +73,7 @@ fn flush_rows(work: &mut Work<'_>) -> Outcome<Map<SideId, u64>> {
     Ok(arrivals)
 }
 
-fn put_runs(work: &mut Work<'_>, pending: &Pending, first_order: u64) {
+fn put_runs(work: &mut UnitOfWork<'_>, pending: &Pending, first_order: u64) {
     let (mut runs, mut has_bodies) = (0, false);
     for (run, bodies) in pending.runs(first_order) {
         for (number, value) in bodies {
@@ -104,7 +100,7 @@ fn put_runs(work: &mut Work<'_>, pending: &Pending, first_order: u64) {
 }
 
 /// Remembers which queue a side is on: the next verbs of the conversation will want to read it ahead.
-fn remember_route(work: &Work<'_>, id: SideId) {
+fn remember_route(work: &UnitOfWork<'_>, id: EndpointId) {
     let conversation = work.changes.conversations.get(&id.conversation).and_then(|cached| cached.current.as_ref());
     let side = conversation.and_then(|conversation| conversation.side(id.role));
     if let Some(queue) = side.and_then(|side| work.catalog.queue_of(side.service)) {
@@ -114,69 +110,69 @@ fn remember_route(work: &Work<'_>, id: SideId) {
 
 /// Makes the turns of a side what its record says: there is one to receive exactly while something is unread, one to come in exactly
 /// while something is held, one to transmit exactly while something is outgoing.
-fn reconcile(work: &mut Work<'_>, id: SideId, arrivals: &Map<SideId, u64>) {
+fn reconcile(work: &mut UnitOfWork<'_>, id: EndpointId, arrivals: &Map<EndpointId, u64>) {
     let Some(cached) = work.changes.conversations.get_mut(&id.conversation) else { return };
     let before = cached.stored.as_ref().and_then(|stored| stored.side(id.role));
     // One that has waited has older rows than those that come with the end of its wait.
-    let has_waited = before.is_some_and(Side::waits);
+    let has_waited = before.is_some_and(EndpointRecord::waits);
     if let Some(side) = cached.current.as_mut().and_then(|conversation| conversation.side_mut(id.role).as_mut()) {
         let arrived = arrivals.get(&id).copied().unwrap_or(side.first_order);
-        let turn = if has_waited { side.first_order } else { side.turn.unwrap_or(arrived) };
-        side.turn = (side.unread > 0 && !side.waits()).then_some(turn);
-        side.held_turn = (side.held_count() > 0).then(|| side.held_turn.unwrap_or(arrived));
+        let entry = if has_waited { side.first_order } else { side.entry.unwrap_or(arrived) };
+        side.entry = (side.unread > 0 && !side.waits()).then_some(entry);
+        side.held_entry = (side.held_count() > 0).then(|| side.held_entry.unwrap_or(arrived));
     }
-    let queue = |side: &Side| work.catalog.queue_of(side.service).map_or(0, |queue| queue.number);
-    let turn = |conversation: &Option<Box<Conversation>>| {
+    let queue = |side: &EndpointRecord| work.catalog.queue_of(side.service).map_or(0, |queue| queue.number);
+    let entry = |conversation: &Option<Box<Conversation>>| {
         let conversation = conversation.as_ref()?;
-        Turn::of(conversation, id, queue(conversation.side(id.role)?))
+        ReadyEntry::of(conversation, id, queue(conversation.side(id.role)?))
     };
-    let turns = (turn(&cached.stored), turn(&cached.current));
+    let entries = (entry(&cached.stored), entry(&cached.current));
     let (before, after) = (
         cached.stored.as_ref().and_then(|stored| stored.side(id.role)),
         cached.current.as_ref().and_then(|current| current.side(id.role)),
     );
     // The columns of the transmission queue: attempts, next attempt, status.
-    let [was, is] = [before, after].map(|side| side?.outgoing.as_ref().filter(|outgoing| outgoing.turn.is_some()));
-    work.changes.notice.transmission |= was != is;
-    let held = |side: &Side| side.held_turn.map(|order| HeldTurn { queue: queue(side), order, side: id });
-    let outgoing = |conversation: &Option<Box<Conversation>>| OutgoingTurn::of(conversation.as_ref()?, id.role);
+    let [was, is] = [before, after].map(|side| side?.outgoing.as_ref().filter(|outgoing| outgoing.entry.is_some()));
+    work.changes.notification.transmission |= was != is;
+    let held = |side: &EndpointRecord| side.held_entry.map(|order| HeldEntry { queue: queue(side), order, side: id });
+    let outgoing = |conversation: &Option<Box<Conversation>>| OutgoingEntry::of(conversation.as_ref()?, id.role);
     let outgoing = (outgoing(&cached.stored), outgoing(&cached.current));
 
     let mut writes = Vec::new();
-    if turns.0 != turns.1 {
-        let old = turns.0.iter().flat_map(|turn| [Some(turn.key()), turn.twin_key()]).flatten();
+    if entries.0 != entries.1 {
+        let old = entries.0.iter().flat_map(|entry| [Some(entry.key()), entry.twin_key()]).flatten();
         writes.extend(old.map(|key| Change::Delete(StoreName::Turns, key)));
-        let new = turns
+        let new = entries
             .1
             .iter()
-            .flat_map(|turn| [Some((turn.key(), turn.record())), turn.twin_key().map(|key| (key, turn.record()))])
+            .flat_map(|entry| [Some((entry.key(), entry.record())), entry.twin_key().map(|key| (key, entry.record()))])
             .flatten();
         writes.extend(new.map(|(key, record)| Change::Put(StoreName::Turns, key, record)));
     }
-    let may_go = |turn: &OutgoingTurn| outgoing.0.as_ref().is_none_or(|before| turn.at < before.at);
-    work.changes.notice.outgoing |= outgoing.1.as_ref().is_some_and(may_go);
+    let may_go = |entry: &OutgoingEntry| outgoing.0.as_ref().is_none_or(|before| entry.at < before.at);
+    work.changes.notification.outgoing |= outgoing.1.as_ref().is_some_and(may_go);
     if outgoing.0 != outgoing.1 {
-        writes.extend(outgoing.0.iter().flat_map(OutgoingTurn::keys).map(|key| Change::Delete(StoreName::Turns, key)));
-        let puts = |turn: &OutgoingTurn| {
-            let record = turn.record();
-            turn.keys().map(move |key| Change::Put(StoreName::Turns, key, record.clone()))
+        writes.extend(outgoing.0.iter().flat_map(OutgoingEntry::keys).map(|key| Change::Delete(StoreName::Turns, key)));
+        let puts = |entry: &OutgoingEntry| {
+            let record = entry.record();
+            entry.keys().map(move |key| Change::Put(StoreName::Turns, key, record.clone()))
         };
         writes.extend(outgoing.1.iter().flat_map(puts));
     }
     let (old, new) = (before.and_then(held), after.and_then(held));
     if old != new {
-        writes.extend(old.map(|turn| Change::Delete(StoreName::Turns, turn.key())));
-        writes.extend(new.map(|turn| Change::Put(StoreName::Turns, turn.key(), turn.record())));
+        writes.extend(old.map(|entry| Change::Delete(StoreName::Turns, entry.key())));
+        writes.extend(new.map(|entry| Change::Put(StoreName::Turns, entry.key(), entry.record())));
     }
     work.changes.writes.extend(writes);
-    let [old, new] = [&outgoing.0, &outgoing.1].map(|turn| turn.as_ref().and_then(Due::transmit));
+    let [old, new] = [&outgoing.0, &outgoing.1].map(|entry| entry.as_ref().and_then(Due::transmit));
     if old != new {
         old.iter().for_each(|due| work.drop_due(due));
         new.iter().for_each(|due| work.put_due(due, Value::list(vec![Value::from(1u32)])));
     }
-    if turns.0 != turns.1 {
-        for turn in [turns.0, turns.1].into_iter().flatten() {
-            work.change_queue(turn.queue, |queue| queue.turns += 1);
+    if entries.0 != entries.1 {
+        for entry in [entries.0, entries.1].into_iter().flatten() {
+            work.change_queue(entry.queue, |queue| queue.index_version += 1);
         }
     }
 }

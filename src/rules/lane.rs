@@ -6,22 +6,20 @@
 
 use std::rc::Rc;
 
-use crate::base::body::Value;
+use crate::base::Value;
 use crate::base::ids::text;
-use crate::model::conversation::Conversation;
-use crate::model::conversation::State;
-use crate::model::conversation::endpoint::Side;
+use crate::model::conversation::endpoint::EndpointRecord;
+use crate::model::conversation::{Conversation, State};
 use crate::model::definitions::DEFAULT;
 use crate::model::failure::FailedAt;
 use crate::model::lane::{Lane, LaneKey, Place, ROLE, named};
 use crate::model::record;
 use crate::rules::{membership, poison, recoverability, sweep};
 use crate::store::{Change, StoreName};
-use crate::work::Work;
-use crate::work::interrupt::{Outcome, Stop};
+use crate::work::{Interrupt, Outcome, UnitOfWork};
 
 /// The number of its conversation, if it has one.
-pub(crate) fn number(lane: &Lane, work: &mut Work<'_>) -> Outcome<Option<u64>> {
+pub(crate) fn number(lane: &Lane, work: &mut UnitOfWork<'_>) -> Outcome<Option<u64>> {
     // One of this unit of work the store does not know yet; a remembered one says itself whether it still is the lane.
     let known = work.changes.lanes.get(lane).copied().into_iter().chain(work.context.lanes.get(lane));
     for number in known {
@@ -34,25 +32,25 @@ pub(crate) fn number(lane: &Lane, work: &mut Work<'_>) -> Outcome<Option<u64>> {
 }
 
 /// Its conversation.
-fn find(lane: &Lane, work: &mut Work<'_>) -> Outcome<Option<Box<Conversation>>> {
+fn find(lane: &Lane, work: &mut UnitOfWork<'_>) -> Outcome<Option<Box<Conversation>>> {
     let Some(number) = number(lane, work)? else { return Ok(None) };
     Ok(work.conversation(number)?.filter(|conversation| Lane::of(conversation).as_ref() == Some(lane)))
 }
 
 /// Reads several at once.
-pub(crate) fn read_ahead<'a>(work: &mut Work<'_>, lanes: impl Iterator<Item = &'a Lane>) -> Outcome<()> {
+pub(crate) fn read_ahead<'a>(work: &mut UnitOfWork<'_>, lanes: impl Iterator<Item = &'a Lane>) -> Outcome<()> {
     let mut is_missing = false;
     for lane in lanes {
         match find(lane, work) {
-            Err(Stop::Missing) => is_missing = true,
+            Err(Interrupt::NeedsRead) => is_missing = true,
             found => _ = found?,
         }
     }
-    if is_missing { Err(Stop::Missing) } else { Ok(()) }
+    if is_missing { Err(Interrupt::NeedsRead) } else { Ok(()) }
 }
 
 /// Its conversation, which is begun if there is none.
-pub(crate) fn open(lane: &Lane, work: &mut Work<'_>, service: &Rc<str>) -> Outcome<Box<Conversation>> {
+pub(crate) fn open(lane: &Lane, work: &mut UnitOfWork<'_>, service: &Rc<str>) -> Outcome<Box<Conversation>> {
     if let Some(conversation) = find(lane, work)? {
         return Ok(conversation);
     }
@@ -62,7 +60,7 @@ pub(crate) fn open(lane: &Lane, work: &mut Work<'_>, service: &Rc<str>) -> Outco
 
 /// One for a single message.
 pub(crate) fn of_one(
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     (service, name): (u32, &Rc<str>),
     priority: u32,
     failed: Option<FailedAt>,
@@ -73,7 +71,7 @@ pub(crate) fn of_one(
 
 fn begin(
     lane: &Lane,
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     number: u64,
     service: &Rc<str>,
     failed: Option<FailedAt>,
@@ -91,7 +89,7 @@ fn begin(
         far_broker: None,
         local: Some(true),
         initiator: None,
-        target: Some(Side::new(lane.service, State::Conversing, lane.priority, None)),
+        target: Some(EndpointRecord::new(lane.service, State::Conversing, lane.priority, None)),
         reuse: None,
         lane: Some(Place { key: lane.key.clone(), base: 0, failed: failed.map(Rc::new) }),
         closes: None,
@@ -107,7 +105,7 @@ fn begin(
 }
 
 /// A lane goes, and whatever rows it still has on disk.
-pub(crate) fn remove(work: &mut Work<'_>, mut conversation: Box<Conversation>) -> Outcome<()> {
+pub(crate) fn remove(work: &mut UnitOfWork<'_>, mut conversation: Box<Conversation>) -> Outcome<()> {
     let (Some(lane), Some(side)) = (Lane::of(&conversation), conversation.side(ROLE).cloned()) else { return Ok(()) };
     let id = conversation.id_of(ROLE);
     if let Some(side) = conversation.side_mut(ROLE) {

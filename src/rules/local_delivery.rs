@@ -3,31 +3,26 @@
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use crate::base::body::Value;
-use crate::base::error::Error;
-use crate::base::ids::{Role, SideId};
-use crate::model::conversation::Conversation;
-use crate::model::conversation::State;
-use crate::model::conversation::endpoint::Side;
+use crate::base::{EndpointId, Error, Role, Value};
+use crate::model::conversation::endpoint::EndpointRecord;
+use crate::model::conversation::{Conversation, State};
 use crate::model::definitions::FIRST_QUEUE;
 use crate::model::due::{Due, DueKind};
 use crate::model::message::{Class, Row, Run, count, system};
-use crate::model::ready_index::{self, OutgoingTurn};
+use crate::model::ready_index::{self, OutgoingEntry};
 use crate::rules::dropped::{HAS_ENDED, IS_GONE, drop_rows, drop_stored};
-use crate::rules::message_reader::missing;
-use crate::rules::message_reader::{copy_row, read_runs};
-use crate::rules::repair::set_aside;
+use crate::rules::message_reader::{copy_row, missing, read_runs};
+use crate::rules::repair::quarantine;
 use crate::rules::{arrival, clock_skew, retention, sweep};
 use crate::store::{Bound, Key, StoreName};
-use crate::work::Work;
-use crate::work::interrupt::{Outcome, Stop};
+use crate::work::{Interrupt, Outcome, UnitOfWork};
 
 /// So many endpoints that wait are looked at in one storage transaction, and so many of their runs come in.
-const TURNS: u32 = 64;
+const ENTRIES: u32 = 64;
 const RUNS: u64 = 64;
 
 /// Whether the target service is in this broker.
-pub(crate) fn is_local(work: &mut Work<'_>, conversation: &Conversation) -> Outcome<bool> {
+pub(crate) fn is_local(work: &mut UnitOfWork<'_>, conversation: &Conversation) -> Outcome<bool> {
     let here = conversation
         .to_broker
         .as_deref()
@@ -45,7 +40,12 @@ pub(crate) fn is_local(work: &mut Work<'_>, conversation: &Conversation) -> Outc
 }
 
 /// Puts the messages straight into the queue of the far end, in the same broker.
-pub(crate) fn deliver(work: &mut Work<'_>, conversation: &mut Conversation, role: Role, rows: Vec<Row>) -> Outcome<()> {
+pub(crate) fn deliver(
+    work: &mut UnitOfWork<'_>,
+    conversation: &mut Conversation,
+    role: Role,
+    rows: Vec<Row>,
+) -> Outcome<()> {
     let far = role.other();
     let is_first = role == Role::Initiator
         && conversation.target.is_none()
@@ -71,7 +71,7 @@ pub(crate) fn deliver(work: &mut Work<'_>, conversation: &mut Conversation, role
 const NOT_ACCEPTED: &str = "the target service does not accept the contract";
 
 /// Makes the target endpoint, with a group and a priority of its own. False: the service does not accept the contract.
-fn open_target(work: &mut Work<'_>, conversation: &mut Conversation) -> Outcome<bool> {
+fn open_target(work: &mut UnitOfWork<'_>, conversation: &mut Conversation) -> Outcome<bool> {
     let service = work.look_up(|catalog| catalog.service(&conversation.target_service))?;
     // Whoever reads the queue's record sees whether the service has changed.
     work.queue_of(service.number)?;
@@ -80,13 +80,13 @@ fn open_target(work: &mut Work<'_>, conversation: &mut Conversation) -> Outcome<
     }
     let priority =
         work.catalog.priority(&conversation.contract, &conversation.target_service, &conversation.initiator_service);
-    conversation.target = Some(Side::new(service.number, State::Conversing, priority, None));
+    conversation.target = Some(EndpointRecord::new(service.number, State::Conversing, priority, None));
     work.move_state(conversation, Role::Target, service.number, None, Some(State::Conversing))?;
     Ok(true)
 }
 
 /// The sender hears that the contract is not accepted.
-fn refuse(work: &mut Work<'_>, conversation: &mut Conversation, role: Role) -> Outcome<()> {
+fn refuse(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> Outcome<()> {
     let description = format!(
         "The service \"{}\" does not accept the contract \"{}\".",
         conversation.target_service, conversation.contract
@@ -95,14 +95,14 @@ fn refuse(work: &mut Work<'_>, conversation: &mut Conversation, role: Role) -> O
 }
 
 /// The sender hears that nobody is there.
-fn miss(work: &mut Work<'_>, conversation: &mut Conversation, role: Role) -> Outcome<()> {
+fn miss(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> Outcome<()> {
     arrival::fail(work, conversation, role, -8462, "The far endpoint of the conversation is gone.")
 }
 
 /// Services are about to be defined: what waits for them comes in by a due row, so that a commit has a bounded share of it. A cursor goes over the
 /// turns to transmit, and stays where a conversation has come in partly.
-pub(crate) fn deliver_later(work: &mut Work<'_>) -> Outcome<()> {
-    if !work.get_keys(StoreName::Turns, OutgoingTurn::all(), Some(1))?.is_empty() {
+pub(crate) fn deliver_later(work: &mut UnitOfWork<'_>) -> Outcome<()> {
+    if !work.get_keys(StoreName::Turns, OutgoingEntry::all(), Some(1))?.is_empty() {
         let stamp = clock_skew::begin(work)?;
         let due = Due { at: work.now, stamp, kind: DueKind::Delivery, number: 0 };
         work.put_due(&due, record(None));
@@ -115,19 +115,19 @@ fn record(cursor: Option<&Key>) -> Value {
 }
 
 /// The next share. Gives how many rows came in, and whether there is more.
-pub(crate) fn go_on(work: &mut Work<'_>, due: &Due) -> Outcome<(u64, bool)> {
+pub(crate) fn go_on(work: &mut UnitOfWork<'_>, due: &Due) -> Outcome<(u64, bool)> {
     // The definitions are the present ones.
     work.queue(FIRST_QUEUE)?;
     let mut cursor = work.get(StoreName::Due, due.key())?.and_then(|record| Key::from_value(&record.item(1)));
-    let mut range = OutgoingTurn::all();
+    let mut range = OutgoingEntry::all();
     if let Some(cursor) = &cursor {
         range.lower = Bound::Excluding(cursor.clone());
     }
-    let turns = work.get_keys(StoreName::Turns, range, Some(TURNS))?;
-    let turns: Vec<Key> = turns.iter().filter_map(Key::from_value).collect();
+    let entries = work.get_keys(StoreName::Turns, range, Some(ENTRIES))?;
+    let entries: Vec<Key> = entries.iter().filter_map(Key::from_value).collect();
     let mut rows = 0;
-    let mut is_more = count(turns.len()) == u64::from(TURNS);
-    for (turn, share) in turns.iter().zip(shares(work, &turns)?) {
+    let mut is_more = count(entries.len()) == u64::from(ENTRIES);
+    for (entry, share) in entries.iter().zip(shares(work, &entries)?) {
         let is_done = match share {
             Share::Nothing => true,
             Share::Rows(arriving) => {
@@ -138,7 +138,7 @@ pub(crate) fn go_on(work: &mut Work<'_>, due: &Due) -> Outcome<(u64, bool)> {
             // One that can't be mended is left where it is, and so is one that nothing came of: it would be met again for ever.
             Share::Unreadable(error) => {
                 let effects = work.changes.effects;
-                !set_aside(work, &error)? || work.changes.effects == effects
+                !quarantine(work, &error)? || work.changes.effects == effects
             }
             Share::Later => false,
         };
@@ -146,7 +146,7 @@ pub(crate) fn go_on(work: &mut Work<'_>, due: &Due) -> Outcome<(u64, bool)> {
             is_more = true;
             break;
         }
-        cursor = Some(turn.clone());
+        cursor = Some(entry.clone());
     }
     if is_more {
         work.put_due(due, record(cursor.as_ref()));
@@ -165,7 +165,7 @@ enum Share {
 
 /// What comes in of one endpoint's messages.
 struct Arriving {
-    id: SideId,
+    id: EndpointId,
     runs: VecDeque<Rc<Run>>,
     rows: Vec<Row>,
     /// Nothing of them is left behind.
@@ -173,8 +173,8 @@ struct Arriving {
 }
 
 /// For each turn: what comes in by it. Everything is read together.
-fn shares(work: &mut Work<'_>, turns: &[Key]) -> Outcome<Vec<Share>> {
-    let sides: Vec<SideId> = turns.iter().filter_map(ready_index::side_of).collect();
+fn shares(work: &mut UnitOfWork<'_>, entries: &[Key]) -> Outcome<Vec<Share>> {
+    let sides: Vec<EndpointId> = entries.iter().filter_map(ready_index::side_of).collect();
     work.need(sides.iter().map(|side| side.conversation), [])?;
     let (mut shares, mut left, mut is_missing) = (Vec::new(), RUNS, false);
     for id in sides {
@@ -183,19 +183,19 @@ fn shares(work: &mut Work<'_>, turns: &[Key]) -> Outcome<Vec<Share>> {
             break;
         }
         match Arriving::read(work, id, &mut left) {
-            Err(Stop::Missing) => is_missing = true,
-            Err(Stop::Failed(error)) if error.is_corrupt() => shares.push(Share::Unreadable(error)),
+            Err(Interrupt::NeedsRead) => is_missing = true,
+            Err(Interrupt::Failed(error)) if error.is_corrupt() => shares.push(Share::Unreadable(error)),
             rows => shares.push(rows?.map_or(Share::Nothing, Share::Rows)),
         }
     }
-    if is_missing { Err(Stop::Missing) } else { Ok(shares) }
+    if is_missing { Err(Interrupt::NeedsRead) } else { Ok(shares) }
 }
 
 impl Arriving {
-    fn read(work: &mut Work<'_>, id: SideId, left: &mut u64) -> Outcome<Option<Self>> {
+    fn read(work: &mut UnitOfWork<'_>, id: EndpointId, left: &mut u64) -> Outcome<Option<Self>> {
         let Some(conversation) = work.conversation(id.conversation)? else { return Ok(None) };
         let Some(side) = conversation.side(id.role) else { return Ok(None) };
-        let Some(outgoing) = side.outgoing.as_ref().filter(|outgoing| outgoing.turn.is_some()) else {
+        let Some(outgoing) = side.outgoing.as_ref().filter(|outgoing| outgoing.entry.is_some()) else {
             return Ok(None);
         };
         if !is_local(work, &conversation)? {
@@ -212,18 +212,18 @@ impl Arriving {
                 match copy_row(run, work, index) {
                     Ok(row) => rows.push(row),
                     // Those that are missing are read together.
-                    Err(Stop::Missing) => is_missing = true,
-                    Err(Stop::Failed(error)) if error.is_corrupt() => {
+                    Err(Interrupt::NeedsRead) => is_missing = true,
+                    Err(Interrupt::Failed(error)) if error.is_corrupt() => {
                         problem = Some(error);
                         break 'runs;
                     }
-                    Err(stop) => return Err(stop),
+                    Err(interrupt) => return Err(interrupt),
                 }
                 next += 1;
             }
         }
         if is_missing {
-            return Err(Stop::Missing);
+            return Err(Interrupt::NeedsRead);
         }
         if rows.is_empty() {
             // What comes before it can be had: it stops who comes next.
@@ -235,7 +235,7 @@ impl Arriving {
 }
 
 /// Messages that have waited for the target's service come in, in their order. Gives how many.
-fn come_in(work: &mut Work<'_>, Arriving { id, runs, mut rows, .. }: Arriving) -> Outcome<u64> {
+fn come_in(work: &mut UnitOfWork<'_>, Arriving { id, runs, mut rows, .. }: Arriving) -> Outcome<u64> {
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(0) };
     let (role, far) = (id.role, id.role.other());
     let is_first = conversation.local.replace(true) == Some(false)
@@ -267,9 +267,10 @@ fn come_in(work: &mut Work<'_>, Arriving { id, runs, mut rows, .. }: Arriving) -
     } else {
         miss(work, &mut conversation, role)?;
     }
-    work.changes.notice.transmission = true;
-    let waits =
-        |side: &Side| side.outgoing.is_some() || conversation.side(far).is_some_and(|far| far.held_from_far() > 0);
+    work.changes.notification.transmission = true;
+    let waits = |side: &EndpointRecord| {
+        side.outgoing.is_some() || conversation.side(far).is_some_and(|far| far.held_from_far() > 0)
+    };
     if conversation.side(role).is_some_and(|side| !waits(side)) {
         arrival::finish_outbound(work, &mut conversation, role)?;
     }
@@ -279,7 +280,7 @@ fn come_in(work: &mut Work<'_>, Arriving { id, runs, mut rows, .. }: Arriving) -
 
 /// Rows have arrived. Their runs go, unless they are copies, too.
 fn acknowledge(
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
     role: Role,
     runs: &VecDeque<Rc<Run>>,
@@ -301,7 +302,7 @@ fn acknowledge(
 
 /// What an endpoint that has ENDed has sent, and has not arrived, never will. Its last word is no loss: nobody is there to hear it.
 pub(crate) fn drop_outgoing(
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
     role: Role,
     reason: &str,
@@ -313,7 +314,7 @@ pub(crate) fn drop_outgoing(
     let waiting = next.saturating_sub(outgoing.acknowledged);
     work.changes.drop_rows(|pending| pending.side == id && pending.class == Class::Sent);
     sweep::remove(work, id, side);
-    if outgoing.turn.is_some() {
+    if outgoing.entry.is_some() {
         work.count(service, |counters| counters.outgoing = counters.outgoing.saturating_sub(waiting))?;
     }
     drop_stored(work, conversation, role, (outgoing.acknowledged, waiting.saturating_sub(1)), reason);

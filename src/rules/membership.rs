@@ -6,17 +6,14 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::body::{Body, Value};
-use crate::base::error::{Error, ErrorCode, Result};
-use crate::base::ids::{Decoded, Role, SideId};
+use crate::base::{Body, Decoded, EndpointId, Error, ErrorCode, Result, Role, Value};
 use crate::model::conversation::Conversation;
-use crate::model::conversation::endpoint::Side;
+use crate::model::conversation::endpoint::EndpointRecord;
 use crate::model::record::{Fields, Read, float, value};
 use crate::store::{Change, Key, Range, StoreName};
-use crate::work::Work;
-use crate::work::interrupt::{Outcome, pass_over};
+use crate::work::{Outcome, UnitOfWork, pass_over};
 
-pub(crate) fn member_key(group: &str, side: SideId) -> Key {
+pub(crate) fn member_key(group: &str, side: EndpointId) -> Key {
     Key::list(["g".into(), group.into(), float(side.number()).into()])
 }
 
@@ -26,10 +23,10 @@ pub(crate) fn all_members() -> Range {
 }
 
 /// The group and the side in the key of a member.
-pub(crate) fn read_member(key: &Key) -> Option<(Rc<str>, SideId)> {
+pub(crate) fn read_member(key: &Key) -> Option<(Rc<str>, EndpointId)> {
     let Key::List(parts) = key else { return None };
     match parts.as_slice() {
-        [_, Key::Text(group), Key::Number(side)] => Some((Rc::clone(group), SideId::from_number(side.to_u64()?))),
+        [_, Key::Text(group), Key::Number(side)] => Some((Rc::clone(group), EndpointId::from_number(side.to_u64()?))),
         _ => None,
     }
 }
@@ -39,14 +36,14 @@ pub(crate) fn state_key(group: &str) -> Key {
 }
 
 /// A side is put into a group.
-pub(crate) fn join(work: &mut Work<'_>, group: &str, side: SideId) {
+pub(crate) fn join(work: &mut UnitOfWork<'_>, group: &str, side: EndpointId) {
     let number = Value::from(float(side.number()));
     work.write(Change::Put(StoreName::Members, member_key(group, side), Value::list(vec![Value::from(1u32), number])));
 }
 
 /// Others are to be put into the group of a side. If it is still alone in its own group, it becomes a member of it like them.
 pub(crate) fn open(
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     group: &Rc<str>,
     mut conversation: Box<Conversation>,
     role: Role,
@@ -62,12 +59,12 @@ pub(crate) fn open(
 }
 
 /// Reads what [`leave`] will want to know of a group that sides were put into.
-pub(crate) fn read_ahead(work: &mut Work<'_>, group: &str) -> Outcome<()> {
+pub(crate) fn read_ahead(work: &mut UnitOfWork<'_>, group: &str) -> Outcome<()> {
     some_members(work, group).map(drop)
 }
 
 /// A side ends, or is put into another group: it leaves its group, and the last to leave takes what the group knows with it.
-pub(crate) fn leave(work: &mut Work<'_>, conversation: &Conversation, role: Role) -> Outcome<()> {
+pub(crate) fn leave(work: &mut UnitOfWork<'_>, conversation: &Conversation, role: Role) -> Outcome<()> {
     let Some(side) = conversation.side(role) else { return Ok(()) };
     let id = conversation.id_of(role);
     match &side.group {
@@ -84,23 +81,23 @@ pub(crate) fn leave(work: &mut Work<'_>, conversation: &Conversation, role: Role
     Ok(())
 }
 
-fn forget_state(work: &mut Work<'_>, group: &str) {
+fn forget_state(work: &mut UnitOfWork<'_>, group: &str) {
     work.changes.group_states.insert(group.into(), None);
     work.write(Change::Delete(StoreName::Members, state_key(group)));
 }
 
 /// The sides that were put into a group.
-pub(crate) fn members(work: &mut Work<'_>, group: &str) -> Outcome<Vec<SideId>> {
+pub(crate) fn members(work: &mut UnitOfWork<'_>, group: &str) -> Outcome<Vec<EndpointId>> {
     read_members(work, group, None)
 }
 
 /// Some of them; none only if there is none. One more than can have left in this unit of work tells.
-fn some_members(work: &mut Work<'_>, group: &str) -> Outcome<Vec<SideId>> {
+fn some_members(work: &mut UnitOfWork<'_>, group: &str) -> Outcome<Vec<EndpointId>> {
     let known = (work.changes.conversations.len() * 2 + 2).next_power_of_two();
     read_members(work, group, u32::try_from(known).ok())
 }
 
-fn read_members(work: &mut Work<'_>, group: &str, limit: Option<u32>) -> Outcome<Vec<SideId>> {
+fn read_members(work: &mut UnitOfWork<'_>, group: &str, limit: Option<u32>) -> Outcome<Vec<EndpointId>> {
     let range = Range::prefix(vec!["g".into(), group.into()]);
     // The key says it all.
     let keys = work.get_keys(StoreName::Members, range, limit)?.iter().filter_map(Key::from_value);
@@ -108,7 +105,7 @@ fn read_members(work: &mut Work<'_>, group: &str, limit: Option<u32>) -> Outcome
     // Those that joined or left in this unit of work: the store does not know them yet.
     for (number, cached) in work.changes.conversations.iter() {
         for role in [Role::Initiator, Role::Target] {
-            let side = SideId { conversation: *number, role };
+            let side = EndpointId { conversation: *number, role };
             sides.retain(|other| *other != side);
             let member = cached.current.as_ref().and_then(|conversation| conversation.side(role));
             if member.is_some_and(|member| member.group.as_deref() == Some(group)) {
@@ -120,12 +117,12 @@ fn read_members(work: &mut Work<'_>, group: &str, limit: Option<u32>) -> Outcome
 }
 
 /// The side that is alone in its own group and whether it waits, as the store has it: a transaction may have put another one beside it already.
-pub(crate) fn stored_alone(work: &mut Work<'_>, group: &str) -> Outcome<Option<(SideId, bool)>> {
+pub(crate) fn stored_alone(work: &mut UnitOfWork<'_>, group: &str) -> Outcome<Option<(EndpointId, bool)>> {
     let Some(own) = Decoded::parse(group).filter(|own| own.is_group) else { return Ok(None) };
     // One that can't be read was passed over for another member.
     let conversation = pass_over(work.stored(own.side.conversation), &mut None)?.flatten();
     let alone = conversation.filter(|conversation| is_alone(conversation, own));
-    Ok(alone.map(|alone| (own.side, alone.side(own.side.role).is_some_and(Side::waits))))
+    Ok(alone.map(|alone| (own.side, alone.side(own.side.role).is_some_and(EndpointRecord::waits))))
 }
 
 /// Whether a side is in its own group, and none else.
@@ -134,7 +131,7 @@ fn is_alone(conversation: &Conversation, own: Decoded) -> bool {
 }
 
 /// Some conversation of a group that can be read: the one whose own group it is, or one that was put into it.
-pub(crate) fn any_member(work: &mut Work<'_>, group: &str) -> Outcome<Option<(Box<Conversation>, Role)>> {
+pub(crate) fn any_member(work: &mut UnitOfWork<'_>, group: &str) -> Outcome<Option<(Box<Conversation>, Role)>> {
     let mut problem = None;
     if let Some(own) = Decoded::parse(group).filter(|own| own.is_group) {
         let conversation = pass_over(work.conversation(own.side.conversation), &mut problem)?.flatten();
@@ -154,7 +151,7 @@ pub(crate) fn any_member(work: &mut Work<'_>, group: &str) -> Outcome<Option<(Bo
 
 /// A group that nobody is in is to be made. Refused when the id is that of a target's own group, and the target is still to come: it would find
 /// others in a group that it must be alone in.
-pub(crate) fn check_new(work: &mut Work<'_>, group: &str) -> Outcome<()> {
+pub(crate) fn check_new(work: &mut UnitOfWork<'_>, group: &str) -> Outcome<()> {
     let Some(own) = Decoded::parse(group).filter(|own| own.is_group && own.side.role == Role::Target) else {
         return Ok(());
     };
@@ -169,7 +166,7 @@ pub(crate) fn check_new(work: &mut Work<'_>, group: &str) -> Outcome<()> {
 }
 
 /// The error for a group of an id that is kept.
-pub(crate) fn is_kept(work: &Work<'_>, group: &str) -> Error {
+pub(crate) fn is_kept(work: &UnitOfWork<'_>, group: &str) -> Error {
     let text = format!(
         "The id {group} is kept for the group of an endpoint that is still to come. Take a random UUID for a new group."
     );
@@ -177,7 +174,7 @@ pub(crate) fn is_kept(work: &Work<'_>, group: &str) -> Error {
 }
 
 /// What a group knows.
-pub(crate) fn state(work: &mut Work<'_>, group: &Rc<str>) -> Outcome<Option<Body>> {
+pub(crate) fn state(work: &mut UnitOfWork<'_>, group: &Rc<str>) -> Outcome<Option<Body>> {
     if let Some(state) = work.changes.group_states.get(group) {
         // A copy: what was handed out or in is not shared with the caller.
         return Ok(state.as_ref().map(copy).transpose()?);
@@ -197,13 +194,13 @@ fn copy(body: &Body) -> Result<Body> {
 }
 
 /// Counts the commits that have set what a group knows; 0 while there is no record.
-pub(crate) fn state_revision(work: &mut Work<'_>, group: &str) -> Outcome<u64> {
+pub(crate) fn state_revision(work: &mut UnitOfWork<'_>, group: &str) -> Outcome<u64> {
     let record = work.get(StoreName::Members, state_key(group))?;
     Ok(record.and_then(|record| record.item(4).number()?.to_u32()).map_or(0, u64::from))
 }
 
 /// What a group is to know from now on. `revision` is that of the state that it replaces.
-pub(crate) fn set_state(work: &mut Work<'_>, group: &Rc<str>, state: &Body, revision: u64) {
+pub(crate) fn set_state(work: &mut UnitOfWork<'_>, group: &Rc<str>, state: &Body, revision: u64) {
     work.changes.group_states.insert(Rc::clone(group), Some(state.clone()));
     let record =
         vec![Value::from(1u32), state.value.value(), state.packing.into(), state.size.into(), value(revision + 1)];

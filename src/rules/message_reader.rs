@@ -5,17 +5,13 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::algorithms::sort_by_key;
-use crate::base::body::Body;
-use crate::base::error::{Error, Result};
-use crate::base::ids::SideId;
+use crate::base::{Body, EndpointId, Error, Result, sort_by_key};
 use crate::model::conversation::{Conversation, System};
 use crate::model::message::{self, Class, Row, Run, Status, count};
 use crate::model::rows::{Owner, Rows};
-use crate::rules::consume::{Take, TakenRun};
+use crate::rules::consume::{Consume, ConsumedRun};
 use crate::store::{Key, StoreName, Tx};
-use crate::work::Work;
-use crate::work::interrupt::{Outcome, Stop};
+use crate::work::{Interrupt, Outcome, UnitOfWork};
 
 /// The most rows, and bytes of bodies, that RECEIVE gives without `top`; one larger row comes alone.
 const ROWS: u64 = 10_000;
@@ -67,7 +63,7 @@ pub(crate) struct Readable {
 }
 
 /// What of a side can be received; `None`: nothing. What the transaction has received already is not in it, nor is what it has ENDed.
-pub(crate) fn readable(work: &Work<'_>, conversation: &Conversation, id: SideId) -> Option<Readable> {
+pub(crate) fn readable(work: &UnitOfWork<'_>, conversation: &Conversation, id: EndpointId) -> Option<Readable> {
     if work.changes.ended.contains(&id) {
         return None;
     }
@@ -83,11 +79,11 @@ pub(crate) fn readable(work: &Work<'_>, conversation: &Conversation, id: SideId)
 }
 
 /// The order of the oldest unread row.
-pub(crate) fn first_order(work: &mut Work<'_>, conversation: &Conversation, id: SideId) -> Outcome<u64> {
-    find_first_order(work, conversation, id).map_err(|stop| stop.about(&conversation.handle(id.role)))
+pub(crate) fn first_order(work: &mut UnitOfWork<'_>, conversation: &Conversation, id: EndpointId) -> Outcome<u64> {
+    find_first_order(work, conversation, id).map_err(|interrupt| interrupt.about(&conversation.handle(id.role)))
 }
 
-fn find_first_order(work: &mut Work<'_>, conversation: &Conversation, id: SideId) -> Outcome<u64> {
+fn find_first_order(work: &mut UnitOfWork<'_>, conversation: &Conversation, id: EndpointId) -> Outcome<u64> {
     let Some(readable) = readable(work, conversation, id) else { return Ok(END) };
     let mut first = END;
     if readable.from < readable.to {
@@ -107,16 +103,16 @@ fn find_first_order(work: &mut Work<'_>, conversation: &Conversation, id: SideId
 
 /// Reads what can be received of a side, as far as the allowance goes and up to what can't be read. Nothing changes by it.
 pub(crate) fn read_rows(
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     conversation: &Conversation,
-    id: SideId,
+    id: EndpointId,
     owner: &Owner,
     allowance: &mut Allowance,
     rows: &mut Vec<Rows>,
-) -> Outcome<Option<Take>> {
+) -> Outcome<Option<Consume>> {
     let Some(readable) = readable(work, conversation, id) else { return Ok(None) };
     let fence = conversation.side(id.role).map_or(0, |side| side.fence);
-    let mut take = Take {
+    let mut take = Consume {
         side: id,
         group: Rc::clone(&owner.group_id),
         fence,
@@ -129,20 +125,20 @@ pub(crate) fn read_rows(
     let is_behind = conversation.side(id.role).is_some_and(|side| side.cursor < readable.from);
     match fill(work, conversation, &readable, owner, allowance, &mut take, rows) {
         // What comes before it can be had, now or by this transaction before: it stops who comes next.
-        Err(Stop::Failed(error)) if (take.count() > 0 || is_behind) && error.is_corrupt() => {}
-        outcome => outcome.map_err(|stop| stop.about(&owner.handle))?,
+        Err(Interrupt::Failed(error)) if (take.count() > 0 || is_behind) && error.is_corrupt() => {}
+        outcome => outcome.map_err(|interrupt| interrupt.about(&owner.handle))?,
     }
     take.left = (take.to < readable.to).then(|| take.next_order());
     Ok(Some(take).filter(|take| take.count() > 0))
 }
 
 fn fill(
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     conversation: &Conversation,
     readable: &Readable,
     owner: &Owner,
     allowance: &mut Allowance,
-    take: &mut Take,
+    take: &mut Consume,
     rows: &mut Vec<Rows>,
 ) -> Outcome<()> {
     let id = take.side;
@@ -194,7 +190,12 @@ fn fill(
         let part = Rows::of(&work.catalog, owner, &run, from, to, Status::RetainedReceived);
         rows.push(put_large_bodies(work, &run, from, to, part)?);
         take.to = first + count(to);
-        take.runs.push(TakenRun { first, last: run.last, first_order: run.first_order, last_order: run.last_order() });
+        take.runs.push(ConsumedRun {
+            first,
+            last: run.last,
+            first_order: run.first_order,
+            last_order: run.last_order(),
+        });
         if to < run.count {
             work.context.runs.put(run);
         }
@@ -206,7 +207,7 @@ fn fill(
 }
 
 /// The first of the rows `from` to `to` of a run whose body is missing.
-fn missing_body(work: &mut Work<'_>, run: &Run, from: usize, to: usize) -> Outcome<Option<(usize, Error)>> {
+fn missing_body(work: &mut UnitOfWork<'_>, run: &Run, from: usize, to: usize) -> Outcome<Option<(usize, Error)>> {
     let (mut problem, mut is_unread) = (None, false);
     for index in run.large_between(from, to) {
         let key = run.body_key(index);
@@ -214,15 +215,15 @@ fn missing_body(work: &mut Work<'_>, run: &Run, from: usize, to: usize) -> Outco
             Ok(Some(_)) => {}
             Ok(None) => problem = problem.or_else(|| Some((index, no_body(&key)))),
             // Those that have not been read are read together.
-            Err(Stop::Missing) => is_unread = true,
-            Err(stop) => return Err(stop),
+            Err(Interrupt::NeedsRead) => is_unread = true,
+            Err(interrupt) => return Err(interrupt),
         }
     }
-    if is_unread { Err(Stop::Missing) } else { Ok(problem) }
+    if is_unread { Err(Interrupt::NeedsRead) } else { Ok(problem) }
 }
 
 /// Puts the large bodies of rows `from` to `to` of a run into their places.
-fn put_large_bodies(work: &mut Work<'_>, run: &Run, from: usize, to: usize, mut rows: Rows) -> Outcome<Rows> {
+fn put_large_bodies(work: &mut UnitOfWork<'_>, run: &Run, from: usize, to: usize, mut rows: Rows) -> Outcome<Rows> {
     let mut is_missing = false;
     for index in run.large_between(from, to) {
         let key = run.body_key(index);
@@ -230,11 +231,11 @@ fn put_large_bodies(work: &mut Work<'_>, run: &Run, from: usize, to: usize, mut 
             Ok(Some(body)) => rows = rows.with_body(index - from, body),
             Ok(None) => return Err(no_body(&key).into()),
             // Those that are missing are read together.
-            Err(Stop::Missing) => is_missing = true,
-            Err(stop) => return Err(stop),
+            Err(Interrupt::NeedsRead) => is_missing = true,
+            Err(interrupt) => return Err(interrupt),
         }
     }
-    if is_missing { Err(Stop::Missing) } else { Ok(rows) }
+    if is_missing { Err(Interrupt::NeedsRead) } else { Ok(rows) }
 }
 
 /// The same for views, which read as they go.
@@ -252,7 +253,7 @@ fn no_body(key: &Key) -> Error {
 }
 
 /// One of its rows, to be stored elsewhere.
-pub(crate) fn copy_row(run: &Run, work: &mut Work<'_>, index: usize) -> Outcome<Row> {
+pub(crate) fn copy_row(run: &Run, work: &mut UnitOfWork<'_>, index: usize) -> Outcome<Row> {
     let value = match run.large_between(index, index + 1).next() {
         Some(_) => {
             let key = run.body_key(index);
@@ -265,7 +266,12 @@ pub(crate) fn copy_row(run: &Run, work: &mut Work<'_>, index: usize) -> Outcome<
 }
 
 /// One unread row as it was stored, to be stored elsewhere; its sequence number, and the run that it is in.
-pub(crate) fn read_row(work: &mut Work<'_>, id: SideId, class: Class, number: u64) -> Outcome<(Row, u64, Rc<Run>)> {
+pub(crate) fn read_row(
+    work: &mut UnitOfWork<'_>,
+    id: EndpointId,
+    class: Class,
+    number: u64,
+) -> Outcome<(Row, u64, Rc<Run>)> {
     let run = match class {
         Class::System => Rc::new(read_system(work, id, number)?),
         _ => read_runs(work, (id, Class::Received), number, 1)?
@@ -281,8 +287,8 @@ pub(crate) fn read_row(work: &mut Work<'_>, id: SideId, class: Class, number: u6
 
 /// Runs of a class, from the one that holds number `from`, up to one that can't be read.
 pub(crate) fn read_runs(
-    work: &mut Work<'_>,
-    (id, class): (SideId, Class),
+    work: &mut UnitOfWork<'_>,
+    (id, class): (EndpointId, Class),
     from: u64,
     limit: u64,
 ) -> Outcome<VecDeque<Rc<Run>>> {
@@ -290,12 +296,12 @@ pub(crate) fn read_runs(
 }
 
 /// The runs that hold `rows` sent rows from a number on, and at most a run's worth of rows more.
-pub(crate) fn read_sent(work: &mut Work<'_>, id: SideId, from: u64, rows: u64) -> Outcome<VecDeque<Rc<Run>>> {
+pub(crate) fn read_sent(work: &mut UnitOfWork<'_>, id: EndpointId, from: u64, rows: u64) -> Outcome<VecDeque<Rc<Run>>> {
     let last = from + rows + message::count(message::RUN_ROWS);
     read_runs_in(work, message::keys_between(id, Class::Sent, from, last), rows)
 }
 
-fn read_runs_in(work: &mut Work<'_>, range: crate::store::Range, limit: u64) -> Outcome<VecDeque<Rc<Run>>> {
+fn read_runs_in(work: &mut UnitOfWork<'_>, range: crate::store::Range, limit: u64) -> Outcome<VecDeque<Rc<Run>>> {
     let records = work.get_range(StoreName::Messages, range.clone(), limit.to_u32())?;
     let runs: VecDeque<_> = records.iter().map_while(|record| Run::read(record).ok()).map(Rc::new).collect();
     if runs.is_empty() {
@@ -305,7 +311,7 @@ fn read_runs_in(work: &mut Work<'_>, range: crate::store::Range, limit: u64) -> 
     Ok(runs)
 }
 
-fn read_system(work: &mut Work<'_>, id: SideId, number: u64) -> Outcome<Run> {
+fn read_system(work: &mut UnitOfWork<'_>, id: EndpointId, number: u64) -> Outcome<Run> {
     let key = message::key(id, Class::System, number);
     let record = work
         .get(StoreName::Messages, key.clone())?
@@ -313,6 +319,6 @@ fn read_system(work: &mut Work<'_>, id: SideId, number: u64) -> Outcome<Run> {
     Ok(Run::read(&record).map_err(|problem| problem.at(StoreName::Messages, &key))?)
 }
 
-pub(crate) fn missing((id, class): (SideId, Class), number: u64) -> Error {
+pub(crate) fn missing((id, class): (EndpointId, Class), number: u64) -> Error {
     Error::corrupt(StoreName::Messages.name(), &message::key(id, class, number), "a message is missing")
 }

@@ -6,12 +6,11 @@
 
 use std::rc::Rc;
 
-use crate::base::ids::SideId;
-use crate::model::conversation::endpoint::Side;
+use crate::base::EndpointId;
+use crate::model::conversation::endpoint::EndpointRecord;
 use crate::model::definitions::catalog::QueueDefinition;
 use crate::rules::definitions::define::Defining;
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, UnitOfWork};
 
 /// So many rollbacks in a row are poison.
 pub(crate) const ROLLBACKS: u64 = 5;
@@ -31,7 +30,7 @@ pub(crate) enum Attempt {
 }
 
 /// Counts an attempt. Gives whether the messages are poison: then the queue is off from now on.
-pub(crate) fn count(work: &mut Work<'_>, id: SideId, attempt: Attempt) -> Outcome<bool> {
+pub(crate) fn count(work: &mut UnitOfWork<'_>, id: EndpointId, attempt: Attempt) -> Outcome<bool> {
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(false) };
     let side = conversation.side_mut(id.role).as_mut();
     // One that has ended has nothing left to try, and nobody would take off what is counted.
@@ -39,38 +38,39 @@ pub(crate) fn count(work: &mut Work<'_>, id: SideId, attempt: Attempt) -> Outcom
     let service = side.service;
     let queue = work.queue_of(service)?;
     let epoch = work.queue(queue.number)?.services.get(&service).map_or(0, |counters| counters.epoch);
-    let before = side.trial.of(epoch);
-    let mut trial = before;
+    let before = side.attempt_counts.of(epoch);
+    let mut attempt_counts = before;
     match attempt {
-        Attempt::Begun => (trial.unfinished, trial.was_begun) = (trial.unfinished + 1, true),
-        Attempt::Failed | Attempt::Withdrawn => trial.unfinished = trial.unfinished.saturating_sub(1),
+        Attempt::Begun => (attempt_counts.unfinished, attempt_counts.was_begun) = (attempt_counts.unfinished + 1, true),
+        Attempt::Failed | Attempt::Withdrawn => attempt_counts.unfinished = attempt_counts.unfinished.saturating_sub(1),
         Attempt::Refused => {}
     }
     if matches!(attempt, Attempt::Failed | Attempt::Refused) {
-        trial.rollbacks += 1;
-        work.count(service, |counters| counters.tried(before.rollbacks, trial.rollbacks))?;
+        attempt_counts.rollbacks += 1;
+        work.count(service, |counters| counters.tried(before.rollbacks, attempt_counts.rollbacks))?;
     }
-    let is_poison = attempt != Attempt::Withdrawn && (trial.rollbacks >= ROLLBACKS || trial.unfinished > UNFINISHED);
+    let is_poison = attempt != Attempt::Withdrawn
+        && (attempt_counts.rollbacks >= ROLLBACKS || attempt_counts.unfinished > UNFINISHED);
     if is_poison && queue.poison_message_handling && queue.receive_enabled {
         if attempt == Attempt::Begun {
             // It does not begin.
-            trial = before;
+            attempt_counts = before;
         }
         switch_off(work, &queue, "poison")?;
     }
-    side.trial = trial;
-    let told = work.changes.notice.told();
+    side.attempt_counts = attempt_counts;
+    let checkpoint = work.changes.notification.checkpoint();
     work.save(conversation);
     if attempt == Attempt::Withdrawn {
         // Nothing that anybody can see has changed.
-        work.changes.notice.back_to(told);
+        work.changes.notification.back_to(checkpoint);
     }
     Ok(is_poison && queue.poison_message_handling)
 }
 
 /// A commit has received from the side, or ENDs it: its counts are 0.
-pub(crate) fn settle(work: &mut Work<'_>, side: &mut Side) -> Outcome<()> {
-    let counted = std::mem::take(&mut side.trial);
+pub(crate) fn settle(work: &mut UnitOfWork<'_>, side: &mut EndpointRecord) -> Outcome<()> {
+    let counted = std::mem::take(&mut side.attempt_counts);
     if counted.rollbacks > 0 {
         let queue = work.queue_of(side.service)?.number;
         let epoch = work.queue(queue)?.services.get(&side.service).map_or(0, |counters| counters.epoch);
@@ -81,11 +81,11 @@ pub(crate) fn settle(work: &mut Work<'_>, side: &mut Side) -> Outcome<()> {
 }
 
 /// A queue is switched off by the broker itself.
-pub(crate) fn switch_off(work: &mut Work<'_>, queue: &QueueDefinition, reason: &'static str) -> Outcome<()> {
+pub(crate) fn switch_off(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, reason: &'static str) -> Outcome<()> {
     let off = QueueDefinition { receive_enabled: false, enqueue_enabled: false, ..queue.clone() };
     let mut defining = Defining::from(&work.catalog);
     defining.put_queue(&off, true);
     defining.finish(work)?;
-    work.changes.notice.disabled.push((Rc::clone(&queue.name), reason));
+    work.changes.notification.disabled.push((Rc::clone(&queue.name), reason));
     Ok(())
 }

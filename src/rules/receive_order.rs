@@ -3,15 +3,13 @@
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use crate::base::error::Error;
-use crate::base::ids::SideId;
+use crate::base::{EndpointId, Error};
 use crate::context::cache::Expected;
 use crate::model::message::count;
-use crate::model::ready_index::Turn;
+use crate::model::ready_index::ReadyEntry;
 use crate::rules::message_reader::{first_order, readable};
 use crate::store::{Bound, Key, Range, StoreName};
-use crate::work::Work;
-use crate::work::interrupt::{Outcome, pass_over};
+use crate::work::{Outcome, UnitOfWork, pass_over};
 
 /// Turns are read in pages of this size.
 const PAGE: u32 = 16;
@@ -22,50 +20,50 @@ const HELD: usize = 8;
 /// Sides whose rows come together, and why others can't be read.
 #[derive(Debug, Default)]
 pub(crate) struct Sides {
-    pub(crate) sides: Vec<SideId>,
+    pub(crate) sides: Vec<EndpointId>,
     pub(crate) problem: Option<Error>,
 }
 
-impl From<SideId> for Sides {
-    fn from(side: SideId) -> Self {
+impl From<EndpointId> for Sides {
+    fn from(side: EndpointId) -> Self {
         Self { sides: vec![side], problem: None }
     }
 }
 
 /// The members of a group that have something to receive, the higher priority first.
-pub(crate) fn members_in_line(work: &mut Work<'_>, queue: u32, group: &str) -> Outcome<Sides> {
-    let Page { turns, mut problem, .. } = read_turns(work, Turn::of_group(queue, group), None)?;
-    let mut turns = VecDeque::from(turns);
+pub(crate) fn ready_members(work: &mut UnitOfWork<'_>, queue: u32, group: &str) -> Outcome<Sides> {
+    let Page { entries, mut problem, .. } = read_entries(work, ReadyEntry::of_group(queue, group), None)?;
+    let mut entries = VecDeque::from(entries);
     // What the transaction itself has put into other groups is still stored in its old one.
-    let moved = if work.is_view() { work.changes.moved() } else { Vec::new() };
+    let moved = if work.is_dry_run() { work.changes.moved() } else { Vec::new() };
     for id in moved {
-        turns.retain(|turn| turn.side != id);
+        entries.retain(|entry| entry.side != id);
         let conversation = pass_over(work.stored(id.conversation), &mut problem)?.flatten();
-        let turn = conversation.and_then(|conversation| Turn::of(&conversation, id, queue));
-        turn.filter(|turn| *turn.group == *group).into_iter().for_each(|turn| put(&mut turns, turn));
+        let entry = conversation.and_then(|conversation| ReadyEntry::of(&conversation, id, queue));
+        entry.filter(|entry| *entry.group == *group).into_iter().for_each(|entry| put(&mut entries, entry));
     }
-    work.need(turns.iter().map(|turn| turn.side.conversation), [])?;
-    Ok(Sides { sides: turns.iter().map(|turn| turn.side).collect(), problem })
+    work.need(entries.iter().map(|entry| entry.side.conversation), [])?;
+    Ok(Sides { sides: entries.iter().map(|entry| entry.side).collect(), problem })
 }
 
 /// Where a turn belongs.
-type Place = (u32, u64, SideId);
+type Place = (u32, u64, EndpointId);
 
-fn place(turn: &Turn) -> Place {
-    (10u32.saturating_sub(turn.priority), turn.order, turn.side)
+fn place(entry: &ReadyEntry) -> Place {
+    (10u32.saturating_sub(entry.priority), entry.order, entry.side)
 }
 
 /// Puts a turn where it belongs.
-fn put(turns: &mut VecDeque<Turn>, turn: Turn) {
-    let position = turns.iter().position(|other| place(other) > place(&turn)).unwrap_or(turns.len());
-    turns.insert(position, turn);
+fn put(entries: &mut VecDeque<ReadyEntry>, entry: ReadyEntry) {
+    let position = entries.iter().position(|other| place(other) > place(&entry)).unwrap_or(entries.len());
+    entries.insert(position, entry);
 }
 
 /// The order in the key of a side's turn is made that of its oldest unread row.
-pub(crate) fn correct(work: &mut Work<'_>, id: SideId, order: u64) -> Outcome<()> {
+pub(crate) fn correct(work: &mut UnitOfWork<'_>, id: EndpointId, order: u64) -> Outcome<()> {
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(()) };
     let Some(side) = conversation.side_mut(id.role) else { return Ok(()) };
-    side.turn = Some(order);
+    side.entry = Some(order);
     let service = side.service;
     work.count(service, |_| {})?;
     work.save(conversation);
@@ -74,9 +72,9 @@ pub(crate) fn correct(work: &mut Work<'_>, id: SideId, order: u64) -> Outcome<()
 
 /// The turns of a queue in their order, page by page. What can't be read is passed over.
 #[derive(Debug)]
-pub(crate) struct Line {
+pub(crate) struct ReceiveOrder {
     queue: u32,
-    turns: VecDeque<Turn>,
+    entries: VecDeque<ReadyEntry>,
     /// The key of the last turn that was read, and whether none follows.
     last: Option<Key>,
     is_complete: bool,
@@ -90,11 +88,11 @@ pub(crate) struct Line {
     pub(crate) problem: Option<Error>,
 }
 
-impl Line {
+impl ReceiveOrder {
     pub(crate) fn of(queue: u32) -> Self {
         Self {
             queue,
-            turns: VecDeque::new(),
+            entries: VecDeque::new(),
             last: None,
             is_complete: false,
             end: None,
@@ -111,77 +109,79 @@ impl Line {
     }
 
     /// The next whose group can be had and which has something to receive.
-    pub(crate) fn next(&mut self, work: &mut Work<'_>) -> Outcome<Option<Turn>> {
+    pub(crate) fn next(&mut self, work: &mut UnitOfWork<'_>) -> Outcome<Option<ReadyEntry>> {
         loop {
             self.read_on(work)?;
-            let Some(turn) = self.turns.pop_front() else { return Ok(None) };
-            if !work.is_free(&turn.group) {
+            let Some(entry) = self.entries.pop_front() else { return Ok(None) };
+            if !work.is_free(&entry.group) {
                 if self.held.len() < HELD && work.context.locks.are_asked_for_cheaply() {
-                    self.held.push(turn.group);
+                    self.held.push(entry.group);
                 }
                 continue;
             }
-            if self.only_new && work.holds(&turn.group) {
+            if self.only_new && work.holds(&entry.group) {
                 continue;
             }
-            let conversation = pass_over(work.stored(turn.side.conversation), &mut self.problem)?.flatten();
+            let conversation = pass_over(work.stored(entry.side.conversation), &mut self.problem)?.flatten();
             let Some(conversation) = conversation else { continue };
             // The transaction itself may have moved it.
-            let Some(side) = conversation.side(turn.side.role) else { continue };
-            let turn = Turn { group: conversation.group(turn.side.role), is_shared: side.group.is_some(), ..turn };
-            if readable(work, &conversation, turn.side).is_none() {
+            let Some(side) = conversation.side(entry.side.role) else { continue };
+            let entry =
+                ReadyEntry { group: conversation.group(entry.side.role), is_shared: side.group.is_some(), ..entry };
+            if readable(work, &conversation, entry.side).is_none() {
                 continue;
             }
             self.read_on(work)?;
             // The order in a key is a lower bound. It matters only if another of the same priority may have waited longer.
-            let rival = self.turns.front().filter(|rival| rival.priority == turn.priority).map(|rival| rival.order);
+            let rival = self.entries.front().filter(|rival| rival.priority == entry.priority).map(|rival| rival.order);
             if let Some(rival) = rival {
-                let order = first_order(work, &conversation, turn.side);
+                let order = first_order(work, &conversation, entry.side);
                 let Some(order) = pass_over(order, &mut self.problem)? else { continue };
                 if order > rival {
-                    self.step_back(work, turn, order)?;
+                    self.step_back(work, entry, order)?;
                     continue;
                 }
             }
-            return Ok(Some(turn));
+            return Ok(Some(entry));
         }
     }
 
     /// Puts a turn where it belongs, here and in the store. A transaction's call notes it, for who may write.
-    fn step_back(&mut self, work: &mut Work<'_>, turn: Turn, order: u64) -> Outcome<()> {
-        if !work.is_view() {
-            correct(work, turn.side, order)?;
-        } else if !work.changes.taken.contains_key(&turn.side) {
-            work.changes.late.push((turn.side, order));
+    fn step_back(&mut self, work: &mut UnitOfWork<'_>, entry: ReadyEntry, order: u64) -> Outcome<()> {
+        if !work.is_dry_run() {
+            correct(work, entry.side, order)?;
+        } else if !work.changes.taken.contains_key(&entry.side) {
+            work.changes.late.push((entry.side, order));
         }
-        put(&mut self.turns, Turn { order, ..turn });
+        put(&mut self.entries, ReadyEntry { order, ..entry });
         Ok(())
     }
 
     /// What the next reader will probably meet when `turn` has got its rows. `left`: not above the order of what it still has.
-    pub(crate) fn after(mut self, turn: Turn, left: Option<u64>) -> Expected {
+    pub(crate) fn after(mut self, entry: ReadyEntry, left: Option<u64>) -> Expected {
         if let Some(order) = left {
             // An order is one row's alone: a rival that has this very one comes first.
-            let is_before = |rival: &&Turn| (turn.priority, rival.order) <= (rival.priority, order);
-            self.turns.insert(self.turns.iter().take_while(is_before).count(), Turn { order, ..turn });
+            let is_before = |rival: &&ReadyEntry| (entry.priority, rival.order) <= (rival.priority, order);
+            self.entries.insert(self.entries.iter().take_while(is_before).count(), ReadyEntry { order, ..entry });
         }
-        Expected { held: self.held, turns: self.turns }
+        Expected { held: self.held, entries: self.entries }
     }
 
     /// The same when the lock of `turn` has to be asked for first.
-    pub(crate) fn before(mut self, turn: Turn) -> Expected {
-        self.turns.push_front(turn);
-        Expected { held: self.held, turns: self.turns }
+    pub(crate) fn before(mut self, entry: ReadyEntry) -> Expected {
+        self.entries.push_front(entry);
+        Expected { held: self.held, entries: self.entries }
     }
 
     /// The same when nothing was to be had.
     pub(crate) fn after_all(self) -> (Expected, Option<Error>) {
-        (Expected { held: self.held, turns: self.turns }, self.problem)
+        (Expected { held: self.held, entries: self.entries }, self.problem)
     }
 
     /// Reads until it is known who comes next: who has stepped back may be behind some that were not read.
-    fn read_on(&mut self, work: &mut Work<'_>) -> Outcome<()> {
-        while !self.is_complete && self.turns.front().is_none_or(|front| self.end.is_none_or(|end| place(front) > end))
+    fn read_on(&mut self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
+        while !self.is_complete
+            && self.entries.front().is_none_or(|front| self.end.is_none_or(|end| place(front) > end))
         {
             self.read_page(work)?;
         }
@@ -189,33 +189,33 @@ impl Line {
     }
 
     /// Reads the next turns. The first page is remembered as long as the queue's record says that it is current.
-    fn read_page(&mut self, work: &mut Work<'_>) -> Outcome<()> {
-        let version = work.queue(self.queue)?.turns;
+    fn read_page(&mut self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
+        let version = work.queue(self.queue)?.index_version;
         let is_first = self.last.is_none();
         let known = is_first.then(|| work.context.heads.get(self.queue, version)).flatten();
         let page = match known {
-            Some(turns) => Page {
-                count: count(turns.len()),
-                last: turns.last().map(Turn::key),
-                turns: turns.to_vec(),
+            Some(entries) => Page {
+                count: count(entries.len()),
+                last: entries.last().map(ReadyEntry::key),
+                entries: entries.to_vec(),
                 problem: None,
             },
             None => {
-                let mut range = Turn::of_queue(self.queue);
+                let mut range = ReadyEntry::of_queue(self.queue);
                 if let Some(last) = &self.last {
                     range.lower = Bound::Excluding(last.clone());
                 }
-                let page = read_turns(work, range, Some(PAGE))?;
+                let page = read_entries(work, range, Some(PAGE))?;
                 if is_first && page.problem.is_none() {
-                    work.context.heads.put(self.queue, version, Rc::new(page.turns.clone()));
+                    work.context.heads.put(self.queue, version, Rc::new(page.entries.clone()));
                 }
                 page
             }
         };
         (self.is_complete, self.last) = (page.count < u64::from(PAGE), page.last);
-        self.end = page.turns.last().map(place).or(self.end);
+        self.end = page.entries.last().map(place).or(self.end);
         self.problem = self.problem.take().or(page.problem);
-        page.turns.into_iter().for_each(|turn| put(&mut self.turns, turn));
+        page.entries.into_iter().for_each(|entry| put(&mut self.entries, entry));
         Ok(())
     }
 }
@@ -223,7 +223,7 @@ impl Line {
 /// Turns that were read together.
 #[derive(Debug)]
 struct Page {
-    turns: Vec<Turn>,
+    entries: Vec<ReadyEntry>,
     /// How many records there were, and the key of the last.
     count: u64,
     last: Option<Key>,
@@ -232,13 +232,13 @@ struct Page {
 }
 
 /// Reads turns to receive, as far as they can be read.
-fn read_turns(work: &mut Work<'_>, range: Range, limit: Option<u32>) -> Outcome<Page> {
+fn read_entries(work: &mut UnitOfWork<'_>, range: Range, limit: Option<u32>) -> Outcome<Page> {
     let records = work.get_range(StoreName::Turns, range.clone(), limit)?.to_vec();
     let mut page =
-        Page { turns: Vec::with_capacity(records.len()), count: count(records.len()), last: None, problem: None };
+        Page { entries: Vec::with_capacity(records.len()), count: count(records.len()), last: None, problem: None };
     for (index, record) in records.iter().enumerate() {
-        match Turn::read(record) {
-            Ok(turn) => page.turns.push(turn),
+        match ReadyEntry::read(record) {
+            Ok(entry) => page.entries.push(entry),
             Err(problem) => {
                 // Only the store knows the key of such a record.
                 let keys = work.get_keys(StoreName::Turns, range.clone(), limit)?;
@@ -249,7 +249,7 @@ fn read_turns(work: &mut Work<'_>, range: Range, limit: Option<u32>) -> Outcome<
         }
     }
     if page.problem.is_none() {
-        page.last = page.turns.last().map(Turn::key);
+        page.last = page.entries.last().map(ReadyEntry::key);
     }
     Ok(page)
 }

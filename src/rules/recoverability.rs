@@ -6,9 +6,8 @@
 
 use std::rc::Rc;
 
-use crate::base::clock::Instant;
-use crate::base::ids::SideId;
-use crate::model::conversation::endpoint::Side;
+use crate::base::{EndpointId, Instant};
+use crate::model::conversation::endpoint::EndpointRecord;
 use crate::model::due::{self, Due};
 use crate::model::failure::{Failure, FailureKind, Finally, Next, Recoverability, Recovered, Retry};
 use crate::model::history::{Pause, Report};
@@ -16,8 +15,7 @@ use crate::model::message::Class;
 use crate::model::notification::Failed;
 use crate::rules::poison::{self, Attempt};
 use crate::rules::{clock_skew, error_queue};
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, UnitOfWork};
 
 /// The longest that a conversation waits, in milliseconds, when the wait grows from time to time.
 const LONGEST: Instant = 60_000.0;
@@ -27,17 +25,17 @@ const FIRST: Instant = 1_000.0;
 /// A failure is counted, and says what comes next.
 #[derive(Debug)]
 pub(crate) struct Recover {
-    pub(crate) id: SideId,
+    pub(crate) id: EndpointId,
     pub(crate) row: (Class, u64),
     /// The attempts of the transaction: their marks are taken off.
-    pub(crate) attempts: Vec<SideId>,
+    pub(crate) attempts: Vec<EndpointId>,
     pub(crate) failure: Failure,
     pub(crate) policy: Recoverability,
     pub(crate) report: Report,
 }
 
 impl Recover {
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<Recovered> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Recovered> {
         let is_counted =
             self.policy.finally == Finally::Rollback && !matches!(self.failure.kind, FailureKind::Later(_));
         for side in &self.attempts {
@@ -57,7 +55,7 @@ impl Recover {
         let mut retry = known.unwrap_or_else(|| Retry::new(self.row));
         let report = &self.report;
         // From here on `retry` says whether the row may have been sent.
-        side.trial.was_begun = false;
+        side.attempt_counts.was_begun = false;
         (retry.is_unsent, retry.refused_since, retry.is_firm) =
             (report.sent == Some(0), report.refused_since, report.is_firm);
         store_pause(work, side.service, report)?;
@@ -83,21 +81,21 @@ impl Recover {
         };
         match (moved, next) {
             (Some(unread), Next::ErrorQueue) => {
-                error_queue::bury(work, unread, retry.attempts, &self.failure, &report.headers)?;
+                error_queue::dead_letter(work, unread, retry.attempts, &self.failure, &report.headers)?;
             }
             (Some(unread), _) => {
                 recovered.handle = error_queue::step_aside(work, unread, retry, recovered.retry_at)?;
             }
             (None, _) => keep(work, self.id, retry, recovered.retry_at)?,
         }
-        work.changes.notice.failed.push(Failed {
+        work.changes.notification.failed.push(Failed {
             message_id: Rc::clone(&self.failure.message_id),
             queue: Rc::clone(&self.failure.queue),
             handle,
             error: self.failure.error.clone(),
             recovered: recovered.clone(),
         });
-        work.changes.notice.touch(&self.failure.queue);
+        work.changes.notification.touch(&self.failure.queue);
         Ok(recovered)
     }
 
@@ -139,7 +137,12 @@ fn doubling(times: u64) -> f64 {
 }
 
 /// Keeps what is said of a side's first row. With a time, the side is passed over until then.
-pub(crate) fn keep(work: &mut Work<'_>, id: SideId, mut retry: Retry, retry_at: Option<Instant>) -> Outcome<()> {
+pub(crate) fn keep(
+    work: &mut UnitOfWork<'_>,
+    id: EndpointId,
+    mut retry: Retry,
+    retry_at: Option<Instant>,
+) -> Outcome<()> {
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(()) };
     let Some(side) = conversation.side_mut(id.role).as_mut() else { return Ok(()) };
     retry.until = match retry_at {
@@ -158,14 +161,14 @@ pub(crate) fn keep(work: &mut Work<'_>, id: SideId, mut retry: Retry, retry_at: 
 }
 
 /// Nothing is said of the side's first row any more, and it waits for nothing. Gives what was said.
-pub(crate) fn forget(work: &mut Work<'_>, id: SideId, side: &mut Side) -> Option<Retry> {
+pub(crate) fn forget(work: &mut UnitOfWork<'_>, id: EndpointId, side: &mut EndpointRecord) -> Option<Retry> {
     let retry = side.retry.take()?;
     retry.until.into_iter().for_each(|until| work.drop_due(&Due::retry(id, until)));
     Some(*retry)
 }
 
 /// The pauses of a queue that have not ended.
-pub(crate) fn pauses(work: &mut Work<'_>, queue: u32) -> Outcome<Vec<Pause>> {
+pub(crate) fn pauses(work: &mut UnitOfWork<'_>, queue: u32) -> Outcome<Vec<Pause>> {
     let now = work.now;
     let mut pauses = work.queue(queue)?.pauses.clone();
     pauses.retain(|pause| pause.lasts_at(now));
@@ -173,7 +176,7 @@ pub(crate) fn pauses(work: &mut Work<'_>, queue: u32) -> Outcome<Vec<Pause>> {
 }
 
 /// Stores the pause of a report in the queue of a service. A pause never shortens an earlier one.
-pub(crate) fn store_pause(work: &mut Work<'_>, service: u32, report: &Report) -> Outcome<()> {
+pub(crate) fn store_pause(work: &mut UnitOfWork<'_>, service: u32, report: &Report) -> Outcome<()> {
     let Some((destination, until)) = report.pause.clone() else { return Ok(()) };
     let queue = work.queue_of(service)?.number;
     let mut pauses = pauses(work, queue)?;

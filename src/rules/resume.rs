@@ -2,13 +2,11 @@
 
 use std::rc::Rc;
 
-use crate::base::clock::Instant;
-use crate::base::ids::{Decoded, SideId};
+use crate::base::{Decoded, EndpointId, Instant};
 use crate::model::due::{Due, DueKind};
 use crate::model::failure::Retry;
 use crate::store::{Range, StoreName};
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, UnitOfWork};
 
 /// Which waits end early. A wait that a server asked for never does.
 #[derive(Debug)]
@@ -20,14 +18,14 @@ pub(crate) enum Resume {
 }
 
 impl Resume {
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<()> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         // Earlier verbs of this storage transaction may have begun waits.
         work.after_others()?;
-        let (sides, failed_in): (Vec<SideId>, &[Rc<str>]) = match self {
+        let (sides, failed_in): (Vec<EndpointId>, &[Rc<str>]) = match self {
             Self::All { failed_in } => {
                 let due = work.get_keys(StoreName::Due, Range::all(), None)?.iter().filter_map(Due::read);
                 let waits = due.filter(|due| due.kind == DueKind::Retry);
-                (waits.map(|due| SideId::from_number(due.number)).collect(), failed_in)
+                (waits.map(|due| EndpointId::from_number(due.number)).collect(), failed_in)
             }
             Self::Conversations(handles) => {
                 (handles.iter().filter_map(|handle| Some(Decoded::parse(handle)?.side)).collect(), &[])
@@ -46,15 +44,15 @@ impl Resume {
 }
 
 /// Ends the wait that a due row stands for. The caller deletes the row.
-pub(crate) fn when_due(work: &mut Work<'_>, due: &Due) -> Outcome<()> {
+pub(crate) fn when_due(work: &mut UnitOfWork<'_>, due: &Due) -> Outcome<()> {
     let is_meant = |retry: &Retry, _: &Rc<str>| retry.until == Some((due.at, due.stamp));
-    end_wait(work, SideId::from_number(due.number), &is_meant).map(drop)
+    end_wait(work, EndpointId::from_number(due.number), &is_meant).map(drop)
 }
 
 /// Makes a waiting side receivable again, and keeps its count of attempts. Returns the time and stamp of the wait that ended.
 fn end_wait(
-    work: &mut Work<'_>,
-    id: SideId,
+    work: &mut UnitOfWork<'_>,
+    id: EndpointId,
     is_meant: &dyn Fn(&Retry, &Rc<str>) -> bool,
 ) -> Outcome<Option<(Instant, u64)>> {
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(None) };
@@ -62,8 +60,8 @@ fn end_wait(
     let queue = work.queue_of(side.service)?;
     let Some(retry) = side.retry.as_mut().filter(|retry| is_meant(retry, &queue.name)) else { return Ok(None) };
     let until = retry.until.take();
-    work.changes.notice.enqueue(&queue.name);
-    work.changes.notice.touch(&queue.name);
+    work.changes.notification.enqueue(&queue.name);
+    work.changes.notification.touch(&queue.name);
     work.save(conversation);
     Ok(until)
 }

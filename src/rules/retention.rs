@@ -5,8 +5,8 @@
 
 use std::collections::VecDeque;
 
-use crate::base::clock::Instant;
-use crate::model::conversation::endpoint::Side;
+use crate::base::Instant;
+use crate::model::conversation::endpoint::EndpointRecord;
 use crate::model::definitions::catalog::QueueDefinition;
 use crate::model::message::{self, Run, Status, count};
 use crate::model::queue::Queue;
@@ -14,8 +14,7 @@ use crate::model::record::float;
 use crate::model::visibility::segments;
 use crate::rules::sweep;
 use crate::store::{Bound, Change, Key, Range, Source, StoreName};
-use crate::work::Work;
-use crate::work::interrupt::{Outcome, pass_over};
+use crate::work::{Outcome, UnitOfWork, pass_over};
 
 /// Runs that are read at once, and how many pages of them are looked through.
 const RUNS: u32 = 32;
@@ -24,7 +23,7 @@ const PAGES: usize = 8;
 const PART: f64 = 64.0;
 
 /// After a commit has stored everything else: drops what is beyond the bounds of the queues that it touched. Whether anything has changed.
-pub(crate) fn bound(work: &mut Work<'_>) -> Outcome<bool> {
+pub(crate) fn bound(work: &mut UnitOfWork<'_>) -> Outcome<bool> {
     let numbers: Vec<u32> = work.changes.queues.keys().copied().collect();
     let effects = work.changes.effects;
     for number in numbers {
@@ -38,11 +37,16 @@ pub(crate) fn bound(work: &mut Work<'_>) -> Outcome<bool> {
     Ok(work.changes.effects > effects)
 }
 
-fn bound_queue(work: &mut Work<'_>, queue: &QueueDefinition, is_bound: bool, due: Option<Instant>) -> Outcome<()> {
+fn bound_queue(
+    work: &mut UnitOfWork<'_>,
+    queue: &QueueDefinition,
+    is_bound: bool,
+    due: Option<Instant>,
+) -> Outcome<()> {
     let retained = |queue: &Queue| queue.total(|counters| counters.kept + counters.copies);
     let retained = retained(work.queue(queue.number)?);
     let max_age = queue.max_age.filter(|_| is_bound).map(float);
-    let excess = queue.max_rows.filter(|_| is_bound).map_or(0, |most| retained.saturating_sub(most));
+    let excess = queue.max_rows.filter(|_| is_bound).map_or(0, |max| retained.saturating_sub(max));
     let mut next = None;
     if retained > 0 && (excess > 0 || max_age.is_some()) {
         let effects = work.changes.effects;
@@ -62,10 +66,7 @@ fn bound_queue(work: &mut Work<'_>, queue: &QueueDefinition, is_bound: bool, due
     if next != due {
         due.into_iter().for_each(|due| work.drop_due(&Queue::due(queue.number, due)));
         if let Some(at) = next {
-            work.put_due(
-                &Queue::due(queue.number, at),
-                crate::base::body::Value::list(vec![crate::base::body::Value::from(1u32)]),
-            );
+            work.put_due(&Queue::due(queue.number, at), crate::base::Value::list(vec![crate::base::Value::from(1u32)]));
         }
         work.change_queue(queue.number, |queue| queue.oldest_due = next);
     }
@@ -73,20 +74,20 @@ fn bound_queue(work: &mut Work<'_>, queue: &QueueDefinition, is_bound: bool, due
 }
 
 /// The runs of one service that are to be looked through, the oldest first.
-struct Line {
+struct OldestRuns {
     service: u32,
     range: Range,
     runs: VecDeque<Run>,
     is_complete: bool,
 }
 
-impl Line {
+impl OldestRuns {
     fn new(service: u32) -> Self {
         Self { service, range: Range::prefix(vec![service.into()]), runs: VecDeque::new(), is_complete: false }
     }
 
     /// The order of the next run.
-    fn peek(&mut self, work: &mut Work<'_>, pages: &mut usize) -> Outcome<Option<u64>> {
+    fn peek(&mut self, work: &mut UnitOfWork<'_>, pages: &mut usize) -> Outcome<Option<u64>> {
         if self.runs.is_empty() && !self.is_complete && *pages > 0 {
             *pages -= 1;
             let records = work.get_page(Source::Order, self.range.clone(), RUNS)?;
@@ -116,13 +117,13 @@ enum Left {
 
 /// Drops `excess` rows, and those from before a time, the oldest first.
 fn drop_oldest(
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     queue: &QueueDefinition,
     mut excess: u64,
     before: Option<Instant>,
 ) -> Outcome<Left> {
     let services: Vec<u32> = work.catalog.services_on(queue.number).map(|service| service.number).collect();
-    let mut lines: Vec<Line> = services.into_iter().map(Line::new).collect();
+    let mut lines: Vec<OldestRuns> = services.into_iter().map(OldestRuns::new).collect();
     let mut pages = PAGES;
     loop {
         let mut next: Option<(usize, u64)> = None;
@@ -144,7 +145,12 @@ fn drop_oldest(
 }
 
 /// Drops of one run what is to go. Gives the time of the first row that is retained and stays.
-fn drop_of_run(work: &mut Work<'_>, run: &Run, excess: &mut u64, before: Option<Instant>) -> Outcome<Option<Instant>> {
+fn drop_of_run(
+    work: &mut UnitOfWork<'_>,
+    run: &Run,
+    excess: &mut u64,
+    before: Option<Instant>,
+) -> Outcome<Option<Instant>> {
     let conversation = pass_over(work.conversation(run.side.conversation), &mut None)?.flatten();
     let Some(mut conversation) = conversation else { return Ok(None) };
     let Some(side) = conversation.side_mut(run.side.role).as_mut() else { return Ok(None) };
@@ -187,7 +193,7 @@ fn drop_of_run(work: &mut Work<'_>, run: &Run, excess: &mut u64, before: Option<
 }
 
 /// Nobody needs a run any more.
-pub(crate) fn delete(work: &mut Work<'_>, run: &Run, side: &Side) {
+pub(crate) fn delete(work: &mut UnitOfWork<'_>, run: &Run, side: &EndpointRecord) {
     work.write(Change::Delete(StoreName::Messages, run.key()));
     if side.has_bodies {
         let range = message::keys_between(run.side, run.class, run.first(), run.last);

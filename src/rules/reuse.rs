@@ -3,12 +3,11 @@
 //! A record of the store `members` names the conversation, and the conversation says that it is named: each the other, until its initiator ENDs
 //! or another takes its place.
 
-use crate::base::body::Value;
+use crate::base::Value;
 use crate::model::conversation::Conversation;
 use crate::model::record::{self, Fields, Read};
 use crate::store::{Change, Key, StoreName};
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, UnitOfWork};
 
 /// What dialogs have in common that may stand for each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +34,7 @@ impl<'a> Reuse<'a> {
     }
 
     /// The conversation that is named, in whatever state it is.
-    pub(crate) fn find(&self, work: &mut Work<'_>) -> Outcome<Option<Box<Conversation>>> {
+    pub(crate) fn find(&self, work: &mut UnitOfWork<'_>) -> Outcome<Option<Box<Conversation>>> {
         let is_named = |conversation: &Conversation| Reuse::of(conversation) == Some(*self);
         // One of this unit of work: the store does not know it yet.
         let known = work
@@ -53,7 +52,7 @@ impl<'a> Reuse<'a> {
     }
 
     /// Names a conversation, in place of the one before.
-    pub(crate) fn name(&self, work: &mut Work<'_>, number: u64) {
+    pub(crate) fn name(&self, work: &mut UnitOfWork<'_>, number: u64) {
         let record = Value::list(vec![Value::from(1u32), record::value(number)]);
         work.write(Change::Put(StoreName::Members, self.key(), record));
     }
@@ -65,7 +64,7 @@ pub(crate) fn named(record: &Value) -> Read<u64> {
 }
 
 /// The initiator ENDs: nobody gets its dialog any more.
-pub(crate) fn forget(work: &mut Work<'_>, conversation: &mut Conversation) {
+pub(crate) fn forget(work: &mut UnitOfWork<'_>, conversation: &mut Conversation) {
     if let Some(key) = Reuse::of(conversation).map(|reuse| reuse.key()) {
         work.write(Change::Delete(StoreName::Members, key));
         conversation.reuse = None;

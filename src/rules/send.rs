@@ -2,22 +2,19 @@
 
 use std::rc::Rc;
 
-use crate::base::ids::Role;
-use crate::model::conversation::State;
-use crate::model::conversation::endpoint::Side;
-use crate::model::conversation::{Conversation, Outgoing};
+use crate::base::Role;
+use crate::model::conversation::endpoint::EndpointRecord;
+use crate::model::conversation::{Conversation, Outgoing, State};
 use crate::model::message::{self, Class, Row, count};
 use crate::rules::dropped::{drop_rows, drop_stored};
 use crate::rules::local_delivery::{deliver, is_local};
 use crate::rules::remote::arriving;
 use crate::store::{Change, StoreName};
-use crate::work::change_set::Pending;
-use crate::work::interrupt::Outcome;
-use crate::work::{Purpose, Work};
+use crate::work::{Outcome, Pending, Purpose, UnitOfWork};
 
 /// The last row that an endpoint has for the far side, if it has one. `drops`: what waits before it goes nowhere. Copies of it stay.
 pub(crate) fn append_last_word(
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
     role: Role,
     row: Option<Row>,
@@ -31,7 +28,7 @@ pub(crate) fn append_last_word(
     let messages_end = next.saturating_sub(u64::from(side.state == State::DisconnectedOutbound));
     let outgoing = side.outgoing.get_or_insert_with(Outgoing::default);
     let first = outgoing.acknowledged;
-    let waiting = if outgoing.turn.is_some() { next.saturating_sub(first) } else { 0 };
+    let waiting = if outgoing.entry.is_some() { next.saturating_sub(first) } else { 0 };
     if drops {
         outgoing.acknowledged = next;
         outgoing.is_last_word |= is_told;
@@ -50,7 +47,7 @@ pub(crate) fn append_last_word(
             from = end;
         }
     }
-    outgoing.turn = is_told.then(|| outgoing.turn.unwrap_or(now));
+    outgoing.entry = is_told.then(|| outgoing.entry.unwrap_or(now));
     if let Some(row) = row {
         side.next_send += 1;
         work.append(Pending {
@@ -63,7 +60,7 @@ pub(crate) fn append_last_word(
             rows: vec![row],
         });
     }
-    work.changes.notice.transmission = true;
+    work.changes.notification.transmission = true;
     work.count(service, |counters| {
         if drops {
             counters.outgoing = counters.outgoing.saturating_sub(waiting);
@@ -78,7 +75,7 @@ pub(crate) fn append_last_word(
 
 /// Sends rows on a conversation whose state allows it.
 pub(crate) fn send(
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     mut conversation: Box<Conversation>,
     role: Role,
     rows: Vec<Row>,
@@ -124,7 +121,7 @@ pub(crate) fn send(
 
 /// Retention at the sender keeps a copy with status 3. A row that has to be transmitted is the same row.
 fn keep_copies(
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
     role: Role,
     sequence: u64,
@@ -140,7 +137,7 @@ fn keep_copies(
     }
     if retains {
         let added = count(rows.len());
-        Side::add_interval(&mut sender.copied_intervals, sequence, sequence + added);
+        EndpointRecord::add_interval(&mut sender.copied_intervals, sequence, sequence + added);
         sender.copies += added;
         work.count(service, |counters| counters.copies += added)?;
     }
@@ -157,7 +154,7 @@ fn keep_copies(
 }
 
 /// The rows wait for a route to a service that is not here.
-fn transmit(work: &mut Work<'_>, conversation: &mut Conversation, role: Role, added: u64) -> Outcome<()> {
+fn transmit(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role, added: u64) -> Outcome<()> {
     let now = work.now;
     let (handle, far) = (conversation.handle(role), Rc::clone(conversation.service(role.other())));
     let Some(sender) = conversation.side_mut(role).as_mut() else { return Ok(()) };
@@ -165,35 +162,40 @@ fn transmit(work: &mut Work<'_>, conversation: &mut Conversation, role: Role, ad
     if sender.outgoing.is_none() && !work.context.transmission.leads_to(&far) {
         // Once: who has misspelt it is to see it.
         let reason = format!("There is no service \"{far}\" here, and this context has no route to it.");
-        work.changes.notice.unsent.push((handle, reason.into()));
+        work.changes.notification.unsent.push((handle, reason.into()));
     }
     let outgoing = sender.outgoing.get_or_insert_with(Outgoing::default);
     if may_go {
-        outgoing.turn = outgoing.turn.or(Some(now));
+        outgoing.entry = outgoing.entry.or(Some(now));
     }
     let service = sender.service;
-    work.changes.notice.transmission |= may_go;
+    work.changes.notification.transmission |= may_go;
     work.count(service, |counters| counters.outgoing += if may_go { added } else { 0 })
 }
 
 /// In the commit of a transaction: the far side ended, or failed, after the transaction had sent. That is not the transaction's fault.
-pub(crate) fn is_late(work: &Work<'_>, state: State) -> bool {
+pub(crate) fn is_late(work: &UnitOfWork<'_>, state: State) -> bool {
     matches!(work.purpose, Purpose::CommitOf(_)) && matches!(state, State::DisconnectedInbound | State::Error)
 }
 
 /// An endpoint goes into another state.
-pub(crate) fn change_state(work: &mut Work<'_>, conversation: &mut Conversation, role: Role, to: State) -> Outcome<()> {
+pub(crate) fn change_state(
+    work: &mut UnitOfWork<'_>,
+    conversation: &mut Conversation,
+    role: Role,
+    to: State,
+) -> Outcome<()> {
     let Some(side) = conversation.side_mut(role).as_mut() else { return Ok(()) };
     let from = std::mem::replace(&mut side.state, to);
     let (service, next) = (side.service, side.next_send);
     let goes = side.has_last_word();
     if matches!(to, State::DisconnectedInbound | State::Error)
         && let Some(outgoing) = side.outgoing.as_mut().filter(|_| !goes)
-        && outgoing.turn.take().is_some()
+        && outgoing.entry.take().is_some()
     {
         // What is still to be transmitted is held from then on, and goes with END.
         let waiting = next.saturating_sub(outgoing.acknowledged);
-        work.changes.notice.transmission = true;
+        work.changes.notification.transmission = true;
         work.count(service, |counters| counters.outgoing = counters.outgoing.saturating_sub(waiting))?;
     }
     if to == State::Error {

@@ -1,23 +1,22 @@
 //! Sweeping: what can be deleted later is deleted in slices, so that END takes the same time at any size.
 
-use crate::base::body::Value;
-use crate::base::ids::SideId;
+use crate::base::{EndpointId, Value};
 use crate::context::cache::DEAD;
-use crate::model::conversation::endpoint::Side;
+use crate::model::conversation::endpoint::EndpointRecord;
 use crate::model::message;
 use crate::model::record::{self, float};
 use crate::store::{Change, Key, StoreName};
-use crate::work::Work;
+use crate::work::UnitOfWork;
 
 /// More runs than this are left to the sweep.
 const MANY: u64 = 512;
 
-pub(crate) fn key(side: SideId) -> Key {
+pub(crate) fn key(side: EndpointId) -> Key {
     Key::list(["sweep".into(), float(side.number()).into()])
 }
 
 /// Leaves the runs of a side that has ENDed to the sweep. Nobody sees them: the side is gone.
-fn later(work: &mut Work<'_>, id: SideId, side: &Side) {
+fn later(work: &mut UnitOfWork<'_>, id: EndpointId, side: &EndpointRecord) {
     let record = vec![
         Value::from(1u32),
         record::value(id.number()),
@@ -30,7 +29,7 @@ fn later(work: &mut Work<'_>, id: SideId, side: &Side) {
 }
 
 /// The runs of a side that nobody needs any more: now, or later if there are many.
-pub(crate) fn remove(work: &mut Work<'_>, id: SideId, side: &Side) {
+pub(crate) fn remove(work: &mut UnitOfWork<'_>, id: EndpointId, side: &EndpointRecord) {
     if side.runs > MANY {
         later(work, id, side);
     } else if side.runs > 0 {
@@ -43,8 +42,8 @@ pub(crate) fn remove(work: &mut Work<'_>, id: SideId, side: &Side) {
 }
 
 /// Notes the index entries of runs that are deleted.
-pub(crate) fn note(work: &Work<'_>, service: u32, first_order: u64, last_order: u64, runs: u64) {
-    if work.is_view() {
+pub(crate) fn note(work: &UnitOfWork<'_>, service: u32, first_order: u64, last_order: u64, runs: u64) {
+    if work.is_dry_run() {
         return;
     }
     let dead = &work.context.dead;

@@ -3,33 +3,28 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use crate::base::error::{Error, ErrorCode, Result};
-use crate::base::ids::SideId;
-use crate::base::map::Map;
+use crate::base::{EndpointId, Error, ErrorCode, Map, Result};
 use crate::context::group_locks::Caller;
 use crate::model::definitions::catalog::Catalog;
-use crate::model::notification::Notice;
+use crate::model::notification::Notification;
 use crate::rules::poison::{Attempt, ROLLBACKS, UNFINISHED, count};
 use crate::rules::receive_order;
 use crate::runtime::core::Core;
 use crate::runtime::driver::Driver;
 use crate::verbs::Verb;
-use crate::work::change_set::{Cached, Changes};
-use crate::work::interrupt::Outcome;
-use crate::work::read_set::Reads;
-use crate::work::{Purpose, Work};
+use crate::work::{Cached, ChangeSet, Outcome, Purpose, ReadSet, UnitOfWork};
 
 /// Goes along the line as it was last seen until it has the lock of a group. Finding out in the store that a group is held would cost a
 /// storage transaction for each.
-pub(crate) async fn ask_along(core: &Core, queue: u32, caller: Caller) {
-    while let Some(turn) = core.heads.guess(queue).filter(|_| core.locks.are_asked_for_cheaply()) {
-        if !core.locks.is_held_by_another(&turn.group, caller) {
-            core.locks.ask(&turn.group, caller.call).await;
-            if !core.locks.is_held_by_another(&turn.group, caller) {
+pub(crate) async fn lock_next_ready(core: &Core, queue: u32, caller: Caller) {
+    while let Some(entry) = core.heads.predict(queue).filter(|_| core.locks.are_asked_for_cheaply()) {
+        if !core.locks.is_held_by_another(&entry.group, caller) {
+            core.locks.ask(&entry.group, caller.call).await;
+            if !core.locks.is_held_by_another(&entry.group, caller) {
                 return;
             }
         }
-        core.heads.pass(queue, turn.side);
+        core.heads.pass(queue, entry.side);
     }
 }
 
@@ -37,15 +32,15 @@ pub(crate) async fn ask_along(core: &Core, queue: u32, caller: Caller) {
 #[derive(Debug)]
 pub(crate) struct Begun {
     queue: u32,
-    side: SideId,
+    side: EndpointId,
     is_poison: bool,
-    notice: Notice,
+    notification: Notification,
     catalog: Rc<Catalog>,
 }
 
 /// The attempts of one transaction: by queue, whose rows it received first.
 #[derive(Debug, Default)]
-pub(crate) struct Attempts(RefCell<Map<u32, SideId>>);
+pub(crate) struct Attempts(RefCell<Map<u32, EndpointId>>);
 
 impl Attempts {
     /// Whether an attempt may begin with a verb: it may be the first to receive from its queue.
@@ -58,8 +53,8 @@ impl Attempts {
 
     /// Counts the begin of an attempt, in the storage transaction that reads the rows, and puts turns that were found too far in front
     /// where they belong. What `reader` has read is not read again.
-    pub(crate) async fn begin(&self, reader: &Driver<'_>, side: SideId) -> Outcome<Option<Begun>> {
-        let (mut reads, mut changes) = (Reads::default(), Changes::default());
+    pub(crate) async fn begin(&self, reader: &Driver<'_>, side: EndpointId) -> Outcome<Option<Begun>> {
+        let (mut reads, mut changes) = (ReadSet::default(), ChangeSet::default());
         let late = &reader.changes.late;
         for number in late.iter().map(|(late, _)| late.conversation).chain([side.conversation]) {
             if let Some(record) = reader.reads.stored(number) {
@@ -71,7 +66,7 @@ impl Attempts {
         }
         let catalog = Rc::clone(&reader.catalog);
         let mut driver = Driver { catalog, ..Driver::new(reader.core, reader.tx, &mut reads, &mut changes) };
-        let begin = |work: &mut Work<'_>| {
+        let begin = |work: &mut UnitOfWork<'_>| {
             work.need(late.iter().map(|(late, _)| late.conversation), [])?;
             late.iter().try_for_each(|(late, order)| receive_order::correct(work, *late, *order))?;
             self.count_begin(work, side)
@@ -80,10 +75,10 @@ impl Attempts {
         let Some((queue, is_poison)) = counted else { return Ok(None) };
         driver.hand_over().await?;
         let catalog = driver.catalog;
-        Ok(Some(Begun { queue, side, is_poison, notice: changes.notice, catalog }))
+        Ok(Some(Begun { queue, side, is_poison, notification: changes.notification, catalog }))
     }
 
-    fn count_begin(&self, work: &mut Work<'_>, id: SideId) -> Outcome<Option<(u32, bool)>> {
+    fn count_begin(&self, work: &mut UnitOfWork<'_>, id: EndpointId) -> Outcome<Option<(u32, bool)>> {
         let conversation = work.conversation(id.conversation)?;
         let Some(service) = conversation.and_then(|conversation| Some(conversation.side(id.role)?.service)) else {
             return Ok(None);
@@ -102,7 +97,7 @@ impl Attempts {
             return Ok(());
         }
         core.keep_catalog(begun.catalog);
-        core.announce(&begun.notice);
+        core.announce(&begun.notification);
         let text = format!(
             "The queue was switched off: {ROLLBACKS} attempts in a row to handle the next messages of one conversation have failed, or {UNFINISHED} have begun and never ended. Look at them with select, mend the handler or END the conversation, then switch the queue on with alterQueue."
         );
@@ -121,7 +116,7 @@ impl Attempts {
     }
 
     /// Whose marks are to be taken off.
-    pub(crate) fn take(&self) -> Vec<SideId> {
+    pub(crate) fn take(&self) -> Vec<EndpointId> {
         self.0.take().values().copied().collect()
     }
 

@@ -4,13 +4,12 @@ use std::rc::Rc;
 
 use futures_util::FutureExt;
 
-use crate::base::algorithms::first_of;
-use crate::base::error::{Error, ErrorCode, Result};
 use crate::base::ids::text;
+use crate::base::{Error, ErrorCode, Result, first_of};
 use crate::runtime::core::Core;
 use crate::verbs::Verb;
 use crate::verbs::begin_dialog::{BeginDialog, Begun};
-use crate::work::interrupt::{Outcome, Stop};
+use crate::work::{Interrupt, Outcome};
 
 /// What is asked of a broker or a transaction.
 #[derive(Debug)]
@@ -45,31 +44,31 @@ pub(crate) async fn with_groups<T>(
     core: &Rc<Core>,
     timeout: f64,
     call: u64,
-    guesses: Vec<Rc<str>>,
+    predicted: Vec<Rc<str>>,
     mut attempt: impl AsyncFnMut() -> Outcome<T>,
 ) -> Result<T> {
-    core.locks.ask_all(guesses.into_iter().map(|group| (group, call)).collect()).await;
-    let (mut deadline, mut mended) = (None, None);
+    core.locks.ask_all(predicted.into_iter().map(|group| (group, call)).collect()).await;
+    let (mut deadline, mut repaired) = (None, None);
     loop {
         let releases = core.locks.releases();
-        let stop = match attempt().await {
+        let interrupt = match attempt().await {
             Ok(answer) => {
-                core.mend_beside();
+                core.repair_skipped();
                 return Ok(answer);
             }
-            Err(stop) => stop,
+            Err(interrupt) => interrupt,
         };
-        match &stop {
-            Stop::Wanted(group) => {
+        match &interrupt {
+            Interrupt::NeedsLock(group) => {
                 core.locks.ask(group, call).await;
                 continue;
             }
-            Stop::Failed(error) if core.mend(error, &mut mended).await? => continue,
-            Stop::Held(_) => {}
-            _ => return Err(stop.into()),
+            Interrupt::Failed(error) if core.repair(error, &mut repaired).await? => continue,
+            Interrupt::GroupHeld(_) => {}
+            _ => return Err(interrupt.into()),
         }
         let elsewhere = core.locks.passed(call).filter(|(_, elsewhere)| *elsewhere);
-        core.besiege(call);
+        core.watch_holders(call);
         // Who waits for one group keeps no other, but what its transaction holds.
         core.locks.finish(call);
         let deadline = deadline.get_or_insert_with(|| core.host.timer.sleep(timeout));
@@ -85,7 +84,7 @@ pub(crate) async fn with_groups<T>(
             deadline.now_or_never().is_some()
         };
         if is_over {
-            return Err(stop.into());
+            return Err(interrupt.into());
         }
     }
 }

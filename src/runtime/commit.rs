@@ -12,21 +12,17 @@ use std::rc::Rc;
 use futures_channel::oneshot;
 use futures_util::FutureExt;
 
-use crate::base::error::{Error, ErrorCode, Result};
-use crate::base::notifier::Notifier;
+use crate::base::{Error, ErrorCode, Notifier, Result};
 use crate::context::lease;
 use crate::model::definitions::catalog::Catalog;
-use crate::model::notification::Notice;
+use crate::model::notification::Notification;
 use crate::model::stats::{Counts, Tally};
 use crate::rules::retention;
 use crate::runtime::core::Core;
 use crate::runtime::driver::Driver;
 use crate::store::{Mode, StoreName, Tx, transact};
 use crate::verbs::{Answer, Verb};
-use crate::work::Purpose;
-use crate::work::change_set::Changes;
-use crate::work::interrupt::{Outcome, Stop};
-use crate::work::read_set::Reads;
+use crate::work::{ChangeSet, Interrupt, Outcome, Purpose, ReadSet};
 
 /// The most verbs, and bytes of bodies, in one storage transaction.
 const VERBS: usize = 4_096;
@@ -150,11 +146,11 @@ impl Core {
     /// One storage transaction for all of them. When the definitions turn out to be old, another one reads them and goes on by them.
     async fn attempt(self: &Rc<Self>, batch: &[Command]) -> Result<Vec<Done>> {
         let (mut is_stale, mut retried, mut asks) = (false, false, ASKS);
-        let guesses = batch.iter().filter(|command| command.purpose == Purpose::Commit);
-        let guesses =
-            guesses.flat_map(|command| command.verb.guess_groups(self).into_iter().map(|group| (group, command.call)));
+        let predicted = batch.iter().filter(|command| command.purpose == Purpose::Commit);
+        let predicted = predicted
+            .flat_map(|command| command.verb.predict_groups(self).into_iter().map(|group| (group, command.call)));
         if self.locks.are_asked_for_cheaply() {
-            self.locks.ask_all(guesses.collect()).await;
+            self.locks.ask_all(predicted.collect()).await;
         }
         let is_plain = batch.iter().all(|command| command.verb.is_plain());
         loop {
@@ -168,30 +164,30 @@ impl Core {
             let outcome = attempt.await;
             let wanted = self.locks.assumed();
             match outcome {
-                Ok((outcomes, notice, catalog, block)) => {
+                Ok((outcomes, notification, catalog, block)) => {
                     self.keep_catalog(catalog);
                     self.keep_block(block);
-                    self.announce(&notice);
+                    self.announce(&notification);
                     crate::runtime::sweeper::after_commit(self);
                     return Ok(outcomes);
                 }
                 // All of them wait for the locks: they stay in order.
-                Err(Stop::Wanted(_)) if !wanted.is_empty() => {
+                Err(Interrupt::NeedsLock(_)) if !wanted.is_empty() => {
                     self.forget_uncommitted();
                     asks = asks.saturating_sub(1);
                     self.locks.ask_all(wanted).await;
                 }
-                Err(Stop::Stale) if !is_stale => {
+                Err(Interrupt::StaleCatalog) if !is_stale => {
                     self.forget_uncommitted();
                     is_stale = true;
                 }
-                Err(Stop::Failed(error)) if self.was_suspended(&error, closings) => self.forget_uncommitted(),
+                Err(Interrupt::Failed(error)) if self.was_suspended(&error, closings) => self.forget_uncommitted(),
                 // It was rolled back, and whatever did it may have passed (D27).
-                Err(Stop::Failed(error)) if !retried && error.is_rolled_back() => {
+                Err(Interrupt::Failed(error)) if !retried && error.is_rolled_back() => {
                     self.forget_uncommitted();
                     retried = true;
                 }
-                Err(stop) => return Err(stop.into()),
+                Err(interrupt) => return Err(interrupt.into()),
             }
         }
     }
@@ -201,11 +197,11 @@ impl Core {
         tx: &Tx,
         batch: &[Command],
         is_stale: bool,
-    ) -> Outcome<(Vec<Done>, Notice, Rc<Catalog>, (u64, u64))> {
+    ) -> Outcome<(Vec<Done>, Notification, Rc<Catalog>, (u64, u64))> {
         self.check_database(tx).await?;
-        let (mut reads, mut changes) = (Reads::default(), Changes::default());
+        let (mut reads, mut changes) = (ReadSet::default(), ChangeSet::default());
         for command in batch {
-            command.verb.guess(self, &mut reads);
+            command.verb.prefetch(self, &mut reads);
             if let Purpose::CommitOf(transaction) = command.purpose {
                 let leased = self.locks.leases_of(transaction);
                 leased.iter().for_each(|(group, _)| reads.want(StoreName::Meta, lease::key(group)));
@@ -224,29 +220,29 @@ impl Core {
             driver.call = command.call;
             let mut effects = driver.changes.effects;
             let mut outcome = driver.run(command.purpose, |work| command.verb.run(work)).await;
-            if matches!(outcome, Err(Stop::Later)) {
+            if matches!(outcome, Err(Interrupt::NeedsFlush)) {
                 driver.hand_over().await?;
                 effects = driver.changes.effects;
                 outcome = driver.run(command.purpose, |work| command.verb.run(work)).await;
             }
             match outcome {
-                Err(Stop::Stale) => return Err(Stop::Stale),
+                Err(Interrupt::StaleCatalog) => return Err(Interrupt::StaleCatalog),
                 // Half of it is done: it has to be undone, and with it what shares its storage transaction.
-                Err(stop) if driver.changes.effects != effects => return Err(Error::from(stop).into()),
-                Err(Stop::Failed(error)) if error.is_storage() => return Err(error.into()),
+                Err(interrupt) if driver.changes.effects != effects => return Err(Error::from(interrupt).into()),
+                Err(Interrupt::Failed(error)) if error.is_storage() => return Err(error.into()),
                 outcome => outcomes.push((outcome, std::mem::take(&mut driver.changes.counts))),
             }
         }
         if let Some(group) = self.locks.check_assumed(tx).await? {
-            return Err(Stop::Wanted(group));
+            return Err(Interrupt::NeedsLock(group));
         }
         driver.hand_over().await?;
         if driver.run(Purpose::Commit, retention::bound).await? {
             driver.hand_over().await?;
         }
         let catalog = driver.catalog;
-        changes.notice.settle();
-        Ok((outcomes, changes.notice, catalog, changes.block))
+        changes.notification.settle();
+        Ok((outcomes, changes.notification, catalog, changes.block))
     }
 }
 

@@ -4,16 +4,13 @@ use std::cell::{Cell, RefCell};
 use std::ops::Deref;
 use std::rc::{Rc, Weak};
 
-use crate::base::body::Value;
-use crate::base::clock::Instant;
-use crate::base::error::{Error, ErrorCode, Result};
+use crate::base::{Error, ErrorCode, Instant, Result, Value};
 use crate::context::Context;
 use crate::context::gate::{Gate, gated};
 use crate::context::host::Host;
 use crate::context::locks::Sharing;
-
 use crate::model::failure::{Loss, Thrown};
-use crate::model::notification::{Critical, Notice};
+use crate::model::notification::{Critical, Notification};
 use crate::model::sequences::{CONVERSATIONS, Number, Numbers};
 use crate::model::stats::{Counts, Tally};
 use crate::rules::definitions::load;
@@ -21,11 +18,11 @@ use crate::runtime::commit::GroupCommit;
 use crate::runtime::poller::{Poller, first_due};
 use crate::runtime::store_poller::StorePoller;
 use crate::runtime::transaction::Transaction;
-use crate::runtime::wait_for::Bell;
+use crate::runtime::wait_for::QueueNotifier;
 use crate::store::{Key, Mode, StoreName, Tx, transact};
 
 /// Gets every notice.
-pub type Listener = Rc<dyn Fn(&Notice)>;
+pub type Listener = Rc<dyn Fn(&Notification)>;
 
 /// Called once, when the database is gone: `true` if it may have been deleted while the page slept, `false` if the browser has thrown it away.
 pub(crate) type OnLost = Rc<dyn Fn(bool)>;
@@ -36,10 +33,10 @@ pub(crate) struct Core {
     /// The id of the database's codec and a sample of its output; undefined without one.
     pub(crate) codec: Value,
     /// Whether the heartbeat task runs.
-    pub(crate) is_beating: Cell<bool>,
+    pub(crate) has_heartbeat: Cell<bool>,
     /// Cancels the timer of the next heartbeat when the core is dropped.
-    pub(crate) next_beat: Cell<Option<futures_channel::oneshot::Sender<()>>>,
-    pub(crate) bell: Bell,
+    pub(crate) next_heartbeat: Cell<Option<futures_channel::oneshot::Sender<()>>>,
+    pub(crate) wake: QueueNotifier,
     pub(crate) commits: GroupCommit,
     pub(crate) poller: Poller,
     /// The poller of a custom delayed message store.
@@ -88,9 +85,9 @@ impl Core {
         let core = Self {
             context: Context::new(host, gate, instance_id, catalog),
             codec,
-            is_beating: Cell::new(false),
-            next_beat: Cell::new(None),
-            bell: Bell::default(),
+            has_heartbeat: Cell::new(false),
+            next_heartbeat: Cell::new(None),
+            wake: QueueNotifier::default(),
             commits: GroupCommit::default(),
             poller: Poller::default(),
             stored: StorePoller::default(),
@@ -150,7 +147,7 @@ impl Core {
 
     /// A conversation number that nobody has ever had.
     pub(crate) async fn conversation_number(self: &Rc<Self>) -> Result<u64> {
-        let mut mended = None;
+        let mut repaired = None;
         loop {
             if let Some(number) = self.next_number() {
                 return Ok(number);
@@ -159,7 +156,7 @@ impl Core {
                 claim(tx, Number::Conversation, CONVERSATIONS).await
             });
             let claimed = match claim.await {
-                Err(error) if self.mend(&error, &mut mended).await? => continue,
+                Err(error) if self.repair(&error, &mut repaired).await? => continue,
                 claimed => claimed?,
             };
             // Another BEGIN may have claimed a block meanwhile: one of the two goes unused.
@@ -195,29 +192,29 @@ impl Core {
     }
 
     /// Tells this context what a commit touched.
-    pub(crate) fn tell(&self, notice: &Notice) {
-        self.bell.ring(&notice.queues);
+    pub(crate) fn publish_locally(&self, notification: &Notification) {
+        self.wake.notify(&notification.queues);
         // A copy: a listener may open or close brokers.
         let listeners = self.listeners.borrow().clone();
-        listeners.iter().for_each(|(_, listener)| listener(notice));
+        listeners.iter().for_each(|(_, listener)| listener(notification));
     }
 
     /// Tells whoever is open of trouble that is no message's fault.
     pub(crate) fn warn(self: &Rc<Self>, source: &str, error: Thrown) {
         let critical = vec![Critical { source: source.into(), error }];
-        self.announce(&Notice { critical, ..Notice::default() });
+        self.announce(&Notification { critical, ..Notification::default() });
     }
 
     /// Tells this context and the others.
-    pub(crate) fn announce(self: &Rc<Self>, notice: &Notice) {
-        if !notice.is_empty() {
-            (self.host.wake)(notice);
-            self.tell(notice);
-            notice.due.into_iter().for_each(|at| self.poll_by(at));
-            if notice.hop {
-                self.pump_by();
+    pub(crate) fn announce(self: &Rc<Self>, notification: &Notification) {
+        if !notification.is_empty() {
+            (self.host.wake)(notification);
+            self.publish_locally(notification);
+            notification.due.into_iter().for_each(|at| self.poll_by(at));
+            if notification.hop {
+                self.wake_store_poller();
             }
-            if notice.outgoing {
+            if notification.outgoing {
                 self.transmit_by();
             }
         }

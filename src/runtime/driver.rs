@@ -2,16 +2,13 @@
 
 use std::rc::Rc;
 
-use crate::base::error::Result;
+use crate::base::Result;
 use crate::model::definitions::catalog::Catalog;
 use crate::rules::definitions::load;
 use crate::rules::flush::flush;
 use crate::runtime::core::Core;
 use crate::store::{StoreName, Tx};
-use crate::work::change_set::Changes;
-use crate::work::interrupt::{Outcome, Stop};
-use crate::work::read_set::Reads;
-use crate::work::{Purpose, Work};
+use crate::work::{ChangeSet, Interrupt, Outcome, Purpose, ReadSet, UnitOfWork};
 
 /// What one storage transaction lends to the verbs that run in it.
 pub(crate) struct Driver<'a> {
@@ -22,13 +19,13 @@ pub(crate) struct Driver<'a> {
     pub(crate) catalog: Rc<Catalog>,
     /// The catalogue was read in this very storage transaction.
     pub(crate) is_fresh: bool,
-    pub(crate) reads: &'a mut Reads,
-    pub(crate) changes: &'a mut Changes,
+    pub(crate) reads: &'a mut ReadSet,
+    pub(crate) changes: &'a mut ChangeSet,
 }
 
 impl<'a> Driver<'a> {
     /// Goes by the definitions that are known so far, for no call in particular.
-    pub(crate) fn new(core: &'a Core, tx: &'a Tx, reads: &'a mut Reads, changes: &'a mut Changes) -> Self {
+    pub(crate) fn new(core: &'a Core, tx: &'a Tx, reads: &'a mut ReadSet, changes: &'a mut ChangeSet) -> Self {
         Self { core, tx, call: 0, catalog: core.catalog(), is_fresh: false, reads, changes }
     }
 
@@ -50,12 +47,16 @@ impl<'a> Driver<'a> {
     }
 
     /// Runs a plain function that changes nothing.
-    pub(crate) async fn look<T>(&mut self, view: impl Fn(&mut Work<'_>) -> Outcome<T>) -> Outcome<T> {
-        self.run(Purpose::View(0), view).await
+    pub(crate) async fn look<T>(&mut self, view: impl Fn(&mut UnitOfWork<'_>) -> Outcome<T>) -> Outcome<T> {
+        self.run(Purpose::DryRun(0), view).await
     }
 
     /// Runs `verb` until it has all that it needs. Each time it misses something, what it had changed is taken back.
-    pub(crate) async fn run<T>(&mut self, purpose: Purpose, verb: impl Fn(&mut Work<'_>) -> Outcome<T>) -> Outcome<T> {
+    pub(crate) async fn run<T>(
+        &mut self,
+        purpose: Purpose,
+        verb: impl Fn(&mut UnitOfWork<'_>) -> Outcome<T>,
+    ) -> Outcome<T> {
         if !self.reads.is_complete() {
             self.reads.fetch(self.tx, self.changes).await?;
         }
@@ -64,7 +65,7 @@ impl<'a> Driver<'a> {
         loop {
             let mark = self.changes.mark();
             let catalog = Rc::clone(&self.catalog);
-            let mut work = Work {
+            let mut work = UnitOfWork {
                 context: self.core,
                 catalog,
                 is_fresh: self.is_fresh,
@@ -77,13 +78,13 @@ impl<'a> Driver<'a> {
             let outcome = verb(&mut work);
             let catalog = work.catalog;
             match outcome {
-                Err(Stop::Missing) => {
+                Err(Interrupt::NeedsRead) => {
                     self.changes.back_to(&mark);
                     self.reads.fetch(self.tx, self.changes).await?;
                 }
-                Err(stop @ (Stop::Later | Stop::Stale | Stop::Wanted(_))) => {
+                Err(interrupt @ (Interrupt::NeedsFlush | Interrupt::StaleCatalog | Interrupt::NeedsLock(_))) => {
                     self.changes.back_to(&mark);
-                    return Err(stop);
+                    return Err(interrupt);
                 }
                 outcome => {
                     self.catalog = catalog;

@@ -13,28 +13,28 @@ use futures_channel::oneshot;
 use futures_util::FutureExt;
 use futures_util::future::{Either, select};
 
-use crate::context::election::{Role, Tenure};
+use crate::context::election::{Election, Term};
 use crate::context::lease::{Leases, ROLE, ROLE_LIFE};
 use crate::context::locks::{Guard, Sharing};
-use crate::model::notification::{Notice, RoleKind, RoleNotice};
+use crate::model::notification::{ElectionMessage, Notification, RoleKind};
 use crate::runtime::core::Core;
-use crate::runtime::heartbeat::BEAT;
+use crate::runtime::heartbeat::HEARTBEAT_INTERVAL;
 
 /// How long a holder may leave pings unanswered, in milliseconds.
 const PATIENCE: f64 = 5_000.0;
 
 /// Waits until this context has the role, or is to look again. The caller checks which it is.
-pub(crate) async fn lead(core: Rc<Core>, role: Rc<Role>, rung: oneshot::Receiver<()>) {
+pub(crate) async fn lead(core: Rc<Core>, role: Rc<Election>, woken: oneshot::Receiver<()>) {
     let weak = Rc::downgrade(&core);
-    let turn = if let Sharing::Locks(locks) = &core.host.sharing {
+    let granted_lock = if let Sharing::Locks(locks) = &core.host.sharing {
         let mut lock = locks.lock(&role.lock);
         let (weak, name) = (Weak::clone(&weak), Rc::clone(&role.lock));
         let wait = async move {
             loop {
                 // A siege ends with its holder, and the next in line may be wedged, too.
                 let again = weak.upgrade().map(|core| {
-                    core.besiege_lock(Rc::clone(&name));
-                    core.host.pulse.timer.sleep(BEAT)
+                    core.watch_holder(Rc::clone(&name));
+                    core.host.pulse.timer.sleep(HEARTBEAT_INTERVAL)
                 })?;
                 if let Either::Left((guard, _)) = select(&mut lock, again).await {
                     return Some(guard);
@@ -51,7 +51,7 @@ pub(crate) async fn lead(core: Rc<Core>, role: Rc<Role>, rung: oneshot::Receiver
     role.is_waiting.set(true);
     core.ask_for(&role);
     drop(core);
-    let granted = select(turn, rung).await;
+    let granted = select(granted_lock, woken).await;
     role.is_waiting.set(false);
     if let (Either::Left((Some(guard), _)), Some(core)) = (granted, weak.upgrade()) {
         core.assume(&role, Some(guard), None);
@@ -59,12 +59,12 @@ pub(crate) async fn lead(core: Rc<Core>, role: Rc<Role>, rung: oneshot::Receiver
 }
 
 /// Writes signs of life until the tenure is over. It does not keep the database open.
-async fn beat(core: Weak<Core>, role: Weak<Role>, leases: Rc<Leases>, mut over: oneshot::Receiver<()>) {
-    let pause = if leases.is_lock() { ROLE_LIFE / 3.0 } else { BEAT };
+async fn heartbeat(core: Weak<Core>, role: Weak<Election>, leases: Rc<Leases>, mut over: oneshot::Receiver<()>) {
+    let pause = if leases.is_lock() { ROLE_LIFE / 3.0 } else { HEARTBEAT_INTERVAL };
     while let Either::Right(_) = select(&mut over, leases.sleep(pause)).await {
         let (Some(core), Some(role)) = (core.upgrade(), role.upgrade()) else { return };
-        if let Some(tenure) = role.tenure.borrow_mut().as_mut() {
-            tenure.leases = Some(Rc::clone(&leases));
+        if let Some(term) = role.term.borrow_mut().as_mut() {
+            term.leases = Some(Rc::clone(&leases));
         }
         // One that can't be written is missed. At worst two contexts then do the same work.
         if leases.renew(&[((Rc::clone(&role.lock), ROLE), false)]).await.is_ok_and(|lost| !lost.is_empty()) {
@@ -75,7 +75,7 @@ async fn beat(core: Weak<Core>, role: Weak<Role>, leases: Rc<Leases>, mut over: 
 
 impl Core {
     /// Takes a role if it is free. Returns whether it was.
-    pub(crate) async fn try_lead(self: &Rc<Self>, role: &Rc<Role>) -> bool {
+    pub(crate) async fn try_lead(self: &Rc<Self>, role: &Rc<Election>) -> bool {
         match (&self.host.sharing, &self.leases) {
             (Sharing::Locks(locks), _) => match locks.try_lock(&role.lock).await {
                 None => return false,
@@ -96,15 +96,15 @@ impl Core {
         true
     }
 
-    fn assume(self: &Rc<Self>, role: &Rc<Role>, guard: Option<Guard>, leases: Option<Rc<Leases>>) {
-        self.locks.sieges.lift(&role.lock);
+    fn assume(self: &Rc<Self>, role: &Rc<Election>, guard: Option<Guard>, leases: Option<Rc<Leases>>) {
+        self.locks.takeovers.cancel(&role.lock);
         self.end_silence(&role.name);
-        let (beating, over) = oneshot::channel();
+        let (heartbeat_guard, over) = oneshot::channel();
         if let Some(leases) = self.leases.clone().filter(|_| guard.is_some() || leases.is_some()) {
-            (self.host.spawn)(beat(Rc::downgrade(self), Rc::downgrade(role), leases, over).boxed_local());
+            (self.host.spawn)(heartbeat(Rc::downgrade(self), Rc::downgrade(role), leases, over).boxed_local());
         }
-        role.tenure.replace(Some(Tenure { _guard: guard, _beating: beating, leases }));
-        if self.is_open() { self.offer(role) } else { role.let_go() }
+        role.term.replace(Some(Term { _guard: guard, _heartbeat: heartbeat_guard, leases }));
+        if self.is_open() { self.offer(role) } else { role.release() }
     }
 
     /// Whether the lock is that of a role held in this context, by whichever broker.
@@ -114,11 +114,11 @@ impl Core {
 
     /// Pings the holder of a role, and takes the role away from one that stays silent. This is for callers that cannot
     /// wait for a siege, such as a service worker's event.
-    pub(crate) async fn ping(&self, role: &Role) {
+    pub(crate) async fn ping(&self, role: &Election) {
         if self.holds_role(&role.lock) {
             return;
         }
-        self.tell_others(role, RoleKind::Ping);
+        self.publish_election(role, RoleKind::Ping);
         let (silent, now) = (&self.transmission.silent, self.host.pulse.clock.now());
         let since = silent.borrow().iter().find(|(name, _)| *name == role.name).map(|(_, since)| *since);
         let Some(since) = since else { return silent.borrow_mut().push((Rc::clone(&role.name), now)) };
@@ -141,14 +141,14 @@ impl Core {
     /// Another context has taken a lock away, which may be that of a role.
     pub(crate) fn lose_role(&self, lock: &str) {
         for role in self.roles().iter().filter(|role| *role.lock == *lock) {
-            role.let_go();
-            self.stored.ring();
-            self.transmission.ring();
+            role.release();
+            self.stored.notify();
+            self.transmission.notify();
         }
     }
 
     /// The roles that this context can have.
-    fn roles(&self) -> Vec<Rc<Role>> {
+    fn roles(&self) -> Vec<Rc<Election>> {
         self.host.delayed_store.iter().map(|_| Rc::clone(&self.stored.role)).chain(self.transmission.roles()).collect()
     }
 
@@ -157,10 +157,10 @@ impl Core {
         self.roles().iter().for_each(|role| self.ask_for(role));
     }
 
-    fn ask_for(&self, role: &Role) {
+    fn ask_for(&self, role: &Election) {
         // Leases have no line: a holder that let go would take its lease again at once.
         if matches!(self.host.sharing, Sharing::Locks(_)) && role.is_waiting.get() && !(self.host.is_hidden)() {
-            self.tell_others(role, RoleKind::Wanted);
+            self.publish_election(role, RoleKind::Wanted);
         }
     }
 
@@ -169,38 +169,38 @@ impl Core {
         self.roles().iter().for_each(|role| self.offer(role));
     }
 
-    fn offer(&self, role: &Role) {
+    fn offer(&self, role: &Election) {
         if role.is_held() && (self.host.is_hidden)() {
-            self.tell_others(role, RoleKind::Hidden);
+            self.publish_election(role, RoleKind::Hidden);
         }
     }
 
     /// What another context has said of a role.
-    pub(crate) fn hear_of_role(self: &Rc<Self>, notice: &RoleNotice) {
-        if notice.kind == RoleKind::Pong {
-            self.end_silence(&notice.role);
+    pub(crate) fn on_election_message(self: &Rc<Self>, notification: &ElectionMessage) {
+        if notification.kind == RoleKind::Pong {
+            self.end_silence(&notification.role);
         }
-        for role in self.roles().iter().filter(|role| role.name == notice.role) {
-            match notice.kind {
+        for role in self.roles().iter().filter(|role| role.name == notification.role) {
+            match notification.kind {
                 RoleKind::Hidden => self.ask_for(role),
                 RoleKind::Wanted if role.is_held() && (self.host.is_hidden)() => {
                     // Of one conversation two calls are never under way: a transmitter waits for the answers that it will get.
                     if Rc::ptr_eq(role, &self.stored.role) {
-                        role.let_go()
+                        role.release()
                     } else {
                         role.leave()
                     }
-                    self.stored.ring();
-                    self.transmission.ring();
+                    self.stored.notify();
+                    self.transmission.notify();
                 }
-                RoleKind::Ping if role.is_held() => self.tell_others(role, RoleKind::Pong),
+                RoleKind::Ping if role.is_held() => self.publish_election(role, RoleKind::Pong),
                 RoleKind::Wanted | RoleKind::Ping | RoleKind::Pong => {}
             }
         }
     }
 
-    fn tell_others(&self, role: &Role, kind: RoleKind) {
-        let role = Some(RoleNotice { role: Rc::clone(&role.name), kind });
-        (self.host.wake)(&Notice { role, ..Notice::default() });
+    fn publish_election(&self, role: &Election, kind: RoleKind) {
+        let role = Some(ElectionMessage { role: Rc::clone(&role.name), kind });
+        (self.host.wake)(&Notification { role, ..Notification::default() });
     }
 }

@@ -10,13 +10,13 @@ use crate::model::failure::Loss;
 use crate::runtime::core::Core;
 
 /// From one sign of life to the next, in milliseconds, and how long a group is held without any.
-pub(crate) const BEAT: f64 = 30_000.0;
+pub(crate) const HEARTBEAT_INTERVAL: f64 = 30_000.0;
 
 impl Core {
     /// A transaction may hold a group: sees to it that there are signs of life while one does.
-    pub(crate) fn keep_beating(self: &Rc<Self>) {
-        if self.leases.is_some() && self.locks.is_any_held() && !self.is_beating.replace(true) {
-            (self.host.spawn)(beat(Rc::downgrade(self)).boxed_local());
+    pub(crate) fn ensure_heartbeat(self: &Rc<Self>) {
+        if self.leases.is_some() && self.locks.is_any_held() && !self.has_heartbeat.replace(true) {
+            (self.host.spawn)(heartbeat(Rc::downgrade(self)).boxed_local());
         }
     }
 
@@ -31,27 +31,27 @@ impl Core {
     /// Another context has taken a group or a role over.
     pub(crate) fn lost(&self, group: &str, number: Option<u64>) {
         self.lose_role(group);
-        let Some(robbed) = self.locks.lost(group, number) else { return };
-        self.lose(Loss::Robbed, |transaction| transaction.is_number(robbed));
+        let Some(holder) = self.locks.lost(group, number) else { return };
+        self.lose(Loss::LockStolen, |transaction| transaction.is_number(holder));
     }
 }
 
 /// Lives as long as any transaction holds a group. It does not keep the database open.
-async fn beat(core: Weak<Core>) {
+async fn heartbeat(core: Weak<Core>) {
     loop {
         let Some(this) = core.upgrade() else { return };
         let Some(leases) = this.leases.clone().filter(|_| this.locks.is_any_held() && this.is_open()) else {
-            this.is_beating.set(false);
+            this.has_heartbeat.set(false);
             return;
         };
-        let beat = this.host.pulse.timer.sleep(BEAT);
+        let heartbeat = this.host.pulse.timer.sleep(HEARTBEAT_INTERVAL);
         let (wanted, cancelled) = oneshot::channel();
-        this.next_beat.set(Some(wanted));
+        this.next_heartbeat.set(Some(wanted));
         drop(this);
-        select(beat, cancelled).await;
+        select(heartbeat, cancelled).await;
 
         let Some(this) = core.upgrade() else { return };
-        let held = this.locks.held_since(leases.now() - BEAT);
+        let held = this.locks.held_since(leases.now() - HEARTBEAT_INTERVAL);
         if held.is_empty() {
             continue;
         }

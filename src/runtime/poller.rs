@@ -10,10 +10,7 @@ use std::rc::{Rc, Weak};
 use futures_util::FutureExt;
 use futures_util::future::{Either, select};
 
-use crate::base::circuit_breaker::CircuitBreaker;
-use crate::base::clock::{BLUR, Instant};
-use crate::base::error::{Error, ErrorCode, Result};
-use crate::base::notifier::Notifier;
+use crate::base::{BLUR, CircuitBreaker, Error, ErrorCode, Instant, Notifier, Result};
 use crate::model::delayed::all_messages;
 use crate::model::transmission::Services;
 use crate::rules::clock_skew;
@@ -39,7 +36,7 @@ pub(crate) struct Poller {
     next: Cell<Option<Instant>>,
     is_running: Cell<bool>,
     /// Wakes the poller when the time that it sleeps for has changed.
-    pub(crate) bell: Notifier,
+    pub(crate) wake: Notifier,
     /// Reading what is due, and doing it, which is one storage transaction.
     pub(crate) breaker: CircuitBreaker,
 }
@@ -52,7 +49,7 @@ impl Core {
             return;
         }
         poller.next.set(Some(at));
-        poller.bell.notify();
+        poller.wake.notify();
         self.keep_polling();
     }
 
@@ -65,11 +62,11 @@ impl Core {
 
     /// One storage transaction for what is due.
     pub(crate) async fn poll(self: &Rc<Self>) -> Result<Polled> {
-        let mut mended = None;
+        let mut repaired = None;
         loop {
             match self.poll_all().await {
                 // Where there is no room to mend in, the others go on all the same.
-                Err(error) if self.mend(&error, &mut mended).await.unwrap_or(false) => {}
+                Err(error) if self.repair(&error, &mut repaired).await.unwrap_or(false) => {}
                 Err(error) if leaves_a_row(&error) => return self.poll_singly().await,
                 polled => return polled,
             }
@@ -81,8 +78,8 @@ impl Core {
     async fn poll_all(self: &Rc<Self>) -> Result<Polled> {
         let mut polled = self.poll_some(Which::All, ROWS).await?;
         if polled.waits.is_some() {
-            self.hurry().await?;
-            self.hurry_all(Some(Services::AllBut(Vec::new()))).await?;
+            self.reset_backoffs().await?;
+            self.reset_backoffs_of(Some(Services::AllBut(Vec::new()))).await?;
         }
         while let Some(range) = polled.waits.take() {
             polled = self.poll_some(Which::Waits(range), ROWS).await?;
@@ -192,7 +189,7 @@ fn leaves_a_row(error: &Error) -> bool {
 /// Tells what is wrong, if it is time to. Gives the pause before it is tried again.
 fn trouble(core: &Rc<Core>, error: &Error) -> f64 {
     let failing = core.poller.breaker.failure(core.host.clock.now(), core.host.delayed.fetch_breaker);
-    if failing.is_to_be_told && core.is_open() {
+    if failing.should_report && core.is_open() {
         core.warn("fetch", error.into());
     }
     failing.pause
@@ -215,7 +212,7 @@ async fn run(core: Weak<Core>) {
         seen = now;
         let next = this.poller.next.get();
         if !std::mem::take(&mut is_more) {
-            let rung = this.poller.bell.listen();
+            let woken = this.poller.wake.listen();
             let sleep = match next {
                 Some(_) if pause > 0.0 => this.host.timer.sleep(pause),
                 Some(next) => this.host.timer.sleep((next - now).clamp(SHORTEST, LONGEST)),
@@ -223,7 +220,7 @@ async fn run(core: Weak<Core>) {
                 None => this.host.pulse.timer.sleep(LOOK),
             };
             drop(this);
-            let was_woken = matches!(select(sleep, rung).await, Either::Right(_));
+            let was_woken = matches!(select(sleep, woken).await, Either::Right(_));
             // A hidden page's timers are late. Restarting the shortest sleep at every wake would put off what is due for ever.
             let was_shortest = pause == 0.0 && next.is_some_and(|next| next <= now);
             let is_late = was_shortest && core.upgrade().is_some_and(|this| this.host.clock.now() > now + SHORTEST);

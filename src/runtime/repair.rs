@@ -5,15 +5,15 @@ use std::rc::Rc;
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 
-use crate::base::error::{Error, Result};
-use crate::rules::repair::{Mended, Place, place_of};
+use crate::base::{Error, Result};
+use crate::rules::repair::{Place, RepairOutcome, place_of};
 use crate::runtime::core::Core;
 use crate::verbs::{Answer, Verb};
 use crate::work::Purpose;
 
 impl Core {
     /// Mends what a call has failed by; false: it can't be mended, or was mended for this call already. `last`: what was mended for it last.
-    pub(crate) fn mend<'a>(
+    pub(crate) fn repair<'a>(
         self: &'a Rc<Self>,
         error: &Error,
         last: &'a mut Option<Place>,
@@ -25,14 +25,14 @@ impl Core {
             *last = Some(place.clone());
             let (mut met, mut next) = (vec![place.clone()], place.clone());
             loop {
-                let verb = Rc::new(Verb::Mend(next.clone()));
+                let verb = Rc::new(Verb::Repair(next.clone()));
                 let answer = self.commit(verb, Purpose::Commit, 0, None, None).await.map_err(Error::from);
                 // Bodies that were handed out with what failed are read anew.
                 self.forget_uncommitted();
                 match answer {
-                    Ok(Answer::Mended(Mended::Partly)) => {}
-                    Ok(Answer::Mended(Mended::Yes)) if next != place => next = place.clone(),
-                    Ok(answer) => return Ok(matches!(answer, Answer::Mended(Mended::Yes))),
+                    Ok(Answer::RepairOutcome(RepairOutcome::Partly)) => {}
+                    Ok(Answer::RepairOutcome(RepairOutcome::Yes)) if next != place => next = place.clone(),
+                    Ok(answer) => return Ok(matches!(answer, Answer::RepairOutcome(RepairOutcome::Yes))),
                     // Whatever else stands in the way is mended first, once.
                     Err(error) => match place_of(&error).filter(|other| !met.contains(other)) {
                         Some(other) => {
@@ -48,9 +48,9 @@ impl Core {
     }
 
     /// Mends what was passed over, beside whatever else goes on.
-    pub(crate) fn mend_beside(self: &Rc<Self>) {
+    pub(crate) fn repair_skipped(self: &Rc<Self>) {
         if let Some(place) = self.passed_over.take().as_ref().and_then(place_of) {
-            drop(self.commit(Rc::new(Verb::Mend(place)), Purpose::Commit, 0, None, None));
+            drop(self.commit(Rc::new(Verb::Repair(place)), Purpose::Commit, 0, None, None));
         }
     }
 }

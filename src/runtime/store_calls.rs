@@ -4,7 +4,7 @@ use std::cell::Cell;
 
 use futures_util::future::select;
 
-use crate::base::notifier::Notifier;
+use crate::base::Notifier;
 use crate::context::host::Host;
 
 /// For so many, when the broker is closed meanwhile.

@@ -7,12 +7,9 @@ use std::rc::Rc;
 use futures_channel::oneshot;
 use uuid::Uuid;
 
-use crate::base::circuit_breaker::{CircuitBreaker, FailureRate};
-use crate::base::clock::Instant;
 use crate::base::ids::text;
-use crate::base::map::Map;
-use crate::base::notifier::Notifier;
-use crate::context::election::Role;
+use crate::base::{CircuitBreaker, FailureRate, Instant, Map, Notifier};
+use crate::context::election::Election;
 use crate::model::delayed::store::DelayedMessage;
 use crate::model::delayed::{Delayed, To};
 use crate::runtime::core::Core;
@@ -20,9 +17,9 @@ use crate::runtime::store_calls::Calls;
 
 /// What the leader does, each beside the others: what one of them waits for does not hold up the rest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Chore {
+pub(crate) enum Job {
     /// Giving the store what lies in the hop.
-    Pump,
+    Forward,
     /// Having it remove what is not to be there any more.
     Clean,
     /// Dispatching what is due.
@@ -36,9 +33,9 @@ pub(crate) struct State {
     pub(crate) is_wanted: Cell<bool>,
     /// Whether what has failed is not waited for.
     pub(crate) is_eager: Cell<bool>,
-    pub(crate) bell: Notifier,
+    pub(crate) wake: Notifier,
     /// Who waits for the round that runs; `None`: none runs.
-    pub(crate) turns: RefCell<Option<Vec<oneshot::Sender<()>>>>,
+    pub(crate) waiters: RefCell<Option<Vec<oneshot::Sender<()>>>>,
     /// Until then it pauses after a failure.
     pub(crate) paused_until: Cell<Instant>,
     /// How often it has failed in a row.
@@ -56,7 +53,7 @@ impl State {
 #[derive(Default)]
 pub(crate) struct StorePoller {
     pub(crate) calls: Calls,
-    pub(crate) role: Rc<Role>,
+    pub(crate) role: Rc<Election>,
     /// Giving messages to the store, fetching what is due, dispatching it.
     pub(crate) store: CircuitBreaker,
     pub(crate) fetch: CircuitBreaker,
@@ -76,8 +73,8 @@ pub(crate) struct StorePoller {
     pub(crate) in_hand: RefCell<Vec<Uuid>>,
     pub(crate) is_running: Cell<bool>,
     /// Of who waits to lead, or for a breaker to trigger.
-    pub(crate) bell: Notifier,
-    pump: State,
+    pub(crate) wake: Notifier,
+    forward: State,
     clean: State,
     fetching: State,
     /// How often in a row nothing could be had although something was due: others hold it.
@@ -91,37 +88,37 @@ impl fmt::Debug for StorePoller {
 }
 
 impl StorePoller {
-    pub(crate) fn state(&self, chore: Chore) -> &State {
-        match chore {
-            Chore::Pump => &self.pump,
-            Chore::Clean => &self.clean,
-            Chore::Fetch => &self.fetching,
+    pub(crate) fn state(&self, job: Job) -> &State {
+        match job {
+            Job::Forward => &self.forward,
+            Job::Clean => &self.clean,
+            Job::Fetch => &self.fetching,
         }
     }
 
     /// Wakes it, whatever it waits for.
-    pub(crate) fn ring(&self) {
-        self.bell.notify();
-        Chore::ALL.into_iter().for_each(|chore| self.state(chore).bell.notify());
+    pub(crate) fn notify(&self) {
+        self.wake.notify();
+        Job::ALL.into_iter().for_each(|job| self.state(job).wake.notify());
     }
 
     /// The store has something new: when the next is due is to be asked again.
     pub(crate) fn fetch_again(&self) {
-        let state = self.state(Chore::Fetch);
+        let state = self.state(Job::Fetch);
         state.want(false);
-        state.bell.notify();
+        state.wake.notify();
     }
 
     /// The broker is closed, or the page sleeps: another context is to lead, and nothing that the store has begun for this one is to be in its way.
     pub(crate) fn close(&self) {
-        self.role.let_go();
+        self.role.release();
         self.calls.close();
-        self.ring();
+        self.notify();
     }
 }
 
-impl Chore {
-    const ALL: [Self; 3] = [Self::Pump, Self::Clean, Self::Fetch];
+impl Job {
+    const ALL: [Self; 3] = [Self::Forward, Self::Clean, Self::Fetch];
 
     /// The longest pause after a failure.
     pub(crate) fn longest_pause(self) -> f64 {
@@ -131,25 +128,25 @@ impl Chore {
 
 impl Core {
     /// Something lies in the hop, or is to be removed: committed here, or, as a hint says, elsewhere.
-    pub(crate) fn pump_by(self: &Rc<Self>) {
-        self.want_chores(false);
+    pub(crate) fn wake_store_poller(self: &Rc<Self>) {
+        self.want_jobs(false);
     }
 
     /// The page is back, or is seen by somebody: what has failed is tried at once, and whoever can be seen leads.
-    pub(crate) fn pump_eagerly(self: &Rc<Self>) {
-        self.want_chores(true);
+    pub(crate) fn wake_store_poller_eagerly(self: &Rc<Self>) {
+        self.want_jobs(true);
     }
 
-    fn want_chores(&self, eager: bool) {
+    fn want_jobs(&self, eager: bool) {
         if self.host.delayed_store.is_none() {
             return;
         }
-        for chore in Chore::ALL {
-            let state = self.stored.state(chore);
+        for job in Job::ALL {
+            let state = self.stored.state(job);
             state.want(eager);
             // Who waits to lead keeps its place in the line.
             if self.stored.role.is_held() {
-                state.bell.notify();
+                state.wake.notify();
             }
         }
     }

@@ -4,8 +4,8 @@
 //! for a storage transaction or a lock, at the [`Gate`] before the ports. A storage transaction that was in the middle of its reads is rolled back
 //! and begun again. When the page comes back, everybody looks again, because hints were missed.
 
-use crate::base::error::{Error, Result};
-use crate::model::notification::Notice;
+use crate::base::{Error, Result};
+use crate::model::notification::Notification;
 use crate::runtime::core::Core;
 use crate::store::{Mode, StoreName, Tx, transact};
 
@@ -32,9 +32,9 @@ impl Core {
     }
 
     /// The notice for when nobody knows what has changed.
-    pub(crate) fn anything_changed(&self) -> Notice {
+    pub(crate) fn anything_changed(&self) -> Notification {
         let queues = self.catalog().queues.keys().cloned().collect();
         let (conversations, delayed, transmission, archive) = (true, true, true, true);
-        Notice { queues, conversations, delayed, transmission, archive, ..Notice::default() }
+        Notification { queues, conversations, delayed, transmission, archive, ..Notification::default() }
     }
 }

@@ -4,9 +4,7 @@ use std::rc::Rc;
 
 use futures_util::FutureExt;
 
-use crate::base::body::Value;
-use crate::base::error::Result;
-use crate::base::ids::SideId;
+use crate::base::{EndpointId, Result, Value};
 use crate::context::cache::DEAD;
 use crate::model::message;
 use crate::model::record::{Fields, Read, float};
@@ -65,9 +63,9 @@ async fn sweep(core: &Core) -> Result<()> {
 async fn sweep_slice(tx: &Tx) -> Result<bool> {
     let range = Range::prefix(vec!["sweep".into()]);
     let Some(record) = tx.first(StoreName::Meta, &range).await? else { return Ok(false) };
-    let read = |record: &Value| -> Read<(SideId, u32, u64, u64)> {
+    let read = |record: &Value| -> Read<(EndpointId, u32, u64, u64)> {
         let mut fields = Fields::open(record)?;
-        Ok((SideId::from_number(fields.number()?), fields.small()?, fields.number()?, fields.number()?))
+        Ok((EndpointId::from_number(fields.number()?), fields.small()?, fields.number()?, fields.number()?))
     };
     let (side, service, first, last) = read(&record).map_err(|problem| problem.at(StoreName::Meta, &"sweep".into()))?;
     let keys = tx.get_keys(StoreName::Messages, &message::keys_of(side), Some(SLICE)).await?;

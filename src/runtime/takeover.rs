@@ -12,10 +12,10 @@ use futures_util::future::{Either, select};
 use crate::context::lease::{LIFE, Leases};
 use crate::context::locks::{Locks, Sharing};
 use crate::runtime::core::Core;
-use crate::runtime::heartbeat::BEAT;
+use crate::runtime::heartbeat::HEARTBEAT_INTERVAL;
 
 /// What a siege needs. It does not keep the database open.
-struct Siege {
+struct Takeover {
     origin: Rc<dyn Locks>,
     leases: Rc<Leases>,
     group: Rc<str>,
@@ -25,60 +25,60 @@ struct Siege {
 
 impl Core {
     /// A call has met groups that other contexts hold: sees to it that they are watched.
-    pub(crate) fn besiege(self: &Rc<Self>, call: u64) {
+    pub(crate) fn watch_holders(self: &Rc<Self>, call: u64) {
         // Another call may have got it since.
         let elsewhere = self.locks.elsewhere(call).into_iter().filter(|group| !self.locks.is_held_here(group));
-        elsewhere.for_each(|group| self.besiege_lock(group));
+        elsewhere.for_each(|group| self.watch_holder(group));
     }
 
     /// Watches the holder of a group's or a role's lock, unless that is done already.
-    pub(crate) fn besiege_lock(self: &Rc<Self>, group: Rc<str>) {
+    pub(crate) fn watch_holder(self: &Rc<Self>, group: Rc<str>) {
         let (Sharing::Locks(origin), Some(leases)) = (&self.host.sharing, &self.leases) else { return };
-        let sieges = &self.locks.sieges.0;
-        if !self.is_open() || self.holds_role(&group) || sieges.borrow().contains_key(&*group) {
+        let takeovers = &self.locks.takeovers.0;
+        if !self.is_open() || self.holds_role(&group) || takeovers.borrow().contains_key(&*group) {
             return;
         }
-        let (siege, over) = oneshot::channel();
-        sieges.borrow_mut().insert(Rc::clone(&group), siege);
+        let (takeover, over) = oneshot::channel();
+        takeovers.borrow_mut().insert(Rc::clone(&group), takeover);
         let (origin, leases, number) = (Rc::clone(origin), Rc::clone(leases), self.locks.next_number());
-        let siege = Siege { origin, leases, group, number };
+        let takeover = Takeover { origin, leases, group, number };
         let core = Rc::downgrade(self);
         let watch = async move {
-            let group = Rc::clone(&siege.group);
+            let group = Rc::clone(&takeover.group);
             // One that was given up may have a successor, which is left alone.
-            let Either::Right((has_fallen, _)) = select(over, siege.lay().boxed_local()).await else { return };
+            let Either::Right((was_stolen, _)) = select(over, takeover.watch().boxed_local()).await else { return };
             let Some(core) = core.upgrade() else { return };
-            core.locks.sieges.lift(&group);
-            if has_fallen {
+            core.locks.takeovers.cancel(&group);
+            if was_stolen {
                 core.locks.wake();
-                core.bell.ring_all();
+                core.wake.notify_all();
             }
         };
         (self.host.spawn)(watch.boxed_local());
     }
 }
 
-impl Siege {
+impl Takeover {
     /// Ends when the group is free; `true`: it was taken away from its holder.
-    async fn lay(&self) -> bool {
+    async fn watch(&self) -> bool {
         // Most are free long before that.
-        self.leases.sleep(BEAT).await;
+        self.leases.sleep(HEARTBEAT_INTERVAL).await;
         loop {
             let Some(holder) = self.holder().await else { return false };
-            let mut turn = self.origin.lock(&self.group);
+            let mut granted_lock = self.origin.lock(&self.group);
             let mut patience = LIFE;
             loop {
-                match select(turn, self.leases.sleep(patience)).await {
+                match select(granted_lock, self.leases.sleep(patience)).await {
                     Either::Left(_) => return false,
-                    Either::Right(((), waiting)) => turn = waiting,
+                    Either::Right(((), waiting)) => granted_lock = waiting,
                 }
                 if self.holder().await.as_ref() != Some(&holder) {
                     break;
                 }
                 patience = match self.leases.take(&self.group, self.number).await {
-                    Ok(None) => return self.storm(&holder).await,
+                    Ok(None) => return self.steal(&holder).await,
                     Ok(Some(until)) => until - self.leases.now(),
-                    Err(_) => BEAT,
+                    Err(_) => HEARTBEAT_INTERVAL,
                 };
             }
         }
@@ -90,7 +90,7 @@ impl Siege {
     }
 
     /// Takes the lock away, and lets go of it at once: who wants the group asks for it as always.
-    async fn storm(&self, holder: &str) -> bool {
+    async fn steal(&self, holder: &str) -> bool {
         // The lease was written meanwhile.
         let is_same = self.holder().await.as_deref() == Some(holder);
         let guard = if is_same { self.origin.steal(&self.group).await } else { None };

@@ -5,11 +5,11 @@ use std::rc::Rc;
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 
-use crate::base::error::{Error, Result};
+use crate::base::{Error, Result};
 use crate::model::transmission::Services;
 use crate::runtime::core::Core;
-use crate::verbs::transmit::reset_backoff::Hurry;
-use crate::verbs::transmit::{Came, Step};
+use crate::verbs::transmit::reset_backoff::ResetBackoff;
+use crate::verbs::transmit::{Step, StepResult};
 use crate::verbs::{Answer, Verb};
 use crate::work::Purpose;
 
@@ -20,17 +20,17 @@ impl Core {
     }
 
     /// A step, with the verbs that wait. What can't be read is mended first.
-    pub(crate) fn transmission_step(self: &Rc<Self>, step: Step) -> LocalBoxFuture<'static, Result<Came>> {
+    pub(crate) fn transmission_step(self: &Rc<Self>, step: Step) -> LocalBoxFuture<'static, Result<StepResult>> {
         let (core, verb) = (Rc::clone(self), Rc::new(Verb::Transmit(step)));
         // Issued now: steps that are issued together share a storage transaction.
         let mut attempt = core.commit(Rc::clone(&verb), Purpose::Commit, 0, None, None).boxed_local();
         async move {
-            let mut mended = None;
+            let mut repaired = None;
             loop {
                 match attempt.await.map_err(Error::from) {
-                    Ok(Answer::Transmission(came)) => return Ok(came),
+                    Ok(Answer::Transmission(result)) => return Ok(result),
                     Ok(_) => return Err(crate::runtime::call::unexpected()),
-                    Err(error) if core.mend(&error, &mut mended).await? => {}
+                    Err(error) if core.repair(&error, &mut repaired).await? => {}
                     Err(error) => return Err(error),
                 }
                 attempt = core.commit(Rc::clone(&verb), Purpose::Commit, 0, None, None).boxed_local();
@@ -40,23 +40,23 @@ impl Core {
     }
 
     /// What has failed is tried at once, by whoever transmits.
-    pub(crate) async fn hurry(self: &Rc<Self>) -> Result<()> {
-        self.hurry_all(None).await
+    pub(crate) async fn reset_backoffs(self: &Rc<Self>) -> Result<()> {
+        self.reset_backoffs_of(None).await
     }
 
     /// What was accepted and not acknowledged is offered again by a route.
     pub(crate) async fn offer_again(self: &Rc<Self>, number: u64) -> Result<()> {
         let routes = self.transmission.routes();
         let Some(route) = routes.iter().find(|route| route.number == number) else { return Ok(()) };
-        self.hurry_all(Some(self.transmission.services(route))).await
+        self.reset_backoffs_of(Some(self.transmission.services(route))).await
     }
 
     /// The same for all conversations, a page at a time: what has failed, or what was accepted for some services.
-    pub(crate) async fn hurry_all(self: &Rc<Self>, accepted: Option<Services>) -> Result<()> {
+    pub(crate) async fn reset_backoffs_of(self: &Rc<Self>, accepted: Option<Services>) -> Result<()> {
         let mut after = None;
         loop {
-            let page = Hurry { accepted: accepted.clone(), after };
-            let Came::Hurried(next) = self.transmission_step(Step::Hurry(page)).await? else {
+            let page = ResetBackoff { accepted: accepted.clone(), after };
+            let StepResult::BackoffReset(next) = self.transmission_step(Step::ResetBackoff(page)).await? else {
                 return Err(crate::runtime::call::unexpected());
             };
             if next.is_none() {

@@ -7,8 +7,7 @@ use futures_channel::oneshot;
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 
-use crate::base::algorithms::first_of;
-use crate::base::error::Result;
+use crate::base::{Result, first_of};
 use crate::runtime::commit::{Cancelled, aborted};
 use crate::runtime::core::Core;
 use crate::verbs::{MaybeNothing, Wait};
@@ -18,9 +17,9 @@ const POLL: f64 = 15_000.0;
 
 /// Tells waiting readers that a commit, of this context or another one, has touched their queue.
 #[derive(Debug, Default)]
-pub(crate) struct Bell(RefCell<Vec<(Rc<str>, oneshot::Sender<()>)>>);
+pub(crate) struct QueueNotifier(RefCell<Vec<(Rc<str>, oneshot::Sender<()>)>>);
 
-impl Bell {
+impl QueueNotifier {
     /// Resolves when a queue is touched; "": any queue.
     fn listen(&self, queue: &Rc<str>) -> oneshot::Receiver<()> {
         let (sender, receiver) = oneshot::channel();
@@ -31,12 +30,12 @@ impl Bell {
     }
 
     /// These queues were touched.
-    pub(crate) fn ring(&self, queues: &[Rc<str>]) {
+    pub(crate) fn notify(&self, queues: &[Rc<str>]) {
         self.wake(|queue| queue.is_empty() || queues.contains(queue));
     }
 
     /// Everybody is to look again.
-    pub(crate) fn ring_all(&self) {
+    pub(crate) fn notify_all(&self) {
         self.wake(|_| true);
     }
 
@@ -60,9 +59,9 @@ pub(crate) async fn wait_for<T: MaybeNothing>(
     let mut deadline = None;
     loop {
         // Listened to before it looks: what comes in between is not missed.
-        let (rung, released) = (core.bell.listen(&wait.queue), core.locks.released());
+        let (woken, released) = (core.wake.listen(&wait.queue), core.locks.released());
         let found = attempt().await?;
-        core.besiege(call);
+        core.watch_holders(call);
         if wait.timeout <= 0.0 || !found.is_nothing() {
             return Ok(found);
         }
@@ -74,7 +73,7 @@ pub(crate) async fn wait_for<T: MaybeNothing>(
         let deadline = deadline.get_or_insert_with(|| core.host.timer.sleep(wait.timeout));
         let mut wakers: Vec<LocalBoxFuture<'_, bool>> = vec![
             deadline.map(|()| true).boxed_local(),
-            rung.map(|_| false).boxed_local(),
+            woken.map(|_| false).boxed_local(),
             released.map(|_| false).boxed_local(),
             core.host.timer.sleep(POLL).map(|()| false).boxed_local(),
         ];

@@ -2,20 +2,18 @@
 
 use std::rc::Rc;
 
-use crate::base::error::{Error, Result};
-use crate::base::ids::SideId;
+use crate::base::{EndpointId, Error, Result};
 use crate::model::definitions::catalog::{QueueDefinition, ServiceDefinition};
 use crate::model::definitions::{FIRST_QUEUE, QueueOptions, ServiceChange, Status};
 use crate::model::queue::Queue;
-use crate::model::ready_index::{HeldTurn, Turn};
+use crate::model::ready_index::{HeldEntry, ReadyEntry};
 use crate::rules::arrival;
 use crate::rules::definitions::define::{Defining, set_options};
 use crate::store::{Change, Key, StoreName};
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, UnitOfWork};
 
 /// `ALTER QUEUE`: only the options that are given change.
-pub(crate) fn alter_queue(work: &mut Work<'_>, name: &str, options: &QueueOptions) -> Outcome<()> {
+pub(crate) fn alter_queue(work: &mut UnitOfWork<'_>, name: &str, options: &QueueOptions) -> Outcome<()> {
     // What the verbs before this one did is to be seen, and no run is half in the queue and half outside.
     work.after_others()?;
     work.queue(FIRST_QUEUE)?;
@@ -32,21 +30,21 @@ pub(crate) fn alter_queue(work: &mut Work<'_>, name: &str, options: &QueueOption
     if options.status == Some(Status::On) {
         work.queue(before.number)?;
         work.change_queue(before.number, Queue::forget_trials);
-        let waiting = held_turns(work, before.number)?.iter().map(|turn| turn.side).collect();
+        let waiting = held_entries(work, before.number)?.iter().map(|entry| entry.side).collect();
         come_in(work, waiting)?;
     }
     if before.receive_enabled && !after.receive_enabled {
-        work.changes.notice.disabled.push((Rc::clone(&before.name), "altered"));
+        work.changes.notification.disabled.push((Rc::clone(&before.name), "altered"));
     }
     // One that says what is so already is not heard of.
     if before != after || options.status == Some(Status::On) {
-        work.changes.notice.touch(&before.name);
+        work.changes.notification.touch(&before.name);
     }
     Ok(())
 }
 
 /// `ALTER SERVICE`: other contracts, another queue. Conversations that are under way go on under the contract that they have.
-pub(crate) fn alter_service(work: &mut Work<'_>, name: &str, change: &ServiceChange) -> Outcome<()> {
+pub(crate) fn alter_service(work: &mut UnitOfWork<'_>, name: &str, change: &ServiceChange) -> Outcome<()> {
     // What the verbs before this one did is to be seen.
     work.after_others()?;
     work.queue(FIRST_QUEUE)?;
@@ -63,7 +61,7 @@ pub(crate) fn alter_service(work: &mut Work<'_>, name: &str, change: &ServiceCha
     if after == before {
         return Ok(());
     }
-    let line = if from.number == to.number { Line::default() } else { Line::read(work, &before)? };
+    let line = if from.number == to.number { MovedEntries::default() } else { MovedEntries::read(work, &before)? };
     let mut defining = Defining::from(&work.catalog);
     defining.put_service(after);
     defining.finish(work)?;
@@ -74,7 +72,7 @@ pub(crate) fn alter_service(work: &mut Work<'_>, name: &str, change: &ServiceCha
 }
 
 /// A queue's own service goes with its queue.
-pub(crate) fn refuse_own(work: &Work<'_>, service: &ServiceDefinition, verb: &str) -> Result<()> {
+pub(crate) fn refuse_own(work: &UnitOfWork<'_>, service: &ServiceDefinition, verb: &str) -> Result<()> {
     if !work.catalog.is_own(service) {
         return Ok(());
     }
@@ -87,7 +85,7 @@ pub(crate) fn refuse_own(work: &Work<'_>, service: &ServiceDefinition, verb: &st
 
 /// The contracts that the service accepts afterwards. What it has already is not added twice, what it has not is not missed: an application
 /// that alters its services whenever it starts finds them altered the second time.
-fn contracts(work: &mut Work<'_>, service: &ServiceDefinition, change: &ServiceChange) -> Outcome<Vec<Rc<str>>> {
+fn contracts(work: &mut UnitOfWork<'_>, service: &ServiceDefinition, change: &ServiceChange) -> Outcome<Vec<Rc<str>>> {
     for contract in change.add_contracts.iter().chain(&change.drop_contracts) {
         work.look_up(|catalog| catalog.contract(contract))?;
     }
@@ -107,77 +105,78 @@ fn contracts(work: &mut Work<'_>, service: &ServiceDefinition, change: &ServiceC
 
 /// Who of a service is in line, to be received from and to come in.
 #[derive(Default)]
-struct Line {
-    turns: Vec<Turn>,
-    held: Vec<HeldTurn>,
+struct MovedEntries {
+    entries: Vec<ReadyEntry>,
+    held: Vec<HeldEntry>,
 }
 
-impl Line {
-    fn read(work: &mut Work<'_>, service: &ServiceDefinition) -> Outcome<Self> {
-        let mut turns = work.read_range(StoreName::Turns, Turn::of_queue(service.queue), None, Turn::read)?;
-        turns.retain(|turn| turn.service == service.number);
-        let waiting = held_turns(work, service.queue)?;
-        work.need(waiting.iter().map(|turn| turn.side.conversation), [])?;
+impl MovedEntries {
+    fn read(work: &mut UnitOfWork<'_>, service: &ServiceDefinition) -> Outcome<Self> {
+        let mut entries =
+            work.read_range(StoreName::Turns, ReadyEntry::of_queue(service.queue), None, ReadyEntry::read)?;
+        entries.retain(|entry| entry.service == service.number);
+        let waiting = held_entries(work, service.queue)?;
+        work.need(waiting.iter().map(|entry| entry.side.conversation), [])?;
         let mut held = Vec::new();
-        for turn in waiting {
-            let conversation = work.conversation(turn.side.conversation)?;
-            let side = conversation.as_ref().and_then(|conversation| conversation.side(turn.side.role));
-            held.extend(side.filter(|side| side.service == service.number).map(|_| turn));
+        for entry in waiting {
+            let conversation = work.conversation(entry.side.conversation)?;
+            let side = conversation.as_ref().and_then(|conversation| conversation.side(entry.side.role));
+            held.extend(side.filter(|side| side.service == service.number).map(|_| entry));
         }
-        Ok(Self { turns, held })
+        Ok(Self { entries, held })
     }
 
     /// A service goes to another queue. Its rows name the service, so they are in the new queue by that; what names the queue is re-keyed.
     ///
     /// A queue that is on lets in what waited outside, as if it were switched on. One that is off takes what was in the old queue as it is,
     /// as a queue that is switched off keeps what it has: only what waited outside, and what comes later, waits (D12).
-    fn go(self, work: &mut Work<'_>, service: u32, from: &QueueDefinition, to: &QueueDefinition) -> Outcome<()> {
-        for turn in &self.turns {
-            let moved = Turn { queue: to.number, ..turn.clone() };
-            rekey(work, turn.key(), moved.key(), &moved);
-            if let (Some(old), Some(new)) = (turn.twin_key(), moved.twin_key()) {
+    fn go(self, work: &mut UnitOfWork<'_>, service: u32, from: &QueueDefinition, to: &QueueDefinition) -> Outcome<()> {
+        for entry in &self.entries {
+            let moved = ReadyEntry { queue: to.number, ..entry.clone() };
+            rekey(work, entry.key(), moved.key(), &moved);
+            if let (Some(old), Some(new)) = (entry.twin_key(), moved.twin_key()) {
                 rekey(work, old, new, &moved);
             }
         }
-        for turn in &self.held {
-            let moved = HeldTurn { queue: to.number, ..*turn };
-            work.write(Change::Delete(StoreName::Turns, turn.key()));
+        for entry in &self.held {
+            let moved = HeldEntry { queue: to.number, ..*entry };
+            work.write(Change::Delete(StoreName::Turns, entry.key()));
             work.write(Change::Put(StoreName::Turns, moved.key(), moved.record()));
         }
         let mut counters = None;
         work.change_queue(from.number, |queue| {
             counters = queue.services.remove(&service);
-            queue.turns += 1;
+            queue.index_version += 1;
         });
         work.change_queue(to.number, |queue| {
             queue.services.insert(service, counters.unwrap_or_default());
-            queue.turns += 1;
+            queue.index_version += 1;
             // Its next numbers are to be above those that the service brings along: they come from a block that is yet to be claimed.
             queue.next_order = queue.end_of_orders;
         });
-        if to.receive_enabled && !self.turns.is_empty() {
-            work.changes.notice.enqueue(&to.name);
+        if to.receive_enabled && !self.entries.is_empty() {
+            work.changes.notification.enqueue(&to.name);
         }
         // What waits outside has another reason, or comes in.
-        work.changes.notice.transmission |= !self.held.is_empty();
+        work.changes.notification.transmission |= !self.held.is_empty();
         if to.enqueue_enabled {
-            come_in(work, self.held.iter().map(|turn| turn.side).collect())?;
+            come_in(work, self.held.iter().map(|entry| entry.side).collect())?;
         }
         Ok(())
     }
 }
 
-fn rekey(work: &mut Work<'_>, old: Key, new: Key, turn: &Turn) {
+fn rekey(work: &mut UnitOfWork<'_>, old: Key, new: Key, entry: &ReadyEntry) {
     work.write(Change::Delete(StoreName::Turns, old));
-    work.write(Change::Put(StoreName::Turns, new, turn.record()));
+    work.write(Change::Put(StoreName::Turns, new, entry.record()));
 }
 
-fn held_turns(work: &mut Work<'_>, queue: u32) -> Outcome<Vec<HeldTurn>> {
-    work.read_range(StoreName::Turns, HeldTurn::of_queue(queue), None, HeldTurn::read)
+fn held_entries(work: &mut UnitOfWork<'_>, queue: u32) -> Outcome<Vec<HeldEntry>> {
+    work.read_range(StoreName::Turns, HeldEntry::of_queue(queue), None, HeldEntry::read)
 }
 
 /// What waited outside comes in. No body is touched.
-fn come_in(work: &mut Work<'_>, sides: Vec<SideId>) -> Outcome<()> {
+fn come_in(work: &mut UnitOfWork<'_>, sides: Vec<EndpointId>) -> Outcome<()> {
     work.need(sides.iter().map(|side| side.conversation), [])?;
     for side in sides {
         if let Some(mut conversation) = work.conversation(side.conversation)? {

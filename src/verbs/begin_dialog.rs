@@ -4,20 +4,17 @@ use std::rc::Rc;
 
 use serde::Deserialize;
 
-use crate::base::error::{Error, ErrorCode, Result};
-use crate::base::ids::{Bits, Decoded, Role, SideId, is_id};
-use crate::model::conversation::Conversation;
-use crate::model::conversation::State;
-use crate::model::conversation::endpoint::Side;
-use crate::model::definitions::DEFAULT;
-use crate::model::definitions::{MAX_NAME, check_name};
+use crate::base::ids::is_id;
+use crate::base::{Bits, Decoded, EndpointId, Error, ErrorCode, Result, Role};
+use crate::model::conversation::endpoint::EndpointRecord;
+use crate::model::conversation::{Conversation, State};
+use crate::model::definitions::{DEFAULT, MAX_NAME, check_name};
 use crate::model::due::{self, Due};
 use crate::model::sequences::Number;
 use crate::rules::membership;
 use crate::rules::reuse::Reuse;
 use crate::verbs::Answer;
-use crate::work::interrupt::Outcome;
-use crate::work::{Purpose, Work};
+use crate::work::{Outcome, Purpose, UnitOfWork};
 
 /// The longest lifetime, in milliseconds: 2^31 − 1 seconds.
 const MAX_LIFETIME: f64 = 2_147_483_647_000.0;
@@ -142,7 +139,7 @@ fn is_open(conversation: &Conversation) -> bool {
 
 impl Begun {
     /// Makes an initiator endpoint in state SO. Nobody is contacted: the target is not looked for before the first SEND.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<Answer> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Answer> {
         let options = &self.options;
         let from = work.look_up(|catalog| catalog.service(&options.from))?;
         work.look_up(|catalog| catalog.contract(options.contract()))?;
@@ -176,7 +173,7 @@ impl Begun {
             }),
             far_broker: None,
             local: None,
-            initiator: Some(Side::new(from.number, State::StartedOutbound, priority, group.clone())),
+            initiator: Some(EndpointRecord::new(from.number, State::StartedOutbound, priority, group.clone())),
             target: None,
             reuse: options.reuse.as_deref().map(Rc::from),
             lane: None,
@@ -204,7 +201,7 @@ impl Begun {
     }
 
     /// Gives the one that is open already.
-    fn reuse(&self, work: &Work<'_>, open: &Conversation) -> Outcome<Answer> {
+    fn reuse(&self, work: &UnitOfWork<'_>, open: &Conversation) -> Outcome<Answer> {
         if let Purpose::CommitOf(_) = work.purpose {
             let error = Error::new(
                 ErrorCode::Conflict,
@@ -219,7 +216,7 @@ impl Begun {
     }
 
     /// The explicit group that the conversation goes into, if any.
-    fn group(&self, work: &mut Work<'_>, service: u32) -> Outcome<Option<Rc<str>>> {
+    fn group(&self, work: &mut UnitOfWork<'_>, service: u32) -> Outcome<Option<Rc<str>>> {
         let group: Rc<str> = if let Some(related) = &self.options.related_conversation {
             let (conversation, role) = work.endpoint(related)?;
             conversation.group(role)
@@ -239,7 +236,7 @@ impl Begun {
 
     /// Its own group is explicit if it is there already: whoever was told of it within the transaction may have begun another dialog in it before
     /// the commit.
-    fn own_group(&self, work: &mut Work<'_>, service: u32) -> Outcome<Option<Rc<str>>> {
+    fn own_group(&self, work: &mut UnitOfWork<'_>, service: u32) -> Outcome<Option<Rc<str>>> {
         if !matches!(work.purpose, Purpose::CommitOf(_)) {
             return Ok(None);
         }
@@ -253,7 +250,7 @@ impl Begun {
     }
 
     /// Refuses when somebody has made a group of the id that is kept for the target's.
-    fn target_group(&self, work: &mut Work<'_>) -> Outcome<()> {
+    fn target_group(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         if !matches!(work.purpose, Purpose::CommitOf(_)) {
             return Ok(());
         }
@@ -265,13 +262,13 @@ impl Begun {
     }
 
     fn group_of(&self, role: Role) -> Rc<str> {
-        Decoded { side: SideId { conversation: self.number, role }, is_group: true, bits: self.bits }.text()
+        Decoded { side: EndpointId { conversation: self.number, role }, is_group: true, bits: self.bits }.text()
     }
 
     /// Puts the conversation beside a member of a group.
     fn join(
         &self,
-        work: &mut Work<'_>,
+        work: &mut UnitOfWork<'_>,
         group: &Rc<str>,
         (conversation, role): (Box<Conversation>, Role),
         service: u32,

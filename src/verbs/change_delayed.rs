@@ -4,18 +4,16 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use crate::base::clock::Instant;
-use crate::base::error::{Error, ErrorCode, Result};
 use crate::base::ids::is_id;
-use crate::model::delayed::{Delay, Delayed, Hop, To};
-use crate::rules::dedupe::SeenId;
+use crate::base::{Error, ErrorCode, Instant, Result};
+use crate::model::delayed::{Delay, Delayed, Handoff, To};
+use crate::rules::dedupe::DedupeKey;
 use crate::rules::delayed::change::find;
 use crate::rules::delayed::handoff;
 use crate::rules::delayed::schedule::check_lifetime;
 use crate::store::{Change, StoreName};
 use crate::verbs::custom_store::change;
-use crate::work::interrupt::Outcome;
-use crate::work::{Purpose, Work};
+use crate::work::{Outcome, Purpose, UnitOfWork};
 
 /// A delayed message is not to be delivered.
 #[derive(Debug)]
@@ -44,7 +42,7 @@ impl Cancel {
     }
 
     /// Gives whether it was there.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<bool> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<bool> {
         let Some(found) = find(work, &self.id)? else {
             return match Uuid::try_parse(&self.id) {
                 Ok(id) if change::cancel(work, id)? => Ok(true),
@@ -63,12 +61,12 @@ impl Cancel {
         }
         if let (To::Lane { queue, .. }, Some(id)) = (&delayed.to, &delayed.seen)
             && let Ok(queue) = work.look_up(|catalog| catalog.queue(&queue))
-            && !work.is_view()
+            && !work.is_dry_run()
         {
             // What is never delivered keeps nobody from asking for it again.
-            SeenId { queue: queue.number, id: Rc::clone(id) }.forget(work, delayed.id)?;
+            DedupeKey { queue: queue.number, id: Rc::clone(id) }.forget(work, delayed.id)?;
         }
-        if delayed.hop.is_some() {
+        if delayed.handoff.is_some() {
             handoff::withdraw(work, delayed, true);
         } else if delayed.is_named {
             work.write(Change::Delete(StoreName::Members, Delayed::name(delayed.id)));
@@ -91,7 +89,7 @@ impl Reschedule {
     }
 
     /// Gives whether it was there.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<bool> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<bool> {
         let Some(found) = find(work, &self.id)? else {
             return if handoff::is_in_store(work, &self.id)? {
                 is_handed_over(work, &self.id)
@@ -106,18 +104,18 @@ impl Reschedule {
             check_lifetime(work, &conversation, &handle, at, "The message would be delivered")?;
         }
         let moved = found.delayed_to(work, at)?;
-        if moved.hop.is_some() {
+        if moved.handoff.is_some() {
             handoff::withdraw(work, &found.delayed, false);
         }
         // The store may have been offered it under its old time.
-        let hop = moved.hop.map(Hop::moved);
-        work.shift(moved.id, found.in_run(), Some(Delayed { time: at, waits: 0, hop, ..moved }));
+        let handoff = moved.handoff.map(Handoff::moved);
+        work.shift(moved.id, found.in_run(), Some(Delayed { time: at, waits: 0, handoff, ..moved }));
         Ok(true)
     }
 }
 
 /// What is not there any more when a transaction commits was dispatched, or cancelled, since it was seen.
-pub(crate) fn is_gone(work: &Work<'_>, id: &str) -> Outcome<bool> {
+pub(crate) fn is_gone(work: &UnitOfWork<'_>, id: &str) -> Outcome<bool> {
     if !matches!(work.purpose, Purpose::CommitOf(_)) {
         return Ok(false);
     }
@@ -128,7 +126,7 @@ pub(crate) fn is_gone(work: &Work<'_>, id: &str) -> Outcome<bool> {
 }
 
 /// What lay here when it was seen, and is in a store of the application's own when the transaction commits, is asked for there.
-fn is_handed_over(work: &Work<'_>, id: &str) -> Outcome<bool> {
+fn is_handed_over(work: &UnitOfWork<'_>, id: &str) -> Outcome<bool> {
     if !matches!(work.purpose, Purpose::CommitOf(_)) {
         return Ok(false);
     }

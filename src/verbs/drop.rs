@@ -2,11 +2,8 @@
 
 use std::rc::Rc;
 
-use crate::base::error::{Error, ErrorCode, Result};
-use crate::base::ids::SideId;
-use crate::base::map::Map;
-use crate::model::conversation::Conversation;
-use crate::model::conversation::State;
+use crate::base::{EndpointId, Error, ErrorCode, Map, Result};
+use crate::model::conversation::{Conversation, State};
 use crate::model::definitions::catalog::{QueueDefinition, ServiceDefinition};
 use crate::model::definitions::{ERROR_QUEUE, FIRST_QUEUE};
 use crate::model::queue::Queue;
@@ -16,15 +13,14 @@ use crate::rules::membership;
 use crate::rules::remote::closed;
 use crate::verbs::alter::refuse_own;
 use crate::verbs::end_conversation::{End, EndError, EndOptions};
-use crate::work::Work;
-use crate::work::interrupt::{Outcome, Stop};
+use crate::work::{Interrupt, Outcome, UnitOfWork};
 
 /// The code of the Error that the far sides get.
 const SERVICE_DROPPED: f64 = -8_470.0;
 
 /// `DROP SERVICE`: its endpoints are ENDed with an error, whatever they have left, and it is gone. Nothing is copied to the archive: who
 /// wants that ENDs first.
-pub(crate) fn drop_service(work: &mut Work<'_>, name: &str) -> Outcome<()> {
+pub(crate) fn drop_service(work: &mut UnitOfWork<'_>, name: &str) -> Outcome<()> {
     // What the verbs before this one did is to be seen.
     work.after_others()?;
     work.queue(FIRST_QUEUE)?;
@@ -45,7 +41,7 @@ pub(crate) fn drop_service(work: &mut Work<'_>, name: &str) -> Outcome<()> {
 }
 
 /// `DROP QUEUE`, and its own service with it.
-pub(crate) fn drop_queue(work: &mut Work<'_>, name: &str) -> Outcome<()> {
+pub(crate) fn drop_queue(work: &mut UnitOfWork<'_>, name: &str) -> Outcome<()> {
     // What the verbs before this one did is to be seen.
     work.after_others()?;
     work.queue(FIRST_QUEUE)?;
@@ -94,7 +90,7 @@ pub(crate) fn drop_queue(work: &mut Work<'_>, name: &str) -> Outcome<()> {
 }
 
 /// Endpoints that are shown although they are finished go at once: they are remembered without it.
-fn remove_closed(work: &mut Work<'_>, sides: &[SideId]) -> Outcome<()> {
+fn remove_closed(work: &mut UnitOfWork<'_>, sides: &[EndpointId]) -> Outcome<()> {
     for id in sides {
         let conversation = work.conversation(id.conversation)?;
         let is_closed = |found: &Conversation| found.side(id.role).is_some_and(|side| side.state == State::Closed);
@@ -111,7 +107,7 @@ fn in_use(text: String) -> Error {
 }
 
 /// A service that a priority rule names can't go.
-fn refuse_rated(work: &Work<'_>, name: &str) -> Result<()> {
+fn refuse_rated(work: &UnitOfWork<'_>, name: &str) -> Result<()> {
     let names = |service: &Option<Rc<str>>| service.as_deref() == Some(name);
     let rated =
         work.catalog.priorities.iter().find(|(_, rule)| names(&rule.local_service) || names(&rule.remote_service));
@@ -122,7 +118,7 @@ fn refuse_rated(work: &Work<'_>, name: &str) -> Result<()> {
 
 /// The endpoints of the service, once everything that ending them needs has been read and nobody else holds their groups: half of it can't
 /// be done.
-fn sides_to_end(work: &mut Work<'_>, service: &ServiceDefinition) -> Outcome<Vec<SideId>> {
+fn sides_to_end(work: &mut UnitOfWork<'_>, service: &ServiceDefinition) -> Outcome<Vec<EndpointId>> {
     let sides = work.sides_of(service.number)?;
     let queues: Vec<u32> = work.catalog.queues.values().map(|queue| queue.number).collect();
     work.need(sides.iter().map(|side| side.conversation), queues)?;
@@ -137,15 +133,15 @@ fn sides_to_end(work: &mut Work<'_>, service: &ServiceDefinition) -> Outcome<Vec
     for group in groups.keys() {
         match membership::read_ahead(work, group) {
             // Those that are missing are read together.
-            Err(Stop::Missing) => is_missing = true,
+            Err(Interrupt::NeedsRead) => is_missing = true,
             read => read?,
         }
     }
-    if is_missing { Err(Stop::Missing) } else { Ok(sides) }
+    if is_missing { Err(Interrupt::NeedsRead) } else { Ok(sides) }
 }
 
 /// END WITH ERROR. One that has ended already goes on telling the far side so.
-fn end(work: &mut Work<'_>, side: SideId, service: &str) -> Outcome<()> {
+fn end(work: &mut UnitOfWork<'_>, side: EndpointId, service: &str) -> Outcome<()> {
     let conversation = work.conversation(side.conversation)?;
     let Some(conversation) =
         conversation.filter(|conversation| conversation.side(side.role).is_some_and(|side| side.state.may_end()))
@@ -165,10 +161,10 @@ fn end(work: &mut Work<'_>, side: SideId, service: &str) -> Outcome<()> {
 
 /// What waits to be told to far sides keeps its endpoint, in state DO, and has no row in any queue. The queue's own service takes it over.
 fn leave_to_queue(
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     service: &ServiceDefinition,
     queue: &QueueDefinition,
-    sides: &[SideId],
+    sides: &[EndpointId],
 ) -> Outcome<()> {
     let own = work.look_up(|catalog| catalog.service(&queue.name))?.number;
     for id in sides {

@@ -2,12 +2,9 @@
 
 use std::rc::Rc;
 
-use crate::base::body::Body;
-use crate::base::error::{Error, ErrorCode, Result};
-use crate::base::ids::{Role, SideId};
-use crate::model::conversation::Conversation;
-use crate::model::conversation::State;
-use crate::model::conversation::endpoint::Side;
+use crate::base::{Body, EndpointId, Error, ErrorCode, Result, Role};
+use crate::model::conversation::endpoint::EndpointRecord;
+use crate::model::conversation::{Conversation, State};
 use crate::model::due::Due;
 use crate::model::message::{self, Class, Row, system};
 use crate::rules::delayed::schedule;
@@ -19,8 +16,7 @@ use crate::rules::{archive, arrival, poison, recoverability, reuse, sweep};
 use crate::store::{Change, StoreName};
 use crate::verbs::end_lane::end_lane;
 use crate::verbs::send::wrong_state;
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, UnitOfWork};
 
 /// The longest description of an error, in code points.
 const MAX_DESCRIPTION: usize = 3_000;
@@ -91,7 +87,7 @@ impl EndOptions {
 
 impl End {
     /// Every row of this side goes, read or not. The far side hears of it unless it has ended first, or WITH CLEANUP.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<EndResult> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<EndResult> {
         let (mut conversation, role) = work.endpoint(&self.handle)?;
         work.lock(&conversation.group(role))?;
         let Some(side) = conversation.side(role).cloned() else { return Err(work.not_found(&self.handle).into()) };
@@ -130,7 +126,7 @@ impl End {
         schedule::forget_all(work, id, &side)?;
         remove_rows(work, &mut conversation, role, &side)?;
         // The far side's turn is not where it was, or what it had sent is gone.
-        work.changes.notice.transmission |= side.held_count() > 0;
+        work.changes.notification.transmission |= side.held_count() > 0;
         let far = role.other();
         let reason = if conversation.side(far).is_some() { HAS_ENDED } else { IS_GONE };
         // What the far side had sent and could not bring in is gone with our rows.
@@ -148,9 +144,9 @@ impl End {
         } else if conversation.transmits(role) {
             // One that is here and gone is not told.
             let is_told = is_told && (conversation.local == Some(false) || conversation.side(far).is_some());
-            self.tell_later(work, &mut conversation, role, is_told)?
+            self.notify_later(work, &mut conversation, role, is_told)?
         } else {
-            self.tell_far_side(work, &mut conversation, role, is_told, reason)?
+            self.notify_peer(work, &mut conversation, role, is_told, reason)?
         };
         if role == Role::Initiator {
             reuse::forget(work, &mut conversation);
@@ -168,9 +164,9 @@ impl End {
     }
 
     /// Both ends are here. Gives whether something of ours waits outside: the far queue is off.
-    fn tell_far_side(
+    fn notify_peer(
         &self,
-        work: &mut Work<'_>,
+        work: &mut UnitOfWork<'_>,
         conversation: &mut Conversation,
         role: Role,
         is_told: bool,
@@ -208,9 +204,9 @@ impl End {
 
     /// What this side has sent waits for its transmission: the far end is in another broker, or its service is not known, or came late. Gives
     /// whether something is to be transmitted.
-    fn tell_later(
+    fn notify_later(
         &self,
-        work: &mut Work<'_>,
+        work: &mut UnitOfWork<'_>,
         conversation: &mut Conversation,
         role: Role,
         is_told: bool,
@@ -225,12 +221,17 @@ impl End {
     }
 }
 
-fn end_dialog(work: &Work<'_>) -> Row {
+fn end_dialog(work: &UnitOfWork<'_>) -> Row {
     arrival::system_row(work, system::END_DIALOG, Body::none())
 }
 
 /// Takes this side's rows out of its queue: unread, retained received, retained sent. What is to be transmitted stays.
-fn remove_rows(work: &mut Work<'_>, conversation: &mut Conversation, role: Role, side: &Side) -> Outcome<()> {
+fn remove_rows(
+    work: &mut UnitOfWork<'_>,
+    conversation: &mut Conversation,
+    role: Role,
+    side: &EndpointRecord,
+) -> Outcome<()> {
     let id = conversation.id_of(role);
     let held = side.held_count();
     work.count(side.service, |counters| {
@@ -245,7 +246,7 @@ fn remove_rows(work: &mut Work<'_>, conversation: &mut Conversation, role: Role,
     remove_runs(work, id, side, transmits);
     if let Some(left) = conversation.side_mut(role) {
         // What stays of it has no rows: a fresh side in the same group, with the numbers that must not be given again.
-        let mut bare = Side::new(side.service, side.state, side.priority, side.group.clone());
+        let mut bare = EndpointRecord::new(side.service, side.state, side.priority, side.group.clone());
         bare.has_group_state = side.has_group_state;
         (bare.next_send, bare.next_expected, bare.cursor, bare.next_system) =
             (side.next_send, side.next_expected, side.next_expected, side.next_system);
@@ -255,7 +256,7 @@ fn remove_rows(work: &mut Work<'_>, conversation: &mut Conversation, role: Role,
     Ok(())
 }
 
-fn remove_runs(work: &mut Work<'_>, id: SideId, side: &Side, transmits: bool) {
+fn remove_runs(work: &mut UnitOfWork<'_>, id: EndpointId, side: &EndpointRecord, transmits: bool) {
     if transmits {
         let others = [Class::System, Class::Received].map(|class| (class, side.next_expected.max(side.next_system)));
         let parked = side.ahead.parked.last().map(|last| (Class::Parked, last.to));
@@ -272,14 +273,14 @@ fn remove_runs(work: &mut Work<'_>, id: SideId, side: &Side, transmits: bool) {
 }
 
 /// What this side has sent and waits outside the far queue is not to come in any more.
-fn drop_held(work: &mut Work<'_>, conversation: &mut Conversation, far: Role, reason: &str) -> Outcome<()> {
+fn drop_held(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, far: Role, reason: &str) -> Outcome<()> {
     let id = conversation.id_of(far);
     let Some(side) = conversation.side_mut(far).as_mut() else { return Ok(()) };
     let dropped = side.held_from_far();
     if dropped == 0 {
         return Ok(());
     }
-    work.changes.notice.transmission = true;
+    work.changes.notification.transmission = true;
     let mut messages = (0, 0);
     if let Some(held) = side.held.take() {
         // An EndDialog is no loss: who ends with an error says more, and who cleans up wants nothing said.

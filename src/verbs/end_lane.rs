@@ -1,22 +1,21 @@
 //! END CONVERSATION of a lane (D24).
 
 use crate::base::ids::text;
-use crate::model::conversation::endpoint::Side;
+use crate::model::conversation::endpoint::EndpointRecord;
 use crate::model::conversation::{Conversation, System, SystemRow};
 use crate::model::due::Due;
-use crate::model::failure::{Retry, Trial};
+use crate::model::failure::{AttemptCounts, Retry};
 use crate::model::lane::{Place, ROLE};
 use crate::model::message::{self, Class, count};
 use crate::rules::{lane, membership, poison, recoverability, sweep};
 use crate::store::{Change, StoreName};
 use crate::verbs::end_conversation::EndResult;
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, UnitOfWork};
 
 /// What was received goes, and with it the timers. What is unread begins the next lane, under another handle and in a group of its own; `all`
 /// (WITH CLEANUP) takes it as well. Nobody is at the other end to be told.
 pub(crate) fn end_lane(
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     mut conversation: Box<Conversation>,
     archived: u64,
     all: bool,
@@ -50,9 +49,9 @@ pub(crate) fn end_lane(
         counters.held = counters.held.saturating_sub(side.held_count().saturating_sub(held));
     })?;
     if held_system > 0 || (all && side.held.is_some()) {
-        work.changes.notice.transmission = true;
+        work.changes.notification.transmission = true;
     }
-    if work.is_view() {
+    if work.is_dry_run() {
         // What it gets after the commit is not this transaction's.
         work.changes.ended.push(id);
     }
@@ -71,8 +70,8 @@ pub(crate) fn end_lane(
     }
     membership::leave(work, &conversation, ROLE)?;
     delete_received(work, &conversation, &side, &returned);
-    work.changes.notice.states.push((handle, "CD"));
-    let next = Side {
+    work.changes.notification.states.push((handle, "CD"));
+    let next = EndpointRecord {
         group: None,
         unread: left,
         kept: 0,
@@ -82,7 +81,7 @@ pub(crate) fn end_lane(
         system: returned,
         timers: Vec::new(),
         has_group_state: false,
-        trial: Trial::default(),
+        attempt_counts: AttemptCounts::default(),
         ..side
     };
     conversation.target = Some(next);
@@ -97,7 +96,12 @@ pub(crate) fn end_lane(
 }
 
 /// The runs below the cursor, and every DialogTimer. The run that the cursor points into has unread rows, too: it goes when they are received.
-fn delete_received(work: &mut Work<'_>, conversation: &Conversation, side: &Side, returned: &[SystemRow]) {
+fn delete_received(
+    work: &mut UnitOfWork<'_>,
+    conversation: &Conversation,
+    side: &EndpointRecord,
+    returned: &[SystemRow],
+) {
     let id = conversation.id_of(ROLE);
     let mut stretches = vec![(Class::Received, 0, side.cursor)];
     let mut from = 0;

@@ -4,20 +4,18 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use crate::base::error::{Error, ErrorCode, Result};
+use crate::base::{Error, ErrorCode, Result};
 use crate::context::Context;
 use crate::model::definitions::DEFAULT;
 use crate::model::definitions::catalog::Catalog;
 use crate::model::delayed::{Delay, To};
 use crate::model::lane::{LOOSE, Lane, LaneKey, ROLE};
 use crate::model::message::{OutgoingMessage, Row};
-use crate::rules::dedupe::SeenId;
+use crate::rules::dedupe::DedupeKey;
 use crate::rules::delayed::schedule::schedule;
 use crate::rules::{arrival, lane};
 use crate::store::StoreName;
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
-use crate::work::read_set::Reads;
+use crate::work::{Outcome, ReadSet, UnitOfWork};
 
 /// How long an id is kept, in milliseconds, if nothing else is said.
 pub const DEDUPE_WINDOW: f64 = 300_000.0;
@@ -96,7 +94,7 @@ impl Enqueue {
     }
 
     /// Puts the messages behind those that their lanes have.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<Enqueued> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Enqueued> {
         let queue = work.look_up(|catalog| catalog.queue(&self.queue))?;
         work.queue(queue.number)?;
         let validated_by = self.validated_by.as_deref().map(|catalog| catalog.queue(&self.queue)).transpose()?;
@@ -111,14 +109,14 @@ impl Enqueue {
             return self.later(work, queue.number, delay);
         }
         // Nobody sees it before the commit, the transaction itself included.
-        if work.is_view() {
+        if work.is_dry_run() {
             return Ok(Enqueued::Now);
         }
         let service = work.look_up(|catalog| catalog.service(&self.queue))?;
         let shares = self.shares(service.number);
         // A lane that can't be read is refused before there is an effect.
         lane::read_ahead(work, shares.iter().map(|(lane, _)| lane))?;
-        if let (Some(id), Some(message)) = (self.seen_id(queue.number), self.messages.first())
+        if let (Some(id), Some(message)) = (self.dedupe_key(queue.number), self.messages.first())
             && let Some(first) = id.take(work, message.id, self.options.dedupe_window)?
         {
             return Ok(Enqueued::Before(first));
@@ -133,9 +131,9 @@ impl Enqueue {
     }
 
     /// They wait in the delayed store. What has an id that is not to be taken twice is noted at once.
-    fn later(&self, work: &mut Work<'_>, queue: u32, delay: Delay) -> Outcome<Enqueued> {
+    fn later(&self, work: &mut UnitOfWork<'_>, queue: u32, delay: Delay) -> Outcome<Enqueued> {
         delay.check(work.now)?;
-        let seen = self.seen_id(queue).filter(|_| !work.is_view());
+        let seen = self.dedupe_key(queue).filter(|_| !work.is_dry_run());
         if let Some(first) = seen.as_ref().map(|id| id.find(work)).transpose()?.flatten() {
             return Ok(Enqueued::Before(first));
         }
@@ -162,11 +160,11 @@ impl Enqueue {
     }
 
     /// Asks for what it will probably need.
-    pub(super) fn guess(&self, context: &Context, reads: &mut Reads) {
+    pub(super) fn prefetch(&self, context: &Context, reads: &mut ReadSet) {
         let catalog = context.catalog();
         let (Ok(queue), Ok(service)) = (catalog.queue(&self.queue), catalog.service(&self.queue)) else { return };
         reads.want_queue(queue.number);
-        self.seen_id(queue.number).into_iter().for_each(|id| reads.want(StoreName::Seen, id.key()));
+        self.dedupe_key(queue.number).into_iter().for_each(|id| reads.want(StoreName::Seen, id.key()));
         for (lane, _) in self.shares(service.number) {
             match context.lanes.get(&lane) {
                 Some(number) => reads.want_conversation(number),
@@ -175,9 +173,9 @@ impl Enqueue {
         }
     }
 
-    fn seen_id(&self, queue: u32) -> Option<SeenId> {
+    fn dedupe_key(&self, queue: u32) -> Option<DedupeKey> {
         let id = self.options.dedupe_id.as_ref().filter(|_| self.options.dedupe_window > 0.0)?;
-        Some(SeenId { queue, id: Rc::clone(id) })
+        Some(DedupeKey { queue, id: Rc::clone(id) })
     }
 
     fn priority(&self) -> u32 {
@@ -216,7 +214,7 @@ fn place_of(message: &OutgoingMessage) -> u32 {
     message.id.as_bytes().last().copied().map_or(0, u32::from)
 }
 
-fn row(work: &Work<'_>, message: &OutgoingMessage) -> Row {
+fn row(work: &UnitOfWork<'_>, message: &OutgoingMessage) -> Row {
     Row {
         message_type: DEFAULT.into(),
         id: message.id,

@@ -2,13 +2,10 @@
 
 use std::rc::Rc;
 
-use crate::base::body::Body;
-use crate::base::error::{Error, ErrorCode};
-use crate::base::ids::Role;
+use crate::base::{Body, Error, ErrorCode, Role};
 use crate::model::conversation::Conversation;
 use crate::rules::membership;
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, UnitOfWork};
 
 /// A group, by its id or by the handle of a conversation in it.
 pub(crate) struct GroupState<'a>(pub(crate) &'a Rc<str>);
@@ -23,7 +20,7 @@ pub(crate) struct StateRead {
 impl StateRead {
     /// Refuses a commit that rests on a state that is no more: the browser failed to give the group's lock, or the group has gone with an
     /// acknowledgement, which takes none.
-    pub(crate) fn check(&self, work: &mut Work<'_>) -> Outcome<()> {
+    pub(crate) fn check(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         if membership::state_revision(work, &self.group)? == self.revision {
             return Ok(());
         }
@@ -37,7 +34,7 @@ impl StateRead {
 
 impl GroupState<'_> {
     /// What was set last (`None` when nothing ever was), and which state that is, unless this unit of work has set it.
-    pub(crate) fn get(&self, work: &mut Work<'_>) -> Outcome<(Option<Body>, Option<StateRead>)> {
+    pub(crate) fn get(&self, work: &mut UnitOfWork<'_>) -> Outcome<(Option<Body>, Option<StateRead>)> {
         let (group, ..) = self.locked(work)?;
         let state = membership::state(work, &group)?;
         if work.changes.group_states.contains_key(&group) {
@@ -48,10 +45,10 @@ impl GroupState<'_> {
     }
 
     /// Sets it. It goes with the group's last conversation.
-    pub(crate) fn set(&self, work: &mut Work<'_>, state: &Body) -> Outcome<()> {
+    pub(crate) fn set(&self, work: &mut UnitOfWork<'_>, state: &Body) -> Outcome<()> {
         let (group, mut conversation, role) = self.locked(work)?;
         // Nothing of a view is stored.
-        let revision = if work.is_view() { 0 } else { membership::state_revision(work, &group)? };
+        let revision = if work.is_dry_run() { 0 } else { membership::state_revision(work, &group)? };
         if let Some(side) =
             conversation.side_mut(role).as_mut().filter(|side| side.group.is_none() && !side.has_group_state)
         {
@@ -62,7 +59,7 @@ impl GroupState<'_> {
         Ok(())
     }
 
-    fn locked(&self, work: &mut Work<'_>) -> Outcome<(Rc<str>, Box<Conversation>, Role)> {
+    fn locked(&self, work: &mut UnitOfWork<'_>) -> Outcome<(Rc<str>, Box<Conversation>, Role)> {
         let member = match work.find(self.0)? {
             Some(member) => Some(member),
             None => membership::any_member(work, &self.0.to_ascii_lowercase())?,

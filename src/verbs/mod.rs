@@ -24,22 +24,20 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use crate::base::body::Body;
-use crate::base::error::Result;
-use crate::base::ids::SideId;
+use crate::base::{Body, EndpointId, Result};
 use crate::model::definitions::{Definitions, QueueOptions, ServiceChange};
 use crate::model::failure::{Finally, Loss, Recovered};
 use crate::model::rows::Rows;
-use crate::rules::consume::Take;
+use crate::rules::consume::Consume;
 use crate::rules::definitions::define;
 use crate::rules::poison::{self, Attempt};
 use crate::rules::recoverability::Recover;
-use crate::rules::repair::{Mended, Place, mend};
+use crate::rules::repair::{Place, RepairOutcome, repair};
 use crate::rules::resume::Resume;
 use crate::store::StoreName;
 use crate::verbs::begin_dialog::{Begun, ConversationInfo};
 use crate::verbs::change_delayed::{Cancel, Reschedule};
-use crate::verbs::custom_store::{Came, Step};
+use crate::verbs::custom_store::{Step, StepResult};
 use crate::verbs::deliver::Deliver;
 use crate::verbs::deliver::delivery::Delivery;
 use crate::verbs::end_conversation::{End, EndResult};
@@ -49,11 +47,10 @@ use crate::verbs::group_state::{GroupState, StateRead};
 use crate::verbs::move_conversation::Move;
 use crate::verbs::poll::{Poll, Polled};
 use crate::verbs::receive::{ReceiveOptions, Received, check_timeout, receive};
-use crate::verbs::redrive::{Unburied, Unbury};
+use crate::verbs::redrive::{Redrive, Redriven};
 use crate::verbs::send::Send;
 use crate::verbs::timer::BeginTimer;
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, UnitOfWork};
 
 /// A verb with its arguments. It can be run again from the start.
 #[derive(Debug)]
@@ -65,7 +62,7 @@ pub(crate) enum Verb {
     /// The next group of a queue, and how long to wait for one.
     GetConversationGroup(Rc<str>, Option<f64>),
     /// The rows that a transaction received are taken out.
-    Take(Vec<Take>),
+    Consume(Vec<Consume>),
     BeginTimer(BeginTimer),
     End(End),
     Move(Move),
@@ -89,17 +86,17 @@ pub(crate) enum Verb {
     /// What becomes of messages for far brokers.
     Transmit(transmit::Step),
     /// What became of the attempts of a transaction is counted.
-    Attempts(Vec<SideId>, Attempt),
+    Attempts(Vec<EndpointId>, Attempt),
     /// A handler has failed.
     Recover(Recover),
     /// Conversations that wait after a failure wait no longer.
     Resume(Resume),
     /// Messages leave the error queue.
-    Unbury(Unbury),
+    Redrive(Redrive),
     /// An envelope that came from another broker.
     Deliver(Deliver),
     /// A record that can't be read is set aside.
-    Mend(Place),
+    Repair(Place),
     /// What a transaction did, all or nothing; and how often the page had slept when its commit was asked for.
     All(Vec<Rc<Verb>>, u64),
 }
@@ -109,7 +106,7 @@ pub(crate) enum Verb {
 pub(crate) enum Answer {
     Done,
     /// The id of the message that was there already.
-    Seen(Uuid),
+    Duplicate(Uuid),
     /// The ids of messages that are delayed.
     Delayed(Vec<Uuid>),
     /// Whether a delayed message was there.
@@ -118,7 +115,7 @@ pub(crate) enum Answer {
     /// One that was there: nothing has changed.
     Reused(ConversationInfo),
     /// Rows, and what it takes to take them out.
-    Received(Vec<Rows>, Vec<Take>),
+    Received(Vec<Rows>, Vec<Consume>),
     Ended(EndResult),
     /// The move as it was understood.
     Moved(Move),
@@ -126,12 +123,12 @@ pub(crate) enum Answer {
     Group(Option<Rc<str>>),
     Count(u64),
     Polled(Polled),
-    Custom(Came),
-    Transmission(transmit::Came),
+    Custom(StepResult),
+    Transmission(transmit::StepResult),
     Recovered(Recovered),
-    Unburied(Unburied),
+    Redriven(Redriven),
     Delivered(Delivery),
-    Mended(Mended),
+    RepairOutcome(RepairOutcome),
 }
 
 impl MaybeNothing for Answer {
@@ -162,7 +159,7 @@ impl Verb {
     }
 
     /// Runs it.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<Answer> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Answer> {
         match self {
             Self::All(verbs, closings) => {
                 if work.context.gate.closings() != *closings {
@@ -179,29 +176,29 @@ impl Verb {
         }
     }
 
-    fn run_one(&self, work: &mut Work<'_>) -> Outcome<Answer> {
+    fn run_one(&self, work: &mut UnitOfWork<'_>) -> Outcome<Answer> {
         match self {
             Self::BeginDialog(begun) => begun.run(work),
             Self::Send(send) => send.run(work).map(|ids| ids.map_or(Answer::Done, Answer::Delayed)),
             Self::Enqueue(enqueue) => enqueue.run(work).map(|enqueued| match enqueued {
                 Enqueued::Now => Answer::Done,
                 Enqueued::Later(ids) => Answer::Delayed(ids),
-                Enqueued::Before(id) => Answer::Seen(id),
+                Enqueued::Before(id) => Answer::Duplicate(id),
             }),
             Self::Cancel(cancel) => cancel.run(work).map(Answer::Was),
             Self::Reschedule(reschedule) => reschedule.run(work).map(Answer::Was),
             Self::Receive(queue, options) => {
-                let Received { rows, takes } = receive(work, queue, options)?;
-                if !work.is_view() {
-                    for take in &takes {
+                let Received { rows, consumes } = receive(work, queue, options)?;
+                if !work.is_dry_run() {
+                    for take in &consumes {
                         take.run(work)?;
                     }
                 }
-                Ok(Answer::Received(rows, takes))
+                Ok(Answer::Received(rows, consumes))
             }
             Self::GetConversationGroup(queue, _) => get_conversation_group(work, queue).map(Answer::Group),
-            Self::Take(takes) => {
-                for take in takes {
+            Self::Consume(consumes) => {
+                for take in consumes {
                     take.run(work)?;
                 }
                 Ok(Answer::Done)
@@ -231,9 +228,9 @@ impl Verb {
             }
             Self::Recover(recover) => recover.run(work).map(Answer::Recovered),
             Self::Resume(resume) => resume.run(work).map(|()| Answer::Done),
-            Self::Unbury(unbury) => unbury.run(work).map(Answer::Unburied),
+            Self::Redrive(redrive) => redrive.run(work).map(Answer::Redriven),
             Self::Deliver(deliver) => deliver.run(work).map(Answer::Delivered),
-            Self::Mend(place) => mend(work, place).map(Answer::Mended),
+            Self::Repair(place) => repair(work, place).map(Answer::RepairOutcome),
             // A transaction holds no transaction.
             Self::All(..) => Ok(Answer::Done),
         }
@@ -262,7 +259,7 @@ impl Verb {
             // These concern the delayed store.
             Self::Poll(_) | Self::Custom(_) | Self::Cancel(_) | Self::Reschedule(_) => false,
             // What names a delayed message is looked for there.
-            Self::Mend((store, _)) => !matches!(store, StoreName::Delayed | StoreName::Members | StoreName::Archive),
+            Self::Repair((store, _)) => !matches!(store, StoreName::Delayed | StoreName::Members | StoreName::Archive),
             Self::Send(send) => send.delay.is_none(),
             Self::Enqueue(enqueue) => enqueue.options.delay.is_none(),
             Self::Define(_) | Self::AlterQueue(..) | Self::AlterService(..) => false,

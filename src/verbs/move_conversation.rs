@@ -2,13 +2,12 @@
 
 use std::rc::Rc;
 
-use crate::base::error::{Error, ErrorCode, Result};
-use crate::base::ids::{Role, is_id};
+use crate::base::ids::is_id;
+use crate::base::{Error, ErrorCode, Result, Role};
 use crate::model::conversation::Conversation;
 use crate::rules::membership;
 use crate::verbs::send::wrong_state;
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, UnitOfWork};
 
 /// Where a conversation is moved to.
 #[derive(Clone, Debug)]
@@ -42,7 +41,7 @@ impl Move {
 
     /// Puts the endpoint into the group: what it has unread is received there from now on. The far side does not hear of it. Gives the move
     /// as it was understood: what was found as a conversation is to be one at the commit, too.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<Self> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Self> {
         let (conversation, role) = work.endpoint(&self.handle)?;
         let Some(side) = conversation.side(role) else { return Err(work.not_found(&self.handle).into()) };
         let (understood, (to, member)) = self.find(work)?;
@@ -77,7 +76,7 @@ impl Move {
         Ok(understood)
     }
 
-    fn find(&self, work: &mut Work<'_>) -> Outcome<(Self, Found)> {
+    fn find(&self, work: &mut UnitOfWork<'_>) -> Outcome<(Self, Found)> {
         let (name, found) = match &self.to {
             Destination::Conversation(handle) => (handle, Some(work.endpoint(handle)?)),
             Destination::Named(name) => (name, work.find(name)?),
@@ -97,7 +96,13 @@ impl Move {
 }
 
 /// A group belongs to one service, and so to one queue.
-fn check_service(work: &mut Work<'_>, service: u32, group: &Rc<str>, member: &Conversation, role: Role) -> Outcome<()> {
+fn check_service(
+    work: &mut UnitOfWork<'_>,
+    service: u32,
+    group: &Rc<str>,
+    member: &Conversation,
+    role: Role,
+) -> Outcome<()> {
     let Some(other) = member.side(role).map(|side| side.service).filter(|other| *other != service) else {
         return Ok(());
     };

@@ -2,10 +2,7 @@
 
 use num_traits::ToPrimitive;
 
-use crate::base::body::{Body, Value};
-use crate::base::clock::Instant;
-use crate::base::error::Error;
-use crate::base::ids::{Role, SideId};
+use crate::base::{Body, EndpointId, Error, Instant, Role, Value};
 use crate::model::conversation::State;
 use crate::model::definitions::FIRST_QUEUE;
 use crate::model::due::{Due, DueKind, timer_body};
@@ -14,8 +11,7 @@ use crate::rules::remote::closed;
 use crate::rules::send::change_state;
 use crate::rules::{arrival, clock_skew, dedupe, local_delivery, resume};
 use crate::store::{Bound, Key, Range, StoreName};
-use crate::work::Work;
-use crate::work::interrupt::{Outcome, Stop};
+use crate::work::{Interrupt, Outcome, UnitOfWork};
 
 /// Some of what is due.
 #[derive(Debug)]
@@ -52,24 +48,24 @@ pub(crate) struct Polled {
 
 impl Poll {
     /// Does what is due, the earliest first. Whoever deletes the row does it, so it is done once, however many contexts try.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<Polled> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Polled> {
         // What the verbs before this one did is to be seen.
         work.after_others()?;
         let now = work.now;
-        let most = self.rows.to_u32().unwrap_or(u32::MAX);
+        let max = self.rows.to_u32().unwrap_or(u32::MAX);
         let range = match &self.which {
             Which::All => Some(Range::all()),
             Which::Due(range) => Some(range.clone()),
             Which::Delayed(_) => None,
             Which::Waits(range) => {
                 // What is due by that is read in a storage transaction of its own.
-                let waits = clock_skew::end(work, range.clone())?;
+                let waits = clock_skew::expire_backoffs(work, range.clone())?;
                 return Ok(Polled { waits, next: Some(f64::NEG_INFINITY), ..Polled::default() });
             }
         };
         // Both stores at once.
-        let keys = range.map(|range| work.get_keys(StoreName::Due, range, Some(most + 1)).map(<[Value]>::to_vec));
-        let delayed = (!matches!(self.which, Which::Due(_))).then(|| read_due(work, most));
+        let keys = range.map(|range| work.get_keys(StoreName::Due, range, Some(max + 1)).map(<[Value]>::to_vec));
+        let delayed = (!matches!(self.which, Which::Due(_))).then(|| read_due(work, max));
         let was_set_back = if matches!(self.which, Which::All) { clock_skew::are_too_long(work) } else { Ok(false) };
         let (mut keys, delayed) = (keys.transpose()?.unwrap_or_default(), delayed.transpose()?);
         if was_set_back? {
@@ -79,7 +75,7 @@ impl Poll {
         // Behind a page of which a newer build knows more, there is another one.
         let mut later = self.behind(&keys);
         while let Some((range, _)) = later.take_if(|(_, at)| rows.len() <= self.rows && *at <= now) {
-            keys = work.get_keys(StoreName::Due, range, Some(most + 1))?.to_vec();
+            keys = work.get_keys(StoreName::Due, range, Some(max + 1))?.to_vec();
             rows.extend(keys.iter().filter_map(Due::read));
             later = self.behind(&keys);
         }
@@ -105,7 +101,7 @@ impl Poll {
             work.drop_due(due);
             moved += match (&due.kind, body) {
                 (_, Some(body)) => fire(work, due, body)?,
-                (DueKind::Seen(_), None) => {
+                (DueKind::Dedupe(_), None) => {
                     dedupe::expire(work, due);
                     0
                 }
@@ -121,7 +117,7 @@ impl Poll {
                 }
                 (DueKind::PutBack, None) => 0,
                 (DueKind::Transmit, None) => {
-                    work.changes.notice.outgoing = true;
+                    work.changes.notification.outgoing = true;
                     0
                 }
                 (DueKind::Closed, None) => {
@@ -145,7 +141,7 @@ impl Poll {
 }
 
 /// The bodies of the timers among the rows.
-fn read_bodies(work: &mut Work<'_>, rows: &[Due]) -> Outcome<Vec<Option<Body>>> {
+fn read_bodies(work: &mut UnitOfWork<'_>, rows: &[Due]) -> Outcome<Vec<Option<Body>>> {
     let mut bodies = Vec::with_capacity(rows.len());
     let mut is_missing = false;
     for due in rows {
@@ -156,21 +152,21 @@ fn read_bodies(work: &mut Work<'_>, rows: &[Due]) -> Outcome<Vec<Option<Body>>> 
                     Some(body.map_err(|problem| problem.at(StoreName::Due, &due.key()))?)
                 }
                 // Those that are missing are read together.
-                Err(Stop::Missing) => {
+                Err(Interrupt::NeedsRead) => {
                     is_missing = true;
                     None
                 }
-                Err(stop) => return Err(stop),
+                Err(interrupt) => return Err(interrupt),
             },
             _ => None,
         });
     }
-    if is_missing { Err(Stop::Missing) } else { Ok(bodies) }
+    if is_missing { Err(Interrupt::NeedsRead) } else { Ok(bodies) }
 }
 
 /// A timer fires: a DialogTimer for its own side.
-fn fire(work: &mut Work<'_>, due: &Due, body: Body) -> Outcome<u64> {
-    let id = SideId::from_number(due.number);
+fn fire(work: &mut UnitOfWork<'_>, due: &Due, body: Body) -> Outcome<u64> {
+    let id = EndpointId::from_number(due.number);
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(0) };
     let Some(side) = conversation.side_mut(id.role) else { return Ok(0) };
     let Some(index) = side.timers.iter().position(|timer| (timer.at, timer.stamp) == (due.at, due.stamp)) else {
@@ -184,7 +180,7 @@ fn fire(work: &mut Work<'_>, due: &Due, body: Body) -> Outcome<u64> {
 }
 
 /// What a queue retains has become too old: whoever touches the queue drops it.
-fn age(work: &mut Work<'_>, due: &Due) -> Outcome<u64> {
+fn age(work: &mut UnitOfWork<'_>, due: &Due) -> Outcome<u64> {
     let queue = work.catalog.queues.values().find(|queue| u64::from(queue.number) == due.number).cloned();
     // One that is not known here may be new.
     let number = queue.map_or(FIRST_QUEUE, |queue| queue.number);
@@ -196,7 +192,7 @@ fn age(work: &mut Work<'_>, due: &Due) -> Outcome<u64> {
 }
 
 /// A lifetime ends: an Error for both sides. Nothing is sent any more, and both still have to END.
-fn expire(work: &mut Work<'_>, due: &Due) -> Outcome<u64> {
+fn expire(work: &mut UnitOfWork<'_>, due: &Due) -> Outcome<u64> {
     let Some(mut conversation) = work.conversation(due.number)? else { return Ok(0) };
     if conversation.lifetime != Some((due.at, Some(due.stamp))) {
         return Ok(0);

@@ -1,24 +1,25 @@
 //! What a verb will probably read and lock, so that the runtime can request it before the verb runs.
 //! A wrong prediction costs time and never changes the result.
 
-use crate::base::ids::{Decoded, SideId};
+use std::rc::Rc;
+
+use crate::base::{Decoded, EndpointId};
 use crate::context::Context;
 use crate::rules::membership;
 use crate::store::StoreName;
 use crate::verbs::Verb;
 use crate::verbs::move_conversation::{Destination, Move};
-use crate::work::read_set::Reads;
-use std::rc::Rc;
+use crate::work::ReadSet;
 
 impl Verb {
     /// Asks for what it will probably need: read together, in one phase.
-    pub(crate) fn guess(&self, context: &Context, reads: &mut Reads) {
+    pub(crate) fn prefetch(&self, context: &Context, reads: &mut ReadSet) {
         let named = |handle: &str| Decoded::parse(handle).map(|decoded| decoded.side);
         match self {
             Self::Send(send) => {
                 for side in send.to.iter().filter_map(|handle| named(handle)) {
                     reads.want_conversation(side.conversation);
-                    let (own, far) = (context.routes.get(side), context.routes.get(side.far()));
+                    let (own, far) = (context.routes.get(side), context.routes.get(side.peer()));
                     // Its own queue counts what is kept, or what goes elsewhere.
                     let retains =
                         |queue: &u32| context.catalog().queue_by_number(*queue).is_some_and(|own| own.retention);
@@ -26,7 +27,7 @@ impl Verb {
                     own.into_iter().chain(far).for_each(|queue| reads.want_queue(queue));
                 }
             }
-            Self::Enqueue(enqueue) => enqueue.guess(context, reads),
+            Self::Enqueue(enqueue) => enqueue.prefetch(context, reads),
             Self::Move(Move { handle, to: Destination::Conversation(to) | Destination::Named(to) }) => {
                 for side in [handle, to].into_iter().filter_map(|handle| named(handle)) {
                     reads.want_conversation(side.conversation);
@@ -39,7 +40,7 @@ impl Verb {
             Self::End(end) => {
                 if let Some(side) = named(&end.handle) {
                     reads.want_conversation(side.conversation);
-                    let queues = [side, side.far()].map(|side| context.routes.get(side));
+                    let queues = [side, side.peer()].map(|side| context.routes.get(side));
                     queues.into_iter().flatten().for_each(|queue| reads.want_queue(queue));
                 }
             }
@@ -47,30 +48,33 @@ impl Verb {
                 let queue = context.catalog().queues.get(name).map(|queue| queue.number);
                 let side = match &options.conversation {
                     Some(handle) => named(handle),
-                    None => queue.and_then(|queue| context.heads.guess(queue)).map(|turn| turn.side),
+                    None => queue.and_then(|queue| context.heads.predict(queue)).map(|entry| entry.side),
                 };
                 let own = side.and_then(|side| context.routes.get(side));
                 queue.or(own).into_iter().for_each(|queue| reads.want_queue(queue));
                 side.into_iter().for_each(|side| reads.want_conversation(side.conversation));
             }
             Self::CheckGroupState(read) => reads.want(StoreName::Members, membership::state_key(&read.group)),
-            Self::Take(takes) => takes.iter().for_each(|take| guess_side(context, reads, take.side)),
-            Self::Attempts(sides, _) => sides.iter().for_each(|side| guess_side(context, reads, *side)),
-            Self::Deliver(deliver) => deliver.guess(&context.catalog(), reads),
-            Self::All(verbs, _) => verbs.iter().for_each(|verb| verb.guess(context, reads)),
+            Self::Consume(consumes) => consumes.iter().for_each(|take| prefetch_endpoint(context, reads, take.side)),
+            Self::Attempts(sides, _) => sides.iter().for_each(|side| prefetch_endpoint(context, reads, *side)),
+            Self::Deliver(deliver) => deliver.prefetch(&context.catalog(), reads),
+            Self::All(verbs, _) => verbs.iter().for_each(|verb| verb.prefetch(context, reads)),
             _ => {}
         }
     }
 
     /// The groups that it will probably lock, or find held.
-    pub(crate) fn guess_groups(&self, context: &Context) -> Vec<Rc<str>> {
+    pub(crate) fn predict_groups(&self, context: &Context) -> Vec<Rc<str>> {
         let own = |handle: &str| Decoded::parse(handle).map(|decoded| Decoded { is_group: true, ..decoded }.text());
         let one = match self {
             Self::Receive(_, options) => match (&options.conversation, &options.group) {
                 (Some(handle), _) => own(handle),
                 (None, Some(group)) => Some(Rc::clone(group)),
                 (None, None) => {
-                    return self.line(context).map(|queue| context.heads.guess_groups(queue)).unwrap_or_default();
+                    return self
+                        .unfiltered_queue(context)
+                        .map(|queue| context.heads.predict_groups(queue))
+                        .unwrap_or_default();
                 }
             },
             Self::End(end) => own(&end.handle),
@@ -84,13 +88,13 @@ impl Verb {
     }
 
     /// The queue from which it receives whatever is first in line, if it does.
-    pub(crate) fn line(&self, context: &Context) -> Option<u32> {
+    pub(crate) fn unfiltered_queue(&self, context: &Context) -> Option<u32> {
         let Self::Receive(name, _) = self else { return None };
         context.catalog().queues.get(name).map(|queue| queue.number).filter(|_| !self.names_a_group())
     }
 }
 
-fn guess_side(context: &Context, reads: &mut Reads, side: SideId) {
+fn prefetch_endpoint(context: &Context, reads: &mut ReadSet, side: EndpointId) {
     reads.want_conversation(side.conversation);
     context.routes.get(side).into_iter().for_each(|queue| reads.want_queue(queue));
 }

@@ -4,17 +4,15 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::error::{Error, ErrorCode, Result};
-use crate::base::ids::Role;
+use crate::base::{Error, ErrorCode, Result, Role};
 use crate::model::definitions::catalog::QueueDefinition;
 use crate::model::history::History;
 use crate::model::rows::{Owner, Rows};
-use crate::rules::consume::Take;
+use crate::rules::consume::Consume;
 use crate::rules::message_reader::{Allowance, read_rows};
-use crate::rules::receive_order::{Line, Sides, members_in_line};
+use crate::rules::receive_order::{ReceiveOrder, Sides, ready_members};
 use crate::rules::{membership, recoverability};
-use crate::work::Work;
-use crate::work::interrupt::{Outcome, pass_over};
+use crate::work::{Outcome, UnitOfWork, pass_over};
 
 /// What RECEIVE takes.
 #[derive(Clone, Debug, Default)]
@@ -63,11 +61,11 @@ pub(crate) fn check_timeout(timeout: Option<f64>) -> Result<()> {
 #[derive(Debug, Default)]
 pub(crate) struct Received {
     pub(crate) rows: Vec<Rows>,
-    pub(crate) takes: Vec<Take>,
+    pub(crate) consumes: Vec<Consume>,
 }
 
 /// Refuses a queue that is off.
-pub(crate) fn receivable(work: &mut Work<'_>, queue: &QueueDefinition) -> Outcome<()> {
+pub(crate) fn receivable(work: &mut UnitOfWork<'_>, queue: &QueueDefinition) -> Outcome<()> {
     work.queue(queue.number)?;
     if queue.receive_enabled {
         return Ok(());
@@ -82,7 +80,7 @@ pub(crate) fn receivable(work: &mut Work<'_>, queue: &QueueDefinition) -> Outcom
 /// Reads the ready rows of one conversation group of a queue (`name`; "": that of `options.conversation`): the first in line that nobody else
 /// holds, or the one that is asked for. Conversation by conversation, the higher priority first; in each DialogTimer, Error, then by sequence
 /// number.
-pub(crate) fn receive(work: &mut Work<'_>, name: &str, options: &ReceiveOptions) -> Outcome<Received> {
+pub(crate) fn receive(work: &mut UnitOfWork<'_>, name: &str, options: &ReceiveOptions) -> Outcome<Received> {
     // What the verbs before this one did is to be seen.
     work.after_others()?;
     let queue = match (name, &options.conversation) {
@@ -105,23 +103,23 @@ pub(crate) fn receive(work: &mut Work<'_>, name: &str, options: &ReceiveOptions)
             let sides = one_group(work, &queue, group)?;
             read_sides(work, sides, top)?
         }
-        (None, None) => first_in_line(work, &queue, top)?,
+        (None, None) => first_ready(work, &queue, top)?,
     };
     if options.activated {
         add_history(work, &queue, &mut received)?;
     }
-    if work.is_view() {
-        received.takes.iter().for_each(|take| note(work, take));
+    if work.is_dry_run() {
+        received.consumes.iter().for_each(|take| note(work, take));
     }
     Ok(received)
 }
 
 /// Tells a handler about earlier attempts. The records have been read already.
-fn add_history(work: &mut Work<'_>, queue: &QueueDefinition, received: &mut Received) -> Outcome<()> {
-    let (Some(rows), Some(take)) = (received.rows.first_mut(), received.takes.first()) else { return Ok(()) };
+fn add_history(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, received: &mut Received) -> Outcome<()> {
+    let (Some(rows), Some(take)) = (received.rows.first_mut(), received.consumes.first()) else { return Ok(()) };
     let conversation = work.stored(take.side.conversation)?;
-    let was_begun =
-        conversation.is_some_and(|stored| stored.side(take.side.role).is_some_and(|side| side.trial.was_begun));
+    let was_begun = conversation
+        .is_some_and(|stored| stored.side(take.side.role).is_some_and(|side| side.attempt_counts.was_begun));
     let retry = rows.retry.as_deref();
     let history = History {
         sent: if was_begun { take.count() } else { u64::from(retry.is_some_and(|retry| !retry.is_unsent)) },
@@ -133,7 +131,7 @@ fn add_history(work: &mut Work<'_>, queue: &QueueDefinition, received: &mut Rece
 }
 
 /// Reads side by side, as far as an allowance goes. One that can't be read is passed over, unless there is no other.
-fn read_sides(work: &mut Work<'_>, Sides { sides, mut problem }: Sides, top: Option<u64>) -> Outcome<Received> {
+fn read_sides(work: &mut UnitOfWork<'_>, Sides { sides, mut problem }: Sides, top: Option<u64>) -> Outcome<Received> {
     let mut allowance = Allowance::new(top);
     let mut received = Received::default();
     for side in sides {
@@ -144,10 +142,10 @@ fn read_sides(work: &mut Work<'_>, Sides { sides, mut problem }: Sides, top: Opt
         let Some(conversation) = conversation else { continue };
         let owner = Owner::of(&conversation, side.role);
         let take = read_rows(work, &conversation, side, &owner, &mut allowance, &mut received.rows);
-        received.takes.extend(pass_over(take, &mut problem)?.flatten());
+        received.consumes.extend(pass_over(take, &mut problem)?.flatten());
     }
     match problem {
-        Some(problem) if received.takes.is_empty() => Err(problem.into()),
+        Some(problem) if received.consumes.is_empty() => Err(problem.into()),
         problem => {
             note_passed_over(work, problem);
             Ok(received)
@@ -156,14 +154,14 @@ fn read_sides(work: &mut Work<'_>, Sides { sides, mut problem }: Sides, top: Opt
 }
 
 /// It is mended beside: the others do not wait for it.
-fn note_passed_over(work: &Work<'_>, problem: Option<Error>) {
+fn note_passed_over(work: &UnitOfWork<'_>, problem: Option<Error>) {
     if problem.is_some() {
         work.context.passed_over.replace(problem);
     }
 }
 
 /// What a transaction has received is not given to it again.
-fn note(work: &mut Work<'_>, take: &Take) {
+fn note(work: &mut UnitOfWork<'_>, take: &Consume) {
     work.changes.taken.update(take.side, |taken| {
         taken.cursor = take.to;
         taken.rows += take.count();
@@ -172,7 +170,7 @@ fn note(work: &mut Work<'_>, take: &Take) {
 }
 
 /// Without a name: the queue of the conversation that is asked for.
-fn own_queue(work: &mut Work<'_>, handle: &str) -> Outcome<QueueDefinition> {
+fn own_queue(work: &mut UnitOfWork<'_>, handle: &str) -> Outcome<QueueDefinition> {
     let (conversation, role) = work.endpoint(handle)?;
     match conversation.side(role).map(|side| side.service) {
         Some(service) => work.queue_of(service),
@@ -180,7 +178,7 @@ fn own_queue(work: &mut Work<'_>, handle: &str) -> Outcome<QueueDefinition> {
     }
 }
 
-fn one_conversation(work: &mut Work<'_>, queue: &QueueDefinition, handle: &str) -> Outcome<Sides> {
+fn one_conversation(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, handle: &str) -> Outcome<Sides> {
     let (conversation, role) = work.endpoint(handle)?;
     if !is_on(work, queue, &conversation, role) {
         return Err(work.not_found(handle).into());
@@ -189,7 +187,7 @@ fn one_conversation(work: &mut Work<'_>, queue: &QueueDefinition, handle: &str) 
     Ok(if is_free { conversation.id_of(role).into() } else { Sides::default() })
 }
 
-fn one_group(work: &mut Work<'_>, queue: &QueueDefinition, id: &str) -> Outcome<Sides> {
+fn one_group(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, id: &str) -> Outcome<Sides> {
     let id = id.to_ascii_lowercase();
     let member = membership::any_member(work, &id)?;
     let Some((conversation, role)) = member.filter(|(conversation, role)| is_on(work, queue, conversation, *role))
@@ -209,29 +207,29 @@ fn one_group(work: &mut Work<'_>, queue: &QueueDefinition, id: &str) -> Outcome<
         // A group names no conversation: one that waits is passed over here, too.
         Some((_, true)) => Ok(Sides::default()),
         Some((side, false)) => Ok(side.into()),
-        None => members_in_line(work, queue.number, &group),
+        None => ready_members(work, queue.number, &group),
     }
 }
 
 /// Whose turn it is, and can be read. A transaction holds the group from here on.
-fn first_in_line(work: &mut Work<'_>, queue: &QueueDefinition, top: Option<u64>) -> Outcome<Received> {
-    let mut line = Line::of(queue.number);
-    while let Some(turn) = line.next(work)? {
-        let sides = if turn.is_shared { members_in_line(work, queue.number, &turn.group)? } else { turn.side.into() };
+fn first_ready(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, top: Option<u64>) -> Outcome<Received> {
+    let mut line = ReceiveOrder::of(queue.number);
+    while let Some(entry) = line.next(work)? {
+        let sides = if entry.is_shared { ready_members(work, queue.number, &entry.group)? } else { entry.side.into() };
         let received = pass_over(read_sides(work, sides, top), &mut line.problem)?.unwrap_or_default();
-        if received.takes.is_empty() {
+        if received.consumes.is_empty() {
             continue;
         }
-        match work.try_lock(&turn.group) {
+        match work.try_lock(&entry.group) {
             Ok(true) => {
                 note_passed_over(work, line.problem.take());
-                let left = received.takes.iter().find(|take| take.side == turn.side).and_then(|take| take.left);
-                work.context.heads.expect(queue.number, line.after(turn, left));
+                let left = received.consumes.iter().find(|take| take.side == entry.side).and_then(|take| take.left);
+                work.context.heads.expect(queue.number, line.after(entry, left));
                 return Ok(received);
             }
             Ok(false) => {}
             Err(wanted) => {
-                work.context.heads.expect(queue.number, line.before(turn));
+                work.context.heads.expect(queue.number, line.before(entry));
                 return Err(wanted);
             }
         }
@@ -242,7 +240,7 @@ fn first_in_line(work: &mut Work<'_>, queue: &QueueDefinition, top: Option<u64>)
 }
 
 fn is_on(
-    work: &Work<'_>,
+    work: &UnitOfWork<'_>,
     queue: &QueueDefinition,
     conversation: &crate::model::conversation::Conversation,
     role: Role,

@@ -4,10 +4,9 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::algorithms::sort_by_key;
-use crate::base::ids::{Decoded, Role, text};
-use crate::model::conversation::Conversation;
-use crate::model::conversation::State;
+use crate::base::ids::text;
+use crate::base::{Decoded, Role, sort_by_key};
+use crate::model::conversation::{Conversation, State};
 use crate::model::failure::FailedAt;
 use crate::model::lane::{Lane, LaneKey, ROLE, named, names_of};
 use crate::model::message::{self, Class, Row};
@@ -16,8 +15,7 @@ use crate::rules::send::send;
 use crate::rules::{arrival, lane};
 use crate::store::{Key, StoreName};
 use crate::verbs::end_lane::end_lane;
-use crate::work::Work;
-use crate::work::interrupt::{Outcome, Stop, pass_over};
+use crate::work::{Interrupt, Outcome, UnitOfWork, pass_over};
 
 /// So many messages are looked at in one storage transaction.
 const PAGE: u32 = 256;
@@ -51,7 +49,7 @@ impl FailedFilter {
 
 /// Moves messages of the error queue back to where they failed, or deletes them: a page of them.
 #[derive(Debug)]
-pub(crate) struct Unbury {
+pub(crate) struct Redrive {
     pub(crate) filter: FailedFilter,
     pub(crate) discard: bool,
     /// From here on; `None`: all.
@@ -62,14 +60,14 @@ pub(crate) struct Unbury {
 
 /// What became of a page.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Unburied {
+pub(crate) struct Redriven {
     pub(crate) count: u64,
     /// Where the next page begins; `None`: there is none.
     pub(crate) next: Option<From>,
 }
 
-impl Unbury {
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<Unburied> {
+impl Redrive {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Redriven> {
         work.after_others()?;
         let mut services = Vec::new();
         for queue in crate::rules::error_queue::queues(work)? {
@@ -78,7 +76,7 @@ impl Unbury {
         sort_by_key(&mut services, Clone::clone);
         let from = self.from.as_ref();
         let mut services = services.into_iter().filter(|service| from.is_none_or(|(first, _)| service >= first));
-        let (Some(service), next) = (services.next(), services.next()) else { return Ok(Unburied::default()) };
+        let (Some(service), next) = (services.next(), services.next()) else { return Ok(Redriven::default()) };
         let range = match from {
             Some((first, Some(after))) if *first == service => names_of(service).behind(after.clone()),
             _ => names_of(service),
@@ -87,33 +85,33 @@ impl Unbury {
         let last = work.get_keys(StoreName::Members, range, Some(PAGE))?.last().and_then(Key::from_value);
         let candidates = self.candidates(work, &numbers)?;
         read_targets_ahead(work, &candidates)?;
-        let mut unburied = Unburied::default();
+        let mut redriven = Redriven::default();
         let mut problem = None;
         for candidate in candidates {
-            if unburied.count == self.limit {
-                return Ok(unburied);
+            if redriven.count == self.limit {
+                return Ok(redriven);
             }
-            unburied.count += u64::from(pass_over(self.one(work, candidate), &mut problem)?.unwrap_or(false));
+            redriven.count += u64::from(pass_over(self.one(work, candidate), &mut problem)?.unwrap_or(false));
         }
         let is_full = message::count(numbers.len()) == u64::from(PAGE);
-        unburied.next = if is_full { Some((service, last)) } else { next.map(|service| (service, None)) };
-        Ok(unburied)
+        redriven.next = if is_full { Some((service, last)) } else { next.map(|service| (service, None)) };
+        Ok(redriven)
     }
 
     /// Those that are meant and can be read. What they need is read together.
-    fn candidates(&self, work: &mut Work<'_>, numbers: &[u64]) -> Outcome<Vec<Candidate>> {
+    fn candidates(&self, work: &mut UnitOfWork<'_>, numbers: &[u64]) -> Outcome<Vec<Candidate>> {
         work.need(numbers.iter().copied(), [])?;
         let (mut candidates, mut problem, mut is_missing) = (Vec::new(), None, false);
         for number in numbers {
             match self.candidate(work, *number) {
-                Err(Stop::Missing) => is_missing = true,
+                Err(Interrupt::NeedsRead) => is_missing = true,
                 candidate => candidates.extend(pass_over(candidate, &mut problem)?.flatten()),
             }
         }
-        if is_missing { Err(Stop::Missing) } else { Ok(candidates) }
+        if is_missing { Err(Interrupt::NeedsRead) } else { Ok(candidates) }
     }
 
-    fn candidate(&self, work: &mut Work<'_>, number: u64) -> Outcome<Option<Candidate>> {
+    fn candidate(&self, work: &mut UnitOfWork<'_>, number: u64) -> Outcome<Option<Candidate>> {
         let Some(conversation) = work.conversation(number)? else { return Ok(None) };
         let failed = conversation.lane.as_ref().and_then(|lane| lane.failed.clone());
         let unread = conversation.side(ROLE).filter(|side| side.cursor < side.visible_end()).map(|side| side.cursor);
@@ -128,7 +126,7 @@ impl Unbury {
         Ok(is_meant.then_some(Candidate { number, failed, row: unread.row }))
     }
 
-    fn one(&self, work: &mut Work<'_>, Candidate { number, failed, row }: Candidate) -> Outcome<bool> {
+    fn one(&self, work: &mut UnitOfWork<'_>, Candidate { number, failed, row }: Candidate) -> Outcome<bool> {
         let Some(conversation) = work.conversation(number)? else { return Ok(false) };
         // Somebody may be at work on it.
         if !work.try_lock(&conversation.group(ROLE))? {
@@ -139,7 +137,7 @@ impl Unbury {
             return Ok(true);
         }
         let Some((mut target, role)) = source(work, &failed)? else {
-            work.changes.notice.failed.push(failed.notice(text(row.id)));
+            work.changes.notification.failed.push(failed.notification(text(row.id)));
             return Ok(false);
         };
         end_lane(work, conversation, 0, true)?;
@@ -168,7 +166,7 @@ struct Candidate {
 }
 
 /// Reads where they go, all at once.
-fn read_targets_ahead(work: &mut Work<'_>, candidates: &[Candidate]) -> Outcome<()> {
+fn read_targets_ahead(work: &mut UnitOfWork<'_>, candidates: &[Candidate]) -> Outcome<()> {
     let handles = candidates.iter().filter(|candidate| candidate.failed.lane.is_none());
     let sides = handles.filter_map(|candidate| Decoded::parse(&candidate.failed.handle));
     work.need(sides.map(|decoded| decoded.side.conversation).collect::<Vec<_>>(), [])?;
@@ -178,7 +176,7 @@ fn read_targets_ahead(work: &mut Work<'_>, candidates: &[Candidate]) -> Outcome<
 }
 
 /// The lane that a message failed in, and the name of its service; `None`: it was none, or its queue is gone.
-fn lane_of(work: &Work<'_>, failed: &FailedAt) -> Option<(Lane, Rc<str>)> {
+fn lane_of(work: &UnitOfWork<'_>, failed: &FailedAt) -> Option<(Lane, Rc<str>)> {
     let (key, priority) = failed.lane.as_ref()?;
     let service = work.catalog.service(&failed.queue).ok()?;
     let lane = Lane { service: service.number, priority: *priority, key: key.clone() };
@@ -186,7 +184,7 @@ fn lane_of(work: &Work<'_>, failed: &FailedAt) -> Option<(Lane, Rc<str>)> {
 }
 
 /// Where a message failed; `None`: that is gone. The definitions are the present ones: the queues' records have been read.
-fn source(work: &mut Work<'_>, failed: &FailedAt) -> Outcome<Option<(Box<Conversation>, Role)>> {
+fn source(work: &mut UnitOfWork<'_>, failed: &FailedAt) -> Outcome<Option<(Box<Conversation>, Role)>> {
     if failed.lane.is_some() {
         let Some((lane, name)) = lane_of(work, failed) else { return Ok(None) };
         let conversation = match lane.key {

@@ -4,18 +4,14 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use crate::base::clock::Instant;
-use crate::base::error::{Error, ErrorCode};
-use crate::base::ids::{Role, SideId};
-use crate::model::conversation::Conversation;
-use crate::model::conversation::State;
+use crate::base::{EndpointId, Error, ErrorCode, Instant, Role};
+use crate::model::conversation::{Conversation, State};
 use crate::model::definitions::catalog::Catalog;
 use crate::model::delayed::{Delay, To};
 use crate::model::message::{OutgoingMessage, Row, count, system};
 use crate::rules::delayed::schedule::{check_lifetime, schedule};
 use crate::rules::send::{is_late, send};
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, UnitOfWork};
 
 /// SEND: many messages on one conversation, or one message, with an id each, on several.
 #[derive(Clone, Debug)]
@@ -32,14 +28,14 @@ pub struct Send {
 
 impl Send {
     /// All or none: every conversation is checked before the first effect. Gives the ids of messages that are delayed.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<Option<Vec<Uuid>>> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Option<Vec<Uuid>>> {
         // With the present, which may lead a delay beyond the end of time.
         self.delay.map_or(Ok(()), |delay| delay.check(work.now))?;
         let shares: Vec<&[OutgoingMessage]> = match self.to.len() {
             1 => vec![self.messages.as_slice()],
             _ => self.messages.chunks(1).collect(),
         };
-        let mut checked: Vec<(SideId, &[OutgoingMessage])> = Vec::with_capacity(self.to.len());
+        let mut checked: Vec<(EndpointId, &[OutgoingMessage])> = Vec::with_capacity(self.to.len());
         for (handle, messages) in self.to.iter().zip(shares) {
             let (conversation, role) = work.endpoint(handle)?;
             let side = conversation.id_of(role);
@@ -68,7 +64,12 @@ impl Send {
     }
 
     /// They wait in the delayed store.
-    fn later(&self, work: &mut Work<'_>, delay: Delay, shares: &[(SideId, &[OutgoingMessage])]) -> Outcome<Vec<Uuid>> {
+    fn later(
+        &self,
+        work: &mut UnitOfWork<'_>,
+        delay: Delay,
+        shares: &[(EndpointId, &[OutgoingMessage])],
+    ) -> Outcome<Vec<Uuid>> {
         let mut delayed = Vec::with_capacity(self.messages.len());
         for (side, messages) in shares {
             let Some(mut conversation) = work.conversation(side.conversation)? else { continue };
@@ -95,7 +96,7 @@ fn row(now: Instant, message: &OutgoingMessage) -> Row {
 }
 
 fn check(
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     conversation: &Conversation,
     role: Role,
     messages: &[OutgoingMessage],
@@ -147,7 +148,12 @@ fn check(
     Ok(())
 }
 
-fn check_type(work: &mut Work<'_>, conversation: &Conversation, role: Role, message_type: &Rc<str>) -> Outcome<()> {
+fn check_type(
+    work: &mut UnitOfWork<'_>,
+    conversation: &Conversation,
+    role: Role,
+    message_type: &Rc<str>,
+) -> Outcome<()> {
     if system::is_system(message_type) {
         let error = Error::new(
             ErrorCode::NotInContract,

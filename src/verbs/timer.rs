@@ -2,9 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::base::body::Body;
-use crate::base::clock::Instant;
-use crate::base::error::{Error, Result};
+use crate::base::{Body, Error, Instant, Result};
 use crate::context::host::Host;
 use crate::model::conversation::Timer;
 use crate::model::definitions::MAX_NAME;
@@ -12,8 +10,7 @@ use crate::model::due::{self, Due};
 use crate::model::sequences::Number;
 use crate::rules::delayed::schedule::check_lifetime;
 use crate::verbs::send::wrong_state;
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, UnitOfWork};
 
 /// The last instant that a JavaScript Date has.
 const LATEST: Instant = 8.64e15;
@@ -75,7 +72,7 @@ impl BeginTimer {
     }
 
     /// Replaces the timer of this name, or cancels it.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<()> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         let (mut conversation, role) = work.endpoint(&self.handle)?;
         work.lock(&conversation.group(role))?;
         let id = conversation.id_of(role);

@@ -7,14 +7,13 @@ use wasm_bindgen::prelude::*;
 use web_sys::AbortSignal;
 
 use super::delayed_store::GivenStore;
-use super::error::promise;
-use super::error::to_js;
+use super::error::{promise, to_js};
 use super::outgoing::{self, Columns};
 use super::registry::{self, Callbacks, Member};
 use super::settings::{Given, GivenClock, Settings};
 use super::transaction::RawTransaction;
 use super::{convert, signal};
-use crate::base::error::Result;
+use crate::base::Result;
 use crate::features::views::{Extent, View};
 use crate::model::failure::Thrown;
 use crate::runtime::call::Call;
@@ -58,23 +57,23 @@ impl RawBroker {
         promise(async move {
             let view = view?;
             let extent = if all { Extent::All } else { Extent::Page };
-            let seen = member.broker.see(&view, convert::position(&token).as_deref(), extent).await?;
-            Ok(convert::seen(&view, &seen))
+            let result = member.broker.see(&view, convert::position(&token).as_deref(), extent).await?;
+            Ok(convert::result(&view, &result))
         })
     }
 }
 
 #[wasm_bindgen]
 impl RawBroker {
-    /// Opens a broker. `on_notice` hears what commits touch, `on_close` once why the broker was closed.
-    pub fn open(name: String, options: JsValue, on_notice: Function, on_close: Function) -> Promise {
+    /// Opens a broker. `on_notification` hears what commits touch, `on_close` once why the broker was closed.
+    pub fn open(name: String, options: JsValue, on_notification: Function, on_close: Function) -> Promise {
         promise(async move {
             let function = |name: &str| Reflect::get(&options, &name.into()).ok().and_then(|it| it.dyn_into().ok());
             let clock = GivenClock { now: function("now"), sleep: function("sleep") };
             let store = Reflect::get(&options, &"store".into()).ok().filter(JsValue::is_object).map(GivenStore);
             let given = Given { clock, store, codec: convert::field(&options, "codec") };
             let settings: Settings = convert::options(options)?;
-            let member = registry::join(&name, &settings, given, Callbacks { on_notice, on_close }).await?;
+            let member = registry::join(&name, &settings, given, Callbacks { on_notification, on_close }).await?;
             Ok(Self { member }.into())
         })
     }
@@ -350,10 +349,11 @@ impl RawBroker {
     }
 
     /// Moves messages of the error queue back to where they failed; `discard`: deletes them. Gives how many.
-    pub fn unbury(&self, filter: JsValue, discard: bool) -> Promise {
+    #[wasm_bindgen(js_name = unbury)]
+    pub fn redrive(&self, filter: JsValue, discard: bool) -> Promise {
         let member = Rc::clone(&self.member);
         promise(async move {
-            let count = member.broker.unbury(&convert::failed_filter(&filter), discard).await?;
+            let count = member.broker.redrive(&convert::failed_filter(&filter), discard).await?;
             Ok(crate::model::record::value(count).0)
         })
     }
@@ -387,5 +387,13 @@ impl RawBroker {
             member.close().await;
             Ok(JsValue::UNDEFINED)
         })
+    }
+}
+
+impl RawBroker {
+    /// The released name of [`RawBroker::redrive`].
+    #[deprecated(note = "renamed to `redrive`")]
+    pub fn unbury(&self, filter: JsValue, discard: bool) -> Promise {
+        self.redrive(filter, discard)
     }
 }

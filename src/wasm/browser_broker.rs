@@ -10,11 +10,10 @@ use num_traits::ToPrimitive;
 use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::spawn_local;
 
-use super::notice;
+use super::notification;
 use super::registry::{self, Callbacks, Member};
 use super::settings::{Given, GivenClock, Settings};
-use crate::base::body::{Body, Value};
-use crate::base::error::Result;
+use crate::base::{Body, Result, Value};
 use crate::broker::Broker;
 use crate::model::message::OutgoingMessage;
 
@@ -36,14 +35,14 @@ impl BrowserBroker {
     pub async fn open(name: &str) -> Result<Self> {
         let listeners = Rc::<Listeners>::default();
         let weak = Rc::downgrade(&listeners);
-        let on_notice = function(move |notice| {
-            let queues = notice::touched(&notice);
+        let on_notification = function(move |notification| {
+            let queues = notification::touched(&notification);
             let Some(listeners) = weak.upgrade().filter(|_| !queues.is_empty()) else { return };
             let listeners = listeners.borrow().clone();
             // In a task of its own, so that no application code runs inside a commit.
             spawn_local(async move { listeners.iter().for_each(|listener| listener(&queues)) });
         });
-        let callbacks = Callbacks { on_notice, on_close: function(drop) };
+        let callbacks = Callbacks { on_notification, on_close: function(drop) };
         let given = Given { clock: GivenClock { now: None, sleep: None }, store: None, codec: Value::undefined() };
         let member = registry::join(name, &Settings::default(), given, callbacks).await?;
         Ok(Self { member, listeners })

@@ -8,13 +8,12 @@ use serde::de::DeserializeOwned;
 use uuid::Uuid;
 use wasm_bindgen::prelude::*;
 
-use crate::base::body::{Body, Value};
-use crate::base::error::{Error, ErrorCode, Result};
+use crate::base::{Body, Error, ErrorCode, Result, Value};
 use crate::context::host::Host;
 use crate::features::views::endpoints::{Endpoint, EndpointFilter};
 use crate::features::views::queues::QueueInfo;
 use crate::features::views::transmission::TransmissionRow;
-use crate::features::views::{Seen, View};
+use crate::features::views::{QueryResult, View};
 use crate::model::columns::Column;
 use crate::model::definitions::ServiceChange;
 use crate::model::delayed::store::DelayedFilter;
@@ -207,9 +206,9 @@ pub(super) fn endpoint_filter(filter: &JsValue) -> EndpointFilter {
 /// What a verb answers; `done` when it has nothing of its own to say.
 pub(super) fn answer(answer: Answer, done: JsValue) -> JsValue {
     match answer {
-        Answer::Done | Answer::Moved(_) | Answer::Mended(_) => done,
+        Answer::Done | Answer::Moved(_) | Answer::RepairOutcome(_) => done,
         Answer::Custom(_) | Answer::Transmission(_) | Answer::Delivered(_) => done,
-        Answer::Seen(first) => Value::from_bytes(first.as_bytes()).0,
+        Answer::Duplicate(first) => Value::from_bytes(first.as_bytes()).0,
         Answer::Delayed(delayed) => ids(delayed.into_iter()),
         Answer::Was(was) => was.into(),
         Answer::Conversation(info) | Answer::Reused(info) => conversation(&info),
@@ -225,7 +224,7 @@ pub(super) fn answer(answer: Answer, done: JsValue) -> JsValue {
         Answer::Count(count) => value(count).0,
         Answer::Polled(polled) => value(polled.moved).0,
         Answer::Recovered(recovered) => self::recovered(&recovered).0,
-        Answer::Unburied(unburied) => value(unburied.count).0,
+        Answer::Redriven(redriven) => value(redriven.count).0,
     }
 }
 
@@ -237,21 +236,21 @@ pub(super) fn ids(ids: impl ExactSizeIterator<Item = Uuid>) -> JsValue {
 }
 
 /// What a view shows.
-pub(super) fn seen(view: &View, seen: &Seen) -> JsValue {
-    match seen {
-        Seen::Rows(batches) => page(&batches.rows, batches.next.as_deref(), rows),
-        Seen::Count(count) => value(*count).0,
-        Seen::Groups(groups) => page(&groups.rows, groups.next.as_deref(), crate::wasm::shown::group),
-        Seen::Queues(queues) => list(queues, queue),
-        Seen::Stats(stats) => crate::wasm::shown::stats(stats).0,
-        Seen::Endpoints(endpoints) if matches!(view, View::Info(_)) => {
+pub(super) fn result(view: &View, result: &QueryResult) -> JsValue {
+    match result {
+        QueryResult::Rows(batches) => page(&batches.rows, batches.next.as_deref(), rows),
+        QueryResult::Count(count) => value(*count).0,
+        QueryResult::Groups(groups) => page(&groups.rows, groups.next.as_deref(), crate::wasm::shown::group),
+        QueryResult::Queues(queues) => list(queues, queue),
+        QueryResult::Stats(stats) => crate::wasm::shown::stats(stats).0,
+        QueryResult::Endpoints(endpoints) if matches!(view, View::Info(_)) => {
             endpoints.rows.first().map_or(JsValue::NULL, |found| endpoint(found).0)
         }
-        Seen::Endpoints(endpoints) => page(&endpoints.rows, endpoints.next.as_deref(), endpoint),
-        Seen::TransmissionQueue(queue) => page(&queue.rows, queue.next.as_deref(), transmission_row),
-        Seen::Transmittable(is_transmittable) => JsValue::from(*is_transmittable),
-        Seen::Delayed(messages) => page(&messages.rows, messages.next.as_deref(), crate::wasm::shown::delayed),
-        Seen::Next(next) => next.map_or(JsValue::NULL, JsValue::from),
+        QueryResult::Endpoints(endpoints) => page(&endpoints.rows, endpoints.next.as_deref(), endpoint),
+        QueryResult::TransmissionQueue(queue) => page(&queue.rows, queue.next.as_deref(), transmission_row),
+        QueryResult::Transmittable(is_transmittable) => JsValue::from(*is_transmittable),
+        QueryResult::Delayed(messages) => page(&messages.rows, messages.next.as_deref(), crate::wasm::shown::delayed),
+        QueryResult::Next(next) => next.map_or(JsValue::NULL, JsValue::from),
     }
 }
 

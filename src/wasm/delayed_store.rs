@@ -7,8 +7,7 @@ use futures_util::future::LocalBoxFuture;
 use wasm_bindgen::prelude::*;
 
 use super::{convert, given, shown};
-use crate::base::body::Value;
-use crate::base::error::{Error, ErrorCode, Result};
+use crate::base::{Error, ErrorCode, Result, Value};
 use crate::model::delayed::store::{DelayedFilter, DelayedMessage, DelayedMessageStore, Fetched, TransactionMode};
 
 /// The store of the package: a method that the application's store lacks is not there.
@@ -67,7 +66,7 @@ fn message(given: &JsValue) -> DelayedMessage {
     }
 }
 
-fn body(given: &JsValue) -> crate::base::body::Body {
+fn body(given: &JsValue) -> crate::base::Body {
     let packing = convert::whole(given, "packing").and_then(|packing| u32::try_from(packing).ok());
     let size = convert::number(given, "size").unwrap_or_default();
     convert::body(convert::field(given, "body").0, packing.unwrap_or_default(), size)

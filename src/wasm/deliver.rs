@@ -9,7 +9,7 @@ use super::broker::RawBroker;
 use super::convert::{self, field, number, text, whole};
 use super::error::promise;
 use super::transport::envelope;
-use crate::base::body::Value;
+use crate::base::Value;
 use crate::model::record::float;
 use crate::model::transmission::envelope::Acknowledgement;
 use crate::model::transmission::inbound::{GivenBody, GivenEnvelope};

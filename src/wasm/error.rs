@@ -8,8 +8,7 @@ use js_sys::Promise;
 use wasm_bindgen::JsValue;
 use wasm_bindgen_futures::future_to_promise;
 
-use crate::base::body::Value;
-use crate::base::error::{Error, Result};
+use crate::base::{Error, Result, Value};
 
 /// `{ code, message, number, retryable, details, cause }`.
 pub(super) fn to_js(error: &Error) -> JsValue {

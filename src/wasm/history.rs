@@ -5,7 +5,7 @@ use std::rc::Rc;
 use wasm_bindgen::JsValue;
 
 use super::convert::{field, flag, number, text, whole};
-use crate::base::body::Value;
+use crate::base::Value;
 use crate::model::history::{History, Pause, Report};
 use crate::model::record::value;
 

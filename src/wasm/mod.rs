@@ -12,7 +12,7 @@ mod deliver;
 mod error;
 mod given;
 mod history;
-mod notice;
+mod notification;
 mod outgoing;
 mod page;
 mod registry;

@@ -6,7 +6,7 @@ use js_sys::Array;
 use wasm_bindgen::prelude::*;
 
 use super::convert::{self, flag, names, number, text};
-use crate::base::body::{Body, Part, Value};
+use crate::base::{Body, Part, Value};
 use crate::model::delayed::Delay;
 use crate::model::message::OutgoingMessage;
 use crate::runtime::core::Core;

@@ -8,12 +8,10 @@ use js_sys::Function;
 use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::spawn_local;
 
-use super::notice;
+use super::notification;
 use super::page::Page;
 use super::settings::{Given, Settings};
-use crate::base::clock::Pulse;
-use crate::base::error::{Error, ErrorCode, Result};
-use crate::base::map::Map;
+use crate::base::{Error, ErrorCode, Map, RealTime, Result};
 use crate::broker::Broker;
 use crate::context::host::Host;
 use crate::context::locks::Sharing;
@@ -29,7 +27,7 @@ use crate::web::wake::Wake;
 /// Called with what a commit touched, and with why the broker was closed.
 #[derive(Clone, Debug)]
 pub(super) struct Callbacks {
-    pub(super) on_notice: Function,
+    pub(super) on_notification: Function,
     pub(super) on_close: Function,
 }
 
@@ -162,16 +160,16 @@ impl Connection {
                 Some(locks) => Sharing::Locks(Rc::new(locks)),
                 None => Sharing::Leases,
             },
-            pulse: Pulse { clock: Rc::new(WebClock { now: None }), timer: Rc::new(WebTimer { clock: None }) },
+            pulse: RealTime { clock: Rc::new(WebClock { now: None }), timer: Rc::new(WebTimer { clock: None }) },
             delayed: settings.delayed.settings(),
             delayed_store,
             is_hidden: Rc::new(crate::web::lifecycle::is_hidden),
             spawn: Rc::new(spawn_local),
-            wake: Rc::new(move |notice| {
+            wake: Rc::new(move |notification| {
                 match &*notified.borrow() {
-                    Some(wake) => wake.notify(notice),
+                    Some(wake) => wake.notify(notification),
                     // A commit that has come to its end while the page falls asleep: it is told, and nothing is left open.
-                    None if is_shared => Wake::new(&database, notice::notice, drop).notify(notice),
+                    None if is_shared => Wake::new(&database, notification::notification, drop).notify(notification),
                     None => {}
                 }
             }),
@@ -226,8 +224,8 @@ impl Connection {
     async fn join(self: Rc<Self>, settings: &Settings, callbacks: Callbacks) -> Result<Rc<Member>> {
         self.open.set(self.open.get() + 1);
         let broker = self.root.another().with_lock_timeout(settings.lock_timeout);
-        let on_notice = callbacks.on_notice.clone();
-        broker.listen(Rc::new(move |notice| tell(&on_notice, &notice::notice(notice))));
+        let on_notification = callbacks.on_notification.clone();
+        broker.listen(Rc::new(move |notification| tell(&on_notification, &notification::notification(notification))));
         let member = Rc::new(Member { broker, connection: Rc::clone(&self), callbacks, is_closed: Cell::new(false) });
         let mut members = self.members.borrow_mut();
         members.retain(|member| member.strong_count() > 0);
@@ -346,34 +344,34 @@ fn why(reason: CloseReason) -> &'static str {
 /// The hints of the other contexts.
 fn listening(name: &str) -> Wake {
     let database = name.to_owned();
-    Wake::new(name, notice::notice, move |message| hear(&database, &message))
+    Wake::new(name, notification::notification, move |message| on_commit(&database, &message))
 }
 
 /// A hint from another context.
-fn hear(name: &str, message: &JsValue) {
+fn on_commit(name: &str, message: &JsValue) {
     let connection = with(|connections| match connections.get(name) {
         Some(Entry::Open(connection)) => Some(Rc::clone(connection)),
         _ => None,
     });
-    if notice::is_release(message) {
-        connection.iter().for_each(|connection| connection.root.released_elsewhere());
+    if notification::is_release(message) {
+        connection.iter().for_each(|connection| connection.root.on_release());
         return;
     }
-    if let Some(role) = notice::role(message) {
-        connection.iter().for_each(|connection| connection.root.hear_of_role(&role));
+    if let Some(role) = notification::role(message) {
+        connection.iter().for_each(|connection| connection.root.on_election_message(&role));
         return;
     }
-    let queues = notice::touched(message);
-    connection.iter().for_each(|connection| connection.root.hear(&queues));
-    if let (Some(connection), Some(at)) = (&connection, notice::due(message)) {
-        connection.root.due_elsewhere(at);
+    let queues = notification::touched(message);
+    connection.iter().for_each(|connection| connection.root.on_commit(&queues));
+    if let (Some(connection), Some(at)) = (&connection, notification::due(message)) {
+        connection.root.on_due(at);
     }
-    connection.iter().filter(|_| notice::is_hop(message)).for_each(|connection| connection.root.hop_elsewhere());
-    let outgoing = connection.iter().filter(|_| notice::is_outgoing(message));
-    outgoing.for_each(|connection| connection.root.transmission_elsewhere());
+    connection.iter().filter(|_| notification::is_handoff(message)).for_each(|connection| connection.root.on_handoff());
+    let outgoing = connection.iter().filter(|_| notification::is_outgoing(message));
+    outgoing.for_each(|connection| connection.root.on_outgoing());
     for member in connection.iter().flat_map(|connection| connection.living()).filter(|member| !member.is_closed.get())
     {
-        tell(&member.callbacks.on_notice, message);
+        tell(&member.callbacks.on_notification, message);
     }
 }
 

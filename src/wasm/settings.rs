@@ -5,7 +5,7 @@ use num_traits::ToPrimitive;
 use serde::Deserialize;
 
 use super::delayed_store::GivenStore;
-use crate::base::body::Value;
+use crate::base::Value;
 use crate::model::delayed::settings::DelayedSettings;
 use crate::model::delayed::store::TransactionMode;
 

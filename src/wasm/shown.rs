@@ -1,6 +1,6 @@
 //! What the views of the broker as a whole show.
 
-use crate::base::body::{Part, Value};
+use crate::base::{Part, Value};
 use crate::features::views::groups::{ConversationGroup, HeldBy};
 use crate::features::views::stats::BrokerStats;
 use crate::model::conversation::State;

@@ -9,7 +9,7 @@ use web_sys::AbortSignal;
 use super::error::{promise, to_js};
 use super::outgoing::{self, Columns};
 use super::{convert, history, signal};
-use crate::base::error::{ErrorCode, Result};
+use crate::base::{ErrorCode, Result};
 use crate::runtime::call::Call;
 use crate::runtime::transaction::Transaction;
 use crate::verbs::Verb;

@@ -8,10 +8,9 @@ use wasm_bindgen::prelude::*;
 
 use super::broker::RawBroker;
 use super::convert;
-use super::error::promise;
-use super::error::to_js;
+use super::error::{promise, to_js};
 use super::transport::GivenTransport;
-use crate::base::body::Value;
+use crate::base::Value;
 use crate::broker::transmit::Transmitted;
 use crate::model::record::{float, value};
 use crate::rules::resume::Resume;
@@ -65,7 +64,7 @@ impl RawBroker {
         let (member, failed_in) = (Rc::clone(&self.member), convert::names(queues));
         promise(async move {
             member.broker.end_waits(Resume::All { failed_in }).await?;
-            member.broker.hurry().await?;
+            member.broker.reset_backoffs().await?;
             Ok(JsValue::UNDEFINED)
         })
     }
@@ -82,7 +81,7 @@ impl RawBroker {
     pub fn resume_transmission(&self) -> Promise {
         let member = Rc::clone(&self.member);
         promise(async move {
-            member.broker.hurry().await?;
+            member.broker.reset_backoffs().await?;
             member.broker.core.transmit_by();
             Ok(JsValue::UNDEFINED)
         })

@@ -7,9 +7,8 @@ use futures_util::future::LocalBoxFuture;
 use wasm_bindgen::prelude::*;
 
 use super::{convert, given, history};
-use crate::base::body::{Part, Value};
-use crate::base::error::{Error, ErrorCode, Result};
 use crate::base::ids::text;
+use crate::base::{Error, ErrorCode, Part, Result, Value};
 use crate::model::history::{History, Report};
 use crate::model::record::{optional, value};
 use crate::model::transmission::envelope::MessageEnvelope;

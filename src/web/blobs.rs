@@ -2,8 +2,7 @@
 
 use web_sys::Blob;
 
-use crate::base::body::Value;
-use crate::base::error::{Error, ErrorCode};
+use crate::base::{Error, ErrorCode, Value};
 use crate::store::{Key, Mode, Store, StoreName, transact};
 
 /// Tries it, in a transaction that is rolled back.

@@ -3,7 +3,7 @@
 use js_sys::{Date, Function};
 use wasm_bindgen::JsValue;
 
-use crate::base::clock::{Clock, Instant};
+use crate::base::{Clock, Instant};
 
 /// The last instant that a JavaScript Date has.
 const LATEST: f64 = 8.64e15;

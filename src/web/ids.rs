@@ -5,8 +5,7 @@ use std::cell::RefCell;
 use js_sys::Uint8Array;
 use wasm_bindgen::prelude::*;
 
-use crate::base::error::{Error, ErrorCode, Result};
-use crate::base::ids::Ids;
+use crate::base::{Error, ErrorCode, Ids, Result};
 
 #[wasm_bindgen]
 extern "C" {

@@ -12,10 +12,8 @@ use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::{JsFuture, spawn_local};
 use web_sys::AbortController;
 
-use crate::base::algorithms::first_of;
-use crate::base::body::Value;
 use crate::base::browser::sleep;
-use crate::base::map::Map;
+use crate::base::{Map, Value, first_of};
 use crate::context::locks::{Guard, Locks, NoLock};
 
 /// How many seconds the browser may take over a request that waits for nobody.

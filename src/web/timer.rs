@@ -9,8 +9,8 @@ use wasm_bindgen::{JsCast, JsValue};
 use wasm_bindgen_futures::{JsFuture, spawn_local};
 use web_sys::AbortController;
 
+use crate::base::Timer;
 use crate::base::browser::sleep;
-use crate::base::clock::Timer;
 
 /// Waits by the clock that an application gives, as far as that works.
 async fn sleep_by(clock: Function, ms: f64, duration: Duration) {

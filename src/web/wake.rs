@@ -9,15 +9,15 @@ use wasm_bindgen::prelude::*;
 use web_sys::{BroadcastChannel, MessageEvent};
 
 use crate::base::browser::close;
-use crate::model::notification::Notice;
+use crate::model::notification::Notification;
 
 /// A commit is told at once. Those that follow within so many milliseconds are told together: a post costs as much as a write.
 const TOGETHER: u32 = 25;
 /// The same for commits that bring nobody work. Each post wakes every other tab, which slows down tabs that share a backlog.
-const UNHURRIED: u32 = 100;
+const IDLE_DELAY: u32 = 100;
 
-fn patience(notice: &Notice) -> u32 {
-    if notice.enqueued.is_empty() && !notice.outgoing { UNHURRIED } else { TOGETHER }
+fn patience(notification: &Notification) -> u32 {
+    if notification.enqueued.is_empty() && !notification.outgoing { IDLE_DELAY } else { TOGETHER }
 }
 
 /// A channel that is closed when this is dropped. Does nothing where there are no channels.
@@ -28,8 +28,8 @@ pub(crate) struct Wake {
 
 struct Line {
     channel: Option<BroadcastChannel>,
-    to_js: fn(&Notice) -> JsValue,
-    waiting: RefCell<Notice>,
+    to_js: fn(&Notification) -> JsValue,
+    waiting: RefCell<Notification>,
     /// Runs from the last post on, for so many milliseconds.
     pause: RefCell<Option<(Timeout, u32)>>,
 }
@@ -43,7 +43,7 @@ impl fmt::Debug for Wake {
 impl Wake {
     pub(crate) fn new(
         name: &str,
-        to_js: fn(&Notice) -> JsValue,
+        to_js: fn(&Notification) -> JsValue,
         mut on_message: impl FnMut(JsValue) + 'static,
     ) -> Self {
         let channel = BroadcastChannel::new(&format!("pocket-broker:{name}")).ok();
@@ -57,16 +57,16 @@ impl Wake {
         }
     }
 
-    pub(crate) fn notify(&self, notice: &Notice) {
-        if notice.released || notice.role.is_some() {
+    pub(crate) fn notify(&self, notification: &Notification) {
+        if notification.released || notification.role.is_some() {
             // Somebody waits for it, and it is alone in its notice.
-            self.line.send(notice);
+            self.line.send(notification);
             return;
         }
-        self.line.waiting.borrow_mut().merge(notice);
-        let may_wait = self.line.pause.borrow().as_ref().is_some_and(|(_, length)| *length <= patience(notice));
+        self.line.waiting.borrow_mut().merge(notification);
+        let may_wait = self.line.pause.borrow().as_ref().is_some_and(|(_, length)| *length <= patience(notification));
         // This context may be gone in a moment: the others are to know what they have to wait for.
-        if notice.due.is_some() || notice.hop || !may_wait {
+        if notification.due.is_some() || notification.hop || !may_wait {
             self.line.post();
         }
     }
@@ -79,19 +79,19 @@ impl Wake {
 
 impl Line {
     fn post(self: &Rc<Self>) {
-        let notice = self.waiting.take();
-        let pause = (!notice.is_empty()).then(|| {
-            self.send(&notice);
-            let (line, length) = (Rc::clone(self), patience(&notice));
+        let notification = self.waiting.take();
+        let pause = (!notification.is_empty()).then(|| {
+            self.send(&notification);
+            let (line, length) = (Rc::clone(self), patience(&notification));
             (Timeout::new(length, move || line.post()), length)
         });
         self.pause.replace(pause);
     }
 
-    fn send(&self, notice: &Notice) {
+    fn send(&self, notification: &Notification) {
         if let Some(channel) = &self.channel {
             // A closed channel has nobody to tell.
-            let _ = channel.post_message(&(self.to_js)(notice));
+            let _ = channel.post_message(&(self.to_js)(notification));
         }
     }
 }

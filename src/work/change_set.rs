@@ -4,17 +4,13 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use crate::base::body::{Body, Value};
-use crate::base::clock::Instant;
-use crate::base::error::Error;
-use crate::base::ids::{Role, SideId};
-use crate::base::map::Map;
+use crate::base::{Body, EndpointId, Error, Instant, Map, Role, Value};
 use crate::model::columns::run_length;
 use crate::model::conversation::{Conversation, System};
 use crate::model::delayed::Shift;
 use crate::model::lane::Lane;
 use crate::model::message::{self, Class, Row, Run, count};
-use crate::model::notification::{Notice, Told};
+use crate::model::notification::{Checkpoint, Notification};
 use crate::model::queue::Queue;
 use crate::model::sequences::Numbers;
 use crate::model::stats::Counts;
@@ -46,7 +42,7 @@ impl<T: Clone> Cached<T> {
 /// Rows of one side and class that follow each other and are not in a run yet.
 #[derive(Debug)]
 pub(crate) struct Pending {
-    pub(crate) side: SideId,
+    pub(crate) side: EndpointId,
     pub(crate) class: Class,
     /// The service whose queue numbers them.
     pub(crate) service: u32,
@@ -71,18 +67,18 @@ type Noted = Option<(Uuid, Instant)>;
 
 /// What has been read and changed. A transaction keeps it from call to call; every other unit of work begins with an empty one.
 #[derive(Debug, Default)]
-pub(crate) struct Changes {
+pub(crate) struct ChangeSet {
     pub(crate) conversations: Map<u64, Cached<Box<Conversation>>>,
     /// Conversations whose records can't be read, and why.
     pub(crate) unreadable: Map<u64, Error>,
     pub(crate) queues: Map<u32, Cached<Queue>>,
     pub(crate) numbers: Option<Numbers>,
     pub(crate) pending: Vec<Pending>,
-    pub(crate) taken: Map<SideId, Taken>,
+    pub(crate) taken: Map<EndpointId, Taken>,
     /// What has been ENDed.
-    pub(crate) ended: Vec<SideId>,
+    pub(crate) ended: Vec<EndpointId>,
     /// Sides whose turns are stored too far in front, and the orders of their oldest unread rows.
-    pub(crate) late: Vec<(SideId, u64)>,
+    pub(crate) late: Vec<(EndpointId, u64)>,
     pub(crate) group_states: Map<Rc<str>, Option<Body>>,
     /// Lanes that were begun, and ids that were noted (queue, id) with the message that has it and until when, or are noted no more.
     pub(crate) lanes: Map<Lane, u64>,
@@ -93,7 +89,7 @@ pub(crate) struct Changes {
     pub(crate) block: (u64, u64),
     /// Writes that concern no cached record.
     pub(crate) writes: Vec<Change>,
-    pub(crate) notice: Notice,
+    pub(crate) notification: Notification,
     /// What the verb that runs has done.
     pub(crate) counts: Counts,
     /// How many effects there have been.
@@ -137,11 +133,11 @@ pub(crate) struct Mark {
     ended: usize,
     late: usize,
     writes: usize,
-    told: Told,
+    checkpoint: Checkpoint,
     counts: Counts,
 }
 
-impl Changes {
+impl ChangeSet {
     /// A conversation as it was found in the store.
     pub(crate) fn read_conversation(&mut self, number: u64, record: Option<&Value>) {
         match record.map(|record| Conversation::from_record(number, record)).transpose() {
@@ -171,7 +167,7 @@ impl Changes {
         self.effects = 0;
     }
 
-    /// The present: [`Changes::back_to`] takes back what comes after it.
+    /// The present: [`ChangeSet::back_to`] takes back what comes after it.
     pub(crate) fn mark(&mut self) -> Mark {
         self.undo.clear();
         Mark {
@@ -182,7 +178,7 @@ impl Changes {
             ended: self.ended.len(),
             late: self.late.len(),
             writes: self.writes.len(),
-            told: self.notice.told(),
+            checkpoint: self.notification.checkpoint(),
             counts: self.counts,
         }
     }
@@ -227,19 +223,19 @@ impl Changes {
         self.ended.truncate(mark.ended);
         self.late.truncate(mark.late);
         self.writes.truncate(mark.writes);
-        self.notice.back_to(mark.told);
+        self.notification.back_to(mark.checkpoint);
         self.counts = mark.counts;
     }
 
     /// The sides that this unit of work has put into another group than they are stored in.
-    pub(crate) fn moved(&self) -> Vec<SideId> {
+    pub(crate) fn moved(&self) -> Vec<EndpointId> {
         let mut moved = Vec::new();
         for (number, cached) in self.conversations.iter().filter(|(_, cached)| cached.dirty) {
             let (Some(stored), Some(current)) = (&cached.stored, &cached.current) else { continue };
             for role in [Role::Initiator, Role::Target] {
                 let (before, after) = (stored.side(role), current.side(role));
                 if before.is_some_and(|before| after.is_some_and(|after| before.group != after.group)) {
-                    moved.push(SideId { conversation: *number, role });
+                    moved.push(EndpointId { conversation: *number, role });
                 }
             }
         }
@@ -294,7 +290,7 @@ impl Changes {
     }
 
     /// An id is noted with this message until then; `None`: it is noted no more.
-    pub(crate) fn note_seen(&mut self, key: (u32, Rc<str>), noted: Noted) {
+    pub(crate) fn note_dedupe_key(&mut self, key: (u32, Rc<str>), noted: Noted) {
         let before = self.seen.insert(key.clone(), noted);
         self.undo.push(Undo::Seen(key, before));
     }

@@ -1,28 +1,29 @@
 //! How a verb takes the locks of conversation groups.
 
+use std::rc::Rc;
+
 use crate::context::group_locks::{Caller, Claim};
 use crate::context::lease;
 use crate::model::failure::Loss;
 use crate::store::{Change, StoreName};
-use crate::work::interrupt::{Outcome, Stop};
-use crate::work::{Purpose, Work};
-use std::rc::Rc;
+use crate::work::interrupt::{Interrupt, Outcome};
+use crate::work::{Purpose, UnitOfWork};
 
-impl Work<'_> {
-    /// Refuses with [`Stop::Held`] when another transaction holds the group; takes it for this one otherwise.
+impl UnitOfWork<'_> {
+    /// Refuses with [`Interrupt::GroupHeld`] when another transaction holds the group; takes it for this one otherwise.
     pub(crate) fn lock(&self, group: &Rc<str>) -> Outcome<()> {
-        if self.try_lock(group)? { Ok(()) } else { Err(Stop::Held(Rc::clone(group))) }
+        if self.try_lock(group)? { Ok(()) } else { Err(Interrupt::GroupHeld(Rc::clone(group))) }
     }
 
     /// Several groups, all or none: who held some and waited for another would keep others from them.
     pub(crate) fn lock_all(&self, groups: &[&Rc<str>]) -> Outcome<()> {
         if let Some(held) = groups.iter().find(|group| !self.is_free(group)) {
-            return Err(Stop::Held(Rc::clone(held)));
+            return Err(Interrupt::GroupHeld(Rc::clone(held)));
         }
         let is_commit = matches!(self.purpose, Purpose::CommitOf(_));
         let wanted = |group: &&&Rc<str>| !is_commit && self.context.locks.is_wanted(group, self.caller());
         if let Some(wanted) = groups.iter().find(wanted) {
-            return Err(Stop::Wanted(Rc::clone(wanted)));
+            return Err(Interrupt::NeedsLock(Rc::clone(wanted)));
         }
         groups.iter().try_for_each(|group| self.lock(group))
     }
@@ -35,7 +36,7 @@ impl Work<'_> {
         match self.context.locks.claim(group, self.caller()) {
             Claim::Ours => Ok(true),
             Claim::Held => Ok(false),
-            Claim::Wanted => Err(Stop::Wanted(Rc::clone(group))),
+            Claim::Wanted => Err(Interrupt::NeedsLock(Rc::clone(group))),
         }
     }
 
@@ -46,7 +47,7 @@ impl Work<'_> {
         };
         for (group, number) in self.context.locks.leases_of(transaction) {
             if !self.get(StoreName::Meta, lease::key(&group))?.is_some_and(|record| leases.is_ours(&record, number)) {
-                return self.reject(Loss::Robbed.error());
+                return self.reject(Loss::LockStolen.error());
             }
             self.write(Change::Delete(StoreName::Meta, lease::key(&group)));
         }
@@ -66,7 +67,7 @@ impl Work<'_> {
     fn caller(&self) -> Caller {
         let transaction = match self.purpose {
             Purpose::Commit => None,
-            Purpose::CommitOf(transaction) | Purpose::View(transaction) => Some(transaction),
+            Purpose::CommitOf(transaction) | Purpose::DryRun(transaction) => Some(transaction),
         };
         Caller { call: self.call, transaction }
     }

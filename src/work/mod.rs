@@ -1,7 +1,7 @@
 //! The unit of work: what a verb reads, and what it changes.
 //!
 //! A verb is a plain function. It asks for records, checks its preconditions, and then states its effects. A record that has not been read
-//! yet makes it stop with [`Stop::Missing`]: whoever runs it reads what is missing, all at once, undoes what the verb had begun, and runs it
+//! yet makes it stop with [`Interrupt::NeedsRead`]: whoever runs it reads what is missing, all at once, undoes what the verb had begun, and runs it
 //! again from the start. So a verb never waits, and everything it needs is read in as few phases as can be.
 //!
 //! Nothing is written before [`Work::flush`], so verbs that share a storage transaction see each other's effects.
@@ -12,27 +12,23 @@ mod locking;
 pub(crate) mod read_set;
 pub(crate) mod sequences;
 
+pub(crate) use change_set::{Cached, ChangeSet, Pending};
+pub(crate) use interrupt::{Interrupt, Outcome, pass_over};
+pub(crate) use read_set::{ReadSet, Request};
+
 use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 use uuid::Uuid;
 
-use crate::base::body::Value;
-use crate::base::clock::Instant;
-use crate::base::error::{Error, ErrorCode, Result};
-use crate::base::ids::{Decoded, Role, SideId};
-use crate::base::map::Map;
+use crate::base::{Decoded, EndpointId, Error, ErrorCode, Instant, Map, Result, Role, Value};
 use crate::context::Context;
-use crate::model::conversation::Conversation;
-use crate::model::conversation::State;
+use crate::model::conversation::{Conversation, State};
 use crate::model::definitions::catalog::{Catalog, QueueDefinition};
 use crate::model::delayed::{Delayed, Place, Shift};
 use crate::model::queue::{Counters, Queue, read_counters};
 use crate::model::record::{Read, read_all};
 use crate::store::{Change, Direction, Key, Range, Source, StoreName};
-use crate::work::change_set::{Changes, Pending};
-use crate::work::interrupt::{Outcome, Stop};
-use crate::work::read_set::{Reads, Request};
 
 /// Why a unit of work runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,11 +38,11 @@ pub(crate) enum Purpose {
     /// The commit of transaction `holder`: preconditions were checked before, and some may have changed since.
     CommitOf(u64),
     /// A call inside transaction `holder`: nothing will be written.
-    View(u64),
+    DryRun(u64),
 }
 
 /// A unit of work.
-pub(crate) struct Work<'a> {
+pub(crate) struct UnitOfWork<'a> {
     pub(crate) context: &'a Context,
     pub(crate) catalog: Rc<Catalog>,
     /// It is the one that is stored: it was read in this very storage transaction.
@@ -55,11 +51,11 @@ pub(crate) struct Work<'a> {
     pub(crate) purpose: Purpose,
     /// The call that the verb is run for.
     pub(crate) call: u64,
-    pub(crate) reads: &'a mut Reads,
-    pub(crate) changes: &'a mut Changes,
+    pub(crate) reads: &'a mut ReadSet,
+    pub(crate) changes: &'a mut ChangeSet,
 }
 
-impl Work<'_> {
+impl UnitOfWork<'_> {
     // ── reading ──
 
     /// One value of a store.
@@ -100,9 +96,9 @@ impl Work<'_> {
     }
 
     /// The sides of a service, as they are stored. Takes a time that grows with the number of all conversations.
-    pub(crate) fn sides_of(&mut self, service: u32) -> Outcome<Vec<SideId>> {
+    pub(crate) fn sides_of(&mut self, service: u32) -> Outcome<Vec<EndpointId>> {
         let numbers = self.reads.answer(Request::Sides(service))?.iter().filter_map(Value::number);
-        Ok(numbers.filter_map(|number| number.to_u64()).map(SideId::from_number).collect())
+        Ok(numbers.filter_map(|number| number.to_u64()).map(EndpointId::from_number).collect())
     }
 
     /// What all endpoints say of their rows, by service. Takes as long. One that can't be read has nothing.
@@ -125,7 +121,7 @@ impl Work<'_> {
             .into_iter()
             .filter(|number| !self.changes.queues.contains_key(number))
             .for_each(|number| self.reads.want_queue(number));
-        if self.reads.is_complete() { Ok(()) } else { Err(Stop::Missing) }
+        if self.reads.is_complete() { Ok(()) } else { Err(Interrupt::NeedsRead) }
     }
 
     /// A conversation by its number.
@@ -143,7 +139,7 @@ impl Work<'_> {
     /// A conversation as it is stored now, but for the groups that its sides were moved to: a transaction that receives wants to know what
     /// has arrived since its last call.
     pub(crate) fn stored(&mut self, number: u64) -> Outcome<Option<Box<Conversation>>> {
-        if !self.is_view() {
+        if !self.is_dry_run() {
             return self.conversation(number);
         }
         let key = Key::from(crate::model::record::float(number));
@@ -165,7 +161,7 @@ impl Work<'_> {
     /// The same, or `None`.
     pub(crate) fn find(&mut self, handle: &str) -> Outcome<Option<(Box<Conversation>, Role)>> {
         let Some(decoded) = Decoded::parse(handle).filter(|decoded| !decoded.is_group) else { return Ok(None) };
-        let conversation = self.conversation(decoded.side.conversation).map_err(|stop| stop.about(handle))?;
+        let conversation = self.conversation(decoded.side.conversation).map_err(|interrupt| interrupt.about(handle))?;
         Ok(conversation
             .filter(|conversation| conversation.has(decoded))
             .map(|conversation| (conversation, decoded.side.role)))
@@ -198,7 +194,7 @@ impl Work<'_> {
         let is_fresh = self.is_fresh;
         match self.changes.queues.get(&number).and_then(|cached| cached.current.as_ref()) {
             Some(queue) if queue.stamp == self.catalog.stamp => Ok(queue),
-            _ if !is_fresh => Err(Stop::Stale),
+            _ if !is_fresh => Err(Interrupt::StaleCatalog),
             known => {
                 let problem = if known.is_some() {
                     "it belongs to other definitions than those that are stored"
@@ -236,20 +232,20 @@ impl Work<'_> {
     }
 
     /// Whether nothing will be written.
-    pub(crate) fn is_view(&self) -> bool {
-        matches!(self.purpose, Purpose::View(_))
+    pub(crate) fn is_dry_run(&self) -> bool {
+        matches!(self.purpose, Purpose::DryRun(_))
     }
 
     /// Stops a verb that has to see in the store what the verbs before it did.
     pub(crate) fn after_others(&self) -> Outcome<()> {
-        if self.purpose == Purpose::Commit && self.changes.effects > 0 { Err(Stop::Later) } else { Ok(()) }
+        if self.purpose == Purpose::Commit && self.changes.effects > 0 { Err(Interrupt::NeedsFlush) } else { Ok(()) }
     }
 
     // ── effects ──
 
     /// Keeps a changed conversation.
     pub(crate) fn save(&mut self, conversation: Box<Conversation>) {
-        self.changes.notice.conversations = true;
+        self.changes.notification.conversations = true;
         let number = conversation.number;
         self.changes.set_conversation(number, (!conversation.is_gone()).then_some(conversation));
     }
@@ -257,7 +253,7 @@ impl Work<'_> {
     /// Changes the counters of a service in its queue's record.
     pub(crate) fn count(&mut self, service: u32, change: impl FnOnce(&mut Counters)) -> Outcome<()> {
         let queue = self.queue_of(service)?;
-        self.changes.notice.touch(&queue.name);
+        self.changes.notification.touch(&queue.name);
         self.change_queue(queue.number, |record| record.count(service, change));
         Ok(())
     }
@@ -282,7 +278,7 @@ impl Work<'_> {
         self.count(service, |counters| counters.moved(from, to))?;
         if from.is_some() {
             let to = to.unwrap_or(State::Closed);
-            self.changes.notice.states.push((conversation.handle(role), to.letters()));
+            self.changes.notification.states.push((conversation.handle(role), to.letters()));
         }
         Ok(())
     }
@@ -290,7 +286,7 @@ impl Work<'_> {
     /// Adds rows to a side. They follow the ones that were added before.
     pub(crate) fn append(&mut self, pending: Pending) {
         self.changes.effects += 1;
-        if !self.is_view() {
+        if !self.is_dry_run() {
             self.changes.append(pending);
         }
     }
@@ -298,19 +294,19 @@ impl Work<'_> {
     /// A write that concerns no cached record.
     pub(crate) fn write(&mut self, change: Change) {
         self.changes.effects += 1;
-        if !self.is_view() {
+        if !self.is_dry_run() {
             self.changes.writes.push(change);
         }
     }
 }
 
-impl Work<'_> {
+impl UnitOfWork<'_> {
     /// Notes what becomes of a message. `from`: where the store has it, if it was found there.
     pub(crate) fn shift(&mut self, id: Uuid, from: Option<Place>, to: Option<Delayed>) {
-        if let Some(delayed) = to.as_ref().filter(|delayed| delayed.hop.is_none()) {
-            self.changes.notice.due_by(delayed.place.at);
+        if let Some(delayed) = to.as_ref().filter(|delayed| delayed.handoff.is_none()) {
+            self.changes.notification.due_by(delayed.place.at);
         }
-        self.changes.notice.delayed = true;
+        self.changes.notification.delayed = true;
         let from = self.changes.delayed.get(&id).and_then(|known| known.from).or(from);
         self.changes.note_delayed(id, Shift { from, to: to.map(Rc::new) });
     }

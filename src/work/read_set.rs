@@ -5,18 +5,15 @@ use std::rc::Rc;
 use futures_util::future::try_join_all;
 use num_traits::ToPrimitive;
 
-use crate::base::body::Value;
-use crate::base::error::Result;
-use crate::base::ids::Role;
-use crate::base::map::Map;
+use crate::base::{Map, Result, Role, Value};
 use crate::model::conversation::Conversation;
-use crate::model::conversation::endpoint::Side;
+use crate::model::conversation::endpoint::EndpointRecord;
 use crate::model::message::count;
 use crate::model::queue::{Counters, Queue};
 use crate::model::record::{float, value};
 use crate::store::{Bound, Direction, Key, Range, Source, StoreName, Tx};
-use crate::work::change_set::{Cached, Changes};
-use crate::work::interrupt::{Outcome, Stop};
+use crate::work::change_set::{Cached, ChangeSet};
+use crate::work::interrupt::{Interrupt, Outcome};
 
 /// So many conversations are worth a ranged read.
 const MANY: usize = 8;
@@ -40,7 +37,7 @@ pub(crate) enum Request {
 
 /// Answers that came, and questions that are to be asked.
 #[derive(Debug, Default)]
-pub(crate) struct Reads {
+pub(crate) struct ReadSet {
     /// Values by their keys: a batch may ask for thousands.
     values: Map<(StoreName, Key), Option<Value>>,
     answers: Vec<(Request, Rc<[Value]>)>,
@@ -50,26 +47,26 @@ pub(crate) struct Reads {
     queues: Vec<u32>,
 }
 
-impl Reads {
-    /// The answer to a question, or [`Stop::Missing`] when it has not been asked yet.
+impl ReadSet {
+    /// The answer to a question, or [`Interrupt::NeedsRead`] when it has not been asked yet.
     pub(crate) fn answer(&mut self, request: Request) -> Outcome<&[Value]> {
         match self.answers.iter().position(|(other, _)| *other == request).and_then(|index| self.answers.get(index)) {
             Some((_, answer)) => Ok(answer),
             None => {
                 self.requests.push(request);
-                Err(Stop::Missing)
+                Err(Interrupt::NeedsRead)
             }
         }
     }
 
-    /// The value of a key, or [`Stop::Missing`] when it has not been asked for yet.
+    /// The value of a key, or [`Interrupt::NeedsRead`] when it has not been asked for yet.
     pub(crate) fn value(&mut self, store: StoreName, key: Key) -> Outcome<Option<Value>> {
         let place = (store, key);
         match self.values.get(&place) {
             Some(value) => Ok(value.clone()),
             None => {
                 self.gets.insert(place, ());
-                Err(Stop::Missing)
+                Err(Interrupt::NeedsRead)
             }
         }
     }
@@ -118,7 +115,7 @@ impl Reads {
     }
 
     /// Asks everything that is to be asked, at once.
-    pub(crate) async fn fetch(&mut self, tx: &Tx, changes: &mut Changes) -> Result<()> {
+    pub(crate) async fn fetch(&mut self, tx: &Tx, changes: &mut ChangeSet) -> Result<()> {
         let mut conversations = std::mem::take(&mut self.conversations);
         if conversations.len() >= MANY {
             read_neighbours(tx, &conversations, changes).await?;
@@ -199,7 +196,7 @@ async fn read_in_pages(tx: &Tx, mut range: Range, mut limit: u32) -> Result<Vec<
 }
 
 /// Looks at all sides, a page of conversations at a time, so that no more than a page is in memory. `passes`: over those that can't be read.
-async fn walk(tx: &Tx, passes: bool, see: &mut dyn FnMut(&Conversation, Role, &Side)) -> Result<()> {
+async fn walk(tx: &Tx, passes: bool, see: &mut dyn FnMut(&Conversation, Role, &EndpointRecord)) -> Result<()> {
     let mut range = Range::all();
     loop {
         let keys = tx.get_keys(StoreName::Conversations, &range, Some(PAGE)).await?;
@@ -222,7 +219,7 @@ async fn walk(tx: &Tx, passes: bool, see: &mut dyn FnMut(&Conversation, Role, &S
 }
 
 /// Conversations that were begun one after the other have numbers that follow each other: one ranged read gets them all.
-async fn read_neighbours(tx: &Tx, numbers: &[u64], changes: &mut Changes) -> Result<()> {
+async fn read_neighbours(tx: &Tx, numbers: &[u64], changes: &mut ChangeSet) -> Result<()> {
     let (Some(first), Some(last)) = (numbers.iter().min(), numbers.iter().max()) else { return Ok(()) };
     if last - first >= count(numbers.len()) * 4 {
         return Ok(());

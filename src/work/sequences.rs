@@ -1,18 +1,17 @@
 //! TODO
 
-use crate::base::body::Value;
-use crate::base::map::Map;
+use crate::base::{Map, Value};
 use crate::model::due::Due;
 use crate::model::message;
 use crate::model::sequences::{CONVERSATIONS, Number, Numbers};
 use crate::store::{Change, StoreName};
-use crate::work::Work;
+use crate::work::UnitOfWork;
 use crate::work::interrupt::Outcome;
 
-impl Work<'_> {
+impl UnitOfWork<'_> {
     /// Stores a due row, and tells those who wait for the earliest one.
     pub(crate) fn put_due(&mut self, due: &Due, record: Value) {
-        self.changes.notice.due_by(due.at);
+        self.changes.notification.due_by(due.at);
         self.write(Change::Put(StoreName::Due, due.key(), record));
     }
 
@@ -24,7 +23,7 @@ impl Work<'_> {
 /// Order numbers are claimed in blocks of this size.
 const ORDERS: u64 = 65_536;
 
-impl Work<'_> {
+impl UnitOfWork<'_> {
     /// Sees to it that every queue has as many order numbers left as rows were added to it.
     pub(crate) fn claim_orders(&mut self) -> Outcome<()> {
         let mut wanted: Map<u32, u64> = Map::default();
@@ -56,7 +55,7 @@ impl Work<'_> {
     }
 }
 
-impl Work<'_> {
+impl UnitOfWork<'_> {
     /// The number of a new conversation.
     pub(crate) fn conversation_number(&mut self) -> Outcome<u64> {
         let (next, end) = self.changes.block;
@@ -79,7 +78,7 @@ impl Work<'_> {
 
     /// Changes the record of the numbers. In a view nothing is written: any number does.
     pub(crate) fn change_numbers<T: Default>(&mut self, change: impl FnOnce(&mut Numbers) -> T) -> Outcome<T> {
-        if self.is_view() {
+        if self.is_dry_run() {
             return Ok(T::default());
         }
         self.numbers()?;

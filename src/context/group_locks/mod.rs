@@ -2,7 +2,7 @@
 //!
 //! Within a context a table says who holds what. Between contexts a group has a lock of the origin ([`Locks`]), or a lease (`lease.rs`) where there
 //! are none; a context takes it before anybody in it gets the group, and lets go with the last one in it. A verb can't wait for such a lock
-//! in the middle of a storage transaction: it stops with [`Stop::Wanted`](crate::stop::Stop::Wanted), the lock is asked for, and it runs
+//! in the middle of a storage transaction: it stops with [`Interrupt::NeedsLock`](crate::stop::Interrupt::NeedsLock), the lock is asked for, and it runs
 //! again. The commit does not rely on locks: see `verbs/take.rs`.
 
 pub(crate) mod origin;
@@ -13,10 +13,8 @@ use std::rc::Rc;
 
 use futures_channel::oneshot;
 
-use crate::base::clock::Instant;
-use crate::base::map::Map;
-use crate::base::notifier::Notifier;
-use crate::context::group_locks::takeovers::Sieges;
+use crate::base::{Instant, Map, Notifier};
+use crate::context::group_locks::takeovers::Takeovers;
 use crate::context::lease::Leases;
 use crate::context::locks::{Guard, Sharing};
 
@@ -54,7 +52,7 @@ struct Holders {
 
 /// What a call has found out.
 #[derive(Debug, Default)]
-struct Seen {
+struct Contention {
     /// Groups that other contexts hold.
     elsewhere: Vec<Rc<str>>,
     /// The first group that it could not have.
@@ -73,12 +71,12 @@ pub(crate) struct GroupLocks {
     groups: RefCell<Map<Rc<str>, Holders>>,
     /// Locks that are being asked for, and who waits for the answer.
     asking: RefCell<Map<Rc<str>, Vec<oneshot::Sender<()>>>>,
-    calls: RefCell<Map<u64, Seen>>,
+    calls: RefCell<Map<u64, Contention>>,
     /// What a batch has claimed before its locks were asked for: see [`GroupLocks::assume`].
     assumed: RefCell<Option<Vec<Assumed>>>,
     waiting: Notifier,
     /// Groups of other contexts that are watched.
-    pub(crate) sieges: Sieges,
+    pub(crate) takeovers: Takeovers,
     /// How often somebody has let go.
     releases: Cell<u64>,
     holdings: Cell<u64>,
@@ -191,25 +189,27 @@ impl GroupLocks {
     }
 
     fn is_elsewhere(&self, group: &Rc<str>, call: u64) -> bool {
-        self.calls.borrow().get(&call).is_some_and(|seen| seen.elsewhere.contains(group))
+        self.calls.borrow().get(&call).is_some_and(|contention| contention.elsewhere.contains(group))
     }
 
     fn pass(&self, group: &Rc<str>, call: u64) {
-        self.calls.borrow_mut().update(call, |seen| _ = seen.passed.get_or_insert_with(|| Rc::clone(group)));
+        self.calls
+            .borrow_mut()
+            .update(call, |contention| _ = contention.passed.get_or_insert_with(|| Rc::clone(group)));
     }
 
     /// The first group that a call could not have, and whether another context holds it.
     pub(crate) fn passed(&self, call: u64) -> Option<(Rc<str>, bool)> {
         let calls = self.calls.borrow();
-        let seen = calls.get(&call)?;
-        let group = seen.passed.clone()?;
-        let elsewhere = seen.elsewhere.contains(&group);
+        let contention = calls.get(&call)?;
+        let group = contention.passed.clone()?;
+        let elsewhere = contention.elsewhere.contains(&group);
         Some((group, elsewhere))
     }
 
     /// The groups that a call has found in other contexts' hands.
     pub(crate) fn elsewhere(&self, call: u64) -> Vec<Rc<str>> {
-        self.calls.borrow().get(&call).map(|seen| seen.elsewhere.clone()).unwrap_or_default()
+        self.calls.borrow().get(&call).map(|contention| contention.elsewhere.clone()).unwrap_or_default()
     }
 
     /// A call looks anew.
@@ -222,16 +222,16 @@ impl GroupLocks {
     /// A call is over: it lets go of what no transaction holds.
     pub(crate) fn finish(&self, call: u64) {
         self.calls.borrow_mut().remove(&call);
-        self.let_go(|holders| holders.calls.retain(|other| *other != call));
+        self.release_where(|holders| holders.calls.retain(|other| *other != call));
     }
 
     /// Lets go of everything that a transaction holds, and wakes those who wait.
     pub(crate) fn release(&self, transaction: u64) {
-        self.let_go(|holders| _ = holders.transaction.take_if(|holder| *holder == transaction));
+        self.release_where(|holders| _ = holders.transaction.take_if(|holder| *holder == transaction));
         self.wake();
     }
 
-    fn let_go(&self, change: impl Fn(&mut Holders)) {
+    fn release_where(&self, change: impl Fn(&mut Holders)) {
         let (mut free, mut leased, mut is_waited_for) = (Vec::new(), Vec::new(), false);
         let mut groups = self.groups.borrow_mut();
         groups.retain(|group, holders| {
@@ -254,8 +254,8 @@ impl GroupLocks {
     }
 
     /// Lets go of everything, whoever holds it, and wakes those who wait.
-    pub(crate) fn let_go_of_all(&self) {
-        self.let_go(|holders| {
+    pub(crate) fn release_all(&self) {
+        self.release_where(|holders| {
             holders.transaction = None;
             holders.calls.clear();
         });

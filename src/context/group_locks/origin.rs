@@ -5,9 +5,7 @@ use std::rc::Rc;
 use futures_channel::oneshot;
 
 use super::{Assumed, GroupLocks, Holders};
-use crate::base::algorithms::join_all;
-use crate::base::clock::Instant;
-use crate::base::error::Result;
+use crate::base::{Instant, Result, join_all};
 use crate::context::lease::{Holding, LIFE};
 use crate::context::locks::{NoLock, Sharing};
 use crate::store::Tx;
@@ -36,7 +34,7 @@ impl GroupLocks {
             Some(holders) => self.got(group, call, holders),
             None => {
                 if !self.groups.borrow().contains_key(&**group) {
-                    self.calls.borrow_mut().update(call, |seen| seen.elsewhere.push(Rc::clone(group)));
+                    self.calls.borrow_mut().update(call, |contention| contention.elsewhere.push(Rc::clone(group)));
                 }
             }
         }
@@ -121,7 +119,7 @@ impl GroupLocks {
     }
 
     fn got(&self, group: &Rc<str>, call: u64, new: Holders) {
-        self.sieges.lift(group);
+        self.takeovers.cancel(group);
         self.groups.borrow_mut().update(Rc::clone(group), |holders| {
             // A commit may have taken it for granted meanwhile.
             let (transaction, mut calls) = (holders.transaction, std::mem::take(&mut holders.calls));
@@ -176,7 +174,7 @@ impl GroupLocks {
                 }
             }
         });
-        self.leases.iter().filter(|_| had_lease).for_each(|leases| leases.tell());
+        self.leases.iter().filter(|_| had_lease).for_each(|leases| leases.publish_release());
     }
 
     /// A group was taken away. Gives the transaction that held it: until it ends it has the group to lose. `number`: only if it is still that

@@ -5,14 +5,13 @@ use std::collections::BTreeMap;
 use uuid::Uuid;
 
 use super::{Audit, Expected, keys, records};
-use crate::base::error::Result;
-use crate::base::ids::{Decoded, SideId};
+use crate::base::{Decoded, EndpointId, Result};
 use crate::model::conversation::Conversation;
 use crate::model::delayed::run::Run;
 use crate::model::delayed::{Delayed, Place};
 use crate::model::message::count;
 use crate::model::sequences::Numbers;
-use crate::rules::delayed::handoff::{self, Whereabouts};
+use crate::rules::delayed::handoff::{self, Location};
 use crate::rules::delayed::tombstones;
 use crate::store::{Key, StoreName, Tx};
 
@@ -21,8 +20,8 @@ use crate::store::{Key, StoreName, Tx};
 pub(crate) struct Waiting {
     runs: Vec<Run>,
     /// Those that lie in the hop, and those that came through it and have a name.
-    in_hop: Vec<Delayed>,
-    named: Vec<(Uuid, Whereabouts)>,
+    in_handoff: Vec<Delayed>,
+    named: Vec<(Uuid, Location)>,
     problems: Vec<String>,
     counted: u64,
 }
@@ -36,7 +35,7 @@ impl Waiting {
                 Some("gone") => tombstones::read(&record).map(drop),
                 Some(_) => {
                     let read = handoff::stamp_of(&value).and_then(|stamp| handoff::read(stamp, &record));
-                    read.map(|delayed| waiting.in_hop.push(delayed))
+                    read.map(|delayed| waiting.in_handoff.push(delayed))
                 }
                 None => Run::read(&value, &record).map(|run| waiting.runs.push(run)),
             };
@@ -50,7 +49,7 @@ impl Waiting {
                 continue;
             }
             match (value.item(1).text().and_then(|id| Uuid::try_parse(&id).ok()), handoff::read_name(&record)) {
-                (Some(id), Ok(whereabouts)) => waiting.named.push((id, whereabouts)),
+                (Some(id), Ok(location)) => waiting.named.push((id, location)),
                 (_, problem) => waiting.problems.push(format!("name {key:?}: {problem:?}")),
             }
         }
@@ -64,14 +63,14 @@ impl Waiting {
 
 impl Audit {
     pub(crate) fn check_delayed(&mut self, conversations: &BTreeMap<u64, Conversation>, expected: &mut Expected) {
-        let Waiting { runs, in_hop, named, problems, counted } = std::mem::take(&mut self.waiting);
+        let Waiting { runs, in_handoff, named, problems, counted } = std::mem::take(&mut self.waiting);
         self.found.extend(problems);
-        let recount = runs.iter().map(|run| run.key.count).sum::<u64>() + count(in_hop.len());
+        let recount = runs.iter().map(|run| run.key.count).sum::<u64>() + count(in_handoff.len());
         if counted != recount {
             self.find("delayed messages", counted, format!("a recount gives {recount}"));
         }
-        let mut sides: BTreeMap<SideId, u64> = BTreeMap::new();
-        self.check_hop(&in_hop, &named, &mut sides, expected);
+        let mut sides: BTreeMap<EndpointId, u64> = BTreeMap::new();
+        self.check_handoff(&in_handoff, &named, &mut sides, expected);
         let mut before: Option<Place> = None;
         for run in &runs {
             if let (Some(side), Some(mark)) = (run.key.side, run.key.mark()) {
@@ -86,7 +85,7 @@ impl Audit {
             }
         }
         for conversation in conversations.values() {
-            for role in [crate::base::ids::Role::Initiator, crate::base::ids::Role::Target] {
+            for role in [crate::base::Role::Initiator, crate::base::Role::Target] {
                 let Some(side) = conversation.side(role) else { continue };
                 let id = conversation.id_of(role);
                 let waiting = sides.get(&id).copied().unwrap_or(0);
@@ -101,11 +100,11 @@ impl Audit {
         }
     }
 
-    fn check_hop(
+    fn check_handoff(
         &mut self,
-        in_hop: &[Delayed],
-        named: &[(Uuid, Whereabouts)],
-        sides: &mut BTreeMap<SideId, u64>,
+        in_handoff: &[Delayed],
+        named: &[(Uuid, Location)],
+        sides: &mut BTreeMap<EndpointId, u64>,
         expected: &mut Expected,
     ) {
         for (id, found) in named {
@@ -115,9 +114,9 @@ impl Audit {
             }
             expected.members.insert(handoff::name(*id));
         }
-        for delayed in in_hop {
-            let whereabouts = Whereabouts::of(delayed, false);
-            if !named.contains(&(delayed.id, whereabouts)) {
+        for delayed in in_handoff {
+            let location = Location::of(delayed, false);
+            if !named.contains(&(delayed.id, location)) {
                 self.find("delayed message", delayed.id, "it is in the hop, and has no name");
             }
             if delayed.is_large() && !self.bodies.remove(&delayed.body_key()) {

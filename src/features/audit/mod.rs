@@ -19,17 +19,15 @@ use std::fmt;
 
 use num_traits::ToPrimitive;
 
-use crate::base::error::Result;
-use crate::base::ids::{Role, SideId};
-use crate::model::conversation::Conversation;
-use crate::model::conversation::State;
-use crate::model::conversation::endpoint::Side;
+use crate::base::{EndpointId, Result, Role};
+use crate::model::conversation::endpoint::EndpointRecord;
+use crate::model::conversation::{Conversation, State};
 use crate::model::definitions::catalog::Catalog;
 use crate::model::due::{Due, DueKind};
 use crate::model::lane::Lane;
 use crate::model::message::Run;
 use crate::model::queue::{Counters, Queue};
-use crate::model::ready_index::{HeldTurn, OutgoingTurn, Turn};
+use crate::model::ready_index::{HeldEntry, OutgoingEntry, ReadyEntry};
 use crate::model::record::float;
 use crate::rules::dedupe::due_key;
 use crate::rules::definitions::load;
@@ -55,16 +53,16 @@ struct Audit {
     catalog: Catalog,
     queues: BTreeMap<u32, Queue>,
     conversations: BTreeMap<u64, Conversation>,
-    runs: BTreeMap<SideId, Vec<Run>>,
+    runs: BTreeMap<EndpointId, Vec<Run>>,
     bodies: BTreeSet<Key>,
-    turns: BTreeSet<Key>,
+    entries: BTreeSet<Key>,
     members: BTreeSet<Key>,
     /// Conversations by what they are found again by, and by the lanes that they are.
     named: BTreeMap<Key, u64>,
     /// Ids that `enqueue` was given, each with the key of its due row.
     seen: Vec<(Key, Option<Key>)>,
     due: BTreeSet<Key>,
-    swept: BTreeSet<SideId>,
+    swept: BTreeSet<EndpointId>,
     waiting: delayed::Waiting,
     found: Vec<String>,
 }
@@ -77,7 +75,7 @@ impl Audit {
             conversations: BTreeMap::new(),
             runs: BTreeMap::new(),
             bodies: keys(tx, StoreName::Bodies).await?,
-            turns: keys(tx, StoreName::Turns).await?,
+            entries: keys(tx, StoreName::Turns).await?,
             members: keys(tx, StoreName::Members).await?,
             named: BTreeMap::new(),
             seen: Vec::new(),
@@ -121,7 +119,7 @@ impl Audit {
                 && let [Key::Text(name), Key::Number(side)] = parts.as_slice()
                 && &**name == "sweep"
             {
-                audit.swept.insert(SideId::from_number(side.to_u64().unwrap_or(0)));
+                audit.swept.insert(EndpointId::from_number(side.to_u64().unwrap_or(0)));
             }
         }
         Ok(audit)
@@ -162,7 +160,7 @@ impl Audit {
         self.check_orphans(&conversations);
         self.check_counters(&expected.counters);
         let stored = [
-            ("turn", &self.turns, &expected.turns),
+            ("turn", &self.entries, &expected.entries),
             ("member", &self.members, &expected.members),
             ("due row", &self.due, &expected.due),
         ];
@@ -201,12 +199,12 @@ impl Audit {
             let id = conversation.id_of(role);
             let mut counters = self.check_side(conversation, id, side);
             let stated = self.queues.values().find_map(|queue| queue.services.get(&side.service));
-            counters.tried(0, side.trial.of(stated.map_or(0, |stated| stated.epoch)).rollbacks);
+            counters.tried(0, side.attempt_counts.of(stated.map_or(0, |stated| stated.epoch)).rollbacks);
             self.check_state(conversation, id, side);
             let until = side.retry.as_ref().and_then(|retry| retry.until);
             expected.due.extend(until.map(|until| Due::retry(id, until).key()));
             // It is gone once its time has come, whether or not a route has acted on that.
-            let retry = OutgoingTurn::of(conversation, id.role).as_ref().and_then(Due::transmit).map(|due| due.key());
+            let retry = OutgoingEntry::of(conversation, id.role).as_ref().and_then(Due::transmit).map(|due| due.key());
             expected.due.extend(retry.filter(|key| self.due.contains(key)));
             for timer in &side.timers {
                 let is_new = expected.due.insert(Due::timer(id, timer).key());
@@ -231,7 +229,7 @@ impl Audit {
         }
     }
 
-    fn check_state(&mut self, conversation: &Conversation, id: SideId, side: &Side) {
+    fn check_state(&mut self, conversation: &Conversation, id: EndpointId, side: &EndpointRecord) {
         let far = conversation.side(id.role.other());
         let waits = side.outgoing.as_ref().is_some_and(|outgoing| outgoing.acknowledged < side.next_send);
         let problem = match side.state {
@@ -267,7 +265,7 @@ impl Audit {
     fn could_come_in(&self, conversation: &Conversation) -> bool {
         let sent = conversation.initiator.as_ref().and_then(|side| side.outgoing.as_ref());
         conversation.local == Some(false)
-            && sent.is_some_and(|outgoing| outgoing.turn.is_some() && outgoing.handed == 0)
+            && sent.is_some_and(|outgoing| outgoing.entry.is_some() && outgoing.handed == 0)
             && conversation.far_broker.is_none()
             && conversation.to_broker.as_deref().is_none_or(|broker| broker == "current")
             && self.catalog.services.contains_key(&conversation.target_service)
@@ -275,16 +273,16 @@ impl Audit {
 
     /// Runs and bodies of sides that are gone.
     fn check_orphans(&mut self, conversations: &BTreeMap<u64, Conversation>) {
-        let state = |side: &SideId| {
+        let state = |side: &EndpointId| {
             let conversation = conversations.get(&side.conversation);
             conversation.and_then(|conversation| conversation.side(side.role)).map(|side| side.state)
         };
-        let is_there = |side: &SideId| state(side).is_some();
-        let gone: Vec<SideId> =
+        let is_there = |side: &EndpointId| state(side).is_some();
+        let gone: Vec<EndpointId> =
             self.runs.keys().filter(|side| !is_there(side) && !self.swept.contains(side)).copied().collect();
         gone.iter().for_each(|side| self.find("runs", side, "the side is gone and not listed for the sweep"));
-        let has_rows = |side: &SideId| state(side).is_some_and(|state| !state.is_over());
-        let swept: Vec<SideId> = self.swept.iter().filter(|side| has_rows(side)).copied().collect();
+        let has_rows = |side: &EndpointId| state(side).is_some_and(|state| !state.is_over());
+        let swept: Vec<EndpointId> = self.swept.iter().filter(|side| has_rows(side)).copied().collect();
         swept.iter().for_each(|side| self.find("sweep", side, "the side has not ended"));
         self.check_bodies(conversations);
     }
@@ -331,21 +329,28 @@ impl Audit {
 /// What the conversations say that there must be.
 #[derive(Default)]
 struct Expected {
-    turns: BTreeSet<Key>,
+    entries: BTreeSet<Key>,
     members: BTreeSet<Key>,
     due: BTreeSet<Key>,
     counters: BTreeMap<u32, Counters>,
 }
 
 impl Expected {
-    fn add(&mut self, catalog: &Catalog, conversation: &Conversation, id: SideId, side: &Side, counters: Counters) {
+    fn add(
+        &mut self,
+        catalog: &Catalog,
+        conversation: &Conversation,
+        id: EndpointId,
+        side: &EndpointRecord,
+        counters: Counters,
+    ) {
         let queue = catalog.queue_of(side.service).map_or(0, |queue| queue.number);
-        if let Some(turn) = Turn::of(conversation, id, queue) {
-            self.turns.extend([Some(turn.key()), turn.twin_key()].into_iter().flatten());
+        if let Some(entry) = ReadyEntry::of(conversation, id, queue) {
+            self.entries.extend([Some(entry.key()), entry.twin_key()].into_iter().flatten());
         }
-        self.turns.extend(side.held_turn.map(|order| HeldTurn { queue, order, side: id }.key()));
-        let outgoing = OutgoingTurn::of(conversation, id.role);
-        self.turns.extend(outgoing.iter().flat_map(OutgoingTurn::keys));
+        self.entries.extend(side.held_entry.map(|order| HeldEntry { queue, order, side: id }.key()));
+        let outgoing = OutgoingEntry::of(conversation, id.role);
+        self.entries.extend(outgoing.iter().flat_map(OutgoingEntry::keys));
         let sum = self.counters.entry(side.service).or_default();
         sum.ready += counters.ready;
         sum.kept += counters.kept;
@@ -364,7 +369,7 @@ async fn keys(tx: &Tx, store: StoreName) -> Result<BTreeSet<Key>> {
     Ok(tx.get_keys(store, &Range::all(), None).await?.into_iter().collect())
 }
 
-async fn records(tx: &Tx, store: StoreName) -> Result<Vec<(Key, crate::base::body::Value)>> {
+async fn records(tx: &Tx, store: StoreName) -> Result<Vec<(Key, crate::base::Value)>> {
     let keys = tx.get_keys(store, &Range::all(), None).await?;
     let values = tx.get_range(store, &Range::all(), None, Direction::Forward).await?;
     Ok(keys.into_iter().zip(values).collect())

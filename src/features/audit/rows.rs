@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::{Audit, part};
-use crate::base::ids::SideId;
-use crate::model::conversation::State;
-use crate::model::conversation::endpoint::Side;
-use crate::model::conversation::{Conversation, Interval};
+use crate::base::EndpointId;
+use crate::model::conversation::endpoint::EndpointRecord;
+use crate::model::conversation::{Conversation, Interval, State};
 use crate::model::message::{self, Class, Run, Status, count};
 use crate::model::queue::Counters;
 use crate::model::visibility::segments;
@@ -14,7 +13,12 @@ use crate::store::Key;
 
 impl Audit {
     /// Checks what a side says of its rows against the rows, and gives the recount.
-    pub(crate) fn check_side(&mut self, conversation: &Conversation, id: SideId, side: &Side) -> Counters {
+    pub(crate) fn check_side(
+        &mut self,
+        conversation: &Conversation,
+        id: EndpointId,
+        side: &EndpointRecord,
+    ) -> Counters {
         // One that has ended and waits outside may have runs that are to be swept: they are not its rows any more.
         let is_swept = side.state.is_over() && self.swept.contains(&id);
         let runs = self.runs.get(&id).filter(|_| !is_swept).cloned().unwrap_or_default();
@@ -33,7 +37,7 @@ impl Audit {
         }
         for class in Class::ALL {
             let runs: Vec<&Run> = runs.iter().filter(|run| run.class == class).collect();
-            check_line(class, &runs, &mut problems);
+            check_receive_order(class, &runs, &mut problems);
             for interval in needed(side, class) {
                 check_interval(class, interval, &runs, &mut problems);
             }
@@ -45,7 +49,7 @@ impl Audit {
                 problems.push(format!("the run {:?} has rows in the queue and is not in the index", run.key()))
             });
         }
-        check_turns(side, &runs, &mut problems);
+        check_entries(side, &runs, &mut problems);
         check_system(side, &runs, &mut problems);
         check_ahead(side, &runs, &mut problems);
         check_summary(side, &runs, &mut problems);
@@ -54,7 +58,7 @@ impl Audit {
             problems.push("a run is in another service's queue".to_owned());
         }
         if side.state.is_over()
-            && (side.turn.is_some() || counters.ready + counters.kept + counters.copies + counters.held > 0)
+            && (side.entry.is_some() || counters.ready + counters.kept + counters.copies + counters.held > 0)
         {
             problems.push("it has ended and has rows".to_owned());
         }
@@ -137,7 +141,7 @@ fn key(run: &Run, index: usize) -> Key {
     message::key(run.side, run.class, run.first() + count(index))
 }
 
-fn recount(side: &Side, runs: &[Run]) -> Counters {
+fn recount(side: &EndpointRecord, runs: &[Run]) -> Counters {
     let mut counters = Counters::default();
     for run in runs {
         for (from, to, status) in segments(side, run) {
@@ -155,7 +159,7 @@ fn recount(side: &Side, runs: &[Run]) -> Counters {
             Class::Parked | Class::Sent => 0,
         };
     }
-    if let Some(outgoing) = side.outgoing.as_ref().filter(|outgoing| outgoing.turn.is_some()) {
+    if let Some(outgoing) = side.outgoing.as_ref().filter(|outgoing| outgoing.entry.is_some()) {
         counters.outgoing = side.next_send.saturating_sub(outgoing.acknowledged);
     }
     counters
@@ -166,7 +170,7 @@ fn rows_in(run: &Run, interval: Interval) -> u64 {
 }
 
 /// The stretches of numbers that must be stored.
-fn needed(side: &Side, class: Class) -> Vec<Interval> {
+fn needed(side: &EndpointRecord, class: Class) -> Vec<Interval> {
     match class {
         Class::System => side.system.iter().map(|row| Interval { from: row.number, to: row.number + 1 }).collect(),
         Class::Received => {
@@ -185,7 +189,7 @@ fn needed(side: &Side, class: Class) -> Vec<Interval> {
     }
 }
 
-fn is_needed(side: &Side, run: &Run) -> bool {
+fn is_needed(side: &EndpointRecord, run: &Run) -> bool {
     match run.class {
         // Received ones stay if the queue retained them.
         Class::System => !segments(side, run).is_empty() || side.system.iter().any(|row| row.number == run.last),
@@ -194,7 +198,7 @@ fn is_needed(side: &Side, run: &Run) -> bool {
 }
 
 /// Runs of a class do not overlap, and their orders rise with their numbers.
-fn check_line(class: Class, runs: &[&Run], problems: &mut Vec<String>) {
+fn check_receive_order(class: Class, runs: &[&Run], problems: &mut Vec<String>) {
     for (run, next) in runs.iter().zip(runs.iter().skip(1)) {
         if next.first() <= run.last {
             problems.push(format!("{class:?}: the number {} is stored twice", next.first()));
@@ -219,13 +223,15 @@ fn check_interval(class: Class, interval: Interval, runs: &[&Run], problems: &mu
     }
 }
 
-fn check_turns(side: &Side, runs: &[Run], problems: &mut Vec<String>) {
-    if side.turn.is_some() != (side.unread > 0 && !side.waits()) {
-        problems
-            .push(format!("{} rows are unread, and its turn is {:?}; retry: {:?}", side.unread, side.turn, side.retry));
+fn check_entries(side: &EndpointRecord, runs: &[Run], problems: &mut Vec<String>) {
+    if side.entry.is_some() != (side.unread > 0 && !side.waits()) {
+        problems.push(format!(
+            "{} rows are unread, and its turn is {:?}; retry: {:?}",
+            side.unread, side.entry, side.retry
+        ));
     }
-    if side.held_turn.is_some() != (side.held_count() > 0) {
-        problems.push(format!("{} rows wait outside, and their turn is {:?}", side.held_count(), side.held_turn));
+    if side.held_entry.is_some() != (side.held_count() > 0) {
+        problems.push(format!("{} rows wait outside, and their turn is {:?}", side.held_count(), side.held_entry));
     }
     let oldest = |status: Status| {
         let segments = runs.iter().flat_map(|run| segments(side, run).into_iter().map(move |segment| (run, segment)));
@@ -234,20 +240,20 @@ fn check_turns(side: &Side, runs: &[Run], problems: &mut Vec<String>) {
             .map(|(run, (from, ..))| run.first_order + count(from))
             .min()
     };
-    if let (Some(turn), Some(oldest)) = (side.turn, oldest(Status::Ready))
-        && turn > oldest
+    if let (Some(entry), Some(oldest)) = (side.entry, oldest(Status::Ready))
+        && entry > oldest
     {
-        problems.push(format!("its turn is {turn}, and the oldest unread row has the order {oldest}"));
+        problems.push(format!("its turn is {entry}, and the oldest unread row has the order {oldest}"));
     }
     let transmits = side.outgoing.as_ref().is_some_and(|outgoing| outgoing.acknowledged < side.next_send);
     let may_go = side.state.may_send() || side.state == State::DisconnectedOutbound || side.has_last_word();
-    let turn = side.outgoing.as_ref().and_then(|outgoing| outgoing.turn);
-    if turn.is_some() != (transmits && may_go) {
-        problems.push(format!("whether something is to be transmitted: {transmits}, in a state that allows it: {may_go}, and its turn is {turn:?}"));
+    let entry = side.outgoing.as_ref().and_then(|outgoing| outgoing.entry);
+    if entry.is_some() != (transmits && may_go) {
+        problems.push(format!("whether something is to be transmitted: {transmits}, in a state that allows it: {may_go}, and its turn is {entry:?}"));
     }
 }
 
-fn check_system(side: &Side, runs: &[Run], problems: &mut Vec<String>) {
+fn check_system(side: &EndpointRecord, runs: &[Run], problems: &mut Vec<String>) {
     let stored = |number: u64| runs.iter().any(|run| run.class == Class::System && run.last == number);
     let missing = side.system.iter().filter(|row| !stored(row.number));
     missing.for_each(|row| problems.push(format!("the unread system row {} is missing", row.number)));
@@ -257,7 +263,7 @@ fn check_system(side: &Side, runs: &[Run], problems: &mut Vec<String>) {
 }
 
 /// Rows with status 2 are those that their side knows of, and others are missing before each of them.
-fn check_ahead(side: &Side, runs: &[Run], problems: &mut Vec<String>) {
+fn check_ahead(side: &EndpointRecord, runs: &[Run], problems: &mut Vec<String>) {
     let ahead = &side.ahead;
     let parked = runs.iter().filter(|run| run.class == Class::Parked);
     let bytes = parked.map(|run| run.columns.size).sum::<f64>();
@@ -270,7 +276,7 @@ fn check_ahead(side: &Side, runs: &[Run], problems: &mut Vec<String>) {
 }
 
 /// What END relies on to delete everything.
-fn check_summary(side: &Side, runs: &[Run], problems: &mut Vec<String>) {
+fn check_summary(side: &EndpointRecord, runs: &[Run], problems: &mut Vec<String>) {
     if side.runs < count(runs.len()) {
         problems.push(format!("it says that it has {} runs, and there are {}", side.runs, runs.len()));
     }

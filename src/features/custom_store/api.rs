@@ -6,14 +6,13 @@ use uuid::Uuid;
 
 use super::calls::{ask, commit_step};
 use super::views::find;
-use crate::base::clock::Instant;
-use crate::base::error::{Error, ErrorCode, Result};
+use crate::base::{Error, ErrorCode, Instant, Result};
 use crate::model::delayed::store::{DelayedMessage, TransactionMode};
 use crate::runtime::call::{Call, unexpected};
 use crate::runtime::core::Core;
 use crate::verbs::Verb;
 use crate::verbs::custom_store::change::{Recall, Settle, Withdraw, Withdrawn};
-use crate::verbs::custom_store::{Came, Step};
+use crate::verbs::custom_store::{Step, StepResult};
 
 /// Makes the store ready, before anything else is asked of it.
 pub(crate) async fn initialize_store(core: &Rc<Core>) -> Result<()> {
@@ -48,14 +47,14 @@ pub(crate) async fn cancel_in_store(core: &Rc<Core>, id: &str) -> Result<bool> {
         return Ok(false);
     }
     match commit_step(core, Step::Withdraw(Withdraw { id, asks: true })).await? {
-        Came::Withdrawn(Withdrawn::Yes) => return Ok(true),
-        Came::Withdrawn(Withdrawn::No) => return Ok(false),
-        Came::Withdrawn(Withdrawn::AskTheStore) => {}
+        StepResult::Withdrawn(Withdrawn::Yes) => return Ok(true),
+        StepResult::Withdrawn(Withdrawn::No) => return Ok(false),
+        StepResult::Withdrawn(Withdrawn::AskTheStore) => {}
         _ => return Err(unexpected()),
     }
     let removed = ask(core, "remove", store.remove(DelayedMessage::with_id(crate::base::ids::text(id)))).await;
     let was_there = removed.as_ref().ok().copied();
-    let Came::Was(was) = commit_step(core, Step::Settle(Settle { id, was_there })).await? else {
+    let StepResult::Was(was) = commit_step(core, Step::Settle(Settle { id, was_there })).await? else {
         return Err(unexpected());
     };
     match removed {

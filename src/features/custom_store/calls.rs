@@ -4,10 +4,10 @@ use std::rc::Rc;
 
 use futures_util::future::{Either, LocalBoxFuture, select};
 
-use crate::base::error::{Error, ErrorCode, Result};
+use crate::base::{Error, ErrorCode, Result};
 use crate::runtime::core::Core;
 use crate::runtime::store_calls::Lasting;
-use crate::verbs::custom_store::{Came, Step};
+use crate::verbs::custom_store::{Step, StepResult};
 use crate::verbs::{Answer, Verb};
 use crate::work::Purpose;
 
@@ -54,13 +54,13 @@ async fn limited<T>(core: &Rc<Core>, method: &str, call: LocalBoxFuture<'static,
 }
 
 /// One step, in a storage transaction that it may share.
-pub(crate) async fn commit_step(core: &Rc<Core>, step: Step) -> Result<Came> {
+pub(crate) async fn commit_step(core: &Rc<Core>, step: Step) -> Result<StepResult> {
     let verb = Rc::new(Verb::Custom(step));
-    let mut mended = None;
+    let mut repaired = None;
     loop {
         match core.commit(Rc::clone(&verb), Purpose::Commit, 0, None, None).await.map_err(Error::from) {
-            Err(error) if core.mend(&error, &mut mended).await.unwrap_or(false) => {}
-            Ok(Answer::Custom(came)) => return Ok(came),
+            Err(error) if core.repair(&error, &mut repaired).await.unwrap_or(false) => {}
+            Ok(Answer::Custom(result)) => return Ok(result),
             Ok(_) => return Err(crate::runtime::call::unexpected()),
             Err(error) => return Err(error),
         }

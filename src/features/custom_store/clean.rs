@@ -6,10 +6,9 @@ use uuid::Uuid;
 
 use super::calls::{ask, commit_step};
 use super::poller::again_at;
-use crate::base::clock::Instant;
-use crate::base::error::Result;
+use crate::base::{Instant, Result};
 use crate::model::delayed::store::{DelayedMessage, DelayedMessageStore};
-use crate::rules::delayed::tombstones::{Fate, Removed, gone, id_of, read};
+use crate::rules::delayed::tombstones::{Removal, Removed, gone, id_of, read};
 use crate::runtime::core::Core;
 use crate::store::{Bound, Direction, Key, Mode, StoreName};
 use crate::verbs::custom_store::Step;
@@ -38,8 +37,8 @@ pub(crate) async fn clean(core: &Rc<Core>, store: &Rc<dyn DelayedMessageStore>) 
         for (key, record) in keys.iter().zip(&records) {
             let now = core.host.clock.now();
             // One that can't be read says at least that it is not to be there.
-            let (fate, since) = read(record).unwrap_or((Fate::Cancelled, now));
-            if fate == Fate::Asking && (now - since).abs() < ASKING {
+            let (removal, since) = read(record).unwrap_or((Removal::Cancelled, now));
+            if removal == Removal::Asking && (now - since).abs() < ASKING {
                 again_at(&mut again, since + ASKING);
                 continue;
             }
@@ -50,13 +49,13 @@ pub(crate) async fn clean(core: &Rc<Core>, store: &Rc<dyn DelayedMessageStore>) 
             }
             match ask(core, "remove", store.remove(DelayedMessage::with_id(Rc::clone(&id)))).await {
                 // It was not there, so nobody who has asked is told that it was.
-                Ok(false) if fate == Fate::Asking => {
+                Ok(false) if removal == Removal::Asking => {
                     let Some(id) = uuid else { continue };
                     commit_step(core, Step::Settle(Settle { id, was_there: Some(false) })).await?;
                 }
                 Ok(_) => {
                     // This completes a dispatch whose own `remove` failed, and nothing is left to fetch that could say so.
-                    if fate == Fate::Dispatched {
+                    if removal == Removal::Dispatched {
                         core.stored.dispatch.success();
                     }
                     removed.extend(uuid);

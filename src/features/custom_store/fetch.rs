@@ -6,14 +6,12 @@ use uuid::Uuid;
 
 use super::calls::{ask, ask_to_the_end, commit_step};
 use super::poller::{Round, back_off, pause};
-use crate::base::clock::Instant;
-use crate::base::error::{Error, ErrorCode, Result};
-use crate::base::map::Map;
+use crate::base::{Error, ErrorCode, Instant, Map, Result};
 use crate::model::delayed::store::{DelayedMessage, DelayedMessageStore, Fetched};
 use crate::rules::delayed::tombstones::Removed;
 use crate::runtime::core::Core;
 use crate::verbs::custom_store::dispatch::{Arrive, Arrived, Incoming};
-use crate::verbs::custom_store::{Came, Step};
+use crate::verbs::custom_store::{Step, StepResult};
 
 /// The wait when a store gives one message again and again.
 const REPEATED: f64 = 1_000.0;
@@ -74,7 +72,8 @@ pub(crate) async fn fetch_all(
             break Ok(Some(REPEATED));
         }
     };
-    let noted = if removed.0.is_empty() { Ok(Came::Nothing) } else { commit_step(core, Step::Removed(removed)).await };
+    let noted =
+        if removed.0.is_empty() { Ok(StepResult::Nothing) } else { commit_step(core, Step::Removed(removed)).await };
     core.stored.in_hand.take();
     noted?;
     match passed.pop() {
@@ -151,7 +150,7 @@ async fn take(
     let first = Arrive { removed: Removed(std::mem::take(&mut removed.0)), ..arrive(None) };
     let noted = first.removed.clone();
     let arrived = match commit_step(core, Step::Arrive(first)).await {
-        Ok(came) => came,
+        Ok(result) => result,
         Err(error) => {
             // Nothing was noted.
             removed.0 = noted.0;
@@ -165,7 +164,7 @@ async fn take(
                 return Err(put_off(core, store, message, wait.max(back_off(core, attempts - 1)), error).await);
             }
             match commit_step(core, Step::Arrive(arrive(Some((error.clone(), attempts))))).await {
-                Ok(came) => came,
+                Ok(result) => result,
                 // Not even the error queue takes it: it stays.
                 Err(_) => {
                     return Err(put_off(core, store, message, wait.max(back_off(core, attempts - 1)), error).await);
@@ -174,14 +173,14 @@ async fn take(
         }
     };
     let moved = match arrived {
-        Came::Arrived(Arrived::Done(moved)) => moved,
+        StepResult::Arrived(Arrived::Done(moved)) => moved,
         // The pump tells the store at once, and then lets go of it. Until then it comes not again.
-        Came::Arrived(Arrived::Moved) => {
+        StepResult::Arrived(Arrived::Moved) => {
             let mut moved = core.stored.moved.borrow_mut();
             moved.retain(|other| other.message_id != message.message_id);
             moved.push(message);
             drop(moved);
-            core.pump_by();
+            core.wake_store_poller();
             return Ok(());
         }
         _ => return Ok(()),

@@ -4,8 +4,7 @@ use std::rc::Rc;
 
 use super::calls::{ask, commit_step};
 use super::poller::{again_at, back_off, pause};
-use crate::base::clock::Instant;
-use crate::base::error::{Error, ErrorCode, Result};
+use crate::base::{Error, ErrorCode, Instant, Result};
 use crate::model::delayed::store::{DelayedMessage, DelayedMessageStore};
 use crate::model::delayed::{self, Delayed};
 use crate::model::message::count;
@@ -15,7 +14,7 @@ use crate::runtime::store_poller::Waiting;
 use crate::store::{Bound, Direction, Key, Mode, Range, StoreName};
 use crate::verbs::custom_store::claim::{Claim, Claimed};
 use crate::verbs::custom_store::stored::{NotStored, Stored};
-use crate::verbs::custom_store::{Came, Step};
+use crate::verbs::custom_store::{Step, StepResult};
 
 /// Rows that are read, and given to the store before a commit says so; and the most bytes of their bodies.
 const ROWS: u32 = 32;
@@ -26,7 +25,7 @@ const PROMPT: f64 = 1_000.0;
 const LONGEST: f64 = 60_000.0;
 
 /// Rows of the hop, and the key of the last record that was read.
-struct HopPage {
+struct HandoffPage {
     messages: Vec<Rc<Delayed>>,
     last: Option<Key>,
     /// The first that can't be read.
@@ -35,12 +34,12 @@ struct HopPage {
     closings: u64,
 }
 
-async fn read_page(core: &Core, range: &Range) -> Result<HopPage> {
+async fn read_page(core: &Core, range: &Range) -> Result<HandoffPage> {
     let closings = core.gate.closings();
     core.transact(&[StoreName::Delayed, StoreName::Bodies], Mode::ReadOnly, async |tx| {
         let keys = tx.get_keys(StoreName::Delayed, range, Some(ROWS)).await?;
         let records = tx.get_range(StoreName::Delayed, range, Some(ROWS), Direction::Forward).await?;
-        let mut page = HopPage { messages: Vec::new(), last: None, problem: None, closings };
+        let mut page = HandoffPage { messages: Vec::new(), last: None, problem: None, closings };
         let mut bytes = 0.0;
         for (key, record) in keys.iter().zip(&records) {
             let read = stamp_of(&key.to_value()).and_then(|stamp| read(stamp, record));
@@ -68,7 +67,7 @@ async fn read_page(core: &Core, range: &Range) -> Result<HopPage> {
 }
 
 /// Gives all that waits to the store. `eager`: what has failed is tried, too. Gives when something is to be tried again.
-pub(crate) async fn pump(
+pub(crate) async fn forward(
     core: &Rc<Core>,
     store: &Rc<dyn DelayedMessageStore>,
     eager: bool,
@@ -85,19 +84,19 @@ pub(crate) async fn pump(
         let page = read_page(core, &range).await.map_err(|error| Pause::of(core, &error))?;
         if let Some(problem) = &page.problem {
             // It goes to the error queue as it is. Where there is no room for that, the others go on.
-            let _ = core.mend(problem, &mut None).await;
+            let _ = core.repair(problem, &mut None).await;
         }
         let mut stored = Vec::new();
         let mut trouble = None;
         for delayed in &page.messages {
-            let hop = delayed.hop.unwrap_or_default();
+            let handoff = delayed.handoff.unwrap_or_default();
             let (now, own) = (core.host.clock.now(), Waiting::of(delayed));
             // One further ahead than it can be: the clock was set back.
-            let is_put_off = !eager && hop.not_before > now && hop.not_before <= now + LONGEST;
-            let claimed = hop.claimed_until(now).filter(|_| hop.replaces);
+            let is_put_off = !eager && handoff.not_before > now && handoff.not_before <= now + LONGEST;
+            let claimed = handoff.claimed_until(now).filter(|_| handoff.replaces);
             if is_put_off || claimed.is_some() || waiting.iter().any(|other| other.keeps(&own)) {
                 if is_put_off {
-                    again_at(&mut again, hop.not_before);
+                    again_at(&mut again, handoff.not_before);
                 }
                 claimed.into_iter().for_each(|until| again_at(&mut again, until));
                 waiting.push(own);
@@ -108,14 +107,14 @@ pub(crate) async fn pump(
                 return Ok(Some(now));
             }
             let mut claimed = None;
-            match give(core, store, delayed, hop, &mut claimed).await {
+            match give(core, store, delayed, handoff, &mut claimed).await {
                 Ok(true) => {
                     core.stored.store.success();
                     stored.push((delayed.place.stamp, claimed));
                 }
                 Ok(false) => waiting.push(own),
                 Err(error) => {
-                    trouble = Some((delayed, hop, claimed, error));
+                    trouble = Some((delayed, handoff, claimed, error));
                     break;
                 }
             }
@@ -128,7 +127,7 @@ pub(crate) async fn pump(
         }
         match trouble {
             Some((.., error)) if error.code() == ErrorCode::Closed => return Err(Pause::closed()),
-            Some((delayed, hop, claimed, error)) => {
+            Some((delayed, handoff, claimed, error)) => {
                 let stamp = delayed.place.stamp;
                 if is_unrecoverable(&error) {
                     core.stored.store.success();
@@ -139,7 +138,7 @@ pub(crate) async fn pump(
                     continue;
                 }
                 let pause = Pause::of(core, &error);
-                let wait = back_off(core, hop.failures).max(pause.wait);
+                let wait = back_off(core, handoff.failures).max(pause.wait);
                 let again_at = Some(core.host.clock.now() + wait);
                 // Where that can't be written, it is the first again.
                 let _ = commit_step(core, Step::NotStored(NotStored { stamp, claimed, error, again_at })).await;
@@ -173,17 +172,17 @@ async fn give(
     core: &Rc<Core>,
     store: &Rc<dyn DelayedMessageStore>,
     delayed: &Rc<Delayed>,
-    hop: delayed::Hop,
+    handoff: delayed::Handoff,
     claimed: &mut Option<Claimed>,
 ) -> Result<bool> {
     let message = shown(delayed);
-    if !hop.replaces {
+    if !handoff.replaces {
         // Whether it had it already is no matter: the commit that would have said so was lost.
         return ask(core, "store", store.store(message)).await.map(|_| true);
     }
     let began = core.host.pulse.clock.now();
-    let came = commit_step(core, Step::Claim(Claim(delayed.place.stamp))).await?;
-    let Came::Claimed(Some(own)) = came else { return Ok(false) };
+    let result = commit_step(core, Step::Claim(Claim(delayed.place.stamp))).await?;
+    let StepResult::Claimed(Some(own)) = result else { return Ok(false) };
     *claimed = Some(own);
     if (core.host.pulse.clock.now() - began).abs() > PROMPT {
         // The page has slept: by now somebody else may be at it.

@@ -5,11 +5,11 @@ use std::rc::{Rc, Weak};
 use futures_util::FutureExt;
 use futures_util::future::{join, join3, select};
 
-use super::poller::do_chore;
-use crate::base::clock::Instant;
+use super::poller::run_round;
+use crate::base::Instant;
 use crate::runtime::core::Core;
 use crate::runtime::election::lead;
-use crate::runtime::store_poller::Chore;
+use crate::runtime::store_poller::Job;
 
 /// The shortest sleep, and the longest, in milliseconds.
 const SHORTEST: f64 = 10.0;
@@ -24,25 +24,24 @@ pub(crate) async fn run(core: Weak<Core>) {
             return;
         }
         if !this.stored.role.is_held() {
-            let rung = this.stored.bell.listen();
+            let woken = this.stored.wake.listen();
             let role = Rc::clone(&this.stored.role);
-            lead(this, role, rung).await;
+            lead(this, role, woken).await;
             continue;
         }
         drop(this);
-        let chores =
-            join3(run_chore(&core, Chore::Pump), run_chore(&core, Chore::Clean), run_chore(&core, Chore::Fetch));
-        join(chores, watch_breakers(&core)).await;
+        let jobs = join3(run_job(&core, Job::Forward), run_job(&core, Job::Clean), run_job(&core, Job::Fetch));
+        join(jobs, watch_breakers(&core)).await;
     }
 }
 
 /// A chore, as long as this context leads.
-async fn run_chore(core: &Weak<Core>, chore: Chore) {
+async fn run_job(core: &Weak<Core>, job: Job) {
     loop {
         let Some(this) = core.upgrade().filter(|this| this.is_open() && this.stored.role.is_held()) else { return };
-        let state = this.stored.state(chore);
-        let rung = state.bell.listen();
-        let round = do_chore(&this, chore, state.is_eager.take()).await;
+        let state = this.stored.state(job);
+        let woken = state.wake.listen();
+        let round = run_round(&this, job, state.is_eager.take()).await;
         if !this.is_open() || !this.stored.role.is_held() || state.is_wanted.get() {
             // A failure that can't pause because the broker is closed ends with it.
             continue;
@@ -51,7 +50,7 @@ async fn run_chore(core: &Weak<Core>, chore: Chore) {
         let sleep = this.host.timer.sleep(wait);
         drop(this);
         // Either way it looks.
-        select(sleep, rung).await;
+        select(sleep, woken).await;
     }
 }
 
@@ -59,13 +58,13 @@ async fn run_chore(core: &Weak<Core>, chore: Chore) {
 async fn watch_breakers(core: &Weak<Core>) {
     loop {
         let Some(this) = core.upgrade().filter(|this| this.is_open() && this.stored.role.is_held()) else { return };
-        let rung = this.stored.bell.listen();
+        let woken = this.stored.wake.listen();
         let sleep = match trip(&this) {
             Some(at) => this.host.timer.sleep((at - this.host.clock.now()).clamp(SHORTEST, LONGEST)),
             None => std::future::pending().boxed_local(),
         };
         drop(this);
-        select(sleep, rung).await;
+        select(sleep, woken).await;
     }
 }
 

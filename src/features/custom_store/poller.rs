@@ -9,14 +9,12 @@ use futures_util::future::{Either, join3, select};
 use super::calls::ask;
 use super::clean::clean;
 use super::fetch::fetch_all;
-use super::forwarder::pump;
+use super::forwarder::forward;
 use super::leader::run;
-use crate::base::circuit_breaker::CircuitBreaker;
-use crate::base::clock::Instant;
-use crate::base::error::{Error, ErrorCode};
+use crate::base::{CircuitBreaker, Error, ErrorCode, Instant};
 use crate::model::delayed::store::DelayedMessageStore;
 use crate::runtime::core::Core;
-use crate::runtime::store_poller::{Chore, State};
+use crate::runtime::store_poller::{Job, State};
 
 /// The shortest sleep, and the longest, in milliseconds.
 const SHORTEST: f64 = 10.0;
@@ -52,8 +50,8 @@ pub(crate) fn pause(core: &Rc<Core>, breaker: &CircuitBreaker, length: f64, sour
     let failing = breaker.failure(core.host.clock.now(), length);
     breaker.keep(error.clone());
     // Whoever watches the breakers has something to wait for.
-    core.stored.bell.notify();
-    if failing.is_to_be_told && core.is_open() {
+    core.stored.wake.notify();
+    if failing.should_report && core.is_open() {
         core.warn(source, error.into());
     }
     failing.pause
@@ -75,23 +73,23 @@ pub(crate) async fn poll_store(core: &Rc<Core>, eager: bool) -> Round {
     if core.host.delayed_store.is_none() {
         return Round::default();
     }
-    let (pumped, cleaned, fetched) = join3(
-        do_beside(core, Chore::Pump, eager),
-        do_beside(core, Chore::Clean, eager),
-        do_chore(core, Chore::Fetch, eager),
+    let (forwarded, cleaned, fetched) = join3(
+        do_beside(core, Job::Forward, eager),
+        do_beside(core, Job::Clean, eager),
+        run_round(core, Job::Fetch, eager),
     )
     .await;
     // What was pumped is perhaps due.
-    let more = if pumped.moved > 0 { do_chore(core, Chore::Fetch, eager).await } else { Round::default() };
-    let problem = pumped.problem.or(cleaned.problem).or(fetched.problem).or(more.problem);
+    let more = if forwarded.moved > 0 { run_round(core, Job::Fetch, eager).await } else { Round::default() };
+    let problem = forwarded.problem.or(cleaned.problem).or(fetched.problem).or(more.problem);
     Round { moved: fetched.moved + more.moved, again: more.again, problem }
 }
 
 /// A round that goes on when nobody waits for it any more.
-async fn do_beside(core: &Rc<Core>, chore: Chore, eager: bool) -> Round {
+async fn do_beside(core: &Rc<Core>, job: Job, eager: bool) -> Round {
     let (sender, round) = oneshot::channel();
     let own = Rc::clone(core);
-    (core.host.spawn)(async move { _ = sender.send(do_chore(&own, chore, eager).await) }.boxed_local());
+    (core.host.spawn)(async move { _ = sender.send(run_round(&own, job, eager).await) }.boxed_local());
     match select(round, core.host.pulse.timer.sleep(PATIENCE)).await {
         Either::Left((Ok(round), _)) => round,
         _ => Round::default(),
@@ -99,11 +97,11 @@ async fn do_beside(core: &Rc<Core>, chore: Chore, eager: bool) -> Round {
 }
 
 /// One round of a chore, after the one that runs, if one does.
-pub(crate) async fn do_chore(core: &Rc<Core>, chore: Chore, eager: bool) -> Round {
+pub(crate) async fn run_round(core: &Rc<Core>, job: Job, eager: bool) -> Round {
     let Some(store) = core.host.delayed_store.clone() else { return Round::default() };
-    let state = core.stored.state(chore);
+    let state = core.stored.state(job);
     loop {
-        let running = state.turns.borrow_mut().as_mut().map(|waiting| {
+        let running = state.waiters.borrow_mut().as_mut().map(|waiting| {
             let (sender, receiver) = oneshot::channel();
             waiting.push(sender);
             receiver
@@ -112,19 +110,19 @@ pub(crate) async fn do_chore(core: &Rc<Core>, chore: Chore, eager: bool) -> Roun
         // However it ended: this one looks for itself.
         let _ = running.await;
     }
-    state.turns.replace(Some(Vec::new()));
-    let turn = Turn(state);
+    state.waiters.replace(Some(Vec::new()));
+    let running_round = RunningRound(state);
     state.is_wanted.set(false);
     let now = core.host.clock.now();
     let until = state.paused_until.get();
     let mut round = Round::default();
     // A pause further ahead than it can be: the clock was set back.
-    if !eager && until > now && until <= now + chore.longest_pause() {
+    if !eager && until > now && until <= now + job.longest_pause() {
         round.again = Some(until);
         return round;
     }
-    let pause = match chore {
-        Chore::Pump => match pump(core, &store, eager, &mut round.moved).await {
+    let pause = match job {
+        Job::Forward => match forward(core, &store, eager, &mut round.moved).await {
             Ok(again) => {
                 round.again = again;
                 None
@@ -134,7 +132,7 @@ pub(crate) async fn do_chore(core: &Rc<Core>, chore: Chore, eager: bool) -> Roun
                 Some(pause.wait)
             }
         },
-        Chore::Clean => match clean(core, &store).await {
+        Job::Clean => match clean(core, &store).await {
             Ok(again) => {
                 round.again = again;
                 None
@@ -145,7 +143,7 @@ pub(crate) async fn do_chore(core: &Rc<Core>, chore: Chore, eager: bool) -> Roun
                 Some(wait)
             }
         },
-        Chore::Fetch => fetch_due(core, &store, &mut round).await,
+        Job::Fetch => fetch_due(core, &store, &mut round).await,
     };
     let is_closed = round.problem.as_ref().is_some_and(|problem| problem.code() == ErrorCode::Closed);
     round.problem = round.problem.filter(|_| !is_closed);
@@ -161,7 +159,7 @@ pub(crate) async fn do_chore(core: &Rc<Core>, chore: Chore, eager: bool) -> Roun
             state.failures.set(0);
         }
     }
-    drop(turn);
+    drop(running_round);
     round
 }
 
@@ -190,11 +188,11 @@ async fn fetch_due(core: &Rc<Core>, store: &Rc<dyn DelayedMessageStore>, round: 
 }
 
 /// The round that runs; whoever waits for it is told of its end.
-struct Turn<'a>(&'a State);
+struct RunningRound<'a>(&'a State);
 
-impl Drop for Turn<'_> {
+impl Drop for RunningRound<'_> {
     fn drop(&mut self) {
-        let waiting = self.0.turns.take();
+        let waiting = self.0.waiters.take();
         waiting.into_iter().flatten().for_each(|waiter| _ = waiter.send(()));
     }
 }

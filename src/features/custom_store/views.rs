@@ -3,30 +3,32 @@
 use std::rc::Rc;
 
 use super::calls::ask;
-use crate::base::algorithms::sort_by_key;
-use crate::base::body::Value;
-use crate::base::clock::Instant;
-use crate::base::error::{Error, ErrorCode, Result};
-use crate::base::ids::{Decoded, text};
-use crate::features::views::{Extent, Seen, View, query_database};
+use crate::base::ids::text;
+use crate::base::{Decoded, Error, ErrorCode, Instant, Result, Value, sort_by_key};
+use crate::features::views::{Extent, QueryResult, View, query_database};
 use crate::model::delayed::Delayed;
 use crate::model::delayed::store::{DelayedFilter, DelayedMessage, DelayedMessageStore};
-use crate::rules::delayed::handoff::stamp_of;
-use crate::rules::delayed::handoff::{read, rows, whole};
+use crate::rules::delayed::handoff::{read, rows, stamp_of, whole};
 use crate::runtime::core::Core;
 use crate::store::{Direction, Key, Mode, StoreName};
 
 /// Completes the answer of a view of what is delayed. `None`: it is about something else, or there is nothing to add. Without a store the hop
 /// may have something all the same: it was opened with one before, and will be again.
-pub(crate) async fn query_delayed(core: &Rc<Core>, view: &View, position: Option<&[f64]>) -> Result<Option<Seen>> {
+pub(crate) async fn query_delayed(
+    core: &Rc<Core>,
+    view: &View,
+    position: Option<&[f64]>,
+) -> Result<Option<QueryResult>> {
     let store = core.host.delayed_store.clone();
     match (view, store) {
         (View::Delayed(filter), store) if position.is_none() => {
-            let hop = in_hop(core).await?;
-            if store.is_none() && hop.is_empty() {
+            let handoff = in_handoff(core).await?;
+            if store.is_none() && handoff.is_empty() {
                 return Ok(None);
             }
-            let Seen::Delayed(mut page) = query_database(core, view, None, Extent::All).await? else { return Ok(None) };
+            let QueryResult::Delayed(mut page) = query_database(core, view, None, Extent::All).await? else {
+                return Ok(None);
+            };
             // Those that the hop replaces do not count.
             let unlimited = DelayedFilter { limit: None, ..filter.clone() };
             let stored = match store {
@@ -34,32 +36,32 @@ pub(crate) async fn query_delayed(core: &Rc<Core>, view: &View, position: Option
                 None => Vec::new(),
             };
             page.rows = merge(core, page.rows, stored, filter).await?;
-            Ok(Some(Seen::Delayed(page)))
+            Ok(Some(QueryResult::Delayed(page)))
         }
         (View::CountDelayed, Some(store)) => {
-            let Seen::Count(own) = query_database(core, view, None, Extent::All).await? else { return Ok(None) };
+            let QueryResult::Count(own) = query_database(core, view, None, Extent::All).await? else { return Ok(None) };
             let stored = ask(core, "count", store.count()).await?.ok_or_else(|| not_supported("count"))?;
-            Ok(Some(Seen::Count(own + stored)))
+            Ok(Some(QueryResult::Count(own + stored)))
         }
         (View::NextDelayed, store) => {
-            let Seen::Next(own) = query_database(core, view, None, Extent::All).await? else { return Ok(None) };
-            let hop = in_hop(core).await?.iter().map(|delayed| delayed.time).reduce(f64::min);
+            let QueryResult::Next(own) = query_database(core, view, None, Extent::All).await? else { return Ok(None) };
+            let handoff = in_handoff(core).await?.iter().map(|delayed| delayed.time).reduce(f64::min);
             let stored = match store {
                 Some(store) => ask(core, "next", store.next()).await?,
                 None => None,
             };
-            Ok(Some(Seen::Next([own, hop, stored].into_iter().flatten().reduce(f64::min))))
+            Ok(Some(QueryResult::Next([own, handoff, stored].into_iter().flatten().reduce(f64::min))))
         }
         (View::NextDue, Some(store)) => {
-            let Seen::Next(own) = query_database(core, view, None, Extent::All).await? else { return Ok(None) };
-            let hop = in_hop(core).await?;
-            let hop = hop.iter().map(|delayed| delayed.hop.unwrap_or_default().not_before);
+            let QueryResult::Next(own) = query_database(core, view, None, Extent::All).await? else { return Ok(None) };
+            let handoff = in_handoff(core).await?;
+            let handoff = handoff.iter().map(|delayed| delayed.handoff.unwrap_or_default().not_before);
             let stored = ask(core, "next", store.next()).await?;
-            let all: Vec<Instant> = hop.chain(own).chain(stored).collect();
+            let all: Vec<Instant> = handoff.chain(own).chain(stored).collect();
             // What can't be done now is no reason to pass over what is due later.
             let now = core.host.clock.now();
             let ahead = all.iter().copied().filter(|at| *at > now).reduce(f64::min);
-            Ok(Some(Seen::Next(ahead.or_else(|| all.first().map(|_| now)))))
+            Ok(Some(QueryResult::Next(ahead.or_else(|| all.first().map(|_| now)))))
         }
         _ => Ok(None),
     }
@@ -92,7 +94,7 @@ fn not_supported(method: &str) -> Error {
 }
 
 /// The messages of the hop, in the order in which they were sent, without large bodies.
-async fn in_hop(core: &Core) -> Result<Vec<Delayed>> {
+async fn in_handoff(core: &Core) -> Result<Vec<Delayed>> {
     core.transact(&[StoreName::Delayed], Mode::ReadOnly, async |tx| {
         let keys = tx.get_keys(StoreName::Delayed, &rows(), None).await?;
         if keys.is_empty() {
@@ -134,20 +136,20 @@ async fn merge(
     stored: Vec<DelayedMessage>,
     filter: &DelayedFilter,
 ) -> Result<Vec<DelayedMessage>> {
-    let mut hop = in_hop(core).await?;
+    let mut handoff = in_handoff(core).await?;
     let is_wanted = |message: &DelayedMessage| {
         filter.before.is_none_or(|before| message.time < before)
             && filter.destination.as_ref().is_none_or(|wanted| is_same(wanted, &message.destination))
     };
-    let ids: Vec<Rc<str>> = hop.iter().map(|delayed| text(delayed.id)).collect();
+    let ids: Vec<Rc<str>> = handoff.iter().map(|delayed| text(delayed.id)).collect();
     let limit = filter.limit.and_then(|limit| num_traits::ToPrimitive::to_usize(&limit)).unwrap_or(usize::MAX);
-    hop.retain(|delayed| is_wanted(&DelayedMessage::from(delayed.clone())));
-    sort_by_key(&mut hop, |message| message.time);
-    hop.truncate(limit);
+    handoff.retain(|delayed| is_wanted(&DelayedMessage::from(delayed.clone())));
+    sort_by_key(&mut handoff, |message| message.time);
+    handoff.truncate(limit);
     let is_elsewhere = |message: &DelayedMessage| is_wanted(message) && !ids.contains(&message.message_id);
     let mut all = own;
     all.extend(stored.into_iter().filter(is_elsewhere));
-    all.extend(with_bodies(core, hop).await?);
+    all.extend(with_bodies(core, handoff).await?);
     sort_by_key(&mut all, |message| message.time);
     all.truncate(limit);
     Ok(all)

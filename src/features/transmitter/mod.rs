@@ -8,10 +8,7 @@ use futures_util::future::{Either, LocalBoxFuture, select};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 
-use crate::base::algorithms::join_all;
-use crate::base::clock::Instant;
-use crate::base::error::{Error, Result};
-use crate::base::ids::SideId;
+use crate::base::{EndpointId, Error, Instant, Result, join_all};
 use crate::context::route::{Route, role_of};
 use crate::context::route_claims::ASK_AGAIN;
 use crate::model::history::Report;
@@ -22,7 +19,7 @@ use crate::runtime::election::lead;
 use crate::store::{Mode, StoreName};
 use crate::verbs::transmit::pick::{Handed, Pick, Picked};
 use crate::verbs::transmit::settle::Settle;
-use crate::verbs::transmit::{Came, Step};
+use crate::verbs::transmit::{Step, StepResult};
 
 /// So many conversations are under way at a time.
 const SIDES: usize = 6;
@@ -37,7 +34,7 @@ const PAUSE: f64 = 1_000.0;
 pub(crate) async fn run(core: Weak<Core>, route: Rc<Route>) {
     let mut failures = 0;
     while let Some(this) = core.upgrade().filter(|this| this.is_open() && !route.is_removed.get()) {
-        let rung = route.bells.listen();
+        let woken = route.wake.listen();
         route.is_wanted.set(false);
         let now = this.host.clock.now();
         let next = next_to_transmit(&this, &route).await;
@@ -48,7 +45,7 @@ pub(crate) async fn run(core: Weak<Core>, route: Rc<Route>) {
         let wait = match next {
             Ok(Some(_)) if back_off > 0.0 => back_off,
             Ok(Some(at)) if at <= now && !route.role.is_held() => {
-                lead(this, Rc::clone(&route.role), rung).await;
+                lead(this, Rc::clone(&route.role), woken).await;
                 continue;
             }
             Ok(Some(at)) if at <= now => match drain(&this, &route).await {
@@ -60,7 +57,7 @@ pub(crate) async fn run(core: Weak<Core>, route: Rc<Route>) {
                 Ok(_) => {
                     failures = 0;
                     if !route.role.leads() {
-                        route.let_go();
+                        route.release();
                     }
                     continue;
                 }
@@ -72,7 +69,7 @@ pub(crate) async fn run(core: Weak<Core>, route: Rc<Route>) {
         };
         // Nobody keeps a role without anything to do.
         let is_denied = route.claims.is_any_denied();
-        route.let_go();
+        route.release();
         if !is_denied {
             route.idle.notify();
         }
@@ -83,15 +80,15 @@ pub(crate) async fn run(core: Weak<Core>, route: Rc<Route>) {
         let sleep = this.host.timer.sleep(wait.min(LONGEST));
         drop(this);
         // Either way it looks.
-        select(sleep, rung).await;
+        select(sleep, woken).await;
     }
     route.is_running.set(false);
-    route.let_go();
+    route.release();
     route.idle.notify();
 }
 
 /// A call of the transport, and the conversation that it is about.
-type Called = (SideId, Option<Settle>);
+type Called = (EndpointId, Option<Settle>);
 
 /// Sees to it that each route has its transmitter.
 pub(crate) fn keep_transmitting(core: &Rc<Core>) {
@@ -125,8 +122,8 @@ async fn next_to_transmit(core: &Core, route: &Route) -> Result<Option<Instant>>
 async fn drain(core: &Rc<Core>, route: &Rc<Route>) -> Result<u64> {
     let mut called = 0;
     let mut calls: FuturesUnordered<LocalBoxFuture<'static, Called>> = FuturesUnordered::new();
-    let (mut under_way, mut settled): (Vec<SideId>, Vec<Settle>) = (Vec::new(), Vec::new());
-    let (mut mended, mut wraps) = (None, 0);
+    let (mut under_way, mut settled): (Vec<EndpointId>, Vec<Settle>) = (Vec::new(), Vec::new());
+    let (mut repaired, mut wraps) = (None, 0);
     loop {
         if route.claims.is_any_stale(&core.transmission.services(route)) {
             route.role.leave();
@@ -134,18 +131,18 @@ async fn drain(core: &Rc<Core>, route: &Rc<Route>) -> Result<u64> {
         let goes_on = may_go_on(core, route);
         route.is_wanted.set(false);
         let is_slow = route.transport.is_slow();
-        let most = if route.transport.back_off() > 0.0 {
+        let max = if route.transport.back_off() > 0.0 {
             0
         } else if is_slow {
             1
         } else {
             SIDES
         };
-        let free = most.saturating_sub(under_way.len());
+        let free = max.saturating_sub(under_way.len());
         let pick = (goes_on && free > 0).then(|| pick(core, route, &under_way, free));
         let is_picking = pick.is_some();
         let picked = round(core, route, &mut settled, pick).await?;
-        let sides: Vec<SideId> = picked.handed.iter().map(|handed| handed.side).collect();
+        let sides: Vec<EndpointId> = picked.handed.iter().map(|handed| handed.side).collect();
         let passed_over = is_picking && route.rotate(&sides, is_slow);
         wraps = if picked.handed.is_empty() { wraps + u32::from(picked.has_wrapped) } else { 0 };
         // Between two wraps every service has been looked at.
@@ -155,7 +152,7 @@ async fn drain(core: &Rc<Core>, route: &Rc<Route>) -> Result<u64> {
             claim(core, route, service).await;
         }
         if let Some((side, error)) = picked.problem
-            && !core.mend(&error, &mut mended).await.unwrap_or(false)
+            && !core.repair(&error, &mut repaired).await.unwrap_or(false)
         {
             core.warn("transmission", (&error).into());
             route.unreadable.borrow_mut().push(side);
@@ -177,7 +174,7 @@ async fn drain(core: &Rc<Core>, route: &Rc<Route>) -> Result<u64> {
                 }
                 break;
             }
-            if route.is_wanted.get() && goes_on && under_way.len() < most {
+            if route.is_wanted.get() && goes_on && under_way.len() < max {
                 break;
             }
             let ask_again = if route.claims.is_any_denied() {
@@ -185,14 +182,14 @@ async fn drain(core: &Rc<Core>, route: &Rc<Route>) -> Result<u64> {
             } else {
                 std::future::pending().boxed_local()
             };
-            match select(calls.next(), select(route.bells.listen(), ask_again)).await {
+            match select(calls.next(), select(route.wake.listen(), ask_again)).await {
                 Either::Left((Some((side, outcome)), _)) => {
                     under_way.retain(|other| *other != side);
                     settled.extend(outcome);
                 }
                 Either::Left((None, _)) => break,
                 // Somebody else may have something to send.
-                Either::Right(_) if under_way.len() < most => break,
+                Either::Right(_) if under_way.len() < max => break,
                 Either::Right(_) => continue,
             }
             // What has come meanwhile is settled together.
@@ -211,7 +208,7 @@ async fn claim(core: &Rc<Core>, route: &Route, service: Rc<str>) {
     if core.try_lead(&role).await {
         route.claims.hold(service, role);
     } else {
-        core.besiege_lock(Rc::clone(&role.lock));
+        core.watch_holder(Rc::clone(&role.lock));
         route.claims.deny(service, core.host.pulse.clock.now());
     }
 }
@@ -221,7 +218,7 @@ fn may_go_on(core: &Core, route: &Route) -> bool {
     core.is_open() && !route.is_removed.get() && route.role.leads()
 }
 
-fn pick(core: &Core, route: &Route, under_way: &[SideId], sides: usize) -> Pick {
+fn pick(core: &Core, route: &Route, under_way: &[EndpointId], sides: usize) -> Pick {
     let (mut services, mut claimed) = (core.transmission.services(route), None);
     if let Services::AllBut(others) = &mut services {
         others.append(&mut route.claims.denied(core.host.pulse.clock.now()));
@@ -245,14 +242,16 @@ async fn round(core: &Rc<Core>, route: &Route, settled: &mut Vec<Settle>, pick: 
         .into_iter()
         .map(|settle| {
             let (side, first, is_failure) = (settle.side, settle.first, settle.is_failure);
-            core.transmission_step(Step::Settle(settle)).map(move |came| (side, first, is_failure, came)).boxed_local()
+            core.transmission_step(Step::Settle(settle))
+                .map(move |result| (side, first, is_failure, result))
+                .boxed_local()
         })
         .collect();
     let picking = pick.map(|pick| core.transmission_step(Step::Pick(pick)));
     let mut failed = None;
-    for (side, first, is_failure, came) in join_all(settling).await {
-        match came {
-            Ok(Came::Sent(sent)) => route.sent.set(route.sent.get() + sent),
+    for (side, first, is_failure, result) in join_all(settling).await {
+        match result {
+            Ok(StepResult::Sent(sent)) => route.sent.set(route.sent.get() + sent),
             Ok(_) => {}
             Err(error) if is_failure || error.is_storage() => failed = Some(error),
             Err(error) => {
@@ -264,7 +263,7 @@ async fn round(core: &Rc<Core>, route: &Route, settled: &mut Vec<Settle>, pick: 
     }
     let mut picked = match picking {
         Some(picking) => match picking.await? {
-            Came::Picked(picked) => picked,
+            StepResult::Picked(picked) => picked,
             _ => return Err(crate::runtime::call::unexpected()),
         },
         None => return failed.map_or(Ok(Picked::default()), Err),

@@ -1,8 +1,7 @@
 //! When something may be handed over: a short read for each far service that something waits for.
 
-use crate::base::clock::Instant;
-use crate::base::error::Result;
-use crate::model::ready_index::OutgoingTurn;
+use crate::base::{Instant, Result};
+use crate::model::ready_index::OutgoingEntry;
 use crate::model::transmission::Services;
 use crate::store::{Bound, StoreName, Tx};
 
@@ -13,13 +12,13 @@ const SERVICES: usize = 1_024;
 pub(crate) async fn first(tx: &Tx, services: &Services) -> Result<Option<Instant>> {
     let mut first: Option<Instant> = None;
     let mut range = match services {
-        Services::One(service) => OutgoingTurn::of_service(service),
-        Services::AllBut(_) => OutgoingTurn::by_service(),
+        Services::One(service) => OutgoingEntry::of_service(service),
+        Services::AllBut(_) => OutgoingEntry::by_service(),
     };
     for _ in 0..SERVICES {
         let keys = tx.get_keys(StoreName::Turns, &range, Some(1)).await?;
-        let Some((service, at)) = keys.first().and_then(OutgoingTurn::place) else { break };
-        range.lower = Bound::Including(OutgoingTurn::after_service(&service));
+        let Some((service, at)) = keys.first().and_then(OutgoingEntry::place) else { break };
+        range.lower = Bound::Including(OutgoingEntry::after_service(&service));
         if services.has(&service) {
             first = Some(first.map_or(at, |first| first.min(at)));
         }

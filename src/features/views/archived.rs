@@ -11,7 +11,7 @@ use crate::model::rows::Rows;
 use crate::rules::archive::Archived;
 use crate::runtime::driver::Driver;
 use crate::store::{Bound, Key, Range, StoreName};
-use crate::work::interrupt::Outcome;
+use crate::work::Outcome;
 
 /// Records that are read at once.
 const RECORDS: u32 = 32;

@@ -3,7 +3,7 @@
 use num_traits::ToPrimitive;
 
 use super::{Extent, PAGE_BYTES, PAGE_RECORDS, PAGE_ROWS, Page};
-use crate::base::clock::Instant;
+use crate::base::Instant;
 use crate::model::delayed::run::Run;
 use crate::model::delayed::store::{DelayedFilter, DelayedMessage};
 use crate::model::delayed::{Delayed, Place, To, all_messages};
@@ -12,7 +12,7 @@ use crate::model::record::float;
 use crate::rules::delayed::dispatch::LONGEST_WAIT as LONGEST;
 use crate::runtime::driver::Driver;
 use crate::store::{Bound, Direction, Key, Range, StoreName};
-use crate::work::interrupt::Outcome;
+use crate::work::Outcome;
 
 /// So many records are read at first, four times as many each time, and so many at most: what is stored together may be a page already.
 const FEW: u32 = 2;

@@ -5,18 +5,15 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 
 use super::{Extent, PAGE_RECORDS, PAGE_ROWS, Page};
-use crate::base::clock::Instant;
-use crate::base::ids::Role;
+use crate::base::{Instant, Role};
 use crate::context::Context;
-use crate::model::conversation::Conversation;
-use crate::model::conversation::State;
+use crate::model::conversation::{Conversation, State};
 use crate::model::message::count;
 use crate::model::record::float;
 use crate::rules::membership;
 use crate::runtime::driver::Driver;
 use crate::store::{Bound, Direction, Key, Range, StoreName};
-use crate::work::Work;
-use crate::work::interrupt::{Outcome, Stop, pass_over};
+use crate::work::{Interrupt, Outcome, UnitOfWork, pass_over};
 
 /// Which endpoints. What is absent does not matter.
 #[derive(Clone, Debug, Default)]
@@ -113,7 +110,7 @@ impl EndpointFilter {
 }
 
 /// The endpoint with a handle.
-pub(crate) fn info(work: &mut Work<'_>, handle: &str) -> Outcome<Option<Endpoint>> {
+pub(crate) fn info(work: &mut UnitOfWork<'_>, handle: &str) -> Outcome<Option<Endpoint>> {
     let found = work.find(handle)?;
     Ok(found.and_then(|(conversation, role)| Endpoint::of(work.context, &conversation, role)))
 }
@@ -145,7 +142,8 @@ pub(crate) async fn conversations(
         for record in records {
             let number = record.item(1).number().and_then(|number| number.to_u64()).unwrap_or_default();
             // One that can't be read says so when it is asked for by its handle.
-            let conversation = pass_over(Conversation::from_record(number, &record).map_err(Stop::from), &mut None)?;
+            let conversation =
+                pass_over(Conversation::from_record(number, &record).map_err(Interrupt::from), &mut None)?;
             let endpoints = [Role::Initiator, Role::Target]
                 .into_iter()
                 .filter_map(|role| Endpoint::of(driver.core, conversation.as_deref()?, role));
@@ -171,7 +169,7 @@ pub(crate) async fn conversations(
     }
 }
 
-fn of_group(work: &mut Work<'_>, group: &str) -> Outcome<Vec<Endpoint>> {
+fn of_group(work: &mut UnitOfWork<'_>, group: &str) -> Outcome<Vec<Endpoint>> {
     let group = group.to_ascii_lowercase();
     let mut sides = membership::members(work, &group)?;
     if sides.is_empty() {

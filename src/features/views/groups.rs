@@ -10,14 +10,15 @@ use uuid::Uuid;
 
 use super::endpoints::{EndpointFilter, conversations};
 use super::{Extent, PAGE_RECORDS, PAGE_ROWS, Page};
-use crate::base::ids::{SideId, text};
+use crate::base::EndpointId;
+use crate::base::ids::text;
 use crate::model::message::count;
 use crate::model::record::float;
 use crate::rules::membership::{all_members, member_key, read_member};
 use crate::runtime::core::Core;
 use crate::runtime::driver::Driver;
 use crate::store::{Bound, StoreName};
-use crate::work::interrupt::Outcome;
+use crate::work::Outcome;
 
 /// Who holds a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,13 +103,13 @@ async fn shared(
         let whole = |number: &f64| number.to_u64().unwrap_or_default();
         let id = [a, b, c, d].iter().fold(0u128, |id, part| (id << 32) | u128::from(whole(part)));
         let group = text(Uuid::from_u128(id));
-        range.lower = Bound::Excluding(member_key(&group, SideId::from_number(whole(side))));
+        range.lower = Bound::Excluding(member_key(&group, EndpointId::from_number(whole(side))));
         let service = whole(service).to_u32().unwrap_or_default();
         current = Some(Counted { group, service, conversations: whole(conversations), ready: whole(ready) });
     }
     loop {
         let keys = driver.tx.get_keys(StoreName::Members, &range, PAGE_ROWS.to_u32()).await?;
-        let members: Vec<(Rc<str>, SideId)> = keys.iter().filter_map(read_member).collect();
+        let members: Vec<(Rc<str>, EndpointId)> = keys.iter().filter_map(read_member).collect();
         driver.look(|work| work.need(members.iter().map(|(_, side)| side.conversation), [])).await?;
         for (group, id) in &members {
             if current.as_ref().is_none_or(|current| current.group != *group) {
@@ -173,7 +174,7 @@ fn show(driver: &Driver<'_>, counted: Counted, wanted: Option<&str>) -> Option<C
     })
 }
 
-fn position_in(counted: &Counted, side: SideId) -> Option<Vec<f64>> {
+fn position_in(counted: &Counted, side: EndpointId) -> Option<Vec<f64>> {
     let id = Uuid::try_parse(&counted.group).ok()?.as_u128();
     let mut position = vec![SHARED];
     position.extend([96u32, 64, 32, 0].map(|shift| float((id >> shift & 0xffff_ffff).to_u64().unwrap_or_default())));

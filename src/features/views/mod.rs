@@ -12,8 +12,7 @@ pub(crate) mod transmittable;
 
 use std::rc::Rc;
 
-use crate::base::clock::Instant;
-use crate::base::error::Result;
+use crate::base::{Instant, Result};
 use crate::features::custom_store::views::query_delayed;
 use crate::features::views::archived::select_archive;
 use crate::features::views::delayed::{next_delayed, next_due, select_delayed};
@@ -31,10 +30,7 @@ use crate::model::transmission::Services;
 use crate::runtime::core::Core;
 use crate::runtime::driver::{Driver, SCOPE};
 use crate::store::{Mode, StoreName, transact};
-use crate::work::Work;
-use crate::work::change_set::Changes;
-use crate::work::interrupt::{Outcome, Stop};
-use crate::work::read_set::Reads;
+use crate::work::{ChangeSet, Interrupt, Outcome, ReadSet, UnitOfWork};
 
 /// How much of a view is wanted at once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,7 +81,7 @@ pub(crate) enum View {
 
 /// Its answer.
 #[derive(Debug)]
-pub(crate) enum Seen {
+pub(crate) enum QueryResult {
     Rows(Page<Rows>),
     Count(u64),
     Queues(Vec<QueueInfo>),
@@ -100,9 +96,14 @@ pub(crate) enum Seen {
 
 /// Answers in one read-only storage transaction. A record that can't be read is set aside first, if it can be.
 /// With what is delayed elsewhere.
-pub(crate) async fn query(core: &Rc<Core>, view: &View, position: Option<&[f64]>, extent: Extent) -> Result<Seen> {
+pub(crate) async fn query(
+    core: &Rc<Core>,
+    view: &View,
+    position: Option<&[f64]>,
+    extent: Extent,
+) -> Result<QueryResult> {
     match query_delayed(core, view, position).await? {
-        Some(seen) => Ok(seen),
+        Some(result) => Ok(result),
         None => query_database(core, view, position, extent).await,
     }
 }
@@ -112,17 +113,17 @@ pub(crate) async fn query_database(
     view: &View,
     position: Option<&[f64]>,
     extent: Extent,
-) -> Result<Seen> {
-    let mut mended = None;
+) -> Result<QueryResult> {
+    let mut repaired = None;
     loop {
         match query_once(core, view, position, extent).await {
-            Err(error) if core.mend(&error, &mut mended).await? => {}
-            seen => return seen,
+            Err(error) if core.repair(&error, &mut repaired).await? => {}
+            result => return result,
         }
     }
 }
 
-async fn query_once(core: &Rc<Core>, view: &View, position: Option<&[f64]>, extent: Extent) -> Result<Seen> {
+async fn query_once(core: &Rc<Core>, view: &View, position: Option<&[f64]>, extent: Extent) -> Result<QueryResult> {
     if let View::Select(_, filter) | View::SelectFailed(filter) | View::Count(_, filter) | View::Archive(filter) = view
     {
         filter.check()?;
@@ -136,52 +137,60 @@ async fn query_once(core: &Rc<Core>, view: &View, position: Option<&[f64]>, exte
         View::NextDue => &[StoreName::Meta, StoreName::Delayed, StoreName::Due, StoreName::Turns],
         _ => &SCOPE,
     };
-    let seen = transact(&*core.host.store, scope, Mode::ReadOnly, async |tx| {
+    let result = transact(&*core.host.store, scope, Mode::ReadOnly, async |tx| {
         core.check_database(tx).await?;
-        let (mut reads, mut changes) = (Reads::default(), Changes::default());
+        let (mut reads, mut changes) = (ReadSet::default(), ChangeSet::default());
         let mut driver = Driver::new(core, tx, &mut reads, &mut changes);
         match answer(&mut driver, view, position, extent).await {
-            Err(Stop::Stale) => {
+            Err(Interrupt::StaleCatalog) => {
                 driver.read_definitions().await?;
                 answer(&mut driver, view, position, extent).await
             }
-            seen => seen,
+            result => result,
         }
     });
-    let mut seen = seen.await?;
-    if let Seen::Groups(page) = &mut seen {
+    let mut result = result.await?;
+    if let QueryResult::Groups(page) = &mut result {
         say_who_holds(core, &mut page.rows).await;
     }
-    Ok(seen)
+    Ok(result)
 }
 
-async fn answer(driver: &mut Driver<'_>, view: &View, position: Option<&[f64]>, extent: Extent) -> Outcome<Seen> {
+async fn answer(
+    driver: &mut Driver<'_>,
+    view: &View,
+    position: Option<&[f64]>,
+    extent: Extent,
+) -> Outcome<QueryResult> {
     match view {
-        View::Select(queue, filter) => select(driver, Some(queue), filter, position, extent).await.map(Seen::Rows),
-        View::SelectFailed(filter) => select(driver, None, filter, position, extent).await.map(Seen::Rows),
-        View::Count(queue, filter) => count_rows(driver, queue, filter).await.map(Seen::Count),
-        View::Conversations(filter) => conversations(driver, filter, position, extent).await.map(Seen::Endpoints),
-        View::Groups(service) => groups(driver, service.as_deref(), position, extent).await.map(Seen::Groups),
-        View::Archive(filter) => select_archive(driver, filter, position, extent).await.map(Seen::Rows),
-        View::Delayed(filter) => select_delayed(driver, filter, position, extent).await.map(Seen::Delayed),
-        View::TransmissionQueue(sender) => {
-            transmission_queue(driver, sender.as_deref(), position, extent).await.map(Seen::TransmissionQueue)
+        View::Select(queue, filter) => {
+            select(driver, Some(queue), filter, position, extent).await.map(QueryResult::Rows)
         }
-        View::NextDelayed => next_delayed(driver).await.map(Seen::Next),
-        View::NextDue => next_due(driver).await.map(Seen::Next),
+        View::SelectFailed(filter) => select(driver, None, filter, position, extent).await.map(QueryResult::Rows),
+        View::Count(queue, filter) => count_rows(driver, queue, filter).await.map(QueryResult::Count),
+        View::Conversations(filter) => {
+            conversations(driver, filter, position, extent).await.map(QueryResult::Endpoints)
+        }
+        View::Groups(service) => groups(driver, service.as_deref(), position, extent).await.map(QueryResult::Groups),
+        View::Archive(filter) => select_archive(driver, filter, position, extent).await.map(QueryResult::Rows),
+        View::Delayed(filter) => select_delayed(driver, filter, position, extent).await.map(QueryResult::Delayed),
+        View::TransmissionQueue(sender) => {
+            transmission_queue(driver, sender.as_deref(), position, extent).await.map(QueryResult::TransmissionQueue)
+        }
+        View::NextDelayed => next_delayed(driver).await.map(QueryResult::Next),
+        View::NextDue => next_due(driver).await.map(QueryResult::Next),
         // These read what they need without paging.
         _ => driver.look(|work| look(work, view)).await,
     }
 }
 
-fn look(work: &mut Work<'_>, view: &View) -> Outcome<Seen> {
+fn look(work: &mut UnitOfWork<'_>, view: &View) -> Outcome<QueryResult> {
     match view {
-        View::Info(handle) => {
-            info(work, handle).map(|found| Seen::Endpoints(Page { rows: found.into_iter().collect(), next: None }))
-        }
-        View::Transmittable(routes) => is_transmittable(work, routes).map(Seen::Transmittable),
-        View::CountDelayed => work.numbers().map(|numbers| Seen::Count(numbers.delayed)),
-        View::Stats => gauges(work).map(|gauges| Seen::Stats(BrokerStats { gauges, ..BrokerStats::default() })),
-        _ => queues(work).map(Seen::Queues),
+        View::Info(handle) => info(work, handle)
+            .map(|found| QueryResult::Endpoints(Page { rows: found.into_iter().collect(), next: None })),
+        View::Transmittable(routes) => is_transmittable(work, routes).map(QueryResult::Transmittable),
+        View::CountDelayed => work.numbers().map(|numbers| QueryResult::Count(numbers.delayed)),
+        View::Stats => gauges(work).map(|gauges| QueryResult::Stats(BrokerStats { gauges, ..BrokerStats::default() })),
+        _ => queues(work).map(QueryResult::Queues),
     }
 }

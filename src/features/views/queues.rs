@@ -3,14 +3,13 @@
 use std::rc::Rc;
 
 use super::Extent;
-use crate::features::views::select::select;
+use super::select::select;
 use crate::model::definitions::catalog::QueueDefinition;
 use crate::model::message::count;
 use crate::model::queue::Queue;
 use crate::model::row_filter::RowFilter;
 use crate::runtime::driver::Driver;
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, UnitOfWork};
 
 /// A queue, as `sys.service_queues` shows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,7 +35,7 @@ pub struct QueueInfo {
 }
 
 /// Every queue, in the order of the names.
-pub(crate) fn queues(work: &mut Work<'_>) -> Outcome<Vec<QueueInfo>> {
+pub(crate) fn queues(work: &mut UnitOfWork<'_>) -> Outcome<Vec<QueueInfo>> {
     let catalog = Rc::clone(&work.catalog);
     work.need([], catalog.queues.values().map(|queue| queue.number))?;
     // The first queue's stamp says whether a queue is missing here.
@@ -66,7 +65,7 @@ pub(crate) async fn count_rows(driver: &mut Driver<'_>, name: &str, filter: &Row
 }
 
 /// From counters: of the queue, or of one side.
-fn counted(work: &mut Work<'_>, name: &str, filter: &RowFilter) -> Outcome<u64> {
+fn counted(work: &mut UnitOfWork<'_>, name: &str, filter: &RowFilter) -> Outcome<u64> {
     let queue = work.look_up(|catalog| catalog.queue(name))?;
     let record = work.queue(queue.number)?;
     let counts = match &filter.conversation {

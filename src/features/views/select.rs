@@ -5,10 +5,10 @@ use std::collections::VecDeque;
 use num_traits::ToPrimitive;
 
 use super::{Extent, PAGE_BYTES, PAGE_ROWS, Page};
-use crate::base::error::{Error, Result};
+use crate::base::{Error, Result};
 use crate::model::conversation::Conversation;
 use crate::model::message::{self, Class, RUN_ROWS, Run, Status, count};
-use crate::model::ready_index::Turn;
+use crate::model::ready_index::ReadyEntry;
 use crate::model::record::{Unreadable, float, read_all};
 use crate::model::row_filter::RowFilter;
 use crate::model::rows::{Owner, Rows};
@@ -17,8 +17,7 @@ use crate::rules::error_queue;
 use crate::rules::message_reader::with_large_bodies;
 use crate::runtime::driver::Driver;
 use crate::store::{Bound, Direction, Key, Range, Source, StoreName};
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, UnitOfWork};
 
 /// Runs in the order of their rows: those of a service, or those of one class of a side.
 struct Stream {
@@ -162,7 +161,7 @@ pub(crate) async fn select(
 }
 
 fn streams(
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     name: Option<&str>,
     filter: &RowFilter,
     position: Option<&[f64]>,
@@ -220,7 +219,7 @@ fn wanted(
 }
 
 /// A stream per service of the queue.
-fn queue_streams(work: &mut Work<'_>, queue: u32, filter: &RowFilter, last: Option<u64>) -> Outcome<Vec<Stream>> {
+fn queue_streams(work: &mut UnitOfWork<'_>, queue: u32, filter: &RowFilter, last: Option<u64>) -> Outcome<Vec<Stream>> {
     // A run that begins up to so many orders before may have rows that are wanted.
     let reach = count(RUN_ROWS) - 1;
     let mut from = filter.after.and_then(|after| after.to_u64()).map_or(0, |after| after.saturating_sub(reach));
@@ -232,7 +231,7 @@ fn queue_streams(work: &mut Work<'_>, queue: u32, filter: &RowFilter, last: Opti
     }
     if filter.status.as_deref() == Some(&[1.0]) {
         // What is ready is no older than the first turns say.
-        let Some(oldest) = oldest_turn(work, queue)? else { return Ok(Vec::new()) };
+        let Some(oldest) = oldest_entry(work, queue)? else { return Ok(Vec::new()) };
         from = from.max(oldest.saturating_sub(reach));
     }
     let end = |service| Key::list([Key::from(service), Key::from(to.to_f64().unwrap_or(f64::MAX))]);
@@ -246,12 +245,12 @@ fn queue_streams(work: &mut Work<'_>, queue: u32, filter: &RowFilter, last: Opti
     Ok(work.catalog.services_on(queue).map(|service| stream(service.number)).collect())
 }
 
-fn oldest_turn(work: &mut Work<'_>, queue: u32) -> Outcome<Option<u64>> {
+fn oldest_entry(work: &mut UnitOfWork<'_>, queue: u32) -> Outcome<Option<u64>> {
     let mut oldest: Option<u64> = None;
     for priority in 1..=10 {
         let first = work
-            .read_range(StoreName::Turns, Turn::of_priority(queue, priority), Some(1), |record| {
-                Turn::read(record).map(|turn| turn.order)
+            .read_range(StoreName::Turns, ReadyEntry::of_priority(queue, priority), Some(1), |record| {
+                ReadyEntry::read(record).map(|entry| entry.order)
             })?
             .pop();
         if let Some(order) = first {
@@ -263,7 +262,7 @@ fn oldest_turn(work: &mut Work<'_>, queue: u32) -> Outcome<Option<u64>> {
 
 /// A stream per class of one side.
 fn side_streams(
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     queue: u32,
     handle: &str,
     filter: &RowFilter,

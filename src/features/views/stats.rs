@@ -4,21 +4,18 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::circuit_breaker::BreakerState;
-use crate::base::clock::Instant;
-use crate::base::ids::SideId;
+use crate::base::{BreakerState, EndpointId, Instant};
 use crate::model::conversation::State;
 use crate::model::definitions::FIRST_QUEUE;
 use crate::model::message::{self, Class, RUN_ROWS, Run, count};
 use crate::model::queue::Counters;
-use crate::model::ready_index::{HeldTurn, OutgoingTurn, Turn};
+use crate::model::ready_index::{HeldEntry, OutgoingEntry, ReadyEntry};
 use crate::model::stats::Counts;
 use crate::store::{Bound, Range, StoreName};
-use crate::work::Work;
-use crate::work::interrupt::{Outcome, Stop, pass_over};
+use crate::work::{Interrupt, Outcome, UnitOfWork, pass_over};
 
 /// The most turns of one priority that are looked at: the key of a turn may say less than how long its side has waited.
-const TURNS: u32 = 16;
+const ENTRIES: u32 = 16;
 
 /// What a broker has done, and what the database holds.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -49,7 +46,7 @@ pub struct Gauges {
 }
 
 /// One short read for each queue with something ready, and for each with something outside; no row is counted.
-pub(crate) fn gauges(work: &mut Work<'_>) -> Outcome<Gauges> {
+pub(crate) fn gauges(work: &mut UnitOfWork<'_>) -> Outcome<Gauges> {
     let catalog = Rc::clone(&work.catalog);
     let numbers = work.numbers();
     work.need([], catalog.queues.values().map(|queue| queue.number))?;
@@ -91,7 +88,7 @@ impl Oldest {
     /// Those that are missing are read together; what can't be read says so to who receives it.
     fn among(&mut self, time: Outcome<Option<Instant>>) -> Outcome<()> {
         match pass_over(time, &mut None) {
-            Err(Stop::Missing) => self.is_missing = true,
+            Err(Interrupt::NeedsRead) => self.is_missing = true,
             time => self.add(time?.flatten()),
         }
         Ok(())
@@ -102,31 +99,31 @@ impl Oldest {
     }
 
     fn time(self) -> Outcome<Option<Instant>> {
-        if self.is_missing { Err(Stop::Missing) } else { Ok(self.time) }
+        if self.is_missing { Err(Interrupt::NeedsRead) } else { Ok(self.time) }
     }
 }
 
 /// Priority by priority the side that has waited longest. The order in the key of a turn is a lower bound: who has waited longer than the next
 /// key says is the oldest.
-fn oldest_ready(work: &mut Work<'_>, queue: u32) -> Outcome<Option<Instant>> {
+fn oldest_ready(work: &mut UnitOfWork<'_>, queue: u32) -> Outcome<Option<Instant>> {
     let mut oldest = Oldest::default();
-    let mut range = Turn::of_queue(queue);
+    let mut range = ReadyEntry::of_queue(queue);
     for _ in 1..=10 {
         let Some(priority) = first_priority(work, &range, &mut oldest)? else { break };
-        range.lower = Bound::Including(Turn::after_priority(queue, priority));
+        range.lower = Bound::Including(ReadyEntry::after_priority(queue, priority));
     }
     oldest.time()
 }
 
-fn first_priority(work: &mut Work<'_>, range: &Range, oldest: &mut Oldest) -> Outcome<Option<u32>> {
-    let turns = work.read_range(StoreName::Turns, range.clone(), Some(TURNS), Turn::read)?;
-    let Some(priority) = turns.first().map(|turn| turn.priority) else { return Ok(None) };
+fn first_priority(work: &mut UnitOfWork<'_>, range: &Range, oldest: &mut Oldest) -> Outcome<Option<u32>> {
+    let entries = work.read_range(StoreName::Turns, range.clone(), Some(ENTRIES), ReadyEntry::read)?;
+    let Some(priority) = entries.first().map(|entry| entry.priority) else { return Ok(None) };
     let mut best = None;
-    for turn in turns.iter().take_while(|turn| turn.priority == priority) {
-        if best.is_some_and(|(order, _)| turn.order >= order) {
+    for entry in entries.iter().take_while(|entry| entry.priority == priority) {
+        if best.is_some_and(|(order, _)| entry.order >= order) {
             break;
         }
-        let first = pass_over(first_row(work, turn.side, false), &mut None)?.flatten();
+        let first = pass_over(first_row(work, entry.side, false), &mut None)?.flatten();
         best = [best, first].into_iter().flatten().reduce(earlier);
     }
     oldest.add(best.map(|(_, time)| time));
@@ -134,16 +131,16 @@ fn first_priority(work: &mut Work<'_>, range: &Range, oldest: &mut Oldest) -> Ou
 }
 
 /// A queue that is off lets nobody in, so its turns to come in stay as they were made.
-fn oldest_held(work: &mut Work<'_>, queue: u32) -> Outcome<Option<Instant>> {
-    let turns = work.read_range(StoreName::Turns, HeldTurn::of_queue(queue), Some(1), HeldTurn::read)?;
-    let Some(turn) = turns.first() else { return Ok(None) };
-    Ok(first_row(work, turn.side, true)?.map(|(_, time)| time))
+fn oldest_held(work: &mut UnitOfWork<'_>, queue: u32) -> Outcome<Option<Instant>> {
+    let entries = work.read_range(StoreName::Turns, HeldEntry::of_queue(queue), Some(1), HeldEntry::read)?;
+    let Some(entry) = entries.first() else { return Ok(None) };
+    Ok(first_row(work, entry.side, true)?.map(|(_, time)| time))
 }
 
 /// The first of the turns to transmit says since when something waits.
-fn oldest_outgoing(work: &mut Work<'_>) -> Outcome<Option<Instant>> {
-    let turns = work.read_range(StoreName::Turns, OutgoingTurn::all(), Some(1), OutgoingTurn::read)?;
-    Ok(turns.first().map(|turn| turn.time))
+fn oldest_outgoing(work: &mut UnitOfWork<'_>) -> Outcome<Option<Instant>> {
+    let entries = work.read_range(StoreName::Turns, OutgoingEntry::all(), Some(1), OutgoingEntry::read)?;
+    Ok(entries.first().map(|entry| entry.time))
 }
 
 /// The order of a row, and when it was sent.
@@ -154,7 +151,7 @@ fn earlier(one: Place, other: Place) -> Place {
 }
 
 /// The first of the rows of a side that are ready, or that wait outside.
-fn first_row(work: &mut Work<'_>, id: SideId, is_held: bool) -> Outcome<Option<Place>> {
+fn first_row(work: &mut UnitOfWork<'_>, id: EndpointId, is_held: bool) -> Outcome<Option<Place>> {
     let conversation = work.conversation(id.conversation)?;
     let Some(side) = conversation.as_ref().and_then(|conversation| conversation.side(id.role)) else { return Ok(None) };
     let number = if is_held { side.visible_end() } else { side.cursor };

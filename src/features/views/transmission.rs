@@ -5,18 +5,15 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 
 use super::{Extent, PAGE_BYTES, PAGE_ROWS, Page};
-use crate::base::body::Value;
-use crate::base::clock::Instant;
-use crate::base::ids::{Role, SideId};
+use crate::base::{EndpointId, Instant, Role, Value};
 use crate::model::conversation::{Conversation, Outgoing};
 use crate::model::message::{self, Class, Run, count, system};
-use crate::model::ready_index::{HeldTurn, OutgoingTurn};
+use crate::model::ready_index::{HeldEntry, OutgoingEntry};
 use crate::model::record::float;
 use crate::rules::local_delivery::is_local;
 use crate::runtime::driver::Driver;
 use crate::store::StoreName;
-use crate::work::Work;
-use crate::work::interrupt::{Outcome, Stop};
+use crate::work::{Interrupt, Outcome, UnitOfWork};
 
 /// A row of the transmission queue, as `sys.transmission_queue` shows it.
 #[derive(Clone, Debug, PartialEq)]
@@ -47,7 +44,7 @@ pub struct TransmissionRow {
     pub transmission_status: Rc<str>,
     /// The body, and how it is packed.
     pub body: Value,
-    /// See [`crate::base::body::Body`].
+    /// See [`crate::base::Body`].
     pub packing: f64,
 }
 
@@ -72,7 +69,7 @@ const OUTGOING: u64 = 3;
 const KINDS: u64 = 4;
 
 /// The rows of one kind at one side, as a number that a position can hold.
-fn part(side: SideId, kind: u64) -> f64 {
+fn part(side: EndpointId, kind: u64) -> f64 {
     float(side.number() * KINDS + kind)
 }
 
@@ -112,7 +109,7 @@ pub(crate) async fn transmission_queue(
 }
 
 /// The parts that may have rows, the last one first.
-fn parts(work: &mut Work<'_>, sender: Option<&str>) -> Outcome<Vec<f64>> {
+fn parts(work: &mut UnitOfWork<'_>, sender: Option<&str>) -> Outcome<Vec<f64>> {
     // A queue that is not known here yet may hold something back.
     work.queue(crate::model::definitions::FIRST_QUEUE)?;
     if let Some(handle) = sender {
@@ -122,12 +119,12 @@ fn parts(work: &mut Work<'_>, sender: Option<&str>) -> Outcome<Vec<f64>> {
     }
     let mut parts = Vec::new();
     for queue in Rc::clone(&work.catalog).queues.values() {
-        for turn in work.read_range(StoreName::Turns, HeldTurn::of_queue(queue.number), None, HeldTurn::read)? {
-            parts.extend((HELD..=HELD_OWN).map(|kind| part(turn.side, kind)));
+        for entry in work.read_range(StoreName::Turns, HeldEntry::of_queue(queue.number), None, HeldEntry::read)? {
+            parts.extend((HELD..=HELD_OWN).map(|kind| part(entry.side, kind)));
         }
     }
-    for turn in work.read_range(StoreName::Turns, OutgoingTurn::all(), None, OutgoingTurn::read)? {
-        parts.push(part(turn.side, OUTGOING));
+    for entry in work.read_range(StoreName::Turns, OutgoingEntry::all(), None, OutgoingEntry::read)? {
+        parts.push(part(entry.side, OUTGOING));
     }
     parts.reverse();
     Ok(parts)
@@ -146,13 +143,13 @@ struct Read {
     next: Option<u64>,
 }
 
-fn read(work: &mut Work<'_>, part: u64, from: u64, room: Room) -> Outcome<Read> {
-    let (id, kind) = (SideId::from_number(part / KINDS), part % KINDS);
+fn read(work: &mut UnitOfWork<'_>, part: u64, from: u64, room: Room) -> Outcome<Read> {
+    let (id, kind) = (EndpointId::from_number(part / KINDS), part % KINDS);
     let mut read = Read { rows: Vec::new(), room, next: None };
     let Some(conversation) = work.conversation(id.conversation)? else { return Ok(read) };
     let Some(side) = conversation.side(id.role) else { return Ok(read) };
     let system = || side.system.iter().filter(|row| row.held && row.own == (kind == HELD_OWN)).map(|row| row.number);
-    let outgoing = side.outgoing.as_ref().filter(|outgoing| kind == OUTGOING && outgoing.turn.is_some());
+    let outgoing = side.outgoing.as_ref().filter(|outgoing| kind == OUTGOING && outgoing.entry.is_some());
     let (class, first, end) = match kind {
         HELD => (Class::Received, side.visible_end(), side.next_expected),
         OUTGOING => (Class::Sent, outgoing.map_or(side.next_send, |outgoing| outgoing.acknowledged), side.next_send),
@@ -170,7 +167,7 @@ fn read(work: &mut Work<'_>, part: u64, from: u64, room: Room) -> Outcome<Read> 
     let sender = if kind < HELD_OWN { partner(&conversation, id.role) } else { id.role };
     let range = message::keys_between(id, class, numbers.start, numbers.end + count(message::RUN_ROWS));
     let runs = work.read_range(StoreName::Messages, range, room.0.to_u32(), Run::read);
-    let runs = runs.map_err(|stop| stop.about(&conversation.handle(id.role)))?;
+    let runs = runs.map_err(|interrupt| interrupt.about(&conversation.handle(id.role)))?;
     let mut is_missing = false;
     for (run, index) in runs.iter().flat_map(|run| (0..run.count).map(move |index| (run, index))) {
         let number = run.first() + count(index);
@@ -190,17 +187,17 @@ fn read(work: &mut Work<'_>, part: u64, from: u64, room: Room) -> Outcome<Read> 
             match work.get(StoreName::Bodies, message::key(id, class, number)) {
                 Ok(body) => row.body = body.unwrap_or(row.body),
                 // Those that are missing are read together.
-                Err(Stop::Missing) => is_missing = true,
-                Err(stop) => return Err(stop),
+                Err(Interrupt::NeedsRead) => is_missing = true,
+                Err(interrupt) => return Err(interrupt),
             }
         }
         read.rows.push(row);
     }
-    if is_missing { Err(Stop::Missing) } else { Ok(read) }
+    if is_missing { Err(Interrupt::NeedsRead) } else { Ok(read) }
 }
 
 /// Why a side's own messages are still here.
-fn status(work: &mut Work<'_>, conversation: &Conversation, role: Role, outgoing: &Outgoing) -> Outcome<Rc<str>> {
+fn status(work: &mut UnitOfWork<'_>, conversation: &Conversation, role: Role, outgoing: &Outgoing) -> Outcome<Rc<str>> {
     Ok(match &*outgoing.reason {
         "" if outgoing.handed > outgoing.acknowledged => "It was handed over, and has not been acknowledged.".into(),
         "" => match conversation.service(role.other()) {

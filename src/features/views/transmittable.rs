@@ -1,26 +1,25 @@
 //! Whether something waits for a route: what a service worker asks before it lets the browser believe that everything has gone.
 
-use crate::model::ready_index::OutgoingTurn;
+use crate::model::ready_index::OutgoingEntry;
 use crate::model::transmission::Services;
 use crate::store::StoreName;
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, UnitOfWork};
 
 /// So many conversations are read together.
 const PAGE: usize = 64;
 
 /// Whether one of the routes could hand something over, now or after a failure. What was accepted waits for its acknowledgement alone.
-pub(crate) fn is_transmittable(work: &mut Work<'_>, routes: &[Services]) -> Outcome<bool> {
+pub(crate) fn is_transmittable(work: &mut UnitOfWork<'_>, routes: &[Services]) -> Outcome<bool> {
     if routes.is_empty() {
         return Ok(false);
     }
-    let mut turns = work.read_range(StoreName::Turns, OutgoingTurn::all(), None, OutgoingTurn::read)?;
-    turns.retain(|turn| routes.iter().any(|services| services.has(&turn.service)));
-    if turns.iter().any(|turn| turn.at <= 0.0) {
+    let mut entries = work.read_range(StoreName::Turns, OutgoingEntry::all(), None, OutgoingEntry::read)?;
+    entries.retain(|entry| routes.iter().any(|services| services.has(&entry.service)));
+    if entries.iter().any(|entry| entry.at <= 0.0) {
         return Ok(true);
     }
-    for page in turns.chunks(PAGE) {
-        let sides = page.iter().map(|turn| turn.side);
+    for page in entries.chunks(PAGE) {
+        let sides = page.iter().map(|entry| entry.side);
         work.need(sides.clone().map(|side| side.conversation), [])?;
         for id in sides {
             let conversation = work.conversation(id.conversation)?;

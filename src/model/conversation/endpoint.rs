@@ -2,15 +2,14 @@
 
 use std::rc::Rc;
 
-use super::State;
 use super::reorder::Ahead;
-use super::{Held, Interval, Outgoing, SystemRow, Timer};
-use crate::model::failure::{Retry, Trial};
+use super::{Held, Interval, Outgoing, State, SystemRow, Timer};
+use crate::model::failure::{AttemptCounts, Retry};
 use crate::model::message::{Class, Run};
 
 /// One end of a conversation.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Side {
+pub(crate) struct EndpointRecord {
     pub(crate) service: u32,
     pub(crate) state: State,
     pub(crate) priority: u32,
@@ -32,10 +31,10 @@ pub(crate) struct Side {
     pub(crate) system: Vec<SystemRow>,
     pub(crate) next_system: u64,
     /// The order in the key of its turn to receive, while there is one: not above that of its oldest unread row.
-    pub(crate) turn: Option<u64>,
+    pub(crate) entry: Option<u64>,
     pub(crate) held: Option<Held>,
     /// The order in the key of its turn to come back in, while the queue is off and something waits.
-    pub(crate) held_turn: Option<u64>,
+    pub(crate) held_entry: Option<u64>,
     /// Another one when the side was made anew from a record that could not be read.
     pub(crate) fence: u64,
     /// Runs on disk, about: END sweeps many of them in slices.
@@ -51,7 +50,7 @@ pub(crate) struct Side {
     pub(crate) outgoing: Option<Outgoing>,
     pub(crate) timers: Vec<Timer>,
     /// How transactions have fared with its rows.
-    pub(crate) trial: Trial,
+    pub(crate) attempt_counts: AttemptCounts,
     /// How handlers have fared with its first row.
     pub(crate) retry: Option<Box<Retry>>,
     /// How many messages it has under way in the delayed store.
@@ -60,7 +59,7 @@ pub(crate) struct Side {
     pub(crate) ahead: Ahead,
 }
 
-impl Side {
+impl EndpointRecord {
     pub(crate) fn new(service: u32, state: State, priority: u32, group: Option<Rc<str>>) -> Self {
         Self {
             service,
@@ -78,9 +77,9 @@ impl Side {
             copied_intervals: Vec::new(),
             system: Vec::new(),
             next_system: 0,
-            turn: None,
+            entry: None,
             held: None,
-            held_turn: None,
+            held_entry: None,
             fence: 0,
             runs: 0,
             first_order: 0,
@@ -89,7 +88,7 @@ impl Side {
             has_group_state: false,
             outgoing: None,
             timers: Vec::new(),
-            trial: Trial::default(),
+            attempt_counts: AttemptCounts::default(),
             retry: None,
             delayed: 0,
             ahead: Ahead::default(),
@@ -131,7 +130,7 @@ impl Side {
     }
 }
 
-impl Side {
+impl EndpointRecord {
     /// It is passed over until a time: something of it has failed.
     pub(crate) fn waits(&self) -> bool {
         self.retry.as_ref().is_some_and(|retry| retry.until.is_some())
@@ -146,7 +145,7 @@ impl Side {
     }
 }
 
-impl Side {
+impl EndpointRecord {
     /// Rows of a run's class below `end` are not retained any more: they were the oldest.
     pub(crate) fn forget(&mut self, run: &Run, end: u64) {
         let intervals = match run.class {
@@ -176,7 +175,7 @@ impl Side {
     }
 }
 
-impl Side {
+impl EndpointRecord {
     /// Whether a number has come already, or is not wanted any more.
     pub(crate) fn is_here(&self, number: u64) -> bool {
         number < self.next_expected
@@ -196,7 +195,7 @@ impl Side {
     }
 }
 
-impl Side {
+impl EndpointRecord {
     /// What it still has to say is an Error.
     pub(crate) fn has_last_word(&self) -> bool {
         self.outgoing.as_ref().is_some_and(|outgoing| outgoing.is_last_word && outgoing.acknowledged < self.next_send)

@@ -24,9 +24,8 @@ pub use state::State;
 
 use std::rc::Rc;
 
-use crate::base::clock::Instant;
-use crate::base::ids::{Bits, Decoded, Role, SideId};
-use crate::model::conversation::endpoint::Side;
+use crate::base::{Bits, Decoded, EndpointId, Instant, Role};
+use crate::model::conversation::endpoint::EndpointRecord;
 use crate::model::lane::Place;
 
 /// A stretch of sequence numbers: `from` is the first, `to` the one after the last.
@@ -83,7 +82,7 @@ pub(crate) struct Outgoing {
     /// The next number that is not acknowledged.
     pub(crate) acknowledged: u64,
     /// Since when something waits, as its turn to transmit says; `None`: nothing waits, or it is held.
-    pub(crate) turn: Option<Instant>,
+    pub(crate) entry: Option<Instant>,
     /// How often in a row the transport could not take the next one.
     pub(crate) attempts: u64,
     /// Why, and until when nothing is handed over.
@@ -150,8 +149,8 @@ pub(crate) struct Conversation {
     pub(crate) far_broker: Option<Rc<str>>,
     /// Both ends are in this broker. Decided by the first message.
     pub(crate) local: Option<bool>,
-    pub(crate) initiator: Option<Side>,
-    pub(crate) target: Option<Side>,
+    pub(crate) initiator: Option<EndpointRecord>,
+    pub(crate) target: Option<EndpointRecord>,
     /// What its beginner asked for to find it again, as long as it can be found.
     pub(crate) reuse: Option<Rc<str>>,
     /// It is a lane: its target is there alone.
@@ -161,22 +160,22 @@ pub(crate) struct Conversation {
 }
 
 impl Conversation {
-    pub(crate) fn side(&self, role: Role) -> Option<&Side> {
+    pub(crate) fn side(&self, role: Role) -> Option<&EndpointRecord> {
         match role {
             Role::Initiator => self.initiator.as_ref(),
             Role::Target => self.target.as_ref(),
         }
     }
 
-    pub(crate) fn side_mut(&mut self, role: Role) -> &mut Option<Side> {
+    pub(crate) fn side_mut(&mut self, role: Role) -> &mut Option<EndpointRecord> {
         match role {
             Role::Initiator => &mut self.initiator,
             Role::Target => &mut self.target,
         }
     }
 
-    pub(crate) fn id_of(&self, role: Role) -> SideId {
-        SideId { conversation: self.number, role }
+    pub(crate) fn id_of(&self, role: Role) -> EndpointId {
+        EndpointId { conversation: self.number, role }
     }
 
     /// The handle of one of its ends.

@@ -2,15 +2,11 @@
 
 use std::rc::Rc;
 
-use super::State;
-use super::endpoint::Side;
+use super::endpoint::EndpointRecord;
 use super::reorder::Ahead;
-use super::{Conversation, Held, Interval, Outgoing, System, SystemRow, Timer};
-use crate::base::body::Value;
-use crate::base::clock::Instant;
-use crate::base::error::Result;
-use crate::base::ids::Bits;
-use crate::model::failure::{FailedAt, Retry, Trial};
+use super::{Conversation, Held, Interval, Outgoing, State, System, SystemRow, Timer};
+use crate::base::{Bits, Instant, Result, Value};
+use crate::model::failure::{AttemptCounts, FailedAt, Retry};
 use crate::model::lane::{LaneKey, Place};
 use crate::model::message::Class;
 use crate::model::record::{self, Fields, Read, Unreadable};
@@ -77,7 +73,9 @@ impl Conversation {
             };
             let (initiator, target) = (fields.any(), fields.any());
             // Whoever has received from the one that was there comes too late.
-            let failed = |there: bool| there.then(|| Side { fence: 1, ..Side::new(0, State::Error, 5, None) });
+            let failed = |there: bool| {
+                there.then(|| EndpointRecord { fence: 1, ..EndpointRecord::new(0, State::Error, 5, None) })
+            };
             // The end of a lane is alone, and one that was never reached is not here.
             conversation.initiator = failed(!initiator.is_null());
             let is_both = conversation.local == Some(true) && conversation.initiator.is_some();
@@ -94,7 +92,7 @@ impl Conversation {
         let (high, low) = self.bits.halves();
         let lifetime =
             self.lifetime.map_or_else(Value::null, |(at, stamp)| Value::list(vec![Value::from(at), optional(stamp)]));
-        let side = |side: &Option<Side>| side.as_ref().map_or_else(Value::null, Side::record);
+        let side = |side: &Option<EndpointRecord>| side.as_ref().map_or_else(Value::null, EndpointRecord::record);
         let mut conversation = vec![
             Value::from(1u32),
             record::value(self.number),
@@ -144,7 +142,7 @@ fn read_lifetime(value: &Value) -> Read<Option<(Instant, Option<u64>)>> {
     Ok(Some((fields.float()?, fields.optional_number()?)))
 }
 
-impl Side {
+impl EndpointRecord {
     fn record(&self) -> Value {
         let intervals = |list: &[Interval]| {
             Value::list(
@@ -174,17 +172,17 @@ impl Side {
             intervals(&self.copied_intervals),
             Value::list(self.system.iter().map(system).collect()),
         ]);
-        side.extend([record::value(self.next_system), optional(self.turn)]);
+        side.extend([record::value(self.next_system), optional(self.entry)]);
         side.push(
             self.held
                 .map_or_else(Value::null, |held| Value::list(vec![record::value(held.from), Value::from(held.ends)])),
         );
-        side.push(optional(self.held_turn));
+        side.push(optional(self.held_entry));
         side.extend([self.fence, self.runs, self.first_order, self.last_order].map(record::value));
         side.extend([Value::from(self.has_bodies), Value::from(self.has_group_state)]);
         side.push(self.outgoing.as_ref().map_or_else(Value::null, Outgoing::record));
         side.push(Value::list(self.timers.iter().map(Timer::record).collect()));
-        side.push(self.trial.record());
+        side.push(self.attempt_counts.record());
         side.push(self.retry.as_ref().map_or_else(Value::null, |retry| retry.record()));
         let is_ahead = self.ahead != Ahead::default();
         if self.delayed > 0 || is_ahead {
@@ -197,7 +195,7 @@ impl Side {
     }
 }
 
-fn read_side(value: &Value) -> Read<Option<Side>> {
+fn read_side(value: &Value) -> Read<Option<EndpointRecord>> {
     if value.is_null() || value.is_undefined() {
         return Ok(None);
     }
@@ -207,7 +205,7 @@ fn read_side(value: &Value) -> Read<Option<Side>> {
         .ok()
         .and_then(|index| State::ALL.get(index).copied())
         .ok_or(Unreadable::Field("an unknown state"))?;
-    let mut side = Side::new(service, state, fields.small()?, fields.optional_text()?);
+    let mut side = EndpointRecord::new(service, state, fields.small()?, fields.optional_text()?);
     for number in [
         &mut side.next_send,
         &mut side.next_expected,
@@ -223,9 +221,9 @@ fn read_side(value: &Value) -> Read<Option<Side>> {
     side.copied_intervals = read_intervals(&fields.any())?;
     side.system = fields.list()?.iter().map(read_system).collect::<Read<_>>()?;
     side.next_system = fields.number()?;
-    side.turn = fields.optional_number()?;
+    side.entry = fields.optional_number()?;
     side.held = read_held(&fields.any())?;
-    side.held_turn = fields.optional_number()?;
+    side.held_entry = fields.optional_number()?;
     for number in [&mut side.fence, &mut side.runs, &mut side.first_order, &mut side.last_order] {
         *number = fields.number()?;
     }
@@ -233,7 +231,7 @@ fn read_side(value: &Value) -> Read<Option<Side>> {
     side.has_group_state = fields.flag()?;
     side.outgoing = Outgoing::read(&fields.any())?;
     side.timers = fields.list()?.iter().map(Timer::read).collect::<Read<_>>()?;
-    side.trial = Trial::read(&fields.any())?;
+    side.attempt_counts = AttemptCounts::read(&fields.any())?;
     side.retry = Retry::read(&fields.any())?.map(Box::new);
     side.delayed = fields.optional_number()?.unwrap_or(0);
     side.ahead = Ahead::read(&fields.any())?;
@@ -297,14 +295,14 @@ impl Timer {
     }
 }
 
-impl Trial {
+impl AttemptCounts {
     fn record(self) -> Value {
         if self == Self::default() {
             return Value::null();
         }
-        let mut trial = [self.epoch, self.rollbacks, self.unfinished].map(record::value).to_vec();
-        trial.push(Value::from(self.was_begun));
-        Value::list(trial)
+        let mut attempt_counts = [self.epoch, self.rollbacks, self.unfinished].map(record::value).to_vec();
+        attempt_counts.push(Value::from(self.was_begun));
+        Value::list(attempt_counts)
     }
 
     fn read(value: &Value) -> Read<Self> {
@@ -359,7 +357,7 @@ impl Outgoing {
         let time = |time: Option<Instant>| time.map_or_else(Value::null, Value::from);
         Value::list(vec![
             record::value(self.acknowledged),
-            time(self.turn),
+            time(self.entry),
             record::value(self.attempts),
             time(self.retry_at),
             Value::from(&*self.reason),
@@ -381,7 +379,7 @@ impl Outgoing {
         let mut fields = Fields::part(value)?;
         Ok(Some(Self {
             acknowledged: fields.number()?,
-            turn: fields.any().number(),
+            entry: fields.any().number(),
             attempts: fields.number()?,
             retry_at: fields.any().number(),
             reason: fields.text()?,

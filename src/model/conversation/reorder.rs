@@ -1,7 +1,7 @@
 //! What has arrived at a side from a far broker ahead of its turn.
 
 use super::Interval;
-use crate::base::body::Value;
+use crate::base::Value;
 use crate::model::record::{self, Fields, Read};
 
 /// Rows with status 2, and what is known of the last one of all.

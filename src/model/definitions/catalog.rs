@@ -8,9 +8,7 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 
 use super::{PriorityRule, SentBy, Validation};
-use crate::base::body::Value;
-use crate::base::error::{Error, ErrorCode, Result};
-use crate::base::map::Map;
+use crate::base::{Error, ErrorCode, Map, Result, Value};
 use crate::model::record::{self, Fields, Read, Unreadable};
 use crate::store::Key;
 

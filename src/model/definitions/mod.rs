@@ -11,7 +11,7 @@ use std::rc::Rc;
 
 use serde::Deserialize;
 
-use crate::base::ids::Role;
+use crate::base::Role;
 
 /// The number of the queue "error", which is always there.
 pub(crate) const FIRST_QUEUE: u32 = 1;

@@ -1,6 +1,6 @@
 //! What may be a name.
 
-use crate::base::error::{Error, ErrorCode, Result};
+use crate::base::{Error, ErrorCode, Result};
 
 /// The longest name, in code points.
 pub const MAX_NAME: usize = 128;

@@ -18,10 +18,8 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 use uuid::{Builder, Uuid};
 
-use crate::base::body::{Body, Part, Value};
-use crate::base::clock::Instant;
-use crate::base::error::{Error, Result};
-use crate::base::ids::{Decoded, Role, SideId, text};
+use crate::base::ids::text;
+use crate::base::{Body, Decoded, EndpointId, Error, Instant, Part, Result, Role, Value};
 use crate::model::lane::LaneKey;
 use crate::model::message::{self, Class, Row};
 use crate::model::record::{Fields, Read, Unreadable, float};
@@ -93,7 +91,7 @@ impl To {
     }
 
     /// The endpoint that it is sent by.
-    pub(crate) fn side(&self) -> Option<SideId> {
+    pub(crate) fn side(&self) -> Option<EndpointId> {
         self.handle().and_then(|handle| Decoded::parse(handle)).map(|decoded| decoded.side)
     }
 
@@ -147,7 +145,7 @@ impl Place {
 
     /// Where the body of its message is, if that has a record of its own: no side has number 0.
     pub(crate) fn body(self) -> Key {
-        message::key(SideId { conversation: 0, role: Role::Initiator }, Class::System, self.stamp)
+        message::key(EndpointId { conversation: 0, role: Role::Initiator }, Class::System, self.stamp)
     }
 }
 
@@ -170,7 +168,7 @@ pub(crate) struct Delayed {
     /// The id that `enqueue` was given with it, not to be taken twice.
     pub(crate) seen: Option<Rc<str>>,
     /// `Some`: it is for a store of the application's own, and lies in the hop.
-    pub(crate) hop: Option<Hop>,
+    pub(crate) handoff: Option<Handoff>,
 }
 
 impl Delayed {
@@ -184,7 +182,7 @@ impl Delayed {
     }
 
     /// The endpoint that it is sent by.
-    pub(crate) fn side(&self) -> Option<SideId> {
+    pub(crate) fn side(&self) -> Option<EndpointId> {
         self.to.side()
     }
 
@@ -211,7 +209,7 @@ impl Delayed {
 }
 
 /// What an endpoint knows of the runs that it has under way.
-pub(crate) fn marks_of(side: SideId) -> Range {
+pub(crate) fn marks_of(side: EndpointId) -> Range {
     Range::prefix(vec!["d".into(), float(side.number()).into()])
 }
 
@@ -235,7 +233,7 @@ impl Unreadable {
     }
 }
 
-impl Hop {
+impl Handoff {
     /// Of a message that was moved again. Whoever is at it does not know.
     pub(crate) fn moved(self) -> Self {
         Self { replaces: true, claimed: self.claimed, ..Self::default() }
@@ -249,7 +247,7 @@ impl Hop {
 
 /// How a message lies in the hop.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(crate) struct Hop {
+pub(crate) struct Handoff {
     /// The store may have it already, at another time: that one is removed first.
     pub(crate) replaces: bool,
     /// It is not offered before.

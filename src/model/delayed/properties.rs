@@ -6,7 +6,8 @@ use uuid::Uuid;
 
 use super::store::DelayedMessage;
 use super::{Delayed, Place, To};
-use crate::base::ids::{Decoded, text};
+use crate::base::Decoded;
+use crate::base::ids::text;
 use crate::model::lane::{LOOSE, LaneKey};
 
 const MESSAGE_TYPE: &str = "messageType";
@@ -81,7 +82,7 @@ impl DelayedMessage {
             time: self.time,
             waits: self.number_of_retries,
             seen: self.property(DEDUPE_ID).cloned(),
-            hop: None,
+            handoff: None,
         })
     }
 }

@@ -12,9 +12,7 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use super::{Delayed, Place, To};
-use crate::base::body::Value;
-use crate::base::clock::Instant;
-use crate::base::ids::SideId;
+use crate::base::{EndpointId, Instant, Value};
 use crate::model::columns::Columns;
 use crate::model::message::{RUN_ROWS, Row, count};
 use crate::model::record::{self, Fields, Read, Unreadable, float};
@@ -30,7 +28,7 @@ pub(crate) struct RunKey {
     /// How many messages it has.
     pub(crate) count: u64,
     /// The side that they are sent by.
-    pub(crate) side: Option<SideId>,
+    pub(crate) side: Option<EndpointId>,
 }
 
 impl RunKey {
@@ -51,7 +49,7 @@ impl RunKey {
             at: parts.float()?,
             last: parts.number()?,
             count: parts.number()?,
-            side: parts.optional_number()?.map(SideId::from_number),
+            side: parts.optional_number()?.map(EndpointId::from_number),
         };
         if key.count > count(RUN_ROWS) { Err(Unreadable::Field("its key says too much")) } else { Ok(key) }
     }
@@ -69,7 +67,7 @@ impl RunKey {
         parts.any();
         let side = parts.number()?;
         Ok(Self {
-            side: Some(SideId::from_number(side)),
+            side: Some(EndpointId::from_number(side)),
             at: parts.float()?,
             last: parts.number()?,
             count: parts.number()?,
@@ -127,7 +125,7 @@ impl Run {
             time,
             waits,
             seen: seen.clone(),
-            hop: None,
+            handoff: None,
         };
         Ok(Self { key, messages: stamps.into_iter().zip(columns.rows(time)).map(message).collect() })
     }

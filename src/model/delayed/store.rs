@@ -4,9 +4,7 @@ use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
 
-use crate::base::body::{Body, Part};
-use crate::base::clock::Instant;
-use crate::base::error::{Error, Result};
+use crate::base::{Body, Error, Instant, Part, Result};
 
 /// A message that waits for its time.
 #[derive(Clone, Debug)]

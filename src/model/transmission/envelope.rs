@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use crate::base::body::{Body, Part};
+use crate::base::{Body, Part};
 
 /// A message on its way.
 #[derive(Clone, Debug)]

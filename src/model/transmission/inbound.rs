@@ -7,21 +7,20 @@ use num_traits::ToPrimitive;
 use uuid::Uuid;
 
 use super::envelope::{Acknowledgement, MessageEnvelope};
-use crate::base::body::{Body, Part, Value};
-use crate::base::ids::is_id;
-use crate::base::ids::text;
+use crate::base::ids::{is_id, text};
+use crate::base::{Body, Part, Value};
 use crate::model::definitions::check_name;
 use crate::model::message::{count, system};
 use crate::model::record::float;
 
 /// The longest body, headers included, in bytes as they are measured here.
-pub(crate) const MOST_BYTES: f64 = 4_194_304.0;
+pub(crate) const MAX_BYTES: f64 = 4_194_304.0;
 /// The longest lifetime that a conversation can have left, in milliseconds.
-const MOST_LIFETIME: f64 = 2_147_483_647_000.0;
+const MAX_LIFETIME: f64 = 2_147_483_647_000.0;
 /// The largest whole number that JSON keeps.
-const MOST: u64 = (1 << 53) - 1;
+const MAX_NUMBER: u64 = (1 << 53) - 1;
 /// The longest description of an Error, in code points.
-pub(crate) const MOST_DESCRIPTION: usize = 3_000;
+pub(crate) const MAX_DESCRIPTION: usize = 3_000;
 /// What the error queue writes into headers itself, and what it begins with.
 const RESERVED: [&str; 4] = ["FailedQ", "TimeOfFailure", "ProcessingEndpoint", "Retries"];
 const RESERVED_PREFIX: &str = "ExceptionInfo.";
@@ -147,7 +146,7 @@ impl GivenEnvelope {
         }
         // Both are kept, and both count.
         body.size += header_bytes;
-        let fits = (0.0..=MOST_BYTES).contains(&body.size) && !matches!(self.body, GivenBody::TooLarge(_));
+        let fits = (0.0..=MAX_BYTES).contains(&body.size) && !matches!(self.body, GivenBody::TooLarge(_));
         let too_large = (!fits).then(|| too_large(body.size));
         let message = MessageEnvelope {
             message_id: Uuid::try_parse(&id(fields, "messageId")?).unwrap_or_default(),
@@ -234,7 +233,7 @@ fn flag(fields: &Value, field: &'static str) -> Read<bool> {
 
 fn sequence(fields: &Value) -> Read<u64> {
     let number = fields.field("sequence").number();
-    let whole = number.filter(|number| number.fract() == 0.0 && *number >= 0.0 && *number <= float(MOST));
+    let whole = number.filter(|number| number.fract() == 0.0 && *number >= 0.0 && *number <= float(MAX_NUMBER));
     whole
         .and_then(|number| number.to_u64())
         .ok_or_else(|| malformed("sequence", "must be a whole number from 0 to 2^53 - 1"))
@@ -245,7 +244,7 @@ fn lifetime(fields: &Value) -> Read<Option<f64>> {
     if lifetime.is_null() {
         return Ok(None);
     }
-    let given = lifetime.number().filter(|given| (0.0..=MOST_LIFETIME).contains(given));
+    let given = lifetime.number().filter(|given| (0.0..=MAX_LIFETIME).contains(given));
     given.map(Some).ok_or_else(|| malformed("lifetime", "must be milliseconds from 0 to 2 147 483 647 000, or null"))
 }
 
@@ -273,7 +272,7 @@ fn error_body(body: &Value) -> Read<Value> {
     let code = body.field("code").number();
     let code = code.filter(|code| is_error_code(*code));
     let description = body.field("description").text();
-    let description = description.filter(|text| text.chars().take(MOST_DESCRIPTION + 1).count() <= MOST_DESCRIPTION);
+    let description = description.filter(|text| text.chars().take(MAX_DESCRIPTION + 1).count() <= MAX_DESCRIPTION);
     match (code, description) {
         (Some(code), Some(description)) => {
             Ok(Value::object(vec![("code", Value::from(code)), ("description", Value::from(&*description))]))

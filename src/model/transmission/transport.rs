@@ -5,8 +5,7 @@ use std::rc::Rc;
 use futures_util::future::LocalBoxFuture;
 
 use super::envelope::MessageEnvelope;
-use crate::base::body::Body;
-use crate::base::error::Result;
+use crate::base::{Body, Result};
 use crate::model::history::{History, Report};
 
 /// Carries envelopes to another broker, or to a server. It may lose, repeat, delay and reorder them.

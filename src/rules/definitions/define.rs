@@ -4,24 +4,21 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::body::Value;
-use crate::base::error::{Error, ErrorCode, Result};
+use crate::base::{Error, ErrorCode, Result, Value};
 use crate::model::definitions::catalog::{Catalog, Contract, Kind, MessageType, QueueDefinition, ServiceDefinition};
-use crate::model::definitions::check_name;
 use crate::model::definitions::{
     DEFAULT, Definitions, FIRST_QUEUE, PriorityRule, QueueOptions, SentBy, ServiceOptions, Status, Validation,
+    check_name,
 };
 use crate::model::message::system;
 use crate::model::queue::Queue;
 use crate::model::sequences::Number;
 use crate::rules::local_delivery::deliver_later;
 use crate::store::{Change, StoreName};
-use crate::work::Work;
-use crate::work::change_set::Cached;
-use crate::work::interrupt::{Outcome, Stop};
+use crate::work::{Cached, Interrupt, Outcome, UnitOfWork};
 
 /// `CREATE` for everything that is not there yet.
-pub(crate) fn define(work: &mut Work<'_>, definitions: &Definitions) -> Outcome<()> {
+pub(crate) fn define(work: &mut UnitOfWork<'_>, definitions: &Definitions) -> Outcome<()> {
     // What the verbs before this one sent may wait for a service that comes now.
     work.after_others()?;
     // Only what is present can be compared with.
@@ -145,7 +142,7 @@ impl Defining {
         Ok(())
     }
 
-    fn queue(&mut self, work: &mut Work<'_>, name: &str, options: &QueueOptions) -> Outcome<()> {
+    fn queue(&mut self, work: &mut UnitOfWork<'_>, name: &str, options: &QueueOptions) -> Outcome<()> {
         check_name("queue", name)?;
         if let Some(known) = self.catalog.queues.get(name) {
             let mut queue = known.clone();
@@ -162,20 +159,21 @@ impl Defining {
             )
             .into());
         }
-        let number = work.claim(Number::Queue, 1)?.to_u32().ok_or(Stop::Stale)?;
+        let number = work.claim(Number::Queue, 1)?.to_u32().ok_or(Interrupt::StaleCatalog)?;
         let mut queue = new_queue(name, number);
         set_options(&mut queue, options)?;
         if options.status == Some(Status::Off) {
             (queue.receive_enabled, queue.enqueue_enabled) = (false, false);
         }
-        let service = implicit_service(&queue, work.claim(Number::Service, 1)?.to_u32().ok_or(Stop::Stale)?);
+        let service =
+            implicit_service(&queue, work.claim(Number::Service, 1)?.to_u32().ok_or(Interrupt::StaleCatalog)?);
         self.put_queue(&queue, true);
         self.put_service(service);
         self.new_queues.push(number);
         Ok(())
     }
 
-    fn service(&mut self, work: &mut Work<'_>, name: &str, options: &ServiceOptions) -> Outcome<()> {
+    fn service(&mut self, work: &mut UnitOfWork<'_>, name: &str, options: &ServiceOptions) -> Outcome<()> {
         check_name("service", name)?;
         for contract in &options.contracts {
             self.catalog.contract(contract)?;
@@ -192,7 +190,7 @@ impl Defining {
         };
         let mut contracts: Vec<Rc<str>> = options.contracts.iter().map(|contract| contract.as_str().into()).collect();
         let Some(known) = self.catalog.services.get(name).cloned() else {
-            let number = work.claim(Number::Service, 1)?.to_u32().ok_or(Stop::Stale)?;
+            let number = work.claim(Number::Service, 1)?.to_u32().ok_or(Interrupt::StaleCatalog)?;
             self.put_service(ServiceDefinition { name: name.into(), number, queue, contracts, implicit: false });
             return Ok(());
         };
@@ -262,7 +260,7 @@ impl Defining {
 
     /// Writes what is new, and stamps every queue's record: who reads one knows that the definitions have changed. Who reads that of a
     /// dropped queue finds none, which says the same.
-    pub(crate) fn finish(mut self, work: &mut Work<'_>) -> Outcome<()> {
+    pub(crate) fn finish(mut self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         if self.changes.is_empty() {
             return Ok(());
         }
@@ -282,10 +280,10 @@ impl Defining {
         }
         for queue in &self.dropped_queues {
             work.changes.remove_queue(queue.number);
-            work.changes.notice.touch(&queue.name);
+            work.changes.notification.touch(&queue.name);
         }
         self.changes.into_iter().for_each(|change| work.write(change));
-        self.catalog.queues.keys().for_each(|name| work.changes.notice.touch(name));
+        self.catalog.queues.keys().for_each(|name| work.changes.notification.touch(name));
         work.catalog = Rc::new(self.catalog);
         Ok(())
     }

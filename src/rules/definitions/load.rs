@@ -5,9 +5,8 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 
 use super::define::{implicit_service, new_queue};
-use crate::base::body::Value;
-use crate::base::error::{Error, ErrorCode, Result};
-use crate::base::ids::{Ids, text};
+use crate::base::ids::text;
+use crate::base::{Error, ErrorCode, Ids, Result, Value};
 use crate::model::definitions::catalog::{Catalog, Contract, Kind, MessageType};
 use crate::model::definitions::{DEFAULT, ERROR_QUEUE, FIRST_QUEUE, SentBy, Validation};
 use crate::model::queue::Queue;

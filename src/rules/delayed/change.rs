@@ -5,17 +5,15 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use super::{handoff, runs};
-use crate::base::body::Value;
-use crate::base::clock::Instant;
+use crate::base::{Instant, Value};
 use crate::model::delayed::{Delayed, Place, To};
 use crate::model::record::{Fields, Read};
 use crate::model::sequences::Number;
 use crate::store::{Change, StoreName};
-use crate::work::Work;
-use crate::work::interrupt::{Outcome, Stop, pass_over};
+use crate::work::{Interrupt, Outcome, UnitOfWork, pass_over};
 
 /// The message at a place has waited for long enough: it is due now, but not before its own time.
-pub(crate) fn resume(work: &mut Work<'_>, place: Place) -> Outcome<()> {
+pub(crate) fn resume(work: &mut UnitOfWork<'_>, place: Place) -> Outcome<()> {
     // What can't be read goes to the error queue when it is due.
     let run = pass_over(runs::at(work, place), &mut None)?.flatten();
     let delayed = run.and_then(|run| run.messages.into_iter().find(|delayed| delayed.place == place));
@@ -40,13 +38,13 @@ impl Found {
 
     /// Where it is to be taken out of a run. The hop has none.
     pub(crate) fn in_run(&self) -> Option<Place> {
-        self.stored.filter(|_| self.delayed.hop.is_none())
+        self.stored.filter(|_| self.delayed.handoff.is_none())
     }
 
     /// The same at another time. A large body goes along: it lies under the stamp of its message.
-    pub(crate) fn delayed_to(&self, work: &mut Work<'_>, at: Instant) -> Outcome<Delayed> {
+    pub(crate) fn delayed_to(&self, work: &mut UnitOfWork<'_>, at: Instant) -> Outcome<Delayed> {
         let mut moved = Delayed::clone(&self.delayed);
-        if let Some(place) = self.stored.filter(|_| moved.is_large() && !work.is_view()) {
+        if let Some(place) = self.stored.filter(|_| moved.is_large() && !work.is_dry_run()) {
             moved.body.value = work.get(StoreName::Bodies, place.body())?.unwrap_or_default().into();
             work.write(Change::Delete(StoreName::Bodies, place.body()));
         }
@@ -55,7 +53,7 @@ impl Found {
     }
 
     /// Not one whose conversation has ended in this unit of work, and took it along.
-    fn if_wanted(self, work: &mut Work<'_>) -> Outcome<Option<Self>> {
+    fn if_wanted(self, work: &mut UnitOfWork<'_>) -> Outcome<Option<Self>> {
         if let To::Conversation(handle) = &self.delayed.to {
             let found = work.find(handle)?;
             let waiting = found.and_then(|(conversation, role)| Some(conversation.side(role)?.delayed));
@@ -66,7 +64,7 @@ impl Found {
 }
 
 /// The message with an id, if it waits.
-pub(crate) fn find(work: &mut Work<'_>, id: &str) -> Outcome<Option<Found>> {
+pub(crate) fn find(work: &mut UnitOfWork<'_>, id: &str) -> Outcome<Option<Found>> {
     let Ok(id) = Uuid::try_parse(id) else { return Ok(None) };
     if let Some(known) = work.changes.delayed.get(&id) {
         return Ok(known.to.clone().map(|delayed| Found { delayed, stored: None }));
@@ -75,12 +73,12 @@ pub(crate) fn find(work: &mut Work<'_>, id: &str) -> Outcome<Option<Found>> {
     // All at once.
     let run = Place::of(id).map(|place| runs::at(work, place));
     let name = work.get(StoreName::Members, Delayed::name(id));
-    let in_hop = handoff::find_by_id(work, id);
-    if matches!(name, Err(Stop::Missing)) {
-        return Err(Stop::Missing);
+    let in_handoff = handoff::find_by_id(work, id);
+    if matches!(name, Err(Interrupt::NeedsRead)) {
+        return Err(Interrupt::NeedsRead);
     }
-    if let Some(in_hop) = in_hop? {
-        return Found::stored(in_hop).if_wanted(work);
+    if let Some(in_handoff) = in_handoff? {
+        return Found::stored(in_handoff).if_wanted(work);
     }
     let run = match name? {
         Some(name) => {

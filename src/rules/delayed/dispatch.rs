@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
-use crate::base::error::{Error, ErrorCode};
-use crate::base::ids::{SideId, text};
+use crate::base::ids::text;
+use crate::base::{EndpointId, Error, ErrorCode};
 use crate::model::conversation::State;
 use crate::model::delayed::{Delayed, Place, To};
 use crate::model::due;
@@ -12,24 +12,23 @@ use crate::model::lane::{Lane, ROLE};
 use crate::model::message::{Row, count};
 use crate::rules::send::send;
 use crate::rules::{arrival, clock_skew, error_queue, lane};
-use crate::work::Work;
-use crate::work::interrupt::{Outcome, Stop};
+use crate::work::{Interrupt, Outcome, UnitOfWork};
 
 /// The first wait of a message whose sender's queue is off, and the longest.
 const WAIT: f64 = 1_000.0;
 pub(crate) const LONGEST_WAIT: f64 = 60_000.0;
 
 /// Messages of one destination go there. Gives how many.
-pub(crate) fn dispatch(work: &mut Work<'_>, run: &[Delayed]) -> Outcome<u64> {
+pub(crate) fn dispatch(work: &mut UnitOfWork<'_>, run: &[Delayed]) -> Outcome<u64> {
     let Some(to) = run.first().map(|delayed| &delayed.to) else { return Ok(0) };
     match to {
         To::Conversation(handle) => {
-            leave(work, to.side(), count(run.len())).map_err(|stop| stop.about(handle))?;
+            leave(work, to.side(), count(run.len())).map_err(|interrupt| interrupt.about(handle))?;
             on_conversation(work, handle, run)
         }
         To::Lane { queue, .. } => match work.look_up(|catalog| catalog.queue(queue)) {
             Ok(_) => into_lane(work, to, run),
-            Err(Stop::Failed(error)) => {
+            Err(Interrupt::Failed(error)) => {
                 let error = Error::new(
                     error.code(),
                     format!(
@@ -38,13 +37,13 @@ pub(crate) fn dispatch(work: &mut Work<'_>, run: &[Delayed]) -> Outcome<u64> {
                 );
                 fail(work, run, &error)
             }
-            Err(stop) => Err(stop),
+            Err(interrupt) => Err(interrupt),
         },
     }
 }
 
 /// So many of an endpoint are no longer under way.
-pub(crate) fn leave(work: &mut Work<'_>, side: Option<SideId>, count: u64) -> Outcome<()> {
+pub(crate) fn leave(work: &mut UnitOfWork<'_>, side: Option<EndpointId>, count: u64) -> Outcome<()> {
     let Some(id) = side else { return Ok(()) };
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(()) };
     if let Some(side) = conversation.side_mut(id.role) {
@@ -54,7 +53,7 @@ pub(crate) fn leave(work: &mut Work<'_>, side: Option<SideId>, count: u64) -> Ou
     Ok(())
 }
 
-fn on_conversation(work: &mut Work<'_>, handle: &Rc<str>, run: &[Delayed]) -> Outcome<u64> {
+fn on_conversation(work: &mut UnitOfWork<'_>, handle: &Rc<str>, run: &[Delayed]) -> Outcome<u64> {
     let Some((conversation, role)) = work.find(handle)? else {
         let text = format!("The conversation {handle} is gone, so the delayed message could not be sent on it.");
         return fail(work, run, &Error::new(ErrorCode::ConversationNotFound, text));
@@ -79,7 +78,7 @@ fn on_conversation(work: &mut Work<'_>, handle: &Rc<str>, run: &[Delayed]) -> Ou
     Ok(count(run.len()))
 }
 
-fn into_lane(work: &mut Work<'_>, to: &To, run: &[Delayed]) -> Outcome<u64> {
+fn into_lane(work: &mut UnitOfWork<'_>, to: &To, run: &[Delayed]) -> Outcome<u64> {
     let Some((lane, service)) = lane_of(work, to) else { return Ok(0) };
     let mut conversation = lane::open(&lane, work, &service)?;
     let rows = rows(work, run);
@@ -90,19 +89,19 @@ fn into_lane(work: &mut Work<'_>, to: &To, run: &[Delayed]) -> Outcome<u64> {
 }
 
 /// The lane, and the name of its service.
-pub(crate) fn lane_of(work: &Work<'_>, to: &To) -> Option<(Lane, Rc<str>)> {
+pub(crate) fn lane_of(work: &UnitOfWork<'_>, to: &To) -> Option<(Lane, Rc<str>)> {
     let To::Lane { queue, key, priority } = to else { return None };
     let service = work.catalog.service(queue).ok()?;
     Some((Lane { service: service.number, priority: *priority, key: key.clone() }, Rc::clone(&service.name)))
 }
 
 /// As they go: at their destination they are as old as this commit.
-fn rows(work: &Work<'_>, run: &[Delayed]) -> Vec<Row> {
+fn rows(work: &UnitOfWork<'_>, run: &[Delayed]) -> Vec<Row> {
     run.iter().map(|delayed| delayed.row(work.now)).collect()
 }
 
 /// Puts a message back, to be tried again: later each time, and behind what is due by then.
-fn wait(work: &mut Work<'_>, delayed: &Delayed) -> Outcome<()> {
+fn wait(work: &mut UnitOfWork<'_>, delayed: &Delayed) -> Outcome<()> {
     let stamp = clock_skew::begin(work)?;
     work.change_numbers(|numbers| numbers.delayed += 1)?;
     if let Some(handle) = delayed.handle()
@@ -123,13 +122,13 @@ fn wait(work: &mut Work<'_>, delayed: &Delayed) -> Outcome<()> {
 }
 
 /// They can't go where they were to go: to the error queue, at once.
-pub(crate) fn fail(work: &mut Work<'_>, run: &[Delayed], error: &Error) -> Outcome<u64> {
+pub(crate) fn fail(work: &mut UnitOfWork<'_>, run: &[Delayed], error: &Error) -> Outcome<u64> {
     run.iter().try_for_each(|delayed| fail_one(work, delayed, error, 1))?;
     Ok(0)
 }
 
 /// The same of one, after so many attempts.
-pub(crate) fn fail_one(work: &mut Work<'_>, delayed: &Delayed, error: &Error, attempts: u64) -> Outcome<()> {
+pub(crate) fn fail_one(work: &mut UnitOfWork<'_>, delayed: &Delayed, error: &Error, attempts: u64) -> Outcome<()> {
     let (queue, handle, lane) = match &delayed.to {
         To::Lane { queue, key, priority } => (Rc::clone(queue), "".into(), Some((key.clone(), *priority))),
         To::Conversation(handle) => (Rc::clone(handle), Rc::clone(handle), None),
@@ -151,6 +150,6 @@ pub(crate) fn fail_one(work: &mut Work<'_>, delayed: &Delayed, error: &Error, at
         was_delayed: true,
     };
     let row = delayed.row(work.now);
-    work.changes.notice.failed.push(failed.notice(text(row.id)));
+    work.changes.notification.failed.push(failed.notification(text(row.id)));
     error_queue::put(work, failed, row)
 }

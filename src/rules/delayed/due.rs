@@ -1,23 +1,16 @@
 //! What is due: read, and taken out of the store, to be dispatched.
 
-use super::dispatch::{fail, leave};
+use super::dispatch::{dispatch, fail, lane_of, leave};
 use super::runs::{delete_marked, marked_bodies};
-use crate::base::body::Value;
-use crate::base::clock::Instant;
-use crate::base::error::Error;
-use crate::base::ids::SideId;
-use crate::base::map::Map;
+use crate::base::{EndpointId, Error, Instant, Map, Value};
 use crate::model::delayed::run::{Mark, Run, RunKey, read_ids};
 use crate::model::delayed::{Delayed, Shift, due_at, marks_of};
 use crate::model::lane::Lane;
 use crate::model::message::count;
 use crate::model::record::Unreadable;
-use crate::rules::delayed::dispatch::dispatch;
-use crate::rules::delayed::dispatch::lane_of;
 use crate::rules::{lane, repair};
 use crate::store::{Bound, Change, Key, Range, StoreName};
-use crate::work::Work;
-use crate::work::interrupt::{Outcome, Stop, pass_over};
+use crate::work::{Interrupt, Outcome, UnitOfWork, pass_over};
 
 /// The most messages, and bytes of bodies, in one storage transaction.
 const MESSAGES: u64 = 4_096;
@@ -38,18 +31,18 @@ pub(crate) struct Due {
     count: u64,
     bytes: f64,
     /// The last run of each side.
-    sides: Map<SideId, RunKey>,
+    sides: Map<EndpointId, RunKey>,
     /// The first and the last key.
     span: Option<(Key, Key)>,
     pub(crate) next: Option<Instant>,
 }
 
 /// Reads the first messages that are due, in so many runs at most.
-pub(crate) fn read_due(work: &mut Work<'_>, most: u32) -> Outcome<Due> {
+pub(crate) fn read_due(work: &mut UnitOfWork<'_>, max: u32) -> Outcome<Due> {
     let (range, later) = due_at(work.now);
-    let mut size = RUNS.min(most);
+    let mut size = RUNS.min(max);
     // All at once.
-    let keys = work.get_keys(StoreName::Delayed, range.clone(), Some(most + 1)).map(<[Value]>::to_vec);
+    let keys = work.get_keys(StoreName::Delayed, range.clone(), Some(max + 1)).map(<[Value]>::to_vec);
     let records = work.get_range(StoreName::Delayed, range.clone(), Some(size)).map(<[Value]>::to_vec);
     let later = work.get_keys(StoreName::Delayed, later, Some(1)).map(|keys| keys.first().cloned());
     let (keys, mut records, later) = (keys?, records?, later?);
@@ -58,7 +51,7 @@ pub(crate) fn read_due(work: &mut Work<'_>, most: u32) -> Outcome<Due> {
     loop {
         let is_full = records.iter().any(|record| keys.get(due.runs).is_none_or(|key| !due.take(key, record)));
         let last = key(due.runs.checked_sub(1));
-        let left = most.saturating_sub(u32::try_from(due.runs).unwrap_or(u32::MAX));
+        let left = max.saturating_sub(u32::try_from(due.runs).unwrap_or(u32::MAX));
         due.span = key(Some(0)).zip(last.clone());
         let Some(last) = last.filter(|_| !is_full && left > 0 && due.runs < keys.len()) else { break };
         size = size.saturating_mul(4).min(left);
@@ -85,7 +78,7 @@ struct Remains {
 
 impl Remains {
     /// It goes to the error queue as it is, and what led to its messages goes.
-    fn bury(self, work: &mut Work<'_>) -> Outcome<()> {
+    fn quarantine(self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         if let Some(run) = self.run {
             match &self.mark {
                 Some(mark) => delete_marked(mark, work),
@@ -98,11 +91,17 @@ impl Remains {
             leave(work, run.side, run.count)?;
         }
         let count = self.run.map_or(1, |run| run.count);
-        repair::bury_record(work, (StoreName::Delayed, &self.key), (self.record, count), self.bodies, self.problem)
+        repair::quarantine_record(
+            work,
+            (StoreName::Delayed, &self.key),
+            (self.record, count),
+            self.bodies,
+            self.problem,
+        )
     }
 
     /// What its side knows of it, and its large bodies.
-    fn read(&mut self, work: &mut Work<'_>) -> Outcome<()> {
+    fn read(&mut self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         let Some(run) = self.run else { return Ok(()) };
         let mark = run.mark().map(|mark| work.get(StoreName::Members, mark)).transpose()?.flatten();
         self.mark = mark.and_then(|mark| Mark::read(&mark).ok());
@@ -115,15 +114,15 @@ impl Remains {
 }
 
 /// All at once.
-fn read_remains(work: &mut Work<'_>, unreadable: &mut [Remains]) -> Outcome<()> {
+fn read_remains(work: &mut UnitOfWork<'_>, unreadable: &mut [Remains]) -> Outcome<()> {
     let mut is_missing = false;
     for remains in unreadable {
         match remains.read(work) {
-            Err(Stop::Missing) => is_missing = true,
+            Err(Interrupt::NeedsRead) => is_missing = true,
             read => read?,
         }
     }
-    if is_missing { Err(Stop::Missing) } else { Ok(()) }
+    if is_missing { Err(Interrupt::NeedsRead) } else { Ok(()) }
 }
 
 impl Due {
@@ -158,30 +157,30 @@ impl Due {
     }
 
     /// Reads the large bodies, all at once, and takes out the messages whose bodies are not there.
-    fn read_bodies(&mut self, work: &mut Work<'_>) -> Outcome<()> {
+    fn read_bodies(&mut self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         let (mut is_missing, mut lost) = (false, Vec::new());
         for delayed in self.messages.iter_mut().filter(|delayed| delayed.is_large()) {
             match work.get(StoreName::Bodies, delayed.body_key()) {
                 Ok(Some(body)) => delayed.body.value = body.into(),
                 Ok(None) => lost.push(delayed.place),
-                Err(Stop::Missing) => is_missing = true,
-                Err(stop) => return Err(stop),
+                Err(Interrupt::NeedsRead) => is_missing = true,
+                Err(interrupt) => return Err(interrupt),
             }
         }
         if is_missing {
-            return Err(Stop::Missing);
+            return Err(Interrupt::NeedsRead);
         }
         self.bodiless = self.messages.extract_if(.., |delayed| lost.contains(&delayed.place)).collect();
         Ok(())
     }
 
     /// Dispatches all of it, in its order, and deletes it. Gives how many messages that were.
-    pub(crate) fn dispatch(self, work: &mut Work<'_>) -> Outcome<u64> {
+    pub(crate) fn dispatch(self, work: &mut UnitOfWork<'_>) -> Outcome<u64> {
         let lanes = self.to_each().filter_map(|first| lane_of(work, &first.to)).map(|(lane, _)| lane);
         let lanes: Vec<Lane> = lanes.collect();
         // All that they will need, at once: of an endpoint, the queues that it was last seen on, and its far end.
         let of_lanes = lanes.iter().filter_map(|lane| work.catalog.queue_of(lane.service)).map(|queue| queue.number);
-        let of_sides = self.sides.keys().flat_map(|side| [*side, side.far()]);
+        let of_sides = self.sides.keys().flat_map(|side| [*side, side.peer()]);
         let of_sides = of_sides.filter_map(|side| work.context.routes.get(side));
         let queues: Vec<u32> = of_lanes.chain(of_sides).collect();
         let lanes = lane::read_ahead(work, lanes.iter());
@@ -191,7 +190,7 @@ impl Due {
     }
 
     /// All of it goes to the error queue. What can't be read stands in nobody's way.
-    pub(crate) fn refuse(self, work: &mut Work<'_>, error: &Error) -> Outcome<u64> {
+    pub(crate) fn refuse(self, work: &mut UnitOfWork<'_>, error: &Error) -> Outcome<u64> {
         self.go(work, &|work, together| {
             let side = together.first().and_then(|delayed| delayed.side());
             pass_over(leave(work, side, count(together.len())), &mut None)?;
@@ -199,7 +198,7 @@ impl Due {
         })
     }
 
-    fn need_conversations(&self, work: &mut Work<'_>, queues: Vec<u32>) -> Outcome<()> {
+    fn need_conversations(&self, work: &mut UnitOfWork<'_>, queues: Vec<u32>) -> Outcome<()> {
         work.need(self.sides.keys().map(|side| side.conversation), queues)
     }
 
@@ -208,11 +207,15 @@ impl Due {
         self.messages.chunk_by(|one, other| one.to == other.to).filter_map(|together| together.first())
     }
 
-    fn go(self, work: &mut Work<'_>, send: &dyn Fn(&mut Work<'_>, &[Delayed]) -> Outcome<u64>) -> Outcome<u64> {
+    fn go(
+        self,
+        work: &mut UnitOfWork<'_>,
+        send: &dyn Fn(&mut UnitOfWork<'_>, &[Delayed]) -> Outcome<u64>,
+    ) -> Outcome<u64> {
         let Some((first, last)) = self.span.clone() else { return Ok(0) };
         self.need_conversations(work, Vec::new())?;
         work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(self.count))?;
-        work.changes.notice.delayed = true;
+        work.changes.notification.delayed = true;
         work.write(Change::DeleteRange(StoreName::Delayed, Range::between(first, last)));
         // Whatever a side has before the last of them is among them.
         for (side, mark) in self.sides.iter().filter_map(|(side, run)| Some((*side, run.mark()?))) {
@@ -220,7 +223,7 @@ impl Due {
             work.write(Change::DeleteRange(StoreName::Members, range));
         }
         self.messages.iter().chain(&self.bodiless).for_each(|delayed| forget(work, delayed));
-        self.unreadable.into_iter().try_for_each(|remains| remains.bury(work))?;
+        self.unreadable.into_iter().try_for_each(|remains| remains.quarantine(work))?;
         for delayed in &self.bodiless {
             let error = Error::corrupt(StoreName::Bodies.name(), &delayed.body_key(), "it is not there");
             leave(work, delayed.side(), 1)?;
@@ -235,7 +238,7 @@ impl Due {
 }
 
 /// Deletes what leads to a message, and its large body.
-fn forget(work: &mut Work<'_>, delayed: &Delayed) {
+fn forget(work: &mut UnitOfWork<'_>, delayed: &Delayed) {
     if delayed.is_named {
         work.write(Change::Delete(StoreName::Members, Delayed::name(delayed.id)));
     }

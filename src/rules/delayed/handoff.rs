@@ -14,22 +14,21 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use super::tombstones::{Fate, remember};
-use crate::base::body::Value;
-use crate::base::ids::{SideId, text};
-use crate::model::delayed::{Delayed, Hop, Place, To};
+use super::tombstones::{Removal, remember};
+use crate::base::ids::text;
+use crate::base::{EndpointId, Value};
+use crate::model::delayed::{Delayed, Handoff, Place, To};
 use crate::model::message::count;
 use crate::model::record::{self, Fields, Read, Unreadable, float};
 use crate::store::{Bound, Change, Key, Range, StoreName};
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, UnitOfWork};
 
 /// Where a message is that came through the hop.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Whereabouts {
+pub(crate) struct Location {
     pub(crate) place: Place,
     /// The endpoint that it is sent by, if it is sent on a conversation.
-    pub(crate) side: Option<SideId>,
+    pub(crate) side: Option<EndpointId>,
     pub(crate) is_in_store: bool,
     /// The queue, and the id that `enqueue` was given with it, not to be taken twice.
     pub(crate) seen: Option<(Rc<str>, Rc<str>)>,
@@ -48,29 +47,29 @@ pub(crate) fn name(id: Uuid) -> Key {
     Key::list(["h".into(), Key::Text(text(id))])
 }
 
-pub(crate) fn mark(side: SideId, stamp: u64) -> Key {
+pub(crate) fn mark(side: EndpointId, stamp: u64) -> Key {
     Key::list(["o".into(), float(side.number()).into(), float(stamp).into()])
 }
 
-pub(crate) fn marks_of(side: SideId) -> Range {
+pub(crate) fn marks_of(side: EndpointId) -> Range {
     Range::prefix(vec!["o".into(), float(side.number()).into()])
 }
 
 /// What a name says of its message.
-pub(crate) fn read_name(record: &Value) -> Read<Whereabouts> {
+pub(crate) fn read_name(record: &Value) -> Read<Location> {
     let mut fields = Fields::open(record)?;
     let place = Place { at: fields.float()?, stamp: fields.number()? };
-    let side = fields.optional_number()?.map(SideId::from_number);
+    let side = fields.optional_number()?.map(EndpointId::from_number);
     let is_in_store = fields.flag()?;
     let (queue, seen) = (fields.optional_text()?, fields.optional_text()?);
-    Ok(Whereabouts { place, side, is_in_store, seen: queue.zip(seen) })
+    Ok(Location { place, side, is_in_store, seen: queue.zip(seen) })
 }
 
 pub(crate) fn name_record(delayed: &Delayed, is_in_store: bool) -> Value {
-    Whereabouts::of(delayed, is_in_store).record()
+    Location::of(delayed, is_in_store).record()
 }
 
-impl Whereabouts {
+impl Location {
     /// Of a message.
     pub(crate) fn of(delayed: &Delayed, is_in_store: bool) -> Self {
         let queue = match &delayed.to {
@@ -95,7 +94,7 @@ impl Whereabouts {
 }
 
 /// All names that can be read.
-pub(crate) fn names(work: &mut Work<'_>) -> Outcome<Vec<(Uuid, Whereabouts)>> {
+pub(crate) fn names(work: &mut UnitOfWork<'_>) -> Outcome<Vec<(Uuid, Location)>> {
     let range = Range::prefix(vec!["h".into()]);
     let keys = work.get_keys(StoreName::Members, range.clone(), None).map(<[Value]>::to_vec);
     let records = work.get_range(StoreName::Members, range, None).map(<[Value]>::to_vec);
@@ -105,7 +104,7 @@ pub(crate) fn names(work: &mut Work<'_>) -> Outcome<Vec<(Uuid, Whereabouts)>> {
 }
 
 /// All marks: of which endpoint, under which stamp, and the message if that can be read.
-pub(crate) fn marks(work: &mut Work<'_>) -> Outcome<Vec<(SideId, u64, Option<Uuid>)>> {
+pub(crate) fn marks(work: &mut UnitOfWork<'_>) -> Outcome<Vec<(EndpointId, u64, Option<Uuid>)>> {
     let range = Range::prefix(vec!["o".into()]);
     let keys = work.get_keys(StoreName::Members, range.clone(), None).map(<[Value]>::to_vec);
     let records = work.get_range(StoreName::Members, range, None).map(<[Value]>::to_vec);
@@ -113,21 +112,21 @@ pub(crate) fn marks(work: &mut Work<'_>) -> Outcome<Vec<(SideId, u64, Option<Uui
     let of = |key: &Value| {
         let mut parts = Fields::part(key).ok()?;
         parts.any();
-        Some((SideId::from_number(parts.number().ok()?), parts.number().ok()?))
+        Some((EndpointId::from_number(parts.number().ok()?), parts.number().ok()?))
     };
     let marked = keys.iter().zip(&records).filter_map(|(key, record)| of(key).map(|of| (of, read_mark(record).ok())));
     Ok(marked.map(|((side, stamp), id)| (side, stamp, id)).collect())
 }
 
 /// Where a message is that came through the hop. `None`: it is not under way any more, or came from elsewhere.
-pub(crate) fn find_name(work: &mut Work<'_>, id: Uuid) -> Outcome<Option<Whereabouts>> {
+pub(crate) fn find_name(work: &mut UnitOfWork<'_>, id: Uuid) -> Outcome<Option<Location>> {
     let record = work.get(StoreName::Members, name(id))?;
-    let whereabouts = record.map(|record| read_name(&record)).transpose();
-    Ok(whereabouts.map_err(|problem| problem.at(StoreName::Members, &name(id)))?)
+    let location = record.map(|record| read_name(&record)).transpose();
+    Ok(location.map_err(|problem| problem.at(StoreName::Members, &name(id)))?)
 }
 
 /// The message with an id, if it lies in the hop, without a large body.
-pub(crate) fn find_by_id(work: &mut Work<'_>, id: Uuid) -> Outcome<Option<Delayed>> {
+pub(crate) fn find_by_id(work: &mut UnitOfWork<'_>, id: Uuid) -> Outcome<Option<Delayed>> {
     match find_name(work, id)? {
         Some(found) if !found.is_in_store => find(work, found.place.stamp),
         _ => Ok(None),
@@ -135,13 +134,13 @@ pub(crate) fn find_by_id(work: &mut Work<'_>, id: Uuid) -> Outcome<Option<Delaye
 }
 
 /// Whether a message is in the store by now.
-pub(crate) fn is_in_store(work: &mut Work<'_>, id: &str) -> Outcome<bool> {
+pub(crate) fn is_in_store(work: &mut UnitOfWork<'_>, id: &str) -> Outcome<bool> {
     let Ok(id) = Uuid::try_parse(id) else { return Ok(false) };
     Ok(find_name(work, id)?.is_some_and(|name| name.is_in_store))
 }
 
 /// The message of a stamp, without a large body.
-pub(crate) fn find(work: &mut Work<'_>, stamp: u64) -> Outcome<Option<Delayed>> {
+pub(crate) fn find(work: &mut UnitOfWork<'_>, stamp: u64) -> Outcome<Option<Delayed>> {
     let record = work.get(StoreName::Delayed, key(stamp))?;
     let delayed = record.map(|record| read(stamp, &record)).transpose();
     Ok(delayed.map_err(|problem| problem.at(StoreName::Delayed, &key(stamp)))?)
@@ -152,9 +151,9 @@ pub(crate) fn read(stamp: u64, row: &Value) -> Read<Delayed> {
     let mut fields = Fields::open(row)?;
     let (at, message) = (fields.float()?, fields.any());
     let (replaces, not_before, failures) = (fields.flag()?, fields.float()?, fields.number()?);
-    let hop = Hop { replaces, not_before, failures, claimed: fields.any().number().unwrap_or_default() };
+    let handoff = Handoff { replaces, not_before, failures, claimed: fields.any().number().unwrap_or_default() };
     let delayed = Delayed::read(Place { at, stamp }, &message)?;
-    Ok(Delayed { hop: Some(hop), ..delayed })
+    Ok(Delayed { handoff: Some(handoff), ..delayed })
 }
 
 /// The stamp in a key of a row.
@@ -164,32 +163,32 @@ pub(crate) fn stamp_of(key: &Value) -> Read<u64> {
     parts.number()
 }
 
-pub(crate) fn row(delayed: &Delayed, hop: Hop) -> Value {
+pub(crate) fn row(delayed: &Delayed, handoff: Handoff) -> Value {
     Value::list(vec![
         Value::from(1u32),
         Value::from(delayed.place.at),
         delayed.record(),
-        Value::from(hop.replaces),
-        Value::from(hop.not_before),
-        record::value(hop.failures),
-        Value::from(hop.claimed),
+        Value::from(handoff.replaces),
+        Value::from(handoff.not_before),
+        record::value(handoff.failures),
+        Value::from(handoff.claimed),
     ])
 }
 
 /// Stores a message in the hop, but for a large body.
-pub(crate) fn put(work: &mut Work<'_>, delayed: &Delayed, hop: Hop) {
+pub(crate) fn put(work: &mut UnitOfWork<'_>, delayed: &Delayed, handoff: Handoff) {
     let Place { stamp, .. } = delayed.place;
     if let Some(side) = delayed.side() {
         work.write(Change::Put(StoreName::Members, mark(side, stamp), mark_record(delayed.id)));
     }
     work.write(Change::Put(StoreName::Members, name(delayed.id), name_record(delayed, false)));
-    work.write(Change::Put(StoreName::Delayed, key(stamp), row(delayed, hop)));
-    work.changes.notice.delayed = true;
-    work.changes.notice.hop = true;
+    work.write(Change::Put(StoreName::Delayed, key(stamp), row(delayed, handoff)));
+    work.changes.notification.delayed = true;
+    work.changes.notification.hop = true;
 }
 
 /// Takes a message out of the hop. `all`: it is not to be delivered, even if the store has it by now.
-pub(crate) fn withdraw(work: &mut Work<'_>, delayed: &Delayed, all: bool) {
+pub(crate) fn withdraw(work: &mut UnitOfWork<'_>, delayed: &Delayed, all: bool) {
     let Place { stamp, .. } = delayed.place;
     work.write(Change::Delete(StoreName::Delayed, key(stamp)));
     if let Some(side) = delayed.side() {
@@ -200,20 +199,20 @@ pub(crate) fn withdraw(work: &mut Work<'_>, delayed: &Delayed, all: bool) {
         if delayed.is_large() {
             work.write(Change::Delete(StoreName::Bodies, delayed.body_key()));
         }
-        remember(work, delayed.id, Fate::Cancelled, delayed.place.at);
+        remember(work, delayed.id, Removal::Cancelled, delayed.place.at);
     }
 }
 
 /// Forgets what leads to a message that was dispatched, or is not to be.
-pub(crate) fn forget(work: &mut Work<'_>, id: Uuid, side: Option<SideId>, stamp: u64) {
+pub(crate) fn forget(work: &mut UnitOfWork<'_>, id: Uuid, side: Option<EndpointId>, stamp: u64) {
     work.write(Change::Delete(StoreName::Members, name(id)));
     side.into_iter().for_each(|side| work.write(Change::Delete(StoreName::Members, mark(side, stamp))));
 }
 
 /// What a side has under way by a store of the application's own goes with it: the store may have it until it is asked to remove it. Gives how many
 /// these are, and how many of them were still in the hop.
-pub(crate) fn forget_all(work: &mut Work<'_>, id: SideId) -> Outcome<(u64, u64)> {
-    if work.is_view() {
+pub(crate) fn forget_all(work: &mut UnitOfWork<'_>, id: EndpointId) -> Outcome<(u64, u64)> {
+    if work.is_dry_run() {
         return Ok((0, 0));
     }
     let mut ids = work.read_range(StoreName::Members, marks_of(id), None, read_mark)?;
@@ -225,20 +224,20 @@ pub(crate) fn forget_all(work: &mut Work<'_>, id: SideId) -> Outcome<(u64, u64)>
     for id in &ids {
         work.reads.want(StoreName::Members, name(*id));
     }
-    let mut in_hop = 0;
+    let mut in_handoff = 0;
     for message in &ids {
         let Some(found) = find_name(work, *message)? else { continue };
         if !found.is_in_store {
-            in_hop += 1;
+            in_handoff += 1;
             work.write(Change::Delete(StoreName::Delayed, key(found.place.stamp)));
             work.write(Change::Delete(StoreName::Bodies, found.place.body()));
         }
         work.write(Change::Delete(StoreName::Members, name(*message)));
-        remember(work, *message, Fate::Cancelled, found.place.at);
+        remember(work, *message, Removal::Cancelled, found.place.at);
     }
     work.write(Change::DeleteRange(StoreName::Members, marks_of(id)));
-    work.changes.notice.delayed = true;
-    Ok((count(ids.len()), in_hop))
+    work.changes.notification.delayed = true;
+    Ok((count(ids.len()), in_handoff))
 }
 
 pub(crate) fn mark_record(id: Uuid) -> Value {

@@ -6,18 +6,16 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use super::{handoff, runs};
-use crate::base::body::Value;
-use crate::base::map::Map;
+use crate::base::{Map, Value};
 use crate::model::columns::run_length;
 use crate::model::delayed::run::Run;
 use crate::model::delayed::{Delayed, Place};
 use crate::model::record;
 use crate::store::{Change, Key, StoreName};
-use crate::work::Work;
-use crate::work::interrupt::{Outcome, Stop};
+use crate::work::{Interrupt, Outcome, UnitOfWork};
 
 /// Writes all of it.
-pub(crate) fn flush_delayed(work: &mut Work<'_>) -> Outcome<()> {
+pub(crate) fn flush_delayed(work: &mut UnitOfWork<'_>) -> Outcome<()> {
     if work.changes.delayed.is_empty() {
         return Ok(());
     }
@@ -30,10 +28,10 @@ pub(crate) fn flush_delayed(work: &mut Work<'_>) -> Outcome<()> {
     let mut stored: Map<Key, Rc<Delayed>> = Map::default();
     let changed: Vec<Rc<Delayed>> = work.changes.delayed.values().filter_map(|shift| shift.to.clone()).collect();
     for delayed in changed {
-        match delayed.hop {
-            Some(hop) => {
+        match delayed.handoff {
+            Some(handoff) => {
                 put_apart(work, &delayed);
-                handoff::put(work, &delayed, hop);
+                handoff::put(work, &delayed, handoff);
             }
             None => _ = stored.insert(delayed.place.key(), delayed),
         }
@@ -49,12 +47,12 @@ pub(crate) fn flush_delayed(work: &mut Work<'_>) -> Outcome<()> {
     Ok(())
 }
 
-fn is_taken_out(work: &Work<'_>, id: Uuid) -> bool {
+fn is_taken_out(work: &UnitOfWork<'_>, id: Uuid) -> bool {
     work.changes.delayed.get(&id).is_some_and(|shift| shift.from.is_some())
 }
 
 /// The runs that messages are to be taken out of. Those of a side that has ended are gone.
-fn runs_to_change(work: &mut Work<'_>) -> Outcome<Vec<Run>> {
+fn runs_to_change(work: &mut UnitOfWork<'_>) -> Outcome<Vec<Run>> {
     let from: Vec<Place> = work.changes.delayed.values().filter_map(|shift| shift.from).collect();
     let (mut runs, mut is_missing) = (Vec::<Run>::new(), false);
     for place in from {
@@ -65,16 +63,16 @@ fn runs_to_change(work: &mut Work<'_>) -> Outcome<Vec<Run>> {
         match runs::at(work, place) {
             Ok(run) => runs.extend(run),
             // Those that have not been read are read together.
-            Err(Stop::Missing) => is_missing = true,
-            Err(stop) => return Err(stop),
+            Err(Interrupt::NeedsRead) => is_missing = true,
+            Err(interrupt) => return Err(interrupt),
         }
     }
     runs.retain(|run| run.key.side.is_none_or(|side| !work.changes.ended.contains(&side)));
-    if is_missing { Err(Stop::Missing) } else { Ok(runs) }
+    if is_missing { Err(Interrupt::NeedsRead) } else { Ok(runs) }
 }
 
 /// What of a message is not in its run: its large body, and its name.
-fn put_apart(work: &mut Work<'_>, delayed: &Delayed) {
+fn put_apart(work: &mut UnitOfWork<'_>, delayed: &Delayed) {
     if delayed.is_large() {
         let body = delayed.body.value.value();
         // One that was missing is still.
@@ -82,7 +80,7 @@ fn put_apart(work: &mut Work<'_>, delayed: &Delayed) {
             work.write(Change::Put(StoreName::Bodies, delayed.body_key(), body));
         }
     }
-    if delayed.is_named && delayed.hop.is_none() {
+    if delayed.is_named && delayed.handoff.is_none() {
         let Place { at, stamp } = delayed.place;
         let place = Value::list(vec![Value::from(1u32), Value::from(at), record::value(stamp)]);
         work.write(Change::Put(StoreName::Members, Delayed::name(delayed.id), place));

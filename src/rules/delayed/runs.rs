@@ -2,30 +2,29 @@
 
 use std::rc::Rc;
 
-use crate::base::body::Value;
+use crate::base::Value;
 use crate::model::delayed::run::{Mark, Run, RunKey, record};
 use crate::model::delayed::{Delayed, Place};
 use crate::model::message::{RUN_ROWS, count};
 use crate::model::record::float;
 use crate::store::{Bound, Change, Key, Range, StoreName};
-use crate::work::Work;
-use crate::work::interrupt::{Outcome, Stop};
+use crate::work::{Interrupt, Outcome, UnitOfWork};
 
 /// The large bodies that are there, read all at once.
-pub(crate) fn marked_bodies(mark: &Mark, work: &mut Work<'_>) -> Outcome<Vec<Value>> {
+pub(crate) fn marked_bodies(mark: &Mark, work: &mut UnitOfWork<'_>) -> Outcome<Vec<Value>> {
     let (mut bodies, mut is_missing) = (Vec::new(), false);
     for stamp in &mark.large {
         match work.get(StoreName::Bodies, Place { at: 0.0, stamp: *stamp }.body()) {
             Ok(body) => bodies.extend(body),
-            Err(Stop::Missing) => is_missing = true,
-            Err(stop) => return Err(stop),
+            Err(Interrupt::NeedsRead) => is_missing = true,
+            Err(interrupt) => return Err(interrupt),
         }
     }
-    if is_missing { Err(Stop::Missing) } else { Ok(bodies) }
+    if is_missing { Err(Interrupt::NeedsRead) } else { Ok(bodies) }
 }
 
 /// Deletes what leads to the messages, and their bodies.
-pub(crate) fn delete_marked(mark: &Mark, work: &mut Work<'_>) {
+pub(crate) fn delete_marked(mark: &Mark, work: &mut UnitOfWork<'_>) {
     for id in &mark.names {
         work.write(Change::Delete(StoreName::Members, Delayed::name(*id)));
     }
@@ -35,7 +34,7 @@ pub(crate) fn delete_marked(mark: &Mark, work: &mut Work<'_>) {
 }
 
 /// Writes a run and what its side knows of it.
-pub(crate) fn put(work: &mut Work<'_>, messages: &[Rc<Delayed>]) {
+pub(crate) fn put(work: &mut UnitOfWork<'_>, messages: &[Rc<Delayed>]) {
     let Some(key) = RunKey::of(messages) else { return };
     if let Some(mark) = key.mark() {
         work.write(Change::Put(StoreName::Members, mark, Mark::of(messages).record()));
@@ -44,7 +43,7 @@ pub(crate) fn put(work: &mut Work<'_>, messages: &[Rc<Delayed>]) {
 }
 
 /// Deletes a run and what its side knows of it.
-pub(crate) fn delete(work: &mut Work<'_>, key: RunKey) {
+pub(crate) fn delete(work: &mut UnitOfWork<'_>, key: RunKey) {
     if let Some(mark) = key.mark() {
         work.write(Change::Delete(StoreName::Members, mark));
     }
@@ -52,7 +51,7 @@ pub(crate) fn delete(work: &mut Work<'_>, key: RunKey) {
 }
 
 /// The run that a message with this place is in, as it is stored, if it is in one.
-pub(crate) fn at(work: &mut Work<'_>, Place { at, stamp }: Place) -> Outcome<Option<Run>> {
+pub(crate) fn at(work: &mut UnitOfWork<'_>, Place { at, stamp }: Place) -> Outcome<Option<Run>> {
     let end = Key::list([at.into(), float(stamp + count(RUN_ROWS)).into()]);
     let range =
         Range { lower: Bound::Including(Key::list([at.into(), float(stamp).into()])), upper: Bound::Excluding(end) };
@@ -61,14 +60,14 @@ pub(crate) fn at(work: &mut Work<'_>, Place { at, stamp }: Place) -> Outcome<Opt
     let record = work.get_range(StoreName::Delayed, range, Some(1)).map(|records| records.first().cloned());
     let (key, record) = (key?, record?);
     let Some((key, record)) = key.zip(record) else { return Ok(None) };
-    Run::read(&key, &record).map(Some).map_err(|problem| Stop::from(problem.of_delayed(&key)))
+    Run::read(&key, &record).map(Some).map_err(|problem| Interrupt::from(problem.of_delayed(&key)))
 }
 
 /// Reads the runs of several places, all at once. One that can't be read is the trouble of who asks for it.
-pub(crate) fn read_ahead(work: &mut Work<'_>, places: impl Iterator<Item = Place>) -> Outcome<()> {
+pub(crate) fn read_ahead(work: &mut UnitOfWork<'_>, places: impl Iterator<Item = Place>) -> Outcome<()> {
     let mut is_missing = false;
     for place in places {
-        is_missing |= matches!(at(work, place), Err(Stop::Missing));
+        is_missing |= matches!(at(work, place), Err(Interrupt::NeedsRead));
     }
-    if is_missing { Err(Stop::Missing) } else { Ok(()) }
+    if is_missing { Err(Interrupt::NeedsRead) } else { Ok(()) }
 }

@@ -6,23 +6,20 @@ use uuid::Uuid;
 
 use super::handoff;
 use super::runs::delete_marked;
-use crate::base::body::Value;
-use crate::base::error::{Error, ErrorCode};
-use crate::base::ids::SideId;
+use crate::base::{EndpointId, Error, ErrorCode, Value};
 use crate::model::conversation::Conversation;
-use crate::model::conversation::endpoint::Side;
+use crate::model::conversation::endpoint::EndpointRecord;
 use crate::model::delayed::run::{Mark, RunKey};
-use crate::model::delayed::{Delay, Delayed, Hop, Place, To, marks_of};
+use crate::model::delayed::{Delay, Delayed, Handoff, Place, To, marks_of};
 use crate::model::message::{OutgoingMessage, count};
 use crate::model::sequences::Number;
 use crate::store::{Change, Key, StoreName};
-use crate::work::interrupt::{Outcome, Stop};
-use crate::work::{Purpose, Work};
+use crate::work::{Interrupt, Outcome, Purpose, UnitOfWork};
 
 /// Stores messages, all due at one time, and gives their ids. Those that are sent on a conversation are counted by its side, which is the caller's
 /// to do. `seen`: the id that a single one was given, not to be taken twice.
 pub(crate) fn schedule(
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     delay: Delay,
     seen: Option<&Rc<str>>,
     messages: Vec<(To, Rc<str>, &OutgoingMessage)>,
@@ -51,7 +48,7 @@ pub(crate) fn schedule(
             time: at,
             waits: 0,
             seen: seen.cloned(),
-            hop: (!is_built_in).then(Hop::default),
+            handoff: (!is_built_in).then(Handoff::default),
         };
         ids.push(delayed.id);
         work.shift(delayed.id, None, Some(delayed));
@@ -61,7 +58,7 @@ pub(crate) fn schedule(
 
 /// Refuses what would come after the end of the conversation.
 pub(crate) fn check_lifetime(
-    work: &Work<'_>,
+    work: &UnitOfWork<'_>,
     conversation: &Conversation,
     handle: &str,
     at: f64,
@@ -78,39 +75,39 @@ pub(crate) fn check_lifetime(
 }
 
 /// What a side has under way goes with it.
-pub(crate) fn forget_all(work: &mut Work<'_>, id: SideId, side: &Side) -> Outcome<()> {
+pub(crate) fn forget_all(work: &mut UnitOfWork<'_>, id: EndpointId, side: &EndpointRecord) -> Outcome<()> {
     // Of what this unit of work has changed the store does not know yet.
     if side.delayed == 0 && work.changes.delayed.is_empty() {
         return Ok(());
     }
-    let (elsewhere, in_hop) = if side.delayed > 0 { handoff::forget_all(work, id)? } else { (0, 0) };
+    let (elsewhere, in_handoff) = if side.delayed > 0 { handoff::forget_all(work, id)? } else { (0, 0) };
     let built_in = side.delayed.saturating_sub(elsewhere);
-    work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(built_in + in_hop))?;
+    work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(built_in + in_handoff))?;
     let own = work.changes.delayed.values().filter_map(|shift| shift.to.clone());
     let own: Vec<_> = own.filter(|own| own.side() == Some(id)).collect();
     for delayed in own {
-        if delayed.hop.is_some() {
+        if delayed.handoff.is_some() {
             handoff::withdraw(work, &delayed, true);
         }
         work.shift(delayed.id, None, None);
     }
-    if work.is_view() {
+    if work.is_dry_run() {
         return Ok(());
     }
     let keys = work.get_keys(StoreName::Members, marks_of(id), None).map(<[Value]>::to_vec);
     let marks = work.read_range(StoreName::Members, marks_of(id), None, Mark::read);
     let (keys, marks) = match (keys, marks) {
         (Ok(keys), Ok(marks)) => (keys, marks),
-        (Err(stop), _) | (_, Err(stop)) => return Err(stop),
+        (Err(interrupt), _) | (_, Err(interrupt)) => return Err(interrupt),
     };
     for (key, mark) in keys.iter().zip(marks) {
         let run = RunKey::of_mark(key).map_err(|problem| {
-            Stop::from(problem.at(StoreName::Members, &Key::from_value(key).unwrap_or(Key::Number(-1.0))))
+            Interrupt::from(problem.at(StoreName::Members, &Key::from_value(key).unwrap_or(Key::Number(-1.0))))
         })?;
         work.write(Change::Delete(StoreName::Delayed, run.key()));
         delete_marked(&mark, work);
     }
     work.write(Change::DeleteRange(StoreName::Members, marks_of(id)));
-    work.changes.notice.delayed |= side.delayed > 0;
+    work.changes.notification.delayed |= side.delayed > 0;
     Ok(())
 }

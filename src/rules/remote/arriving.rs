@@ -2,20 +2,18 @@
 
 use std::rc::Rc;
 
-use crate::base::ids::{Role, SideId};
+use crate::base::{EndpointId, Role};
 use crate::model::conversation::Conversation;
 use crate::model::message::{self, Class, Row, Run, count, system};
 use crate::rules::dropped::drop_stored;
 use crate::rules::message_reader::{copy_row, missing, read_runs};
 use crate::rules::{arrival, retention};
 use crate::store::{Change, StoreName};
-use crate::work::Work;
-use crate::work::change_set::Pending;
-use crate::work::interrupt::{Outcome, Stop};
+use crate::work::{Interrupt, Outcome, Pending, UnitOfWork};
 
 /// The most rows, and bytes, that wait for others of their conversation.
-const MOST_ROWS: u64 = 1_000;
-const MOST_BYTES: f64 = 16_777_216.0;
+const MAX_ROWS: u64 = 1_000;
+const MAX_BYTES: f64 = 16_777_216.0;
 /// Above every number.
 const END: u64 = 1 << 53;
 
@@ -41,7 +39,7 @@ pub(crate) struct Following {
 
 /// Where a number goes, with all that has to be read for it. `Err`: too much waits already, and why.
 pub(crate) fn place(
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     conversation: &Conversation,
     role: Role,
     Number { number, size }: Number,
@@ -50,7 +48,7 @@ pub(crate) fn place(
     let id = conversation.id_of(role);
     if number > side.next_expected {
         let wait = side.ahead.count();
-        if wait >= MOST_ROWS || side.ahead.bytes + size > MOST_BYTES {
+        if wait >= MAX_ROWS || side.ahead.bytes + size > MAX_BYTES {
             return Ok(Err(format!("{wait} messages wait for number {} already", side.next_expected)));
         }
         return Ok(Ok(Place::Ahead));
@@ -62,13 +60,15 @@ pub(crate) fn place(
     // Those of this unit of work are to be found in the store.
     let is_its = |pending: &Pending| pending.side == id && pending.class == Class::Parked && !pending.rows.is_empty();
     if work.changes.pending.iter().any(is_its) {
-        return Err(Stop::Later);
+        return Err(Interrupt::NeedsFlush);
     }
     let following = read_following(work, id, number + 1, end);
-    following.map(|following| Ok(Place::Next(following))).map_err(|stop| stop.about(&conversation.handle(role)))
+    following
+        .map(|following| Ok(Place::Next(following)))
+        .map_err(|interrupt| interrupt.about(&conversation.handle(role)))
 }
 
-fn read_following(work: &mut Work<'_>, id: SideId, from: u64, to: u64) -> Outcome<Vec<Following>> {
+fn read_following(work: &mut UnitOfWork<'_>, id: EndpointId, from: u64, to: u64) -> Outcome<Vec<Following>> {
     let runs = read_runs(work, (id, Class::Parked), from, to - from)?;
     let (mut following, mut next, mut is_missing) = (Vec::new(), from, false);
     for run in runs {
@@ -80,15 +80,15 @@ fn read_following(work: &mut Work<'_>, id: SideId, from: u64, to: u64) -> Outcom
             match copy_row(&run, work, index) {
                 Ok(row) => rows.push(row),
                 // Those that are missing are read together.
-                Err(Stop::Missing) => is_missing = true,
-                Err(stop) => return Err(stop),
+                Err(Interrupt::NeedsRead) => is_missing = true,
+                Err(interrupt) => return Err(interrupt),
             }
         }
         next = run.last + 1;
         following.push(Following { run, rows });
     }
     if is_missing {
-        return Err(Stop::Missing);
+        return Err(Interrupt::NeedsRead);
     }
     if next < to {
         return Err(missing((id, Class::Parked), next).into());
@@ -98,7 +98,7 @@ fn read_following(work: &mut Work<'_>, id: SideId, from: u64, to: u64) -> Outcom
 
 /// The next number, and what has waited for it.
 pub(crate) fn next(
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
     role: Role,
     row: Row,
@@ -132,7 +132,7 @@ pub(crate) fn next(
 
 /// One that others are missing before.
 pub(crate) fn park(
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
     role: Role,
     row: Row,
@@ -161,7 +161,7 @@ pub(crate) fn park(
 
 /// An Error of the far side, whatever its number: what is missing before it never comes.
 pub(crate) fn error(
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
     role: Role,
     row: Row,
@@ -175,7 +175,7 @@ pub(crate) fn error(
 }
 
 /// The conversation has failed: what waits for others never has its turn.
-pub(crate) fn drop_parked(work: &mut Work<'_>, conversation: &mut Conversation, role: Role) -> Outcome<()> {
+pub(crate) fn drop_parked(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> Outcome<()> {
     let id = conversation.id_of(role);
     let Some(side) = conversation.side_mut(role) else { return Ok(()) };
     let (service, parked) = (side.service, std::mem::take(&mut side.parked));

@@ -5,28 +5,26 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use crate::base::ids::Role;
-use crate::model::conversation::Conversation;
-use crate::model::conversation::State;
-use crate::model::conversation::endpoint::Side;
+use crate::base::Role;
+use crate::model::conversation::endpoint::EndpointRecord;
+use crate::model::conversation::{Conversation, State};
 use crate::model::due::{self, Due};
 use crate::model::sequences::Number;
-use crate::rules::dedupe::SeenId;
+use crate::rules::dedupe::DedupeKey;
 use crate::rules::membership;
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, UnitOfWork};
 
 /// So long it is shown, and so long its id is remembered, in milliseconds.
 const SHOWN: f64 = 1_800_000.0;
 const REMEMBERED: f64 = 2_592_000_000.0;
 
 /// No queue has this number, and no message this id.
-fn seen(id: &str) -> SeenId {
-    SeenId { queue: 0, id: format!("c:{id}").into() }
+fn seen(id: &str) -> DedupeKey {
+    DedupeKey { queue: 0, id: format!("c:{id}").into() }
 }
 
 /// Whether a conversation was a target's here that is finished.
-pub(crate) fn is_remembered(work: &mut Work<'_>, id: &str) -> Outcome<bool> {
+pub(crate) fn is_remembered(work: &mut UnitOfWork<'_>, id: &str) -> Outcome<bool> {
     Ok(seen(id).find(work)?.is_some())
 }
 
@@ -36,8 +34,8 @@ pub(crate) fn key(id: &str) -> crate::store::Key {
 }
 
 /// From now on it is remembered.
-pub(crate) fn remember(work: &mut Work<'_>, id: &Rc<str>) -> Outcome<()> {
-    if work.is_view() {
+pub(crate) fn remember(work: &mut UnitOfWork<'_>, id: &Rc<str>) -> Outcome<()> {
+    if work.is_dry_run() {
         // The commit does it: nobody asks before.
         return Ok(());
     }
@@ -45,12 +43,12 @@ pub(crate) fn remember(work: &mut Work<'_>, id: &Rc<str>) -> Outcome<()> {
 }
 
 /// An endpoint without rows is finished: nobody is to be told anything any more. A target of a far broker's is shown for a while.
-pub(crate) fn finish(work: &mut Work<'_>, conversation: &mut Conversation, role: Role) -> Outcome<()> {
+pub(crate) fn finish(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> Outcome<()> {
     if conversation.is_from_outside(role) { close(work, conversation) } else { remove(work, conversation, role) }
 }
 
 /// An endpoint without rows goes at once.
-pub(crate) fn remove(work: &mut Work<'_>, conversation: &mut Conversation, role: Role) -> Outcome<()> {
+pub(crate) fn remove(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> Outcome<()> {
     let Some((service, state)) = conversation.side(role).map(|side| (side.service, side.state)) else { return Ok(()) };
     if conversation.is_from_outside(role) {
         remember(work, &conversation.id)?;
@@ -72,7 +70,7 @@ pub(crate) fn remove(work: &mut Work<'_>, conversation: &mut Conversation, role:
     Ok(())
 }
 
-fn close(work: &mut Work<'_>, conversation: &mut Conversation) -> Outcome<()> {
+fn close(work: &mut UnitOfWork<'_>, conversation: &mut Conversation) -> Outcome<()> {
     let role = Role::Target;
     let Some(side) = conversation.side(role).cloned() else { return Ok(()) };
     let closes = (work.now + SHOWN, work.claim(Number::Stamp, 1)?);
@@ -82,7 +80,7 @@ fn close(work: &mut Work<'_>, conversation: &mut Conversation) -> Outcome<()> {
     work.move_state(conversation, role, side.service, Some(side.state), Some(State::Closed))?;
     Due::lifetime(conversation).into_iter().for_each(|due| work.drop_due(&due));
     conversation.lifetime = conversation.lifetime.map(|(at, _)| (at, None));
-    let mut closed = Side::new(side.service, State::Closed, side.priority, None);
+    let mut closed = EndpointRecord::new(side.service, State::Closed, side.priority, None);
     (closed.next_send, closed.next_expected, closed.cursor) = (side.next_send, side.next_expected, side.next_expected);
     conversation.target = Some(closed);
     conversation.closes = Some(closes);
@@ -91,7 +89,7 @@ fn close(work: &mut Work<'_>, conversation: &mut Conversation) -> Outcome<()> {
 }
 
 /// A due row: it has been shown for long enough.
-pub(crate) fn expire(work: &mut Work<'_>, due: &Due) -> Outcome<()> {
+pub(crate) fn expire(work: &mut UnitOfWork<'_>, due: &Due) -> Outcome<()> {
     let Some(mut conversation) = work.conversation(due.number)? else { return Ok(()) };
     if conversation.closes == Some((due.at, due.stamp)) {
         remove(work, &mut conversation, Role::Target)?;

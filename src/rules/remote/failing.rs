@@ -1,13 +1,11 @@
 //! A message that can't be what it should: the conversation has failed, here and there.
 
-use crate::base::ids::Role;
-use crate::model::conversation::State;
-use crate::model::conversation::{Conversation, Outgoing};
-use crate::model::transmission::inbound::{MOST_DESCRIPTION, is_error_code};
+use crate::base::Role;
+use crate::model::conversation::{Conversation, Outgoing, State};
+use crate::model::transmission::inbound::{MAX_DESCRIPTION, is_error_code};
 use crate::rules::arrival;
 use crate::rules::send::append_last_word;
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, UnitOfWork};
 
 /// Why the messages that still waited are dropped.
 const FAILED: &str = "the conversation has failed before it had arrived";
@@ -21,7 +19,12 @@ pub(crate) const UNNUMBERED: u64 = 1 << 52;
 
 /// An Error for this side, and one for the far side. It goes although this side is in state ER: what this side has sent before and has not arrived
 /// never will.
-pub(crate) fn fail(work: &mut Work<'_>, conversation: &mut Conversation, role: Role, fault: &Fault) -> Outcome<()> {
+pub(crate) fn fail(
+    work: &mut UnitOfWork<'_>,
+    conversation: &mut Conversation,
+    role: Role,
+    fault: &Fault,
+) -> Outcome<()> {
     arrival::fail_anew(work, conversation, role, fault.code, &fault.text)?;
     if let Some(side) = conversation.side_mut(role) {
         side.ahead.last = None;
@@ -32,7 +35,7 @@ pub(crate) fn fail(work: &mut Work<'_>, conversation: &mut Conversation, role: R
 
 /// Tells the far broker that an endpoint has failed whose record, and with it its numbers, could not be read.
 pub(crate) fn fail_salvaged(
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
     role: Role,
     code: i32,
@@ -47,7 +50,7 @@ pub(crate) fn fail_salvaged(
 
 /// Rows that waited were set aside. A plain server can do without them, but a broker needs every number, and an
 /// endpoint that has ended needs a last row to be finished by.
-pub(crate) fn after_loss(work: &mut Work<'_>, conversation: &mut Conversation, role: Role) -> Outcome<()> {
+pub(crate) fn after_loss(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> Outcome<()> {
     let Some(side) = conversation.side(role) else { return Ok(()) };
     let is_empty = side.outgoing.as_ref().is_some_and(|sent| sent.acknowledged >= side.next_send);
     if conversation.is_with_far_broker() || (is_empty && side.state != State::Conversing) {
@@ -57,7 +60,7 @@ pub(crate) fn after_loss(work: &mut Work<'_>, conversation: &mut Conversation, r
 }
 
 /// A message will never be transmitted, and the far side would wait for it forever.
-pub(crate) fn fail_at_gap(work: &mut Work<'_>, conversation: &mut Conversation, role: Role) -> Outcome<()> {
+pub(crate) fn fail_at_gap(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> Outcome<()> {
     end(work, conversation, role, LOST, "A message could not be transmitted. See the sender's error queue.")
 }
 
@@ -71,7 +74,7 @@ pub(crate) fn began_with_gap(conversation: &Conversation, role: Role) -> bool {
 /// Fails a conversation over a message that cannot arrive: an Error here, and one for the far side in place of
 /// everything that still waits.
 pub(crate) fn end(
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
     role: Role,
     code: f64,
@@ -80,7 +83,7 @@ pub(crate) fn end(
     let Some(side) = conversation.side(role).filter(|side| !side.has_last_word()) else { return Ok(()) };
     // A transport may give any code and text, but a broker refuses an Error outside these bounds.
     let code = if is_error_code(code) { code } else { LOST };
-    let row = arrival::error_row(work, code, &text.chars().take(MOST_DESCRIPTION).collect::<String>());
+    let row = arrival::error_row(work, code, &text.chars().take(MAX_DESCRIPTION).collect::<String>());
     match side.state {
         // The Error that was to go is itself the message that is lost.
         _ if side.outgoing.as_ref().is_some_and(|outgoing| outgoing.is_last_word) => {}

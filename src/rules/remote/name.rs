@@ -2,13 +2,11 @@
 //!
 //! It is kept as long as the far end is elsewhere and knows the id: a target has heard it from there, an initiator has handed something over.
 
-use crate::base::body::Value;
-use crate::base::ids::{Role, SideId};
+use crate::base::{EndpointId, Role, Value};
 use crate::model::conversation::Conversation;
 use crate::model::record::{Fields, Read, float};
 use crate::store::{Change, Key, StoreName};
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, UnitOfWork};
 
 pub(crate) fn key(id: &str, role: Role) -> Key {
     Key::list(["c".into(), id.into(), u32::from(role == Role::Target).into()])
@@ -22,7 +20,7 @@ pub(crate) fn name_of(conversation: &Conversation, role: Role) -> Option<Key> {
 }
 
 /// The endpoint with this name.
-pub(crate) fn find(work: &mut Work<'_>, id: &str, role: Role) -> Outcome<Option<Box<Conversation>>> {
+pub(crate) fn find(work: &mut UnitOfWork<'_>, id: &str, role: Role) -> Outcome<Option<Box<Conversation>>> {
     // Whatever this unit of work has changed the store does not know yet.
     let name = key(id, role);
     let changed = work.changes.conversations.values().filter_map(|cached| cached.current.as_ref());
@@ -36,7 +34,7 @@ pub(crate) fn find(work: &mut Work<'_>, id: &str, role: Role) -> Outcome<Option<
 }
 
 /// Makes the names of a conversation what its record says.
-pub(crate) fn flush_names(work: &mut Work<'_>, number: u64) {
+pub(crate) fn flush_names(work: &mut UnitOfWork<'_>, number: u64) {
     let Some(cached) = work.changes.conversations.get(&number) else { return };
     let mut writes = Vec::new();
     for role in [Role::Initiator, Role::Target] {
@@ -44,7 +42,7 @@ pub(crate) fn flush_names(work: &mut Work<'_>, number: u64) {
         let (old, new) = (name(&cached.stored), name(&cached.current));
         if old != new {
             writes.extend(old.map(|key| Change::Delete(StoreName::Members, key)));
-            let side = float(SideId { conversation: number, role }.number());
+            let side = float(EndpointId { conversation: number, role }.number());
             let record = Value::list(vec![Value::from(1u32), Value::from(side)]);
             writes.extend(new.map(|key| Change::Put(StoreName::Members, key, record)));
         }
@@ -53,6 +51,6 @@ pub(crate) fn flush_names(work: &mut Work<'_>, number: u64) {
 }
 
 /// The end in the record of a name.
-pub(crate) fn read_side(record: &Value) -> Read<SideId> {
-    Fields::open(record)?.number().map(SideId::from_number)
+pub(crate) fn read_side(record: &Value) -> Read<EndpointId> {
+    Fields::open(record)?.number().map(EndpointId::from_number)
 }

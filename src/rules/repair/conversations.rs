@@ -3,11 +3,9 @@
 
 use std::rc::Rc;
 
-use super::{Mended, lost_in, raw_row, rows};
-use crate::base::body::Value;
-use crate::base::ids::{Decoded, Role, SideId};
-use crate::model::conversation::Conversation;
-use crate::model::conversation::State;
+use super::{RepairOutcome, lost_in, raw_row, rows};
+use crate::base::{Decoded, EndpointId, Role, Value};
+use crate::model::conversation::{Conversation, State};
 use crate::model::delayed::marks_of;
 use crate::model::delayed::run::count_marked;
 use crate::model::due::Due;
@@ -20,25 +18,24 @@ use crate::rules::remote::name::read_side;
 use crate::rules::reuse::named;
 use crate::rules::{arrival, error_queue};
 use crate::store::{Change, Key, Range, StoreName};
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, UnitOfWork};
 
 /// The code of the Error that the endpoints get.
 const REMOVED: i32 = -9686;
 /// So many runs are moved in one storage transaction.
 const RUNS: u32 = 32;
 
-pub(crate) fn mend(work: &mut Work<'_>, key: &Key) -> Outcome<Mended> {
-    let Some(number) = crate::rules::repair::number(key) else { return Ok(Mended::No) };
-    let Some(record) = work.get(StoreName::Conversations, key.clone())? else { return Ok(Mended::Yes) };
+pub(crate) fn repair(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<RepairOutcome> {
+    let Some(number) = crate::rules::repair::number(key) else { return Ok(RepairOutcome::No) };
+    let Some(record) = work.get(StoreName::Conversations, key.clone())? else { return Ok(RepairOutcome::Yes) };
     let problem = match Conversation::from_record(number, &record) {
-        Ok(_) => return Ok(Mended::Yes),
+        Ok(_) => return Ok(RepairOutcome::Yes),
         Err(error) => crate::rules::repair::text_of(error, StoreName::Conversations)?,
     };
-    let sides = [Role::Initiator, Role::Target].map(|role| SideId { conversation: number, role });
+    let sides = [Role::Initiator, Role::Target].map(|role| EndpointId { conversation: number, role });
     for side in sides {
-        if rows::bury_some(work, side, RUNS, &problem)? {
-            return Ok(Mended::Partly);
+        if rows::quarantine_some(work, side, RUNS, &problem)? {
+            return Ok(RepairOutcome::Partly);
         }
     }
     let others = expunge(work, number)?;
@@ -48,7 +45,7 @@ pub(crate) fn mend(work: &mut Work<'_>, key: &Key) -> Outcome<Mended> {
         work.queue(queue.number)?;
         let services: Vec<u32> = work.catalog.services_on(queue.number).map(|service| service.number).collect();
         work.change_queue(queue.number, |record| {
-            record.turns += 1;
+            record.index_version += 1;
             for service in services {
                 let mut counters = counted.remove(&service).unwrap_or_default();
                 record.count(service, |known| {
@@ -67,12 +64,12 @@ pub(crate) fn mend(work: &mut Work<'_>, key: &Key) -> Outcome<Mended> {
     if let Some(left) = left {
         stay(work, left)?;
     }
-    work.changes.notice.conversations = true;
-    Ok(Mended::Yes)
+    work.changes.notification.conversations = true;
+    Ok(RepairOutcome::Yes)
 }
 
 /// The endpoints that were there stay, and say that they have failed.
-fn stay(work: &mut Work<'_>, mut conversation: Box<Conversation>) -> Outcome<()> {
+fn stay(work: &mut UnitOfWork<'_>, mut conversation: Box<Conversation>) -> Outcome<()> {
     let mut delayed = Vec::new();
     for role in [Role::Initiator, Role::Target] {
         let id = conversation.id_of(role);
@@ -107,12 +104,12 @@ fn stay(work: &mut Work<'_>, mut conversation: Box<Conversation>) -> Outcome<()>
 }
 
 /// Whatever else names the conversation goes. Gives it, but for the turns, which say nothing of their own.
-fn expunge(work: &mut Work<'_>, number: u64) -> Outcome<Vec<Value>> {
-    let is_of = |side: SideId| side.conversation == number;
+fn expunge(work: &mut UnitOfWork<'_>, number: u64) -> Outcome<Vec<Value>> {
+    let is_of = |side: EndpointId| side.conversation == number;
     let members = work.get_keys(StoreName::Members, all_members(), None)?;
     let members: Vec<_> = members.iter().filter_map(Key::from_value).filter_map(|key| read_member(&key)).collect();
     let (own, others): (Vec<_>, Vec<_>) = members.into_iter().partition(|(_, side)| is_of(*side));
-    let is_in = |members: &[(Rc<str>, SideId)], group: &Rc<str>| members.iter().any(|(other, _)| other == group);
+    let is_in = |members: &[(Rc<str>, EndpointId)], group: &Rc<str>| members.iter().any(|(other, _)| other == group);
     // What a group knows goes with the last of its members.
     let was_last = |group: &Rc<str>| {
         let is_own = || Decoded::parse(group).is_some_and(|own| own.is_group && is_of(own.side));

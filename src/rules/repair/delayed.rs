@@ -2,27 +2,25 @@
 
 use uuid::Uuid;
 
-use super::bury_record;
-use crate::base::body::Value;
-use crate::base::ids::{Decoded, SideId};
+use super::quarantine_record;
+use crate::base::{Decoded, EndpointId, Value};
 use crate::model::delayed::run::read_ids;
 use crate::model::delayed::{Delayed, Place};
-use crate::rules::delayed::handoff::{self, Whereabouts};
-use crate::rules::delayed::tombstones::{self, Fate};
+use crate::rules::delayed::handoff::{self, Location};
+use crate::rules::delayed::tombstones::{self, Removal};
 use crate::store::{Change, Key, StoreName};
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, UnitOfWork};
 
 /// A row of the hop goes to the error queue as it is, and is not delivered, even if the store has it; of what is to be removed no more needs to be known.
-pub(crate) fn mend(work: &mut Work<'_>, key: &Key) -> Outcome<bool> {
+pub(crate) fn repair(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> {
     let value = key.to_value();
     let Some(record) = work.get(StoreName::Delayed, key.clone())? else { return Ok(true) };
     match (value.item(0).text().as_deref(), handoff::stamp_of(&value)) {
-        (Some("hop"), Ok(stamp)) => mend_row(work, key, stamp, &record),
+        (Some("hop"), Ok(stamp)) => repair_row(work, key, stamp, &record),
         (Some("gone"), _) => {
             if let (Err(_), Some(id)) = (tombstones::read(&record), tombstones::id_of(&value)) {
                 let id = Uuid::try_parse(&id).unwrap_or_default();
-                tombstones::remember(work, id, Fate::Cancelled, work.now);
+                tombstones::remember(work, id, Removal::Cancelled, work.now);
             }
             Ok(true)
         }
@@ -30,7 +28,7 @@ pub(crate) fn mend(work: &mut Work<'_>, key: &Key) -> Outcome<bool> {
     }
 }
 
-fn mend_row(work: &mut Work<'_>, key: &Key, stamp: u64, record: &Value) -> Outcome<bool> {
+fn repair_row(work: &mut UnitOfWork<'_>, key: &Key, stamp: u64, record: &Value) -> Outcome<bool> {
     let Err(problem) = handoff::read(stamp, record) else { return Ok(true) };
     // What it still says of itself.
     let message = record.item(2);
@@ -51,14 +49,14 @@ fn mend_row(work: &mut Work<'_>, key: &Key, stamp: u64, record: &Value) -> Outco
     work.write(Change::Delete(StoreName::Bodies, body_key));
     if let Some(id) = id {
         handoff::forget(work, id, side, stamp);
-        tombstones::remember(work, id, Fate::Cancelled, work.now);
+        tombstones::remember(work, id, Removal::Cancelled, work.now);
     }
-    bury_record(work, (StoreName::Delayed, key), (record.clone(), 1), bodies.into_iter().collect(), problem)?;
+    quarantine_record(work, (StoreName::Delayed, key), (record.clone(), 1), bodies.into_iter().collect(), problem)?;
     Ok(true)
 }
 
 /// The name of a message is said by its row in the hop, or by the mark of its endpoint. Each of them is looked for among all.
-pub(crate) fn mend_name(work: &mut Work<'_>, key: &Key, id: &str) -> Outcome<bool> {
+pub(crate) fn repair_name(work: &mut UnitOfWork<'_>, key: &Key, id: &str) -> Outcome<bool> {
     let id = Uuid::try_parse(id).unwrap_or_default();
     let rows = work.get_keys(StoreName::Delayed, handoff::rows(), None).map(<[Value]>::to_vec);
     let records = work.get_range(StoreName::Delayed, handoff::rows(), None).map(<[Value]>::to_vec);
@@ -69,8 +67,8 @@ pub(crate) fn mend_name(work: &mut Work<'_>, key: &Key, id: &str) -> Outcome<boo
     let row: Option<Delayed> = rows.iter().zip(&records).filter_map(read).find(|delayed| delayed.id == id);
     let marked = || marks.into_iter().find(|(_, _, marked)| *marked == Some(id));
     let found = match row {
-        Some(delayed) => Some(Whereabouts::of(&delayed, false)),
-        None => marked().map(|(side, stamp, _)| Whereabouts {
+        Some(delayed) => Some(Location::of(&delayed, false)),
+        None => marked().map(|(side, stamp, _)| Location {
             place: Place { at: work.now, stamp },
             side: Some(side),
             is_in_store: true,
@@ -85,7 +83,7 @@ pub(crate) fn mend_name(work: &mut Work<'_>, key: &Key, id: &str) -> Outcome<boo
 }
 
 /// The mark of a message is said by its name, which is looked for among all.
-pub(crate) fn mend_mark(work: &mut Work<'_>, key: &Key, side: SideId, stamp: u64) -> Outcome<bool> {
+pub(crate) fn repair_mark(work: &mut UnitOfWork<'_>, key: &Key, side: EndpointId, stamp: u64) -> Outcome<bool> {
     let named =
         handoff::names(work)?.into_iter().find(|(_, found)| found.place.stamp == stamp && found.side == Some(side));
     work.write(match named {

@@ -14,23 +14,20 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::body::{Body, LARGE_BODY, Value};
-use crate::base::error::{Error, ErrorCode, Result};
-use crate::base::ids::{Role, SideId};
+use crate::base::{Body, EndpointId, Error, ErrorCode, LARGE_BODY, Result, Role, Value};
 use crate::model::conversation::Conversation;
 use crate::model::definitions::{DEFAULT, ERROR_QUEUE};
 use crate::model::failure::{FailedAt, Thrown};
 use crate::model::lane::Lane;
 use crate::model::message::{Class, Row};
 use crate::model::notification::Dropped;
-use crate::model::ready_index::{self, HeldTurn, OutgoingTurn, Turn};
+use crate::model::ready_index::{self, HeldEntry, OutgoingEntry, ReadyEntry};
 use crate::model::record::Unreadable;
 use crate::rules::archive::Archived;
 use crate::rules::dropped::shared_columns;
 use crate::rules::{arrival, error_queue};
 use crate::store::{Change, Key, StoreName};
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, UnitOfWork};
 
 /// Where a record is.
 pub(crate) type Place = (StoreName, Key);
@@ -45,7 +42,7 @@ pub(crate) fn place_of(error: &Error) -> Option<Place> {
 
 /// What came of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Mended {
+pub(crate) enum RepairOutcome {
     /// Whoever met it may go on.
     Yes,
     /// There is more to do, in another storage transaction.
@@ -53,68 +50,69 @@ pub(crate) enum Mended {
     No,
 }
 
-impl From<bool> for Mended {
-    fn from(is_mended: bool) -> Self {
-        if is_mended { Self::Yes } else { Self::No }
+impl From<bool> for RepairOutcome {
+    fn from(is_repaired: bool) -> Self {
+        if is_repaired { Self::Yes } else { Self::No }
     }
 }
 
 /// Sets a record aside, or makes it anew: a verb of its own.
-pub(crate) fn mend(work: &mut Work<'_>, place: &Place) -> Outcome<Mended> {
+pub(crate) fn repair(work: &mut UnitOfWork<'_>, place: &Place) -> Outcome<RepairOutcome> {
     // What the verbs before this one did is to be seen.
     work.after_others()?;
     match place {
-        (StoreName::Conversations, key) => conversations::mend(work, key),
-        place => set_aside_at(work, place).map(Mended::from),
+        (StoreName::Conversations, key) => conversations::repair(work, key),
+        place => quarantine_at(work, place).map(RepairOutcome::from),
     }
 }
 
 /// What a verb has met, within that verb.
-pub(crate) fn set_aside(work: &mut Work<'_>, error: &Error) -> Outcome<bool> {
-    place_of(error).map_or(Ok(false), |place| set_aside_at(work, &place))
+pub(crate) fn quarantine(work: &mut UnitOfWork<'_>, error: &Error) -> Outcome<bool> {
+    place_of(error).map_or(Ok(false), |place| quarantine_at(work, &place))
 }
 
 /// Gives whether whoever met it may go on.
-fn set_aside_at(work: &mut Work<'_>, (store, key): &Place) -> Outcome<bool> {
+fn quarantine_at(work: &mut UnitOfWork<'_>, (store, key): &Place) -> Outcome<bool> {
     match store {
-        StoreName::Messages => rows::mend_run(work, key),
-        StoreName::Bodies => rows::mend_body(work, key),
-        StoreName::Turns => mend_turn(work, key),
-        StoreName::Due => others::mend_timer(work, key),
-        StoreName::Members => others::mend_member(work, key),
-        StoreName::Queues => others::mend_queue(work, key),
-        StoreName::Seen => others::mend_seen(work, key),
-        StoreName::Delayed => crate::rules::repair::delayed::mend(work, key),
-        StoreName::Meta => sequences::mend(work, key),
-        StoreName::Archive => mend_archived(work, key),
+        StoreName::Messages => rows::repair_run(work, key),
+        StoreName::Bodies => rows::repair_body(work, key),
+        StoreName::Turns => repair_entry(work, key),
+        StoreName::Due => others::repair_timer(work, key),
+        StoreName::Members => others::repair_member(work, key),
+        StoreName::Queues => others::repair_queue(work, key),
+        StoreName::Seen => others::repair_dedupe_key(work, key),
+        StoreName::Delayed => crate::rules::repair::delayed::repair(work, key),
+        StoreName::Meta => sequences::repair(work, key),
+        StoreName::Archive => repair_archived(work, key),
         _ => Ok(false),
     }
 }
 
 /// Moves an unreadable record of the archive to the error queue, so that the rest can be listed.
-fn mend_archived(work: &mut Work<'_>, key: &Key) -> Outcome<bool> {
+fn repair_archived(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> {
     let Some(record) = work.get(StoreName::Archive, key.clone())? else { return Ok(true) };
     if let Err(problem) = Archived::read(&record) {
-        bury_record(work, (StoreName::Archive, key), (record, 0), Vec::new(), problem)?;
+        quarantine_record(work, (StoreName::Archive, key), (record, 0), Vec::new(), problem)?;
         work.write(Change::Delete(StoreName::Archive, key.clone()));
-        work.changes.notice.archive = true;
+        work.changes.notification.archive = true;
     }
     Ok(true)
 }
 
 /// A turn is said by its conversation: the record is made anew, or goes.
-fn mend_turn(work: &mut Work<'_>, key: &Key) -> Outcome<bool> {
+fn repair_entry(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> {
     let Some(id) = ready_index::side_of(key) else { return Ok(false) };
     let conversation = work.conversation(id.conversation)?;
     let mut record = None;
     if let Some((conversation, side)) = conversation.as_deref().and_then(|found| Some((found, found.side(id.role)?))) {
         let queue = work.queue_of(side.service)?.number;
-        let turn = Turn::of(conversation, id, queue);
-        let to_receive = turn.filter(|turn| turn.key() == *key || turn.twin_key().as_ref() == Some(key));
-        let held = side.held_turn.map(|order| HeldTurn { queue, order, side: id }).filter(|turn| turn.key() == *key);
-        let outgoing = OutgoingTurn::of(conversation, id.role);
-        let outgoing = outgoing.filter(|turn| turn.keys().any(|own| own == *key)).map(|turn| turn.record());
-        record = to_receive.map(|turn| turn.record()).or(held.map(|turn| turn.record())).or(outgoing);
+        let entry = ReadyEntry::of(conversation, id, queue);
+        let to_receive = entry.filter(|entry| entry.key() == *key || entry.twin_key().as_ref() == Some(key));
+        let held =
+            side.held_entry.map(|order| HeldEntry { queue, order, side: id }).filter(|entry| entry.key() == *key);
+        let outgoing = OutgoingEntry::of(conversation, id.role);
+        let outgoing = outgoing.filter(|entry| entry.keys().any(|own| own == *key)).map(|entry| entry.record());
+        record = to_receive.map(|entry| entry.record()).or(held.map(|entry| entry.record())).or(outgoing);
     }
     work.write(match record {
         Some(record) => Change::Put(StoreName::Turns, key.clone(), record),
@@ -140,10 +138,10 @@ impl<'a> Lost<'a> {
     }
 
     /// Every broker hears of them, all together.
-    fn tell(&self, work: &mut Work<'_>) {
+    fn report(&self, work: &mut UnitOfWork<'_>) {
         let mut message = shared_columns(self.conversation, self.sender);
         message.push(("messageSequenceNumber", crate::model::record::value(self.shown())));
-        work.changes.notice.dropped.push(Dropped { reason: "corrupt".into(), message, envelope: None });
+        work.changes.notification.dropped.push(Dropped { reason: "corrupt".into(), message, envelope: None });
         work.changes.counts.dropped += self.count;
     }
 
@@ -154,7 +152,7 @@ impl<'a> Lost<'a> {
     }
 
     /// What is left of them goes to the error queue. It can't go back from there by itself: it was never tried.
-    fn bury(&self, work: &mut Work<'_>, row: Row, problem: &str) -> Outcome<()> {
+    fn quarantine(&self, work: &mut UnitOfWork<'_>, row: Row, problem: &str) -> Outcome<()> {
         let service = self.conversation.side(self.role).map(|side| side.service);
         let lane = Lane::of(self.conversation).map(|lane| (lane.key, lane.priority));
         let failed = lost_in(work, service, self.conversation.handle(self.role), self.shown(), problem);
@@ -163,7 +161,7 @@ impl<'a> Lost<'a> {
 }
 
 /// Where something was lost, as far as it is known.
-fn lost_in(work: &Work<'_>, service: Option<u32>, handle: Rc<str>, sequence: u64, problem: &str) -> FailedAt {
+fn lost_in(work: &UnitOfWork<'_>, service: Option<u32>, handle: Rc<str>, sequence: u64, problem: &str) -> FailedAt {
     let queue = service.and_then(|service| work.catalog.queue_of(service)).map(|queue| Rc::clone(&queue.name));
     FailedAt {
         queue: queue.unwrap_or_else(|| ERROR_QUEUE.into()),
@@ -184,8 +182,8 @@ fn lost_in(work: &Work<'_>, service: Option<u32>, handle: Rc<str>, sequence: u64
 }
 
 /// Puts a record of messages that nobody has got yet into the error queue, as it is. Their own records stay the caller's to delete.
-pub(crate) fn bury_record(
-    work: &mut Work<'_>,
+pub(crate) fn quarantine_record(
+    work: &mut UnitOfWork<'_>,
     (store, key): (StoreName, &Key),
     (record, count): (Value, u64),
     bodies: Vec<Value>,
@@ -194,24 +192,24 @@ pub(crate) fn bury_record(
     let problem = problem_of(problem, (store, key))?;
     let failed = lost_in(work, None, "".into(), 0, &problem);
     let row = raw_row(work, store, key, record, bodies);
-    work.changes.notice.dropped.push(Dropped { reason: "corrupt".into(), message: Vec::new(), envelope: None });
+    work.changes.notification.dropped.push(Dropped { reason: "corrupt".into(), message: Vec::new(), envelope: None });
     work.changes.counts.dropped += count;
     error_queue::put(work, failed, row)
 }
 
 /// Puts what a store of the application's own has given in place of a message into the error queue, as it is.
-pub(crate) fn bury_foreign(work: &mut Work<'_>, raw: &Body, problem: &str) -> Outcome<()> {
+pub(crate) fn quarantine_foreign(work: &mut UnitOfWork<'_>, raw: &Body, problem: &str) -> Outcome<()> {
     let problem =
         format!("The delayed message store has given something that is no message: {}.", problem.trim_end_matches('.'));
     let failed = lost_in(work, None, "".into(), 0, &problem);
     let row = arrival::system_row(work, DEFAULT, raw.clone());
-    work.changes.notice.dropped.push(Dropped { reason: "corrupt".into(), message: Vec::new(), envelope: None });
+    work.changes.notification.dropped.push(Dropped { reason: "corrupt".into(), message: Vec::new(), envelope: None });
     work.changes.counts.dropped += 1;
     error_queue::put(work, failed, row)
 }
 
 /// The row of a record as it is, with the key that it had and the large bodies that belonged to it.
-fn raw_row(work: &Work<'_>, store: StoreName, key: &Key, record: Value, bodies: Vec<Value>) -> Row {
+fn raw_row(work: &UnitOfWork<'_>, store: StoreName, key: &Key, record: Value, bodies: Vec<Value>) -> Row {
     let value = Value::object(vec![
         ("store", Value::from(store.name())),
         ("key", key.to_value()),
@@ -243,10 +241,10 @@ fn number(part: &Key) -> Option<u64> {
 }
 
 /// The side, the class and the number in a key of a run or a body.
-fn read_key(key: &Key) -> Option<(SideId, Class, u64)> {
+fn read_key(key: &Key) -> Option<(EndpointId, Class, u64)> {
     let Key::List(parts) = key else { return None };
     let [side, class, last] = parts.as_slice() else { return None };
     let class = number(class)?;
     let class = Class::ALL.into_iter().find(|known| u64::from(known.number()) == class)?;
-    Some((SideId::from_number(number(side)?), class, number(last)?))
+    Some((EndpointId::from_number(number(side)?), class, number(last)?))
 }

@@ -1,32 +1,29 @@
 //! Records that other records tell the most of: timers, names, the state of a group, the counters of a queue.
 
 use super::{Lost, delayed, lost_in, problem_of, raw_row};
-use crate::base::body::{Body, Value};
-use crate::base::ids::SideId;
+use crate::base::{Body, EndpointId, Value};
 use crate::model::conversation::Conversation;
 use crate::model::due::{Due, DueKind, timer_body, timer_record};
 use crate::model::failure::FailedAt;
 use crate::model::lane::Lane;
 use crate::model::queue::Queue;
 use crate::model::record;
-use crate::rules::dedupe::{self, SeenId};
-use crate::rules::remote::name::name_of;
-use crate::rules::remote::name::read_side;
+use crate::rules::dedupe::{self, DedupeKey};
+use crate::rules::remote::name::{name_of, read_side};
 use crate::rules::reuse::{Reuse, named};
 use crate::rules::{error_queue, membership};
 use crate::store::{Change, Key, Range, StoreName};
-use crate::work::Work;
-use crate::work::interrupt::{Outcome, Stop, pass_over};
+use crate::work::{Interrupt, Outcome, UnitOfWork, pass_over};
 
 /// A timer fires all the same, without its body, which goes to the error queue as it is.
-pub(crate) fn mend_timer(work: &mut Work<'_>, key: &Key) -> Outcome<bool> {
+pub(crate) fn repair_timer(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> {
     let due = Due::read(&key.to_value()).filter(|due| due.kind == DueKind::Timer);
     let (Some(due), Some(record)) = (due, work.get(StoreName::Due, key.clone())?) else { return Ok(false) };
     let problem = match timer_body(&record) {
         Ok(_) => return Ok(true),
         Err(problem) => problem_of(problem, (StoreName::Due, key))?,
     };
-    let id = SideId::from_number(due.number);
+    let id = EndpointId::from_number(due.number);
     let conversation = work.conversation(id.conversation)?;
     let side = conversation.as_ref().and_then(|conversation| conversation.side(id.role));
     let timer = side.and_then(|side| side.timers.iter().find(|timer| Due::timer(id, timer) == due));
@@ -41,37 +38,37 @@ pub(crate) fn mend_timer(work: &mut Work<'_>, key: &Key) -> Outcome<bool> {
     };
     work.write(Change::Put(StoreName::Due, key.clone(), timer_record(id, &timer.name, &body)));
     let row = raw_row(work, StoreName::Due, key, record, Vec::new());
-    Lost::nothing(conversation, id.role).bury(work, row, &problem)?;
+    Lost::nothing(conversation, id.role).quarantine(work, row, &problem)?;
     Ok(true)
 }
 
 /// What the store `members` holds under a key.
-pub(crate) fn mend_member(work: &mut Work<'_>, key: &Key) -> Outcome<bool> {
+pub(crate) fn repair_member(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> {
     let Key::List(parts) = key else { return Ok(false) };
     let Some(record) = work.get(StoreName::Members, key.clone())? else { return Ok(true) };
     match parts.as_slice() {
-        [Key::Text(kind), Key::Text(group)] if &**kind == "s" => mend_state(work, key, record, group),
-        [Key::Text(kind), Key::Text(id)] if &**kind == "h" => delayed::mend_name(work, key, id),
+        [Key::Text(kind), Key::Text(group)] if &**kind == "s" => repair_state(work, key, record, group),
+        [Key::Text(kind), Key::Text(id)] if &**kind == "h" => delayed::repair_name(work, key, id),
         [Key::Text(kind), side, stamp] if &**kind == "o" => {
             match (crate::rules::repair::number(side), crate::rules::repair::number(stamp)) {
-                (Some(side), Some(stamp)) => delayed::mend_mark(work, key, SideId::from_number(side), stamp),
+                (Some(side), Some(stamp)) => delayed::repair_mark(work, key, EndpointId::from_number(side), stamp),
                 _ => Ok(false),
             }
         }
-        [Key::Text(kind), ..] if &**kind == "c" => mend_far_name(work, key, &record),
+        [Key::Text(kind), ..] if &**kind == "c" => repair_remote_name(work, key, &record),
         [Key::Text(kind), service, ..] if matches!(&**kind, "l" | "r") => {
             let service = match service {
                 Key::Text(name) => work.catalog.service(name).ok().map(|service| service.number),
                 number => crate::rules::repair::number(number).and_then(|number| u32::try_from(number).ok()),
             };
-            service.map_or(Ok(false), |service| mend_name(work, key, &record, service))
+            service.map_or(Ok(false), |service| repair_name(work, key, &record, service))
         }
         _ => Ok(false),
     }
 }
 
 /// The name of a lane, or of a dialog that is used again, is said by its conversation, too. It is looked for among all of the service.
-fn mend_name(work: &mut Work<'_>, key: &Key, record: &Value, service: u32) -> Outcome<bool> {
+fn repair_name(work: &mut UnitOfWork<'_>, key: &Key, record: &Value, service: u32) -> Outcome<bool> {
     if let Err(problem) = named(record) {
         problem_of(problem, (StoreName::Members, key))?;
         let sides = work.sides_of(service)?;
@@ -97,7 +94,7 @@ fn mend_name(work: &mut Work<'_>, key: &Key, record: &Value, service: u32) -> Ou
 }
 
 /// The name that an endpoint has for far brokers is said by its conversation, too. It may be any.
-fn mend_far_name(work: &mut Work<'_>, key: &Key, record: &Value) -> Outcome<bool> {
+fn repair_remote_name(work: &mut UnitOfWork<'_>, key: &Key, record: &Value) -> Outcome<bool> {
     let Err(problem) = read_side(record) else { return Ok(true) };
     problem_of(problem, (StoreName::Members, key))?;
     let catalog = std::rc::Rc::clone(&work.catalog);
@@ -123,7 +120,7 @@ fn mend_far_name(work: &mut Work<'_>, key: &Key, record: &Value) -> Outcome<bool
 }
 
 /// What a group knew goes to the error queue as it is: from now on it knows nothing.
-fn mend_state(work: &mut Work<'_>, key: &Key, record: Value, group: &std::rc::Rc<str>) -> Outcome<bool> {
+fn repair_state(work: &mut UnitOfWork<'_>, key: &Key, record: Value, group: &std::rc::Rc<str>) -> Outcome<bool> {
     let problem = match membership::read_state(&record) {
         Ok(_) => return Ok(true),
         Err(problem) => problem_of(problem, (StoreName::Members, key))?,
@@ -131,20 +128,20 @@ fn mend_state(work: &mut Work<'_>, key: &Key, record: Value, group: &std::rc::Rc
     let Some((conversation, role)) = membership::any_member(work, group)? else { return Ok(false) };
     membership::set_state(work, group, &Body::none(), 0);
     let row = raw_row(work, StoreName::Members, key, record, Vec::new());
-    Lost::nothing(&conversation, role).bury(work, row, &problem)?;
+    Lost::nothing(&conversation, role).quarantine(work, row, &problem)?;
     Ok(true)
 }
 
 /// An id that `enqueue` was given is free again: which message had it, and for how long, nobody else knows. The record goes to the error queue as it is.
-pub(crate) fn mend_seen(work: &mut Work<'_>, key: &Key) -> Outcome<bool> {
-    let Some(seen) = SeenId::of(key) else { return Ok(false) };
+pub(crate) fn repair_dedupe_key(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> {
+    let Some(seen) = DedupeKey::of(key) else { return Ok(false) };
     let Some(record) = work.get(StoreName::Seen, key.clone())? else { return Ok(true) };
     let problem = match dedupe::read(&record) {
         Ok(_) => return Ok(true),
         Err(problem) => problem_of(problem, (StoreName::Seen, key))?,
     };
     // What takes the record away would take the next one of the id away.
-    let kind = DueKind::Seen(std::rc::Rc::clone(&seen.id));
+    let kind = DueKind::Dedupe(std::rc::Rc::clone(&seen.id));
     let due: Vec<Due> = work
         .get_keys(StoreName::Due, Range::all(), None)?
         .iter()
@@ -163,12 +160,12 @@ pub(crate) fn mend_seen(work: &mut Work<'_>, key: &Key) -> Outcome<bool> {
 
 /// The counters of a queue are counted anew, from all conversations of its services; and one whose record is missing, or was written under
 /// other definitions than those that are stored, gets one that belongs to them.
-pub(crate) fn mend_queue(work: &mut Work<'_>, key: &Key) -> Outcome<bool> {
+pub(crate) fn repair_queue(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> {
     let Some(number) = crate::rules::repair::number(key).and_then(|number| u32::try_from(number).ok()) else {
         return Ok(false);
     };
     if !work.is_fresh {
-        return Err(Stop::Stale);
+        return Err(Interrupt::StaleCatalog);
     }
     let catalog = std::rc::Rc::clone(&work.catalog);
     if let Some(record) = work.get(StoreName::Queues, key.clone())? {
@@ -193,10 +190,10 @@ pub(crate) fn mend_queue(work: &mut Work<'_>, key: &Key) -> Outcome<bool> {
     let mut services = work.recount()?;
     services.retain(|service, _| catalog.queue_of(*service).is_some_and(|queue| queue.number == number));
     // The numbers that it had are not given again. Who remembers its line does not know this number of the turns.
-    let turns = num_traits::ToPrimitive::to_u64(&work.now).unwrap_or_default();
+    let index_version = num_traits::ToPrimitive::to_u64(&work.now).unwrap_or_default();
     let oldest_due = due.map(|due| due.at);
-    let queue = Queue { turns, services, oldest_due, ..Queue::new(number, catalog.stamp) };
+    let queue = Queue { index_version, services, oldest_due, ..Queue::new(number, catalog.stamp) };
     work.write(Change::Put(StoreName::Queues, key.clone(), queue.record()));
-    work.changes.notice.touch(&definition.name);
+    work.changes.notification.touch(&definition.name);
     Ok(true)
 }

@@ -1,20 +1,16 @@
 //! Runs that can't be read or are not there, and bodies that are not there.
 
 use super::{Lost, lost_in, problem_of, raw_row, read_key};
-use crate::base::body::{Body, Value};
-use crate::base::ids::{Role, SideId};
-use crate::model::conversation::State;
-use crate::model::conversation::endpoint::Side;
-use crate::model::conversation::{Conversation, Interval, System};
+use crate::base::{Body, EndpointId, Role, Value};
+use crate::model::conversation::endpoint::EndpointRecord;
+use crate::model::conversation::{Conversation, Interval, State, System};
 use crate::model::message::{self, Class, RUN_ROWS, Row, Run, count, system};
 use crate::model::notification::Dropped;
 use crate::model::record::{Read, Unreadable};
 use crate::rules::remote::failing::after_loss;
 use crate::rules::{arrival, error_queue, recoverability, retention};
 use crate::store::{Change, Key, Range, StoreName};
-use crate::work::Work;
-use crate::work::change_set::Pending;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, Pending, UnitOfWork};
 
 /// The code of the Error that takes the place of one that can't be read.
 const REMOVED: i32 = -9672;
@@ -23,14 +19,14 @@ const END: u64 = 1 << 53;
 
 /// Rows of a side that are to be taken out: numbers `from` (included) to `to` (excluded) of one class.
 struct Rows {
-    id: SideId,
+    id: EndpointId,
     class: Class,
     from: u64,
     to: u64,
 }
 
 /// A run, by its key or by the number of a row that should be in it. What of it waits behind readable rows is left until its turn comes.
-pub(crate) fn mend_run(work: &mut Work<'_>, key: &Key) -> Outcome<bool> {
+pub(crate) fn repair_run(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> {
     let Some((id, class, number)) = read_key(key) else { return Ok(false) };
     let Some(conversation) = work.conversation(id.conversation)? else { return Ok(false) };
     let Some(side) = conversation.side(id.role) else { return Ok(false) };
@@ -63,7 +59,11 @@ pub(crate) fn mend_run(work: &mut Work<'_>, key: &Key) -> Outcome<bool> {
 }
 
 /// Reads runs in the order of their keys. Those that can't be read go to the error queue: whoever asks is about to delete them.
-pub(crate) fn read_or_bury(work: &mut Work<'_>, conversation: &Conversation, range: Range) -> Outcome<Vec<Run>> {
+pub(crate) fn read_or_quarantine(
+    work: &mut UnitOfWork<'_>,
+    conversation: &Conversation,
+    range: Range,
+) -> Outcome<Vec<Run>> {
     let records = work.get_range(StoreName::Messages, range.clone(), None)?.to_vec();
     let mut runs = Vec::with_capacity(records.len());
     for (index, record) in records.into_iter().enumerate() {
@@ -80,17 +80,17 @@ pub(crate) fn read_or_bury(work: &mut Work<'_>, conversation: &Conversation, ran
         let Some(rows) = Rows::of(work, &key)? else { continue };
         let bodies = rows.bodies(work)?;
         let lost = rows.lost(conversation, rows.to.saturating_sub(rows.from));
-        lost.tell(work);
+        lost.report(work);
         let row = raw_row(work, StoreName::Messages, &key, record, bodies);
-        lost.bury(work, row, &problem)?;
+        lost.quarantine(work, row, &problem)?;
     }
     Ok(runs)
 }
 
 /// Moves some runs of a side whose record can't be read to the error queue, and whatever else lies among them; false: there is nothing.
-pub(crate) fn bury_some(work: &mut Work<'_>, id: SideId, most: u32, problem: &str) -> Outcome<bool> {
-    let records = work.get_range(StoreName::Messages, message::keys_of(id), Some(most))?.to_vec();
-    let keys = work.get_keys(StoreName::Messages, message::keys_of(id), Some(most))?.to_vec();
+pub(crate) fn quarantine_some(work: &mut UnitOfWork<'_>, id: EndpointId, max: u32, problem: &str) -> Outcome<bool> {
+    let records = work.get_range(StoreName::Messages, message::keys_of(id), Some(max))?.to_vec();
+    let keys = work.get_keys(StoreName::Messages, message::keys_of(id), Some(max))?.to_vec();
     let mut is_moved = false;
     for (key, record) in keys.iter().zip(&records) {
         let Some(key) = Key::from_value(key) else { continue };
@@ -108,7 +108,11 @@ pub(crate) fn bury_some(work: &mut Work<'_>, id: SideId, most: u32, problem: &st
         error_queue::put(work, failed, row)?;
         work.write(Change::Delete(StoreName::Messages, key));
         rows.iter().for_each(|rows| work.write(Change::DeleteRange(StoreName::Bodies, rows.range())));
-        work.changes.notice.dropped.push(Dropped { reason: "corrupt".into(), message: Vec::new(), envelope: None });
+        work.changes.notification.dropped.push(Dropped {
+            reason: "corrupt".into(),
+            message: Vec::new(),
+            envelope: None,
+        });
         work.changes.counts.dropped += to.saturating_sub(from);
         is_moved = true;
     }
@@ -122,7 +126,7 @@ fn read(record: &Value, key: &Key) -> Read<Run> {
 }
 
 /// The body of a message is not there: the message goes to the error queue without it.
-pub(crate) fn mend_body(work: &mut Work<'_>, key: &Key) -> Outcome<bool> {
+pub(crate) fn repair_body(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> {
     let Some((id, class, number)) = read_key(key) else { return Ok(false) };
     if work.get(StoreName::Bodies, key.clone())?.is_some() {
         return Ok(true);
@@ -159,13 +163,13 @@ pub(crate) fn mend_body(work: &mut Work<'_>, key: &Key) -> Outcome<bool> {
     let taken = take_out(work, &rows, None)?;
     if taken.is_some_and(|taken| taken > 0) {
         delete_unneeded(work, &run)?;
-        rows.lost(&conversation, 1).bury(work, row, "The body of the message is missing.")?;
+        rows.lost(&conversation, 1).quarantine(work, row, "The body of the message is missing.")?;
     }
     Ok(taken.is_some())
 }
 
 /// A run goes with the last of its rows.
-fn delete_unneeded(work: &mut Work<'_>, run: &Run) -> Outcome<()> {
+fn delete_unneeded(work: &mut UnitOfWork<'_>, run: &Run) -> Outcome<()> {
     let Some(mut conversation) = work.conversation(run.side.conversation)? else { return Ok(()) };
     let Some(side) = conversation.side_mut(run.side.role).as_mut() else { return Ok(()) };
     if !side.needs(run) {
@@ -178,7 +182,7 @@ fn delete_unneeded(work: &mut Work<'_>, run: &Run) -> Outcome<()> {
 
 /// Takes rows out of a side, and their run, if it is given, to the error queue. Gives how many there were; `None`, and nothing is done: others that
 /// can be read come before them.
-fn take_out(work: &mut Work<'_>, rows: &Rows, raw: Option<(&Key, Value, &str)>) -> Outcome<Option<u64>> {
+fn take_out(work: &mut UnitOfWork<'_>, rows: &Rows, raw: Option<(&Key, Value, &str)>) -> Outcome<Option<u64>> {
     let id = rows.id;
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(None) };
     let before = conversation.clone();
@@ -217,10 +221,10 @@ fn take_out(work: &mut Work<'_>, rows: &Rows, raw: Option<(&Key, Value, &str)>) 
     rows.say_again(work, &mut conversation, &taken)?;
     work.save(conversation);
     let lost = rows.lost(&before, gone);
-    lost.tell(work);
+    lost.report(work);
     if let Some((key, record, problem)) = raw {
         let row = raw_row(work, StoreName::Messages, key, record, bodies);
-        lost.bury(work, row, problem)?;
+        lost.quarantine(work, row, problem)?;
     }
     Ok(Some(gone))
 }
@@ -239,7 +243,7 @@ struct Taken {
 
 impl Rows {
     /// Those of a run that can't be read: it begins behind the run before it, and has no more rows than a run can have.
-    fn of(work: &mut Work<'_>, key: &Key) -> Outcome<Option<Self>> {
+    fn of(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<Option<Self>> {
         let Some((id, class, last)) = read_key(key) else { return Ok(None) };
         let lowest = if class == Class::System { last } else { last.saturating_sub(count(RUN_ROWS - 1)) };
         let before = match last.checked_sub(1).filter(|before| *before >= lowest) {
@@ -254,7 +258,7 @@ impl Rows {
     }
 
     /// What they were, and the side without them. `None`: others that can be read come before them.
-    fn take(&self, work: &mut Work<'_>, side: &mut Side) -> Outcome<Option<Taken>> {
+    fn take(&self, work: &mut UnitOfWork<'_>, side: &mut EndpointRecord) -> Outcome<Option<Taken>> {
         let mut taken = Taken::default();
         match self.class {
             Class::System => {
@@ -281,14 +285,14 @@ impl Rows {
             }
             Class::Sent => {
                 if let Some(outgoing) = side.outgoing.as_ref().filter(|outgoing| outgoing.acknowledged < self.to) {
-                    let (first, waits) = (outgoing.acknowledged, outgoing.turn.is_some());
+                    let (first, waits) = (outgoing.acknowledged, outgoing.entry.is_some());
                     if !self.is_first(work, first)? {
                         return Ok(None);
                     }
                     taken.outgoing = if waits { self.to - first } else { 0 };
                     if let Some(outgoing) = &mut side.outgoing {
                         outgoing.acknowledged = self.to;
-                        outgoing.turn = outgoing.turn.filter(|_| self.to < side.next_send);
+                        outgoing.entry = outgoing.entry.filter(|_| self.to < side.next_send);
                     }
                 }
                 taken.copies = cut(&mut side.copied_intervals, self.from, self.to);
@@ -313,7 +317,7 @@ impl Rows {
     }
 
     /// Whether they begin at a number, or nothing is stored between it and them.
-    fn is_first(&self, work: &mut Work<'_>, number: u64) -> Outcome<bool> {
+    fn is_first(&self, work: &mut UnitOfWork<'_>, number: u64) -> Outcome<bool> {
         if self.from <= number {
             return Ok(true);
         }
@@ -326,7 +330,7 @@ impl Rows {
     }
 
     /// The large bodies that belong to them, each with its number.
-    fn bodies(&self, work: &mut Work<'_>) -> Outcome<Vec<Value>> {
+    fn bodies(&self, work: &mut UnitOfWork<'_>) -> Outcome<Vec<Value>> {
         let keys: Vec<Value> = work.get_keys(StoreName::Bodies, self.range(), None)?.to_vec();
         let bodies = work.get_range(StoreName::Bodies, self.range(), None)?.iter().cloned();
         Ok(keys.iter().zip(bodies).map(|(key, body)| Value::list(vec![key.item(2), body])).collect())
@@ -348,7 +352,7 @@ impl Rows {
     }
 
     /// What the state of the endpoint says that there was among them is told again: it has ended, or failed.
-    fn say_again(&self, work: &mut Work<'_>, conversation: &mut Conversation, taken: &Taken) -> Outcome<()> {
+    fn say_again(&self, work: &mut UnitOfWork<'_>, conversation: &mut Conversation, taken: &Taken) -> Outcome<()> {
         let role: Role = self.id.role;
         if taken.outgoing > 0 {
             return after_loss(work, conversation, role);

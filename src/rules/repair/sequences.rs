@@ -11,9 +11,7 @@ use crate::model::queue::Queue;
 use crate::model::sequences::Numbers;
 use crate::rules::delayed::handoff;
 use crate::store::{Change, Direction, Key, Range, Source, StoreName};
-use crate::work::Work;
-use crate::work::interrupt::{Outcome, Stop};
-use crate::work::read_set::Request;
+use crate::work::{Interrupt, Outcome, Request, UnitOfWork};
 
 /// How far above: of each kind far more than can have been given and be gone, and few beside those that there can be.
 const CONVERSATIONS: u64 = 1 << 24;
@@ -21,7 +19,7 @@ const ORDERS: u64 = 1 << 32;
 const DEFINITIONS: u64 = 1 << 16;
 const STAMPS: u64 = 1 << 32;
 
-pub(crate) fn mend(work: &mut Work<'_>, key: &Key) -> Outcome<bool> {
+pub(crate) fn repair(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> {
     if *key != Numbers::key() {
         return Ok(false);
     }
@@ -31,7 +29,7 @@ pub(crate) fn mend(work: &mut Work<'_>, key: &Key) -> Outcome<bool> {
         Err(error) => return Err(error.into()),
     }
     if !work.is_fresh {
-        return Err(Stop::Stale);
+        return Err(Interrupt::StaleCatalog);
     }
     let conversation = work.get_keys(StoreName::Conversations, Range::all(), None)?.last().and_then(Key::from_value);
     let conversation = conversation.as_ref().and_then(number).unwrap_or_default();
@@ -58,12 +56,12 @@ pub(crate) fn mend(work: &mut Work<'_>, key: &Key) -> Outcome<bool> {
     let service = services.iter().copied().chain(counted).max().unwrap_or_default();
 
     let stamp = stamp.max(work.catalog.stamp);
-    let in_hop = work.get_keys(StoreName::Delayed, handoff::rows(), None)?.to_vec();
-    let hop_stamps = in_hop.iter().filter_map(|key| number(&Key::from_value(&key.item(1))?)).max();
-    let (in_hop, stamp) = (count(in_hop.len()), stamp.max(hop_stamps.unwrap_or_default()));
+    let in_handoff = work.get_keys(StoreName::Delayed, handoff::rows(), None)?.to_vec();
+    let handoff_stamps = in_handoff.iter().filter_map(|key| number(&Key::from_value(&key.item(1))?)).max();
+    let (in_handoff, stamp) = (count(in_handoff.len()), stamp.max(handoff_stamps.unwrap_or_default()));
     let delayed = work.get_keys(StoreName::Delayed, all_messages(), None)?;
     let stamps = delayed.iter().filter_map(|key| number(&Key::from_value(&key.item(1))?));
-    let (delayed, stamp) = (count_messages(delayed) + in_hop, stamps.fold(stamp, u64::max));
+    let (delayed, stamp) = (count_messages(delayed) + in_handoff, stamps.fold(stamp, u64::max));
     let next = [
         conversation.max(of_rows.unwrap_or_default()) + CONVERSATIONS,
         order + ORDERS,
@@ -78,7 +76,7 @@ pub(crate) fn mend(work: &mut Work<'_>, key: &Key) -> Outcome<bool> {
 }
 
 /// The last run of a range, if it can be read.
-fn last_run(work: &mut Work<'_>, source: Source, range: Range) -> Outcome<Option<Run>> {
+fn last_run(work: &mut UnitOfWork<'_>, source: Source, range: Range) -> Outcome<Option<Run>> {
     let last = work.reads.answer(Request::Range(source, range, Some(1), Direction::Backward))?;
     Ok(last.first().and_then(|record| Run::read(record).ok()))
 }

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use super::{Phase, Transaction};
-use crate::base::error::{Error, ErrorCode, Result};
+use crate::base::{Error, ErrorCode, Result};
 use crate::model::failure::{Failure, Loss, Recoverability, Recovered};
 use crate::model::history::Report;
 use crate::model::stats::Counts;
@@ -11,8 +11,7 @@ use crate::rules::poison::Attempt;
 use crate::rules::recoverability::Recover;
 use crate::runtime::call::unexpected;
 use crate::verbs::{Answer, Verb};
-use crate::work::Purpose;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, Purpose};
 
 impl Transaction {
     /// Commits everything in one storage transaction and resolves after it is complete. Calls that are under way are waited for.
@@ -28,7 +27,7 @@ impl Transaction {
         } else {
             let checks = state.states_read.into_iter().map(|read| Rc::new(Verb::CheckGroupState(read)));
             let stored = self
-                .store_mended(Rc::new(Verb::All(checks.chain(state.done).collect(), self.core.gate.closings())))
+                .store_repaired(Rc::new(Verb::All(checks.chain(state.done).collect(), self.core.gate.closings())))
                 .await;
             stored.inspect(|()| self.core.locks.given_back(self.number))
         };
@@ -134,7 +133,7 @@ impl Transaction {
 
     /// Lets a call that waits look whether it is still wanted.
     pub fn nudge(&self) {
-        self.core.bell.ring_all();
+        self.core.wake.notify_all();
     }
 
     /// The broker is closed: rolls back, and later calls say so.
@@ -156,11 +155,11 @@ impl Transaction {
     }
 
     /// Stores, and once more when a record was in the way that could be mended.
-    async fn store_mended(&self, verb: Rc<Verb>) -> Result<()> {
-        let mut mended = None;
+    async fn store_repaired(&self, verb: Rc<Verb>) -> Result<()> {
+        let mut repaired = None;
         loop {
             match self.store(Rc::clone(&verb)).await.map_err(Error::from) {
-                Err(error) if self.core.mend(&error, &mut mended).await? => {}
+                Err(error) if self.core.repair(&error, &mut repaired).await? => {}
                 outcome => return outcome.map(drop),
             }
         }
@@ -184,7 +183,7 @@ impl Transaction {
         }
         self.attempts.withdraw(&self.core);
         self.core.locks.release(self.number);
-        self.core.bell.ring_all();
+        self.core.wake.notify_all();
         self.waiting.take().into_iter().for_each(|waiter| _ = waiter.send(()));
     }
 }

@@ -12,15 +12,13 @@ use std::rc::Rc;
 
 use futures_channel::oneshot;
 
-use crate::base::body::Body;
-use crate::base::error::{Error, ErrorCode, Result};
-use crate::base::ids::SideId;
+use crate::base::{Body, EndpointId, Error, ErrorCode, Result};
 use crate::context::group_locks::Caller;
 use crate::model::failure::Loss;
 use crate::model::message::{Class, OutgoingMessage};
 use crate::model::rows::Rows;
 use crate::model::stats::Tally;
-use crate::runtime::attempts::{Attempts, ask_along};
+use crate::runtime::attempts::{Attempts, lock_next_ready};
 use crate::runtime::call::{Call, unexpected, with_groups};
 use crate::runtime::commit::Cancelled;
 use crate::runtime::core::Core;
@@ -28,7 +26,7 @@ use crate::runtime::driver::{Driver, SCOPE as VIEWED};
 use crate::runtime::wait_for::wait_for;
 use crate::store::{Mode, StoreName, transact};
 use crate::verbs::begin_dialog::{BeginDialog, ConversationInfo};
-use crate::verbs::custom_store::Came;
+use crate::verbs::custom_store::StepResult;
 use crate::verbs::custom_store::change::Withdrawn;
 use crate::verbs::end_conversation::{End, EndOptions, EndResult};
 use crate::verbs::group_state::StateRead;
@@ -37,10 +35,7 @@ use crate::verbs::receive::ReceiveOptions;
 use crate::verbs::send::Send;
 use crate::verbs::timer::{BeginTimer, TimerOptions};
 use crate::verbs::{Answer, Verb};
-use crate::work::Purpose;
-use crate::work::change_set::Changes;
-use crate::work::interrupt::{Outcome, Stop};
-use crate::work::read_set::Reads;
+use crate::work::{ChangeSet, Interrupt, Outcome, Purpose, ReadSet};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
@@ -70,14 +65,14 @@ pub struct Transaction {
     waiting: RefCell<Vec<oneshot::Sender<()>>>,
     attempts: Attempts,
     /// The first row that it received.
-    first: RefCell<Option<(SideId, (Class, u64))>>,
+    first: RefCell<Option<(EndpointId, (Class, u64))>>,
     on_lost: RefCell<Option<OnLost>>,
 }
 
 #[derive(Default)]
 struct State {
     /// What the transaction has read, and what it will have changed.
-    changes: Changes,
+    changes: ChangeSet,
     done: Vec<Rc<Verb>>,
     states_read: Vec<StateRead>,
 }
@@ -247,14 +242,14 @@ impl Transaction {
         let locking = self.core.locking();
         let (call, changes) = (locking.call, &mut state.changes);
         let mut attempt = async || {
-            with_groups(&self.core, self.lock_timeout, call, verb.guess_groups(&self.core), async || {
-                if let Some(queue) = verb.line(&self.core) {
-                    ask_along(&self.core, queue, Caller { call, transaction: Some(self.number) }).await;
+            with_groups(&self.core, self.lock_timeout, call, verb.predict_groups(&self.core), async || {
+                if let Some(queue) = verb.unfiltered_queue(&self.core) {
+                    lock_next_ready(&self.core, queue, Caller { call, transaction: Some(self.number) }).await;
                 }
                 self.check_open()?;
                 let outcome = self.attempt(&verb, call, changes).await;
                 // Right away: it may have got a group, and wait for something else with it.
-                self.core.keep_beating();
+                self.core.ensure_heartbeat();
                 outcome
             })
             .await
@@ -271,17 +266,17 @@ impl Transaction {
         };
         drop(locking);
         match &outcome {
-            Ok(Answer::Received(_, takes)) if takes.is_empty() => {}
-            Ok(Answer::Received(_, takes)) => {
-                let first = takes.first().map(|take| (take.side, take.first()));
+            Ok(Answer::Received(_, consumes)) if consumes.is_empty() => {}
+            Ok(Answer::Received(_, consumes)) => {
+                let first = consumes.first().map(|take| (take.side, take.first()));
                 let mut known = self.first.borrow_mut();
                 *known = known.take().or(first);
-                state.done.push(Rc::new(Verb::Take(takes.clone())));
+                state.done.push(Rc::new(Verb::Consume(consumes.clone())));
             }
             Ok(Answer::Moved(understood)) => state.done.push(Rc::new(Verb::Move(understood.clone()))),
             Ok(Answer::GroupState(_, read)) => state.states_read.extend(read.clone()),
             Ok(Answer::Group(_) | Answer::Reused(_) | Answer::Was(false)) | Err(_) => {}
-            Ok(Answer::Custom(Came::Was(false) | Came::Withdrawn(Withdrawn::No))) => {}
+            Ok(Answer::Custom(StepResult::Was(false) | StepResult::Withdrawn(Withdrawn::No))) => {}
             Ok(_) => state.done.push(verb),
         }
         let is_open = self.check_open();
@@ -293,24 +288,24 @@ impl Transaction {
         is_open.and(outcome)
     }
 
-    async fn attempt(&self, verb: &Rc<Verb>, call: u64, changes: &mut Changes) -> Outcome<Answer> {
+    async fn attempt(&self, verb: &Rc<Verb>, call: u64, changes: &mut ChangeSet) -> Outcome<Answer> {
         let is_first = self.attempts.may_begin(&self.core, verb);
         let taken = changes.taken.clone();
         let outcome = self.look(verb, call, changes, is_first).await;
-        let Err(stop) = outcome else { return outcome };
+        let Err(interrupt) = outcome else { return outcome };
         // What was read with it was not received.
         changes.taken = taken;
-        match stop {
+        match interrupt {
             // Where there is no room for the mark of an attempt, receiving is what makes room.
-            Stop::Failed(error) if is_first && error.code() == ErrorCode::QuotaExceeded => {
+            Interrupt::Failed(error) if is_first && error.code() == ErrorCode::QuotaExceeded => {
                 self.look(verb, call, changes, false).await
             }
-            stop => Err(stop),
+            interrupt => Err(interrupt),
         }
     }
 
     /// Runs a verb for what it would give. `is_first`: the attempt begins with what it receives.
-    async fn look(&self, verb: &Rc<Verb>, call: u64, changes: &mut Changes, is_first: bool) -> Outcome<Answer> {
+    async fn look(&self, verb: &Rc<Verb>, call: u64, changes: &mut ChangeSet, is_first: bool) -> Outcome<Answer> {
         // What was read for an earlier call may have changed since.
         changes.forget_unchanged();
         // The mark of an attempt is for tabs that die; a machine that dies may take it along.
@@ -320,26 +315,26 @@ impl Transaction {
         let scope: &[StoreName] = if is_of_delayed { &StoreName::ALL } else { &VIEWED };
         let attempt = transact(&*self.core.host.store, scope, mode, async |tx| {
             self.core.check_database(tx).await?;
-            let mut reads = Reads::default();
-            if let Some(queue) = verb.line(&self.core) {
+            let mut reads = ReadSet::default();
+            if let Some(queue) = verb.unfiltered_queue(&self.core) {
                 reads.want_queue(queue);
-                self.core.heads.guess(queue).into_iter().for_each(|turn| reads.want_stored(turn.side.conversation));
+                self.core.heads.predict(queue).into_iter().for_each(|entry| reads.want_stored(entry.side.conversation));
             }
             let mut driver = Driver { call, ..Driver::new(&self.core, tx, &mut reads, changes) };
-            let purpose = Purpose::View(self.number);
+            let purpose = Purpose::DryRun(self.number);
             let answer = match driver.run(purpose, |work| verb.run(work)).await {
-                Err(Stop::Stale) => {
+                Err(Interrupt::StaleCatalog) => {
                     driver.read_definitions().await?;
                     driver.run(purpose, |work| verb.run(work)).await
                 }
                 outcome => outcome,
             }?;
-            if let Answer::Received(_, takes) = &answer
-                && let Some(first) = takes.first().filter(|_| is_first)
+            if let Answer::Received(_, consumes) = &answer
+                && let Some(first) = consumes.first().filter(|_| is_first)
             {
                 begun = self.attempts.begin(&driver, first.side).await?;
             }
-            Ok::<_, Stop>(answer)
+            Ok::<_, Interrupt>(answer)
         });
         let answer = attempt.await?;
         if let Some(begun) = begun {

@@ -4,17 +4,16 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use crate::base::clock::Instant;
+use crate::base::Instant;
 use crate::base::ids::text;
-use crate::model::delayed::{Delay, Delayed, Hop, Place};
+use crate::model::delayed::{Delay, Delayed, Handoff, Place};
 use crate::model::sequences::Number;
-use crate::rules::dedupe::SeenId;
+use crate::rules::dedupe::DedupeKey;
 use crate::rules::delayed::handoff;
 use crate::rules::delayed::schedule::check_lifetime;
-use crate::rules::delayed::tombstones::{self, Fate, Known, recall, remember};
+use crate::rules::delayed::tombstones::{self, Known, Removal, recall, remember};
 use crate::verbs::change_delayed::{Reschedule, is_gone};
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, UnitOfWork};
 
 /// A message that neither the built-in store nor the hop has is not to be delivered.
 #[derive(Debug)]
@@ -36,7 +35,7 @@ pub(crate) enum Withdrawn {
 }
 
 impl Withdraw {
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<Withdrawn> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Withdrawn> {
         work.after_others()?;
         let id = self.id;
         if is_withdrawn(work, id) {
@@ -45,8 +44,8 @@ impl Withdraw {
         let (known, name) = (recall(work, id), handoff::find_name(work, id));
         let (known, name) = (known?, name?);
         match known {
-            Some(Known::Gone(Fate::Asking, _)) => {
-                remember(work, id, Fate::Asking, work.now);
+            Some(Known::Gone(Removal::Asking, _)) => {
+                remember(work, id, Removal::Asking, work.now);
                 return Ok(Withdrawn::AskTheStore);
             }
             Some(_) => return is_gone(work, &text(id)).map(|_| Withdrawn::No),
@@ -56,7 +55,7 @@ impl Withdraw {
             // It has come back into sight since it was looked for.
             return Ok(if cancel(work, id)? { Withdrawn::Yes } else { Withdrawn::No });
         }
-        remember(work, id, if self.asks { Fate::Asking } else { Fate::Cancelled }, work.now);
+        remember(work, id, if self.asks { Removal::Asking } else { Removal::Cancelled }, work.now);
         if !self.asks {
             work.shift(id, None, None);
         }
@@ -65,12 +64,12 @@ impl Withdraw {
 }
 
 /// Whether this unit of work has cancelled a message: what was read does not say so.
-fn is_withdrawn(work: &Work<'_>, id: Uuid) -> bool {
+fn is_withdrawn(work: &UnitOfWork<'_>, id: Uuid) -> bool {
     work.changes.delayed.get(&id).is_some_and(|shift| shift.is_gone())
 }
 
 /// Cancels a message that came through the hop, wherever it is now. Gives whether it is still under way.
-pub(crate) fn cancel(work: &mut Work<'_>, id: Uuid) -> Outcome<bool> {
+pub(crate) fn cancel(work: &mut UnitOfWork<'_>, id: Uuid) -> Outcome<bool> {
     if work.changes.delayed.contains_key(&id) {
         return Ok(false);
     }
@@ -88,7 +87,7 @@ pub(crate) fn cancel(work: &mut Work<'_>, id: Uuid) -> Outcome<bool> {
     }
     if name.is_in_store {
         handoff::forget(work, id, name.side, name.place.stamp);
-        remember(work, id, Fate::Cancelled, name.place.at);
+        remember(work, id, Removal::Cancelled, name.place.at);
     } else {
         let Some(delayed) = handoff::find(work, name.place.stamp)? else { return Ok(false) };
         handoff::withdraw(work, &delayed, true);
@@ -96,9 +95,9 @@ pub(crate) fn cancel(work: &mut Work<'_>, id: Uuid) -> Outcome<bool> {
     }
     if let Some((queue, seen)) = name.seen
         && let Ok(queue) = work.look_up(|catalog| catalog.queue(&queue))
-        && !work.is_view()
+        && !work.is_dry_run()
     {
-        SeenId { queue: queue.number, id: seen }.forget(work, id)?;
+        DedupeKey { queue: queue.number, id: seen }.forget(work, id)?;
     }
     work.shift(id, None, None);
     Ok(true)
@@ -113,7 +112,7 @@ pub(crate) struct Recall {
 
 impl Recall {
     /// Gives whether it was not dispatched, or cancelled, meanwhile.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<bool> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<bool> {
         work.after_others()?;
         let id = self.message.id;
         let (known, name) = (recall(work, id), handoff::find_name(work, id));
@@ -138,8 +137,9 @@ impl Recall {
             numbers.claim(Number::Stamp, 1)
         })?;
         name.into_iter().for_each(|name| handoff::forget(work, id, name.side, name.place.stamp));
-        let hop = Some(Hop::default().moved());
-        let moved = Delayed { place: Place { at, stamp }, time: at, waits: 0, hop, ..Delayed::clone(&self.message) };
+        let handoff = Some(Handoff::default().moved());
+        let moved =
+            Delayed { place: Place { at, stamp }, time: at, waits: 0, handoff, ..Delayed::clone(&self.message) };
         work.shift(id, None, Some(moved));
         Ok(true)
     }
@@ -155,15 +155,15 @@ pub(crate) struct Settle {
 
 impl Settle {
     /// Gives whether it was there. One that somebody was about to deliver, and did not, was.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<bool> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<bool> {
         work.after_others()?;
         match (recall(work, self.id)?, self.was_there) {
-            (Some(Known::Gone(Fate::Spared, _)), _) => Ok(true),
-            (Some(Known::Gone(Fate::Asking, _)), Some(true)) => {
+            (Some(Known::Gone(Removal::Spared, _)), _) => Ok(true),
+            (Some(Known::Gone(Removal::Asking, _)), Some(true)) => {
                 tombstones::Removed(vec![self.id]).run(work)?;
                 Ok(true)
             }
-            (Some(Known::Gone(Fate::Asking, _)), Some(false)) => {
+            (Some(Known::Gone(Removal::Asking, _)), Some(false)) => {
                 tombstones::forget(work, self.id);
                 Ok(false)
             }

@@ -4,18 +4,14 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use crate::base::body::Body;
-use crate::base::clock::Instant;
-use crate::base::error::Error;
-use crate::base::ids::SideId;
+use crate::base::{Body, EndpointId, Error, Instant};
 use crate::model::delayed::Delayed;
 use crate::model::delayed::store::TransactionMode;
 use crate::rules::delayed::dispatch::{dispatch, fail_one, lane_of, leave};
 use crate::rules::delayed::handoff;
-use crate::rules::delayed::tombstones::{self, Fate, Known, Removed, recall, remember};
+use crate::rules::delayed::tombstones::{self, Known, Removal, Removed, recall, remember};
 use crate::rules::lane;
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, UnitOfWork};
 
 /// What was fetched.
 #[derive(Clone, Debug)]
@@ -57,7 +53,7 @@ pub(crate) enum Arrived {
 }
 
 impl Arrive {
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<Arrived> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Arrived> {
         work.after_others()?;
         let (fetched_at, closings) = self.fetched;
         let held_for = work.context.host.pulse.clock.now() - fetched_at;
@@ -66,7 +62,7 @@ impl Arrive {
         }
         let delayed = match &self.incoming {
             Incoming::Message(delayed) => Rc::clone(delayed),
-            Incoming::Unreadable { raw, id, problem } => return self.bury(work, raw, *id, problem),
+            Incoming::Unreadable { raw, id, problem } => return self.quarantine(work, raw, *id, problem),
         };
         let id = delayed.id;
         // Both at once.
@@ -74,8 +70,8 @@ impl Arrive {
         let (known, name) = (known?, name?);
         self.removed.run(work)?;
         match known {
-            Some(Known::Gone(Fate::Cancelled | Fate::Asking, time)) => {
-                remember(work, id, Fate::Spared, time);
+            Some(Known::Gone(Removal::Cancelled | Removal::Asking, time)) => {
+                remember(work, id, Removal::Spared, time);
                 return Ok(Arrived::Done(0));
             }
             Some(_) => return Ok(Arrived::Done(0)),
@@ -88,7 +84,7 @@ impl Arrive {
         if let Some(name) = name.as_ref().filter(|name| !name.is_in_store) {
             // It lies in the hop, too: the pump has not noted yet that the store has it, or it was moved.
             let Some(row) = handoff::find(work, name.place.stamp)? else { return Ok(Arrived::Done(0)) };
-            if row.hop.is_some_and(|hop| hop.replaces) {
+            if row.handoff.is_some_and(|handoff| handoff.replaces) {
                 return Ok(Arrived::Moved);
             }
             handoff::withdraw(work, &row, true);
@@ -115,15 +111,15 @@ impl Arrive {
             }
         };
         if self.mode.remembers() {
-            remember(work, id, Fate::Dispatched, delayed.time);
+            remember(work, id, Removal::Dispatched, delayed.time);
         } else {
             tombstones::forget(work, id);
         }
-        work.changes.notice.delayed = true;
+        work.changes.notification.delayed = true;
         Ok(Arrived::Done(moved))
     }
 
-    fn bury(&self, work: &mut Work<'_>, raw: &Body, id: Option<Uuid>, problem: &str) -> Outcome<Arrived> {
+    fn quarantine(&self, work: &mut UnitOfWork<'_>, raw: &Body, id: Option<Uuid>, problem: &str) -> Outcome<Arrived> {
         let known = id.map(|id| recall(work, id)).transpose()?.flatten();
         self.removed.run(work)?;
         if known.is_none() {
@@ -132,9 +128,9 @@ impl Arrive {
                 handoff::forget(work, id, name.side, name.place.stamp);
                 name.side.map_or(Ok(()), |side| leave_side(work, side))?;
             }
-            crate::rules::repair::bury_foreign(work, raw, problem)?;
+            crate::rules::repair::quarantine_foreign(work, raw, problem)?;
             if let Some(id) = id.filter(|_| self.mode.remembers()) {
-                remember(work, id, Fate::Dispatched, 0.0);
+                remember(work, id, Removal::Dispatched, 0.0);
             }
         }
         Ok(Arrived::Done(0))
@@ -142,7 +138,7 @@ impl Arrive {
 }
 
 /// A side has one less under way.
-pub(crate) fn leave_side(work: &mut Work<'_>, side: SideId) -> Outcome<()> {
+pub(crate) fn leave_side(work: &mut UnitOfWork<'_>, side: EndpointId) -> Outcome<()> {
     let Some(mut conversation) = work.conversation(side.conversation)? else { return Ok(()) };
     if let Some(side) = conversation.side_mut(side.role) {
         side.delayed = side.delayed.saturating_sub(1);
@@ -152,6 +148,8 @@ pub(crate) fn leave_side(work: &mut Work<'_>, side: SideId) -> Outcome<()> {
 }
 
 /// Its endpoint has one less under way.
-pub(crate) fn leave_all(work: &mut Work<'_>, delayed: &Delayed) -> Outcome<()> {
-    delayed.handle().map_or(Ok(()), |handle| leave(work, delayed.side(), 1).map_err(|stop| stop.about(handle)))
+pub(crate) fn leave_all(work: &mut UnitOfWork<'_>, delayed: &Delayed) -> Outcome<()> {
+    delayed
+        .handle()
+        .map_or(Ok(()), |handle| leave(work, delayed.side(), 1).map_err(|interrupt| interrupt.about(handle)))
 }

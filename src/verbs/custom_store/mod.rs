@@ -10,8 +10,7 @@ use crate::verbs::custom_store::change::{Recall, Settle, Withdraw, Withdrawn};
 use crate::verbs::custom_store::claim::{Claim, Claimed};
 use crate::verbs::custom_store::dispatch::{Arrive, Arrived, Incoming};
 use crate::verbs::custom_store::stored::{NotStored, Stored};
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, UnitOfWork};
 
 /// What is done in the broker's database for a store of the application's own.
 #[derive(Debug)]
@@ -28,7 +27,7 @@ pub(crate) enum Step {
 
 /// What came of it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Came {
+pub(crate) enum StepResult {
     Nothing,
     Claimed(Option<Claimed>),
     Arrived(Arrived),
@@ -47,16 +46,16 @@ impl Step {
         }
     }
 
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<Came> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<StepResult> {
         match self {
-            Self::Claim(claim) => claim.run(work).map(Came::Claimed),
-            Self::Stored(stored) => stored.run(work).map(|()| Came::Nothing),
-            Self::NotStored(failed) => failed.run(work).map(|()| Came::Nothing),
-            Self::Removed(removed) => removed.run(work).map(|()| Came::Nothing),
-            Self::Arrive(arrive) => arrive.run(work).map(Came::Arrived),
-            Self::Withdraw(withdraw) => withdraw.run(work).map(Came::Withdrawn),
-            Self::Settle(settle) => settle.run(work).map(Came::Was),
-            Self::Recall(recall) => recall.run(work).map(Came::Was),
+            Self::Claim(claim) => claim.run(work).map(StepResult::Claimed),
+            Self::Stored(stored) => stored.run(work).map(|()| StepResult::Nothing),
+            Self::NotStored(failed) => failed.run(work).map(|()| StepResult::Nothing),
+            Self::Removed(removed) => removed.run(work).map(|()| StepResult::Nothing),
+            Self::Arrive(arrive) => arrive.run(work).map(StepResult::Arrived),
+            Self::Withdraw(withdraw) => withdraw.run(work).map(StepResult::Withdrawn),
+            Self::Settle(settle) => settle.run(work).map(StepResult::Was),
+            Self::Recall(recall) => recall.run(work).map(StepResult::Was),
         }
     }
 }

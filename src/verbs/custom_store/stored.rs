@@ -1,14 +1,12 @@
 //! TODO
 
 use super::claim::{Claimed, give_back};
-use crate::base::clock::Instant;
-use crate::base::error::Error;
-use crate::model::delayed::Hop;
+use crate::base::{Error, Instant};
+use crate::model::delayed::Handoff;
 use crate::rules::delayed::dispatch::fail_one;
 use crate::rules::delayed::handoff::{find, key, name, name_record, row, withdraw};
 use crate::store::{Change, StoreName};
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, UnitOfWork};
 
 /// The store has taken messages of the hop, by their stamps, and somebody had claimed them for that.
 #[derive(Debug)]
@@ -16,7 +14,7 @@ pub(crate) struct Stored(pub(crate) Vec<(u64, Option<Claimed>)>);
 
 impl Stored {
     /// Those that were withdrawn meanwhile are remembered as that already.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<()> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         work.after_others()?;
         self.0.iter().for_each(|(stamp, _)| work.reads.want(StoreName::Delayed, key(*stamp)));
         let mut taken = 0;
@@ -33,7 +31,7 @@ impl Stored {
             work.write(Change::Put(StoreName::Members, name(delayed.id), name_record(&delayed, true)));
         }
         work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(taken))?;
-        work.changes.notice.delayed = true;
+        work.changes.notification.delayed = true;
         Ok(())
     }
 }
@@ -50,17 +48,17 @@ pub(crate) struct NotStored {
 
 impl NotStored {
     /// It waits, and holds up nobody; or it goes to the error queue.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<()> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         work.after_others()?;
         let Some(mut delayed) = find(work, self.stamp)? else {
             // What was not answered may still be done.
             return give_back(work, self.claimed.as_ref().filter(|_| !self.error.is_timeout()));
         };
-        let hop = delayed.hop.unwrap_or_default();
+        let handoff = delayed.handoff.unwrap_or_default();
         if let Some(not_before) = self.again_at {
-            let claimed = if self.error.is_timeout() { hop.claimed } else { 0.0 };
-            let hop = Hop { not_before, failures: hop.failures + 1, claimed, ..hop };
-            work.write(Change::Put(StoreName::Delayed, key(self.stamp), row(&delayed, hop)));
+            let claimed = if self.error.is_timeout() { handoff.claimed } else { 0.0 };
+            let handoff = Handoff { not_before, failures: handoff.failures + 1, claimed, ..handoff };
+            work.write(Change::Put(StoreName::Delayed, key(self.stamp), row(&delayed, handoff)));
             return Ok(());
         }
         if delayed.is_large() {
@@ -70,6 +68,6 @@ impl NotStored {
         crate::verbs::custom_store::dispatch::leave_all(work, &delayed)?;
         withdraw(work, &delayed, true);
         work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(1))?;
-        fail_one(work, &delayed, &self.error, hop.failures + 1)
+        fail_one(work, &delayed, &self.error, handoff.failures + 1)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::model::notification::{Dropped, Notice};
+use crate::model::notification::{Dropped, Notification};
 use crate::model::transmission::envelope::{Acknowledgement, MessageEnvelope};
 use crate::model::transmission::inbound::{GivenEnvelope, Refusal};
 
@@ -39,9 +39,13 @@ pub struct DeliverContext {
 }
 
 /// An envelope that is refused before anything is looked up: every broker hears of it.
-pub(crate) fn refuse_given(given: &GivenEnvelope, refusal: &Refusal, notice: &mut Notice) -> Delivery {
+pub(crate) fn refuse_given(given: &GivenEnvelope, refusal: &Refusal, notification: &mut Notification) -> Delivery {
     let reason = Rc::clone(&refusal.0);
-    notice.dropped.push(Dropped { reason: Rc::clone(&reason), message: Vec::new(), envelope: Some(given.shown()) });
+    notification.dropped.push(Dropped {
+        reason: Rc::clone(&reason),
+        message: Vec::new(),
+        envelope: Some(given.shown()),
+    });
     Delivery::Refused { reason, reply: None }
 }
 

@@ -3,28 +3,26 @@
 use std::rc::Rc;
 
 use super::delivery::{Delivery, later};
-use crate::base::error::ErrorCode;
-use crate::base::ids::Role;
+use crate::base::{ErrorCode, Role};
 use crate::model::definitions::FIRST_QUEUE;
 use crate::model::transmission::envelope::MessageEnvelope;
-use crate::model::transmission::inbound::{MOST_DESCRIPTION, Verdict};
+use crate::model::transmission::inbound::{MAX_DESCRIPTION, Verdict};
 use crate::rules::remote::failing::Fault;
-use crate::work::Work;
-use crate::work::interrupt::{Outcome, Stop};
+use crate::work::{Interrupt, Outcome, UnitOfWork};
 
 /// Why a message is none of its contract; `Err`: nobody can tell for now.
 pub(crate) fn fault(
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     contract: &str,
     message: &MessageEnvelope,
     verdict: &Verdict,
 ) -> Outcome<Option<Result<Fault, Delivery>>> {
     let definition = match work.look_up(|catalog| catalog.contract(contract)) {
         Ok(definition) => definition,
-        Err(Stop::Failed(error)) if error.code() == ErrorCode::ContractNotFound => {
+        Err(Interrupt::Failed(error)) if error.code() == ErrorCode::ContractNotFound => {
             return Ok(Some(Err(later(None, error.to_string()))));
         }
-        Err(stop) => return Err(stop),
+        Err(interrupt) => return Err(interrupt),
     };
     let entry = definition.entries.iter().find(|(name, _)| *name == message.message_type);
     let Some((_, sent_by)) = entry else {
@@ -47,7 +45,7 @@ pub(crate) fn fault(
         Verdict::Fine => None,
         Verdict::Invalid(problem) => {
             // It travels as an Error's description.
-            Some(Ok(Fault { code: -9615, text: problem.chars().take(MOST_DESCRIPTION).collect() }))
+            Some(Ok(Fault { code: -9615, text: problem.chars().take(MAX_DESCRIPTION).collect() }))
         }
         Verdict::Unchecked(problem) => Some(Err(later(None, Rc::clone(problem)))),
     })

@@ -6,11 +6,10 @@ pub(crate) mod opening;
 
 use std::rc::Rc;
 
-use crate::base::body::Value;
-use crate::base::ids::{Role, text};
-use crate::model::conversation::State;
-use crate::model::conversation::endpoint::Side;
-use crate::model::conversation::{Conversation, Outgoing};
+use crate::base::ids::text;
+use crate::base::{Role, Value};
+use crate::model::conversation::endpoint::EndpointRecord;
+use crate::model::conversation::{Conversation, Outgoing, State};
 use crate::model::definitions::catalog::Catalog;
 use crate::model::message::{Row, system};
 use crate::model::notification::Dropped;
@@ -26,9 +25,7 @@ use crate::rules::remote::{closed, failing};
 use crate::store::StoreName;
 use crate::verbs::deliver::delivery::{DeliverContext, Delivery, later};
 use crate::verbs::deliver::fault::fault;
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
-use crate::work::read_set::Reads;
+use crate::work::{Outcome, ReadSet, UnitOfWork};
 
 /// An envelope that is to be taken in.
 #[derive(Debug)]
@@ -38,11 +35,11 @@ pub(crate) struct Deliver {
     pub(crate) shown: Value,
     pub(crate) context: Rc<DeliverContext>,
     /// The most endpoints of a queue that are begun from outside.
-    pub(crate) most: u64,
+    pub(crate) max: u64,
 }
 
 impl Deliver {
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<Delivery> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Delivery> {
         match &self.envelope {
             Envelope::Message(message, verdict) => self.message(work, message, verdict),
             Envelope::TooLarge(message, refusal) => {
@@ -63,7 +60,7 @@ impl Deliver {
     }
 
     /// Asks for what it will probably need.
-    pub(crate) fn guess(&self, catalog: &Catalog, reads: &mut Reads) {
+    pub(crate) fn prefetch(&self, catalog: &Catalog, reads: &mut ReadSet) {
         match &self.envelope {
             Envelope::Message(message, _) => {
                 reads.want(StoreName::Members, key(&message.conversation_id, receiver(message)));
@@ -81,7 +78,7 @@ impl Deliver {
         }
     }
 
-    fn message(&self, work: &mut Work<'_>, message: &MessageEnvelope, verdict: &Verdict) -> Outcome<Delivery> {
+    fn message(&self, work: &mut UnitOfWork<'_>, message: &MessageEnvelope, verdict: &Verdict) -> Outcome<Delivery> {
         if let Err(refusal) = self.check_peer(work, &message.from_broker, message.to_broker.as_ref()) {
             return Ok(self.refuse(work, &refusal, None));
         }
@@ -92,7 +89,7 @@ impl Deliver {
     }
 
     /// Nobody speaks for another broker, or to another one.
-    fn check_peer(&self, work: &Work<'_>, from: &Rc<str>, to: Option<&Rc<str>>) -> Result<(), Refusal> {
+    fn check_peer(&self, work: &UnitOfWork<'_>, from: &Rc<str>, to: Option<&Rc<str>>) -> Result<(), Refusal> {
         if self.context.from.as_ref().is_some_and(|proved| !proved.eq_ignore_ascii_case(from)) {
             return Err(refusal("wrong sender", "`fromBroker` is not the peer that the transport has proved"));
         }
@@ -106,7 +103,7 @@ impl Deliver {
 
     fn known(
         &self,
-        work: &mut Work<'_>,
+        work: &mut UnitOfWork<'_>,
         mut conversation: Box<Conversation>,
         message: &MessageEnvelope,
         verdict: &Verdict,
@@ -122,7 +119,7 @@ impl Deliver {
         let number = message.sequence;
         let is_error = *message.message_type == *system::ERROR;
         if number == failing::UNNUMBERED && is_error {
-            if side.outgoing.as_ref().is_none_or(|sent| sent.is_last_word || sent.turn.is_none()) {
+            if side.outgoing.as_ref().is_none_or(|sent| sent.is_last_word || sent.entry.is_none()) {
                 return Ok(Delivery::Repeated(None));
             }
             let body = message.body.value.value();
@@ -170,7 +167,7 @@ impl Deliver {
             };
             self.pin(&mut conversation, &message.from_broker);
             failing::fail(work, &mut conversation, role, &fault)?;
-            self.tell(work, message, Some(&conversation), &fault.text);
+            self.report(work, message, Some(&conversation), &fault.text);
             work.save(conversation);
             return Ok(Delivery::Stored(acknowledgement(work, message, Some(number))));
         }
@@ -186,7 +183,7 @@ impl Deliver {
                 arriving::next(work, &mut conversation, role, row, following)?;
             }
         }
-        let arrived = conversation.side(role).and_then(Side::arrived);
+        let arrived = conversation.side(role).and_then(EndpointRecord::arrived);
         work.save(conversation);
         Ok(Delivery::Stored(acknowledgement(work, message, arrived)))
     }
@@ -194,7 +191,7 @@ impl Deliver {
     /// The receiving end has ended: of what still comes it wants to know only that the sender has ended, too.
     fn to_ended(
         &self,
-        work: &mut Work<'_>,
+        work: &mut UnitOfWork<'_>,
         mut conversation: Box<Conversation>,
         message: &MessageEnvelope,
     ) -> Outcome<Delivery> {
@@ -204,11 +201,11 @@ impl Deliver {
             return Ok(self.discard(work, message, Some(&conversation), HAS_ENDED));
         }
         if is_error {
-            self.tell(work, message, Some(&conversation), HAS_ENDED);
+            self.report(work, message, Some(&conversation), HAS_ENDED);
         }
         // Whatever it has still to say nobody hears any more.
         drop_outgoing(work, &mut conversation, role, HAS_ENDED)?;
-        work.changes.notice.transmission = true;
+        work.changes.notification.transmission = true;
         if is_error {
             closed::remove(work, &mut conversation, role)?;
         } else {
@@ -226,7 +223,7 @@ impl Deliver {
     /// that counts.
     fn check_partner(
         &self,
-        work: &Work<'_>,
+        work: &UnitOfWork<'_>,
         conversation: &Conversation,
         role: Role,
         from: &Rc<str>,
@@ -252,7 +249,7 @@ impl Deliver {
 
     // ── acknowledgements ──
 
-    fn acknowledgement(&self, work: &mut Work<'_>, given: &Acknowledgement) -> Outcome<Delivery> {
+    fn acknowledgement(&self, work: &mut UnitOfWork<'_>, given: &Acknowledgement) -> Outcome<Delivery> {
         if let Err(refusal) = self.check_peer(work, &given.from_broker, Some(&given.to_broker)) {
             return Ok(self.refuse(work, &refusal, None));
         }
@@ -288,7 +285,7 @@ impl Deliver {
 
     pub(crate) fn refuse(
         &self,
-        work: &mut Work<'_>,
+        work: &mut UnitOfWork<'_>,
         refusal: &Refusal,
         reply: Option<Box<MessageEnvelope>>,
     ) -> Delivery {
@@ -300,17 +297,23 @@ impl Deliver {
     /// Acknowledged, so that it does not come again, and it goes nowhere.
     pub(crate) fn discard(
         &self,
-        work: &mut Work<'_>,
+        work: &mut UnitOfWork<'_>,
         message: &MessageEnvelope,
         conversation: Option<&Conversation>,
         reason: &str,
     ) -> Delivery {
-        self.tell(work, message, conversation, reason);
+        self.report(work, message, conversation, reason);
         Delivery::Repeated(acknowledgement(work, message, Some(message.sequence)))
     }
 
     /// A message goes nowhere.
-    fn tell(&self, work: &mut Work<'_>, message: &MessageEnvelope, conversation: Option<&Conversation>, reason: &str) {
+    fn report(
+        &self,
+        work: &mut UnitOfWork<'_>,
+        message: &MessageEnvelope,
+        conversation: Option<&Conversation>,
+        reason: &str,
+    ) {
         // Who has sent it has no handle here: it shows the receiver's.
         let mut columns = conversation.map_or_else(Vec::new, |conversation| {
             let mut columns = shared_columns(conversation, receiver(message).other());
@@ -326,8 +329,8 @@ impl Deliver {
         self.drop(work, reason.into(), columns);
     }
 
-    fn drop(&self, work: &mut Work<'_>, reason: Rc<str>, message: Vec<(&'static str, Value)>) {
-        work.changes.notice.dropped.push(Dropped { reason, message, envelope: Some(self.shown.clone()) });
+    fn drop(&self, work: &mut UnitOfWork<'_>, reason: Rc<str>, message: Vec<(&'static str, Value)>) {
+        work.changes.notification.dropped.push(Dropped { reason, message, envelope: Some(self.shown.clone()) });
         work.changes.counts.dropped += 1;
     }
 }
@@ -339,7 +342,7 @@ fn receiver(message: &MessageEnvelope) -> Role {
     if message.from_initiator { Role::Target } else { Role::Initiator }
 }
 
-pub(crate) fn row(work: &Work<'_>, message: &MessageEnvelope) -> Row {
+pub(crate) fn row(work: &UnitOfWork<'_>, message: &MessageEnvelope) -> Row {
     Row {
         message_type: Rc::clone(&message.message_type),
         id: message.message_id,
@@ -351,7 +354,7 @@ pub(crate) fn row(work: &Work<'_>, message: &MessageEnvelope) -> Row {
 
 /// What says that everything up to a number is here; `None`: nothing is.
 pub(crate) fn acknowledgement(
-    work: &Work<'_>,
+    work: &UnitOfWork<'_>,
     message: &MessageEnvelope,
     up_to: Option<u64>,
 ) -> Option<Acknowledgement> {
@@ -369,7 +372,7 @@ fn behind_the_last(number: u64) -> Refusal {
 }
 
 /// While the queue is off nothing comes in.
-pub(crate) fn is_off(work: &mut Work<'_>, service: u32) -> Outcome<Option<Delivery>> {
+pub(crate) fn is_off(work: &mut UnitOfWork<'_>, service: u32) -> Outcome<Option<Delivery>> {
     let queue = work.queue_of(service)?;
     let reason = || format!("the queue \"{}\" is off", queue.name);
     Ok((!queue.enqueue_enabled).then(|| later(None, reason())))

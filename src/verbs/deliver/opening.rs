@@ -5,12 +5,9 @@ use std::rc::Rc;
 use super::delivery::{Delivery, later};
 use super::fault::fault;
 use super::{Deliver, acknowledgement, is_off, row};
-use crate::base::body::{Body, Value};
-use crate::base::error::ErrorCode;
-use crate::base::ids::Role;
-use crate::model::conversation::State;
-use crate::model::conversation::endpoint::Side;
-use crate::model::conversation::{Conversation, Outgoing};
+use crate::base::{Body, ErrorCode, Role, Value};
+use crate::model::conversation::endpoint::EndpointRecord;
+use crate::model::conversation::{Conversation, Outgoing, State};
 use crate::model::definitions::catalog::ServiceDefinition;
 use crate::model::due::{self, Due};
 use crate::model::message::system;
@@ -20,8 +17,7 @@ use crate::model::transmission::inbound::{Refusal, Verdict, refusal};
 use crate::rules::dropped::HAS_ENDED;
 use crate::rules::remote::failing::{self, Fault};
 use crate::rules::remote::{arriving, closed};
-use crate::work::Work;
-use crate::work::interrupt::{Outcome, Stop};
+use crate::work::{Interrupt, Outcome, UnitOfWork};
 
 /// So long who begins too many conversations is asked to wait, in milliseconds.
 const WAIT: f64 = 60_000.0;
@@ -30,7 +26,7 @@ impl Deliver {
     /// A conversation that is not here.
     pub(crate) fn unknown(
         &self,
-        work: &mut Work<'_>,
+        work: &mut UnitOfWork<'_>,
         message: &MessageEnvelope,
         verdict: &Verdict,
     ) -> Outcome<Delivery> {
@@ -62,8 +58,8 @@ impl Deliver {
             return Ok(later);
         }
         let queue = work.queue_of(service.number)?.number;
-        if work.queue(queue)?.total(|counters| counters.from_outside) >= self.most {
-            let reason = format!("{} conversations that were begun from outside are open", self.most);
+        if work.queue(queue)?.total(|counters| counters.from_outside) >= self.max {
+            let reason = format!("{} conversations that were begun from outside are open", self.max);
             return Ok(later(Some(WAIT), reason));
         }
         self.open(work, &service, message)?;
@@ -73,7 +69,7 @@ impl Deliver {
     /// The service that a first message is for, if it takes the contract.
     fn accepting(
         &self,
-        work: &mut Work<'_>,
+        work: &mut UnitOfWork<'_>,
         message: &MessageEnvelope,
     ) -> Outcome<Result<Rc<ServiceDefinition>, Fault>> {
         let unknown = || Fault { code: -8490, text: format!("There is no service \"{}\" here.", message.to_service) };
@@ -85,8 +81,8 @@ impl Deliver {
                 return Ok(Err(unknown()));
             }
             Ok(service) => service,
-            Err(Stop::Failed(error)) if error.code() == ErrorCode::ServiceNotFound => return Ok(Err(unknown())),
-            Err(stop) => return Err(stop),
+            Err(Interrupt::Failed(error)) if error.code() == ErrorCode::ServiceNotFound => return Ok(Err(unknown())),
+            Err(interrupt) => return Err(interrupt),
         };
         // Whoever reads the queue's record sees whether the service has changed.
         work.queue_of(service.number)?;
@@ -101,7 +97,7 @@ impl Deliver {
     }
 
     /// Makes the target endpoint, with a group and a priority of its own, and enqueues the first message.
-    fn open(&self, work: &mut Work<'_>, service: &ServiceDefinition, message: &MessageEnvelope) -> Outcome<()> {
+    fn open(&self, work: &mut UnitOfWork<'_>, service: &ServiceDefinition, message: &MessageEnvelope) -> Outcome<()> {
         let role = Role::Target;
         let number = work.conversation_number()?;
         let lifetime = match message.lifetime {
@@ -110,7 +106,7 @@ impl Deliver {
         };
         let priority = work.catalog.priority(&message.contract, &message.to_service, &message.from_service);
         let via = self.context.via.as_ref().and_then(|routes| routes.first().cloned());
-        let mut target = Side::new(service.number, State::Conversing, priority, None);
+        let mut target = EndpointRecord::new(service.number, State::Conversing, priority, None);
         target.outgoing = Some(Outgoing { is_confirmed: true, via, ..Outgoing::default() });
         let mut conversation = Box::new(Conversation {
             number,
@@ -141,7 +137,7 @@ impl Deliver {
     }
 
     /// Refused, and an Error goes back.
-    fn refuse_with(&self, work: &mut Work<'_>, message: &MessageEnvelope, fault: &Fault) -> Delivery {
+    fn refuse_with(&self, work: &mut UnitOfWork<'_>, message: &MessageEnvelope, fault: &Fault) -> Delivery {
         let name = match fault.code {
             -8490 => "no such service",
             -8409 => "contract not accepted",
@@ -154,7 +150,7 @@ impl Deliver {
     /// Refuses a message, with an Error for its sender. Nothing is stored.
     pub(crate) fn refuse_and_reply(
         &self,
-        work: &mut Work<'_>,
+        work: &mut UnitOfWork<'_>,
         message: &MessageEnvelope,
         refusal: &Refusal,
         code: i32,

@@ -1,6 +1,6 @@
 //! How long a conversation waits after its transport could not take a message.
 
-use crate::base::ids::Ids;
+use crate::base::Ids;
 
 /// The first wait, and the longest, in milliseconds.
 const FIRST: f64 = 1_000.0;
@@ -25,7 +25,7 @@ pub(crate) fn wait(ids: &dyn Ids, attempts: u64, asked: Option<f64>) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::wait;
-    use crate::base::ids::Ids;
+    use crate::base::Ids;
 
     struct Fixed(u8);
 

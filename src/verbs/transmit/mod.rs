@@ -7,27 +7,26 @@ pub(crate) mod settle;
 
 use crate::store::Key;
 use crate::verbs::transmit::pick::{Pick, Picked};
-use crate::verbs::transmit::reset_backoff::Hurry;
+use crate::verbs::transmit::reset_backoff::ResetBackoff;
 use crate::verbs::transmit::settle::Settle;
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, UnitOfWork};
 
 /// What is done in the database for transmission.
 #[derive(Debug)]
 pub(crate) enum Step {
     Pick(Pick),
     Settle(Settle),
-    Hurry(Hurry),
+    ResetBackoff(ResetBackoff),
 }
 
 /// What came of it.
 #[derive(Clone, Debug)]
-pub(crate) enum Came {
+pub(crate) enum StepResult {
     Picked(Picked),
     /// So many messages have left, or were accepted.
     Sent(u64),
     /// Where the next page begins.
-    Hurried(Option<Key>),
+    BackoffReset(Option<Key>),
 }
 
 impl Step {
@@ -39,11 +38,11 @@ impl Step {
         }
     }
 
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<Came> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<StepResult> {
         match self {
-            Self::Pick(pick) => pick.run(work).map(Came::Picked),
-            Self::Settle(settle) => settle.run(work).map(Came::Sent),
-            Self::Hurry(hurry) => hurry.run(work).map(Came::Hurried),
+            Self::Pick(pick) => pick.run(work).map(StepResult::Picked),
+            Self::Settle(settle) => settle.run(work).map(StepResult::Sent),
+            Self::ResetBackoff(reset_backoffs) => reset_backoffs.run(work).map(StepResult::BackoffReset),
         }
     }
 }

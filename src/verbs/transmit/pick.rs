@@ -7,21 +7,17 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::algorithms::sort_by_key;
-use crate::base::clock::Instant;
-use crate::base::error::{Error, ErrorCode};
-use crate::base::ids::{Role, SideId};
+use crate::base::{EndpointId, Error, ErrorCode, Instant, Role, sort_by_key};
 use crate::model::conversation::Conversation;
 use crate::model::history::History;
 use crate::model::message::{Class, count};
-use crate::model::ready_index::OutgoingTurn;
+use crate::model::ready_index::OutgoingEntry;
 use crate::model::transmission::Services;
 use crate::model::transmission::envelope::MessageEnvelope;
 use crate::rules::message_reader::{copy_row, missing, read_sent};
 use crate::rules::recoverability;
 use crate::store::{Bound, Key, StoreName};
-use crate::work::Work;
-use crate::work::interrupt::{Outcome, Stop};
+use crate::work::{Interrupt, Outcome, UnitOfWork};
 
 /// A row gains one level of priority in so many milliseconds.
 const LEVEL: f64 = 30_000.0;
@@ -42,7 +38,7 @@ pub(crate) struct Pick {
     /// The services whose roles the route holds; `None`: it needs none besides its own.
     pub(crate) claimed: Option<Vec<Rc<str>>>,
     /// Conversations that a call of the transport is under way for, or that can't be read.
-    pub(crate) except: Vec<SideId>,
+    pub(crate) except: Vec<EndpointId>,
     /// At most so many conversations, and messages of each.
     pub(crate) sides: usize,
     pub(crate) batch: u64,
@@ -62,13 +58,13 @@ pub(crate) struct Picked {
     /// Nothing was picked, because these services have to be claimed first.
     pub(crate) unclaimed: Vec<Rc<str>>,
     /// Why a conversation was passed over, and which.
-    pub(crate) problem: Option<(SideId, Error)>,
+    pub(crate) problem: Option<(EndpointId, Error)>,
 }
 
 /// Messages of one conversation that are handed over together.
 #[derive(Clone, Debug)]
 pub(crate) struct Handed {
-    pub(crate) side: SideId,
+    pub(crate) side: EndpointId,
     /// The number of the first.
     pub(crate) first: u64,
     pub(crate) envelopes: Vec<MessageEnvelope>,
@@ -76,60 +72,61 @@ pub(crate) struct Handed {
 }
 
 impl Pick {
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<Picked> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Picked> {
         // What the verbs before this one did is to be seen.
         work.after_others()?;
         let mut picked = Picked::default();
         let services = self.services(work, &mut picked)?;
-        let mut turns = self.turns(work, &services)?;
-        turns.retain(|turn| turn.at <= work.now);
-        turns.truncate(self.sides);
+        let mut entries = self.entries(work, &services)?;
+        entries.retain(|entry| entry.at <= work.now);
+        entries.truncate(self.sides);
         if let Some(claimed) = &self.claimed {
             let mut unclaimed = services;
-            unclaimed.retain(|service| !claimed.contains(service) && turns.iter().any(|turn| turn.service == *service));
+            unclaimed
+                .retain(|service| !claimed.contains(service) && entries.iter().any(|entry| entry.service == *service));
             if !unclaimed.is_empty() {
                 return Ok(Picked { unclaimed, ..Picked::default() });
             }
         }
-        work.need(turns.iter().map(|turn| turn.side.conversation), [])?;
+        work.need(entries.iter().map(|entry| entry.side.conversation), [])?;
         let mut is_missing = false;
-        for turn in turns {
-            match self.hand_over(work, turn.side) {
-                Err(Stop::Missing) => is_missing = true,
-                Err(Stop::Failed(error)) if error.is_corrupt() || error.code() == ErrorCode::VersionTooNew => {
-                    picked.problem = Some((turn.side, error));
+        for entry in entries {
+            match self.hand_over(work, entry.side) {
+                Err(Interrupt::NeedsRead) => is_missing = true,
+                Err(Interrupt::Failed(error)) if error.is_corrupt() || error.code() == ErrorCode::VersionTooNew => {
+                    picked.problem = Some((entry.side, error));
                 }
                 handed => picked.handed.extend(handed?),
             }
         }
-        if is_missing { Err(Stop::Missing) } else { Ok(picked) }
+        if is_missing { Err(Interrupt::NeedsRead) } else { Ok(picked) }
     }
 
     /// The services that something waits for, from the one behind that of the last time on.
-    fn services(&self, work: &mut Work<'_>, picked: &mut Picked) -> Outcome<Vec<Rc<str>>> {
+    fn services(&self, work: &mut UnitOfWork<'_>, picked: &mut Picked) -> Outcome<Vec<Rc<str>>> {
         if let Services::One(service) = &self.services {
             return Ok(vec![Rc::clone(service)]);
         }
         let mut services: Vec<Rc<str>> = Vec::new();
-        let mut range = OutgoingTurn::by_service();
+        let mut range = OutgoingEntry::by_service();
         if let Some(after) = &self.after {
-            range.lower = Bound::Including(OutgoingTurn::after_service(after));
+            range.lower = Bound::Including(OutgoingEntry::after_service(after));
         }
         let mut is_second_round = self.after.is_none();
         // One read for each, those that have a route of their own included: there are no more of them than routes.
         while services.len() < SERVICES {
             let key = work.get_keys(StoreName::Turns, range.clone(), Some(1))?.first().and_then(Key::from_value);
-            let Some((service, _)) = key.as_ref().and_then(OutgoingTurn::place) else {
+            let Some((service, _)) = key.as_ref().and_then(OutgoingEntry::place) else {
                 if std::mem::replace(&mut is_second_round, true) {
                     break;
                 }
-                range = OutgoingTurn::by_service();
+                range = OutgoingEntry::by_service();
                 continue;
             };
             if services.contains(&service) {
                 break;
             }
-            range.lower = Bound::Including(OutgoingTurn::after_service(&service));
+            range.lower = Bound::Including(OutgoingEntry::after_service(&service));
             if self.services.has(&service) {
                 services.push(service);
             } else if is_second_round && self.after.as_ref() == Some(&service) {
@@ -142,55 +139,57 @@ impl Pick {
     }
 
     /// Who may hand something over, now or later, in their order.
-    fn turns(&self, work: &mut Work<'_>, services: &[Rc<str>]) -> Outcome<Vec<OutgoingTurn>> {
+    fn entries(&self, work: &mut UnitOfWork<'_>, services: &[Rc<str>]) -> Outcome<Vec<OutgoingEntry>> {
         let limit = (self.sides + self.except.len()).to_u32().unwrap_or(u32::MAX).saturating_add(1);
         let (mut found, mut is_missing) = (Vec::new(), false);
-        let mut read = |work: &mut Work<'_>, range, limit| match work.read_range(
+        let mut read = |work: &mut UnitOfWork<'_>, range, limit| match work.read_range(
             StoreName::Turns,
             range,
             Some(limit),
-            OutgoingTurn::read,
+            OutgoingEntry::read,
         ) {
-            Ok(turns) => {
-                let read = turns.len().to_u32().unwrap_or(u32::MAX);
-                found.extend(turns);
+            Ok(entries) => {
+                let read = entries.len().to_u32().unwrap_or(u32::MAX);
+                found.extend(entries);
                 Ok(read)
             }
             // Those that are missing are read together.
-            Err(Stop::Missing) => {
+            Err(Interrupt::NeedsRead) => {
                 is_missing = true;
                 Ok(0)
             }
-            Err(stop) => Err(stop),
+            Err(interrupt) => Err(interrupt),
         };
         // Mostly that is all of them; else those of the lower levels may have waited for long enough to come first.
         let mut is_full = Vec::new();
         for service in services {
-            is_full.push(read(work, OutgoingTurn::ready(service), limit)? >= limit);
-            read(work, OutgoingTurn::waiting(service), WAITING.saturating_add(limit))?;
+            is_full.push(read(work, OutgoingEntry::ready(service), limit)? >= limit);
+            read(work, OutgoingEntry::waiting(service), WAITING.saturating_add(limit))?;
         }
         for (service, _) in services.iter().zip(is_full).filter(|(_, is_full)| *is_full) {
             for priority in 1..=10 {
-                read(work, OutgoingTurn::ready_of(service, priority), limit)?;
+                read(work, OutgoingEntry::ready_of(service, priority), limit)?;
             }
         }
         if is_missing {
-            return Err(Stop::Missing);
+            return Err(Interrupt::NeedsRead);
         }
-        sort_by_key(&mut found, |turn: &OutgoingTurn| turn.side);
-        found.dedup_by_key(|turn| turn.side);
+        sort_by_key(&mut found, |entry: &OutgoingEntry| entry.side);
+        found.dedup_by_key(|entry| entry.side);
         let now = work.now;
-        found.retain(|turn| !self.except.contains(&turn.side));
-        let rank = |turn: &OutgoingTurn| (10.0 - level(turn, now), turn.time, turn.side);
+        found.retain(|entry| !self.except.contains(&entry.side));
+        let rank = |entry: &OutgoingEntry| (10.0 - level(entry, now), entry.time, entry.side);
         sort_by_key(&mut found, rank);
         Ok(found)
     }
 
     /// The next messages of a conversation. That they are handed over is noted before it happens: what acknowledges them is believed.
-    fn hand_over(&self, work: &mut Work<'_>, id: SideId) -> Outcome<Option<Handed>> {
+    fn hand_over(&self, work: &mut UnitOfWork<'_>, id: EndpointId) -> Outcome<Option<Handed>> {
         let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(None) };
         let Some(side) = conversation.side(id.role) else { return Ok(None) };
-        let Some(outgoing) = side.outgoing.as_ref().filter(|outgoing| outgoing.turn.is_some()) else { return Ok(None) };
+        let Some(outgoing) = side.outgoing.as_ref().filter(|outgoing| outgoing.entry.is_some()) else {
+            return Ok(None);
+        };
         // Its time has come: what was accepted is offered again, unless there is something else, or that has failed.
         let is_over = outgoing.offer_again_at.is_some_and(|at| at <= work.now);
         let window_end = outgoing.window_end(side.next_send);
@@ -208,7 +207,7 @@ impl Pick {
         };
         let envelopes = self
             .envelopes(work, &conversation, id, first, end)
-            .map_err(|stop| stop.about(&conversation.handle(id.role)))?;
+            .map_err(|interrupt| interrupt.about(&conversation.handle(id.role)))?;
         let sent_end = outgoing.handed.saturating_sub(outgoing.unsent);
         let history =
             History { sent: sent_end.saturating_sub(first), refused_since: outgoing.refused_since, pauses: pauses? };
@@ -231,9 +230,9 @@ impl Pick {
 
     fn envelopes(
         &self,
-        work: &mut Work<'_>,
+        work: &mut UnitOfWork<'_>,
         conversation: &Conversation,
-        id: SideId,
+        id: EndpointId,
         first: u64,
         end: u64,
     ) -> Outcome<Vec<MessageEnvelope>> {
@@ -250,16 +249,16 @@ impl Pick {
                 match copy_row(&run, work, index) {
                     Ok(row) => envelopes.push(envelope(work, conversation, id.role, next, row)),
                     // Those that are missing are read together.
-                    Err(Stop::Missing) => is_missing = true,
+                    Err(Interrupt::NeedsRead) => is_missing = true,
                     // What comes before it can be had.
-                    Err(Stop::Failed(error)) if error.is_corrupt() && next > first => break 'runs,
-                    Err(stop) => return Err(stop),
+                    Err(Interrupt::Failed(error)) if error.is_corrupt() && next > first => break 'runs,
+                    Err(interrupt) => return Err(interrupt),
                 }
                 next += 1;
             }
         }
         if is_missing {
-            return Err(Stop::Missing);
+            return Err(Interrupt::NeedsRead);
         }
         if envelopes.is_empty() {
             return Err(missing((id, Class::Sent), first).into());
@@ -269,12 +268,12 @@ impl Pick {
 }
 
 /// The priority of what has waited since a time.
-fn level(turn: &OutgoingTurn, now: Instant) -> f64 {
-    (f64::from(turn.priority) + ((now - turn.time).max(0.0) / LEVEL).floor()).min(10.0)
+fn level(entry: &OutgoingEntry, now: Instant) -> f64 {
+    (f64::from(entry.priority) + ((now - entry.time).max(0.0) / LEVEL).floor()).min(10.0)
 }
 
 fn envelope(
-    work: &Work<'_>,
+    work: &UnitOfWork<'_>,
     conversation: &Conversation,
     role: Role,
     sequence: u64,

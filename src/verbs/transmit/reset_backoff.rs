@@ -1,35 +1,34 @@
 //! What has failed is not waited for any more: the network is back, or somebody asks for an attempt.
 
-use crate::base::ids::SideId;
-use crate::model::ready_index::{OutgoingTurn, side_of};
+use crate::base::EndpointId;
+use crate::model::ready_index::{OutgoingEntry, side_of};
 use crate::model::transmission::Services;
 use crate::store::{Bound, Key, StoreName};
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, UnitOfWork};
 
 /// So many conversations are looked at in one storage transaction.
 const PAGE: u32 = 256;
 
 /// A page of the conversations that wait, whoever has waited longest first.
 #[derive(Debug)]
-pub(crate) struct Hurry {
+pub(crate) struct ResetBackoff {
     /// `Some`: instead, what a transport has accepted for these services is offered again.
     pub(crate) accepted: Option<Services>,
     /// Behind this key.
     pub(crate) after: Option<Key>,
 }
 
-impl Hurry {
+impl ResetBackoff {
     /// Gives the key behind which the next page begins, if there is one.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<Option<Key>> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Option<Key>> {
         work.after_others()?;
-        let mut range = OutgoingTurn::all();
+        let mut range = OutgoingEntry::all();
         if let Some(after) = &self.after {
             range.lower = Bound::Excluding(after.clone());
         }
         let keys: Vec<Key> =
             work.get_keys(StoreName::Turns, range, Some(PAGE))?.iter().filter_map(Key::from_value).collect();
-        let sides: Vec<SideId> = keys.iter().filter_map(side_of).collect();
+        let sides: Vec<EndpointId> = keys.iter().filter_map(side_of).collect();
         work.need(sides.iter().map(|side| side.conversation), [])?;
         for id in sides {
             match &self.accepted {
@@ -43,8 +42,8 @@ impl Hurry {
 }
 
 /// Nobody has acknowledged what was handed over, and it may be lost.
-fn offer_again(work: &mut Work<'_>, id: SideId, services: &Services) -> Outcome<()> {
-    let conversation = crate::work::interrupt::pass_over(work.conversation(id.conversation), &mut None)?.flatten();
+fn offer_again(work: &mut UnitOfWork<'_>, id: EndpointId, services: &Services) -> Outcome<()> {
+    let conversation = crate::work::pass_over(work.conversation(id.conversation), &mut None)?.flatten();
     let Some(mut conversation) = conversation else { return Ok(()) };
     let is_its = services.has(conversation.service(id.role.other()));
     let outgoing = conversation.side_mut(id.role).as_mut().and_then(|side| side.outgoing.as_mut());
@@ -52,18 +51,18 @@ fn offer_again(work: &mut Work<'_>, id: SideId, services: &Services) -> Outcome<
         return Ok(());
     };
     (outgoing.accepted, outgoing.offer_again_at) = (outgoing.acknowledged, None);
-    work.changes.notice.transmission = true;
+    work.changes.notification.transmission = true;
     work.save(conversation);
     Ok(())
 }
 
 /// A conversation whose last attempt failed may be tried again. One that can't be read is the trouble of who transmits it.
-fn resume(work: &mut Work<'_>, id: SideId) -> Outcome<()> {
-    let conversation = crate::work::interrupt::pass_over(work.conversation(id.conversation), &mut None)?.flatten();
+fn resume(work: &mut UnitOfWork<'_>, id: EndpointId) -> Outcome<()> {
+    let conversation = crate::work::pass_over(work.conversation(id.conversation), &mut None)?.flatten();
     let Some(mut conversation) = conversation else { return Ok(()) };
     let outgoing = conversation.side_mut(id.role).as_mut().and_then(|side| side.outgoing.as_mut());
     if outgoing.is_some_and(|outgoing| outgoing.retry_at.take().is_some()) {
-        work.changes.notice.transmission = true;
+        work.changes.notification.transmission = true;
         work.save(conversation);
     }
     Ok(())

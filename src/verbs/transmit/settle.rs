@@ -3,10 +3,9 @@
 use std::rc::Rc;
 
 use super::backoff;
-use crate::base::body::Value;
-use crate::base::ids::{Role, SideId, is_id, text};
-use crate::model::conversation::Conversation;
-use crate::model::conversation::State;
+use crate::base::ids::{is_id, text};
+use crate::base::{EndpointId, Role, Value};
+use crate::model::conversation::{Conversation, State};
 use crate::model::definitions::FIRST_QUEUE;
 use crate::model::failure::{FailedAt, Thrown};
 use crate::model::history::Report;
@@ -14,11 +13,10 @@ use crate::model::message::{Class, Row, system};
 use crate::model::transmission::transport::{Refusal, Reply, SendResult};
 use crate::rules::dropped::drop_rows;
 use crate::rules::message_reader::{copy_row, read_runs};
-use crate::rules::remote::acknowledge::{acknowledge, let_go};
+use crate::rules::remote::acknowledge::{acknowledge, release};
 use crate::rules::remote::failing;
 use crate::rules::{arrival, clock_skew, error_queue, recoverability};
-use crate::work::Work;
-use crate::work::interrupt::Outcome;
+use crate::work::{Outcome, UnitOfWork};
 
 /// When what was accepted is offered again, unless the transport says otherwise: in milliseconds, and between these.
 const OFFER_AGAIN: f64 = 60_000.0;
@@ -28,7 +26,7 @@ const LATEST: f64 = 2_592_000_000.0;
 /// The results of one call of a transport.
 #[derive(Debug)]
 pub(crate) struct Settle {
-    pub(crate) side: SideId,
+    pub(crate) side: EndpointId,
     /// The number of the first envelope.
     pub(crate) first: u64,
     /// In the order of the envelopes.
@@ -50,7 +48,7 @@ impl Settle {
     }
 
     /// In their order, up to the first that is to be tried again. Gives how many left, or were accepted.
-    pub(crate) fn run(&self, work: &mut Work<'_>) -> Outcome<u64> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<u64> {
         let mut sent = 0;
         let mut settled_before = None;
         let mut results = (self.first..).zip(&self.results).peekable();
@@ -110,7 +108,7 @@ impl Settle {
         Ok(sent)
     }
 
-    fn store_report(&self, work: &mut Work<'_>, conversation: &mut Conversation) -> Outcome<()> {
+    fn store_report(&self, work: &mut UnitOfWork<'_>, conversation: &mut Conversation) -> Outcome<()> {
         let Some(side) = conversation.side_mut(self.side.role) else { return Ok(()) };
         if let (Some(outgoing), Some(sent)) = (&mut side.outgoing, self.report.sent) {
             outgoing.unsent = outgoing.handed.saturating_sub(self.first.saturating_add(sent));
@@ -132,7 +130,7 @@ fn covers(next: &SendResult, result: &SendResult) -> bool {
 }
 
 /// The broker that has answered is the one that the conversation is with from now on.
-fn pin(work: &mut Work<'_>, conversation: &mut Conversation, from: Option<&Rc<str>>) -> Result<(), Rc<str>> {
+fn pin(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, from: Option<&Rc<str>>) -> Result<(), Rc<str>> {
     let Some(from) = from else { return Ok(()) };
     let from: Rc<str> = from.to_ascii_lowercase().into();
     if !is_id(&from) {
@@ -156,7 +154,7 @@ fn pin(work: &mut Work<'_>, conversation: &mut Conversation, from: Option<&Rc<st
 }
 
 /// It is in the hands of the transport: it is offered again, if nothing acknowledges it by then.
-fn accept(work: &Work<'_>, conversation: &mut Conversation, role: Role, number: u64, again: f64) {
+fn accept(work: &UnitOfWork<'_>, conversation: &mut Conversation, role: Role, number: u64, again: f64) {
     let Some(outgoing) = conversation.side_mut(role).as_mut().and_then(|side| side.outgoing.as_mut()) else { return };
     let at = work.now + if again.is_nan() { OFFER_AGAIN } else { again.clamp(SOONEST, LATEST) };
     outgoing.accepted = outgoing.accepted.max(number + 1);
@@ -166,7 +164,7 @@ fn accept(work: &Work<'_>, conversation: &mut Conversation, role: Role, number: 
 
 /// Not now: nothing behind it goes before it. Gives false.
 fn put_off(
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
     role: Role,
     after: Option<f64>,
@@ -184,16 +182,16 @@ fn put_off(
     outgoing.attempts += 1;
     outgoing.retry_at = Some(work.now + backoff::wait(&*work.context.host.ids, outgoing.attempts, after));
     if outgoing.reason != reason {
-        work.changes.notice.unsent.push((handle, Rc::clone(&reason)));
+        work.changes.notification.unsent.push((handle, Rc::clone(&reason)));
     }
     outgoing.reason = reason;
-    work.changes.notice.transmission = true;
+    work.changes.notification.transmission = true;
     false
 }
 
 /// Never: it goes to the error queue and the conversation goes on, or the conversation gets an Error.
 fn refuse(
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
     role: Role,
     number: u64,
@@ -207,7 +205,7 @@ fn refuse(
     }
     let handle = conversation.handle(role);
     let (id, attempts) = (conversation.id_of(role), side.outgoing.as_ref().map_or(0, |outgoing| outgoing.attempts) + 1);
-    let runs = read_runs(work, (id, Class::Sent), number, 1).map_err(|stop| stop.about(&handle))?;
+    let runs = read_runs(work, (id, Class::Sent), number, 1).map_err(|interrupt| interrupt.about(&handle))?;
     let run = runs.front().filter(|run| run.first() <= number);
     let Some((run, index)) = run.and_then(|run| Some((run, usize::try_from(number - run.first()).ok()?))) else {
         return Ok(false);
@@ -217,7 +215,7 @@ fn refuse(
     if system::is_system(&row.message_type) {
         // Nobody could do anything with it in the error queue.
         drop_rows(work, conversation, role, &[row], &refused);
-        let_go(work, conversation, role, number + 1)?;
+        release(work, conversation, role, number + 1)?;
         return Ok(true);
     }
     if refusal.ends {
@@ -242,9 +240,9 @@ fn refuse(
         at: work.now,
         was_delayed: true,
     };
-    work.changes.notice.failed.push(failed.notice(text(row.id)));
+    work.changes.notification.failed.push(failed.notification(text(row.id)));
     error_queue::put(work, failed, row.with_headers(&refusal.headers))?;
-    let_go(work, conversation, role, number + 1)?;
+    release(work, conversation, role, number + 1)?;
     if conversation.far_broker.is_some() {
         // A broker would wait for this number forever.
         failing::end(work, conversation, role, refusal.code, &refusal.description)?;
@@ -254,7 +252,7 @@ fn refuse(
 }
 
 /// A message that came with an answer arrives as if the far side had sent it.
-fn take_reply(work: &mut Work<'_>, conversation: &mut Conversation, role: Role, reply: &Reply) -> Outcome<()> {
+fn take_reply(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role, reply: &Reply) -> Outcome<()> {
     let far = role.other();
     let state = conversation.side(role).map(|side| side.state);
     let is_numbered = conversation.side(role).is_some_and(|side| side.parked > 0);
@@ -289,7 +287,7 @@ fn take_reply(work: &mut Work<'_>, conversation: &mut Conversation, role: Role, 
 
 /// Why the far side may not send this type; `None`: it may.
 fn why_not(
-    work: &mut Work<'_>,
+    work: &mut UnitOfWork<'_>,
     conversation: &Conversation,
     far: Role,
     message_type: &str,

@@ -5,41 +5,41 @@ use std::rc::Rc;
 use wasm_bindgen::prelude::*;
 
 use super::convert::{field, number};
-use crate::base::body::Value;
+use crate::base::Value;
 use crate::model::failure::Thrown;
-use crate::model::notification::{Failed, Notice, RoleKind, RoleNotice};
+use crate::model::notification::{ElectionMessage, Failed, Notification, RoleKind};
 use crate::model::record::{optional, value};
 
 /// The queues that another context has touched.
-pub(super) fn touched(notice: &JsValue) -> Vec<Rc<str>> {
-    field(notice, "queues").items().iter().filter_map(Value::text).map(Rc::from).collect()
+pub(super) fn touched(notification: &JsValue) -> Vec<Rc<str>> {
+    field(notification, "queues").items().iter().filter_map(Value::text).map(Rc::from).collect()
 }
 
 /// When something new is due, as the notice of another context says.
-pub(super) fn due(notice: &JsValue) -> Option<f64> {
-    number(notice, "due")
+pub(super) fn due(notification: &JsValue) -> Option<f64> {
+    number(notification, "due")
 }
 
 /// Whether something came for a store of the application's own.
-pub(super) fn is_hop(notice: &JsValue) -> bool {
-    field(notice, "hop").boolean() == Some(true)
+pub(super) fn is_handoff(notification: &JsValue) -> bool {
+    field(notification, "hop").boolean() == Some(true)
 }
 
 /// Whether something may be handed over to another broker.
-pub(super) fn is_outgoing(notice: &JsValue) -> bool {
-    field(notice, "outgoing").boolean() == Some(true)
+pub(super) fn is_outgoing(notification: &JsValue) -> bool {
+    field(notification, "outgoing").boolean() == Some(true)
 }
 
 /// What another context says about who leads, if that is what it is.
-pub(super) fn role(notice: &JsValue) -> Option<RoleNotice> {
-    let said = field(notice, "role");
+pub(super) fn role(notification: &JsValue) -> Option<ElectionMessage> {
+    let said = field(notification, "role");
     let kind = said.item(1).text().and_then(|kind| RoleKind::named(&kind))?;
-    Some(RoleNotice { role: said.item(0).text()?.into(), kind })
+    Some(ElectionMessage { role: said.item(0).text()?.into(), kind })
 }
 
 /// Whether it is no commit: another context has given a group back.
-pub(super) fn is_release(notice: &JsValue) -> bool {
-    field(notice, "released").boolean() == Some(true)
+pub(super) fn is_release(notification: &JsValue) -> bool {
+    field(notification, "released").boolean() == Some(true)
 }
 
 fn thrown(error: &Thrown) -> Value {
@@ -64,14 +64,14 @@ fn failed(failed: &Failed) -> Value {
 }
 
 /// What a commit touched: for the package's events and for other contexts.
-pub(super) fn notice(notice: &Notice) -> JsValue {
+pub(super) fn notification(notification: &Notification) -> JsValue {
     let names = |names: &[Rc<str>]| Value::list(names.iter().map(|name| Value::from(&**name)).collect());
-    let states = notice
+    let states = notification
         .states
         .iter()
         .map(|(handle, state)| Value::list(vec![Value::from(&**handle), Value::from(*state)]))
         .collect();
-    let dropped = notice
+    let dropped = notification
         .dropped
         .iter()
         .map(|dropped| {
@@ -82,13 +82,13 @@ pub(super) fn notice(notice: &Notice) -> JsValue {
             ])
         })
         .collect();
-    let disabled = notice
+    let disabled = notification
         .disabled
         .iter()
         .map(|(queue, reason)| Value::object(vec![("queue", Value::from(&**queue)), ("reason", Value::from(*reason))]))
         .collect();
-    let failed = notice.failed.iter().map(failed).collect();
-    let critical = notice
+    let failed = notification.failed.iter().map(failed).collect();
+    let critical = notification
         .critical
         .iter()
         .map(|critical| {
@@ -100,27 +100,27 @@ pub(super) fn notice(notice: &Notice) -> JsValue {
             pairs.iter().map(|(one, other)| Value::list(vec![Value::from(&**one), Value::from(&**other)])).collect(),
         )
     };
-    let role = notice.role.as_ref();
+    let role = notification.role.as_ref();
     let role = role.map(|said| Value::list(vec![Value::from(&*said.role), Value::from(said.kind.name())]));
-    let notice = Value::object(vec![
-        ("queues", names(&notice.queues)),
-        ("enqueued", names(&notice.enqueued)),
-        ("conversations", Value::from(notice.conversations)),
-        ("delayed", Value::from(notice.delayed)),
-        ("transmission", Value::from(notice.transmission)),
-        ("outgoing", Value::from(notice.outgoing)),
-        ("archive", Value::from(notice.archive)),
+    let notification = Value::object(vec![
+        ("queues", names(&notification.queues)),
+        ("enqueued", names(&notification.enqueued)),
+        ("conversations", Value::from(notification.conversations)),
+        ("delayed", Value::from(notification.delayed)),
+        ("transmission", Value::from(notification.transmission)),
+        ("outgoing", Value::from(notification.outgoing)),
+        ("archive", Value::from(notification.archive)),
         ("states", Value::list(states)),
         ("dropped", Value::list(dropped)),
         ("disabled", Value::list(disabled)),
         ("failed", Value::list(failed)),
         ("critical", Value::list(critical)),
-        ("transmitted", pairs(&notice.transmitted)),
-        ("unsent", pairs(&notice.unsent)),
-        ("due", notice.due.map_or_else(Value::null, Value::from)),
-        ("hop", Value::from(notice.hop)),
+        ("transmitted", pairs(&notification.transmitted)),
+        ("unsent", pairs(&notification.unsent)),
+        ("due", notification.due.map_or_else(Value::null, Value::from)),
+        ("hop", Value::from(notification.hop)),
         ("role", role.unwrap_or_else(Value::null)),
-        ("released", Value::from(notice.released)),
+        ("released", Value::from(notification.released)),
     ]);
-    notice.0
+    notification.0
 }
