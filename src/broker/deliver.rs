@@ -4,13 +4,10 @@ use std::rc::Rc;
 
 use super::Broker;
 use crate::base::{ErrorCode, Result, join_all};
-use crate::model::notification::Notification;
-use crate::model::stats::Counts;
-use crate::model::transmission::inbound::GivenEnvelope;
+use crate::model::{Counts, GivenEnvelope, Notification};
 use crate::runtime::call::{Call, unexpected};
-use crate::verbs::deliver::Deliver;
-use crate::verbs::deliver::delivery::{DeliverContext, Delivery, refuse_given};
-use crate::verbs::{Answer, Verb};
+use crate::verbs::deliver::delivery::refuse_given;
+use crate::verbs::{Answer, Deliver, DeliverContext, Delivery, Verb};
 
 /// The most endpoints of one queue that were begun from outside and are not finished.
 pub const MAX_INBOUND_CONVERSATIONS: u64 = 10_000;

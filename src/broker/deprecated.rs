@@ -5,7 +5,7 @@ use std::rc::Rc;
 use super::Broker;
 use super::deliver::MAX_INBOUND_CONVERSATIONS;
 use crate::base::Result;
-use crate::model::notification::{ElectionMessage, Notification};
+use crate::model::{ElectionMessage, Notification};
 
 /// The released name of [`Notification`].
 #[deprecated(note = "renamed to `Notification`")]

@@ -3,7 +3,7 @@
 use super::Broker;
 use crate::features::custom_store::poller::keep_polling_store;
 use crate::features::transmitter::keep_transmitting;
-use crate::model::failure::Loss;
+use crate::model::Loss;
 
 impl Broker {
     /// The page is put away or frozen: rolls back the open transactions of all brokers over this connection, and lets go of the connection and of

@@ -1,41 +1,40 @@
 //! The broker: the verbs, each a transaction of its own, and the views.
 
-pub(crate) mod codec;
-pub(crate) mod delayed;
+/// Unpacks the variant of an `Answer` or a `QueryResult` that a call must return. Any other variant becomes an error.
+macro_rules! extract {
+    ($result:expr, $variant:pat => $value:expr) => {
+        match $result {
+            $variant => Ok($value),
+            _ => Err(crate::runtime::call::unexpected()),
+        }
+    };
+}
+
+mod codec;
 pub(crate) mod deliver;
 pub(crate) mod deprecated;
-pub(crate) mod enqueue;
-pub(crate) mod lifecycle;
-pub(crate) mod signals;
+mod lifecycle;
+mod signals;
 pub(crate) mod transmit;
-pub(crate) mod views;
+mod verbs;
+mod views;
 
 use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::rc::Rc;
 
-use crate::base::{Body, Error, Result, Value};
+use crate::base::{Error, Result, Value};
 use crate::broker::deliver::MAX_INBOUND_CONVERSATIONS;
 use crate::context::host::Host;
 use crate::features::custom_store::poller::{keep_polling_store, poll_store};
 use crate::features::transmitter::keep_transmitting;
-use crate::model::definitions::{Definitions, QueueOptions, ServiceChange, Validation};
-use crate::model::message::OutgoingMessage;
-use crate::model::rows::Rows;
-use crate::model::stats::Tally;
+use crate::model::{Definitions, QueueOptions, ServiceChange, Tally, Validation};
 use crate::runtime::call::{Call, unexpected, with_groups};
 use crate::runtime::commit::Cancelled;
 use crate::runtime::core::{Core, Listener};
 use crate::runtime::transaction::Transaction;
 use crate::runtime::wait_for::wait_for;
-use crate::verbs::begin_dialog::{BeginDialog, ConversationInfo};
-use crate::verbs::end_conversation::{End, EndOptions, EndResult};
-use crate::verbs::move_conversation::{Destination, Move};
-use crate::verbs::receive::ReceiveOptions;
-use crate::verbs::redrive::{FailedFilter, Redrive};
-use crate::verbs::send::Send;
-use crate::verbs::timer::{BeginTimer, TimerOptions};
-use crate::verbs::{Answer, Verb};
+use crate::verbs::{Answer, FailedFilter, Redrive, Verb};
 use crate::work::Purpose;
 
 /// How long a verb waits for a group that another holds, in milliseconds.
@@ -119,8 +118,6 @@ impl Broker {
         self.listeners.borrow_mut().push(self.core.listen(listener));
     }
 
-    // ── definitions ──
-
     /// Adds definitions. What is there already must say the same.
     ///
     /// # Errors
@@ -161,115 +158,12 @@ impl Broker {
         self.call(Call::Verb(Verb::DropService(name.into())), None).await.map(drop)
     }
 
-    // ── verbs ──
-
-    /// `BEGIN DIALOG CONVERSATION`; with `reuse` it may be one that is open already.
-    ///
-    /// # Errors
-    /// `ServiceNotFound`, `ContractNotFound`, `ConversationNotFound`, `GroupInvalid`, `InvalidLifetime`, `InvalidArgument`.
-    pub async fn begin_dialog(&self, options: BeginDialog) -> Result<ConversationInfo> {
-        match self.call(Call::Begin(options), None).await? {
-            Answer::Conversation(conversation) | Answer::Reused(conversation) => Ok(conversation),
-            _ => Err(unexpected()),
-        }
-    }
-
-    /// `SEND`: one or many messages on one conversation, or one message each on several; all or none.
-    ///
-    /// # Errors
-    /// `ConversationNotFound`, `InvalidState`, `MessageTypeNotFound`, `NotInContract`, `WrongDirection`, `QueueDisabled` (own queue off and
-    /// retention on), `NotCloneable`, `MessageTooLarge`, `QuotaExceeded`.
-    pub async fn send(
-        &self,
-        to: Vec<Rc<str>>,
-        messages: Vec<OutgoingMessage>,
-        cancelled: Option<Cancelled>,
-    ) -> Result<()> {
-        if messages.is_empty() || to.is_empty() {
-            return self.check_open();
-        }
-        self.call(Call::Verb(Verb::Send(Send { to, messages, delay: None, validated_by: None })), cancelled)
-            .await
-            .map(drop)
-    }
-
-    /// `RECEIVE`. The rows are gone when this resolves: a [`Transaction`] handles them safely.
-    ///
-    /// # Errors
-    /// `QueueNotFound`, `QueueDisabled`, `ConversationNotFound`, `GroupNotFound`, `InvalidArgument`.
-    pub async fn receive(
-        &self,
-        queue: &str,
-        options: ReceiveOptions,
-        cancelled: Option<Cancelled>,
-    ) -> Result<Vec<Rows>> {
-        match self.call(Call::Verb(Verb::Receive(queue.into(), options)), cancelled).await? {
-            Answer::Received(rows, _) => Ok(rows),
-            _ => Err(unexpected()),
-        }
-    }
-
-    /// `BEGIN CONVERSATION TIMER`: a DialogTimer at this end after `timeout` milliseconds, in place of the timer of the same name. `None` cancels.
-    ///
-    /// # Errors
-    /// `ConversationNotFound`, `InvalidState`, `TimerBeyondLifetime`, `GroupLocked`, `InvalidArgument`, `NotCloneable`.
-    pub async fn begin_conversation_timer(
-        &self,
-        handle: &str,
-        timeout: Option<f64>,
-        options: TimerOptions,
-    ) -> Result<()> {
-        let timer = BeginTimer::new(&self.core.host, handle, timeout, options);
-        self.call(Call::Verb(Verb::BeginTimer(timer)), None).await.map(drop)
-    }
-
-    /// `END CONVERSATION`.
-    ///
-    /// # Errors
-    /// `ConversationNotFound`, `InvalidState`, `InvalidEndError`, `GroupLocked`.
-    pub async fn end_conversation(&self, handle: &str, options: EndOptions) -> Result<EndResult> {
-        match self.call(Call::Verb(Verb::End(End { handle: handle.into(), options })), None).await? {
-            Answer::Ended(result) => Ok(result),
-            _ => Err(unexpected()),
-        }
-    }
-
-    /// `MOVE CONVERSATION`: puts an endpoint into another group of its service.
-    ///
-    /// # Errors
-    /// `ConversationNotFound`, `InvalidState`, `GroupInvalid`, `GroupLocked`, `InvalidArgument`.
-    pub async fn move_conversation(&self, handle: &str, to: Destination) -> Result<()> {
-        self.call(Call::Verb(Verb::Move(Move { handle: handle.into(), to })), None).await.map(drop)
-    }
-
-    /// What a group knows. `group` is its id, or the handle of a conversation in it.
-    ///
-    /// # Errors
-    /// `GroupNotFound`, `GroupLocked`.
-    pub async fn get_group_state(&self, group: &str) -> Result<Option<Body>> {
-        match self.call(Call::Verb(Verb::GetGroupState(group.into())), None).await? {
-            Answer::GroupState(state, _) => Ok(state),
-            _ => Err(unexpected()),
-        }
-    }
-
-    /// What a group is to know, until its last conversation ends.
-    ///
-    /// # Errors
-    /// `GroupNotFound`, `GroupLocked`, `NotCloneable`.
-    pub async fn set_group_state(&self, group: &str, state: Body) -> Result<()> {
-        self.call(Call::Verb(Verb::SetGroupState(group.into(), state)), None).await.map(drop)
-    }
-
     /// Deletes what was archived before a time. Gives how many rows.
     ///
     /// # Errors
     /// Those of the store.
     pub async fn purge_archive(&self, before: f64) -> Result<u64> {
-        match self.call(Call::Verb(Verb::PurgeArchive(before)), None).await? {
-            Answer::Count(rows) => Ok(rows),
-            _ => Err(unexpected()),
-        }
+        extract!(self.call(Call::Verb(Verb::PurgeArchive(before)), None).await?, Answer::Count(rows) => rows)
     }
 
     /// Moves messages of the error queue back to where they failed, ahead of the others there. What was dropped or ENDed since keeps its messages in

@@ -3,8 +3,7 @@
 use std::rc::Rc;
 
 use super::Broker;
-use crate::model::failure::Thrown;
-use crate::model::notification::ElectionMessage;
+use crate::model::{ElectionMessage, Thrown};
 
 impl Broker {
     /// Another context has committed something that touches these queues.

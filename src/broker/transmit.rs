@@ -9,10 +9,10 @@ use crate::base::{Error, ErrorCode, Result, join_all};
 use crate::context::route::Route;
 use crate::features::transmitter::keep_transmitting;
 use crate::features::views::{Extent, QueryResult, View};
+use crate::model::Transport;
 use crate::model::definitions::check_name;
-use crate::model::transmission::transport::Transport;
 use crate::rules::resume::Resume;
-use crate::runtime::call::{Call, unexpected};
+use crate::runtime::call::Call;
 use crate::verbs::Verb;
 
 /// How often another context that transmits is pinged, in milliseconds.
@@ -81,10 +81,8 @@ impl Broker {
     pub async fn is_transmittable(&self) -> Result<bool> {
         let transmission = &self.core.transmission;
         let routes = transmission.routes().iter().map(|route| transmission.services(route)).collect();
-        match self.see(&View::Transmittable(routes), None, Extent::All).await? {
-            QueryResult::Transmittable(is_transmittable) => Ok(is_transmittable),
-            _ => Err(unexpected()),
-        }
+        let result = self.see(&View::Transmittable(routes), None, Extent::All).await?;
+        extract!(result, QueryResult::Transmittable(is_transmittable) => is_transmittable)
     }
 
     /// Ends the waits of messages that handlers have postponed, except those that a server asked for.

@@ -3,16 +3,14 @@
 use std::rc::Rc;
 
 use super::Broker;
-use crate::base::Result;
+use crate::base::{Instant, Result};
 use crate::features::views::endpoints::{Endpoint, EndpointFilter};
 use crate::features::views::groups::ConversationGroup;
 use crate::features::views::queues::QueueInfo;
 use crate::features::views::stats::BrokerStats;
 use crate::features::views::transmission::TransmissionRow;
 use crate::features::views::{Extent, Page, QueryResult, View, query};
-use crate::model::row_filter::RowFilter;
-use crate::model::rows::Rows;
-use crate::runtime::call::unexpected;
+use crate::model::{DelayedFilter, DelayedMessage, RowFilter, Rows};
 
 impl Broker {
     /// The rows of a queue, every status, in queuing order.
@@ -26,10 +24,8 @@ impl Broker {
         position: Option<&[f64]>,
         extent: Extent,
     ) -> Result<Page<Rows>> {
-        match self.see(&View::Select(queue.into(), filter.clone()), position, extent).await? {
-            QueryResult::Rows(page) => Ok(page),
-            _ => Err(unexpected()),
-        }
+        let result = self.see(&View::Select(queue.into(), filter.clone()), position, extent).await?;
+        extract!(result, QueryResult::Rows(page) => page)
     }
 
     /// The rows of the queues that failed messages are in: the one where they go, "error", and all that hold some.
@@ -42,10 +38,8 @@ impl Broker {
         position: Option<&[f64]>,
         extent: Extent,
     ) -> Result<Page<Rows>> {
-        match self.see(&View::SelectFailed(filter.clone()), position, extent).await? {
-            QueryResult::Rows(page) => Ok(page),
-            _ => Err(unexpected()),
-        }
+        let result = self.see(&View::SelectFailed(filter.clone()), position, extent).await?;
+        extract!(result, QueryResult::Rows(page) => page)
     }
 
     /// How many rows [`Broker::select`] would give.
@@ -53,10 +47,8 @@ impl Broker {
     /// # Errors
     /// `QueueNotFound`, `InvalidArgument`.
     pub async fn count(&self, queue: &str, filter: &RowFilter) -> Result<u64> {
-        match self.see(&View::Count(queue.into(), filter.clone()), None, Extent::All).await? {
-            QueryResult::Count(count) => Ok(count),
-            _ => Err(unexpected()),
-        }
+        let result = self.see(&View::Count(queue.into(), filter.clone()), None, Extent::All).await?;
+        extract!(result, QueryResult::Count(count) => count)
     }
 
     /// Every queue.
@@ -64,10 +56,7 @@ impl Broker {
     /// # Errors
     /// Those of the store.
     pub async fn queues(&self) -> Result<Vec<QueueInfo>> {
-        match self.see(&View::Queues, None, Extent::All).await? {
-            QueryResult::Queues(queues) => Ok(queues),
-            _ => Err(unexpected()),
-        }
+        extract!(self.see(&View::Queues, None, Extent::All).await?, QueryResult::Queues(queues) => queues)
     }
 
     /// What this broker has done since it was opened, and what the database holds.
@@ -75,10 +64,7 @@ impl Broker {
     /// # Errors
     /// Those of the store.
     pub async fn stats(&self) -> Result<BrokerStats> {
-        match self.see(&View::Stats, None, Extent::All).await? {
-            QueryResult::Stats(stats) => Ok(stats),
-            _ => Err(unexpected()),
-        }
+        extract!(self.see(&View::Stats, None, Extent::All).await?, QueryResult::Stats(stats) => stats)
     }
 
     /// Endpoints of conversations.
@@ -91,10 +77,8 @@ impl Broker {
         position: Option<&[f64]>,
         extent: Extent,
     ) -> Result<Page<Endpoint>> {
-        match self.see(&View::Conversations(filter.clone()), position, extent).await? {
-            QueryResult::Endpoints(page) => Ok(page),
-            _ => Err(unexpected()),
-        }
+        let result = self.see(&View::Conversations(filter.clone()), position, extent).await?;
+        extract!(result, QueryResult::Endpoints(page) => page)
     }
 
     /// Conversation groups, of one service or of all, and who holds them.
@@ -107,10 +91,8 @@ impl Broker {
         position: Option<&[f64]>,
         extent: Extent,
     ) -> Result<Page<ConversationGroup>> {
-        match self.see(&View::Groups(service.map(Rc::from)), position, extent).await? {
-            QueryResult::Groups(page) => Ok(page),
-            _ => Err(unexpected()),
-        }
+        let result = self.see(&View::Groups(service.map(Rc::from)), position, extent).await?;
+        extract!(result, QueryResult::Groups(page) => page)
     }
 
     /// One endpoint; `None` when it is gone.
@@ -118,10 +100,8 @@ impl Broker {
     /// # Errors
     /// Those of the store.
     pub async fn info(&self, handle: &str) -> Result<Option<Endpoint>> {
-        match self.see(&View::Info(handle.into()), None, Extent::All).await? {
-            QueryResult::Endpoints(mut page) => Ok(page.rows.pop()),
-            _ => Err(unexpected()),
-        }
+        let result = self.see(&View::Info(handle.into()), None, Extent::All).await?;
+        extract!(result, QueryResult::Endpoints(mut page) => page.rows.pop())
     }
 
     /// What has been sent and is not where it should be; of one sending endpoint, or of all.
@@ -134,10 +114,8 @@ impl Broker {
         position: Option<&[f64]>,
         extent: Extent,
     ) -> Result<Page<TransmissionRow>> {
-        match self.see(&View::TransmissionQueue(conversation.map(Rc::from)), position, extent).await? {
-            QueryResult::TransmissionQueue(page) => Ok(page),
-            _ => Err(unexpected()),
-        }
+        let result = self.see(&View::TransmissionQueue(conversation.map(Rc::from)), position, extent).await?;
+        extract!(result, QueryResult::TransmissionQueue(page) => page)
     }
 
     /// Rows that END copied.
@@ -145,10 +123,44 @@ impl Broker {
     /// # Errors
     /// `InvalidArgument`.
     pub async fn archive(&self, filter: &RowFilter, position: Option<&[f64]>, extent: Extent) -> Result<Page<Rows>> {
-        match self.see(&View::Archive(filter.clone()), position, extent).await? {
-            QueryResult::Rows(page) => Ok(page),
-            _ => Err(unexpected()),
-        }
+        extract!(self.see(&View::Archive(filter.clone()), position, extent).await?, QueryResult::Rows(page) => page)
+    }
+
+    /// The messages that wait, in the order in which they will be delivered.
+    ///
+    /// # Errors
+    /// `InvalidArgument`; those of the store.
+    pub async fn delayed(
+        &self,
+        filter: &DelayedFilter,
+        position: Option<&[f64]>,
+        extent: Extent,
+    ) -> Result<Page<DelayedMessage>> {
+        extract!(self.see(&View::Delayed(filter.clone()), position, extent).await?, QueryResult::Delayed(page) => page)
+    }
+
+    /// How many messages wait.
+    ///
+    /// # Errors
+    /// Those of the store.
+    pub async fn count_delayed(&self) -> Result<u64> {
+        extract!(self.see(&View::CountDelayed, None, Extent::All).await?, QueryResult::Count(count) => count)
+    }
+
+    /// When the first of them is due.
+    ///
+    /// # Errors
+    /// Those of the store.
+    pub async fn next_delayed(&self) -> Result<Option<Instant>> {
+        extract!(self.see(&View::NextDelayed, None, Extent::All).await?, QueryResult::Next(next) => next)
+    }
+
+    /// When something is due next: a delayed message, a timer, a lifetime, a retry.
+    ///
+    /// # Errors
+    /// Those of the store.
+    pub async fn next_due(&self) -> Result<Option<Instant>> {
+        extract!(self.see(&View::NextDue, None, Extent::All).await?, QueryResult::Next(next) => next)
     }
 
     /// Whatever view it is.

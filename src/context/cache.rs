@@ -5,9 +5,8 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use crate::base::{EndpointId, Map};
-use crate::model::lane::Lane;
-use crate::model::message::{Run, count};
-use crate::model::ready_index::ReadyEntry;
+use crate::model::message::count;
+use crate::model::{Lane, ReadyEntry, Run};
 
 /// Runs that somebody is in the middle of, or about to read. A run never changes and a side's number is never given again, so what the cursor points into is
 /// right as long as the side is there.

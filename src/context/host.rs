@@ -7,9 +7,7 @@ use futures_util::future::LocalBoxFuture;
 
 use crate::base::{Clock, Ids, RealTime, Timer};
 use crate::context::locks::Sharing;
-use crate::model::delayed::settings::DelayedSettings;
-use crate::model::delayed::store::DelayedMessageStore;
-use crate::model::notification::Notification;
+use crate::model::{DelayedMessageStore, DelayedSettings, Notification};
 use crate::store::Store;
 
 /// Everything the rules need and do not have: storage, time, chance, a place to run.

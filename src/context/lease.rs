@@ -14,8 +14,7 @@ use num_traits::ToPrimitive;
 use crate::base::{BLUR, Instant, Notifier, Result, Value};
 use crate::context::host::Host;
 use crate::context::locks::Sharing;
-use crate::model::notification::Notification;
-use crate::model::record::{self, Fields, Read};
+use crate::model::{Fields, Notification, Read, record};
 use crate::store::{Bound, Key, Mode, Range, StoreName, Tx, transact};
 
 /// So long after a sign of life a holder counts as alive, in milliseconds.

@@ -21,7 +21,7 @@ use crate::context::host::Host;
 use crate::context::lease::Leases;
 use crate::context::locks::Sharing;
 use crate::context::route::Transmission;
-use crate::model::definitions::catalog::Catalog;
+use crate::model::Catalog;
 
 /// The state of one database in one tab or worker. Verbs read it through their unit of work.
 pub(crate) struct Context {

@@ -9,8 +9,7 @@ use futures_channel::oneshot;
 use crate::base::{EndpointId, Instant, Notifier};
 use crate::context::election::Election;
 use crate::context::route_claims::Claims;
-use crate::model::transmission::Services;
-use crate::model::transmission::transport::Transport;
+use crate::model::{Services, Transport};
 
 /// The name of a route for every service that has none of its own.
 pub(crate) const ANY: &str = "*";

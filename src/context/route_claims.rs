@@ -7,7 +7,7 @@ use std::rc::Rc;
 use crate::base::Instant;
 use crate::context::election::Election;
 use crate::context::route::role_of;
-use crate::model::transmission::Services;
+use crate::model::Services;
 
 /// How long a service that another route transmits for is left alone, in milliseconds.
 pub(crate) const ASK_AGAIN: f64 = 1_000.0;

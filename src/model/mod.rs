@@ -19,3 +19,36 @@ pub(crate) mod sequences;
 pub(crate) mod stats;
 pub(crate) mod transmission;
 pub(crate) mod visibility;
+
+pub(crate) use columns::Columns;
+pub(crate) use conversation::endpoint::EndpointRecord;
+pub(crate) use conversation::reorder::Ahead;
+pub(crate) use conversation::{Conversation, Held, Interval, Outgoing, State, System, SystemRow, Timer};
+pub(crate) use definitions::catalog::{Catalog, Contract, Kind, MessageType, QueueDefinition, ServiceDefinition};
+pub(crate) use definitions::{
+    DEFAULT, Definitions, ERROR_QUEUE, FIRST_QUEUE, MAX_NAME, PriorityRule, QueueOptions, SentBy, ServiceChange,
+    ServiceOptions, Validation,
+};
+pub(crate) use delayed::run::RunKey;
+pub(crate) use delayed::settings::DelayedSettings;
+pub(crate) use delayed::store::{DelayedFilter, DelayedMessage, DelayedMessageStore, Fetched, TransactionMode};
+pub(crate) use delayed::{CLAIM, Delay, Delayed, Handoff, Shift, To};
+pub(crate) use due::{Due, DueKind};
+pub(crate) use failure::{
+    AttemptCounts, FailedAt, Failure, FailureKind, Finally, Loss, Next, Recoverability, Recovered, Retry, Thrown,
+};
+pub(crate) use history::{History, Pause, Report};
+pub(crate) use lane::{Lane, LaneKey};
+pub(crate) use message::{Class, OutgoingMessage, RUN_ROWS, Row, Run, Status};
+pub(crate) use notification::{Checkpoint, Critical, Dropped, ElectionMessage, Failed, Notification, RoleKind};
+pub(crate) use queue::{Counters, Queue};
+pub(crate) use ready_index::{HeldEntry, OutgoingEntry, ReadyEntry};
+pub(crate) use record::{Fields, Read, Unreadable};
+pub(crate) use row_filter::RowFilter;
+pub(crate) use rows::{Owner, Rows};
+pub(crate) use sequences::{CONVERSATIONS, Number, Numbers};
+pub(crate) use stats::{Counts, Tally};
+pub(crate) use transmission::Services;
+pub(crate) use transmission::envelope::{Acknowledgement, MessageEnvelope};
+pub(crate) use transmission::inbound::{Envelope, GivenEnvelope, Verdict};
+pub(crate) use transmission::transport::{Refusal, Reply, SendResult, Transport};

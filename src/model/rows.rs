@@ -161,7 +161,7 @@ impl Rows {
     }
 
     /// What is known about earlier attempts. Only the first rows of a receive with
-    /// [`activated`](crate::verbs::receive::ReceiveOptions::activated) have it, and only if there is something to know.
+    /// [`activated`](crate::verbs::ReceiveOptions::activated) have it, and only if there is something to know.
     pub fn history(&self) -> Option<&History> {
         self.history.as_deref()
     }

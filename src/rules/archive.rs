@@ -5,14 +5,11 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 
 use crate::base::{Instant, Role, Value, sort_by_key};
-use crate::model::columns::Columns;
-use crate::model::conversation::Conversation;
-use crate::model::lane::{LaneKey, Place};
-use crate::model::message::{self, Class, Run, Status, count};
-use crate::model::record::{Fields, Read, float};
-use crate::model::rows::{Owner, Rows};
-use crate::model::sequences::Number;
+use crate::model::lane::Place;
+use crate::model::message::{self, count};
+use crate::model::record::float;
 use crate::model::visibility::segments;
+use crate::model::{Class, Columns, Conversation, Fields, LaneKey, Number, Owner, Read, Rows, Run, Status};
 use crate::rules::repair::rows::read_or_quarantine;
 use crate::store::{Bound, Change, Key, Range, StoreName};
 use crate::work::{Interrupt, Outcome, UnitOfWork};

@@ -1,8 +1,8 @@
 //! What arrives at a side: messages in sequence, EndDialog, Error. And what waits outside while a queue is off.
 
 use crate::base::{Body, Role, Value};
-use crate::model::conversation::{Conversation, Held, State, System, SystemRow};
-use crate::model::message::{Class, Row, count, system};
+use crate::model::message::{count, system};
+use crate::model::{Class, Conversation, Held, Row, State, System, SystemRow};
 use crate::rules::remote::closed;
 use crate::rules::send::change_state;
 use crate::work::{Outcome, Pending, UnitOfWork};

@@ -6,8 +6,7 @@
 
 use crate::base::{BLUR, Instant, Result, Value};
 use crate::model::delayed::Place;
-use crate::model::due::{Due, DueKind};
-use crate::model::sequences::{Number, Numbers};
+use crate::model::{Due, DueKind, Number, Numbers};
 use crate::rules::delayed::{change, runs};
 use crate::rules::resume;
 use crate::store::{Bound, Key, Range, StoreName, Tx};

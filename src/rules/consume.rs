@@ -3,9 +3,7 @@
 use std::rc::Rc;
 
 use crate::base::{EndpointId, Error, ErrorCode};
-use crate::model::conversation::endpoint::EndpointRecord;
-use crate::model::conversation::{Interval, System};
-use crate::model::message::{self, Class};
+use crate::model::{Class, EndpointRecord, Interval, System, message};
 use crate::rules::{poison, recoverability, sweep};
 use crate::store::{Change, StoreName};
 use crate::work::{Outcome, UnitOfWork};

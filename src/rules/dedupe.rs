@@ -9,8 +9,7 @@ use num_traits::ToPrimitive;
 use uuid::Uuid;
 
 use crate::base::{Instant, Value};
-use crate::model::due::{Due, DueKind};
-use crate::model::record::{Fields, Read, Unreadable};
+use crate::model::{Due, DueKind, Fields, Read, Unreadable};
 use crate::store::{Change, Key, StoreName};
 use crate::work::{Outcome, UnitOfWork};
 

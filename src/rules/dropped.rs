@@ -3,10 +3,8 @@
 use std::rc::Rc;
 
 use crate::base::{Role, Value};
-use crate::model::conversation::Conversation;
-use crate::model::message::{Row, count};
-use crate::model::notification::Dropped;
-use crate::model::record;
+use crate::model::message::count;
+use crate::model::{Conversation, Dropped, Row, record};
 use crate::work::UnitOfWork;
 
 /// Why a message is dropped.

@@ -9,12 +9,11 @@
 use std::rc::Rc;
 
 use crate::base::{EndpointId, Instant, sort_by_key};
-use crate::model::definitions::catalog::ServiceDefinition;
-use crate::model::definitions::{ERROR_QUEUE, FIRST_QUEUE};
-use crate::model::failure::{FailedAt, Failure, Retry, Thrown};
-use crate::model::lane::{Lane, ROLE};
-use crate::model::message::{Class, Row, Run, system};
-use crate::model::notification::Critical;
+use crate::model::lane::ROLE;
+use crate::model::message::system;
+use crate::model::{
+    Class, Critical, ERROR_QUEUE, FIRST_QUEUE, FailedAt, Failure, Lane, Retry, Row, Run, ServiceDefinition, Thrown,
+};
 use crate::rules::consume::{Consume, ConsumedRun};
 use crate::rules::message_reader::read_row;
 use crate::rules::{arrival, lane, recoverability};

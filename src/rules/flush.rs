@@ -1,13 +1,8 @@
 //! From changed records to writes: runs, turns, conversations, queues.
 
 use crate::base::{EndpointId, Map, Role, Value};
-use crate::model::conversation::Conversation;
-use crate::model::conversation::endpoint::EndpointRecord;
-use crate::model::due::Due;
-use crate::model::lane::Lane;
-use crate::model::message::{self, Class};
-use crate::model::ready_index::{HeldEntry, OutgoingEntry, ReadyEntry};
 use crate::model::record::float;
+use crate::model::{Class, Conversation, Due, EndpointRecord, HeldEntry, Lane, OutgoingEntry, ReadyEntry, message};
 use crate::rules::delayed::pending::flush_delayed;
 use crate::rules::lane;
 use crate::rules::remote::name::flush_names;

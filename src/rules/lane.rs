@@ -8,12 +8,8 @@ use std::rc::Rc;
 
 use crate::base::Value;
 use crate::base::ids::text;
-use crate::model::conversation::endpoint::EndpointRecord;
-use crate::model::conversation::{Conversation, State};
-use crate::model::definitions::DEFAULT;
-use crate::model::failure::FailedAt;
-use crate::model::lane::{Lane, LaneKey, Place, ROLE, named};
-use crate::model::record;
+use crate::model::lane::{Place, ROLE, named};
+use crate::model::{Conversation, DEFAULT, EndpointRecord, FailedAt, Lane, LaneKey, State, record};
 use crate::rules::{membership, poison, recoverability, sweep};
 use crate::store::{Change, StoreName};
 use crate::work::{Interrupt, Outcome, UnitOfWork};

@@ -4,12 +4,10 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use crate::base::{EndpointId, Error, Role, Value};
-use crate::model::conversation::endpoint::EndpointRecord;
-use crate::model::conversation::{Conversation, State};
-use crate::model::definitions::FIRST_QUEUE;
-use crate::model::due::{Due, DueKind};
-use crate::model::message::{Class, Row, Run, count, system};
-use crate::model::ready_index::{self, OutgoingEntry};
+use crate::model::message::{count, system};
+use crate::model::{
+    Class, Conversation, Due, DueKind, EndpointRecord, FIRST_QUEUE, OutgoingEntry, Row, Run, State, ready_index,
+};
 use crate::rules::dropped::{HAS_ENDED, IS_GONE, drop_rows, drop_stored};
 use crate::rules::message_reader::{copy_row, missing, read_runs};
 use crate::rules::repair::quarantine;

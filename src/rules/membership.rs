@@ -7,9 +7,8 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 
 use crate::base::{Body, Decoded, EndpointId, Error, ErrorCode, Result, Role, Value};
-use crate::model::conversation::Conversation;
-use crate::model::conversation::endpoint::EndpointRecord;
-use crate::model::record::{Fields, Read, float, value};
+use crate::model::record::{float, value};
+use crate::model::{Conversation, EndpointRecord, Fields, Read};
 use crate::store::{Change, Key, Range, StoreName};
 use crate::work::{Outcome, UnitOfWork, pass_over};
 

@@ -6,9 +6,8 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 
 use crate::base::{Body, EndpointId, Error, Result, sort_by_key};
-use crate::model::conversation::{Conversation, System};
-use crate::model::message::{self, Class, Row, Run, Status, count};
-use crate::model::rows::{Owner, Rows};
+use crate::model::message::{self, count};
+use crate::model::{Class, Conversation, Owner, Row, Rows, Run, Status, System};
 use crate::rules::consume::{Consume, ConsumedRun};
 use crate::store::{Key, StoreName, Tx};
 use crate::work::{Interrupt, Outcome, UnitOfWork};

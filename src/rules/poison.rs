@@ -7,8 +7,7 @@
 use std::rc::Rc;
 
 use crate::base::EndpointId;
-use crate::model::conversation::endpoint::EndpointRecord;
-use crate::model::definitions::catalog::QueueDefinition;
+use crate::model::{EndpointRecord, QueueDefinition};
 use crate::rules::definitions::define::Defining;
 use crate::work::{Outcome, UnitOfWork};
 

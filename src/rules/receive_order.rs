@@ -5,8 +5,8 @@ use std::rc::Rc;
 
 use crate::base::{EndpointId, Error};
 use crate::context::cache::Expected;
+use crate::model::ReadyEntry;
 use crate::model::message::count;
-use crate::model::ready_index::ReadyEntry;
 use crate::rules::message_reader::{first_order, readable};
 use crate::store::{Bound, Key, Range, StoreName};
 use crate::work::{Outcome, UnitOfWork, pass_over};

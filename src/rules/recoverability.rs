@@ -7,12 +7,10 @@
 use std::rc::Rc;
 
 use crate::base::{EndpointId, Instant};
-use crate::model::conversation::endpoint::EndpointRecord;
-use crate::model::due::{self, Due};
-use crate::model::failure::{Failure, FailureKind, Finally, Next, Recoverability, Recovered, Retry};
-use crate::model::history::{Pause, Report};
-use crate::model::message::Class;
-use crate::model::notification::Failed;
+use crate::model::{
+    Class, Due, EndpointRecord, Failed, Failure, FailureKind, Finally, Next, Pause, Recoverability, Recovered, Report,
+    Retry, due,
+};
 use crate::rules::poison::{self, Attempt};
 use crate::rules::{clock_skew, error_queue};
 use crate::work::{Outcome, UnitOfWork};

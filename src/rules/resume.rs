@@ -3,8 +3,7 @@
 use std::rc::Rc;
 
 use crate::base::{Decoded, EndpointId, Instant};
-use crate::model::due::{Due, DueKind};
-use crate::model::failure::Retry;
+use crate::model::{Due, DueKind, Retry};
 use crate::store::{Range, StoreName};
 use crate::work::{Outcome, UnitOfWork};
 

@@ -6,12 +6,10 @@
 use std::collections::VecDeque;
 
 use crate::base::Instant;
-use crate::model::conversation::endpoint::EndpointRecord;
-use crate::model::definitions::catalog::QueueDefinition;
-use crate::model::message::{self, Run, Status, count};
-use crate::model::queue::Queue;
+use crate::model::message::{self, count};
 use crate::model::record::float;
 use crate::model::visibility::segments;
+use crate::model::{EndpointRecord, Queue, QueueDefinition, Run, Status};
 use crate::rules::sweep;
 use crate::store::{Bound, Change, Key, Range, Source, StoreName};
 use crate::work::{Outcome, UnitOfWork, pass_over};

@@ -4,8 +4,7 @@
 //! or another takes its place.
 
 use crate::base::Value;
-use crate::model::conversation::Conversation;
-use crate::model::record::{self, Fields, Read};
+use crate::model::{Conversation, Fields, Read, record};
 use crate::store::{Change, Key, StoreName};
 use crate::work::{Outcome, UnitOfWork};
 

@@ -3,9 +3,8 @@
 use std::rc::Rc;
 
 use crate::base::Role;
-use crate::model::conversation::endpoint::EndpointRecord;
-use crate::model::conversation::{Conversation, Outgoing, State};
-use crate::model::message::{self, Class, Row, count};
+use crate::model::message::{self, count};
+use crate::model::{Class, Conversation, EndpointRecord, Outgoing, Row, State};
 use crate::rules::dropped::{drop_rows, drop_stored};
 use crate::rules::local_delivery::{deliver, is_local};
 use crate::rules::remote::arriving;

@@ -2,9 +2,8 @@
 
 use crate::base::{EndpointId, Value};
 use crate::context::cache::DEAD;
-use crate::model::conversation::endpoint::EndpointRecord;
-use crate::model::message;
 use crate::model::record::{self, float};
+use crate::model::{EndpointRecord, message};
 use crate::store::{Change, Key, StoreName};
 use crate::work::UnitOfWork;
 

@@ -5,8 +5,7 @@ use std::rc::Rc;
 
 use crate::base::{EndpointId, Error, ErrorCode, Map, Result};
 use crate::context::group_locks::Caller;
-use crate::model::definitions::catalog::Catalog;
-use crate::model::notification::Notification;
+use crate::model::{Catalog, Notification};
 use crate::rules::poison::{Attempt, ROLLBACKS, UNFINISHED, count};
 use crate::rules::receive_order;
 use crate::runtime::core::Core;

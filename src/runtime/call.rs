@@ -7,8 +7,7 @@ use futures_util::FutureExt;
 use crate::base::ids::text;
 use crate::base::{Error, ErrorCode, Result, first_of};
 use crate::runtime::core::Core;
-use crate::verbs::Verb;
-use crate::verbs::begin_dialog::{BeginDialog, Begun};
+use crate::verbs::{BeginDialog, Begun, Verb};
 use crate::work::{Interrupt, Outcome};
 
 /// What is asked of a broker or a transaction.

@@ -14,9 +14,7 @@ use futures_util::FutureExt;
 
 use crate::base::{Error, ErrorCode, Notifier, Result};
 use crate::context::lease;
-use crate::model::definitions::catalog::Catalog;
-use crate::model::notification::Notification;
-use crate::model::stats::{Counts, Tally};
+use crate::model::{Catalog, Counts, Notification, Tally};
 use crate::rules::retention;
 use crate::runtime::core::Core;
 use crate::runtime::driver::Driver;

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use crate::base::Result;
-use crate::model::definitions::catalog::Catalog;
+use crate::model::Catalog;
 use crate::rules::definitions::load;
 use crate::rules::flush::flush;
 use crate::runtime::core::Core;

@@ -16,7 +16,7 @@ use futures_util::future::{Either, select};
 use crate::context::election::{Election, Term};
 use crate::context::lease::{Leases, ROLE, ROLE_LIFE};
 use crate::context::locks::{Guard, Sharing};
-use crate::model::notification::{ElectionMessage, Notification, RoleKind};
+use crate::model::{ElectionMessage, Notification, RoleKind};
 use crate::runtime::core::Core;
 use crate::runtime::heartbeat::HEARTBEAT_INTERVAL;
 

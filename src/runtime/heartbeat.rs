@@ -6,7 +6,7 @@ use futures_channel::oneshot;
 use futures_util::FutureExt;
 use futures_util::future::select;
 
-use crate::model::failure::Loss;
+use crate::model::Loss;
 use crate::runtime::core::Core;
 
 /// From one sign of life to the next, in milliseconds, and how long a group is held without any.

@@ -11,13 +11,12 @@ use futures_util::FutureExt;
 use futures_util::future::{Either, select};
 
 use crate::base::{BLUR, CircuitBreaker, Error, ErrorCode, Instant, Notifier, Result};
+use crate::model::Services;
 use crate::model::delayed::all_messages;
-use crate::model::transmission::Services;
 use crate::rules::clock_skew;
 use crate::runtime::core::Core;
 use crate::store::{Bound, Key, Mode, Range, StoreName, Tx, transact};
-use crate::verbs::poll::{Poll, Polled, Which};
-use crate::verbs::{Answer, Verb};
+use crate::verbs::{Answer, Poll, Polled, Verb, Which};
 use crate::work::Purpose;
 
 /// The shortest sleep: whatever is due by then is done together.

@@ -10,8 +10,7 @@ use uuid::Uuid;
 use crate::base::ids::text;
 use crate::base::{CircuitBreaker, FailureRate, Instant, Map, Notifier};
 use crate::context::election::Election;
-use crate::model::delayed::store::DelayedMessage;
-use crate::model::delayed::{Delayed, To};
+use crate::model::{Delayed, DelayedMessage, To};
 use crate::runtime::core::Core;
 use crate::runtime::store_calls::Calls;
 

@@ -5,7 +5,7 @@
 //! and begun again. When the page comes back, everybody looks again, because hints were missed.
 
 use crate::base::{Error, Result};
-use crate::model::notification::Notification;
+use crate::model::Notification;
 use crate::runtime::core::Core;
 use crate::store::{Mode, StoreName, Tx, transact};
 

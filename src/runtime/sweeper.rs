@@ -6,8 +6,8 @@ use futures_util::FutureExt;
 
 use crate::base::{EndpointId, Result, Value};
 use crate::context::cache::DEAD;
-use crate::model::message;
-use crate::model::record::{Fields, Read, float};
+use crate::model::record::float;
+use crate::model::{Fields, Read, message};
 use crate::rules::sweep::key;
 use crate::runtime::core::Core;
 use crate::store::{Key, Mode, Range, Source, StoreName, Tx};

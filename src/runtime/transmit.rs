@@ -6,7 +6,7 @@ use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 
 use crate::base::{Error, Result};
-use crate::model::transmission::Services;
+use crate::model::Services;
 use crate::runtime::core::Core;
 use crate::verbs::transmit::reset_backoff::ResetBackoff;
 use crate::verbs::transmit::{Step, StepResult};

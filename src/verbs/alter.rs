@@ -3,10 +3,10 @@
 use std::rc::Rc;
 
 use crate::base::{EndpointId, Error, Result};
-use crate::model::definitions::catalog::{QueueDefinition, ServiceDefinition};
-use crate::model::definitions::{FIRST_QUEUE, QueueOptions, ServiceChange, Status};
-use crate::model::queue::Queue;
-use crate::model::ready_index::{HeldEntry, ReadyEntry};
+use crate::model::definitions::Status;
+use crate::model::{
+    FIRST_QUEUE, HeldEntry, Queue, QueueDefinition, QueueOptions, ReadyEntry, ServiceChange, ServiceDefinition,
+};
 use crate::rules::arrival;
 use crate::rules::definitions::define::{Defining, set_options};
 use crate::store::{Change, Key, StoreName};

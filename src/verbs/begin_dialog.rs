@@ -6,11 +6,8 @@ use serde::Deserialize;
 
 use crate::base::ids::is_id;
 use crate::base::{Bits, Decoded, EndpointId, Error, ErrorCode, Result, Role};
-use crate::model::conversation::endpoint::EndpointRecord;
-use crate::model::conversation::{Conversation, State};
-use crate::model::definitions::{DEFAULT, MAX_NAME, check_name};
-use crate::model::due::{self, Due};
-use crate::model::sequences::Number;
+use crate::model::definitions::check_name;
+use crate::model::{Conversation, DEFAULT, Due, EndpointRecord, MAX_NAME, Number, State, due};
 use crate::rules::membership;
 use crate::rules::reuse::Reuse;
 use crate::verbs::Answer;

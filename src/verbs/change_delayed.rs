@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 use crate::base::ids::is_id;
 use crate::base::{Error, ErrorCode, Instant, Result};
-use crate::model::delayed::{Delay, Delayed, Handoff, To};
+use crate::model::{Delay, Delayed, Handoff, To};
 use crate::rules::dedupe::DedupeKey;
 use crate::rules::delayed::change::find;
 use crate::rules::delayed::handoff;

@@ -3,10 +3,7 @@
 use std::rc::Rc;
 
 use crate::base::{EndpointId, Error, ErrorCode, Map, Result};
-use crate::model::conversation::{Conversation, State};
-use crate::model::definitions::catalog::{QueueDefinition, ServiceDefinition};
-use crate::model::definitions::{ERROR_QUEUE, FIRST_QUEUE};
-use crate::model::queue::Queue;
+use crate::model::{Conversation, ERROR_QUEUE, FIRST_QUEUE, Queue, QueueDefinition, ServiceDefinition, State};
 use crate::rules::definitions::define::Defining;
 use crate::rules::dropped::drop_stored;
 use crate::rules::membership;

@@ -3,10 +3,8 @@
 use std::rc::Rc;
 
 use crate::base::{Body, EndpointId, Error, ErrorCode, Result, Role};
-use crate::model::conversation::endpoint::EndpointRecord;
-use crate::model::conversation::{Conversation, State};
-use crate::model::due::Due;
-use crate::model::message::{self, Class, Row, system};
+use crate::model::message::{self, system};
+use crate::model::{Class, Conversation, Due, EndpointRecord, Row, State};
 use crate::rules::delayed::schedule;
 use crate::rules::dropped::{HAS_ENDED, IS_GONE, drop_rows, drop_stored};
 use crate::rules::local_delivery::drop_outgoing;

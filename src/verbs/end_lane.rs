@@ -1,12 +1,9 @@
 //! END CONVERSATION of a lane (D24).
 
 use crate::base::ids::text;
-use crate::model::conversation::endpoint::EndpointRecord;
-use crate::model::conversation::{Conversation, System, SystemRow};
-use crate::model::due::Due;
-use crate::model::failure::{AttemptCounts, Retry};
 use crate::model::lane::{Place, ROLE};
-use crate::model::message::{self, Class, count};
+use crate::model::message::{self, count};
+use crate::model::{AttemptCounts, Class, Conversation, Due, EndpointRecord, Retry, System, SystemRow};
 use crate::rules::{lane, membership, poison, recoverability, sweep};
 use crate::store::{Change, StoreName};
 use crate::verbs::end_conversation::EndResult;

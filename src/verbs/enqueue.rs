@@ -6,11 +6,8 @@ use uuid::Uuid;
 
 use crate::base::{Error, ErrorCode, Result};
 use crate::context::Context;
-use crate::model::definitions::DEFAULT;
-use crate::model::definitions::catalog::Catalog;
-use crate::model::delayed::{Delay, To};
-use crate::model::lane::{LOOSE, Lane, LaneKey, ROLE};
-use crate::model::message::{OutgoingMessage, Row};
+use crate::model::lane::{LOOSE, ROLE};
+use crate::model::{Catalog, DEFAULT, Delay, Lane, LaneKey, OutgoingMessage, Row, To};
 use crate::rules::dedupe::DedupeKey;
 use crate::rules::delayed::schedule::schedule;
 use crate::rules::{arrival, lane};

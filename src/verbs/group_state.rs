@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use crate::base::{Body, Error, ErrorCode, Role};
-use crate::model::conversation::Conversation;
+use crate::model::Conversation;
 use crate::rules::membership;
 use crate::work::{Outcome, UnitOfWork};
 

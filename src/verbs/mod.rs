@@ -20,14 +20,26 @@ pub(crate) mod send;
 pub(crate) mod timer;
 pub(crate) mod transmit;
 
+pub(crate) use begin_dialog::{BeginDialog, Begun, ConversationInfo};
+pub(crate) use change_delayed::{Cancel, Reschedule};
+pub(crate) use deliver::Deliver;
+pub(crate) use deliver::delivery::{DeliverContext, Delivery};
+pub(crate) use end_conversation::{End, EndOptions, EndResult};
+pub(crate) use enqueue::{Enqueue, EnqueueOptions};
+pub(crate) use group_state::StateRead;
+pub(crate) use move_conversation::{Destination, Move};
+pub(crate) use poll::{Poll, Polled, Which};
+pub(crate) use receive::ReceiveOptions;
+pub(crate) use redrive::{FailedFilter, Redrive};
+pub(crate) use send::Send;
+pub(crate) use timer::{BeginTimer, TimerOptions};
+
 use std::rc::Rc;
 
 use uuid::Uuid;
 
 use crate::base::{Body, EndpointId, Result};
-use crate::model::definitions::{Definitions, QueueOptions, ServiceChange};
-use crate::model::failure::{Finally, Loss, Recovered};
-use crate::model::rows::Rows;
+use crate::model::{Definitions, Finally, Loss, QueueOptions, Recovered, Rows, ServiceChange};
 use crate::rules::consume::Consume;
 use crate::rules::definitions::define;
 use crate::rules::poison::{self, Attempt};
@@ -35,21 +47,12 @@ use crate::rules::recoverability::Recover;
 use crate::rules::repair::{Place, RepairOutcome, repair};
 use crate::rules::resume::Resume;
 use crate::store::StoreName;
-use crate::verbs::begin_dialog::{Begun, ConversationInfo};
-use crate::verbs::change_delayed::{Cancel, Reschedule};
 use crate::verbs::custom_store::{Step, StepResult};
-use crate::verbs::deliver::Deliver;
-use crate::verbs::deliver::delivery::Delivery;
-use crate::verbs::end_conversation::{End, EndResult};
-use crate::verbs::enqueue::{Enqueue, Enqueued};
+use crate::verbs::enqueue::Enqueued;
 use crate::verbs::get_conversation_group::get_conversation_group;
-use crate::verbs::group_state::{GroupState, StateRead};
-use crate::verbs::move_conversation::Move;
-use crate::verbs::poll::{Poll, Polled};
-use crate::verbs::receive::{ReceiveOptions, Received, check_timeout, receive};
-use crate::verbs::redrive::{Redrive, Redriven};
-use crate::verbs::send::Send;
-use crate::verbs::timer::BeginTimer;
+use crate::verbs::group_state::GroupState;
+use crate::verbs::receive::{Received, check_timeout, receive};
+use crate::verbs::redrive::Redriven;
 use crate::work::{Outcome, UnitOfWork};
 
 /// A verb with its arguments. It can be run again from the start.

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use crate::base::ids::is_id;
 use crate::base::{Error, ErrorCode, Result, Role};
-use crate::model::conversation::Conversation;
+use crate::model::Conversation;
 use crate::rules::membership;
 use crate::verbs::send::wrong_state;
 use crate::work::{Outcome, UnitOfWork};

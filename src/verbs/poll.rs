@@ -3,9 +3,8 @@
 use num_traits::ToPrimitive;
 
 use crate::base::{Body, EndpointId, Error, Instant, Role, Value};
-use crate::model::conversation::State;
-use crate::model::definitions::FIRST_QUEUE;
-use crate::model::due::{Due, DueKind, timer_body};
+use crate::model::due::timer_body;
+use crate::model::{Due, DueKind, FIRST_QUEUE, State};
 use crate::rules::delayed::due::read_due;
 use crate::rules::remote::closed;
 use crate::rules::send::change_state;

@@ -5,9 +5,7 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 
 use crate::base::{Error, ErrorCode, Result, Role};
-use crate::model::definitions::catalog::QueueDefinition;
-use crate::model::history::History;
-use crate::model::rows::{Owner, Rows};
+use crate::model::{History, Owner, QueueDefinition, Rows};
 use crate::rules::consume::Consume;
 use crate::rules::message_reader::{Allowance, read_rows};
 use crate::rules::receive_order::{ReceiveOrder, Sides, ready_members};
@@ -242,7 +240,7 @@ fn first_ready(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, top: Option<u
 fn is_on(
     work: &UnitOfWork<'_>,
     queue: &QueueDefinition,
-    conversation: &crate::model::conversation::Conversation,
+    conversation: &crate::model::Conversation,
     role: Role,
 ) -> bool {
     conversation

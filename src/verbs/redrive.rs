@@ -6,10 +6,8 @@ use num_traits::ToPrimitive;
 
 use crate::base::ids::text;
 use crate::base::{Decoded, Role, sort_by_key};
-use crate::model::conversation::{Conversation, State};
-use crate::model::failure::FailedAt;
-use crate::model::lane::{Lane, LaneKey, ROLE, named, names_of};
-use crate::model::message::{self, Class, Row};
+use crate::model::lane::{ROLE, named, names_of};
+use crate::model::{Class, Conversation, FailedAt, Lane, LaneKey, Row, State, message};
 use crate::rules::error_queue::Unread;
 use crate::rules::send::send;
 use crate::rules::{arrival, lane};

@@ -5,10 +5,8 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use crate::base::{EndpointId, Error, ErrorCode, Instant, Role};
-use crate::model::conversation::{Conversation, State};
-use crate::model::definitions::catalog::Catalog;
-use crate::model::delayed::{Delay, To};
-use crate::model::message::{OutgoingMessage, Row, count, system};
+use crate::model::message::{count, system};
+use crate::model::{Catalog, Conversation, Delay, OutgoingMessage, Row, State, To};
 use crate::rules::delayed::schedule::{check_lifetime, schedule};
 use crate::rules::send::{is_late, send};
 use crate::work::{Outcome, UnitOfWork};
@@ -169,7 +167,7 @@ fn check_type(
         Some((_, sent_by)) => *sent_by,
         None => {
             // It may have grown meanwhile.
-            work.queue(crate::model::definitions::FIRST_QUEUE)?;
+            work.queue(crate::model::FIRST_QUEUE)?;
             let error = Error::new(
                 ErrorCode::NotInContract,
                 format!(

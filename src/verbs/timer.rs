@@ -4,10 +4,7 @@ use std::rc::Rc;
 
 use crate::base::{Body, Error, Instant, Result};
 use crate::context::host::Host;
-use crate::model::conversation::Timer;
-use crate::model::definitions::MAX_NAME;
-use crate::model::due::{self, Due};
-use crate::model::sequences::Number;
+use crate::model::{Due, MAX_NAME, Number, Timer, due};
 use crate::rules::delayed::schedule::check_lifetime;
 use crate::verbs::send::wrong_state;
 use crate::work::{Outcome, UnitOfWork};

@@ -15,7 +15,7 @@ use super::registry::{self, Callbacks, Member};
 use super::settings::{Given, GivenClock, Settings};
 use crate::base::{Body, Result, Value};
 use crate::broker::Broker;
-use crate::model::message::OutgoingMessage;
+use crate::model::OutgoingMessage;
 
 type Listeners = RefCell<Vec<Rc<dyn Fn(&[Rc<str>])>>>;
 

@@ -9,6 +9,6 @@ impl RawBroker {
     /// The encoded sample that the database was created with; undefined without a codec.
     #[wasm_bindgen(getter, js_name = codecSample)]
     pub fn codec_sample(&self) -> JsValue {
-        self.member.broker.codec_sample().0
+        self.member.codec_sample().0
     }
 }

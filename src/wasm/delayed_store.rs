@@ -6,9 +6,9 @@ use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 use wasm_bindgen::prelude::*;
 
-use super::{convert, given, shown};
+use super::{given, input, output};
 use crate::base::{Error, ErrorCode, Result, Value};
-use crate::model::delayed::store::{DelayedFilter, DelayedMessage, DelayedMessageStore, Fetched, TransactionMode};
+use crate::model::{DelayedFilter, DelayedMessage, DelayedMessageStore, Fetched, TransactionMode};
 
 /// The store of the package: a method that the application's store lacks is not there.
 #[derive(Clone, Debug, PartialEq)]
@@ -34,51 +34,45 @@ impl GivenStore {
 
 /// What the package says of a call that has failed.
 fn failed(method: &'static str, thrown: &JsValue) -> Error {
-    let problem = convert::field(thrown, "message").text().filter(|problem| !problem.is_empty());
+    let problem = input::field(thrown, "message").text().filter(|problem| !problem.is_empty());
     let problem = problem.unwrap_or_else(|| "it gave no reason".to_owned());
     let text = format!("The delayed message store has failed in `{method}`: {problem}");
     let error = Error::new(ErrorCode::DelayedStoreFailed, text).with("method", method);
-    let error = error.caused_by(convert::field(thrown, "cause"));
-    if convert::flag(thrown, "unrecoverable") == Some(true) { error.with("unrecoverable", true) } else { error }
+    let error = error.caused_by(input::field(thrown, "cause"));
+    if input::flag(thrown, "unrecoverable") == Some(true) { error.with("unrecoverable", true) } else { error }
 }
 
 fn raw(message: &DelayedMessage) -> JsValue {
-    shown::delayed(message).0
+    output::delayed(message).0
 }
 
 /// A message as the package has read it.
 fn message(given: &JsValue) -> DelayedMessage {
-    let text = |name: &'static str| convert::text(given, name).unwrap_or_default();
-    let headers = convert::field(given, "headers");
+    let text = |name: &'static str| input::text(given, name).unwrap_or_default();
+    let headers = input::field(given, "headers");
     let mut properties = Vec::new();
-    let mut texts = convert::field(given, "properties").items().into_iter().filter_map(|text| text.text());
+    let mut texts = input::field(given, "properties").items().into_iter().filter_map(|text| text.text());
     while let (Some(name), Some(value)) = (texts.next(), texts.next()) {
         properties.push((Rc::from(name), Rc::from(value)));
     }
     DelayedMessage {
         message_id: text("messageId"),
         destination: text("destination"),
-        time: convert::number(given, "time").unwrap_or(f64::NAN),
+        time: input::number(given, "time").unwrap_or(f64::NAN),
         headers: (!headers.is_null() && !headers.is_undefined()).then(|| headers.into()),
         properties,
-        body: body(given),
-        number_of_retries: convert::whole(given, "retries").unwrap_or_default(),
+        body: input::body_of(given),
+        number_of_retries: input::whole(given, "retries").unwrap_or_default(),
     }
-}
-
-fn body(given: &JsValue) -> crate::base::Body {
-    let packing = convert::whole(given, "packing").and_then(|packing| u32::try_from(packing).ok());
-    let size = convert::number(given, "size").unwrap_or_default();
-    convert::body(convert::field(given, "body").0, packing.unwrap_or_default(), size)
 }
 
 fn fetched(given: &JsValue) -> Fetched {
     if given.is_null() || given.is_undefined() {
         return Fetched::Nothing;
     }
-    match convert::text(given, "problem") {
+    match input::text(given, "problem") {
         Some(problem) => {
-            Fetched::Unreadable { raw: body(given), message_id: convert::text(given, "messageId"), problem }
+            Fetched::Unreadable { raw: input::body_of(given), message_id: input::text(given, "messageId"), problem }
         }
         None => Fetched::Message(message(given)),
     }

@@ -6,14 +6,14 @@ use js_sys::{Array, Promise};
 use wasm_bindgen::prelude::*;
 
 use super::broker::RawBroker;
-use super::convert::{self, field, number, text, whole};
 use super::error::promise;
+use super::input::{self, field, number, text};
 use super::transport::envelope;
 use crate::base::Value;
 use crate::model::record::float;
-use crate::model::transmission::envelope::Acknowledgement;
-use crate::model::transmission::inbound::{GivenBody, GivenEnvelope};
-use crate::verbs::deliver::delivery::{DeliverContext, Delivery};
+use crate::model::transmission::inbound::GivenBody;
+use crate::model::{Acknowledgement, GivenEnvelope};
+use crate::verbs::{DeliverContext, Delivery};
 
 #[wasm_bindgen]
 impl RawBroker {
@@ -21,8 +21,8 @@ impl RawBroker {
     /// `via`: the names of the routes of the transport that delivers.
     pub fn deliver(&self, envelopes: &Array, from: Option<String>, via: Option<Array>) -> Promise {
         let (member, given) = (Rc::clone(&self.member), given(envelopes));
-        let context = DeliverContext { from: from.map(Into::into), via: via.map(|via| convert::names(&via)) };
-        promise(async move { Ok(deliveries(&member.broker.deliver(given, context).await?)) })
+        let context = DeliverContext { from: from.map(Into::into), via: via.map(|via| input::names(&via)) };
+        promise(async move { Ok(deliveries(&member.deliver(given, context).await?)) })
     }
 }
 
@@ -34,10 +34,7 @@ fn given(envelopes: &Array) -> Vec<GivenEnvelope> {
 fn given_one(envelope: &JsValue) -> GivenEnvelope {
     let problem = || text(envelope, "problem").unwrap_or_else(|| Rc::from("it can't be read"));
     let body = match text(envelope, "verdict").as_deref() {
-        Some("fine") => {
-            let packing = whole(envelope, "packing").and_then(|packing| u32::try_from(packing).ok()).unwrap_or(0);
-            GivenBody::Fine(convert::body(field(envelope, "body").0, packing, number(envelope, "size").unwrap_or(0.0)))
-        }
+        Some("fine") => GivenBody::Fine(input::body_of(envelope)),
         Some("large") => GivenBody::TooLarge(number(envelope, "size").unwrap_or(f64::INFINITY)),
         Some("invalid") => GivenBody::Invalid(problem()),
         Some("unchecked") => GivenBody::Unchecked(problem()),

@@ -4,27 +4,10 @@ use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 use js_sys::{Array, Function, Promise, Reflect};
 use wasm_bindgen::prelude::*;
-use wasm_bindgen_futures::{JsFuture, spawn_local};
+use wasm_bindgen_futures::JsFuture;
 use web_sys::AbortController;
 
-/// Dropped before the answer came: the application is told that nobody waits for it.
-struct Unanswered(Option<AbortController>);
-
-impl Unanswered {
-    /// The answer has come: there is nothing to tell.
-    fn answered(mut self) {
-        self.0 = None;
-    }
-}
-
-impl Drop for Unanswered {
-    fn drop(&mut self) {
-        if let Some(controller) = self.0.take() {
-            // In a task of its own: who listens is not ours.
-            spawn_local(async move { controller.abort() });
-        }
-    }
-}
+use crate::web::abort::AbortOnDrop;
 
 /// A function of an object. `None`: there is none.
 pub(super) fn method(of: &JsValue, method: &str) -> Option<Function> {
@@ -46,13 +29,13 @@ pub(super) fn call(
     let promise = function.apply(&JsValue::UNDEFINED, &all).and_then(JsCast::dyn_into::<Promise>);
     // From the call on: nobody may wait for the answer, and a rejection must be handled even then.
     let promise = promise.map(JsFuture::from);
-    let unanswered = Unanswered(controller);
+    let unanswered = AbortOnDrop(controller);
     async move {
         let answer = match promise {
             Ok(promise) => promise.await,
             Err(thrown) => Err(thrown),
         };
-        unanswered.answered();
+        unanswered.disarm();
         answer.map(Some)
     }
     .boxed_local()

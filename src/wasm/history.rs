@@ -4,10 +4,11 @@ use std::rc::Rc;
 
 use wasm_bindgen::JsValue;
 
-use super::convert::{field, flag, number, text, whole};
+use super::input::{field, flag, number, text, whole};
+use super::output;
 use crate::base::Value;
-use crate::model::history::{History, Pause, Report};
 use crate::model::record::value;
+use crate::model::{History, Pause, Report};
 
 /// The headers that the package may add to a message in the error queue.
 const HEADERS: [&str; 3] = ["HttpStatus", "HttpBody", "HttpRetryKey"];
@@ -15,7 +16,7 @@ const HEADERS: [&str; 3] = ["HttpStatus", "HttpBody", "HttpRetryKey"];
 pub(super) fn to_js(history: &History) -> Value {
     Value::object(vec![
         ("sent", value(history.sent)),
-        ("refusedSince", history.refused_since.map_or_else(Value::null, Value::from)),
+        ("refusedSince", output::instant(history.refused_since)),
         ("pauses", Value::list(history.pauses.iter().map(Pause::record).collect())),
     ])
 }

@@ -6,22 +6,23 @@
 mod broker;
 mod browser_broker;
 mod codec;
-mod convert;
 mod delayed_store;
 mod deliver;
 mod error;
 mod given;
 mod history;
+mod input;
 mod notification;
 mod outgoing;
+mod output;
 mod page;
 mod registry;
 mod settings;
-mod shown;
 mod signal;
 mod transaction;
 mod transmit;
 mod transport;
+mod verbs;
 
 pub use broker::{RawBroker, delete_broker};
 pub use browser_broker::BrowserBroker;

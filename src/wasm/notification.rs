@@ -4,15 +4,15 @@ use std::rc::Rc;
 
 use wasm_bindgen::prelude::*;
 
-use super::convert::{field, number};
+use super::input::{field, number, texts};
+use super::output;
 use crate::base::Value;
-use crate::model::failure::Thrown;
-use crate::model::notification::{ElectionMessage, Failed, Notification, RoleKind};
 use crate::model::record::{optional, value};
+use crate::model::{ElectionMessage, Failed, Notification, RoleKind, Thrown};
 
 /// The queues that another context has touched.
 pub(super) fn touched(notification: &JsValue) -> Vec<Rc<str>> {
-    field(notification, "queues").items().iter().filter_map(Value::text).map(Rc::from).collect()
+    texts(notification, "queues")
 }
 
 /// When something new is due, as the notice of another context says.
@@ -59,7 +59,7 @@ fn failed(failed: &Failed) -> Value {
         ("error", thrown(&failed.error)),
         ("attempts", value(recovered.attempts)),
         ("next", Value::from(recovered.next.name())),
-        ("retryAt", recovered.retry_at.map_or_else(Value::null, Value::from)),
+        ("retryAt", output::instant(recovered.retry_at)),
     ])
 }
 
@@ -117,7 +117,7 @@ pub(super) fn notification(notification: &Notification) -> JsValue {
         ("critical", Value::list(critical)),
         ("transmitted", pairs(&notification.transmitted)),
         ("unsent", pairs(&notification.unsent)),
-        ("due", notification.due.map_or_else(Value::null, Value::from)),
+        ("due", output::instant(notification.due)),
         ("hop", Value::from(notification.hop)),
         ("role", role.unwrap_or_else(Value::null)),
         ("released", Value::from(notification.released)),

@@ -5,14 +5,12 @@ use std::rc::Rc;
 use js_sys::Array;
 use wasm_bindgen::prelude::*;
 
-use super::convert::{self, flag, names, number, text};
+use super::input::{flag, names, number, text};
+use super::output;
 use crate::base::{Body, Part, Value};
-use crate::model::delayed::Delay;
-use crate::model::message::OutgoingMessage;
+use crate::model::{Delay, OutgoingMessage};
 use crate::runtime::core::Core;
-use crate::verbs::Verb;
-use crate::verbs::enqueue::{Enqueue, EnqueueOptions};
-use crate::verbs::send::Send;
+use crate::verbs::{Enqueue, EnqueueOptions, Send, Verb};
 
 /// SEND of one message on several conversations, and the ids of the messages.
 pub(super) fn send(
@@ -120,5 +118,5 @@ fn delay(when: &JsValue) -> Option<Delay> {
 
 /// The ids of messages.
 fn ids(messages: &[OutgoingMessage]) -> JsValue {
-    convert::ids(messages.iter().map(|message| message.id))
+    output::ids(messages.iter().map(|message| message.id))
 }

@@ -1,6 +1,7 @@
 //! One connection per database and context, however many brokers are opened over it.
 
 use std::cell::{Cell, RefCell};
+use std::ops::Deref;
 use std::rc::{Rc, Weak};
 
 use futures_channel::oneshot;
@@ -15,7 +16,7 @@ use crate::base::{Error, ErrorCode, Map, RealTime, Result};
 use crate::broker::Broker;
 use crate::context::host::Host;
 use crate::context::locks::Sharing;
-use crate::model::delayed::store::DelayedMessageStore;
+use crate::model::DelayedMessageStore;
 use crate::store::{CloseReason, Durability, IndexedDbOptions, IndexedDbStore, MemoryStore, Store};
 use crate::web::clock::WebClock;
 use crate::web::ids::WebIds;
@@ -37,7 +38,7 @@ pub(super) struct Connection {
     name: String,
     durability: String,
     given: Given,
-    pub(super) host: Host,
+    host: Host,
     root: Broker,
     members: RefCell<Vec<Weak<Member>>>,
     open: Cell<u32>,
@@ -120,13 +121,16 @@ pub(super) async fn join(name: &str, settings: &Settings, given: Given, callback
     }
 }
 
-/// Closes every broker of this context over a database.
-pub(super) fn close_all(name: &str, reason: &str) {
-    let connection = with(|connections| match connections.get(name) {
+fn open_connection(name: &str) -> Option<Rc<Connection>> {
+    with(|connections| match connections.get(name) {
         Some(Entry::Open(connection)) => Some(Rc::clone(connection)),
         _ => None,
-    });
-    if let Some(connection) = connection {
+    })
+}
+
+/// Closes every broker of this context over a database.
+pub(super) fn close_all(name: &str, reason: &str) {
+    if let Some(connection) = open_connection(name) {
         connection.close_from_outside(reason);
     }
 }
@@ -312,6 +316,14 @@ impl Connection {
     }
 }
 
+impl Deref for Member {
+    type Target = Broker;
+
+    fn deref(&self) -> &Broker {
+        &self.broker
+    }
+}
+
 impl Member {
     /// Closes the broker, and the connection with the last one.
     pub(super) async fn close(&self) {
@@ -349,28 +361,25 @@ fn listening(name: &str) -> Wake {
 
 /// A hint from another context.
 fn on_commit(name: &str, message: &JsValue) {
-    let connection = with(|connections| match connections.get(name) {
-        Some(Entry::Open(connection)) => Some(Rc::clone(connection)),
-        _ => None,
-    });
+    let Some(connection) = open_connection(name) else { return };
+    let root = &connection.root;
     if notification::is_release(message) {
-        connection.iter().for_each(|connection| connection.root.on_release());
-        return;
+        return root.on_release();
     }
     if let Some(role) = notification::role(message) {
-        connection.iter().for_each(|connection| connection.root.on_election_message(&role));
-        return;
+        return root.on_election_message(&role);
     }
-    let queues = notification::touched(message);
-    connection.iter().for_each(|connection| connection.root.on_commit(&queues));
-    if let (Some(connection), Some(at)) = (&connection, notification::due(message)) {
-        connection.root.on_due(at);
+    root.on_commit(&notification::touched(message));
+    if let Some(at) = notification::due(message) {
+        root.on_due(at);
     }
-    connection.iter().filter(|_| notification::is_handoff(message)).for_each(|connection| connection.root.on_handoff());
-    let outgoing = connection.iter().filter(|_| notification::is_outgoing(message));
-    outgoing.for_each(|connection| connection.root.on_outgoing());
-    for member in connection.iter().flat_map(|connection| connection.living()).filter(|member| !member.is_closed.get())
-    {
+    if notification::is_handoff(message) {
+        root.on_handoff();
+    }
+    if notification::is_outgoing(message) {
+        root.on_outgoing();
+    }
+    for member in connection.living().into_iter().filter(|member| !member.is_closed.get()) {
         tell(&member.callbacks.on_notification, message);
     }
 }

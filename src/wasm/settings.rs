@@ -6,8 +6,7 @@ use serde::Deserialize;
 
 use super::delayed_store::GivenStore;
 use crate::base::Value;
-use crate::model::delayed::settings::DelayedSettings;
-use crate::model::delayed::store::TransactionMode;
+use crate::model::{DelayedSettings, TransactionMode};
 
 /// What has to be the same for every broker over one connection.
 #[derive(Clone, Debug, Deserialize)]

@@ -7,8 +7,8 @@ use num_traits::ToPrimitive;
 use wasm_bindgen::prelude::*;
 
 use super::broker::RawBroker;
-use super::convert;
 use super::error::{promise, to_js};
+use super::input;
 use super::transport::GivenTransport;
 use crate::base::Value;
 use crate::broker::transmit::Transmitted;
@@ -20,13 +20,13 @@ impl RawBroker {
     /// Adds a route; gives the number to remove it by.
     pub fn route(&self, service: &str, transport: JsValue, batch: f64) -> std::result::Result<f64, JsValue> {
         let (transport, batch) = (Rc::new(GivenTransport(transport)), batch.to_u64().unwrap_or(u64::MAX));
-        self.member.broker.route(service, transport, batch).map(float).map_err(|error| to_js(&error))
+        self.member.route(service, transport, batch).map(float).map_err(|error| to_js(&error))
     }
 
     /// Removes a route.
     #[wasm_bindgen(js_name = removeRoute)]
     pub fn remove_route(&self, number: f64) {
-        number.to_u64().into_iter().for_each(|number| self.member.broker.remove_route(number));
+        number.to_u64().into_iter().for_each(|number| self.member.remove_route(number));
     }
 
     /// What was accepted and not acknowledged is offered again by this route.
@@ -35,7 +35,7 @@ impl RawBroker {
         let member = Rc::clone(&self.member);
         promise(async move {
             if let Some(number) = number.to_u64() {
-                member.broker.offer_again(number).await?;
+                member.offer_again(number).await?;
             }
             Ok(JsValue::UNDEFINED)
         })
@@ -43,14 +43,14 @@ impl RawBroker {
 
     /// The names of the services that can be targets here.
     pub fn targets(&self) -> Vec<String> {
-        self.member.broker.targets().iter().map(|name| name.to_string()).collect()
+        self.member.targets().iter().map(|name| name.to_string()).collect()
     }
 
     /// Whether something waits that a route of this context could hand over, now or after a failure.
     #[wasm_bindgen(js_name = isTransmittable)]
     pub fn is_transmittable(&self) -> Promise {
         let member = Rc::clone(&self.member);
-        promise(async move { Ok(member.broker.is_transmittable().await?.into()) })
+        promise(async move { Ok(member.is_transmittable().await?.into()) })
     }
 
     /// Ends the waits of messages that handlers have postponed or that could not be transmitted.
@@ -61,10 +61,10 @@ impl RawBroker {
     /// As `resume`, and also ends the waits of failed messages in these queues.
     #[wasm_bindgen(js_name = resumeQueues)]
     pub fn resume_queues(&self, queues: &Array) -> Promise {
-        let (member, failed_in) = (Rc::clone(&self.member), convert::names(queues));
+        let (member, failed_in) = (Rc::clone(&self.member), input::names(queues));
         promise(async move {
-            member.broker.end_waits(Resume::All { failed_in }).await?;
-            member.broker.reset_backoffs().await?;
+            member.end_waits(Resume::All { failed_in }).await?;
+            member.reset_backoffs().await?;
             Ok(JsValue::UNDEFINED)
         })
     }
@@ -72,8 +72,8 @@ impl RawBroker {
     /// Ends the waits of postponed messages in these conversations.
     #[wasm_bindgen(js_name = resumeConversations)]
     pub fn resume_conversations(&self, handles: &Array) -> Promise {
-        let (member, handles) = (Rc::clone(&self.member), convert::names(handles));
-        promise(async move { member.broker.resume_conversations(handles).await.map(|()| JsValue::UNDEFINED) })
+        let (member, handles) = (Rc::clone(&self.member), input::names(handles));
+        promise(async move { member.resume_conversations(handles).await.map(|()| JsValue::UNDEFINED) })
     }
 
     /// Ends the waits of messages that could not be transmitted, and wakes this context's routes.
@@ -81,8 +81,8 @@ impl RawBroker {
     pub fn resume_transmission(&self) -> Promise {
         let member = Rc::clone(&self.member);
         promise(async move {
-            member.broker.reset_backoffs().await?;
-            member.broker.core.transmit_by();
+            member.reset_backoffs().await?;
+            member.core.transmit_by();
             Ok(JsValue::UNDEFINED)
         })
     }
@@ -91,7 +91,7 @@ impl RawBroker {
     pub fn transmit(&self) -> Promise {
         let member = Rc::clone(&self.member);
         promise(async move {
-            let Transmitted { sent, remaining } = member.broker.transmit().await?;
+            let Transmitted { sent, remaining } = member.transmit().await?;
             Ok(Value::object(vec![("sent", value(sent)), ("remaining", value(remaining))]).0)
         })
     }

@@ -6,13 +6,11 @@ use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 use wasm_bindgen::prelude::*;
 
-use super::{convert, given, history};
+use super::{given, history, input, output};
 use crate::base::ids::text;
 use crate::base::{Error, ErrorCode, Part, Result, Value};
-use crate::model::history::{History, Report};
 use crate::model::record::{optional, value};
-use crate::model::transmission::envelope::MessageEnvelope;
-use crate::model::transmission::transport::{Refusal, Reply, SendResult, Transport};
+use crate::model::{History, MessageEnvelope, Refusal, Reply, Report, SendResult, Transport};
 
 /// The transport of the package.
 #[derive(Clone, Debug)]
@@ -41,11 +39,11 @@ impl Transport for GivenTransport {
             match call.await {
                 Ok(answer) => {
                     let answer = answer.unwrap_or_default();
-                    let results = convert::field(&answer, "results").items();
+                    let results = input::field(&answer, "results").items();
                     Ok((results.iter().map(|given| result(&given.0)).collect(), history::report(&answer)))
                 }
                 Err(thrown) => {
-                    let problem = convert::field(&thrown, "message").text().filter(|problem| !problem.is_empty());
+                    let problem = input::field(&thrown, "message").text().filter(|problem| !problem.is_empty());
                     let text = problem.unwrap_or_else(|| "The transport has failed, and gave no reason.".to_owned());
                     Err(Error::new(ErrorCode::RemoteError, text))
                 }
@@ -84,7 +82,7 @@ pub(super) fn envelope(envelope: &MessageEnvelope) -> Value {
         ("toBroker", optional(envelope.to_broker.as_deref())),
         ("contract", Value::from(&*envelope.contract)),
         ("messageType", Value::from(&*envelope.message_type)),
-        ("lifetime", envelope.lifetime.map_or_else(Value::null, Value::from)),
+        ("lifetime", output::instant(envelope.lifetime)),
         ("headers", envelope.headers.as_ref().map_or_else(Value::null, Part::value)),
         ("body", envelope.body.value.value()),
         ("packing", Value::from(envelope.body.packing)),
@@ -93,32 +91,30 @@ pub(super) fn envelope(envelope: &MessageEnvelope) -> Value {
 
 /// A result that the package has checked.
 fn result(given: &JsValue) -> SendResult {
-    match convert::text(given, "status").as_deref() {
+    match input::text(given, "status").as_deref() {
         Some("acknowledged") => SendResult::Acknowledged {
-            up_to: convert::whole(given, "upTo"),
-            from_broker: convert::text(given, "fromBroker"),
-            reply: Some(convert::field(given, "reply").0).filter(JsValue::is_object).map(|given| reply(&given)),
+            up_to: input::whole(given, "upTo"),
+            from_broker: input::text(given, "fromBroker"),
+            reply: Some(input::field(given, "reply").0).filter(JsValue::is_object).map(|given| reply(&given)),
         },
-        Some("accepted") => SendResult::Accepted(convert::number(given, "retryAfter").unwrap_or(f64::NAN)),
+        Some("accepted") => SendResult::Accepted(input::number(given, "retryAfter").unwrap_or(f64::NAN)),
         Some("refused") => SendResult::Refused(Refusal {
-            code: convert::number(given, "code").unwrap_or_default(),
-            description: convert::text(given, "description").unwrap_or_default(),
-            ends: convert::flag(given, "ends").unwrap_or_default(),
+            code: input::number(given, "code").unwrap_or_default(),
+            description: input::text(given, "description").unwrap_or_default(),
+            ends: input::flag(given, "ends").unwrap_or_default(),
             headers: history::headers(given),
         }),
         _ => SendResult::Retry {
-            after: convert::number(given, "after"),
-            reason: convert::text(given, "reason").unwrap_or_else(|| Rc::from("")),
+            after: input::number(given, "after"),
+            reason: input::text(given, "reason").unwrap_or_else(|| Rc::from("")),
         },
     }
 }
 
 fn reply(given: &JsValue) -> Reply {
-    let packing = convert::whole(given, "packing").and_then(|packing| u32::try_from(packing).ok());
-    let size = convert::number(given, "size").unwrap_or_default();
     Reply {
-        message_type: convert::text(given, "messageType").unwrap_or_default(),
-        body: convert::body(convert::field(given, "body").0, packing.unwrap_or_default(), size),
-        problem: convert::text(given, "problem"),
+        message_type: input::text(given, "messageType").unwrap_or_default(),
+        body: input::body_of(given),
+        problem: input::text(given, "problem"),
     }
 }

@@ -1,5 +1,6 @@
 //! What a browser gives: time, chance, other tabs, the life of a page.
 
+pub(crate) mod abort;
 pub(crate) mod blobs;
 pub(crate) mod clock;
 pub(crate) mod ids;

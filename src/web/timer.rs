@@ -6,9 +6,10 @@ use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 use js_sys::{Function, Promise};
 use wasm_bindgen::{JsCast, JsValue};
-use wasm_bindgen_futures::{JsFuture, spawn_local};
+use wasm_bindgen_futures::JsFuture;
 use web_sys::AbortController;
 
+use super::abort::AbortOnDrop;
 use crate::base::Timer;
 use crate::base::browser::sleep;
 
@@ -16,26 +17,14 @@ use crate::base::browser::sleep;
 async fn sleep_by(clock: Function, ms: f64, duration: Duration) {
     let Ok(controller) = AbortController::new() else { return sleep(duration).await };
     let signal = controller.signal();
-    let mut wait = Wait(Some(controller));
+    let wait = AbortOnDrop(Some(controller));
     let slept = match clock.call2(&JsValue::UNDEFINED, &ms.into(), &signal).and_then(JsCast::dyn_into::<Promise>) {
         Ok(sleeping) => JsFuture::from(sleeping).await.is_ok(),
         Err(_) => false,
     };
-    wait.0 = None;
+    wait.disarm();
     if !slept {
         sleep(duration).await;
-    }
-}
-
-/// Dropped while there is somebody to tell: the wait is no longer wanted.
-struct Wait(Option<AbortController>);
-
-impl Drop for Wait {
-    fn drop(&mut self) {
-        if let Some(controller) = self.0.take() {
-            // In a task of its own: who listens is not ours.
-            spawn_local(async move { controller.abort() });
-        }
     }
 }
 

@@ -9,7 +9,7 @@ use wasm_bindgen::prelude::*;
 use web_sys::{BroadcastChannel, MessageEvent};
 
 use crate::base::browser::close;
-use crate::model::notification::Notification;
+use crate::model::Notification;
 
 /// A commit is told at once. Those that follow within so many milliseconds are told together: a post costs as much as a write.
 const TOGETHER: u32 = 25;

@@ -6,14 +6,10 @@ use uuid::Uuid;
 
 use crate::base::{Body, EndpointId, Error, Instant, Map, Role, Value};
 use crate::model::columns::run_length;
-use crate::model::conversation::{Conversation, System};
-use crate::model::delayed::Shift;
-use crate::model::lane::Lane;
-use crate::model::message::{self, Class, Row, Run, count};
-use crate::model::notification::{Checkpoint, Notification};
-use crate::model::queue::Queue;
-use crate::model::sequences::Numbers;
-use crate::model::stats::Counts;
+use crate::model::message::{self, count};
+use crate::model::{
+    Checkpoint, Class, Conversation, Counts, Lane, Notification, Numbers, Queue, Row, Run, Shift, System,
+};
 use crate::store::Change;
 
 /// A record as it is stored, and as it will be.

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use crate::context::group_locks::{Caller, Claim};
 use crate::context::lease;
-use crate::model::failure::Loss;
+use crate::model::Loss;
 use crate::store::{Change, StoreName};
 use crate::work::interrupt::{Interrupt, Outcome};
 use crate::work::{Purpose, UnitOfWork};

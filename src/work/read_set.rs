@@ -6,11 +6,9 @@ use futures_util::future::try_join_all;
 use num_traits::ToPrimitive;
 
 use crate::base::{Map, Result, Role, Value};
-use crate::model::conversation::Conversation;
-use crate::model::conversation::endpoint::EndpointRecord;
 use crate::model::message::count;
-use crate::model::queue::{Counters, Queue};
 use crate::model::record::{float, value};
+use crate::model::{Conversation, Counters, EndpointRecord, Queue};
 use crate::store::{Bound, Direction, Key, Range, Source, StoreName, Tx};
 use crate::work::change_set::{Cached, ChangeSet};
 use crate::work::interrupt::{Interrupt, Outcome};

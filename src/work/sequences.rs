@@ -1,9 +1,7 @@
 //! TODO
 
 use crate::base::{Map, Value};
-use crate::model::due::Due;
-use crate::model::message;
-use crate::model::sequences::{CONVERSATIONS, Number, Numbers};
+use crate::model::{CONVERSATIONS, Due, Number, Numbers, message};
 use crate::store::{Change, StoreName};
 use crate::work::UnitOfWork;
 use crate::work::interrupt::Outcome;

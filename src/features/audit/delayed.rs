@@ -6,11 +6,10 @@ use uuid::Uuid;
 
 use super::{Audit, Expected, keys, records};
 use crate::base::{Decoded, EndpointId, Result};
-use crate::model::conversation::Conversation;
+use crate::model::delayed::Place;
 use crate::model::delayed::run::Run;
-use crate::model::delayed::{Delayed, Place};
 use crate::model::message::count;
-use crate::model::sequences::Numbers;
+use crate::model::{Conversation, Delayed, Numbers};
 use crate::rules::delayed::handoff::{self, Location};
 use crate::rules::delayed::tombstones;
 use crate::store::{Key, StoreName, Tx};

@@ -20,15 +20,11 @@ use std::fmt;
 use num_traits::ToPrimitive;
 
 use crate::base::{EndpointId, Result, Role};
-use crate::model::conversation::endpoint::EndpointRecord;
-use crate::model::conversation::{Conversation, State};
-use crate::model::definitions::catalog::Catalog;
-use crate::model::due::{Due, DueKind};
-use crate::model::lane::Lane;
-use crate::model::message::Run;
-use crate::model::queue::{Counters, Queue};
-use crate::model::ready_index::{HeldEntry, OutgoingEntry, ReadyEntry};
 use crate::model::record::float;
+use crate::model::{
+    Catalog, Conversation, Counters, Due, DueKind, EndpointRecord, HeldEntry, Lane, OutgoingEntry, Queue, ReadyEntry,
+    Run, State,
+};
 use crate::rules::dedupe::due_key;
 use crate::rules::definitions::load;
 use crate::rules::membership::{member_key, state_key};

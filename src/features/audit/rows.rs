@@ -4,11 +4,9 @@ use std::collections::BTreeMap;
 
 use super::{Audit, part};
 use crate::base::EndpointId;
-use crate::model::conversation::endpoint::EndpointRecord;
-use crate::model::conversation::{Conversation, Interval, State};
-use crate::model::message::{self, Class, Run, Status, count};
-use crate::model::queue::Counters;
+use crate::model::message::{self, count};
 use crate::model::visibility::segments;
+use crate::model::{Class, Conversation, Counters, EndpointRecord, Interval, Run, State, Status};
 use crate::store::Key;
 
 impl Audit {

@@ -7,7 +7,7 @@ use uuid::Uuid;
 use super::calls::{ask, commit_step};
 use super::views::find;
 use crate::base::{Error, ErrorCode, Instant, Result};
-use crate::model::delayed::store::{DelayedMessage, TransactionMode};
+use crate::model::{DelayedMessage, TransactionMode};
 use crate::runtime::call::{Call, unexpected};
 use crate::runtime::core::Core;
 use crate::verbs::Verb;

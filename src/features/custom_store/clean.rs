@@ -7,7 +7,7 @@ use uuid::Uuid;
 use super::calls::{ask, commit_step};
 use super::poller::again_at;
 use crate::base::{Instant, Result};
-use crate::model::delayed::store::{DelayedMessage, DelayedMessageStore};
+use crate::model::{DelayedMessage, DelayedMessageStore};
 use crate::rules::delayed::tombstones::{Removal, Removed, gone, id_of, read};
 use crate::runtime::core::Core;
 use crate::store::{Bound, Direction, Key, Mode, StoreName};

@@ -7,7 +7,7 @@ use uuid::Uuid;
 use super::calls::{ask, ask_to_the_end, commit_step};
 use super::poller::{Round, back_off, pause};
 use crate::base::{Error, ErrorCode, Instant, Map, Result};
-use crate::model::delayed::store::{DelayedMessage, DelayedMessageStore, Fetched};
+use crate::model::{DelayedMessage, DelayedMessageStore, Fetched};
 use crate::rules::delayed::tombstones::Removed;
 use crate::runtime::core::Core;
 use crate::verbs::custom_store::dispatch::{Arrive, Arrived, Incoming};

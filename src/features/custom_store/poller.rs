@@ -12,7 +12,7 @@ use super::fetch::fetch_all;
 use super::forwarder::forward;
 use super::leader::run;
 use crate::base::{CircuitBreaker, Error, ErrorCode, Instant};
-use crate::model::delayed::store::DelayedMessageStore;
+use crate::model::DelayedMessageStore;
 use crate::runtime::core::Core;
 use crate::runtime::store_poller::{Job, State};
 

@@ -1,8 +1,7 @@
 //! When something may be handed over: a short read for each far service that something waits for.
 
 use crate::base::{Instant, Result};
-use crate::model::ready_index::OutgoingEntry;
-use crate::model::transmission::Services;
+use crate::model::{OutgoingEntry, Services};
 use crate::store::{Bound, StoreName, Tx};
 
 /// So many services are looked at.

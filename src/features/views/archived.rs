@@ -6,8 +6,7 @@ use num_traits::ToPrimitive;
 
 use super::{Extent, PAGE_BYTES, PAGE_ROWS, Page};
 use crate::model::message::count;
-use crate::model::row_filter::RowFilter;
-use crate::model::rows::Rows;
+use crate::model::{RowFilter, Rows};
 use crate::rules::archive::Archived;
 use crate::runtime::driver::Driver;
 use crate::store::{Bound, Key, Range, StoreName};

@@ -73,7 +73,7 @@ pub(crate) async fn groups(
     extent: Extent,
 ) -> Outcome<Page<ConversationGroup>> {
     // Whether the definitions are the present ones.
-    driver.look(|work| work.queue(crate::model::definitions::FIRST_QUEUE).map(drop)).await?;
+    driver.look(|work| work.queue(crate::model::FIRST_QUEUE).map(drop)).await?;
     let mut page = Page { rows: Vec::new(), next: None };
     let alone = match position {
         Some([ALONE, last @ ..]) => Some(last),

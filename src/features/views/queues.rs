@@ -4,10 +4,8 @@ use std::rc::Rc;
 
 use super::Extent;
 use super::select::select;
-use crate::model::definitions::catalog::QueueDefinition;
 use crate::model::message::count;
-use crate::model::queue::Queue;
-use crate::model::row_filter::RowFilter;
+use crate::model::{Queue, QueueDefinition, RowFilter};
 use crate::runtime::driver::Driver;
 use crate::work::{Outcome, UnitOfWork};
 
@@ -39,7 +37,7 @@ pub(crate) fn queues(work: &mut UnitOfWork<'_>) -> Outcome<Vec<QueueInfo>> {
     let catalog = Rc::clone(&work.catalog);
     work.need([], catalog.queues.values().map(|queue| queue.number))?;
     // The first queue's stamp says whether a queue is missing here.
-    work.queue(crate::model::definitions::FIRST_QUEUE)?;
+    work.queue(crate::model::FIRST_QUEUE)?;
     let info = |queue: &QueueDefinition, record: &Queue| QueueInfo {
         name: Rc::clone(&queue.name),
         is_receive_enabled: queue.receive_enabled,

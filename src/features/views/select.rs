@@ -6,13 +6,10 @@ use num_traits::ToPrimitive;
 
 use super::{Extent, PAGE_BYTES, PAGE_ROWS, Page};
 use crate::base::{Error, Result};
-use crate::model::conversation::Conversation;
-use crate::model::message::{self, Class, RUN_ROWS, Run, Status, count};
-use crate::model::ready_index::ReadyEntry;
-use crate::model::record::{Unreadable, float, read_all};
-use crate::model::row_filter::RowFilter;
-use crate::model::rows::{Owner, Rows};
+use crate::model::message::{self, count};
+use crate::model::record::{float, read_all};
 use crate::model::visibility::segments;
+use crate::model::{Class, Conversation, Owner, RUN_ROWS, ReadyEntry, RowFilter, Rows, Run, Status, Unreadable};
 use crate::rules::error_queue;
 use crate::rules::message_reader::with_large_bodies;
 use crate::runtime::driver::Driver;

@@ -5,12 +5,8 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 
 use crate::base::{BreakerState, EndpointId, Instant};
-use crate::model::conversation::State;
-use crate::model::definitions::FIRST_QUEUE;
-use crate::model::message::{self, Class, RUN_ROWS, Run, count};
-use crate::model::queue::Counters;
-use crate::model::ready_index::{HeldEntry, OutgoingEntry, ReadyEntry};
-use crate::model::stats::Counts;
+use crate::model::message::{self, count};
+use crate::model::{Class, Counters, Counts, FIRST_QUEUE, HeldEntry, OutgoingEntry, RUN_ROWS, ReadyEntry, Run, State};
 use crate::store::{Bound, Range, StoreName};
 use crate::work::{Interrupt, Outcome, UnitOfWork, pass_over};
 

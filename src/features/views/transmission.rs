@@ -6,10 +6,9 @@ use num_traits::ToPrimitive;
 
 use super::{Extent, PAGE_BYTES, PAGE_ROWS, Page};
 use crate::base::{EndpointId, Instant, Role, Value};
-use crate::model::conversation::{Conversation, Outgoing};
-use crate::model::message::{self, Class, Run, count, system};
-use crate::model::ready_index::{HeldEntry, OutgoingEntry};
+use crate::model::message::{self, count, system};
 use crate::model::record::float;
+use crate::model::{Class, Conversation, HeldEntry, Outgoing, OutgoingEntry, Run};
 use crate::rules::local_delivery::is_local;
 use crate::runtime::driver::Driver;
 use crate::store::StoreName;
@@ -111,7 +110,7 @@ pub(crate) async fn transmission_queue(
 /// The parts that may have rows, the last one first.
 fn parts(work: &mut UnitOfWork<'_>, sender: Option<&str>) -> Outcome<Vec<f64>> {
     // A queue that is not known here yet may hold something back.
-    work.queue(crate::model::definitions::FIRST_QUEUE)?;
+    work.queue(crate::model::FIRST_QUEUE)?;
     if let Some(handle) = sender {
         let Some((conversation, role)) = work.find(handle)? else { return Ok(Vec::new()) };
         let (own, far) = (conversation.id_of(role), conversation.id_of(partner(&conversation, role)));

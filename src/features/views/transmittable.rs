@@ -1,7 +1,6 @@
 //! Whether something waits for a route: what a service worker asks before it lets the browser believe that everything has gone.
 
-use crate::model::ready_index::OutgoingEntry;
-use crate::model::transmission::Services;
+use crate::model::{OutgoingEntry, Services};
 use crate::store::StoreName;
 use crate::work::{Outcome, UnitOfWork};
 

@@ -5,14 +5,12 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 
 use crate::base::{Error, ErrorCode, Result, Value};
-use crate::model::definitions::catalog::{Catalog, Contract, Kind, MessageType, QueueDefinition, ServiceDefinition};
-use crate::model::definitions::{
-    DEFAULT, Definitions, FIRST_QUEUE, PriorityRule, QueueOptions, SentBy, ServiceOptions, Status, Validation,
-    check_name,
-};
+use crate::model::definitions::{Status, check_name};
 use crate::model::message::system;
-use crate::model::queue::Queue;
-use crate::model::sequences::Number;
+use crate::model::{
+    Catalog, Contract, DEFAULT, Definitions, FIRST_QUEUE, Kind, MessageType, Number, PriorityRule, Queue,
+    QueueDefinition, QueueOptions, SentBy, ServiceDefinition, ServiceOptions, Validation,
+};
 use crate::rules::local_delivery::deliver_later;
 use crate::store::{Change, StoreName};
 use crate::work::{Cached, Interrupt, Outcome, UnitOfWork};

@@ -7,11 +7,10 @@ use num_traits::ToPrimitive;
 use super::define::{implicit_service, new_queue};
 use crate::base::ids::text;
 use crate::base::{Error, ErrorCode, Ids, Result, Value};
-use crate::model::definitions::catalog::{Catalog, Contract, Kind, MessageType};
-use crate::model::definitions::{DEFAULT, ERROR_QUEUE, FIRST_QUEUE, SentBy, Validation};
-use crate::model::queue::Queue;
-use crate::model::record::Unreadable;
-use crate::model::sequences::{Number, Numbers};
+use crate::model::{
+    Catalog, Contract, DEFAULT, ERROR_QUEUE, FIRST_QUEUE, Kind, MessageType, Number, Numbers, Queue, SentBy,
+    Unreadable, Validation,
+};
 use crate::store::{Direction, Key, Range, StoreName, Tx};
 
 /// Refuses any codec but the one that the database was created with, so that no context can write bodies in another form.

@@ -6,9 +6,8 @@ use uuid::Uuid;
 
 use super::{handoff, runs};
 use crate::base::{Instant, Value};
-use crate::model::delayed::{Delayed, Place, To};
-use crate::model::record::{Fields, Read};
-use crate::model::sequences::Number;
+use crate::model::delayed::Place;
+use crate::model::{Delayed, Fields, Number, Read, To};
 use crate::store::{Change, StoreName};
 use crate::work::{Interrupt, Outcome, UnitOfWork, pass_over};
 

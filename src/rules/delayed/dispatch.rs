@@ -4,12 +4,10 @@ use std::rc::Rc;
 
 use crate::base::ids::text;
 use crate::base::{EndpointId, Error, ErrorCode};
-use crate::model::conversation::State;
-use crate::model::delayed::{Delayed, Place, To};
-use crate::model::due;
-use crate::model::failure::{FailedAt, Thrown};
-use crate::model::lane::{Lane, ROLE};
-use crate::model::message::{Row, count};
+use crate::model::delayed::Place;
+use crate::model::lane::ROLE;
+use crate::model::message::count;
+use crate::model::{Delayed, FailedAt, Lane, Row, State, Thrown, To, due};
 use crate::rules::send::send;
 use crate::rules::{arrival, clock_skew, error_queue, lane};
 use crate::work::{Interrupt, Outcome, UnitOfWork};

@@ -3,11 +3,10 @@
 use super::dispatch::{dispatch, fail, lane_of, leave};
 use super::runs::{delete_marked, marked_bodies};
 use crate::base::{EndpointId, Error, Instant, Map, Value};
-use crate::model::delayed::run::{Mark, Run, RunKey, read_ids};
-use crate::model::delayed::{Delayed, Shift, due_at, marks_of};
-use crate::model::lane::Lane;
+use crate::model::delayed::run::{Mark, Run, read_ids};
+use crate::model::delayed::{due_at, marks_of};
 use crate::model::message::count;
-use crate::model::record::Unreadable;
+use crate::model::{Delayed, Lane, RunKey, Shift, Unreadable};
 use crate::rules::{lane, repair};
 use crate::store::{Bound, Change, Key, Range, StoreName};
 use crate::work::{Interrupt, Outcome, UnitOfWork, pass_over};

@@ -17,9 +17,10 @@ use uuid::Uuid;
 use super::tombstones::{Removal, remember};
 use crate::base::ids::text;
 use crate::base::{EndpointId, Value};
-use crate::model::delayed::{Delayed, Handoff, Place, To};
+use crate::model::delayed::Place;
 use crate::model::message::count;
-use crate::model::record::{self, Fields, Read, Unreadable, float};
+use crate::model::record::{self, float};
+use crate::model::{Delayed, Fields, Handoff, Read, To, Unreadable};
 use crate::store::{Bound, Change, Key, Range, StoreName};
 use crate::work::{Outcome, UnitOfWork};
 
@@ -262,6 +263,6 @@ pub(crate) fn whole(delayed: Delayed, body: Option<Value>) -> Delayed {
 }
 
 /// The message as it is for the store.
-pub(crate) fn shown(delayed: &Rc<Delayed>) -> crate::model::delayed::store::DelayedMessage {
+pub(crate) fn shown(delayed: &Rc<Delayed>) -> crate::model::DelayedMessage {
     Delayed::clone(delayed).into()
 }

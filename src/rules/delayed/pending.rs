@@ -8,9 +8,9 @@ use uuid::Uuid;
 use super::{handoff, runs};
 use crate::base::{Map, Value};
 use crate::model::columns::run_length;
+use crate::model::delayed::Place;
 use crate::model::delayed::run::Run;
-use crate::model::delayed::{Delayed, Place};
-use crate::model::record;
+use crate::model::{Delayed, record};
 use crate::store::{Change, Key, StoreName};
 use crate::work::{Interrupt, Outcome, UnitOfWork};
 

@@ -3,10 +3,11 @@
 use std::rc::Rc;
 
 use crate::base::Value;
-use crate::model::delayed::run::{Mark, Run, RunKey, record};
-use crate::model::delayed::{Delayed, Place};
-use crate::model::message::{RUN_ROWS, count};
+use crate::model::delayed::Place;
+use crate::model::delayed::run::{Mark, Run, record};
+use crate::model::message::count;
 use crate::model::record::float;
+use crate::model::{Delayed, RUN_ROWS, RunKey};
 use crate::store::{Bound, Change, Key, Range, StoreName};
 use crate::work::{Interrupt, Outcome, UnitOfWork};
 

@@ -7,12 +7,10 @@ use uuid::Uuid;
 use super::handoff;
 use super::runs::delete_marked;
 use crate::base::{EndpointId, Error, ErrorCode, Value};
-use crate::model::conversation::Conversation;
-use crate::model::conversation::endpoint::EndpointRecord;
-use crate::model::delayed::run::{Mark, RunKey};
-use crate::model::delayed::{Delay, Delayed, Handoff, Place, To, marks_of};
-use crate::model::message::{OutgoingMessage, count};
-use crate::model::sequences::Number;
+use crate::model::delayed::run::Mark;
+use crate::model::delayed::{Place, marks_of};
+use crate::model::message::count;
+use crate::model::{Conversation, Delay, Delayed, EndpointRecord, Handoff, Number, OutgoingMessage, RunKey, To};
 use crate::store::{Change, Key, StoreName};
 use crate::work::{Interrupt, Outcome, Purpose, UnitOfWork};
 

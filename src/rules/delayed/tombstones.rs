@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use crate::base::ids::text;
 use crate::base::{Instant, Value};
-use crate::model::record::{Fields, Read, Unreadable};
+use crate::model::{Fields, Read, Unreadable};
 use crate::rules::dedupe::DedupeKey;
 use crate::store::{Change, Key, Range, StoreName};
 use crate::work::{Outcome, UnitOfWork};

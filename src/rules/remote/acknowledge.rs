@@ -2,7 +2,7 @@
 
 use super::failing;
 use crate::base::Role;
-use crate::model::conversation::Conversation;
+use crate::model::Conversation;
 use crate::rules::message_reader::read_sent;
 use crate::rules::{arrival, retention};
 use crate::work::{Outcome, UnitOfWork};

@@ -3,8 +3,8 @@
 use std::rc::Rc;
 
 use crate::base::{EndpointId, Role};
-use crate::model::conversation::Conversation;
-use crate::model::message::{self, Class, Row, Run, count, system};
+use crate::model::message::{self, count, system};
+use crate::model::{Class, Conversation, Row, Run};
 use crate::rules::dropped::drop_stored;
 use crate::rules::message_reader::{copy_row, missing, read_runs};
 use crate::rules::{arrival, retention};
@@ -180,7 +180,7 @@ pub(crate) fn drop_parked(work: &mut UnitOfWork<'_>, conversation: &mut Conversa
     let Some(side) = conversation.side_mut(role) else { return Ok(()) };
     let (service, parked) = (side.service, std::mem::take(&mut side.parked));
     let Some(first) = side.ahead.parked.first().map(|first| first.from) else { return Ok(()) };
-    side.ahead = crate::model::conversation::reorder::Ahead::default();
+    side.ahead = crate::model::Ahead::default();
     work.changes.drop_rows(|pending| pending.side == id && pending.class == Class::Parked);
     let range = message::keys_between(id, Class::Parked, 0, END);
     work.write(Change::DeleteRange(StoreName::Bodies, range.clone()));

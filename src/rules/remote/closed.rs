@@ -6,10 +6,7 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use crate::base::Role;
-use crate::model::conversation::endpoint::EndpointRecord;
-use crate::model::conversation::{Conversation, State};
-use crate::model::due::{self, Due};
-use crate::model::sequences::Number;
+use crate::model::{Conversation, Due, EndpointRecord, Number, State, due};
 use crate::rules::dedupe::DedupeKey;
 use crate::rules::membership;
 use crate::work::{Outcome, UnitOfWork};

@@ -1,8 +1,8 @@
 //! A message that can't be what it should: the conversation has failed, here and there.
 
 use crate::base::Role;
-use crate::model::conversation::{Conversation, Outgoing, State};
 use crate::model::transmission::inbound::{MAX_DESCRIPTION, is_error_code};
+use crate::model::{Conversation, Outgoing, State};
 use crate::rules::arrival;
 use crate::rules::send::append_last_word;
 use crate::work::{Outcome, UnitOfWork};

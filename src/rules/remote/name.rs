@@ -3,8 +3,8 @@
 //! It is kept as long as the far end is elsewhere and knows the id: a target has heard it from there, an initiator has handed something over.
 
 use crate::base::{EndpointId, Role, Value};
-use crate::model::conversation::Conversation;
-use crate::model::record::{Fields, Read, float};
+use crate::model::record::float;
+use crate::model::{Conversation, Fields, Read};
 use crate::store::{Change, Key, StoreName};
 use crate::work::{Outcome, UnitOfWork};
 

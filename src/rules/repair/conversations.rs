@@ -5,12 +5,10 @@ use std::rc::Rc;
 
 use super::{RepairOutcome, lost_in, raw_row, rows};
 use crate::base::{Decoded, EndpointId, Role, Value};
-use crate::model::conversation::{Conversation, State};
 use crate::model::delayed::marks_of;
 use crate::model::delayed::run::count_marked;
-use crate::model::due::Due;
 use crate::model::message::count;
-use crate::model::ready_index;
+use crate::model::{Conversation, Due, State, ready_index};
 use crate::rules::delayed::handoff;
 use crate::rules::membership::{all_members, read_member};
 use crate::rules::remote::failing::fail_salvaged;

@@ -4,8 +4,9 @@ use uuid::Uuid;
 
 use super::quarantine_record;
 use crate::base::{Decoded, EndpointId, Value};
+use crate::model::Delayed;
+use crate::model::delayed::Place;
 use crate::model::delayed::run::read_ids;
-use crate::model::delayed::{Delayed, Place};
 use crate::rules::delayed::handoff::{self, Location};
 use crate::rules::delayed::tombstones::{self, Removal};
 use crate::store::{Change, Key, StoreName};

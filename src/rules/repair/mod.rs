@@ -15,14 +15,10 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 
 use crate::base::{Body, EndpointId, Error, ErrorCode, LARGE_BODY, Result, Role, Value};
-use crate::model::conversation::Conversation;
-use crate::model::definitions::{DEFAULT, ERROR_QUEUE};
-use crate::model::failure::{FailedAt, Thrown};
-use crate::model::lane::Lane;
-use crate::model::message::{Class, Row};
-use crate::model::notification::Dropped;
-use crate::model::ready_index::{self, HeldEntry, OutgoingEntry, ReadyEntry};
-use crate::model::record::Unreadable;
+use crate::model::{
+    Class, Conversation, DEFAULT, Dropped, ERROR_QUEUE, FailedAt, HeldEntry, Lane, OutgoingEntry, ReadyEntry, Row,
+    Thrown, Unreadable, ready_index,
+};
 use crate::rules::archive::Archived;
 use crate::rules::dropped::shared_columns;
 use crate::rules::{arrival, error_queue};

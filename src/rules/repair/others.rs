@@ -2,12 +2,8 @@
 
 use super::{Lost, delayed, lost_in, problem_of, raw_row};
 use crate::base::{Body, EndpointId, Value};
-use crate::model::conversation::Conversation;
-use crate::model::due::{Due, DueKind, timer_body, timer_record};
-use crate::model::failure::FailedAt;
-use crate::model::lane::Lane;
-use crate::model::queue::Queue;
-use crate::model::record;
+use crate::model::due::{timer_body, timer_record};
+use crate::model::{Conversation, Due, DueKind, FailedAt, Lane, Queue, record};
 use crate::rules::dedupe::{self, DedupeKey};
 use crate::rules::remote::name::{name_of, read_side};
 use crate::rules::reuse::{Reuse, named};

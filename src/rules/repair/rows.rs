@@ -2,11 +2,10 @@
 
 use super::{Lost, lost_in, problem_of, raw_row, read_key};
 use crate::base::{Body, EndpointId, Role, Value};
-use crate::model::conversation::endpoint::EndpointRecord;
-use crate::model::conversation::{Conversation, Interval, State, System};
-use crate::model::message::{self, Class, RUN_ROWS, Row, Run, count, system};
-use crate::model::notification::Dropped;
-use crate::model::record::{Read, Unreadable};
+use crate::model::message::{self, count, system};
+use crate::model::{
+    Class, Conversation, Dropped, EndpointRecord, Interval, RUN_ROWS, Read, Row, Run, State, System, Unreadable,
+};
 use crate::rules::remote::failing::after_loss;
 use crate::rules::{arrival, error_queue, recoverability, retention};
 use crate::store::{Change, Key, Range, StoreName};

@@ -2,13 +2,10 @@
 //! claimed some that nothing has yet. So the next are far above the highest that are found.
 
 use super::number;
-use crate::model::definitions::FIRST_QUEUE;
 use crate::model::delayed::all_messages;
 use crate::model::delayed::run::count_messages;
-use crate::model::due::Due;
-use crate::model::message::{Run, count};
-use crate::model::queue::Queue;
-use crate::model::sequences::Numbers;
+use crate::model::message::count;
+use crate::model::{Due, FIRST_QUEUE, Numbers, Queue, Run};
 use crate::rules::delayed::handoff;
 use crate::store::{Change, Direction, Key, Range, Source, StoreName};
 use crate::work::{Interrupt, Outcome, Request, UnitOfWork};

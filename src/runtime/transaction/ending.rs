@@ -4,9 +4,7 @@ use std::rc::Rc;
 
 use super::{Phase, Transaction};
 use crate::base::{Error, ErrorCode, Result};
-use crate::model::failure::{Failure, Loss, Recoverability, Recovered};
-use crate::model::history::Report;
-use crate::model::stats::Counts;
+use crate::model::{Counts, Failure, Loss, Recoverability, Recovered, Report};
 use crate::rules::poison::Attempt;
 use crate::rules::recoverability::Recover;
 use crate::runtime::call::unexpected;
@@ -88,7 +86,7 @@ impl Transaction {
     }
 
     /// [`recover`](Self::recover) for a handler that sends messages to a server. The report becomes the next attempt's
-    /// [`Rows::history`](crate::model::rows::Rows::history).
+    /// [`Rows::history`](crate::model::Rows::history).
     ///
     /// # Errors
     /// As `recover`.

@@ -4,7 +4,7 @@
 //! anything. Each call is checked when it is made, against what is committed and what the transaction has done itself; the commit checks it
 //! again.
 
-pub(crate) mod ending;
+mod ending;
 
 use std::cell::{Cell, RefCell};
 use std::fmt;
@@ -12,29 +12,19 @@ use std::rc::Rc;
 
 use futures_channel::oneshot;
 
-use crate::base::{Body, EndpointId, Error, ErrorCode, Result};
+use crate::base::{EndpointId, Error, ErrorCode, Result};
 use crate::context::group_locks::Caller;
-use crate::model::failure::Loss;
-use crate::model::message::{Class, OutgoingMessage};
-use crate::model::rows::Rows;
-use crate::model::stats::Tally;
+use crate::model::{Class, Loss, Tally};
 use crate::runtime::attempts::{Attempts, lock_next_ready};
-use crate::runtime::call::{Call, unexpected, with_groups};
+use crate::runtime::call::{Call, with_groups};
 use crate::runtime::commit::Cancelled;
 use crate::runtime::core::Core;
 use crate::runtime::driver::{Driver, SCOPE as VIEWED};
 use crate::runtime::wait_for::wait_for;
 use crate::store::{Mode, StoreName, transact};
-use crate::verbs::begin_dialog::{BeginDialog, ConversationInfo};
 use crate::verbs::custom_store::StepResult;
 use crate::verbs::custom_store::change::Withdrawn;
-use crate::verbs::end_conversation::{End, EndOptions, EndResult};
-use crate::verbs::group_state::StateRead;
-use crate::verbs::move_conversation::{Destination, Move};
-use crate::verbs::receive::ReceiveOptions;
-use crate::verbs::send::Send;
-use crate::verbs::timer::{BeginTimer, TimerOptions};
-use crate::verbs::{Answer, Verb};
+use crate::verbs::{Answer, StateRead, Verb};
 use crate::work::{ChangeSet, Interrupt, Outcome, Purpose, ReadSet};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -125,104 +115,7 @@ impl Transaction {
         self.phase.get() == Phase::Open
     }
 
-    /// `BEGIN DIALOG CONVERSATION`.
-    ///
-    /// # Errors
-    /// As on a broker; `TransactionClosed`.
-    pub async fn begin_dialog(&self, options: BeginDialog) -> Result<ConversationInfo> {
-        match self.call(Call::Begin(options), None).await? {
-            Answer::Conversation(conversation) | Answer::Reused(conversation) => Ok(conversation),
-            _ => Err(unexpected()),
-        }
-    }
-
-    /// `SEND`. Nobody sees the messages before the commit, the transaction itself included.
-    ///
-    /// # Errors
-    /// As on a broker; `TransactionClosed`.
-    pub async fn send(&self, to: Vec<Rc<str>>, messages: Vec<OutgoingMessage>) -> Result<()> {
-        if messages.is_empty() || to.is_empty() {
-            return self.check_open();
-        }
-        self.call(Call::Verb(Verb::Send(Send { to, messages, delay: None, validated_by: None })), None).await.map(drop)
-    }
-
-    /// `RECEIVE`. The group is held until the transaction ends; a rollback makes the rows ready again.
-    ///
-    /// # Errors
-    /// As on a broker; `TransactionClosed`.
-    pub async fn receive(&self, queue: &str, options: ReceiveOptions) -> Result<Vec<Rows>> {
-        match self.call(Call::Verb(Verb::Receive(queue.into(), options)), None).await? {
-            Answer::Received(rows, _) => Ok(rows),
-            _ => Err(unexpected()),
-        }
-    }
-
-    /// `GET CONVERSATION GROUP`: the next group of a queue that has something to receive and that nobody holds. It is held until the
-    /// transaction ends. `None`: there is none, or none came within `timeout` milliseconds.
-    ///
-    /// # Errors
-    /// `QueueNotFound`, `QueueDisabled`, `TransactionClosed`.
-    pub async fn get_conversation_group(&self, queue: &str, timeout: Option<f64>) -> Result<Option<Rc<str>>> {
-        match self.call(Call::Verb(Verb::GetConversationGroup(queue.into(), timeout)), None).await? {
-            Answer::Group(group) => Ok(group),
-            _ => Err(unexpected()),
-        }
-    }
-
-    /// `BEGIN CONVERSATION TIMER`. The time counts from the call; the group is held until the transaction ends.
-    ///
-    /// # Errors
-    /// As on a broker; `TransactionClosed`.
-    pub async fn begin_conversation_timer(
-        &self,
-        handle: &str,
-        timeout: Option<f64>,
-        options: TimerOptions,
-    ) -> Result<()> {
-        let timer = BeginTimer::new(&self.core.host, handle, timeout, options);
-        self.call(Call::Verb(Verb::BeginTimer(timer)), None).await.map(drop)
-    }
-
-    /// `END CONVERSATION`.
-    ///
-    /// # Errors
-    /// As on a broker; `TransactionClosed`.
-    pub async fn end_conversation(&self, handle: &str, options: EndOptions) -> Result<EndResult> {
-        match self.call(Call::Verb(Verb::End(End { handle: handle.into(), options })), None).await? {
-            Answer::Ended(result) => Ok(result),
-            _ => Err(unexpected()),
-        }
-    }
-
-    /// `MOVE CONVERSATION`. Both groups are held until the transaction ends.
-    ///
-    /// # Errors
-    /// As on a broker; `TransactionClosed`.
-    pub async fn move_conversation(&self, handle: &str, to: Destination) -> Result<()> {
-        self.call(Call::Verb(Verb::Move(Move { handle: handle.into(), to })), None).await.map(drop)
-    }
-
-    /// What a group knows, with what this transaction has set.
-    ///
-    /// # Errors
-    /// As on a broker; `TransactionClosed`.
-    pub async fn get_group_state(&self, group: &str) -> Result<Option<Body>> {
-        match self.call(Call::Verb(Verb::GetGroupState(group.into())), None).await? {
-            Answer::GroupState(state, _) => Ok(state),
-            _ => Err(unexpected()),
-        }
-    }
-
-    /// What a group is to know.
-    ///
-    /// # Errors
-    /// As on a broker; `TransactionClosed`.
-    pub async fn set_group_state(&self, group: &str, state: Body) -> Result<()> {
-        self.call(Call::Verb(Verb::SetGroupState(group.into(), state)), None).await.map(drop)
-    }
-
-    fn check_open(&self) -> Result<()> {
+    pub(crate) fn check_open(&self) -> Result<()> {
         match self.phase.get() {
             Phase::Open => Ok(()),
             Phase::Closed => Err(Error::closed()),

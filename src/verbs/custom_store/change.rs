@@ -6,8 +6,8 @@ use uuid::Uuid;
 
 use crate::base::Instant;
 use crate::base::ids::text;
-use crate::model::delayed::{Delay, Delayed, Handoff, Place};
-use crate::model::sequences::Number;
+use crate::model::delayed::Place;
+use crate::model::{Delay, Delayed, Handoff, Number};
 use crate::rules::dedupe::DedupeKey;
 use crate::rules::delayed::handoff;
 use crate::rules::delayed::schedule::check_lifetime;

@@ -3,7 +3,7 @@
 use uuid::Uuid;
 
 use crate::base::Instant;
-use crate::model::delayed::{CLAIM, Handoff};
+use crate::model::{CLAIM, Handoff};
 use crate::rules::delayed::handoff::{find, find_by_id, key, row};
 use crate::store::{Change, StoreName};
 use crate::work::{Outcome, UnitOfWork};

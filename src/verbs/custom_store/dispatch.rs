@@ -5,8 +5,7 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use crate::base::{Body, EndpointId, Error, Instant};
-use crate::model::delayed::Delayed;
-use crate::model::delayed::store::TransactionMode;
+use crate::model::{Delayed, TransactionMode};
 use crate::rules::delayed::dispatch::{dispatch, fail_one, lane_of, leave};
 use crate::rules::delayed::handoff;
 use crate::rules::delayed::tombstones::{self, Known, Removal, Removed, recall, remember};

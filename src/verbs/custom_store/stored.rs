@@ -2,7 +2,7 @@
 
 use super::claim::{Claimed, give_back};
 use crate::base::{Error, Instant};
-use crate::model::delayed::Handoff;
+use crate::model::Handoff;
 use crate::rules::delayed::dispatch::fail_one;
 use crate::rules::delayed::handoff::{find, key, name, name_record, row, withdraw};
 use crate::store::{Change, StoreName};

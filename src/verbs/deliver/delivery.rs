@@ -2,9 +2,8 @@
 
 use std::rc::Rc;
 
-use crate::model::notification::{Dropped, Notification};
-use crate::model::transmission::envelope::{Acknowledgement, MessageEnvelope};
-use crate::model::transmission::inbound::{GivenEnvelope, Refusal};
+use crate::model::transmission::inbound::Refusal;
+use crate::model::{Acknowledgement, Dropped, GivenEnvelope, MessageEnvelope, Notification};
 
 /// What became of an envelope, after the commit.
 #[derive(Clone, Debug)]

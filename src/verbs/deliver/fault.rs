@@ -4,9 +4,8 @@ use std::rc::Rc;
 
 use super::delivery::{Delivery, later};
 use crate::base::{ErrorCode, Role};
-use crate::model::definitions::FIRST_QUEUE;
-use crate::model::transmission::envelope::MessageEnvelope;
-use crate::model::transmission::inbound::{MAX_DESCRIPTION, Verdict};
+use crate::model::transmission::inbound::MAX_DESCRIPTION;
+use crate::model::{FIRST_QUEUE, MessageEnvelope, Verdict};
 use crate::rules::remote::failing::Fault;
 use crate::work::{Interrupt, Outcome, UnitOfWork};
 

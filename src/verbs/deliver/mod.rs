@@ -8,14 +8,12 @@ use std::rc::Rc;
 
 use crate::base::ids::text;
 use crate::base::{Role, Value};
-use crate::model::conversation::endpoint::EndpointRecord;
-use crate::model::conversation::{Conversation, Outgoing, State};
-use crate::model::definitions::catalog::Catalog;
-use crate::model::message::{Row, system};
-use crate::model::notification::Dropped;
-use crate::model::record;
-use crate::model::transmission::envelope::{Acknowledgement, MessageEnvelope};
-use crate::model::transmission::inbound::{Envelope, Refusal, Verdict, refusal};
+use crate::model::message::system;
+use crate::model::transmission::inbound::{Refusal, refusal};
+use crate::model::{
+    Acknowledgement, Catalog, Conversation, Dropped, EndpointRecord, Envelope, MessageEnvelope, Outgoing, Row, State,
+    Verdict, record,
+};
 use crate::rules::dropped::{HAS_ENDED, shared_columns};
 use crate::rules::local_delivery::drop_outgoing;
 use crate::rules::remote::acknowledge::acknowledge;

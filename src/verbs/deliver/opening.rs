@@ -6,14 +6,11 @@ use super::delivery::{Delivery, later};
 use super::fault::fault;
 use super::{Deliver, acknowledgement, is_off, row};
 use crate::base::{Body, ErrorCode, Role, Value};
-use crate::model::conversation::endpoint::EndpointRecord;
-use crate::model::conversation::{Conversation, Outgoing, State};
-use crate::model::definitions::catalog::ServiceDefinition;
-use crate::model::due::{self, Due};
 use crate::model::message::system;
-use crate::model::sequences::Number;
-use crate::model::transmission::envelope::MessageEnvelope;
-use crate::model::transmission::inbound::{Refusal, Verdict, refusal};
+use crate::model::transmission::inbound::{Refusal, refusal};
+use crate::model::{
+    Conversation, Due, EndpointRecord, MessageEnvelope, Number, Outgoing, ServiceDefinition, State, Verdict, due,
+};
 use crate::rules::dropped::HAS_ENDED;
 use crate::rules::remote::failing::{self, Fault};
 use crate::rules::remote::{arriving, closed};

@@ -8,12 +8,8 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 
 use crate::base::{EndpointId, Error, ErrorCode, Instant, Role, sort_by_key};
-use crate::model::conversation::Conversation;
-use crate::model::history::History;
-use crate::model::message::{Class, count};
-use crate::model::ready_index::OutgoingEntry;
-use crate::model::transmission::Services;
-use crate::model::transmission::envelope::MessageEnvelope;
+use crate::model::message::count;
+use crate::model::{Class, Conversation, History, MessageEnvelope, OutgoingEntry, Services};
 use crate::rules::message_reader::{copy_row, missing, read_sent};
 use crate::rules::recoverability;
 use crate::store::{Bound, Key, StoreName};
@@ -277,7 +273,7 @@ fn envelope(
     conversation: &Conversation,
     role: Role,
     sequence: u64,
-    row: crate::model::message::Row,
+    row: crate::model::Row,
 ) -> MessageEnvelope {
     let asked = conversation.to_broker.clone().filter(|broker| **broker != *"current");
     MessageEnvelope {

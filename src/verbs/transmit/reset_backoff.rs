@@ -1,8 +1,8 @@
 //! What has failed is not waited for any more: the network is back, or somebody asks for an attempt.
 
 use crate::base::EndpointId;
-use crate::model::ready_index::{OutgoingEntry, side_of};
-use crate::model::transmission::Services;
+use crate::model::ready_index::side_of;
+use crate::model::{OutgoingEntry, Services};
 use crate::store::{Bound, Key, StoreName};
 use crate::work::{Outcome, UnitOfWork};
 

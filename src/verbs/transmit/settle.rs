@@ -5,12 +5,10 @@ use std::rc::Rc;
 use super::backoff;
 use crate::base::ids::{is_id, text};
 use crate::base::{EndpointId, Role, Value};
-use crate::model::conversation::{Conversation, State};
-use crate::model::definitions::FIRST_QUEUE;
-use crate::model::failure::{FailedAt, Thrown};
-use crate::model::history::Report;
-use crate::model::message::{Class, Row, system};
-use crate::model::transmission::transport::{Refusal, Reply, SendResult};
+use crate::model::message::system;
+use crate::model::{
+    Class, Conversation, FIRST_QUEUE, FailedAt, Refusal, Reply, Report, Row, SendResult, State, Thrown,
+};
 use crate::rules::dropped::drop_rows;
 use crate::rules::message_reader::{copy_row, read_runs};
 use crate::rules::remote::acknowledge::{acknowledge, release};

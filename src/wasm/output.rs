@@ -1,206 +1,24 @@
-//! Between Rust's names and JavaScript's: the one place where snake_case becomes camelCase.
+//! Turns the results of verbs and views into plain objects with camelCase fields.
 
-use std::rc::Rc;
-
-use js_sys::Array;
-use num_traits::ToPrimitive;
-use serde::de::DeserializeOwned;
 use uuid::Uuid;
-use wasm_bindgen::prelude::*;
+use wasm_bindgen::JsValue;
 
-use crate::base::{Body, Error, ErrorCode, Result, Value};
-use crate::context::host::Host;
-use crate::features::views::endpoints::{Endpoint, EndpointFilter};
+use super::history;
+use crate::base::{Body, Part, Value};
+use crate::features::views::endpoints::Endpoint;
+use crate::features::views::groups::{ConversationGroup, HeldBy};
 use crate::features::views::queues::QueueInfo;
+use crate::features::views::stats::BrokerStats;
 use crate::features::views::transmission::TransmissionRow;
 use crate::features::views::{QueryResult, View};
 use crate::model::columns::Column;
-use crate::model::definitions::ServiceChange;
-use crate::model::delayed::store::DelayedFilter;
-use crate::model::failure::{FailedAt, Failure, FailureKind, Finally, Recoverability, Recovered, Thrown};
 use crate::model::record::{optional, value};
-use crate::model::row_filter::RowFilter;
-use crate::model::rows::Rows;
-use crate::verbs::begin_dialog::ConversationInfo;
-use crate::verbs::end_conversation::{End, EndError, EndOptions};
-use crate::verbs::move_conversation::{Destination, Move};
-use crate::verbs::receive::ReceiveOptions;
-use crate::verbs::redrive::FailedFilter;
-use crate::verbs::timer::{BeginTimer, TimerOptions};
-use crate::verbs::{Answer, Verb};
+use crate::model::{DelayedMessage, FailedAt, Recovered, Rows, State};
+use crate::verbs::{Answer, ConversationInfo};
 
-/// Options, as the package has checked them.
-pub(super) fn options<T: DeserializeOwned>(options: JsValue) -> Result<T> {
-    serde_wasm_bindgen::from_value(options)
-        .map_err(|problem| Error::new(ErrorCode::InvalidArgument, format!("The options can't be read: {problem}.")))
-}
-
-/// A list of names.
-pub(super) fn names(names: &Array) -> Vec<Rc<str>> {
-    names.iter().filter_map(|name| name.as_string()).map(Rc::from).collect()
-}
-
-/// A body, as the package has packed and measured it.
-pub(super) fn body(value: JsValue, packing: u32, size: f64) -> Body {
-    Body { value: Value(value).into(), packing, size }
-}
-
-/// A field that is a text, if it is there.
-pub(super) fn text(options: &JsValue, name: &'static str) -> Option<Rc<str>> {
-    field(options, name).text().map(Rc::from)
-}
-
-/// A field of options.
-pub(super) fn field(options: &JsValue, name: &'static str) -> Value {
-    Value(options.clone()).field(name)
-}
-
-/// A field of options.
-pub(super) fn number(options: &JsValue, name: &'static str) -> Option<f64> {
-    field(options, name).number()
-}
-
-/// A field that is a whole number, if it is there.
-pub(super) fn whole(options: &JsValue, name: &'static str) -> Option<u64> {
-    number(options, name).and_then(|number| number.to_u64())
-}
-
-/// A field of options.
-pub(super) fn flag(options: &JsValue, name: &'static str) -> Option<bool> {
-    field(options, name).boolean()
-}
-
-/// What RECEIVE takes.
-pub(super) fn receive(options: &JsValue) -> ReceiveOptions {
-    ReceiveOptions {
-        top: number(options, "top"),
-        conversation: text(options, "conversation"),
-        group: text(options, "group"),
-        timeout: number(options, "timeout"),
-        activated: flag(options, "activated").unwrap_or(false),
-    }
-}
-
-/// How a handler failed.
-pub(super) fn failure(failure: &JsValue) -> Failure {
-    let part = |name: &'static str| text(failure, name).unwrap_or_default();
-    Failure {
-        kind: match &*part("kind") {
-            "unrecoverable" => FailureKind::Unrecoverable,
-            "later" => FailureKind::Later(number(failure, "after")),
-            _ => FailureKind::Ordinary,
-        },
-        error: Thrown { name: part("name"), message: part("message"), code: text(failure, "code") },
-        message_id: part("messageId"),
-        queue: part("queue"),
-        stack: part("stack"),
-        endpoint: part("endpoint"),
-    }
-}
-
-/// What a failure is to mean.
-pub(super) fn recoverability(policy: &JsValue) -> Recoverability {
-    let default = Recoverability::default();
-    let whole = |name: &'static str, default: u64| whole(policy, name).unwrap_or(default);
-    Recoverability {
-        immediate_retries: whole("immediateRetries", default.immediate_retries),
-        delayed_retries: whole("delayedRetries", default.delayed_retries),
-        time_increase: number(policy, "timeIncrease").unwrap_or(default.time_increase),
-        finally: match text(policy, "finally").as_deref() {
-            Some("rollback") => Finally::Rollback,
-            Some("retry-forever") => Finally::RetryForever,
-            _ => Finally::ErrorQueue,
-        },
-    }
-}
-
-/// Which delayed messages.
-pub(super) fn delayed_filter(filter: &JsValue) -> DelayedFilter {
-    DelayedFilter {
-        destination: text(filter, "destination"),
-        before: number(filter, "before"),
-        limit: number(filter, "limit"),
-    }
-}
-
-/// Which messages of the error queue.
-pub(super) fn failed_filter(filter: &JsValue) -> FailedFilter {
-    FailedFilter {
-        message_id: text(filter, "messageId"),
-        failed_queue: text(filter, "failedQueue"),
-        failed_before: number(filter, "failedBefore"),
-        limit: number(filter, "limit"),
-    }
-}
-
-/// What comes next.
-pub(super) fn recovered(recovered: &Recovered) -> Value {
-    Value::object(vec![
-        ("attempts", value(recovered.attempts)),
-        ("next", Value::from(recovered.next.name())),
-        ("retryAt", recovered.retry_at.map_or_else(Value::null, Value::from)),
-        ("handle", Value::from(&*recovered.handle)),
-    ])
-}
-
-/// What ALTER SERVICE changes.
-pub(super) fn service_change(change: &JsValue) -> ServiceChange {
-    let names = |name: &'static str| field(change, name).items().iter().filter_map(Value::text).map(Rc::from).collect();
-    ServiceChange {
-        queue: text(change, "queue"),
-        add_contracts: names("addContracts"),
-        drop_contracts: names("dropContracts"),
-    }
-}
-
-/// MOVE. `is_conversation`: `to` is the handle of a conversation, not a text that may be anything.
-pub(super) fn move_to(handle: String, to: String, is_conversation: bool) -> Verb {
-    let to = if is_conversation { Destination::Conversation(to.into()) } else { Destination::Named(to.into()) };
-    Verb::Move(Move { handle: handle.into(), to })
-}
-
-/// BEGIN CONVERSATION TIMER. `timeout`: null cancels.
-pub(super) fn timer(host: &Host, handle: &str, timeout: Option<f64>, name: &str, body: Body) -> Verb {
-    Verb::BeginTimer(BeginTimer::new(host, handle, timeout, TimerOptions { name: name.into(), body }))
-}
-
-/// END and what it takes.
-pub(super) fn end(handle: String, options: &JsValue) -> Verb {
-    let error = field(options, "error");
-    let error = (!error.is_undefined()).then(|| EndError {
-        code: error.field("code").number().unwrap_or(f64::NAN),
-        description: error.field("description").text().unwrap_or_default(),
-    });
-    let options =
-        EndOptions { error, cleanup: flag(options, "cleanup").unwrap_or(false), archive: flag(options, "archive") };
-    Verb::End(End { handle: handle.into(), options })
-}
-
-/// Which rows.
-pub(super) fn row_filter(filter: &JsValue) -> RowFilter {
-    let status = field(filter, "status");
-    RowFilter {
-        status: status.is_list().then(|| status.items().iter().filter_map(Value::number).collect()),
-        conversation: text(filter, "conversation"),
-        group: text(filter, "group"),
-        message_type: text(filter, "messageType"),
-        after: number(filter, "after"),
-        limit: number(filter, "limit"),
-        reverse: flag(filter, "reverse").unwrap_or(false),
-        queue: text(filter, "queue"),
-        conversation_id: text(filter, "conversationId"),
-    }
-}
-
-/// Which endpoints.
-pub(super) fn endpoint_filter(filter: &JsValue) -> EndpointFilter {
-    EndpointFilter {
-        service: text(filter, "service"),
-        state: text(filter, "state"),
-        group: text(filter, "group"),
-        conversation_id: text(filter, "conversationId"),
-        created_before: number(filter, "createdBefore"),
-    }
+/// Epoch milliseconds, or null.
+pub(super) fn instant(time: Option<f64>) -> Value {
+    time.map_or_else(Value::null, Value::from)
 }
 
 /// What a verb answers; `done` when it has nothing of its own to say.
@@ -240,16 +58,16 @@ pub(super) fn result(view: &View, result: &QueryResult) -> JsValue {
     match result {
         QueryResult::Rows(batches) => page(&batches.rows, batches.next.as_deref(), rows),
         QueryResult::Count(count) => value(*count).0,
-        QueryResult::Groups(groups) => page(&groups.rows, groups.next.as_deref(), crate::wasm::shown::group),
+        QueryResult::Groups(groups) => page(&groups.rows, groups.next.as_deref(), group),
         QueryResult::Queues(queues) => list(queues, queue),
-        QueryResult::Stats(stats) => crate::wasm::shown::stats(stats).0,
+        QueryResult::Stats(stats) => self::stats(stats).0,
         QueryResult::Endpoints(endpoints) if matches!(view, View::Info(_)) => {
             endpoints.rows.first().map_or(JsValue::NULL, |found| endpoint(found).0)
         }
         QueryResult::Endpoints(endpoints) => page(&endpoints.rows, endpoints.next.as_deref(), endpoint),
         QueryResult::TransmissionQueue(queue) => page(&queue.rows, queue.next.as_deref(), transmission_row),
         QueryResult::Transmittable(is_transmittable) => JsValue::from(*is_transmittable),
-        QueryResult::Delayed(messages) => page(&messages.rows, messages.next.as_deref(), crate::wasm::shown::delayed),
+        QueryResult::Delayed(messages) => page(&messages.rows, messages.next.as_deref(), delayed),
         QueryResult::Next(next) => next.map_or(JsValue::NULL, JsValue::from),
     }
 }
@@ -264,11 +82,6 @@ fn page<T>(rows: &[T], next: Option<&[f64]>, convert: fn(&T) -> Value) -> JsValu
     let next =
         next.map_or_else(Value::null, |next| Value::list(next.iter().map(|number| Value::from(*number)).collect()));
     Value::object(vec![("rows", Value(list(rows, convert))), ("next", next)]).0
-}
-
-/// The `next` of the page before.
-pub(super) fn position(token: &JsValue) -> Option<Vec<f64>> {
-    token.dyn_ref::<Array>().map(|token| token.iter().filter_map(|number| number.as_f64()).collect())
 }
 
 fn conversation(info: &ConversationInfo) -> JsValue {
@@ -306,7 +119,7 @@ fn rows(rows: &Rows) -> Value {
         ("bodies", rows.bodies.clone()),
         ("packings", rows.packings.clone()),
         ("attempts", value(rows.attempts())),
-        ("retryAt", rows.retry_at().map_or_else(Value::null, Value::from)),
+        ("retryAt", instant(rows.retry_at())),
         ("lastError", optional(rows.last_error())),
     ];
     if let Some((at, queue)) = &rows.archived {
@@ -316,7 +129,7 @@ fn rows(rows: &Rows) -> Value {
         batch.push(("failed", failed_at(failed)));
     }
     if let Some(history) = rows.history() {
-        batch.push(("history", crate::wasm::history::to_js(history)));
+        batch.push(("history", history::to_js(history)));
     }
     if rows.is_reversed {
         batch.push(("reverse", Value::from(true)));
@@ -370,8 +183,8 @@ fn endpoint(endpoint: &Endpoint) -> Value {
         ("contract", Value::from(&*endpoint.contract)),
         ("key", optional(endpoint.key.as_deref())),
         ("state", Value::from(endpoint.state.letters())),
-        ("lifetime", endpoint.lifetime.map_or_else(Value::null, Value::from)),
-        ("dialogTimer", endpoint.dialog_timer.map_or_else(Value::null, Value::from)),
+        ("lifetime", instant(endpoint.lifetime)),
+        ("dialogTimer", instant(endpoint.dialog_timer)),
         ("priority", Value::from(endpoint.priority)),
         ("sendSequence", value(endpoint.send_sequence)),
         ("receiveSequence", value(endpoint.receive_sequence)),
@@ -393,9 +206,71 @@ fn transmission_row(row: &TransmissionRow) -> Value {
         ("isEndOfDialog", Value::from(row.is_end_of_dialog())),
         ("priority", Value::from(row.priority)),
         ("attempts", value(row.attempts)),
-        ("nextAttempt", row.next_attempt.map_or_else(Value::null, Value::from)),
+        ("nextAttempt", instant(row.next_attempt)),
         ("transmissionStatus", Value::from(&*row.transmission_status)),
         ("body", row.body.clone()),
         ("packing", Value::from(row.packing)),
+    ])
+}
+
+/// What comes next.
+pub(super) fn recovered(recovered: &Recovered) -> Value {
+    Value::object(vec![
+        ("attempts", value(recovered.attempts)),
+        ("next", Value::from(recovered.next.name())),
+        ("retryAt", instant(recovered.retry_at)),
+        ("handle", Value::from(&*recovered.handle)),
+    ])
+}
+
+fn group(group: &ConversationGroup) -> Value {
+    let held_by = group.held_by.map(|holder| match holder {
+        HeldBy::This => "this",
+        HeldBy::Other => "other",
+    });
+    Value::object(vec![
+        ("conversationGroupId", Value::from(&*group.conversation_group_id)),
+        ("service", Value::from(&*group.service)),
+        ("queue", Value::from(&*group.queue)),
+        ("conversations", value(group.conversations)),
+        ("ready", value(group.ready)),
+        ("heldBy", optional(held_by)),
+    ])
+}
+
+fn stats(stats: &BrokerStats) -> Value {
+    let (counts, gauges) = (&stats.counts, &stats.gauges);
+    let states = State::ALL.iter().zip(gauges.open_conversations);
+    Value::object(vec![
+        ("sends", value(counts.sends)),
+        ("receives", value(counts.receives)),
+        ("enqueued", value(counts.enqueued)),
+        ("delayedDispatched", value(counts.delayed_dispatched)),
+        ("transmitted", value(counts.transmitted)),
+        ("rollbacks", value(counts.rollbacks)),
+        ("dropped", value(counts.dropped)),
+        ("timers", value(counts.timers)),
+        ("openConversations", Value::object(states.map(|(state, count)| (state.letters(), value(count))).collect())),
+        ("transmissionQueued", value(gauges.transmission_queued)),
+        ("delayed", value(gauges.delayed)),
+        ("failed", value(gauges.failed)),
+        ("breakers", Value::list(stats.breakers.iter().map(|breaker| Value::from(breaker.name())).collect())),
+        ("oldestReady", instant(gauges.oldest_ready)),
+        ("oldestTransmission", instant(gauges.oldest_transmission)),
+    ])
+}
+
+pub(super) fn delayed(message: &DelayedMessage) -> Value {
+    // Names and values, one after the other.
+    let properties = message.properties.iter().flat_map(|(name, value)| [name, value]);
+    Value::object(vec![
+        ("messageId", Value::from(&*message.message_id)),
+        ("destination", Value::from(&*message.destination)),
+        ("time", Value::from(message.time)),
+        ("properties", Value::list(properties.map(|text| Value::from(&**text)).collect())),
+        ("headers", message.headers.as_ref().map_or_else(Value::null, Part::value)),
+        ("body", message.body.value.value()),
+        ("packing", Value::from(message.body.packing)),
+        ("retries", value(message.number_of_retries)),
     ])
 }
