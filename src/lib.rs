@@ -6,23 +6,23 @@
 //! The crate has the rules of SQL Server's Service Broker in plain Rust,
 //! ports for what they need, and adapters for the browser. The rules know no browser, so they run natively as well, where they are tested.
 //!
-//! # The words
+//! # Terms
 //!
 //! A *service* is an address; it has a *queue* and the *contracts* that it accepts. A contract says which end of a conversation may send which
 //! *message type*. A *dialog* is a conversation of two services: each end is an *endpoint* with a handle, and messages arrive once and in
 //! order. Endpoints that belong together are in one *conversation group*, which one reader at a time receives from. With *retention* a queue
 //! keeps what was received and sent until its side ENDs the conversation.
 //!
-//! # The layers
+//! # The API
 //!
-//! - [`Broker`] and [`Transaction`] take verbs. A broker's verb is committed when its future resolves; a transaction's when
-//!   [`Transaction::commit`] does.
-//! - Behind them a verb is a function that reads records, checks its preconditions and states its effects. It never waits: what it misses is
-//!   read, and it is run again. Verbs that are issued together share one storage transaction.
-//! - [`Host`] holds the ports: a [`store::Store`], a [`clock::Clock`], a [`clock::Timer`], [`ids::Ids`], a way to run tasks, a way to tell other
-//!   contexts.
-//! - [`store`] has the storage port and its adapters: memory, IndexedDB (wasm32 only), and one that fails on purpose. All pass one suite.
+//! - [`Broker`] and [`Transaction`] take verbs. A broker's verb is committed when its future resolves, and a transaction's when
+//!   [`Transaction::commit`] does. Verbs that are issued together share one storage transaction.
+//! - [`Host`] holds the ports: a [`store::Store`], a [`clock::Clock`], a [`clock::Timer`], [`ids::Ids`], a way to run tasks, and a way
+//!   to notify other contexts.
+//! - [`store`] has the storage port and its adapters: memory, IndexedDB (wasm32 only), and one that fails on purpose.
 //! - `wasm` (wasm32 only) is the boundary to the package's TypeScript.
+//!
+//! ARCHITECTURE.md in the repository describes the layers behind them.
 //!
 //! # An example
 //!
@@ -123,8 +123,7 @@ pub use features::views::transmission::TransmissionRow;
 pub use features::views::{Extent, Page};
 pub use model::delayed::Delay;
 pub use model::delayed::settings::DelayedSettings;
-pub use model::delayed::store::{DelayedFilter, DelayedMessage};
-pub use model::delayed::store::{DelayedMessageStore, Fetched, TransactionMode};
+pub use model::delayed::store::{DelayedFilter, DelayedMessage, DelayedMessageStore, Fetched, TransactionMode};
 pub use model::failure::{Failure, FailureKind, Finally, Next, Recoverability, Recovered, Thrown};
 pub use model::history::{History, Pause, Report};
 pub use model::message::OutgoingMessage;

@@ -1,0 +1,142 @@
+//! The layers of `src`: a folder uses only itself and the folders before it. ARCHITECTURE.md describes them.
+#![cfg(not(target_arch = "wasm32"))]
+
+use std::fs;
+use std::path::Path;
+
+/// Lowest first.
+const LAYERS: [&str; 12] =
+    ["base", "store", "model", "context", "work", "rules", "verbs", "runtime", "features", "broker", "web", "wasm"];
+
+/// Files that may add methods to a type that their layer does not define. Such a method lets a lower layer call a
+/// higher one without an import, so each file needs a reason.
+const FOREIGN_IMPLS: [(&str, &str); 1] =
+    [("broker/verbs.rs", "the public verbs are written once, for `Broker` and for `runtime::Transaction`")];
+
+/// A source file: its path below `src`, and its text.
+struct Source {
+    path: String,
+    text: String,
+}
+
+impl Source {
+    fn layer(&self) -> &str {
+        self.path.split('/').next().unwrap_or_default()
+    }
+
+    /// The lines without comments, with their numbers. Doc links may point to any layer.
+    fn code(&self) -> impl Iterator<Item = (usize, &str)> {
+        (1..).zip(self.text.lines()).filter(|(_, line)| !line.trim_start().starts_with("//"))
+    }
+}
+
+fn sources() -> Vec<Source> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let (mut folders, mut sources) = (vec![root.clone()], Vec::new());
+    while let Some(folder) = folders.pop() {
+        for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+            let path = entry.path();
+            if path.is_dir() {
+                folders.push(path);
+            } else if let (Ok(relative), Ok(text)) = (path.strip_prefix(&root), fs::read_to_string(&path)) {
+                sources.push(Source { path: relative.to_string_lossy().replace('\\', "/"), text });
+            }
+        }
+    }
+    sources.retain(|source| source.path.ends_with(".rs") && source.path != "lib.rs");
+    assert!(sources.len() > LAYERS.len(), "no sources were found in {}", root.display());
+    sources
+}
+
+fn rank(layer: &str) -> Option<usize> {
+    LAYERS.iter().position(|known| *known == layer)
+}
+
+fn first_word(text: &str) -> &str {
+    text.split(|letter: char| !letter.is_alphanumeric() && letter != '_').next().unwrap_or_default()
+}
+
+/// The lines that name a higher layer, or name something through the crate root, which hides its layer.
+fn upward_paths(source: &Source) -> Vec<String> {
+    let mut depth = source.path.trim_end_matches("/mod.rs").split('/').count();
+    let mut found = Vec::new();
+    for (number, line) in source.code() {
+        depth += usize::from(line == "mod tests {");
+        let is_allowed = |rest: &str| rank(first_word(rest)).is_some_and(|used| Some(used) <= rank(source.layer()));
+        if !line.split("crate::").skip(1).all(is_allowed) || line.contains(&"super::".repeat(depth)) {
+            found.push(format!("src/{}:{number}: {}", source.path, line.trim()));
+        }
+    }
+    found
+}
+
+/// The inherent `impl` blocks for types that the file's layer does not define.
+fn foreign_impls(source: &Source, all: &[Source]) -> Vec<String> {
+    let layer = || all.iter().filter(|other| other.layer() == source.layer()).flat_map(Source::code);
+    let defines = |line: &str, name: &str| {
+        ["struct ", "enum "].iter().any(|kind| line.split(kind).skip(1).any(|rest| first_word(rest) == name))
+    };
+    let mut found = Vec::new();
+    for (number, line) in source.code().filter(|(_, line)| !line.contains(" for ") && line.ends_with('{')) {
+        let head = line.trim_start();
+        let generic = || head.strip_prefix("impl<")?.split_once("> ").map(|(_, rest)| rest);
+        let Some(name) = head.strip_prefix("impl ").or_else(generic).map(first_word) else { continue };
+        if name.is_empty() || !layer().any(|(_, line)| defines(line, name)) {
+            found.push(format!("src/{}:{number}: {head}", source.path));
+        }
+    }
+    found
+}
+
+#[test]
+fn every_file_but_lib_rs_is_in_a_layer() {
+    let sources = sources();
+    let loose: Vec<_> = sources.iter().filter(|source| rank(source.layer()).is_none()).map(|it| &it.path).collect();
+    assert!(loose.is_empty(), "move these files into a layer: {loose:?}");
+}
+
+#[test]
+fn no_layer_uses_a_higher_one() {
+    let found: Vec<_> = sources().iter().flat_map(upward_paths).collect();
+    assert!(found.is_empty(), "name only this layer or a lower one, as `crate::<layer>::…`:\n{}", found.join("\n"));
+}
+
+#[test]
+fn no_layer_adds_methods_to_a_type_of_another() {
+    let sources = sources();
+    for source in &sources {
+        let found = foreign_impls(source, &sources);
+        match FOREIGN_IMPLS.iter().find(|(path, _)| *path == source.path) {
+            Some((path, reason)) => assert!(!found.is_empty(), "{path} needs no exception any more: {reason}"),
+            None => assert!(found.is_empty(), "write a function, or move the block to its type:\n{}", found.join("\n")),
+        }
+    }
+}
+
+#[test]
+fn each_layer_says_what_it_must_not_use() {
+    let sources = sources();
+    for layer in LAYERS {
+        let module = sources.iter().find(|source| source.path == format!("{layer}/mod.rs")).expect(layer);
+        let header: Vec<_> = module.text.lines().map_while(|line| line.strip_prefix("//!")).collect();
+        assert!(header.concat().contains("must not"), "the header of src/{layer}/mod.rs");
+    }
+}
+
+#[test]
+fn the_checks_find_each_way_up() {
+    let source = |path: &str, text: &str| Source { path: path.into(), text: text.into() };
+    for (path, text, count) in [
+        ("model/lane.rs", "use crate::base::Value;\nuse crate::model::Due;\nuse super::Row;\n/// [`crate::Broker`]", 0),
+        ("model/lane.rs", "use crate::work::Outcome;", 1),
+        ("model/lane.rs", "let x = crate::base::f(crate::rules::g());", 1),
+        ("model/lane.rs", "use crate::Broker;", 1),
+        ("model/lane.rs", "use crate::{base, work};", 1),
+        ("model/lane.rs", "use super::super::work;", 1),
+        ("model/mod.rs", "use super::work;", 1),
+    ] {
+        assert_eq!(upward_paths(&source(path, text)).len(), count, "{path}: {text}");
+    }
+    let all = [source("model/lane.rs", "struct Lane;\nimpl Lane {"), source("rules/lane.rs", "impl<'a> Lane {")];
+    assert_eq!(all.each_ref().map(|source| foreign_impls(source, &all).len()), [0, 1]);
+}
