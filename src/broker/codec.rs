@@ -1,5 +1,5 @@
-//! What the rules know of the npm package's `codec` option: a list of its id and a sample of its output, or undefined.
-//! The package encodes and decodes; the database only remembers which codec it was created with.
+//! Support for the npm package's `codec` option. The package encodes and decodes. The database only stores which codec
+//! it was created with: `[id, encoded sample]`, or undefined for none.
 
 use super::Broker;
 use crate::base::{Result, Value};

@@ -1,4 +1,4 @@
-//! What arrives from outside.
+//! Accepts envelopes from remote brokers.
 
 use std::rc::Rc;
 
@@ -9,19 +9,20 @@ use crate::runtime::call::{Call, unexpected};
 use crate::verbs::deliver::delivery::refuse_given;
 use crate::verbs::{Answer, Deliver, DeliverContext, Delivery, Verb};
 
-/// The most endpoints of one queue that were begun from outside and are not finished.
+/// The default limit, per queue, on unfinished conversations that remote brokers began.
 pub const MAX_INBOUND_CONVERSATIONS: u64 = 10_000;
 
 impl Broker {
-    /// The same with another number of endpoints of one queue that may be begun from outside.
+    /// Sets the limit, per queue, on unfinished conversations that remote brokers began.
     #[must_use]
     pub fn with_max_inbound_conversations(mut self, max: u64) -> Self {
         self.max_inbound = max;
         self
     }
 
-    /// Takes in what arrived from outside: one [`Delivery`] per envelope, in order, after the commit. What is no envelope, or may not be, is refused
-    /// by name and does nothing; what can't be taken in now is to be delivered again.
+    /// Accepts envelopes from remote brokers. Returns one [`Delivery`] per envelope, in order, after the commit. A
+    /// malformed or forbidden envelope is refused with a reason. One that can't be stored now gets [`Delivery::Later`]
+    /// and must be delivered again.
     ///
     /// # Errors
     /// `Closed`.
@@ -41,7 +42,7 @@ impl Broker {
         let dropped = crate::model::message::count(notification.dropped.len());
         self.tally.add(&Counts { dropped, ..Counts::default() });
         self.core.announce(&notification);
-        // They share a storage transaction, and one that fails fails alone.
+        // Each envelope is a verb of its own: they share a storage transaction, but fail independently.
         let all = join_all(read.into_iter().map(|read| self.deliver_one(read))).await;
         all.into_iter().collect()
     }

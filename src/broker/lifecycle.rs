@@ -1,4 +1,7 @@
-//! TODO
+//! Suspending and restoring a context with its page (back/forward cache, frozen tab).
+//!
+//! A suspended page runs no code, so any lock or storage transaction that it kept would block the other tabs.
+//! Suspending releases them and closes the gate in front of the store and the locks. New requests wait at the gate.
 
 use super::Broker;
 use crate::features::custom_store::poller::keep_polling_store;
@@ -6,8 +9,9 @@ use crate::features::transmitter::keep_transmitting;
 use crate::model::Loss;
 
 impl Broker {
-    /// The page is put away or frozen: rolls back the open transactions of all brokers over this connection, and lets go of the connection and of
-    /// every lock. What is asked for from now on waits. Idempotent.
+    /// Call when the page is frozen or enters the back/forward cache. Rolls back the open transactions of all brokers
+    /// on this connection, closes the connection and releases every lock. Later calls wait for [`Broker::restore`].
+    /// Idempotent.
     pub fn suspend(&self) {
         let core = &self.core;
         if !core.gate.set(true) {
@@ -22,7 +26,7 @@ impl Broker {
         core.transmission.close();
     }
 
-    /// The page is back: what was asked for goes on, whoever waits looks again, and listeners hear that everything may have changed.
+    /// Call when the page runs again. Waiting calls continue, and listeners are notified that anything may have changed.
     pub fn restore(&self) {
         let core = &self.core;
         if !core.gate.set(false) {
@@ -30,7 +34,7 @@ impl Broker {
         }
         core.locks.wake();
         core.wake.notify_all();
-        // What is due may be another thing by now, or in another database.
+        // Due work may have changed meanwhile, or the database may have been replaced. A poll finds out both.
         core.poll_by(core.host.clock.now());
         core.keep_polling();
         core.wake_store_poller_eagerly();
@@ -41,9 +45,9 @@ impl Broker {
         core.publish_locally(&core.anything_changed());
     }
 
-    /// The page may have been in the background, where timers are late: what is due by now is done, if anything is.
+    /// Call when timers may have been throttled, as in a background tab. Processes whatever is due by now.
     pub fn wake(&self) {
-        // Not by what is known alone: a tab that died between its commit and its hint told nobody.
+        // Poll even if nothing is known to be due: a tab may have died between its commit and its notification.
         self.core.poll_by(self.core.host.clock.now());
         self.core.poller.wake.notify();
         self.core.wake_store_poller_eagerly();
@@ -52,7 +56,7 @@ impl Broker {
         self.core.offer_roles();
     }
 
-    /// Whether [`Broker::suspend`] was called last.
+    /// Whether the broker is suspended and not yet restored.
     pub fn is_suspended(&self) -> bool {
         self.core.gate.is_closed()
     }

@@ -1,4 +1,7 @@
-//! The broker: the verbs, each a transaction of its own, and the views.
+//! The public [`Broker`]: opening and closing, verbs, views, routes, and the events that its host reports.
+//!
+//! This layer is a thin front for `runtime` and `features`: every verb goes through `Broker::call` and every view
+//! through `Broker::see`. It must not use `web`, `wasm` or any browser API.
 
 /// Unpacks the variant of an `Answer` or a `QueryResult` that a call must return. Any other variant becomes an error.
 macro_rules! extract {
@@ -37,12 +40,13 @@ use crate::runtime::wait_for::wait_for;
 use crate::verbs::{Answer, FailedFilter, Redrive, Verb};
 use crate::work::Purpose;
 
-/// How long a verb waits for a group that another holds, in milliseconds.
+/// How long a verb waits by default for a locked conversation group, in milliseconds.
 pub const LOCK_TIMEOUT: f64 = 5_000.0;
 
-/// A broker: one of any number that share what a database holds.
+/// A handle to a broker's database. Any number of them can be open on the same database.
 ///
-/// A verb's future does nothing before it is polled, and resolves after the commit is complete.
+/// Each verb is a transaction of its own. Its future does nothing until it is polled, and resolves after the commit is
+/// complete. Once the broker is closed, verbs and views fail with `Closed`.
 pub struct Broker {
     pub(crate) core: Rc<Core>,
     lock_timeout: f64,
@@ -50,7 +54,7 @@ pub struct Broker {
     tally: Rc<Tally>,
     closed: Cell<bool>,
     listeners: RefCell<Vec<u64>>,
-    /// The routes that it was given.
+    /// The numbers of the routes that were added through this broker.
     routes: RefCell<Vec<u64>>,
 }
 
@@ -61,15 +65,15 @@ impl fmt::Debug for Broker {
 }
 
 impl Broker {
-    /// Opens the broker of a database, and gives an empty database what every broker has.
+    /// Opens the broker of a database. An empty database gets its instance id and the built-in definitions.
     ///
     /// # Errors
-    /// Those of the store; `StorageCorrupt`.
+    /// Storage errors; `StorageCorrupt`.
     pub async fn open(host: Host) -> Result<Self> {
         Self::open_with_codec(host, Value::undefined()).await
     }
 
-    /// Another broker over the same connection, definitions and commits.
+    /// Another broker that shares this one's connection, cached definitions and group commits.
     #[must_use]
     pub fn another(&self) -> Self {
         Self::on(Rc::clone(&self.core))
@@ -91,34 +95,35 @@ impl Broker {
         }
     }
 
-    /// The same with another time to wait for a group that another holds, in milliseconds.
+    /// Sets how long verbs wait for a locked conversation group, in milliseconds.
     #[must_use]
     pub fn with_lock_timeout(mut self, timeout: f64) -> Self {
         self.lock_timeout = timeout;
         self
     }
 
-    /// A UUID that was made with the database.
+    /// The UUID that the database got when it was created.
     pub fn instance_id(&self) -> Rc<str> {
         Rc::clone(&self.core.instance_id)
     }
 
-    /// What bodies of a message type must be; `None`: there is no such type here.
+    /// The validation of a message type. `None`: this context does not know the type.
     pub fn validation_of(&self, message_type: &str) -> Option<Validation> {
         self.core.catalog().message_types.get(message_type).map(|known| known.validation)
     }
 
-    /// What bodies `enqueue` takes must be; `None`: there is no such queue here.
+    /// The validation of bodies that are enqueued to a queue. `None`: this context does not know the queue.
     pub fn body_of(&self, queue: &str) -> Option<Validation> {
         self.core.catalog().queues.get(queue).map(|known| known.body)
     }
 
-    /// Hears what the commits of this context touch, until the broker is closed. `BrowserBroker::on_change` covers other tabs too.
+    /// Calls `listener` with the notifications of this context's commits, until the broker is closed.
+    /// `BrowserBroker::on_change` covers other tabs too.
     pub fn listen(&self, listener: Listener) {
         self.listeners.borrow_mut().push(self.core.listen(listener));
     }
 
-    /// Adds definitions. What is there already must say the same.
+    /// Adds definitions. One that already exists must match the stored one.
     ///
     /// # Errors
     /// `InvalidArgument`, `DefinitionConflict`, `QueueNotFound`, `ContractNotFound`, `MessageTypeNotFound`.
@@ -134,7 +139,7 @@ impl Broker {
         self.call(Call::Verb(Verb::AlterQueue(name.into(), options)), None).await.map(drop)
     }
 
-    /// `DROP QUEUE`, and its own service with it.
+    /// `DROP QUEUE`. Also drops the queue's own service.
     ///
     /// # Errors
     /// `QueueNotFound`; `InUse` while another service is on it or an endpoint is left; `InvalidArgument` for "error".
@@ -142,7 +147,7 @@ impl Broker {
         self.call(Call::Verb(Verb::DropQueue(name.into())), None).await.map(drop)
     }
 
-    /// `ALTER SERVICE`: other contracts, another queue. All that the service has goes with it.
+    /// `ALTER SERVICE`: changes its contracts or its queue. Its endpoints and rows move with it.
     ///
     /// # Errors
     /// `ServiceNotFound`, `QueueNotFound`, `ContractNotFound`, `InvalidArgument` for a queue's own service.
@@ -150,7 +155,7 @@ impl Broker {
         self.call(Call::Verb(Verb::AlterService(name.into(), change)), None).await.map(drop)
     }
 
-    /// `DROP SERVICE`: its endpoints and their rows go, and their far sides get an Error.
+    /// `DROP SERVICE`: deletes its endpoints and their rows, and sends an Error to each peer.
     ///
     /// # Errors
     /// `ServiceNotFound`, `GroupLocked`; `InUse` while a priority rule names it; `InvalidArgument` for a queue's own service.
@@ -158,27 +163,27 @@ impl Broker {
         self.call(Call::Verb(Verb::DropService(name.into())), None).await.map(drop)
     }
 
-    /// Deletes what was archived before a time. Gives how many rows.
+    /// Deletes the rows that were archived before a time. Returns how many.
     ///
     /// # Errors
-    /// Those of the store.
+    /// Storage errors.
     pub async fn purge_archive(&self, before: f64) -> Result<u64> {
         extract!(self.call(Call::Verb(Verb::PurgeArchive(before)), None).await?, Answer::Count(rows) => rows)
     }
 
-    /// Moves messages of the error queue back to where they failed, ahead of the others there. What was dropped or ENDed since keeps its messages in
-    /// the error queue. Gives how many were moved.
+    /// Moves messages from the error queue back to where they failed, ahead of the messages there. A message stays if
+    /// its source has since been dropped or ended. Returns how many were moved.
     ///
     /// # Errors
-    /// `InvalidArgument`; those of the store.
+    /// `InvalidArgument`; storage errors.
     pub async fn return_to_source(&self, filter: &FailedFilter) -> Result<u64> {
         self.redrive(filter, false).await
     }
 
-    /// Deletes messages of the error queue. Gives how many.
+    /// Deletes messages from the error queue. Returns how many.
     ///
     /// # Errors
-    /// `InvalidArgument`; those of the store.
+    /// `InvalidArgument`; storage errors.
     pub async fn discard_failed(&self, filter: &FailedFilter) -> Result<u64> {
         self.redrive(filter, true).await
     }
@@ -199,10 +204,11 @@ impl Broker {
         }
     }
 
-    /// Does what is due by now, and gives how many messages came of it. The same happens by itself while a broker is open.
+    /// Processes everything that is due now, and returns how many messages that produced or transmitted. An open broker
+    /// also does this automatically.
     ///
     /// # Errors
-    /// Those of the store; `StorageCorrupt` and `QuotaExceeded` after everything else that is due has been done.
+    /// Storage errors. `StorageCorrupt` and `QuotaExceeded` are reported after the other due work is done.
     pub async fn poll(&self) -> Result<u64> {
         let now = self.core.host.clock.now();
         let mut moved = 0;
@@ -222,7 +228,7 @@ impl Broker {
         round.problem.map_or(Ok(moved), Err)
     }
 
-    /// Begins a transaction: what is done in it is committed together, or not at all.
+    /// Begins a transaction: its verbs are committed together or not at all.
     ///
     /// # Errors
     /// `Closed`.
@@ -233,7 +239,9 @@ impl Broker {
         Ok(transaction)
     }
 
-    /// Rolls open transactions back, lets running commits finish and stops listening. Idempotent.
+    /// Rolls back open transactions, waits for running commits, and removes listeners and routes. Idempotent.
+    ///
+    /// Like verbs and commits, it resolves only after the leases are released, so an immediate reload leaves none behind.
     pub async fn close(&self) {
         if !self.closed.replace(true) {
             self.core.brokers.set(self.core.brokers.get().saturating_sub(1));
@@ -252,7 +260,7 @@ impl Broker {
             .iter()
             .filter(|transaction| transaction.is_of(&self.tally))
             .for_each(|transaction| transaction.close());
-        // Verbs that wait for a group find the broker closed.
+        // Wakes waiting verbs, which then find the broker closed.
         self.core.locks.wake();
         self.core.wake.notify_all();
         self.core.idle().await;
@@ -262,7 +270,7 @@ impl Broker {
         self.core.leases_given_back().await;
     }
 
-    /// Whether [`Broker::close`] was called.
+    /// Whether [`Broker::close`] was called or the connection is gone.
     pub fn is_closed(&self) -> bool {
         self.closed.get() || self.core.closed.get()
     }
@@ -271,7 +279,7 @@ impl Broker {
         if self.is_closed() { Err(Error::closed()) } else { Ok(()) }
     }
 
-    /// A verb, as a transaction of its own.
+    /// Runs a verb as a transaction of its own. It holds the groups that it needs only until it has committed.
     pub(crate) async fn call(&self, call: Call, cancelled: Option<Cancelled>) -> Result<Answer> {
         self.check_open()?;
         let verb = Rc::new(call.verb(&self.core).await?);

@@ -1,4 +1,4 @@
-//! What a broker is told from outside: by other contexts, and by whoever holds its connection.
+//! Events that the host reports to a broker: notifications from other contexts, and the state of the connection.
 
 use std::rc::Rc;
 
@@ -6,23 +6,23 @@ use super::Broker;
 use crate::model::{ElectionMessage, Thrown};
 
 impl Broker {
-    /// Another context has committed something that touches these queues.
+    /// Reports that another context committed changes to these queues.
     pub fn on_commit(&self, queues: &[Rc<str>]) {
         self.core.wake.notify(queues);
     }
 
-    /// Another context has given a group back.
+    /// Reports that another context released a group.
     pub fn on_release(&self) {
         self.core.locks.wake();
         self.core.wake.notify_all();
     }
 
-    /// Lets whoever waits look whether it is still wanted.
+    /// Wakes waiting calls, so that they check whether they were cancelled.
     pub fn nudge(&self) {
         self.core.wake.notify_all();
     }
 
-    /// The connection is gone, or nobody needs it any more: whatever is asked of any broker over it is refused from now on.
+    /// Reports that the connection is lost or no longer needed. Every broker on it refuses calls from now on.
     pub fn abandon(&self) {
         self.core.closed.set(true);
         self.core.gate.unlock();
@@ -32,33 +32,33 @@ impl Broker {
         self.core.transmission.close();
     }
 
-    /// Another context has committed something that is due at a time.
+    /// Reports that another context committed work that is due at a time.
     pub fn on_due(&self, at: f64) {
         self.core.poll_by(at);
     }
 
-    /// Another context has committed something for a store of the application's own.
+    /// Reports that another context committed work for the custom delayed message store.
     pub fn on_handoff(&self) {
         self.core.wake_store_poller();
     }
 
-    /// Another context has committed something that is to be transmitted.
+    /// Reports that another context committed messages to transmit.
     pub fn on_outgoing(&self) {
         self.core.transmit_by();
     }
 
-    /// What another context says about who does a thing for all.
-    pub fn on_election_message(&self, notification: &ElectionMessage) {
-        self.core.on_election_message(notification);
+    /// Passes on another context's leader election message.
+    pub fn on_election_message(&self, message: &ElectionMessage) {
+        self.core.on_election_message(message);
     }
 
-    /// Something goes wrong that is no message's fault: whoever is open hears of it.
+    /// Publishes a critical error, one that no message caused, to the open brokers of all contexts.
     pub fn warn(&self, source: &str, error: Thrown) {
         self.core.warn(source, error);
     }
 
-    /// Calls `lost` when the database is gone: with `true` if it may have been deleted while the page slept, with `false` if the browser has thrown
-    /// it away.
+    /// Calls `lost` when the database is gone: with `true` if it may have been deleted while the page was suspended,
+    /// with `false` if the browser evicted it.
     pub fn on_lost(&self, lost: Rc<dyn Fn(bool)>) {
         self.core.on_lost(lost);
     }

@@ -1,4 +1,4 @@
-//! Routes, what is asked of transmission, and what was put off.
+//! Routes to remote services, transmitting on demand, and ending back-offs early.
 
 use std::rc::Rc;
 
@@ -15,21 +15,21 @@ use crate::rules::resume::Resume;
 use crate::runtime::call::Call;
 use crate::verbs::Verb;
 
-/// How often another context that transmits is pinged, in milliseconds.
-const PING: f64 = 1_000.0;
+/// How often the leader of a route in another context is pinged, in milliseconds.
+const PING_INTERVAL: f64 = 1_000.0;
 
-/// What an attempt to transmit everything has come to.
+/// The result of [`Broker::transmit`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Transmitted {
-    /// Messages that have left, or were accepted by a transport.
+    /// Messages that left the transmission queue or were accepted by a transport.
     pub sent: u64,
     /// Messages that are still in the transmission queue.
     pub remaining: u64,
 }
 
 impl Broker {
-    /// A route: where messages for a far service go, or, with "*", those for all that have no route of their own. It is there until it is removed or the
-    /// broker is closed; nothing of it is stored. Gives a number to remove it by.
+    /// Adds a route for a remote service or, with "*", for every service without a route of its own. Routes are not
+    /// stored: one lasts until it is removed or the broker is closed. Returns its number, for [`Broker::remove_route`].
     ///
     /// # Errors
     /// `InvalidArgument` for a name; `AlreadyExists` when the broker has a route for the service; `Closed`.
@@ -49,7 +49,7 @@ impl Broker {
         Ok(number)
     }
 
-    /// Removes a route. Calls of its transport that are under way are not waited for: what they were about is handed over again by another one.
+    /// Removes a route without waiting for its running transport calls. Another route sends their messages again.
     pub fn remove_route(&self, number: u64) {
         self.routes.borrow_mut().retain(|other| *other != number);
         self.core.transmission.remove(number);
@@ -59,25 +59,26 @@ impl Broker {
         self.routes.take().into_iter().for_each(|number| self.core.transmission.remove(number));
     }
 
-    /// One full attempt to transmit what waits, what has failed before included. Where another context transmits it is waited for.
+    /// Tries once to transmit every waiting message, including those in a back-off. If another context leads a route,
+    /// waits for it, and takes the role away after 5 s of unanswered pings.
     ///
     /// # Errors
-    /// Those of the store; `Closed`.
+    /// Storage errors; `Closed`.
     pub async fn transmit(&self) -> Result<Transmitted> {
         self.check_open()?;
-        let before = self.waiting_outside().await?;
+        let before = self.transmission_queued().await?;
         self.core.reset_backoffs().await?;
         let sent = self.transmit_due().await;
         self.check_open()?;
-        let remaining = self.waiting_outside().await?;
+        let remaining = self.transmission_queued().await?;
         Ok(Transmitted { sent: sent.max(before.saturating_sub(remaining)), remaining })
     }
 
-    /// Whether something waits that a route of this context could hand over, now or after a failure. What a transport has accepted waits for its
-    /// acknowledgement alone, and what has no route here for somebody else.
+    /// Whether a route of this context has a message to send, now or after a back-off. Messages that only wait for an
+    /// acknowledgement, or have no route here, do not count.
     ///
     /// # Errors
-    /// Those of the store; `Closed`.
+    /// Storage errors; `Closed`.
     pub async fn is_transmittable(&self) -> Result<bool> {
         let transmission = &self.core.transmission;
         let routes = transmission.routes().iter().map(|route| transmission.services(route)).collect();
@@ -88,7 +89,7 @@ impl Broker {
     /// Ends the waits of messages that handlers have postponed, except those that a server asked for.
     ///
     /// # Errors
-    /// Those of the store.
+    /// Storage errors.
     pub async fn resume(&self) -> Result<()> {
         self.end_waits(Resume::All { failed_in: Vec::new() }).await
     }
@@ -96,7 +97,7 @@ impl Broker {
     /// [`resume`](Self::resume) for the conversations with these handles. A handle that names none is ignored.
     ///
     /// # Errors
-    /// Those of the store.
+    /// Storage errors.
     pub async fn resume_conversations(&self, handles: Vec<Rc<str>>) -> Result<()> {
         self.end_waits(Resume::Conversations(handles)).await
     }
@@ -105,44 +106,44 @@ impl Broker {
         self.call(Call::Verb(Verb::Resume(which)), None).await.map(drop)
     }
 
-    /// What has failed is tried again at once, in whatever context.
+    /// Resets the back-off of every failed transmission, so that it is retried at once in whichever context transmits.
     ///
     /// # Errors
-    /// Those of the store; `Closed`.
+    /// Storage errors; `Closed`.
     pub async fn reset_backoffs(&self) -> Result<()> {
         self.check_open()?;
         self.core.reset_backoffs().await
     }
 
-    /// What a transport has accepted and nobody has acknowledged is offered again at once by the route with a number: what it was handed to may have
-    /// lost it.
+    /// Makes a route resend the messages that were accepted but not acknowledged, in case the carrier lost them.
     ///
     /// # Errors
-    /// Those of the store; `Closed`.
+    /// Storage errors; `Closed`.
     pub async fn offer_again(&self, number: u64) -> Result<()> {
         self.check_open()?;
         self.core.offer_again(number).await
     }
 
-    /// The names of the services that other brokers can send to, as far as they are known here: not those of queues.
+    /// The services known in this context that remote brokers can send to. Queues' own services are not included.
     pub fn targets(&self) -> Vec<Rc<str>> {
         let catalog = self.core.catalog();
         let services = catalog.services.iter().filter(|(_, service)| !service.contracts.is_empty());
         services.map(|(name, _)| Rc::clone(name)).filter(|name| !catalog.queues.contains_key(name)).collect()
     }
 
-    async fn waiting_outside(&self) -> Result<u64> {
+    async fn transmission_queued(&self) -> Result<u64> {
         Ok(self.stats().await?.gauges.transmission_queued)
     }
 
-    /// Resolves when there is nothing left that could go now by a route of this context. Gives how much has gone.
+    /// Resolves when no route of this context has anything to send now. Returns how many messages were sent.
     pub(super) async fn transmit_due(&self) -> u64 {
         let routes = self.core.transmission.routes();
         let attempts = routes.iter().map(async |route| {
             let before = route.sent();
             let mut idle = route.wake();
-            // Another context may transmit, and may be frozen.
-            while let Either::Right((_, waiting)) = select(idle, self.core.host.pulse.timer.sleep(PING)).await {
+            // The route's leader may be another context, and may be frozen.
+            while let Either::Right((_, waiting)) = select(idle, self.core.host.pulse.timer.sleep(PING_INTERVAL)).await
+            {
                 for role in route.awaited() {
                     self.core.ping(&role).await;
                 }

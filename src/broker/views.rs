@@ -1,4 +1,4 @@
-//! The views of a broker: what is there. Nothing changes by them.
+//! The read-only views of a broker. They show committed state, never the changes of an open transaction.
 
 use std::rc::Rc;
 
@@ -28,7 +28,7 @@ impl Broker {
         extract!(result, QueryResult::Rows(page) => page)
     }
 
-    /// The rows of the queues that failed messages are in: the one where they go, "error", and all that hold some.
+    /// The rows of all error queues: the configured one, "error", and any other that holds failed messages.
     ///
     /// # Errors
     /// `InvalidArgument`.
@@ -42,7 +42,7 @@ impl Broker {
         extract!(result, QueryResult::Rows(page) => page)
     }
 
-    /// How many rows [`Broker::select`] would give.
+    /// How many rows [`Broker::select`] would return.
     ///
     /// # Errors
     /// `QueueNotFound`, `InvalidArgument`.
@@ -54,7 +54,7 @@ impl Broker {
     /// Every queue.
     ///
     /// # Errors
-    /// Those of the store.
+    /// Storage errors.
     pub async fn queues(&self) -> Result<Vec<QueueInfo>> {
         extract!(self.see(&View::Queues, None, Extent::All).await?, QueryResult::Queues(queues) => queues)
     }
@@ -62,7 +62,7 @@ impl Broker {
     /// What this broker has done since it was opened, and what the database holds.
     ///
     /// # Errors
-    /// Those of the store.
+    /// Storage errors.
     pub async fn stats(&self) -> Result<BrokerStats> {
         extract!(self.see(&View::Stats, None, Extent::All).await?, QueryResult::Stats(stats) => stats)
     }
@@ -70,7 +70,7 @@ impl Broker {
     /// Endpoints of conversations.
     ///
     /// # Errors
-    /// Those of the store.
+    /// Storage errors.
     pub async fn conversations(
         &self,
         filter: &EndpointFilter,
@@ -81,10 +81,10 @@ impl Broker {
         extract!(result, QueryResult::Endpoints(page) => page)
     }
 
-    /// Conversation groups, of one service or of all, and who holds them.
+    /// The conversation groups of one service or of all, and whether they are locked.
     ///
     /// # Errors
-    /// Those of the store.
+    /// Storage errors.
     pub async fn groups(
         &self,
         service: Option<&str>,
@@ -98,16 +98,16 @@ impl Broker {
     /// One endpoint; `None` when it is gone.
     ///
     /// # Errors
-    /// Those of the store.
+    /// Storage errors.
     pub async fn info(&self, handle: &str) -> Result<Option<Endpoint>> {
         let result = self.see(&View::Info(handle.into()), None, Extent::All).await?;
         extract!(result, QueryResult::Endpoints(mut page) => page.rows.pop())
     }
 
-    /// What has been sent and is not where it should be; of one sending endpoint, or of all.
+    /// Messages that were sent but have not reached their destination queue, of one sending endpoint or of all.
     ///
     /// # Errors
-    /// Those of the store.
+    /// Storage errors.
     pub async fn transmission_queue(
         &self,
         conversation: Option<&str>,
@@ -118,7 +118,7 @@ impl Broker {
         extract!(result, QueryResult::TransmissionQueue(page) => page)
     }
 
-    /// Rows that END copied.
+    /// The rows that END copied to the archive.
     ///
     /// # Errors
     /// `InvalidArgument`.
@@ -126,10 +126,10 @@ impl Broker {
         extract!(self.see(&View::Archive(filter.clone()), position, extent).await?, QueryResult::Rows(page) => page)
     }
 
-    /// The messages that wait, in the order in which they will be delivered.
+    /// The delayed messages, in the order in which they will be delivered.
     ///
     /// # Errors
-    /// `InvalidArgument`; those of the store.
+    /// `InvalidArgument`; storage errors.
     pub async fn delayed(
         &self,
         filter: &DelayedFilter,
@@ -139,18 +139,18 @@ impl Broker {
         extract!(self.see(&View::Delayed(filter.clone()), position, extent).await?, QueryResult::Delayed(page) => page)
     }
 
-    /// How many messages wait.
+    /// How many delayed messages are waiting.
     ///
     /// # Errors
-    /// Those of the store.
+    /// Storage errors.
     pub async fn count_delayed(&self) -> Result<u64> {
         extract!(self.see(&View::CountDelayed, None, Extent::All).await?, QueryResult::Count(count) => count)
     }
 
-    /// When the first of them is due.
+    /// When the first delayed message is due.
     ///
     /// # Errors
-    /// Those of the store.
+    /// Storage errors.
     pub async fn next_delayed(&self) -> Result<Option<Instant>> {
         extract!(self.see(&View::NextDelayed, None, Extent::All).await?, QueryResult::Next(next) => next)
     }
@@ -158,12 +158,12 @@ impl Broker {
     /// When something is due next: a delayed message, a timer, a lifetime, a retry.
     ///
     /// # Errors
-    /// Those of the store.
+    /// Storage errors.
     pub async fn next_due(&self) -> Result<Option<Instant>> {
         extract!(self.see(&View::NextDue, None, Extent::All).await?, QueryResult::Next(next) => next)
     }
 
-    /// Whatever view it is.
+    /// Runs any view, and repeats it if a suspension interrupted it.
     pub(crate) async fn see(&self, view: &View, position: Option<&[f64]>, extent: Extent) -> Result<QueryResult> {
         self.check_open()?;
         let mut result = loop {

@@ -1,4 +1,4 @@
-//! `RawBroker`: a broker, as the package's TypeScript sees it.
+//! `RawBroker`: opening, definitions, views and closing. `verbs`, `transmit`, `deliver` and `codec` add more methods.
 
 use std::rc::Rc;
 
@@ -16,7 +16,7 @@ use crate::model::Thrown;
 use crate::runtime::call::Call;
 use crate::verbs::Verb;
 
-/// Deletes a database. Brokers over it close first, here and in other contexts.
+/// Deletes a database. Its brokers close first, in every context.
 #[wasm_bindgen(js_name = deleteBroker)]
 pub fn delete_broker(name: String) -> Promise {
     promise(async move {
@@ -33,7 +33,7 @@ pub struct RawBroker {
 }
 
 impl RawBroker {
-    /// Answers a question: everything, or the page behind `token`.
+    /// Runs a view: all of it, or the page after `token`.
     fn see(&self, view: View, token: JsValue, all: bool) -> Promise {
         let member = Rc::clone(&self.member);
         promise(async move {
@@ -46,7 +46,7 @@ impl RawBroker {
 
 #[wasm_bindgen]
 impl RawBroker {
-    /// Opens a broker. `on_notification` hears what commits touch, `on_close` once why the broker was closed.
+    /// Opens a broker. `on_notification` receives the notifications of commits; `on_close`, once, the reason for closing.
     pub fn open(name: String, options: JsValue, on_notification: Function, on_close: Function) -> Promise {
         promise(async move {
             let clock = GivenClock { now: given::method(&options, "now"), sleep: given::method(&options, "sleep") };
@@ -58,7 +58,7 @@ impl RawBroker {
         })
     }
 
-    /// A UUID that was made with the database.
+    /// The UUID that the database got when it was created.
     #[wasm_bindgen(getter, js_name = instanceId)]
     pub fn instance_id(&self) -> String {
         self.member.instance_id().to_string()
@@ -71,19 +71,19 @@ impl RawBroker {
         promise(async move { Ok(member.connection.can_store_blobs().await.into()) })
     }
 
-    /// N, E, J or S; undefined for an unknown message type.
+    /// The validation of a message type: N, E, J or S; undefined for an unknown type.
     #[wasm_bindgen(js_name = validationOf)]
     pub fn validation_of(&self, message_type: &str) -> JsValue {
         self.member.validation_of(message_type).map_or(JsValue::UNDEFINED, |validation| validation.letter().into())
     }
 
-    /// What `enqueue` takes: N, E, J or S; undefined for an unknown queue.
+    /// The validation of a queue's `enqueue`: N, E, J or S; undefined for an unknown queue.
     #[wasm_bindgen(js_name = bodyOf)]
     pub fn body_of(&self, queue: &str) -> JsValue {
         self.member.body_of(queue).map_or(JsValue::UNDEFINED, |validation| validation.letter().into())
     }
 
-    /// The validators that brokers over this connection were given, by message type, and of queues. The package fills it.
+    /// The validators of message types and queues, shared by all brokers on this connection. The package fills the map.
     #[wasm_bindgen(getter)]
     pub fn validators(&self) -> js_sys::Map {
         self.member.connection.validators.clone()
@@ -119,14 +119,14 @@ impl RawBroker {
         self.verb(Verb::DropService(name.into()))
     }
 
-    /// The rows of a queue; without one, of all that hold failed messages.
+    /// The rows of a queue; without one, of all error queues.
     pub fn select(&self, queue: Option<String>, filter: JsValue, token: JsValue, all: bool) -> Promise {
         let filter = input::row_filter(&filter);
         let view = queue.map(|queue| View::Select(queue.into(), filter.clone()));
         self.see(view.unwrap_or(View::SelectFailed(filter)), token, all)
     }
 
-    /// How many rows `select` would give.
+    /// How many rows `select` would return.
     pub fn count(&self, queue: String, filter: JsValue) -> Promise {
         self.see(View::Count(queue.into(), input::row_filter(&filter)), JsValue::NULL, true)
     }
@@ -156,13 +156,13 @@ impl RawBroker {
         self.see(View::Info(handle.into()), JsValue::NULL, true)
     }
 
-    /// What waits for its transmission.
+    /// The messages that wait to be transmitted.
     #[wasm_bindgen(js_name = transmissionQueue)]
     pub fn transmission_queue(&self, filter: JsValue, token: JsValue, all: bool) -> Promise {
         self.see(View::TransmissionQueue(input::text(&filter, "conversation")), token, all)
     }
 
-    /// Rows that END copied.
+    /// The archived rows.
     pub fn archive(&self, filter: JsValue, token: JsValue, all: bool) -> Promise {
         self.see(View::Archive(input::row_filter(&filter)), token, all)
     }
@@ -173,7 +173,7 @@ impl RawBroker {
         self.verb(Verb::PurgeArchive(before))
     }
 
-    /// What is delayed.
+    /// The delayed messages.
     pub fn delayed(&self, filter: JsValue, token: JsValue, all: bool) -> Promise {
         self.see(View::Delayed(input::delayed_filter(&filter)), token, all)
     }
@@ -184,7 +184,7 @@ impl RawBroker {
         self.see(View::CountDelayed, JsValue::NULL, true)
     }
 
-    /// When the first of them is due, or null.
+    /// When the first delayed message is due, or null.
     #[wasm_bindgen(js_name = nextDelayed)]
     pub fn next_delayed(&self) -> Promise {
         self.see(View::NextDelayed, JsValue::NULL, true)
@@ -196,7 +196,7 @@ impl RawBroker {
         self.see(View::NextDue, JsValue::NULL, true)
     }
 
-    /// Moves messages of the error queue back to where they failed; `discard`: deletes them. Gives how many.
+    /// Moves messages from the error queue back to where they failed, or with `discard` deletes them. Resolves to how many.
     #[wasm_bindgen(js_name = unbury)]
     pub fn redrive(&self, filter: JsValue, discard: bool) -> Promise {
         let member = Rc::clone(&self.member);
@@ -211,13 +211,13 @@ impl RawBroker {
         self.member.core.host.clock.now()
     }
 
-    /// Something goes wrong that is no message's fault: every open broker of the origin hears of it.
+    /// Publishes a critical error to every open broker of the database.
     pub fn warn(&self, source: &str, name: &str, message: &str, code: Option<String>) {
         let error = Thrown { name: name.into(), message: message.into(), code: code.map(Into::into) };
         self.member.warn(source, error);
     }
 
-    /// Does what is due now; gives how many messages came of it.
+    /// Processes everything that is due now. Resolves to the number of messages that this moved.
     pub fn poll(&self) -> Promise {
         let member = Rc::clone(&self.member);
         promise(async move { Ok(crate::model::record::value(member.poll().await?).0) })
@@ -228,7 +228,7 @@ impl RawBroker {
         self.member.begin().map(|transaction| RawTransaction { transaction }).map_err(|error| to_js(&error))
     }
 
-    /// Closes it. Idempotent.
+    /// Closes the broker. Idempotent.
     pub fn close(&self) -> Promise {
         let member = Rc::clone(&self.member);
         promise(async move {

@@ -39,7 +39,7 @@ impl BrowserBroker {
             let queues = notification::touched(&notification);
             let Some(listeners) = weak.upgrade().filter(|_| !queues.is_empty()) else { return };
             let listeners = listeners.borrow().clone();
-            // In a task of its own, so that no application code runs inside a commit.
+            // In a separate task, so that no application code runs inside a commit.
             spawn_local(async move { listeners.iter().for_each(|listener| listener(&queues)) });
         });
         let callbacks = Callbacks { on_notification, on_close: function(drop) };

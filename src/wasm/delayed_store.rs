@@ -1,4 +1,4 @@
-//! A delayed message store of the application's own, as the package hands it over: an object of functions that check what they are given and give.
+//! Adapts the application's custom delayed message store to [`DelayedMessageStore`].
 
 use std::rc::Rc;
 
@@ -10,18 +10,18 @@ use super::{given, input, output};
 use crate::base::{Error, ErrorCode, Result, Value};
 use crate::model::{DelayedFilter, DelayedMessage, DelayedMessageStore, Fetched, TransactionMode};
 
-/// The store of the package: a method that the application's store lacks is not there.
+/// The package's wrapper around the store. It checks arguments and results, and omits the methods that the store lacks.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct GivenStore(pub(super) JsValue);
 
 impl GivenStore {
-    /// Calls a method. `None`: there is none.
+    /// Calls a method. `None`: the store does not have it.
     fn call(&self, method: &'static str, arguments: &[JsValue]) -> LocalBoxFuture<'static, Result<Option<JsValue>>> {
         let call = given::call(&self.0, method, arguments);
         async move { call.await.map_err(|thrown| failed(method, &thrown)) }.boxed_local()
     }
 
-    fn asks<T: 'static>(
+    fn call_and_read<T: 'static>(
         &self,
         method: &'static str,
         arguments: &[JsValue],
@@ -32,7 +32,7 @@ impl GivenStore {
     }
 }
 
-/// What the package says of a call that has failed.
+/// The error for a call that the wrapper rejected with `thrown`.
 fn failed(method: &'static str, thrown: &JsValue) -> Error {
     let problem = input::field(thrown, "message").text().filter(|problem| !problem.is_empty());
     let problem = problem.unwrap_or_else(|| "it gave no reason".to_owned());
@@ -46,7 +46,7 @@ fn raw(message: &DelayedMessage) -> JsValue {
     output::delayed(message).0
 }
 
-/// A message as the package has read it.
+/// Reads a message that the wrapper has checked.
 fn message(given: &JsValue) -> DelayedMessage {
     let text = |name: &'static str| input::text(given, name).unwrap_or_default();
     let headers = input::field(given, "headers");
@@ -85,19 +85,19 @@ impl DelayedMessageStore for GivenStore {
         mode: TransactionMode,
         instance_id: &str,
     ) -> LocalBoxFuture<'static, Result<()>> {
-        self.asks("setupInfrastructure", &[endpoint_name.into(), mode.name().into(), instance_id.into()], drop)
+        self.call_and_read("setupInfrastructure", &[endpoint_name.into(), mode.name().into(), instance_id.into()], drop)
     }
 
     fn initialize(&self, endpoint_name: &str, mode: TransactionMode) -> LocalBoxFuture<'static, Result<()>> {
-        self.asks("initialize", &[endpoint_name.into(), mode.name().into()], drop)
+        self.call_and_read("initialize", &[endpoint_name.into(), mode.name().into()], drop)
     }
 
     fn store(&self, message: DelayedMessage) -> LocalBoxFuture<'static, Result<bool>> {
-        self.asks("store", &[raw(&message)], |answer| answer.is_truthy())
+        self.call_and_read("store", &[raw(&message)], |answer| answer.is_truthy())
     }
 
     fn remove(&self, message: DelayedMessage) -> LocalBoxFuture<'static, Result<bool>> {
-        self.asks("remove", &[raw(&message)], |answer| answer.is_truthy())
+        self.call_and_read("remove", &[raw(&message)], |answer| answer.is_truthy())
     }
 
     fn increment_failure_count(
@@ -105,19 +105,19 @@ impl DelayedMessageStore for GivenStore {
         message: DelayedMessage,
         next_attempt: f64,
     ) -> LocalBoxFuture<'static, Result<bool>> {
-        self.asks("incrementFailureCount", &[raw(&message), next_attempt.into()], |answer| answer.is_truthy())
+        self.call_and_read("incrementFailureCount", &[raw(&message), next_attempt.into()], |answer| answer.is_truthy())
     }
 
     fn next(&self) -> LocalBoxFuture<'static, Result<Option<f64>>> {
-        self.asks("next", &[], |answer| answer.as_f64())
+        self.call_and_read("next", &[], |answer| answer.as_f64())
     }
 
     fn fetch_next_due_timeout(&self, at: f64) -> LocalBoxFuture<'static, Result<Fetched>> {
-        self.asks("fetchNextDueTimeout", &[at.into()], |answer| fetched(&answer))
+        self.call_and_read("fetchNextDueTimeout", &[at.into()], |answer| fetched(&answer))
     }
 
     fn release(&self, message: DelayedMessage) -> LocalBoxFuture<'static, Result<()>> {
-        self.asks("release", &[raw(&message)], drop)
+        self.call_and_read("release", &[raw(&message)], drop)
     }
 
     fn select(&self, filter: &DelayedFilter) -> LocalBoxFuture<'static, Result<Option<Vec<DelayedMessage>>>> {

@@ -1,4 +1,4 @@
-//! Envelopes on their way in, and what becomes of them on its way out.
+//! `RawBroker::deliver`: reads incoming envelopes and returns the outcome of each.
 
 use std::rc::Rc;
 
@@ -17,21 +17,17 @@ use crate::verbs::{DeliverContext, Delivery};
 
 #[wasm_bindgen]
 impl RawBroker {
-    /// Takes in what arrived from outside. `from`: the peer's broker, where the transport has proved it.
-    /// `via`: the names of the routes of the transport that delivers.
+    /// Accepts envelopes from a remote broker. `from` is that broker, if the transport has authenticated it. `via`
+    /// names the routes of the delivering transport.
     pub fn deliver(&self, envelopes: &Array, from: Option<String>, via: Option<Array>) -> Promise {
-        let (member, given) = (Rc::clone(&self.member), given(envelopes));
+        let (member, given) = (Rc::clone(&self.member), envelopes.iter().map(|envelope| given(&envelope)).collect());
         let context = DeliverContext { from: from.map(Into::into), via: via.map(|via| input::names(&via)) };
         promise(async move { Ok(deliveries(&member.deliver(given, context).await?)) })
     }
 }
 
-/// The envelopes of a call, as the package has read them: each with its fields, and what has become of its body.
-fn given(envelopes: &Array) -> Vec<GivenEnvelope> {
-    envelopes.iter().map(|envelope| given_one(&envelope)).collect()
-}
-
-fn given_one(envelope: &JsValue) -> GivenEnvelope {
+/// Reads an envelope: its raw fields, and the package's verdict on its body.
+fn given(envelope: &JsValue) -> GivenEnvelope {
     let problem = || text(envelope, "problem").unwrap_or_else(|| Rc::from("it can't be read"));
     let body = match text(envelope, "verdict").as_deref() {
         Some("fine") => GivenBody::Fine(input::body_of(envelope)),
@@ -43,7 +39,6 @@ fn given_one(envelope: &JsValue) -> GivenEnvelope {
     GivenEnvelope { fields: field(envelope, "fields"), body }
 }
 
-/// What became of each.
 fn deliveries(deliveries: &[Delivery]) -> JsValue {
     Value::list(deliveries.iter().map(delivery).collect()).0
 }

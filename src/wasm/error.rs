@@ -1,4 +1,4 @@
-//! Errors on their way out: plain objects, which the package turns into a `BrokerError` with a stack of the caller's.
+//! Errors cross the boundary as plain objects. The package turns them into a `BrokerError` with the caller's stack.
 
 use std::future::Future;
 
@@ -25,9 +25,9 @@ pub(super) fn to_js(error: &Error) -> JsValue {
     error.0
 }
 
-/// A promise of what a future gives.
+/// Runs a future as a promise, which rejects with the plain object of its error.
 pub(super) fn promise(future: impl Future<Output = Result<JsValue>> + 'static) -> Promise {
-    // In a box, so that the machinery of promises is there once and not per method.
+    // Boxed, so that the promise machinery is compiled once instead of once per method.
     let future: LocalBoxFuture<'static, Result<JsValue>> = Box::pin(future);
     future_to_promise(future.map_err(|error| to_js(&error)))
 }

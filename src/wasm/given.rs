@@ -1,4 +1,4 @@
-//! An object of functions that the package hands over, which call the application's.
+//! Calls the wrapper objects that the package puts around the application's transports and stores.
 
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
@@ -9,13 +9,13 @@ use web_sys::AbortController;
 
 use crate::web::abort::AbortOnDrop;
 
-/// A function of an object. `None`: there is none.
+/// The function in a field of an object, if there is one.
 pub(super) fn method(of: &JsValue, method: &str) -> Option<Function> {
     Reflect::get(of, &method.into()).ok().and_then(|method| method.dyn_into().ok())
 }
 
-/// Calls a method with a signal behind its arguments, which aborts when the future is dropped before the answer is there. `Ok(None)`: there is no
-/// such method.
+/// Calls a method with an `AbortSignal` as its last argument. The signal aborts if the future is dropped before the
+/// method's promise settles. `Ok(None)`: there is no such method.
 pub(super) fn call(
     of: &JsValue,
     name: &str,
@@ -25,9 +25,9 @@ pub(super) fn call(
     let controller = AbortController::new().ok();
     let signal = controller.as_ref().map_or(JsValue::UNDEFINED, |controller| controller.signal().into());
     let all: Array = arguments.iter().cloned().chain([signal]).collect();
-    // The package's functions throw nothing, and call the application's in a task of their own.
+    // The wrappers never throw, and call the application in a separate task.
     let promise = function.apply(&JsValue::UNDEFINED, &all).and_then(JsCast::dyn_into::<Promise>);
-    // From the call on: nobody may wait for the answer, and a rejection must be handled even then.
+    // Subscribe at once: a rejection must be handled even if the future is never polled.
     let promise = promise.map(JsFuture::from);
     let unanswered = AbortOnDrop(controller);
     async move {

@@ -14,18 +14,17 @@ use crate::model::{DelayedFilter, Failure, FailureKind, Finally, Recoverability,
 use crate::verbs::end_conversation::EndError;
 use crate::verbs::{BeginTimer, Destination, End, EndOptions, FailedFilter, Move, ReceiveOptions, TimerOptions, Verb};
 
-/// Options, as the package has checked them.
+/// Deserializes options that the package has already checked.
 pub(super) fn options<T: DeserializeOwned>(options: JsValue) -> Result<T> {
     serde_wasm_bindgen::from_value(options)
         .map_err(|problem| Error::new(ErrorCode::InvalidArgument, format!("The options can't be read: {problem}.")))
 }
 
-/// A list of names.
 pub(super) fn names(names: &Array) -> Vec<Rc<str>> {
     names.iter().filter_map(|name| name.as_string()).map(Rc::from).collect()
 }
 
-/// A body, as the package has packed and measured it.
+/// A body that the package has packed and measured.
 pub(super) fn body(value: JsValue, packing: u32, size: f64) -> Body {
     Body { value: Value(value).into(), packing, size }
 }
@@ -36,7 +35,6 @@ pub(super) fn body_of(given: &JsValue) -> Body {
     body(field(given, "body").0, packing.unwrap_or_default(), number(given, "size").unwrap_or_default())
 }
 
-/// A field that is a text, if it is there.
 pub(super) fn text(options: &JsValue, name: &'static str) -> Option<Rc<str>> {
     field(options, name).text().map(Rc::from)
 }
@@ -46,27 +44,22 @@ pub(super) fn texts(options: &JsValue, name: &'static str) -> Vec<Rc<str>> {
     field(options, name).items().iter().filter_map(Value::text).map(Rc::from).collect()
 }
 
-/// A field of options.
 pub(super) fn field(options: &JsValue, name: &'static str) -> Value {
     Value(options.clone()).field(name)
 }
 
-/// A field of options.
 pub(super) fn number(options: &JsValue, name: &'static str) -> Option<f64> {
     field(options, name).number()
 }
 
-/// A field that is a whole number, if it is there.
 pub(super) fn whole(options: &JsValue, name: &'static str) -> Option<u64> {
     number(options, name).and_then(|number| number.to_u64())
 }
 
-/// A field of options.
 pub(super) fn flag(options: &JsValue, name: &'static str) -> Option<bool> {
     field(options, name).boolean()
 }
 
-/// What RECEIVE takes.
 pub(super) fn receive(options: &JsValue) -> ReceiveOptions {
     ReceiveOptions {
         top: number(options, "top"),
@@ -77,7 +70,6 @@ pub(super) fn receive(options: &JsValue) -> ReceiveOptions {
     }
 }
 
-/// How a handler failed.
 pub(super) fn failure(failure: &JsValue) -> Failure {
     let part = |name: &'static str| text(failure, name).unwrap_or_default();
     Failure {
@@ -94,7 +86,6 @@ pub(super) fn failure(failure: &JsValue) -> Failure {
     }
 }
 
-/// What a failure is to mean.
 pub(super) fn recoverability(policy: &JsValue) -> Recoverability {
     let default = Recoverability::default();
     let whole = |name: &'static str, default: u64| whole(policy, name).unwrap_or(default);
@@ -110,7 +101,6 @@ pub(super) fn recoverability(policy: &JsValue) -> Recoverability {
     }
 }
 
-/// Which delayed messages.
 pub(super) fn delayed_filter(filter: &JsValue) -> DelayedFilter {
     DelayedFilter {
         destination: text(filter, "destination"),
@@ -119,7 +109,6 @@ pub(super) fn delayed_filter(filter: &JsValue) -> DelayedFilter {
     }
 }
 
-/// Which messages of the error queue.
 pub(super) fn failed_filter(filter: &JsValue) -> FailedFilter {
     FailedFilter {
         message_id: text(filter, "messageId"),
@@ -129,7 +118,6 @@ pub(super) fn failed_filter(filter: &JsValue) -> FailedFilter {
     }
 }
 
-/// What ALTER SERVICE changes.
 pub(super) fn service_change(change: &JsValue) -> ServiceChange {
     ServiceChange {
         queue: text(change, "queue"),
@@ -138,18 +126,17 @@ pub(super) fn service_change(change: &JsValue) -> ServiceChange {
     }
 }
 
-/// MOVE. `is_conversation`: `to` is the handle of a conversation, not a text that may be anything.
+/// MOVE. With `is_conversation`, `to` is known to be a conversation handle; otherwise it may also name a group.
 pub(super) fn move_to(handle: String, to: String, is_conversation: bool) -> Verb {
     let to = if is_conversation { Destination::Conversation(to.into()) } else { Destination::Named(to.into()) };
     Verb::Move(Move { handle: handle.into(), to })
 }
 
-/// BEGIN CONVERSATION TIMER. `timeout`: null cancels.
+/// BEGIN CONVERSATION TIMER. Without `timeout`, cancels the timer.
 pub(super) fn timer(host: &Host, handle: &str, timeout: Option<f64>, name: &str, body: Body) -> Verb {
     Verb::BeginTimer(BeginTimer::new(host, handle, timeout, TimerOptions { name: name.into(), body }))
 }
 
-/// END and what it takes.
 pub(super) fn end(handle: String, options: &JsValue) -> Verb {
     let error = field(options, "error");
     let error = (!error.is_undefined()).then(|| EndError {
@@ -161,7 +148,6 @@ pub(super) fn end(handle: String, options: &JsValue) -> Verb {
     Verb::End(End { handle: handle.into(), options })
 }
 
-/// Which rows.
 pub(super) fn row_filter(filter: &JsValue) -> RowFilter {
     let status = field(filter, "status");
     RowFilter {
@@ -177,7 +163,6 @@ pub(super) fn row_filter(filter: &JsValue) -> RowFilter {
     }
 }
 
-/// Which endpoints.
 pub(super) fn endpoint_filter(filter: &JsValue) -> EndpointFilter {
     EndpointFilter {
         service: text(filter, "service"),
@@ -188,7 +173,7 @@ pub(super) fn endpoint_filter(filter: &JsValue) -> EndpointFilter {
     }
 }
 
-/// The `next` of the page before.
+/// Reads a page token: the `next` of the previous page.
 pub(super) fn position(token: &JsValue) -> Option<Vec<f64>> {
     token.dyn_ref::<Array>().map(|token| token.iter().filter_map(|number| number.as_f64()).collect())
 }

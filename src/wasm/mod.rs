@@ -1,7 +1,14 @@
-//! The boundary: one class for a broker and one for a transaction, plain objects in and out. It owns no rule.
+//! The JavaScript boundary: the classes `RawBroker` and `RawTransaction`, which take and return plain objects. Only the
+//! TypeScript in `pkg/src` ("the package") uses them; Rust applications use [`BrowserBroker`]. This layer converts
+//! values and wires up the browser adapters. It must not contain broker rules, and no other layer may use it.
 //!
-//! Every method takes `&self` and gives a promise that holds what it needs, so calls may overlap and an object may be let go of at any
-//! time. The hand-written TypeScript in `pkg/src` is their only user; Rust applications use [`BrowserBroker`].
+//! - Calls become a `Verb` or a `View` and share `Broker::call`, `Transaction::call` and `Broker::see`. A future per
+//!   typed method would make the wasm larger.
+//! - Methods take `&self` and return promises that own what they need, so calls may overlap and an object may be freed
+//!   at any time. No `RefCell` borrow lives across an await.
+//! - The package validates and clones bodies. They cross as `JsValue` and are never converted to Rust values.
+//! - The garbage collector can't see a cycle through wasm memory, so `pkg/src/release.ts` frees a `RawBroker` when it
+//!   has closed and a `RawTransaction` when it has ended.
 
 mod broker;
 mod browser_broker;

@@ -1,4 +1,4 @@
-//! What commits tell, on its way to the package and to other contexts.
+//! The plain-object form of a [`Notification`], which the package and other contexts receive.
 
 use std::rc::Rc;
 
@@ -10,34 +10,34 @@ use crate::base::Value;
 use crate::model::record::{optional, value};
 use crate::model::{ElectionMessage, Failed, Notification, RoleKind, Thrown};
 
-/// The queues that another context has touched.
+/// The queues that changed.
 pub(super) fn touched(notification: &JsValue) -> Vec<Rc<str>> {
     texts(notification, "queues")
 }
 
-/// When something new is due, as the notice of another context says.
+/// The earliest time at which new work is due.
 pub(super) fn due(notification: &JsValue) -> Option<f64> {
     number(notification, "due")
 }
 
-/// Whether something came for a store of the application's own.
+/// Whether there is new work for the custom delayed message store.
 pub(super) fn is_handoff(notification: &JsValue) -> bool {
     field(notification, "hop").boolean() == Some(true)
 }
 
-/// Whether something may be handed over to another broker.
+/// Whether there are new messages to transmit.
 pub(super) fn is_outgoing(notification: &JsValue) -> bool {
     field(notification, "outgoing").boolean() == Some(true)
 }
 
-/// What another context says about who leads, if that is what it is.
+/// The leader election message, if the notification is one.
 pub(super) fn role(notification: &JsValue) -> Option<ElectionMessage> {
-    let said = field(notification, "role");
-    let kind = said.item(1).text().and_then(|kind| RoleKind::named(&kind))?;
-    Some(ElectionMessage { role: said.item(0).text()?.into(), kind })
+    let message = field(notification, "role");
+    let kind = message.item(1).text().and_then(|kind| RoleKind::named(&kind))?;
+    Some(ElectionMessage { role: message.item(0).text()?.into(), kind })
 }
 
-/// Whether it is no commit: another context has given a group back.
+/// Whether it reports a released group instead of a commit.
 pub(super) fn is_release(notification: &JsValue) -> bool {
     field(notification, "released").boolean() == Some(true)
 }
@@ -63,7 +63,6 @@ fn failed(failed: &Failed) -> Value {
     ])
 }
 
-/// What a commit touched: for the package's events and for other contexts.
 pub(super) fn notification(notification: &Notification) -> JsValue {
     let names = |names: &[Rc<str>]| Value::list(names.iter().map(|name| Value::from(&**name)).collect());
     let states = notification
@@ -101,7 +100,7 @@ pub(super) fn notification(notification: &Notification) -> JsValue {
         )
     };
     let role = notification.role.as_ref();
-    let role = role.map(|said| Value::list(vec![Value::from(&*said.role), Value::from(said.kind.name())]));
+    let role = role.map(|message| Value::list(vec![Value::from(&*message.role), Value::from(message.kind.name())]));
     let notification = Value::object(vec![
         ("queues", names(&notification.queues)),
         ("enqueued", names(&notification.enqueued)),

@@ -1,4 +1,4 @@
-//! Messages on their way in, from the columns that the package gives.
+//! Builds SEND and `enqueue` verbs from the package's arguments. Each records the catalog that its bodies were validated by.
 
 use std::rc::Rc;
 
@@ -40,15 +40,14 @@ pub(super) struct Columns {
     /// One name for all, or one each.
     pub(super) types: JsValue,
     pub(super) bodies: Array,
-    /// undefined: all 0.
+    /// `None`: all are 0.
     pub(super) packings: Option<Vec<u32>>,
     pub(super) sizes: Vec<f64>,
-    /// undefined: none has any.
+    /// `None`: no message has headers.
     pub(super) headers: Option<Array>,
 }
 
 impl Columns {
-    /// A message each.
     fn messages(self, core: &Core) -> Vec<OutgoingMessage> {
         let types = match self.types.as_string() {
             Some(name) => vec![Rc::from(name); self.sizes.len()],
@@ -108,7 +107,7 @@ pub(super) fn enqueue(
     (Verb::Enqueue(Enqueue { queue: queue.into(), messages, options, validated_by: Some(core.catalog()) }), ids)
 }
 
-/// When messages are to be delivered; undefined, or an object with neither: now.
+/// Reads `delay` or `deliverAt`. `None` means now.
 fn delay(when: &JsValue) -> Option<Delay> {
     if when.is_undefined() {
         return None;
@@ -116,7 +115,6 @@ fn delay(when: &JsValue) -> Option<Delay> {
     number(when, "delay").map(Delay::After).or_else(|| number(when, "deliverAt").map(Delay::At))
 }
 
-/// The ids of messages.
 fn ids(messages: &[OutgoingMessage]) -> JsValue {
     output::ids(messages.iter().map(|message| message.id))
 }

@@ -21,7 +21,7 @@ pub(super) fn instant(time: Option<f64>) -> Value {
     time.map_or_else(Value::null, Value::from)
 }
 
-/// What a verb answers; `done` when it has nothing of its own to say.
+/// The result of a verb, or `done` if it has none of its own.
 pub(super) fn answer(answer: Answer, done: JsValue) -> JsValue {
     match answer {
         Answer::Done | Answer::Moved(_) | Answer::RepairOutcome(_) => done,
@@ -46,14 +46,14 @@ pub(super) fn answer(answer: Answer, done: JsValue) -> JsValue {
     }
 }
 
-/// The ids of messages, as bytes: the package makes texts of them more cheaply than strings cross the boundary.
+/// Message ids as 16 bytes each. Formatting them in the package is cheaper than passing strings across the boundary.
 pub(super) fn ids(ids: impl ExactSizeIterator<Item = Uuid>) -> JsValue {
     let mut bytes = Vec::with_capacity(ids.len() * 16);
     ids.for_each(|id| bytes.extend_from_slice(id.as_bytes()));
     Value::from_bytes(&bytes).0
 }
 
-/// What a view shows.
+/// The result of a view.
 pub(super) fn result(view: &View, result: &QueryResult) -> JsValue {
     match result {
         QueryResult::Rows(batches) => page(&batches.rows, batches.next.as_deref(), rows),
@@ -72,7 +72,6 @@ pub(super) fn result(view: &View, result: &QueryResult) -> JsValue {
     }
 }
 
-/// A list of what `convert` makes.
 fn list<T>(items: &[T], convert: fn(&T) -> Value) -> JsValue {
     Value::list(items.iter().map(convert).collect()).0
 }
@@ -97,7 +96,7 @@ fn conversation(info: &ConversationInfo) -> JsValue {
     conversation.0
 }
 
-/// Rows as columns: the package expands them to messages.
+/// Consecutive rows as one object of columns, which is cheaper to pass than one object per row. The package expands it.
 fn rows(rows: &Rows) -> Value {
     let mut batch = vec![
         ("count", value(crate::model::message::count(rows.count))),
@@ -213,7 +212,6 @@ fn transmission_row(row: &TransmissionRow) -> Value {
     ])
 }
 
-/// What comes next.
 pub(super) fn recovered(recovered: &Recovered) -> Value {
     Value::object(vec![
         ("attempts", value(recovered.attempts)),
@@ -261,7 +259,7 @@ fn stats(stats: &BrokerStats) -> Value {
 }
 
 pub(super) fn delayed(message: &DelayedMessage) -> Value {
-    // Names and values, one after the other.
+    // Alternating names and values.
     let properties = message.properties.iter().flat_map(|(name, value)| [name, value]);
     Value::object(vec![
         ("messageId", Value::from(&*message.message_id)),

@@ -1,4 +1,4 @@
-//! The page that a connection lives in.
+//! Forwards the page's lifecycle events to a connection, and remembers a suspension that comes while it is opening.
 
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
@@ -6,32 +6,31 @@ use std::rc::{Rc, Weak};
 use super::registry::Connection;
 use crate::web::lifecycle::Lifecycle;
 
-/// The page, as the events have told.
 #[derive(Debug, Default)]
 pub(super) struct Page {
-    is_away: Cell<bool>,
-    /// Once it is open.
+    is_suspended: Cell<bool>,
+    /// Empty until the connection is open.
     connection: RefCell<Weak<Connection>>,
 }
 
 impl Page {
-    /// Hears what happens to it, as long as the answer lives.
+    /// Listens to the page's events until the result is dropped.
     pub(super) fn listen(self: &Rc<Self>) -> Option<Lifecycle> {
-        let (sleeping, back, awake) = (Rc::clone(self), Rc::clone(self), Rc::clone(self));
+        let (suspended, restored, awake) = (Rc::clone(self), Rc::clone(self), Rc::clone(self));
         Lifecycle::new(
-            move || sleeping.set(true),
-            move || if back.is_away() { back.set(false) } else { back.wake() },
+            move || suspended.set(true),
+            move || if restored.is_suspended() { restored.set(false) } else { restored.wake() },
             move || awake.wake(),
         )
     }
 
-    /// Whether it was put away, or frozen.
-    pub(super) fn is_away(&self) -> bool {
-        self.is_away.get()
+    /// Whether the page is frozen or in the back/forward cache.
+    pub(super) fn is_suspended(&self) -> bool {
+        self.is_suspended.get()
     }
 
-    /// Tells a connection from now on.
-    pub(super) fn lead(&self, connection: &Rc<Connection>) {
+    /// Forwards events to this connection from now on.
+    pub(super) fn attach(&self, connection: &Rc<Connection>) {
         self.connection.replace(Rc::downgrade(connection));
     }
 
@@ -40,9 +39,9 @@ impl Page {
         connection.into_iter().for_each(|connection| connection.wake_up());
     }
 
-    fn set(&self, is_away: bool) {
-        self.is_away.set(is_away);
+    fn set(&self, is_suspended: bool) {
+        self.is_suspended.set(is_suspended);
         let connection = self.connection.borrow().upgrade();
-        connection.iter().for_each(|connection| if is_away { connection.suspend() } else { connection.restore() });
+        connection.iter().for_each(|connection| if is_suspended { connection.suspend() } else { connection.restore() });
     }
 }

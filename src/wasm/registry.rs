@@ -1,4 +1,8 @@
-//! One connection per database and context, however many brokers are opened over it.
+//! One connection per database and context, however many brokers are open on it.
+//!
+//! A connection builds the [`Host`] from the browser adapters, and owns the notification channel and the page
+//! listeners. It closes with its last broker, so nothing is listened to while no broker is open. A broker with
+//! `storage: "memory"` gets a connection of its own, which is not registered.
 
 use std::cell::{Cell, RefCell};
 use std::ops::Deref;
@@ -25,14 +29,14 @@ use crate::web::locks::WebLocks;
 use crate::web::timer::WebTimer;
 use crate::web::wake::Wake;
 
-/// Called with what a commit touched, and with why the broker was closed.
+/// A broker's callbacks: one for notifications, and one for the reason why it was closed.
 #[derive(Clone, Debug)]
 pub(super) struct Callbacks {
     pub(super) on_notification: Function,
     pub(super) on_close: Function,
 }
 
-/// A connection, and the brokers over it.
+/// A connection and the brokers on it.
 #[derive(Debug)]
 pub(super) struct Connection {
     name: String,
@@ -43,14 +47,14 @@ pub(super) struct Connection {
     members: RefCell<Vec<Weak<Member>>>,
     open: Cell<u32>,
     can_store_blobs: Cell<Option<bool>>,
-    /// The package keeps here what its brokers over the connection were given: validators, by message type.
+    /// The package's validators, shared by the brokers on this connection. Rust never reads them.
     pub(super) validators: js_sys::Map,
-    /// Taken away when the connection is closed, and while the page sleeps.
+    /// `None` once the connection is closed, while the page is suspended, and for a memory store.
     wake: Rc<RefCell<Option<Wake>>>,
     lifecycle: RefCell<Option<Lifecycle>>,
 }
 
-/// One broker over a connection.
+/// One broker on a connection.
 #[derive(Debug)]
 pub(super) struct Member {
     pub(super) broker: Broker,
@@ -60,7 +64,7 @@ pub(super) struct Member {
 }
 
 enum Entry {
-    /// Somebody opens it; the others wait, and are sent a failure that would be theirs too.
+    /// One call is opening it. The others wait, and are sent its error if they would get the same one.
     Opening(Vec<oneshot::Sender<Error>>),
     Open(Rc<Connection>),
 }
@@ -73,7 +77,7 @@ fn with<T>(work: impl FnOnce(&mut Map<String, Entry>) -> T) -> T {
     CONNECTIONS.with_borrow_mut(work)
 }
 
-/// Opens a broker over the connection of this name, and the connection if there is none.
+/// Opens a broker on the connection with this name, first opening the connection if there is none.
 pub(super) async fn join(name: &str, settings: &Settings, given: Given, callbacks: Callbacks) -> Result<Rc<Member>> {
     if settings.storage == "memory" {
         let connection = Rc::new(Connection::open(name, settings, given).await?);
@@ -99,7 +103,7 @@ pub(super) async fn join(name: &str, settings: &Settings, given: Given, callback
             }
             Some(Err(receiver)) => receiver.await.map_or(Ok(()), Err)?,
             None => {
-                // From now on, because the page may be put away while it is opened.
+                // Listen first, because the page may be suspended while the connection opens.
                 let page = Rc::new(Page::default());
                 let lifecycle = page.listen();
                 let connection = Connection::open(name, settings, given.clone()).await.map(Rc::new);
@@ -109,7 +113,7 @@ pub(super) async fn join(name: &str, settings: &Settings, given: Given, callback
                     Some(entry) => connections.insert(name.to_owned(), entry),
                     None => connections.remove(name),
                 });
-                // Otherwise each would sit out the same timeout in turn. After any other outcome they look again.
+                // Share these errors, or each waiter would sit through the same timeout. After any other outcome they retry.
                 if let (Some(Entry::Opening(waiting)), Err(error)) = (before, &connection)
                     && matches!(error.code(), ErrorCode::UpgradeBlocked | ErrorCode::StorageUnavailable)
                 {
@@ -128,7 +132,7 @@ fn open_connection(name: &str) -> Option<Rc<Connection>> {
     })
 }
 
-/// Closes every broker of this context over a database.
+/// Closes every broker that this context has open on a database.
 pub(super) fn close_all(name: &str, reason: &str) {
     if let Some(connection) = open_connection(name) {
         connection.close_from_outside(reason);
@@ -142,12 +146,12 @@ impl Connection {
         } else {
             let durability = if settings.durability == "relaxed" { Durability::Relaxed } else { Durability::Strict };
             let database = name.to_owned();
-            let on_close = Rc::new(move |reason| close_all(&database, why(reason)));
+            let on_close = Rc::new(move |reason| close_all(&database, reason_name(reason)));
             Rc::new(IndexedDbStore::open(name, IndexedDbOptions { durability, on_close: Some(on_close) }).await?)
         };
         let is_shared = settings.storage != "memory";
         let database = name.to_owned();
-        let wake = Rc::new(RefCell::new(is_shared.then(|| listening(name))));
+        let wake = Rc::new(RefCell::new(is_shared.then(|| open_channel(name))));
         let notified = Rc::clone(&wake);
         let mut delayed_store: Option<Rc<dyn DelayedMessageStore>> = None;
         if let Some(store) = &given.store {
@@ -172,7 +176,7 @@ impl Connection {
             wake: Rc::new(move |notification| {
                 match &*notified.borrow() {
                     Some(wake) => wake.notify(notification),
-                    // A commit that has come to its end while the page falls asleep: it is told, and nothing is left open.
+                    // A commit finished during suspension. Publish it on a temporary channel, so that none stays open.
                     None if is_shared => Wake::new(&database, notification::notification, drop).notify(notification),
                     None => {}
                 }
@@ -187,7 +191,7 @@ impl Connection {
         };
         let database = name.to_owned();
         root.on_lost(Rc::new(move |was_deleted| {
-            close_all(&database, if was_deleted { why(CloseReason::Deleted) } else { "storage-lost" });
+            close_all(&database, if was_deleted { reason_name(CloseReason::Deleted) } else { "storage-lost" });
         }));
         Ok(Self {
             name: name.to_owned(),
@@ -229,7 +233,7 @@ impl Connection {
         self.open.set(self.open.get() + 1);
         let broker = self.root.another().with_lock_timeout(settings.lock_timeout);
         let on_notification = callbacks.on_notification.clone();
-        broker.listen(Rc::new(move |notification| tell(&on_notification, &notification::notification(notification))));
+        broker.listen(Rc::new(move |notification| invoke(&on_notification, &notification::notification(notification))));
         let member = Rc::new(Member { broker, connection: Rc::clone(&self), callbacks, is_closed: Cell::new(false) });
         let mut members = self.members.borrow_mut();
         members.retain(|member| member.strong_count() > 0);
@@ -238,7 +242,7 @@ impl Connection {
         Ok(member)
     }
 
-    /// Whether bodies may hold Blobs. Asked once.
+    /// Whether bodies may hold Blobs. Probed once.
     pub(super) async fn can_store_blobs(&self) -> bool {
         if let Some(known) = self.can_store_blobs.get() {
             return known;
@@ -248,11 +252,11 @@ impl Connection {
         known
     }
 
-    /// Lets go of everything while the page sleeps.
+    /// Makes the connection suspend and restore with the page.
     fn follow(self: &Rc<Self>, page: &Page, lifecycle: Option<Lifecycle>) {
-        page.lead(self);
+        page.attach(self);
         self.lifecycle.replace(lifecycle);
-        if page.is_away() {
+        if page.is_suspended() {
             self.suspend();
         }
     }
@@ -265,7 +269,7 @@ impl Connection {
         self.wake.take();
     }
 
-    /// What is due by now is done, if anything is.
+    /// Publishes pending notifications and processes whatever is due.
     pub(super) fn wake_up(&self) {
         // A page that is hidden may be about to close.
         self.wake.borrow().iter().for_each(Wake::flush);
@@ -274,25 +278,25 @@ impl Connection {
 
     pub(super) fn restore(&self) {
         if self.root.is_suspended() {
-            self.wake.replace(Some(listening(&self.name)));
+            self.wake.replace(Some(open_channel(&self.name)));
             self.root.restore();
         }
     }
 
-    /// The database is deleted, or upgraded by a newer build: the connection is gone.
+    /// Closes all brokers because the database was deleted, evicted, or upgraded by a newer build.
     fn close_from_outside(self: &Rc<Self>, reason: &str) {
         self.forget();
         self.disconnect();
-        for member in self.living() {
+        for member in self.live_members() {
             if !member.is_closed.replace(true) {
                 let broker = Rc::clone(&member);
                 spawn_local(async move { broker.broker.close().await });
-                tell(&member.callbacks.on_close, &JsValue::from_str(reason));
+                invoke(&member.callbacks.on_close, &JsValue::from_str(reason));
             }
         }
     }
 
-    /// Lets go of the database and of the channel.
+    /// Closes the database and the channel, and removes the page listeners.
     fn disconnect(&self) {
         self.root.abandon();
         self.host.store.close();
@@ -300,11 +304,11 @@ impl Connection {
         self.lifecycle.take();
     }
 
-    fn living(&self) -> Vec<Rc<Member>> {
+    fn live_members(&self) -> Vec<Rc<Member>> {
         self.members.borrow().iter().filter_map(Weak::upgrade).collect()
     }
 
-    /// Nobody opens a broker over it any more.
+    /// Unregisters the connection, so that no further broker joins it.
     fn forget(self: &Rc<Self>) {
         with(|connections| {
             let is_current =
@@ -341,26 +345,26 @@ impl Member {
         if is_last {
             connection.disconnect();
         }
-        tell(&self.callbacks.on_close, &JsValue::from_str("closed"));
+        invoke(&self.callbacks.on_close, &JsValue::from_str("closed"));
     }
 }
 
-/// As the package names it.
-fn why(reason: CloseReason) -> &'static str {
+/// The package's name for a reason.
+fn reason_name(reason: CloseReason) -> &'static str {
     match reason {
         CloseReason::Deleted => "deleted",
         CloseReason::UpgradedElsewhere => "upgraded-elsewhere",
     }
 }
 
-/// The hints of the other contexts.
-fn listening(name: &str) -> Wake {
+/// Opens the channel to the other contexts.
+fn open_channel(name: &str) -> Wake {
     let database = name.to_owned();
-    Wake::new(name, notification::notification, move |message| on_commit(&database, &message))
+    Wake::new(name, notification::notification, move |message| on_message(&database, &message))
 }
 
-/// A hint from another context.
-fn on_commit(name: &str, message: &JsValue) {
+/// Handles a notification from another context.
+fn on_message(name: &str, message: &JsValue) {
     let Some(connection) = open_connection(name) else { return };
     let root = &connection.root;
     if notification::is_release(message) {
@@ -379,12 +383,12 @@ fn on_commit(name: &str, message: &JsValue) {
     if notification::is_outgoing(message) {
         root.on_outgoing();
     }
-    for member in connection.living().into_iter().filter(|member| !member.is_closed.get()) {
-        tell(&member.callbacks.on_notification, message);
+    for member in connection.live_members().into_iter().filter(|member| !member.is_closed.get()) {
+        invoke(&member.callbacks.on_notification, message);
     }
 }
 
-/// Calls into the package, which throws nothing.
-fn tell(callback: &Function, message: &JsValue) {
+/// Calls one of the package's callbacks, which never throw.
+fn invoke(callback: &Function, message: &JsValue) {
     let _ = callback.call1(&JsValue::UNDEFINED, message);
 }

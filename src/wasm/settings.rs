@@ -1,4 +1,4 @@
-//! What an application opens a broker with, as the package hands it over.
+//! The options of `openBroker`, as the package passes them.
 
 use js_sys::Function;
 use num_traits::ToPrimitive;
@@ -8,7 +8,7 @@ use super::delayed_store::GivenStore;
 use crate::base::Value;
 use crate::model::{DelayedSettings, TransactionMode};
 
-/// What has to be the same for every broker over one connection.
+/// The plain-data options. `durability` and `delayed` must be the same for all brokers on one connection.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Settings {
@@ -66,16 +66,16 @@ impl DelayedOptions {
     }
 }
 
-/// What an application gives beside its settings.
+/// The options that are JavaScript objects. They must be the same for all brokers on one connection.
 #[derive(Clone, Debug)]
 pub(super) struct Given {
     pub(super) clock: GivenClock,
     pub(super) store: Option<GivenStore>,
-    /// Its id and a sample of its output, or undefined.
+    /// The codec's id and a sample of its output, or undefined.
     pub(super) codec: Value,
 }
 
-/// The functions of the clock that an application gives; the same ones for the same clock.
+/// The application's clock. The package passes the same functions for the same clock, so they can be compared.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct GivenClock {
     pub(super) now: Option<Function>,

@@ -7,7 +7,7 @@ use web_sys::AbortSignal;
 
 use crate::runtime::commit::Cancelled;
 
-/// A signal that is listened to as long as this lives.
+/// Listens to a signal until dropped.
 struct Listening {
     signal: AbortSignal,
     on_abort: Closure<dyn Fn()>,
@@ -15,12 +15,12 @@ struct Listening {
 
 impl Drop for Listening {
     fn drop(&mut self) {
-        // It throws nothing: the listener is one that was added.
+        // Removing a listener does not throw.
         let _ = self.signal.remove_event_listener_with_callback("abort", self.on_abort.as_ref().unchecked_ref());
     }
 }
 
-/// What tells whether the caller has given up. `nudge` is called when he does: whoever waits looks whether he is still wanted.
+/// Turns a signal into a [`Cancelled`]. `nudge` is called on abort, to wake a waiting call so that it notices.
 pub(super) fn cancelled(signal: Option<AbortSignal>, nudge: impl Fn() + 'static) -> Option<Cancelled> {
     let signal = signal?;
     let on_abort = Closure::new(nudge);

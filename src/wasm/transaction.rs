@@ -1,4 +1,4 @@
-//! `RawTransaction`: a transaction, as the package's TypeScript sees it.
+//! `RawTransaction`: how a transaction ends, and the one verb that a broker lacks. The shared verbs are in `verbs`.
 
 use std::rc::Rc;
 
@@ -22,19 +22,19 @@ pub struct RawTransaction {
 
 #[wasm_bindgen]
 impl RawTransaction {
-    /// Whether it ended by nobody's doing: its locks were taken away, or its broker was closed under it.
+    /// Whether it ended for an outside reason: it lost its locks or a race to commit, or its broker was closed.
     #[wasm_bindgen(getter, js_name = isLost)]
     pub fn is_lost(&self) -> bool {
         self.transaction.is_lost()
     }
 
-    /// Whether its commit failed by the storage.
+    /// Whether its commit failed with a storage error.
     #[wasm_bindgen(getter, js_name = isUnstored)]
     pub fn is_unstored(&self) -> bool {
         self.transaction.is_unstored()
     }
 
-    /// GET CONVERSATION GROUP. Gives null when there is none.
+    /// GET CONVERSATION GROUP. Resolves to null if there is none.
     #[wasm_bindgen(js_name = getConversationGroup)]
     pub fn get_conversation_group(&self, queue: String, timeout: Option<f64>, signal: Option<AbortSignal>) -> Promise {
         self.call(Ok(Call::Verb(Verb::GetConversationGroup(queue.into(), timeout))), signal, JsValue::UNDEFINED)
@@ -46,7 +46,7 @@ impl RawTransaction {
         promise(async move { transaction.commit().await.map(|()| JsValue::UNDEFINED) })
     }
 
-    /// Rolls back because the work on the messages failed; `code`: that of the broker's error that it failed with.
+    /// Rolls back and counts a failure. `code` is that of the broker error that caused it, if any.
     pub fn fail(&self, code: Option<String>) -> Promise {
         let transaction = Rc::clone(&self.transaction);
         promise(async move {
@@ -55,7 +55,7 @@ impl RawTransaction {
         })
     }
 
-    /// Rolls back because a handler failed, and counts it. Gives what comes next, or null: it is lost, or its commit failed by the storage.
+    /// Rolls back and counts a handler's failure. Resolves to what happens next, or to null if nothing was counted.
     pub fn recover(&self, failure: JsValue, policy: JsValue) -> Promise {
         let transaction = Rc::clone(&self.transaction);
         promise(async move {
@@ -65,10 +65,10 @@ impl RawTransaction {
         })
     }
 
-    /// Calls `lost` with the reason when the transaction was rolled back because it can't commit any more.
+    /// Calls `lost` with the reason if the transaction is rolled back because it lost its locks.
     #[wasm_bindgen(js_name = onLost)]
     pub fn on_lost(&self, lost: Function) {
-        // The package throws nothing there.
+        // The package's callback never throws.
         self.transaction.on_lost(move |error| _ = lost.call1(&JsValue::UNDEFINED, &to_js(error)));
     }
 

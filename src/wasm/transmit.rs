@@ -1,4 +1,4 @@
-//! `RawBroker`'s share in transmission.
+//! The methods of `RawBroker` for routes, transmission and ending back-offs.
 
 use std::rc::Rc;
 
@@ -17,7 +17,7 @@ use crate::rules::resume::Resume;
 
 #[wasm_bindgen]
 impl RawBroker {
-    /// Adds a route; gives the number to remove it by.
+    /// Adds a route. Returns its number, for `removeRoute`.
     pub fn route(&self, service: &str, transport: JsValue, batch: f64) -> std::result::Result<f64, JsValue> {
         let (transport, batch) = (Rc::new(GivenTransport(transport)), batch.to_u64().unwrap_or(u64::MAX));
         self.member.route(service, transport, batch).map(float).map_err(|error| to_js(&error))
@@ -29,7 +29,7 @@ impl RawBroker {
         number.to_u64().into_iter().for_each(|number| self.member.remove_route(number));
     }
 
-    /// What was accepted and not acknowledged is offered again by this route.
+    /// Makes a route resend the messages that were accepted but not acknowledged.
     #[wasm_bindgen(js_name = offerAgain)]
     pub fn offer_again(&self, number: f64) -> Promise {
         let member = Rc::clone(&self.member);
@@ -41,12 +41,12 @@ impl RawBroker {
         })
     }
 
-    /// The names of the services that can be targets here.
+    /// The services that remote brokers can send to.
     pub fn targets(&self) -> Vec<String> {
         self.member.targets().iter().map(|name| name.to_string()).collect()
     }
 
-    /// Whether something waits that a route of this context could hand over, now or after a failure.
+    /// Whether a route of this context has a message to send, now or after a back-off.
     #[wasm_bindgen(js_name = isTransmittable)]
     pub fn is_transmittable(&self) -> Promise {
         let member = Rc::clone(&self.member);
@@ -87,7 +87,7 @@ impl RawBroker {
         })
     }
 
-    /// One full attempt to transmit what waits.
+    /// Tries once to transmit every waiting message.
     pub fn transmit(&self) -> Promise {
         let member = Rc::clone(&self.member);
         promise(async move {

@@ -1,4 +1,4 @@
-//! A transport of the application's, as the package hands it over: an object of functions that check what they are given and give.
+//! Adapts the application's transport to [`Transport`].
 
 use std::rc::Rc;
 
@@ -12,12 +12,12 @@ use crate::base::{Error, ErrorCode, Part, Result, Value};
 use crate::model::record::{optional, value};
 use crate::model::{History, MessageEnvelope, Refusal, Reply, Report, SendResult, Transport};
 
-/// The transport of the package.
+/// The package's wrapper around the transport. It checks arguments and results.
 #[derive(Clone, Debug)]
 pub(super) struct GivenTransport(pub(super) JsValue);
 
 impl GivenTransport {
-    /// Calls a method that takes no argument and answers at once.
+    /// Calls a synchronous method without arguments.
     fn ask(&self, method: &str) -> JsValue {
         given::method(&self.0, method).and_then(|method| method.call0(&JsValue::UNDEFINED).ok()).unwrap_or_default()
     }

@@ -1,14 +1,14 @@
-//! The wall clock, or the one that an application gives.
+//! The wall clock, or the application's clock.
 
 use js_sys::{Date, Function};
 use wasm_bindgen::JsValue;
 
 use crate::base::{Clock, Instant};
 
-/// The last instant that a JavaScript Date has.
+/// The latest instant that a JavaScript Date can represent.
 const LATEST: f64 = 8.64e15;
 
-/// Asks `now`, if there is one, and the wall clock otherwise.
+/// Calls `now`. Falls back to the wall clock if there is none, or if it throws or returns an invalid time.
 #[derive(Debug)]
 pub(crate) struct WebClock {
     pub(crate) now: Option<Function>,

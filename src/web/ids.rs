@@ -13,10 +13,10 @@ extern "C" {
     fn get_random_values(bytes: &Uint8Array) -> std::result::Result<JsValue, JsValue>;
 }
 
-/// So many bytes are asked for at once.
+/// How many bytes are fetched at once.
 const POOL: usize = 16_384;
 
-/// Random bytes, asked for in large pieces.
+/// A pool of random bytes, refilled in large pieces.
 #[derive(Debug)]
 pub(crate) struct WebIds {
     pool: RefCell<Vec<u8>>,
@@ -40,7 +40,7 @@ impl Ids for WebIds {
     fn fill(&self, bytes: &mut [u8]) {
         let mut pool = self.pool.borrow_mut();
         if pool.len() < bytes.len() {
-            // It worked when this was made, so it works now.
+            // The same call succeeded in `new`, so it is not expected to fail.
             *pool = random(POOL.max(bytes.len())).unwrap_or_default();
         }
         let rest = pool.len().saturating_sub(bytes.len());

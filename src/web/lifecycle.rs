@@ -1,57 +1,58 @@
-//! The life of a page: put away for the way back, frozen in the background, and there again.
+//! The page's lifecycle events. `freeze` and a persisted `pagehide` suspend it; `resume` and `pageshow` restore it.
 
 use js_sys::Reflect;
 use wasm_bindgen::prelude::*;
 use web_sys::{Event, EventTarget};
 
-/// Listens as long as it lives.
+/// Listens until dropped.
 #[derive(Debug)]
 pub(crate) struct Lifecycle {
     window: EventTarget,
     document: EventTarget,
-    on_sleep: Closure<dyn Fn(Event)>,
-    on_return: Closure<dyn Fn(Event)>,
+    on_suspend: Closure<dyn Fn(Event)>,
+    on_restore: Closure<dyn Fn(Event)>,
     on_wake: Closure<dyn Fn(Event)>,
 }
 
 impl Lifecycle {
-    /// `None` outside of a window: a worker is told of nothing. `on_wake`: the page was awake, but its timers may have been late.
+    /// `None` in a worker, which gets no such events. `on_wake` is called on `visibilitychange` and `online`: the page
+    /// was running, but its timers may have been throttled.
     pub(crate) fn new(
-        on_sleep: impl Fn() + 'static,
-        on_return: impl Fn() + 'static,
+        on_suspend: impl Fn() + 'static,
+        on_restore: impl Fn() + 'static,
         on_wake: impl Fn() + 'static,
     ) -> Option<Self> {
         let window = js_sys::global();
         let document = Reflect::get(&window, &"document".into()).ok().filter(JsValue::is_object)?;
-        let life = Self {
+        let lifecycle = Self {
             window: window.unchecked_into(),
             document: document.unchecked_into(),
-            on_sleep: Closure::new(move |event: Event| {
-                // A page that goes for good lets go of everything by itself.
+            on_suspend: Closure::new(move |event: Event| {
+                // When a page unloads for good, the browser releases everything itself.
                 if event.type_() == "freeze" || is_persisted(&event) {
-                    on_sleep();
+                    on_suspend();
                 }
             }),
-            on_return: Closure::new(move |_| on_return()),
+            on_restore: Closure::new(move |_| on_restore()),
             on_wake: Closure::new(move |_| on_wake()),
         };
-        life.each(|target, event, listener| target.add_event_listener_with_callback(event, listener));
-        Some(life)
+        lifecycle.each(|target, event, listener| target.add_event_listener_with_callback(event, listener));
+        Some(lifecycle)
     }
 
-    /// `freeze` and `resume` are Chromium's. The order in which the four come differs between browsers.
+    /// Adds or removes every listener. Only Chromium has `freeze` and `resume`, and the order of events varies by browser.
     fn each(&self, change: impl Fn(&EventTarget, &str, &js_sys::Function) -> Result<(), JsValue>) {
-        let (sleep, back) = (self.on_sleep.as_ref().unchecked_ref(), self.on_return.as_ref().unchecked_ref());
+        let (suspend, restore) = (self.on_suspend.as_ref().unchecked_ref(), self.on_restore.as_ref().unchecked_ref());
         let wake = self.on_wake.as_ref().unchecked_ref();
         for (target, event, listener) in [
-            (&self.window, "pagehide", sleep),
-            (&self.document, "freeze", sleep),
-            (&self.document, "resume", back),
-            (&self.window, "pageshow", back),
+            (&self.window, "pagehide", suspend),
+            (&self.document, "freeze", suspend),
+            (&self.document, "resume", restore),
+            (&self.window, "pageshow", restore),
             (&self.document, "visibilitychange", wake),
             (&self.window, "online", wake),
         ] {
-            // It throws nothing.
+            // Adding or removing a listener does not throw.
             let _ = change(target, event, listener);
         }
     }
@@ -67,7 +68,7 @@ fn is_persisted(event: &Event) -> bool {
     Reflect::get(event, &"persisted".into()).is_ok_and(|persisted| persisted.is_truthy())
 }
 
-/// Whether the context is a page that nobody sees.
+/// Whether this context is a hidden page.
 pub(crate) fn is_hidden() -> bool {
     let document = Reflect::get(&js_sys::global(), &"document".into());
     let state = document.and_then(|document| Reflect::get(&document, &"visibilityState".into()));

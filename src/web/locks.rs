@@ -1,4 +1,7 @@
-//! Locks over all contexts of an origin: Web Locks.
+//! The [`Locks`] port on Web Locks, which all contexts of an origin share.
+//!
+//! A request that the browser refuses twice, or does not answer for 10 s, yields [`NoLock`]. The caller then holds the
+//! group by a lease instead.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -16,10 +19,10 @@ use crate::base::browser::sleep;
 use crate::base::{Map, Value, first_of};
 use crate::context::locks::{Guard, Locks, NoLock};
 
-/// How many seconds the browser may take over a request that waits for nobody.
-const PATIENCE: u32 = 10;
-/// How often a request that waits in line checks that the browser has not forgotten it.
-const CHECK: Duration = Duration::from_secs(45);
+/// How many seconds the browser may take to answer a request that does not queue.
+const ANSWER_TIMEOUT: u32 = 10;
+/// How often a queued request checks that the browser has not lost it.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(45);
 
 #[wasm_bindgen]
 extern "C" {
@@ -34,7 +37,7 @@ extern "C" {
     fn query(this: &LockManager) -> Result<Promise, JsValue>;
 }
 
-/// The Web Locks of one database. A tab that dies lets go of what it holds.
+/// The Web Locks of one database. The browser releases the locks of a tab that dies.
 #[derive(Clone)]
 pub(crate) struct WebLocks {
     manager: LockManager,
@@ -43,10 +46,10 @@ pub(crate) struct WebLocks {
     on_lost: OnLost,
 }
 
-/// Is told of locks that were stolen from this context.
+/// Called with the name of a lock that was stolen from this context.
 type OnLost = Rc<RefCell<Option<Rc<dyn Fn(&str)>>>>;
 
-/// Locks that were let go of and that the browser still counts as held, by name, and who wants to have one again.
+/// Locks that this context has released but the browser still counts as held, each with the calls that wait to retake it.
 type Releasing = Rc<RefCell<Map<Rc<str>, Vec<oneshot::Sender<()>>>>>;
 
 /// A Web Lock is held as long as a promise is pending.
@@ -54,7 +57,7 @@ struct Held {
     settle: Function,
     name: Rc<str>,
     releasing: Releasing,
-    /// The browser counts it as held no more: another script has stolen it.
+    /// Set when the browser no longer counts the lock as held, as after a steal.
     is_over: Rc<Cell<bool>>,
 }
 
@@ -63,12 +66,12 @@ impl Drop for Held {
         if !self.is_over.get() {
             self.releasing.borrow_mut().insert(Rc::clone(&self.name), Vec::new());
         }
-        // The function that settles a promise throws nothing.
+        // A promise's resolve function does not throw.
         let _ = self.settle.call0(&JsValue::UNDEFINED);
     }
 }
 
-/// Takes a request back when nobody waits for it any more.
+/// Withdraws a queued request when dropped.
 struct Waiting(Option<AbortController>);
 
 impl Drop for Waiting {
@@ -78,7 +81,7 @@ impl Drop for Waiting {
 }
 
 impl WebLocks {
-    /// `None` where there are none: on plain http, or in an opaque origin.
+    /// `None` where Web Locks are unavailable, as on plain http.
     pub(crate) fn new(database: &str) -> Option<Self> {
         let navigator = Reflect::get(&js_sys::global(), &"navigator".into()).ok()?;
         let manager = Reflect::get(&navigator, &"locks".into()).ok()?;
@@ -87,10 +90,11 @@ impl WebLocks {
         manager.is_object().then(|| Self { manager: manager.unchecked_into(), prefix, releasing, on_lost })
     }
 
-    /// Asks for a lock with an option. Gives `None` when somebody has it, and is cancelled when the browser refuses.
+    /// Requests a lock with one option set. Yields `None` if it is held elsewhere; the channel is cancelled if the
+    /// browser refuses.
     fn request(&self, name: &str, option: &str, value: &JsValue) -> oneshot::Receiver<Option<Guard>> {
         let (sender, receiver) = oneshot::channel();
-        // A browser may refuse without a call back.
+        // Shared, because a browser may refuse without calling the callback.
         let sender = Rc::new(Cell::new(Some(sender)));
         let answer = Rc::clone(&sender);
         let name: Rc<str> = name.into();
@@ -115,25 +119,24 @@ impl WebLocks {
                 });
             });
             if let Some(held) = held {
-                // If nobody waits any more, it is let go of right here.
+                // If the receiver is gone, the guard is dropped here, which releases the lock.
                 let guard: Guard = Box::new(held);
                 let _ = answer.take().map(|answer| answer.send(Some(guard)));
             }
             until.into()
         };
         let options = Object::new();
-        // An ordinary object takes every field.
+        // Setting a field of a plain object can't fail.
         let _ = Reflect::set(&options, &option.into(), value);
         let full = format!("{}{name}", self.prefix);
         let granted = Closure::once(granted);
         if let Ok(request) = self.manager.request(&full, &options, granted.as_ref()) {
             let (releasing, on_lost) = (Rc::clone(&self.releasing), Rc::clone(&self.on_lost));
             spawn_local(async move {
-                // A request that was taken back rejects; that is what was wanted. One that was granted resolves when the lock is free, and
-                // rejects when it was stolen.
+                // A withdrawn request rejects, as intended. A granted one resolves on release, and rejects if stolen.
                 let outcome = JsFuture::from(request).await;
                 if outcome.is_err() {
-                    // A grant may have crossed with the rejection, so the callback is left to the garbage collector.
+                    // A grant may race with the rejection, so the callback is left to the garbage collector.
                     drop(granted.into_js_value());
                 }
                 drop(sender.take());
@@ -150,19 +153,7 @@ impl WebLocks {
         }
         receiver
     }
-}
 
-/// Names that begin with a prefix, without it, and whose they are, in what `query` gives.
-fn names(snapshot: &JsValue, prefix: &str) -> Vec<(String, String)> {
-    let held = Value(snapshot.clone()).field("held").items();
-    let own = |lock: &Value| {
-        let name = lock.field("name").text()?.strip_prefix(prefix)?.to_owned();
-        Some((name, lock.field("clientId").text().unwrap_or_default()))
-    };
-    held.iter().filter_map(own).collect()
-}
-
-impl WebLocks {
     /// Resolves when a lock that is being released is free; `None`: it is not being released.
     fn released(&self, name: &str) -> Option<oneshot::Receiver<()>> {
         self.releasing.borrow_mut().get_mut(name).map(|waiting| {
@@ -173,11 +164,21 @@ impl WebLocks {
     }
 }
 
+/// The held locks in a `query` snapshot that have the prefix: each name without it, and the holder's client id.
+fn names(snapshot: &JsValue, prefix: &str) -> Vec<(String, String)> {
+    let held = Value(snapshot.clone()).field("held").items();
+    let own = |lock: &Value| {
+        let name = lock.field("name").text()?.strip_prefix(prefix)?.to_owned();
+        Some((name, lock.field("clientId").text().unwrap_or_default()))
+    };
+    held.iter().filter_map(own).collect()
+}
+
 /// The browser's answer, or `otherwise` if none comes in time.
 fn in_time<T: 'static>(answer: LocalBoxFuture<'static, T>, otherwise: T) -> LocalBoxFuture<'static, T> {
     let late = async {
-        // In steps: after a page has slept, one long timer could overtake the answer.
-        for _ in 0..PATIENCE / 2 {
+        // In steps: after a suspension, one long timer could fire before the answer arrives.
+        for _ in 0..ANSWER_TIMEOUT / 2 {
             sleep(Duration::from_secs(2)).await;
         }
         otherwise
@@ -193,11 +194,11 @@ impl Locks for WebLocks {
     fn try_lock(&self, name: &str) -> LocalBoxFuture<'static, Option<Guard>> {
         let (locks, name) = (self.clone(), name.to_owned());
         let answer = async move {
-            // One that this context has just let go of would look held.
+            // A lock that this context has just released would still look held.
             while let Some(released) = locks.released(&name) {
                 let _ = released.await;
             }
-            // Twice, because a lease does not keep out a context whose locks work.
+            // Try twice before falling back, because a lease does not exclude a context whose locks work.
             for _ in 0..2 {
                 if let Ok(guard) = locks.request(&name, "ifAvailable", &JsValue::TRUE).await {
                     return guard;
@@ -217,7 +218,7 @@ impl Locks for WebLocks {
         async move {
             let _waiting = waiting;
             loop {
-                let check = sleep(CHECK).map(|()| None).boxed_local();
+                let check = sleep(RECHECK_INTERVAL).map(|()| None).boxed_local();
                 if let Some(guard) = first_of(vec![(&mut granted).boxed_local(), check]).await {
                     return guard;
                 }
@@ -240,7 +241,7 @@ impl Locks for WebLocks {
 
     fn held(&self) -> LocalBoxFuture<'static, Vec<(String, String)>> {
         let (snapshot, prefix) = (self.manager.query(), self.prefix.clone());
-        // A browser that does not tell: then nobody is said to hold anything.
+        // If the query fails, no lock is reported as held.
         let held = async move {
             match snapshot {
                 Ok(snapshot) => {

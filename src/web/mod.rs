@@ -1,4 +1,7 @@
-//! What a browser gives: time, chance, other tabs, the life of a page.
+//! Browser adapters for the ports in `Host`: clock, timer, randomness, Web Locks and notifications between contexts.
+//! Also the page's lifecycle events. Compiled for wasm32 only; the IndexedDB adapter is in `store`.
+//!
+//! This layer must not use `wasm`, which wires it up, and must not contain broker rules.
 
 pub(crate) mod abort;
 pub(crate) mod blobs;

@@ -1,4 +1,4 @@
-//! Sleeping, by the browser's timers or by the clock that an application gives.
+//! Sleeping on the browser's timers or on the application's clock.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use super::abort::AbortOnDrop;
 use crate::base::Timer;
 use crate::base::browser::sleep;
 
-/// Waits by the clock that an application gives, as far as that works.
+/// Sleeps on the application's clock. Falls back to the browser's timers if that throws, rejects or returns no promise.
 async fn sleep_by(clock: Function, ms: f64, duration: Duration) {
     let Ok(controller) = AbortController::new() else { return sleep(duration).await };
     let signal = controller.signal();
@@ -28,7 +28,7 @@ async fn sleep_by(clock: Function, ms: f64, duration: Duration) {
     }
 }
 
-/// Asks `clock`, a function of milliseconds and an AbortSignal that gives a promise, if there is one, and the browser's timers otherwise.
+/// Sleeps by calling `clock(ms, signal)`, which returns a promise, or on the browser's timers if there is no clock.
 #[derive(Debug)]
 pub(crate) struct WebTimer {
     pub(crate) clock: Option<Function>,
@@ -40,7 +40,7 @@ impl Timer for WebTimer {
         match (Duration::try_from_secs_f64(ms / 1_000.0), self.clock.clone()) {
             (Ok(duration), Some(clock)) => sleep_by(clock, ms, duration).boxed_local(),
             (Ok(duration), None) => sleep(duration).boxed_local(),
-            // Infinite, or as good as that.
+            // Infinite, or too long to represent.
             (Err(_), _) => std::future::pending().boxed_local(),
         }
     }

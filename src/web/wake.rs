@@ -1,4 +1,7 @@
-//! Hints between the contexts of an origin, by a BroadcastChannel. What they say is in the database; a hint that is lost costs time only.
+//! Notifications between the contexts of an origin, over a BroadcastChannel.
+//!
+//! They only repeat what the database says, so a lost one merely delays the other contexts. Those that follow a post
+//! closely are merged, except for new due times, handoffs, released groups and election messages, which go at once.
 
 use std::cell::RefCell;
 use std::fmt;
@@ -11,26 +14,26 @@ use web_sys::{BroadcastChannel, MessageEvent};
 use crate::base::browser::close;
 use crate::model::Notification;
 
-/// A commit is told at once. Those that follow within so many milliseconds are told together: a post costs as much as a write.
-const TOGETHER: u32 = 25;
-/// The same for commits that bring nobody work. Each post wakes every other tab, which slows down tabs that share a backlog.
-const IDLE_DELAY: u32 = 100;
+/// After a post, further notifications are merged for this many milliseconds: a post costs as much as a write.
+const MERGE_DELAY: u32 = 25;
+/// The same for commits that create no work. Each post wakes every other tab, which slows tabs that share a backlog.
+const IDLE_MERGE_DELAY: u32 = 100;
 
-fn patience(notification: &Notification) -> u32 {
-    if notification.enqueued.is_empty() && !notification.outgoing { IDLE_DELAY } else { TOGETHER }
+fn merge_delay(notification: &Notification) -> u32 {
+    if notification.enqueued.is_empty() && !notification.outgoing { IDLE_MERGE_DELAY } else { MERGE_DELAY }
 }
 
-/// A channel that is closed when this is dropped. Does nothing where there are no channels.
+/// A channel that is closed when dropped. Does nothing where BroadcastChannel is unavailable.
 pub(crate) struct Wake {
-    line: Rc<Line>,
+    outbox: Rc<Outbox>,
     _on_message: Closure<dyn FnMut(MessageEvent)>,
 }
 
-struct Line {
+struct Outbox {
     channel: Option<BroadcastChannel>,
     to_js: fn(&Notification) -> JsValue,
     waiting: RefCell<Notification>,
-    /// Runs from the last post on, for so many milliseconds.
+    /// The timer that started at the last post, and its length in milliseconds.
     pause: RefCell<Option<(Timeout, u32)>>,
 }
 
@@ -52,45 +55,46 @@ impl Wake {
             channel.set_onmessage(Some(on_message.as_ref().unchecked_ref()));
         }
         Self {
-            line: Rc::new(Line { channel, to_js, waiting: RefCell::default(), pause: RefCell::default() }),
+            outbox: Rc::new(Outbox { channel, to_js, waiting: RefCell::default(), pause: RefCell::default() }),
             _on_message: on_message,
         }
     }
 
     pub(crate) fn notify(&self, notification: &Notification) {
         if notification.released || notification.role.is_some() {
-            // Somebody waits for it, and it is alone in its notice.
-            self.line.send(notification);
+            // Another context is waiting for this, and it can't be merged with a commit's notification.
+            self.outbox.send(notification);
             return;
         }
-        self.line.waiting.borrow_mut().merge(notification);
-        let may_wait = self.line.pause.borrow().as_ref().is_some_and(|(_, length)| *length <= patience(notification));
-        // This context may be gone in a moment: the others are to know what they have to wait for.
+        self.outbox.waiting.borrow_mut().merge(notification);
+        let may_wait =
+            self.outbox.pause.borrow().as_ref().is_some_and(|(_, length)| *length <= merge_delay(notification));
+        // This context may close at any moment, so the others must learn of scheduled work at once.
         if notification.due.is_some() || notification.hop || !may_wait {
-            self.line.post();
+            self.outbox.post();
         }
     }
 
-    /// Tells what waits to be told.
+    /// Posts the pending notification now.
     pub(crate) fn flush(&self) {
-        self.line.post();
+        self.outbox.post();
     }
 }
 
-impl Line {
+impl Outbox {
     fn post(self: &Rc<Self>) {
         let notification = self.waiting.take();
         let pause = (!notification.is_empty()).then(|| {
             self.send(&notification);
-            let (line, length) = (Rc::clone(self), patience(&notification));
-            (Timeout::new(length, move || line.post()), length)
+            let (outbox, length) = (Rc::clone(self), merge_delay(&notification));
+            (Timeout::new(length, move || outbox.post()), length)
         });
         self.pause.replace(pause);
     }
 
     fn send(&self, notification: &Notification) {
         if let Some(channel) = &self.channel {
-            // A closed channel has nobody to tell.
+            // Posting fails on a closed channel, and a lost notification is harmless.
             let _ = channel.post_message(&(self.to_js)(notification));
         }
     }
@@ -98,9 +102,9 @@ impl Line {
 
 impl Drop for Wake {
     fn drop(&mut self) {
-        self.line.post();
-        self.line.pause.take();
-        if let Some(channel) = &self.line.channel {
+        self.outbox.post();
+        self.outbox.pause.take();
+        if let Some(channel) = &self.outbox.channel {
             channel.set_onmessage(None);
             close(channel);
         }

@@ -12,11 +12,12 @@ use crate::verbs::{Answer, Verb};
 use crate::work::{Outcome, Purpose};
 
 impl Transaction {
-    /// Commits everything in one storage transaction and resolves after it is complete. Calls that are under way are waited for.
+    /// Commits all verbs in one storage transaction and resolves after it is complete. Waits for running calls first.
     ///
     /// # Errors
-    /// `TransactionClosed` when another reader was faster; those of a call that is not possible any more, with `details.at` = "commit";
-    /// those of the store. Nothing was done then.
+    /// `TransactionClosed` if another reader committed first; the error of a verb that is no longer possible, with
+    /// `details.at` = "commit"; storage errors. Nothing was committed then, unless the error says that the outcome is
+    /// unknown.
     pub async fn commit(&self) -> Result<()> {
         let state = self.borrow_state().await?;
         self.phase.set(Phase::Committing);
@@ -45,8 +46,9 @@ impl Transaction {
         outcome
     }
 
-    /// The application gives up on what it received: undoes everything, and counts it. Five in a row on one conversation are poison. `reason`: the
-    /// error that it failed with, if it was one of the broker's; trouble with the storage or with locks is not the messages' fault.
+    /// Rolls back because the application could not process what it received. Five such rollbacks in a row on one
+    /// conversation are poison. `reason` is the code of the broker error that caused the failure, if any. Storage and
+    /// lock errors are not counted, because the messages did not cause them.
     pub async fn fail(&self, reason: Option<ErrorCode>) {
         if !self.is_open() || reason.is_some_and(ErrorCode::is_circumstance) {
             self.rollback();
@@ -55,14 +57,14 @@ impl Transaction {
         self.phase.set(Phase::Committing);
         self.core.runs.clear();
         if let Some(verb) = self.attempts.end(Attempt::Failed) {
-            // What can't be stored leaves the mark of the attempt: it counts as one that never ended.
+            // If this can't be stored, the attempt's mark stays and counts as an unfinished attempt.
             let _ = self.store(verb).await;
         }
         self.end(Phase::Over);
         self.core.leases_given_back().await;
     }
 
-    /// Whether it ended by nobody's doing: its locks were taken away, or its broker was closed under it.
+    /// Whether it ended for an outside reason: it lost its locks or a race to commit, or its broker was closed.
     pub fn is_lost(&self) -> bool {
         let phase = self.phase.get();
         matches!(
@@ -71,16 +73,17 @@ impl Transaction {
         )
     }
 
-    /// Whether its commit failed by the storage.
+    /// Whether its commit failed with a storage error.
     pub fn is_unstored(&self) -> bool {
         matches!(self.phase.get(), Phase::Refused(code) if code.is_trouble())
     }
 
-    /// Rolls back because the handler of what was received first has failed, whatever it failed with, and counts that: says what comes next. After a
-    /// commit that failed, too. `None`: the transaction is lost, or the storage failed its commit. That is nobody's failure, and nothing is counted.
+    /// Rolls back because the handler of the first received message failed, counts the failure, and returns what
+    /// happens to the message next. Also works after a failed commit. Returns `None` and counts nothing if no message
+    /// was received, the transaction is lost, or its commit failed with a storage error.
     ///
     /// # Errors
-    /// Those of the store: nothing was counted.
+    /// Storage errors; the failure is not counted then.
     pub async fn recover(&self, failure: Failure, policy: Recoverability) -> Result<Option<Recovered>> {
         self.recover_with(failure, policy, Report::default()).await
     }
@@ -120,21 +123,21 @@ impl Transaction {
         }
     }
 
-    /// Undoes everything: what was received is ready again, what was sent never was.
+    /// Undoes everything: received messages are ready again, and sent ones are discarded.
     pub fn rollback(&self) {
         if self.is_open() {
-            // Bodies that were handed out are not handed out again: they are read anew.
+            // The application may have changed the bodies that it received, so they must be read again.
             self.core.runs.clear();
             self.end(Phase::Over);
         }
     }
 
-    /// Lets a call that waits look whether it is still wanted.
+    /// Wakes waiting calls, so that they check whether they were cancelled.
     pub fn nudge(&self) {
         self.core.wake.notify_all();
     }
 
-    /// The broker is closed: rolls back, and later calls say so.
+    /// Rolls back because the broker is closing. Later calls fail with `Closed`.
     pub(crate) fn close(&self) {
         if self.is_open() {
             self.core.runs.clear();
@@ -142,7 +145,7 @@ impl Transaction {
         }
     }
 
-    /// It can't commit any more: rolls back and says so. One whose commit is on its way is left to the storage, which knows.
+    /// Rolls back because the locks are lost, and calls `on_lost`. A commit in progress is left to its own checks.
     pub(crate) fn lose(&self, loss: Loss) {
         if self.is_open() {
             self.core.runs.clear();
@@ -152,7 +155,7 @@ impl Transaction {
         }
     }
 
-    /// Stores, and once more when a record was in the way that could be mended.
+    /// Commits a verb. If it meets a corrupt record, repairs that and tries again.
     async fn store_repaired(&self, verb: Rc<Verb>) -> Result<()> {
         let mut repaired = None;
         loop {
@@ -173,9 +176,9 @@ impl Transaction {
 
     fn end(&self, phase: Phase) {
         self.phase.set(phase);
-        // It may hold what holds this transaction.
+        // The callback may own this transaction, which would be a reference cycle.
         drop(self.on_lost.take());
-        // A commit has taken it; a call that runs has it, and finds that it is over.
+        // The state is absent if a commit or a running call has it. That one then counts the rollback.
         if self.state.take().is_some_and(|state| !state.done.is_empty()) {
             self.count_rollback();
         }

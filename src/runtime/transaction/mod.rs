@@ -1,8 +1,12 @@
-//! Transactions: what is done in one is committed together, or not at all.
+//! The application's transactions: how their calls are checked and recorded. `ending` commits and rolls back.
 //!
-//! A transaction holds locks and a list of what was done, never an open storage transaction: between two calls the application may await
-//! anything. Each call is checked when it is made, against what is committed and what the transaction has done itself; the commit checks it
-//! again.
+//! A transaction holds group locks and a list of verbs, never an open storage transaction, so the application may await
+//! anything between two calls. Each call is a dry run in a read-only storage transaction, against the committed state
+//! plus the transaction's own changes. Only the first receive from a queue writes: it stores the attempt's mark. The
+//! commit runs all verbs again in one read-write storage transaction, which rechecks every precondition. A group is
+//! held from the first call that needs it until the transaction ends.
+//!
+//! The public verb methods are in `broker/verbs.rs`. This module must not use `features` or any later layer.
 
 mod ending;
 
@@ -32,29 +36,33 @@ enum Phase {
     Open,
     Committing,
     Over,
-    /// The broker was closed under it.
+    /// Its broker was closed while it was open.
     Closed,
-    /// Its locks were taken away.
+    /// It lost its locks.
     Lost(Loss),
     /// Its commit failed.
     Refused(ErrorCode),
 }
 
-/// Hears once that a transaction is lost.
+/// Called once, when a transaction is lost.
 type OnLost = Box<dyn FnOnce(&Error)>;
 
-/// A unit of work of the application. Dropping it rolls it back.
+/// Verbs that are committed together or not at all; see [`Broker::begin`](crate::broker::Broker::begin). Dropping it
+/// rolls it back.
+///
+/// Each verb is checked when it is called and again at the commit. Besides the errors that it lists, each fails with
+/// `TransactionClosed` once the transaction has ended.
 pub struct Transaction {
     pub(crate) core: Rc<Core>,
     lock_timeout: f64,
     tally: Rc<Tally>,
     number: u64,
     phase: Cell<Phase>,
-    /// Lent to the call that runs; the calls behind it wait.
+    /// Taken by the running call. Later calls queue in `waiting`.
     state: RefCell<Option<State>>,
     waiting: RefCell<Vec<oneshot::Sender<()>>>,
     attempts: Attempts,
-    /// The first row that it received.
+    /// The first row received: the one that [`Self::recover`] counts a failure against.
     first: RefCell<Option<(EndpointId, (Class, u64))>>,
     on_lost: RefCell<Option<OnLost>>,
 }
@@ -96,12 +104,12 @@ impl Transaction {
         }
     }
 
-    /// Calls `lost` with the reason, if it comes to that the transaction is rolled back because it can't commit any more.
+    /// Calls `lost` with the reason if the transaction is rolled back because it lost its locks.
     pub fn on_lost(&self, lost: impl FnOnce(&Error) + 'static) {
         self.on_lost.replace(Some(Box::new(lost)));
     }
 
-    /// Whether the broker that counts with this tally has begun it.
+    /// Whether it was begun by the broker that owns this tally.
     pub(crate) fn is_of(&self, tally: &Rc<Tally>) -> bool {
         Rc::ptr_eq(&self.tally, tally)
     }
@@ -110,7 +118,7 @@ impl Transaction {
         self.number == number
     }
 
-    /// Whether it takes calls.
+    /// Whether it still accepts calls.
     pub fn is_open(&self) -> bool {
         self.phase.get() == Phase::Open
     }
@@ -127,7 +135,7 @@ impl Transaction {
         }
     }
 
-    /// Checks a verb against what is committed and what the transaction has done, and keeps it for the commit.
+    /// Dry-runs a verb and, if it changes anything, keeps it for the commit.
     pub(crate) async fn call(&self, call: Call, cancelled: Option<Cancelled>) -> Result<Answer> {
         self.check_open()?;
         let verb = Rc::new(call.verb(&self.core).await?);
@@ -141,7 +149,7 @@ impl Transaction {
                 }
                 self.check_open()?;
                 let outcome = self.attempt(&verb, call, changes).await;
-                // Right away: it may have got a group, and wait for something else with it.
+                // Not after the call: it may have locked one group and now wait for another.
                 self.core.ensure_heartbeat();
                 outcome
             })
@@ -149,7 +157,7 @@ impl Transaction {
         };
         let outcome = match verb.wait() {
             Some(mut wait) => {
-                // Whoever holds a group must not wait for ever for another: two might wait for each other.
+                // A transaction that holds a group waits for another only up to the lock timeout, or two could deadlock.
                 if verb.names_a_group() && self.core.locks.holds_any(self.number) {
                     wait.timeout = wait.timeout.min(self.lock_timeout);
                 }
@@ -161,7 +169,7 @@ impl Transaction {
         match &outcome {
             Ok(Answer::Received(_, consumes)) if consumes.is_empty() => {}
             Ok(Answer::Received(_, consumes)) => {
-                let first = consumes.first().map(|take| (take.side, take.first()));
+                let first = consumes.first().map(|consume| (consume.side, consume.first()));
                 let mut known = self.first.borrow_mut();
                 *known = known.take().or(first);
                 state.done.push(Rc::new(Verb::Consume(consumes.clone())));
@@ -175,7 +183,7 @@ impl Transaction {
         let is_open = self.check_open();
         self.return_state(state);
         if !matches!(self.phase.get(), Phase::Open | Phase::Committing) {
-            // It ended while this call was under way, which may have taken a group since.
+            // The transaction ended during this call, which may have locked a group since.
             self.core.locks.release(self.number);
         }
         is_open.and(outcome)
@@ -184,24 +192,24 @@ impl Transaction {
     async fn attempt(&self, verb: &Rc<Verb>, call: u64, changes: &mut ChangeSet) -> Outcome<Answer> {
         let is_first = self.attempts.may_begin(&self.core, verb);
         let taken = changes.taken.clone();
-        let outcome = self.look(verb, call, changes, is_first).await;
+        let outcome = self.dry_run(verb, call, changes, is_first).await;
         let Err(interrupt) = outcome else { return outcome };
-        // What was read with it was not received.
+        // The interrupted run consumed nothing.
         changes.taken = taken;
         match interrupt {
-            // Where there is no room for the mark of an attempt, receiving is what makes room.
+            // The disk is too full for the attempt's mark. Receive without it, since receiving frees space.
             Interrupt::Failed(error) if is_first && error.code() == ErrorCode::QuotaExceeded => {
-                self.look(verb, call, changes, false).await
+                self.dry_run(verb, call, changes, false).await
             }
             interrupt => Err(interrupt),
         }
     }
 
-    /// Runs a verb for what it would give. `is_first`: the attempt begins with what it receives.
-    async fn look(&self, verb: &Rc<Verb>, call: u64, changes: &mut ChangeSet, is_first: bool) -> Outcome<Answer> {
+    /// One dry run of a verb. With `is_first`, also stores the mark of an attempt on the rows that it receives.
+    async fn dry_run(&self, verb: &Rc<Verb>, call: u64, changes: &mut ChangeSet, is_first: bool) -> Outcome<Answer> {
         // What was read for an earlier call may have changed since.
         changes.forget_unchanged();
-        // The mark of an attempt is for tabs that die; a machine that dies may take it along.
+        // The mark detects tabs that crash. It may be lost in a power failure, so it need not be flushed.
         let mode = if is_first { Mode::Relaxed } else { Mode::ReadOnly };
         let mut begun = None;
         let is_of_delayed = matches!(**verb, Verb::Cancel(_) | Verb::Reschedule(_) | Verb::Custom(_));
@@ -239,7 +247,7 @@ impl Transaction {
         Ok(answer)
     }
 
-    /// One call after the other, in the order in which they were made.
+    /// Waits for the state, so that calls run one at a time in the order in which they were made.
     async fn borrow_state(&self) -> Result<State> {
         loop {
             self.check_open()?;
@@ -248,7 +256,7 @@ impl Transaction {
             }
             let (sender, receiver) = oneshot::channel();
             self.waiting.borrow_mut().push(sender);
-            // However the call before this one ended, it is over.
+            // Either outcome means that the previous call is over.
             let _ = receiver.await;
         }
     }
@@ -260,7 +268,7 @@ impl Transaction {
             self.count_rollback();
         }
         let mut waiting = self.waiting.borrow_mut();
-        // One that was dropped while it waited is passed over.
+        // Skips calls that were dropped while they waited.
         while !waiting.is_empty() && waiting.remove(0).send(()).is_err() {}
     }
 }
