@@ -1,4 +1,4 @@
-//! Library algorithms that are large in code, compiled once instead of once per type: a page downloads every copy.
+//! Sorting and joining with erased types. Generic versions would be compiled once per type and enlarge the wasm.
 
 use std::cmp::Ordering;
 use std::future::poll_fn;
@@ -16,12 +16,12 @@ pub(crate) fn sort_by_key<T, K: PartialOrd>(items: &mut [T], key: impl Fn(&T) ->
     }
 }
 
-/// The swaps that put so many items in order.
+/// The swaps that sort `length` items.
 fn swaps(length: usize, compare: &dyn Fn(usize, usize) -> Option<Ordering>) -> Vec<(usize, usize)> {
     let mut sources: Vec<usize> = (0..length).collect();
     sources.sort_unstable_by(|one, other| compare(*one, *other).unwrap_or(Ordering::Equal).then(one.cmp(other)));
     let mut swaps = Vec::new();
-    // Once around each cycle of the permutation. A place that has its item is its own source.
+    // Follows each cycle of the permutation once. A finished position becomes its own source.
     for start in 0..length {
         let mut place = start;
         while let Some(source) = sources.get_mut(place).map(|source| std::mem::replace(source, place))
@@ -34,7 +34,7 @@ fn swaps(length: usize, compare: &dyn Fn(usize, usize) -> Option<Ordering>) -> V
     swaps
 }
 
-/// Runs futures side by side, starting them in order, and gives their outputs in that order.
+/// Runs futures concurrently, starting them in order, and returns their outputs in that order.
 pub(crate) async fn join_all<F: Future>(futures: impl IntoIterator<Item = F>) -> Vec<F::Output> {
     let mut slots: Vec<_> = futures.into_iter().map(|future| Box::pin(maybe_done(future))).collect();
     let waits: Vec<_> = slots.iter_mut().map(|slot| -> Pin<&mut dyn Future<Output = ()>> { slot.as_mut() }).collect();
@@ -42,7 +42,7 @@ pub(crate) async fn join_all<F: Future>(futures: impl IntoIterator<Item = F>) ->
     slots.iter_mut().filter_map(|slot| slot.as_mut().take_output()).collect()
 }
 
-/// What the first of several futures gives. The others are dropped.
+/// The output of the first future to finish. The others are dropped.
 pub(crate) async fn first_of<T>(mut futures: Vec<LocalBoxFuture<'_, T>>) -> T {
     poll_fn(|context| {
         let first = futures.iter_mut().find_map(|future| match future.poll_unpin(context) {

@@ -1,4 +1,4 @@
-//! Closing a connection or a channel. web-sys would let an exception unwind through Rust, past whoever waits for the close.
+//! Browser helpers that `store` and `web` share: closing without exceptions, and sleeping.
 
 use std::time::Duration;
 
@@ -15,7 +15,8 @@ extern "C" {
 }
 
 pub(crate) fn close(closable: &JsValue) {
-    // What refuses to close is left to the garbage collector.
+    // web-sys would let an exception unwind through Rust, past the tasks that wait for the close. An object that fails
+    // to close is left to the garbage collector.
     let _ = closable.unchecked_ref::<Closable>().close();
 }
 
@@ -26,7 +27,7 @@ const LONGEST: u32 = i32::MAX.unsigned_abs();
 pub(crate) async fn sleep(duration: Duration) {
     let mut left = duration.as_millis();
     loop {
-        // What does not fit is longer than the longest.
+        // A duration beyond `u32` also exceeds `LONGEST`.
         let step = u32::try_from(left).unwrap_or(LONGEST).min(LONGEST);
         TimeoutFuture::new(step).await;
         left = left.saturating_sub(step.into());

@@ -1,4 +1,4 @@
-//! A circuit breaker: says how long to pause after a failure, and when failures have gone on for so long that somebody should know.
+//! A circuit breaker: decides how long to pause after a failure, and when failures have lasted long enough to report.
 //!
 //! ```text
 //!            a failure                the time is over, still failing
@@ -12,19 +12,19 @@ use std::cell::{Cell, RefCell};
 use crate::base::clock::Instant;
 use crate::base::error::Error;
 
-/// The pause after a failure: while it is armed, and once it has triggered. Milliseconds.
+/// The pause after a failure in each state, in milliseconds.
 const ARMED: f64 = 1_000.0;
 const TRIGGERED: f64 = 10_000.0;
 
-/// How it stands.
+/// The state of a circuit breaker.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum BreakerState {
-    /// Nothing fails.
+    /// There has been no failure since the last success.
     #[default]
     Disarmed,
-    /// Something fails, not for long yet.
+    /// Failures have begun, but have not lasted long enough to report.
     Armed,
-    /// It has failed for so long that it was told.
+    /// Failures have lasted long enough, and were reported.
     Triggered,
 }
 
@@ -42,13 +42,13 @@ impl BreakerState {
 /// What to do after a failure.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Failing {
-    /// To wait for so long.
+    /// Milliseconds to wait.
     pub(crate) pause: f64,
-    /// To tell it: once, until there was a success.
+    /// True once for each series of failures.
     pub(crate) should_report: bool,
 }
 
-/// Counts on the time that failures go on.
+/// Measures how long an operation has been failing.
 #[derive(Debug, Default)]
 pub(crate) struct CircuitBreaker {
     armed_at: Cell<Option<Instant>>,
@@ -62,16 +62,15 @@ impl CircuitBreaker {
         self.state.get()
     }
 
-    /// It worked.
     pub(crate) fn success(&self) {
         self.armed_at.take();
         self.state.take();
         self.error.take();
     }
 
-    /// It failed. `length`: how long it may, in milliseconds.
+    /// Records a failure. `length` is how many milliseconds failures may last before the breaker triggers.
     pub(crate) fn failure(&self, now: Instant, length: f64) -> Failing {
-        // A clock that was set back says nothing: the time begins anew.
+        // If the clock was set back, the measurement restarts.
         let armed_at = self.armed_at.get().filter(|at| *at <= now).unwrap_or(now);
         self.armed_at.set(Some(armed_at));
         let is_over = now - armed_at >= length;
@@ -85,7 +84,7 @@ impl CircuitBreaker {
         Failing { pause, should_report }
     }
 
-    /// What it failed with, to be told when the time is over.
+    /// Keeps the error for [`Self::expire`].
     pub(crate) fn keep(&self, error: Error) {
         self.error.replace(Some(error));
     }
@@ -95,7 +94,7 @@ impl CircuitBreaker {
         self.armed_at.get().filter(|_| self.state.get() == BreakerState::Armed).map(|at| at + length)
     }
 
-    /// Triggers it if its time is over. Gives what is to be told then.
+    /// Triggers the breaker if its time is up, and then returns the error to report.
     pub(crate) fn expire(&self, now: Instant, length: f64) -> Option<Error> {
         self.triggers_at(length).filter(|at| *at <= now)?;
         self.state.set(BreakerState::Triggered);
@@ -106,7 +105,7 @@ impl CircuitBreaker {
 /// The length of a window, in milliseconds.
 const WINDOW: f64 = 30_000.0;
 
-/// Counts failures in windows of 30 s, one after the other: says once in a window that there are too many.
+/// Counts failures in consecutive windows of 30 s, to report an excess once per window.
 #[derive(Debug, Default)]
 pub(crate) struct FailureRate {
     /// When the window began, and how many failures it has had.
@@ -114,10 +113,10 @@ pub(crate) struct FailureRate {
 }
 
 impl FailureRate {
-    /// A failure. Gives whether it is to be told: it is the first beyond `most` a second, on average over the window.
+    /// Records a failure. True for the first one that takes the window's average above `max` per second.
     pub(crate) fn failure(&self, now: Instant, max: f64) -> bool {
         let (began, failures) = self.window.get();
-        // The windows follow each other; after a clock was set back they begin anew.
+        // Windows are consecutive, but restart if the clock was set back.
         let passed = ((now - began) / WINDOW).floor();
         let (began, failures) = match passed {
             _ if failures <= 0.0 || passed < 0.0 => (now, 0.0),
@@ -180,32 +179,32 @@ mod tests {
         assert_eq!(breaker.triggers_at(30_000.0), None);
     }
 
-    fn told(rate: &FailureRate, times: impl IntoIterator<Item = Instant>) -> usize {
+    fn reported(rate: &FailureRate, times: impl IntoIterator<Item = Instant>) -> usize {
         times.into_iter().filter(|now| rate.failure(*now, 1.0)).count()
     }
 
     #[test]
     fn the_failure_after_thirty_in_a_window_is_told_and_no_other() {
         let rate = FailureRate::default();
-        assert_eq!(told(&rate, (0..30).map(|n| 1_000.0 + f64::from(n))), 0);
-        assert_eq!(told(&rate, [2_000.0]), 1);
-        assert_eq!(told(&rate, (0..100).map(|n| 3_000.0 + f64::from(n))), 0, "once in a window");
-        assert_eq!(told(&rate, (0..31).map(|n| 40_000.0 + f64::from(n))), 1, "another window");
+        assert_eq!(reported(&rate, (0..30).map(|n| 1_000.0 + f64::from(n))), 0);
+        assert_eq!(reported(&rate, [2_000.0]), 1);
+        assert_eq!(reported(&rate, (0..100).map(|n| 3_000.0 + f64::from(n))), 0, "once in a window");
+        assert_eq!(reported(&rate, (0..31).map(|n| 40_000.0 + f64::from(n))), 1, "another window");
     }
 
     #[test]
     fn p60_failures_over_two_windows_are_not_told() {
         let rate = FailureRate::default();
-        assert_eq!(told(&rate, (0..16).map(|n| 29_000.0 + f64::from(n))), 0);
-        assert_eq!(told(&rate, (0..15).map(|n| 60_000.0 + f64::from(n))), 0);
+        assert_eq!(reported(&rate, (0..16).map(|n| 29_000.0 + f64::from(n))), 0);
+        assert_eq!(reported(&rate, (0..15).map(|n| 60_000.0 + f64::from(n))), 0);
     }
 
     #[test]
     fn a_clock_that_was_set_back_begins_another_window() {
         let rate = FailureRate::default();
-        assert_eq!(told(&rate, (0..30).map(|n| 100_000.0 + f64::from(n))), 0);
-        assert_eq!(told(&rate, (0..30).map(f64::from)), 0);
-        assert_eq!(told(&rate, [40.0]), 1);
+        assert_eq!(reported(&rate, (0..30).map(|n| 100_000.0 + f64::from(n))), 0);
+        assert_eq!(reported(&rate, (0..30).map(f64::from)), 0);
+        assert_eq!(reported(&rate, [40.0]), 1);
     }
 
     #[test]

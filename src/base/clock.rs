@@ -14,18 +14,18 @@ pub trait Clock {
     fn now(&self) -> Instant;
 }
 
-/// Something to wait with.
+/// A source of timeouts.
 pub trait Timer {
-    /// Resolves after `ms` milliseconds; any length is right. Dropping it cancels it.
+    /// Resolves after `ms` milliseconds, which may be any length. Dropping the future cancels the timer.
     fn sleep(&self, ms: f64) -> LocalBoxFuture<'static, ()>;
 }
 
-/// Real time, whatever clock an application has given: by it contexts show each other that they are alive.
+/// Real time, independent of the clock that the application supplies. Used for heartbeats, leases and time limits.
 #[derive(Clone)]
 pub struct RealTime {
     /// The time of the machine.
     pub clock: Rc<dyn Clock>,
-    /// To wait with.
+    /// A timer that runs in real time.
     pub timer: Rc<dyn Timer>,
 }
 
@@ -35,7 +35,7 @@ impl fmt::Debug for RealTime {
     }
 }
 
-/// By so much the clocks of two contexts of one machine may differ, in milliseconds: browsers blur them.
+/// How many milliseconds the clocks of two contexts on one machine may differ, because browsers blur them.
 pub(crate) const BLUR: f64 = 1_000.0;
 
 /// The released name of [`RealTime`].

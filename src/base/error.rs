@@ -1,4 +1,4 @@
-//! Errors: one code per meaning, in one table.
+//! Errors. One table gives each code its meaning, retryability and SQL Server number, and generates `docs/errors.md`.
 
 use std::fmt;
 
@@ -169,19 +169,18 @@ codes! {
 }
 
 impl ErrorCode {
-    /// Whether a commit that failed with it says nothing about the messages in it: it is the storage's trouble.
+    /// Whether this is a failure of the storage or the instance. A commit that fails with it is not the messages' fault.
     pub(crate) fn is_trouble(self) -> bool {
         let error = Error::new(self, "");
         error.is_storage() || error.is_corrupt() || matches!(self, Self::QuotaExceeded | Self::Terminated)
     }
 
-    /// Whether an error of this code, which ended an application's transaction, says nothing about the messages in it: it is the storage's
-    /// trouble, or another reader's.
+    /// Whether a transaction that ends with this code is not the messages' fault: the storage or another reader caused it.
     pub(crate) fn is_circumstance(self) -> bool {
         self.is_trouble() || matches!(self, Self::TransactionClosed | Self::GroupLocked)
     }
 
-    /// The code with a name.
+    /// The code with this name.
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|code| code.name() == name)
     }
@@ -232,14 +231,14 @@ impl Error {
         self
     }
 
-    /// The same error with another number of SQL Server's.
+    /// The same error with another SQL Server error number.
     #[must_use]
     pub fn numbered(mut self, number: u16) -> Self {
         self.0.number = Some(number);
         self
     }
 
-    /// Whether somebody has not answered in time.
+    /// Whether a call ran out of time.
     pub(crate) fn is_timeout(&self) -> bool {
         self.details().iter().any(|(name, _)| *name == "timeout")
     }
@@ -266,7 +265,7 @@ impl Error {
         self.0.number
     }
 
-    /// What it is about, by name.
+    /// Named values that describe the error.
     pub fn details(&self) -> &[(&'static str, Value)] {
         &self.0.details
     }
@@ -276,7 +275,7 @@ impl Error {
         self.0.cause.as_ref()
     }
 
-    /// Whether it is the storage's fault and not the call's: all that shared the storage transaction fail with it.
+    /// Whether the storage failed, not the call. All calls that shared the storage transaction fail with it.
     pub fn is_storage(&self) -> bool {
         matches!(
             self.0.code,
@@ -293,7 +292,7 @@ impl Error {
         self.0.code == ErrorCode::StorageCorrupt
     }
 
-    /// Whether it is the storage's fault, certainly nothing was written, and the next attempt may do better.
+    /// Whether the storage failed, nothing was written, and a retry may succeed.
     pub(crate) fn is_rolled_back(&self) -> bool {
         matches!(self.0.code, ErrorCode::StorageUnavailable | ErrorCode::StorageLost)
             && !self.0.details.iter().any(|(name, _)| *name == "outcome")

@@ -1,4 +1,7 @@
-//! Identifiers: what a handle, a group id and a message id are made of.
+//! Identifiers: handles, group ids and message ids.
+//!
+//! A handle is a UUID made of the conversation's number, the role and 74 random bits. It leads to its record without an
+//! index, and cannot be guessed. The id of an endpoint's default group is computed in the same way.
 
 use std::fmt;
 use std::rc::Rc;
@@ -7,7 +10,7 @@ use uuid::{Builder, Uuid};
 
 /// Where random bytes come from.
 pub trait Ids {
-    /// Fills `bytes` with random bytes that nobody can guess.
+    /// Fills `bytes` with unpredictable random bytes.
     fn fill(&self, bytes: &mut [u8]);
 
     /// A random UUID (version 4).
@@ -31,7 +34,7 @@ const HALF_MASK: u128 = (1 << HALF) - 1;
 /// Conversation numbers have 46 bits.
 const NUMBER_MASK: u128 = (1 << 46) - 1;
 
-/// The 74 random bits that a conversation's handles and default group ids carry: who guesses a number does not have a handle.
+/// The 74 random bits in a conversation's handles and default group ids.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Bits(u128);
 
@@ -74,7 +77,7 @@ impl Role {
     }
 }
 
-/// A side of a conversation, by number. Rows, turns and memberships are keyed by it.
+/// Identifies one endpoint of a conversation. Rows, ready-index entries and group memberships are keyed by it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct EndpointId {
     /// The conversation's number.
@@ -95,7 +98,7 @@ impl EndpointId {
         self.peer()
     }
 
-    /// The number that stands in keys: 2 × conversation, plus 1 for the target.
+    /// The number used in keys: 2 × conversation, plus 1 for the target.
     pub fn number(self) -> u64 {
         self.conversation * 2 + u64::from(self.role == Role::Target)
     }
@@ -106,17 +109,17 @@ impl EndpointId {
         Self { role: self.role.other(), ..self }
     }
 
-    /// From the number that stands in keys.
+    /// The inverse of [`EndpointId::number`].
     pub fn from_number(number: u64) -> Self {
         let role = if number.is_multiple_of(2) { Role::Initiator } else { Role::Target };
         Self { conversation: number / 2, role }
     }
 }
 
-/// What a handle or a default group id says: it is decoded, not looked up, and then compared with the conversation's record.
+/// The contents of a handle or a default group id. It is valid only if `bits` match the conversation's record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Decoded {
-    /// Whose it is.
+    /// The endpoint.
     pub side: EndpointId,
     /// Whether it is the id of the side's own group rather than its handle.
     pub is_group: bool,

@@ -26,9 +26,7 @@ impl Key {
     pub fn list<const N: usize>(parts: [Key; N]) -> Self {
         Self::List(parts.into())
     }
-}
 
-impl Key {
     /// The key as a value.
     pub(crate) fn to_value(&self) -> Value {
         match self {
@@ -47,6 +45,14 @@ impl Key {
                 .is_list()
                 .then(|| value.items().iter().map(Self::from_value).collect::<Option<_>>().map(Self::List))
                 .flatten(),
+        }
+    }
+
+    fn kind(&self) -> u8 {
+        match self {
+            Self::Number(_) => 0,
+            Self::Text(_) => 1,
+            Self::List(_) => 2,
         }
     }
 }
@@ -98,16 +104,6 @@ impl Ord for Key {
             (Self::Text(a), Self::Text(b)) => a.encode_utf16().cmp(b.encode_utf16()),
             (Self::List(a), Self::List(b)) => a.cmp(b),
             (a, b) => a.kind().cmp(&b.kind()),
-        }
-    }
-}
-
-impl Key {
-    fn kind(&self) -> u8 {
-        match self {
-            Self::Number(_) => 0,
-            Self::Text(_) => 1,
-            Self::List(_) => 2,
         }
     }
 }
@@ -176,7 +172,7 @@ impl Range {
         Self { lower: Bound::Including(Key::List(parts)), upper: Bound::Excluding(Key::List(end)) }
     }
 
-    /// What of it comes after `key`.
+    /// The part of the range after `key`.
     #[must_use]
     pub fn behind(self, key: Key) -> Self {
         Self { lower: Bound::Excluding(key), ..self }
@@ -196,7 +192,7 @@ impl Range {
         !self.is_above(key) && !self.is_below(key)
     }
 
-    /// Whether the range begins behind `key`.
+    /// Whether the range begins after `key`.
     pub(crate) fn is_above(&self, key: &Key) -> bool {
         match &self.lower {
             Bound::Open => false,

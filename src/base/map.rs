@@ -107,7 +107,7 @@ impl<K: Ord, V> Map<K, V> {
         self.0.get(from..to).unwrap_or_default()
     }
 
-    /// Takes those pairs out.
+    /// Removes and returns the pairs that [`Self::between`] selects.
     pub(crate) fn take_between(&mut self, before: impl Fn(&K) -> bool, behind: impl Fn(&K) -> bool) -> Vec<(K, V)> {
         let from = self.0.partition_point(|(key, _)| before(key));
         let to = self.0.partition_point(|(key, _)| !behind(key));

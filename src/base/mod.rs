@@ -1,4 +1,6 @@
-//! TODO
+//! Values, keys, errors, ids, time and small utilities that every other layer uses.
+//!
+//! This is the lowest layer. It must not use any other module of the crate.
 
 pub(crate) mod algorithms;
 pub mod body;

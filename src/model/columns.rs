@@ -1,4 +1,4 @@
-//! Columns: how messages that are stored together lie in one record. A column whose values are all equal is one value.
+//! The column layout of messages that share one record. A column whose values are all equal is stored as one value.
 
 use std::rc::Rc;
 
@@ -55,21 +55,21 @@ impl<T: Clone + PartialEq> Column<T> {
     }
 }
 
-/// What all runs have of their messages, wherever they lie.
+/// The columns that runs of queued and of delayed messages have in common.
 #[derive(Clone, Debug)]
 pub(crate) struct Columns {
     pub(crate) types: Column<Rc<str>>,
     /// 16 bytes a row.
     pub(crate) ids: Value,
-    /// A list, or null: none has any.
+    /// A list, or null if no row has headers.
     pub(crate) headers: Value,
-    /// A list. In the place of a body that has a record of its own: undefined.
+    /// A list. A large body has its own record and is `undefined` here.
     pub(crate) bodies: Value,
-    /// A list, or null: all 0.
+    /// A list, or null if all are 0.
     pub(crate) packings: Value,
-    /// Which bodies have records of their own, and their sizes.
+    /// The index and size of each large body.
     pub(crate) large: Vec<(usize, f64)>,
-    /// Of all bodies.
+    /// The total size of all bodies.
     pub(crate) size: f64,
 }
 
@@ -116,13 +116,13 @@ impl Columns {
         self.types.record(|name| Value::from(&**name))
     }
 
-    /// Which bodies have records of their own, and their sizes, in one list.
+    /// The large bodies as one flat list: index, size, index, size, …
     pub(crate) fn large_record(&self) -> Value {
         let pair = |(index, size): &(usize, f64)| [record::value(count(*index)), Value::from(*size)];
         Value::list(self.large.iter().flat_map(pair).collect())
     }
 
-    /// From the fields of a record, in the order of ours.
+    /// Reads the stored columns, given in the order of this struct's fields.
     pub(crate) fn read([types, ids, headers, bodies, packings, large, size]: [Value; 7]) -> Read<Self> {
         let mut pairs = Fields::part(&large)?;
         let pair = |_| Ok((usize::try_from(pairs.number()?).unwrap_or(usize::MAX), pairs.float()?));
@@ -137,7 +137,7 @@ impl Columns {
         })
     }
 
-    /// Whether each column has so many rows.
+    /// Checks that each column has `rows` entries.
     pub(crate) fn check(&self, rows: usize) -> Read<()> {
         let complete = |column: &Value| column.is_null() || column.len() == rows;
         let is_complete = (1..=RUN_ROWS).contains(&rows)
@@ -148,7 +148,8 @@ impl Columns {
         if is_complete { Ok(()) } else { Err(Unreadable::Field("its columns do not have its length")) }
     }
 
-    /// The rows, in order, as of one instant. Their bodies and headers stay the lists that they are in. Large bodies are not there.
+    /// Expands the columns to rows with the given time. Bodies and headers still refer to their lists, and large bodies
+    /// are not loaded.
     pub(crate) fn rows(self, time: f64) -> Vec<Row> {
         let ids = self.ids.bytes().unwrap_or_default();
         let small = self.size - self.large.iter().map(|(_, size)| size).sum::<f64>();
@@ -175,12 +176,12 @@ impl Columns {
     }
 }
 
-/// What it takes in a run.
+/// The bytes that a body counts for in its run.
 fn share(body: &Body) -> f64 {
     if body.is_large() { 64.0 } else { body.size }
 }
 
-/// How many of these go into the next run: as many as fit, but at least one.
+/// How many of these bodies go into the next run: as many as fit, but at least one.
 pub(crate) fn run_length<'a>(bodies: impl Iterator<Item = &'a Body>) -> usize {
     let mut size = 0.0;
     let fits = |body: &&Body| {

@@ -1,19 +1,20 @@
-//! Due rows: what is to happen by itself at a time. The key says when, what, and to whom: one short read finds the earliest.
+//! Due rows: scheduled work. The key is [time, stamp, kind, number], so one short read finds the earliest.
 //!
 //! | kind | number | value |
 //! |---|---|---|
 //! | dialog timer | of the side | side, name, body, packing, size |
 //! | lifetime | of the conversation | conversation |
-//! | id that `enqueue` was given, and the id | of the queue | |
-//! | age of what a queue retains | of the queue | |
-//! | what waits for services that were defined late comes in | 0 | the turn to transmit that it has come to |
-//! | wait after a failure | of the side | side, since when |
-//! | a delayed message had to wait | 0 | since when |
-//! | an endpoint in state CD goes | of the conversation | conversation |
-//! | a transmission may be retried | of the side | |
+//! | dedupe key expires (the id is a fifth part of the key) | of the queue | |
+//! | oldest retained row expires | of the queue | |
+//! | delivery to services that were defined late | 0 | the last outgoing entry that was handled |
+//! | back-off after a failure ends | of the side | side, start of the wait |
+//! | back-off of a delayed message ends | 0 | start of the wait |
+//! | endpoint in state CD is removed | of the conversation | conversation |
+//! | transmission may be retried | of the side | |
 //!
-//! Each is named by exactly one record, of the store `conversations`, `seen` or `queues`, which knows the time and the stamp; but nobody names
-//! that of services, and that of a delayed message, which has the message's key in its own, is there until its time, whatever became of that.
+//! Exactly one record of `conversations`, `seen` or `queues` refers to each row by its time and stamp. Two kinds have
+//! no such record: late delivery, and the back-off of a delayed message. The latter has the message's time and stamp in
+//! its key, and stays until that time even if the message is gone.
 
 use std::rc::Rc;
 
@@ -23,26 +24,25 @@ use crate::model::ready_index::OutgoingEntry;
 use crate::model::record::{self, Fields, Read, Unreadable, float};
 use crate::store::Key;
 
-/// What happens.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum DueKind {
     /// A DialogTimer for one side.
     Timer,
     /// The end of a conversation's lifetime.
     Lifetime,
-    /// An id that has expired.
+    /// A dedupe key expires.
     Dedupe(Rc<str>),
     /// The oldest row that a queue retains is too old.
     Retention,
-    /// The end of a side's wait after a failure.
+    /// An endpoint's back-off after a failure ends.
     Retry,
-    /// What waits for services that are here by now.
+    /// Waiting messages are delivered to services that have been defined since.
     Delivery,
-    /// A delayed message had to wait until then: what says since when. It is dispatched by its own record.
+    /// Records when a delayed message's back-off began. The message is dispatched by its own record, not by this row.
     PutBack,
-    /// An endpoint in state CD has been shown for long enough.
+    /// An endpoint in state CD is removed.
     Closed,
-    /// A side may hand its messages to a transport again. Its turn stays until a context with the route does that.
+    /// An endpoint may transmit again. Its outgoing entry stays until a context with the route transmits.
     Transmit,
 }
 
@@ -50,30 +50,29 @@ pub(crate) enum DueKind {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Due {
     pub(crate) at: Instant,
-    /// No two rows of one time have the same.
+    /// Orders the rows of one time. 0 for `Retention` and `Transmit`, where kind and number are unique.
     pub(crate) stamp: u64,
     pub(crate) kind: DueKind,
     pub(crate) number: u64,
 }
 
 impl Due {
-    /// The row of a timer.
     pub(crate) fn timer(side: EndpointId, timer: &Timer) -> Self {
         Self { at: timer.at, stamp: timer.stamp, kind: DueKind::Timer, number: side.number() }
     }
 
-    /// The row of a wait that ends then.
+    /// The row that ends an endpoint's back-off.
     pub(crate) fn retry(side: EndpointId, (at, stamp): (Instant, u64)) -> Self {
         Self { at, stamp, kind: DueKind::Retry, number: side.number() }
     }
 
-    /// The row of a conversation's lifetime, as long as that lasts.
+    /// The row that ends a conversation's lifetime. `None` if it has none, or has expired.
     pub(crate) fn lifetime(conversation: &Conversation) -> Option<Self> {
         let (at, stamp) = conversation.lifetime?;
         Some(Self { at, stamp: stamp?, kind: DueKind::Lifetime, number: conversation.number })
     }
 
-    /// The row of a turn that has to wait before it is transmitted.
+    /// The row of an outgoing entry that must wait before it is transmitted.
     pub(crate) fn transmit(entry: &OutgoingEntry) -> Option<Self> {
         let waits = entry.is_far && entry.at > 0.0;
         waits.then(|| Self { at: entry.at, stamp: 0, kind: DueKind::Transmit, number: entry.side.number() })
@@ -98,7 +97,7 @@ impl Due {
         Key::List(parts)
     }
 
-    /// Reads a key. `None`: of a kind that a newer build knows what to do with.
+    /// Reads a key. `None` if it is unreadable, or of a kind that only a newer build knows.
     pub(crate) fn read(key: &Value) -> Option<Self> {
         let read = || {
             let mut parts = Fields::part(key)?;
@@ -131,6 +130,11 @@ impl Due {
             DueKind::Dedupe(_) | DueKind::Retention | DueKind::Delivery | DueKind::PutBack => None,
         }
     }
+
+    /// The row that removes an endpoint in state CD.
+    pub(crate) fn closes(conversation: u64, (at, stamp): (f64, u64)) -> Self {
+        Self { at, stamp, kind: DueKind::Closed, number: conversation }
+    }
 }
 
 /// The value of a timer's row.
@@ -148,17 +152,17 @@ pub(crate) fn timer_record(side: EndpointId, name: &str, body: &Body) -> Value {
 /// The body in a timer's row.
 pub(crate) fn timer_body(record: &Value) -> Read<Body> {
     let mut fields = Fields::open(record)?;
-    // Whose it is says the key, and what it is called the side.
+    // Skipped: the row's key has the endpoint, and the endpoint's record has the timer's name.
     let (_side, _name) = (fields.any(), fields.any());
     Ok(Body { value: fields.any().into(), packing: fields.small()?, size: fields.float()? })
 }
 
-/// The value of the row of a wait that begins now.
+/// The value of a `Retry` row.
 pub(crate) fn retry_record(side: EndpointId, since: Instant) -> Value {
     Value::list(vec![Value::from(1u32), record::value(side.number()), Value::from(since)])
 }
 
-/// The value of the row of a delayed message that had to wait.
+/// The value of a `PutBack` row.
 pub(crate) fn put_back_record(since: Instant) -> Value {
     Value::list(vec![Value::from(1u32), Value::from(since)])
 }
@@ -166,11 +170,4 @@ pub(crate) fn put_back_record(since: Instant) -> Value {
 /// The value of a lifetime's row.
 pub(crate) fn lifetime_record(conversation: u64) -> Value {
     Value::list(vec![Value::from(1u32), record::value(conversation)])
-}
-
-impl Due {
-    /// The row that says when an endpoint in state CD goes.
-    pub(crate) fn closes(conversation: u64, (at, stamp): (f64, u64)) -> Self {
-        Self { at, stamp, kind: DueKind::Closed, number: conversation }
-    }
 }

@@ -1,4 +1,4 @@
-//! TODO
+//! Failed processing: the retry policy, the attempts that are counted for an endpoint, and the origin of a dead letter.
 
 use std::rc::Rc;
 
@@ -11,28 +11,25 @@ use crate::model::record::{self, Fields, Read};
 /// Where and how a message failed.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct FailedAt {
-    /// Its queue.
     pub(crate) queue: Rc<str>,
-    /// Its endpoint.
+    /// The handle of the endpoint that had the message.
     pub(crate) handle: Rc<str>,
-    /// Its lane, which may be gone by now, and the lane's priority.
+    /// Its lane, which may no longer exist, and the lane's priority.
     pub(crate) lane: Option<(LaneKey, u32)>,
-    /// The number that it had.
     pub(crate) sequence: u64,
-    /// How often it was tried.
     pub(crate) attempts: u64,
-    /// What the last attempt failed with.
+    /// The error of the last attempt.
     pub(crate) error: Thrown,
     pub(crate) stack: Rc<str>,
-    /// Who processed it.
+    /// The name of the broker that processed it.
     pub(crate) endpoint: Rc<str>,
     pub(crate) at: Instant,
-    /// It was delayed, and could not go where it was to go: `queue` is that, the name of a queue or the handle of a conversation.
+    /// The message was delayed and could not be dispatched. `queue` is then its destination: a queue name or a handle.
     pub(crate) was_delayed: bool,
 }
 
 impl FailedAt {
-    /// What is told of it.
+    /// The `failed` entry of the commit's notification.
     pub(crate) fn notification(&self, message_id: Rc<str>) -> Failed {
         let handle = Rc::clone(&self.handle);
         Failed {
@@ -92,34 +89,34 @@ impl FailedAt {
     }
 }
 
-/// What transactions have made of the rows that a side has to give.
+/// The transactions that received an endpoint's rows without committing, for poison detection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct AttemptCounts {
-    /// The counts are of this epoch of the service's counters: in another one they are 0.
+    /// The epoch of the service's counters that these counts belong to. In any other epoch they read as 0.
     pub(crate) epoch: u64,
     /// Rollbacks in a row.
     pub(crate) rollbacks: u64,
-    /// Attempts that began, and of whose end nobody has heard.
+    /// Attempts that began and whose end was never recorded, for example because the tab died.
     pub(crate) unfinished: u64,
     /// An attempt began and made no report, so it may have sent the rows to a server.
     pub(crate) was_begun: bool,
 }
 
 impl AttemptCounts {
-    /// What it says in an epoch.
+    /// The counts that are valid in `epoch`.
     pub(crate) fn of(self, epoch: u64) -> Self {
         if self.epoch == epoch { self } else { Self { epoch, was_begun: self.was_begun, ..Self::default() } }
     }
 }
 
-/// What is to become of a message whose handler fails.
+/// The retry policy for a message whose handler fails.
 #[derive(Clone, Debug)]
 pub struct Recoverability {
-    /// So often it is tried again at once, in each round. Default 5.
+    /// Immediate retries in each round. Default 5.
     pub immediate_retries: u64,
-    /// So many rounds more, each after a wait. Default 3.
+    /// Further rounds, each after a wait. Default 3.
     pub delayed_retries: u64,
-    /// The first wait in milliseconds, added once more each round. Default 10 000.
+    /// The first wait in milliseconds. Each round waits this much longer than the one before. Default 10 000.
     pub time_increase: f64,
     /// What happens after the last attempt.
     pub finally: Finally,
@@ -134,28 +131,29 @@ impl Default for Recoverability {
 /// What happens after the last attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Finally {
-    /// The message moves to the error queue, and its conversation goes on. A system message never does: it is tried again every minute.
+    /// The message moves to the error queue and its conversation continues. A system message is retried every minute
+    /// instead.
     ErrorQueue,
-    /// More rounds, in order, with waits of up to a minute.
+    /// Rounds continue without limit and keep the order of messages, with waits of up to a minute.
     RetryForever,
-    /// No rounds: each failure is a rollback, five in a row switch the queue off.
+    /// No rounds. Each failure is a rollback, and five in a row switch the queue off.
     Rollback,
 }
 
 /// How a handler failed.
 #[derive(Clone, Debug)]
 pub struct Failure {
-    /// What it says about the next attempt.
+    /// Whether and when to retry.
     pub kind: FailureKind,
-    /// Name, text and code of what it threw.
+    /// What the handler threw.
     pub error: Thrown,
-    /// The message.
+    /// The id of the message.
     pub message_id: Rc<str>,
     /// Its queue.
     pub queue: Rc<str>,
-    /// Where in the program it was thrown.
+    /// The stack trace.
     pub stack: Rc<str>,
-    /// Who processes: the name of the broker.
+    /// The name of the broker that processed the message.
     pub endpoint: Rc<str>,
 }
 
@@ -176,32 +174,32 @@ impl From<&Error> for Thrown {
     }
 }
 
-/// What a failure says about the next attempt.
+/// Whether and when a failed message should be retried.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum FailureKind {
-    /// It may work the next time.
+    /// A retry may succeed.
     Ordinary,
-    /// It never will.
+    /// No retry can succeed.
     Unrecoverable,
-    /// Not now: in so many milliseconds, or when the broker thinks best. It does not count.
+    /// Retry after this many milliseconds, or after the default back-off. Does not count as a failed attempt.
     Later(Option<f64>),
 }
 
-/// What comes next.
+/// What happens to a message after a failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
     /// Another attempt at once.
     Immediate,
     /// Another attempt later.
     Delayed,
-    /// It was moved to the error queue.
+    /// The message was moved to the error queue.
     ErrorQueue,
-    /// As if nobody had tried.
+    /// The transaction is rolled back, and the message stays ready.
     Rollback,
 }
 
 impl Next {
-    /// The word for it.
+    /// The name that JavaScript sees.
     pub fn name(self) -> &'static str {
         match self {
             Self::Immediate => "immediate",
@@ -212,31 +210,31 @@ impl Next {
     }
 }
 
-/// What became of a failure.
+/// The outcome of handling a failure.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Recovered {
     /// Attempts that have failed so far.
     pub attempts: u64,
     /// What comes next.
     pub next: Next,
-    /// When, if it is later.
+    /// The time of the next attempt, if it is delayed.
     pub retry_at: Option<Instant>,
-    /// The endpoint that has the message now, and waits if it does: a message without order waits in one of its own.
+    /// The endpoint that has the message now. An unordered message moves to a lane of its own to wait.
     pub handle: Rc<str>,
 }
 
-/// What handlers have made of the row that is the first of its side.
+/// The retry state of an endpoint's first unread row.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Retry {
-    /// The row: what is said of another one does not count.
+    /// The row that this state belongs to. It does not apply to any other row.
     pub(crate) row: (Class, u64),
     /// Attempts that have failed.
     pub(crate) attempts: u64,
-    /// Times in a row that it was put off.
+    /// How often in a row the handler asked for a later retry.
     pub(crate) postponed: u64,
-    /// Until when the side waits, and the stamp of its due row.
+    /// The end of the endpoint's back-off, and the stamp of its due row.
     pub(crate) until: Option<(Instant, u64)>,
-    /// What the last attempt failed with.
+    /// The error of the last attempt.
     pub(crate) error: Option<Rc<str>>,
     /// None of the attempts can have reached a server.
     pub(crate) is_unsent: bool,
@@ -262,12 +260,12 @@ impl Retry {
     }
 }
 
-/// Why a transaction can't commit any more although nobody has ended it.
+/// Why a transaction can no longer commit, although the application has not ended it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Loss {
-    /// Another context took its group over: it had shown no sign of life for too long.
+    /// Another context stole its group's lock after its heartbeat had stopped for too long.
     LockStolen,
-    /// The page was put away or frozen.
+    /// The page was suspended: frozen, or put into the back/forward cache.
     Suspended,
 }
 

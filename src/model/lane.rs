@@ -1,4 +1,7 @@
-//! TODO
+//! Lanes: the partitions of a queue that `enqueue` puts messages into, one for each key and priority.
+//!
+//! A lane is stored as a conversation that has only a target endpoint. A record of `members` maps service, key and
+//! priority to its number.
 
 use std::rc::Rc;
 
@@ -11,25 +14,25 @@ use crate::model::failure::FailedAt;
 use crate::model::record::{self, Fields, Read, Unreadable};
 use crate::store::{Key, Range};
 
-/// The lanes of messages whose order does not matter.
+/// The number of lanes that unordered messages are spread over.
 pub(crate) const LOOSE: u32 = 16;
 
-/// The end that a lane has.
+/// The role of a lane's only endpoint.
 pub(crate) const ROLE: Role = Role::Target;
 
-/// What tells the lanes of one queue and priority apart.
+/// Distinguishes the lanes of one queue and priority.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum LaneKey {
-    /// One of the broker's own: below [`LOOSE`] for messages whose order does not matter, [`LOOSE`] for those without a key.
+    /// Chosen by the broker: below [`LOOSE`] for unordered messages, [`LOOSE`] for ordered ones without a key.
     Number(u32),
-    /// The application's.
+    /// The application's key.
     Text(Rc<str>),
-    /// Of one message that was moved away from others, by the number of its conversation.
+    /// The lane of a single message that was separated from the others. Holds the lane's conversation number.
     Own(u64),
 }
 
 impl LaneKey {
-    /// What the application calls it.
+    /// The application's key, if it has one.
     pub(crate) fn text(&self) -> Option<&Rc<str>> {
         match self {
             Self::Number(_) | Self::Own(_) => None,
@@ -61,23 +64,13 @@ impl LaneKey {
     }
 }
 
-/// A lane, whether it is there or not.
+/// The identity of a lane, which need not exist.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Lane {
-    /// The queue's own.
+    /// The service that has the queue's name.
     pub(crate) service: u32,
     pub(crate) priority: u32,
     pub(crate) key: LaneKey,
-}
-
-/// What the conversation of a lane says of it.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Place {
-    pub(crate) key: LaneKey,
-    /// The number within the side that is shown as 0: the first after the END before.
-    pub(crate) base: u64,
-    /// Where its one message failed: it lies in the error queue.
-    pub(crate) failed: Option<Rc<FailedAt>>,
 }
 
 impl Lane {
@@ -87,30 +80,40 @@ impl Lane {
         Some(Self { service: side.service, priority: side.priority, key: place.key.clone() })
     }
 
-    /// The key of the record that names it.
+    /// The key of its record in `members`.
     pub(crate) fn name(&self) -> Key {
         let key = match &self.key {
             LaneKey::Number(number) => Key::from(*number),
             LaneKey::Text(text) => Key::Text(Rc::clone(text)),
-            // Above those that are numbers themselves.
+            // Offset so that it cannot collide with a `LaneKey::Number`.
             LaneKey::Own(number) => Key::from(record::float(*number + u64::from(LOOSE))),
         };
         Key::list(["l".into(), self.service.into(), key, self.priority.into()])
     }
 }
 
-/// The records that name the lanes of a service.
+/// The lane's part of a conversation record.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Place {
+    pub(crate) key: LaneKey,
+    /// The row number that is shown as 0. After an END the next lane reuses the conversation number and counts on.
+    pub(crate) base: u64,
+    /// For a lane of the error queue: where its one message failed.
+    pub(crate) failed: Option<Rc<FailedAt>>,
+}
+
+/// The `members` keys of all lanes of a service.
 pub(crate) fn names_of(service: u32) -> Range {
     Range::prefix(vec!["l".into(), service.into()])
 }
 
-/// The number of the conversation in a record.
+/// Reads the conversation number from a lane's `members` record.
 pub(crate) fn named(record: &Value) -> Read<u64> {
     Fields::open(record)?.number()
 }
 
 impl Conversation {
-    /// Whether it is the lane of a message that failed.
+    /// Whether this is the lane of a dead-lettered message.
     pub(crate) fn has_failed(&self) -> bool {
         self.lane.as_ref().is_some_and(|lane| lane.failed.is_some())
     }

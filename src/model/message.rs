@@ -1,7 +1,11 @@
-//! Messages: rows while they are written, runs on disk, and what a reader gets.
+//! Messages and how they are stored: a `Row` is one message, and a `Run` is a record of several.
 //!
-//! A run is a record of up to 256 messages of one side that were stored together. It is never changed afterwards: what has been received
-//! is said by the side's cursor.
+//! A run holds up to 256 rows or 64 KiB of one endpoint that were stored together, and is never modified. RECEIVE only
+//! advances the endpoint's cursor, so it writes the same for any number of rows. Runs that are no longer needed are
+//! deleted by one key range.
+//!
+//! A run names its service, not its queue, so a service can move to another queue without rewriting any row. Runs are
+//! the only records that are objects, because the index `order` needs a key path.
 
 use std::rc::Rc;
 
@@ -17,14 +21,14 @@ use crate::store::{Key, Range};
 pub(crate) const RUN_ROWS: usize = 256;
 pub(crate) const RUN_BYTES: f64 = 65_536.0;
 
-/// A column `status`.
+/// The `status` column of a queue row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Status {
     /// 0: received, and retained.
     RetainedReceived,
     /// 1: ready to be received.
     Ready,
-    /// 2: not complete, or ahead of its turn.
+    /// 2: incomplete, or arrived out of order.
     NotYetComplete,
     /// 3: a copy of what this side sent.
     RetainedSent,
@@ -42,14 +46,14 @@ impl Status {
     }
 }
 
-/// Why a run is there: the second part of its key.
+/// The kind of rows in a run: the second part of its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Class {
     /// DialogTimer and Error, with numbers of their own.
     System,
     /// Arrived, in sequence.
     Received,
-    /// Arrived ahead of their turn.
+    /// Arrived out of order, and waiting for the gap to close.
     Parked,
     /// Sent: retained, to be transmitted, or both.
     Sent,
@@ -98,7 +102,7 @@ pub(crate) struct Run {
     pub(crate) class: Class,
     /// The service whose queue shows it; `None`: it is in no queue.
     pub(crate) service: Option<u32>,
-    /// The order of the first row; it rises by one.
+    /// The queuing order of the first row. Each further row has the next one.
     pub(crate) first_order: u64,
     /// The number of the last row within side and class.
     pub(crate) last: u64,
@@ -109,12 +113,12 @@ pub(crate) struct Run {
     pub(crate) columns: Columns,
 }
 
-/// A body that gets a record of its own: its number and its value.
+/// A body that gets its own record: the row's number and the value.
 pub(crate) type LargeBody = (u64, Value);
 
 impl Run {
-    /// Makes runs of rows that follow each other. `last` counts up from the number of the first row. The rows of class system are numbered
-    /// apart from what they show as sequence number; the others are not.
+    /// Makes a run of consecutive rows, and returns the large bodies to store separately. `first` is the first row's
+    /// number within its class. It differs from `sequence` only in the system class.
     pub(crate) fn of(
         side: EndpointId,
         class: Class,
@@ -124,7 +128,7 @@ impl Run {
         sequence: u64,
         rows: &[Row],
     ) -> (Self, Vec<LargeBody>) {
-        let apart = rows
+        let large = rows
             .iter()
             .enumerate()
             .filter(|(_, row)| row.body.is_large())
@@ -141,7 +145,7 @@ impl Run {
             times: Column::of(rows.iter().map(|row| row.time).collect()),
             columns: Columns::of(rows),
         };
-        (run, apart)
+        (run, large)
     }
 
     /// The number of its first row.
@@ -207,41 +211,8 @@ impl Run {
         run.columns.check(run.count)?;
         Ok(run)
     }
-}
 
-/// The key of the run, or of the large body, with this last number.
-pub(crate) fn key(side: EndpointId, class: Class, last: u64) -> Key {
-    Key::list([record::float(side.number()).into(), class.number().into(), record::float(last).into()])
-}
-
-/// Whose run a key is of.
-pub(crate) fn side_of(key: &Key) -> Option<EndpointId> {
-    match key {
-        Key::List(parts) => match parts.first()? {
-            Key::Number(number) => number.to_u64().map(EndpointId::from_number),
-            _ => None,
-        },
-        _ => None,
-    }
-}
-
-/// Every key of a side.
-pub(crate) fn keys_of(side: EndpointId) -> Range {
-    Range::prefix(vec![record::float(side.number()).into()])
-}
-
-/// The keys of one class of a side from number `from` to `to`, both included.
-pub(crate) fn keys_between(side: EndpointId, class: Class, from: u64, to: u64) -> Range {
-    Range::between(key(side, class, from), key(side, class, to))
-}
-
-/// A length as a number of ours.
-pub(crate) fn count(length: usize) -> u64 {
-    u64::try_from(length).unwrap_or(u64::MAX)
-}
-
-impl Run {
-    /// Which of the rows `from` to `to` have bodies with records of their own.
+    /// The indexes in `from..to` of the rows with large bodies.
     pub(crate) fn large_between(&self, from: usize, to: usize) -> impl Iterator<Item = usize> {
         self.columns.large.iter().map(|(index, _)| *index).filter(move |index| (from..to).contains(index))
     }
@@ -256,7 +227,7 @@ impl Run {
         crate::base::ids::text(id.and_then(|bytes| uuid::Uuid::from_slice(&bytes).ok()).unwrap_or_default())
     }
 
-    /// The same with another body.
+    /// The row at `index`, with the given body.
     pub(crate) fn row_with(&self, index: usize, body: Body) -> Row {
         let id = self.columns.ids.byte_slice(index * 16, index * 16 + 16).bytes();
         let headers = self.columns.headers.item(index);
@@ -277,6 +248,37 @@ impl Run {
     }
 }
 
+/// The key of the run, or of the large body, with this last number.
+pub(crate) fn key(side: EndpointId, class: Class, last: u64) -> Key {
+    Key::list([record::float(side.number()).into(), class.number().into(), record::float(last).into()])
+}
+
+/// The endpoint in a run's key.
+pub(crate) fn side_of(key: &Key) -> Option<EndpointId> {
+    match key {
+        Key::List(parts) => match parts.first()? {
+            Key::Number(number) => number.to_u64().map(EndpointId::from_number),
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
+/// Every key of a side.
+pub(crate) fn keys_of(side: EndpointId) -> Range {
+    Range::prefix(vec![record::float(side.number()).into()])
+}
+
+/// The keys of one class of a side from number `from` to `to`, both included.
+pub(crate) fn keys_between(side: EndpointId, class: Class, from: u64, to: u64) -> Range {
+    Range::between(key(side, class, from), key(side, class, to))
+}
+
+/// Converts a length to `u64`.
+pub(crate) fn count(length: usize) -> u64 {
+    u64::try_from(length).unwrap_or(u64::MAX)
+}
+
 /// A message that is to be sent.
 #[derive(Clone, Debug)]
 pub struct OutgoingMessage {
@@ -292,7 +294,7 @@ pub struct OutgoingMessage {
 
 /// The message types of the broker itself.
 pub mod system {
-    /// The far side has ended the conversation. No body.
+    /// The peer has ended the conversation. No body.
     pub const END_DIALOG: &str = "http://schemas.microsoft.com/SQL/ServiceBroker/EndDialog";
     /// The conversation has failed. Body: `{ code, description }`.
     pub const ERROR: &str = "http://schemas.microsoft.com/SQL/ServiceBroker/Error";

@@ -1,11 +1,12 @@
-//! What a commit tells: hints for other tabs and events for the application. And what is told of trouble.
+//! Notifications: what a commit publishes, as hints for other contexts and as events for the application. They also
+//! carry critical errors and election messages.
 
 use std::rc::Rc;
 
 use crate::base::{Instant, Map, Value};
 use crate::model::failure::{Recovered, Thrown};
 
-/// What a commit touched. Every open broker of the origin hears it once.
+/// What a commit changed. Every open broker of the origin receives it once.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Notification {
     /// The queues whose rows or options changed.
@@ -18,118 +19,35 @@ pub struct Notification {
     pub delayed: bool,
     /// The transmission queue changed.
     pub transmission: bool,
-    /// Something may be handed over that could not be before: transmitters want to know.
+    /// Something became ready to transmit. Wakes the transmitters.
     pub outgoing: bool,
     /// The archive changed.
     pub archive: bool,
-    /// Endpoints by handle, and their new state; CD for one that is gone: it is finished.
+    /// Endpoints by handle, with their new state. An endpoint that was removed is reported as CD.
     pub states: Vec<(Rc<str>, &'static str)>,
-    /// Messages that went nowhere.
+    /// Messages that were dropped.
     pub dropped: Vec<Dropped>,
     /// Queues that were switched off.
     pub disabled: Vec<(Rc<str>, &'static str)>,
     /// Messages whose handlers failed.
     pub failed: Vec<Failed>,
-    /// Messages that far brokers have acknowledged, by id, and the endpoints that sent them.
+    /// Messages that remote brokers have acknowledged, by id, and the endpoints that sent them.
     pub transmitted: Vec<(Rc<str>, Rc<str>)>,
     /// Endpoints whose messages can't be transmitted for now, and why.
     pub unsent: Vec<(Rc<str>, Rc<str>)>,
-    /// What goes wrong and is no message's fault; mostly not of a commit.
+    /// Failures that no message caused. Most do not come from a commit.
     pub critical: Vec<Critical>,
-    /// The earliest time at which something new is due: the pollers of all contexts want to know.
+    /// The earliest time at which something new is due. Wakes the pollers of all contexts.
     pub due: Option<Instant>,
-    /// Something came into the hop, or is to be removed from a store of the application's own.
+    /// A message is waiting to be forwarded to a custom store, or to be removed from it.
     pub hop: bool,
-    /// Not a commit: what contexts tell each other about who leads. Alone in its notice.
+    /// A leader election message. Not from a commit, and always sent alone.
     pub role: Option<ElectionMessage>,
-    /// Not a commit: a group was given back, and whoever waits may look. For other contexts, and alone in its notice.
+    /// A group was released, so waiting contexts may try again. Not from a commit, and sent alone to other contexts.
     pub released: bool,
 }
 
-/// What contexts tell each other about who does a thing for all of them.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ElectionMessage {
-    /// The name of the role: "poller", or "route:" and the name of the far service.
-    pub role: Rc<str>,
-    /// What is said of it.
-    pub kind: RoleKind,
-}
-
-/// What is said of a role.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RoleKind {
-    /// The one that has it can't be seen: whoever waits and can be seen may ask for it.
-    Hidden,
-    /// One that waits can be seen: if the one that has it can't be, it hands over.
-    Wanted,
-    /// One that waits asks whether the holder is still running.
-    Ping,
-    /// The holder's answer.
-    Pong,
-}
-
-impl RoleKind {
-    /// The name.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Hidden => "hidden",
-            Self::Wanted => "wanted",
-            Self::Ping => "ping",
-            Self::Pong => "pong",
-        }
-    }
-
-    /// The one with a name.
-    pub fn named(name: &str) -> Option<Self> {
-        [Self::Hidden, Self::Wanted, Self::Ping, Self::Pong].into_iter().find(|kind| kind.name() == name)
-    }
-}
-
-/// A message whose handler failed, and what comes next.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Failed {
-    /// The message.
-    pub message_id: Rc<str>,
-    /// Its queue.
-    pub queue: Rc<str>,
-    /// Its endpoint.
-    pub handle: Rc<str>,
-    /// What the handler threw.
-    pub error: Thrown,
-    /// What became of it.
-    pub recovered: Recovered,
-}
-
-/// Trouble that is no message's fault.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Critical {
-    /// What was being done.
-    pub source: Rc<str>,
-    /// What it failed with.
-    pub error: Thrown,
-}
-
-/// A message that went nowhere, and why; or several of one conversation that went together.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Dropped {
-    /// Why, and how many if it is not one.
-    pub reason: Rc<str>,
-    /// Columns of the message; of several those that they share, and the number of the first.
-    pub message: Vec<(&'static str, Value)>,
-    /// What can be shown of the envelope that it came in, without the body.
-    pub envelope: Option<Value>,
-}
-
-/// What a notice told at a time: [`Notification::back_to`] takes back what was added since.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Checkpoint {
-    lengths: [usize; 9],
-    flags: [bool; 6],
-    due: Option<Instant>,
-}
-
 impl Notification {
-    /// What it tells by now.
     pub(crate) fn checkpoint(&self) -> Checkpoint {
         let (queues, enqueued) = (self.queues.len(), self.enqueued.len());
         let (transmitted, unsent) = (self.transmitted.len(), self.unsent.len());
@@ -143,7 +61,7 @@ impl Notification {
         }
     }
 
-    /// Tells no more than it did then.
+    /// Removes what was added since the checkpoint, so that a verb that runs again reports nothing twice.
     pub(crate) fn back_to(&mut self, checkpoint: Checkpoint) {
         let [queues, enqueued, states, dropped, disabled, failed, transmitted, unsent, critical] = checkpoint.lengths;
         self.queues.truncate(queues);
@@ -159,7 +77,7 @@ impl Notification {
         self.due = checkpoint.due;
     }
 
-    /// Before it is told: of what happened to an endpoint or a queue several times, only the last.
+    /// Keeps only the last state of each endpoint and queue. Called before publishing.
     pub(crate) fn settle(&mut self) {
         [&mut self.states, &mut self.disabled].into_iter().for_each(keep_last);
     }
@@ -176,12 +94,12 @@ impl Notification {
         }
     }
 
-    /// Something is due at a time.
+    /// Lowers `due` to `at`.
     pub(crate) fn due_by(&mut self, at: Instant) {
         self.due = Some(self.due.map_or(at, |due| due.min(at)));
     }
 
-    /// Adds what another commit tells.
+    /// Adds the notification of another commit.
     pub fn merge(&mut self, other: &Self) {
         other.queues.iter().for_each(|queue| self.touch(queue));
         other.enqueued.iter().for_each(|queue| self.enqueue(queue));
@@ -201,16 +119,98 @@ impl Notification {
         other.due.into_iter().for_each(|at| self.due_by(at));
     }
 
-    /// Whether there is nothing to tell.
+    /// Whether there is nothing to publish.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 }
 
-fn keep_last(checkpoint: &mut Vec<(Rc<str>, &'static str)>) {
+/// The state of a notification, for [`Notification::back_to`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Checkpoint {
+    lengths: [usize; 9],
+    flags: [bool; 6],
+    due: Option<Instant>,
+}
+
+fn keep_last(entries: &mut Vec<(Rc<str>, &'static str)>) {
     let mut later = Map::default();
-    // From the last on: the first that is met of each stays.
-    checkpoint.reverse();
-    checkpoint.retain(|(whose, _)| later.insert(Rc::clone(whose), ()).is_none());
-    checkpoint.reverse();
+    // Reversed, so that `retain` meets the last entry of each name first.
+    entries.reverse();
+    entries.retain(|(name, _)| later.insert(Rc::clone(name), ()).is_none());
+    entries.reverse();
+}
+
+/// A message between contexts about a leader role.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ElectionMessage {
+    /// The name of the leader role: "poller", or "route:" and the name of the remote service.
+    pub role: Rc<str>,
+    /// The kind of message.
+    pub kind: RoleKind,
+}
+
+/// The kinds of [`ElectionMessage`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RoleKind {
+    /// The leader's page is hidden, so a visible candidate may ask for the role.
+    Hidden,
+    /// A visible candidate asks for the role. The leader hands it over if its own page is hidden.
+    Wanted,
+    /// A candidate asks whether the leader is still running.
+    Ping,
+    /// The leader's answer.
+    Pong,
+}
+
+impl RoleKind {
+    /// The name.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Hidden => "hidden",
+            Self::Wanted => "wanted",
+            Self::Ping => "ping",
+            Self::Pong => "pong",
+        }
+    }
+
+    /// The kind with this name.
+    pub fn named(name: &str) -> Option<Self> {
+        [Self::Hidden, Self::Wanted, Self::Ping, Self::Pong].into_iter().find(|kind| kind.name() == name)
+    }
+}
+
+/// A message whose handler failed, and what comes next.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Failed {
+    /// The message.
+    pub message_id: Rc<str>,
+    /// Its queue.
+    pub queue: Rc<str>,
+    /// Its endpoint.
+    pub handle: Rc<str>,
+    /// What the handler threw.
+    pub error: Thrown,
+    /// What happens to the message next.
+    pub recovered: Recovered,
+}
+
+/// A failure that no message caused.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Critical {
+    /// What was being done.
+    pub source: Rc<str>,
+    /// What it failed with.
+    pub error: Thrown,
+}
+
+/// A dropped message, or several of one conversation that were dropped together.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Dropped {
+    /// The reason, with the count if there are several.
+    pub reason: Rc<str>,
+    /// The message's columns. For several messages: the shared columns and the first sequence number.
+    pub message: Vec<(&'static str, Value)>,
+    /// What can be shown of the envelope that it came in, without the body.
+    pub envelope: Option<Value>,
 }

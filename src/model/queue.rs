@@ -1,4 +1,6 @@
-//! The queue record: counters that the commits keep, so that nobody ever counts rows.
+//! The queue record. Every commit updates its counters, so `queues()` and `stats()` never count rows.
+//!
+//! A queue is the set of services on it. The counters are per service, and move with a service to another queue.
 
 use crate::base::{Instant, Map, Result, Role, Value};
 use crate::model::conversation::endpoint::EndpointRecord;
@@ -8,7 +10,7 @@ use crate::model::history::Pause;
 use crate::model::record::{self, Fields, Read, Unreadable};
 use crate::store::{Key, StoreName};
 
-/// What a service has in its queue.
+/// The counters of one service in its queue.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Counters {
     /// Rows of status 1.
@@ -19,36 +21,130 @@ pub(crate) struct Counters {
     pub(crate) copies: u64,
     /// Rows of status 2.
     pub(crate) parked: u64,
-    /// Rows that wait outside because the queue is off.
+    /// Rows that are held back because the queue is off.
     pub(crate) held: u64,
-    /// Rows that wait for their transmission, of endpoints whose state allows it.
+    /// Rows that await transmission, of endpoints whose state allows it.
     pub(crate) outgoing: u64,
     /// Endpoints by state.
     pub(crate) states: [u64; State::COUNT],
-    /// Endpoints by their rollbacks in a row, for those that have any.
+    /// The number of endpoints for each nonzero count of consecutive rollbacks. Gives the maximum without a scan.
     pub(crate) trials: Map<u64, u64>,
-    /// Rises when all of these are forgotten: what the endpoints say of an earlier one does not count.
+    /// Incremented when the rollback counts are reset, which invalidates the counts in the endpoints' records.
     pub(crate) epoch: u64,
-    /// Endpoints that were begun from outside and are not finished.
+    /// Unfinished endpoints of conversations that a remote broker began.
     pub(crate) from_outside: u64,
-    /// Lanes of a message that failed.
+    /// Lanes that hold a dead-lettered message.
     pub(crate) failed: u64,
+}
+
+impl Counters {
+    pub(crate) fn record(&self, service: u32) -> Value {
+        let mut record = vec![Value::from(service)];
+        record.extend([self.ready, self.kept, self.copies, self.parked, self.held, self.outgoing].map(record::value));
+        record.extend(self.states.map(record::value));
+        let pairs = self.trials.iter().flat_map(|(rollbacks, sides)| [*rollbacks, *sides].map(record::value));
+        record.push(Value::list(pairs.collect()));
+        record.push(record::value(self.epoch));
+        if self.from_outside + self.failed > 0 {
+            record.extend([self.from_outside, self.failed].map(record::value));
+        }
+        Value::list(record)
+    }
+
+    /// Adds an endpoint's rows to the counters. Its attempt counts are invalidated.
+    pub(crate) fn add_side(&mut self, conversation: &Conversation, role: Role, side: &EndpointRecord) {
+        self.ready += side.unread;
+        self.kept += side.kept;
+        self.copies += side.copies;
+        self.parked += side.parked;
+        self.held += side.held_count();
+        let outgoing = side.outgoing.as_ref().filter(|outgoing| outgoing.entry.is_some());
+        self.outgoing += outgoing.map_or(0, |outgoing| side.next_send.saturating_sub(outgoing.acknowledged));
+        self.from_outside += u64::from(conversation.is_from_outside(role));
+        self.failed += u64::from(conversation.has_failed());
+        self.moved(None, Some(side.state));
+        self.epoch = self.epoch.max(side.attempt_counts.epoch + 1);
+    }
+
+    /// Adds the counters of another service.
+    pub(crate) fn add(&mut self, other: &Self) {
+        self.ready += other.ready;
+        self.kept += other.kept;
+        self.copies += other.copies;
+        self.parked += other.parked;
+        self.held += other.held;
+        self.outgoing += other.outgoing;
+        self.from_outside += other.from_outside;
+        self.failed += other.failed;
+        self.states.iter_mut().zip(other.states).for_each(|(count, more)| *count += more);
+    }
+
+    /// Moves an endpoint from one count of consecutive rollbacks to another.
+    pub(crate) fn tried(&mut self, before: u64, after: u64) {
+        if before > 0 {
+            self.trials.update(before, |sides| *sides = sides.saturating_sub(1));
+        }
+        if after > 0 {
+            self.trials.update(after, |sides| *sides += 1);
+        }
+        self.trials.retain(|_, sides| *sides > 0);
+    }
+
+    /// Moves an endpoint from one state to another. `None`: it did not exist, or was removed.
+    pub(crate) fn moved(&mut self, from: Option<State>, to: Option<State>) {
+        if let Some(count) = from.and_then(|state| self.states.get_mut(state.index())) {
+            *count = count.saturating_sub(1);
+        }
+        if let Some(count) = to.and_then(|state| self.states.get_mut(state.index())) {
+            *count += 1;
+        }
+    }
+}
+
+/// Reads the counters of one service.
+pub(crate) fn read_counters(record: &Value) -> Read<(u32, Counters)> {
+    let mut fields = Fields::part(record)?;
+    let service = fields.small()?;
+    let mut counters = Counters {
+        ready: fields.number()?,
+        kept: fields.number()?,
+        copies: fields.number()?,
+        parked: fields.number()?,
+        held: fields.number()?,
+        outgoing: fields.number()?,
+        states: [0; State::COUNT],
+        trials: Map::default(),
+        epoch: 0,
+        from_outside: 0,
+        failed: 0,
+    };
+    for state in &mut counters.states {
+        *state = fields.optional_number()?.ok_or(Unreadable::Field("a counter is missing"))?;
+    }
+    let mut pairs = Fields::part(&fields.any())?;
+    while let Some(rollbacks) = pairs.optional_number()? {
+        counters.trials.insert(rollbacks, pairs.number()?);
+    }
+    counters.epoch = fields.number()?;
+    counters.from_outside = fields.optional_number()?.unwrap_or(0);
+    counters.failed = fields.optional_number()?.unwrap_or(0);
+    Ok((service, counters))
 }
 
 /// A record of the store `queues`.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Queue {
     pub(crate) number: u32,
-    /// Of the definitions: whoever reads a queue sees whether its catalogue is current.
+    /// The stamp of the definitions. Reading any queue record thus shows whether the cached catalog is current.
     pub(crate) stamp: u64,
-    /// The next order number, and the end of the block that it is from. Blocks are claimed in rising order, so numbers rise in a queue
-    /// and are unique over all of them.
+    /// The next queuing order, and the end of its block. Blocks are claimed in rising order, so the numbers rise within
+    /// a queue and are unique across queues, but have gaps. The rows of a service that moved here sort by block, not by time.
     pub(crate) next_order: u64,
     pub(crate) end_of_orders: u64,
-    /// Rises with every change to who has something to receive.
+    /// Incremented at every change of the queue's ready index. Validates a cached receive order.
     pub(crate) index_version: u64,
     pub(crate) services: Map<u32, Counters>,
-    /// When its oldest retained row is too old, if there is a due row that says so.
+    /// When the oldest retained row expires, if a due row exists for that.
     pub(crate) oldest_due: Option<Instant>,
     /// The pauses that servers asked for. Some may have ended.
     pub(crate) pauses: Vec<Pause>,
@@ -83,7 +179,7 @@ impl Queue {
         self.services.values().flat_map(|counters| counters.trials.keys()).copied().max().unwrap_or(0)
     }
 
-    /// Nobody has failed yet.
+    /// Resets the rollback counts of all endpoints.
     pub(crate) fn forget_trials(&mut self) {
         self.services.for_each(|counters| {
             counters.trials.clear();
@@ -120,104 +216,8 @@ impl Queue {
         }
         Value::list(record)
     }
-}
 
-/// Reads the counters of one service.
-pub(crate) fn read_counters(record: &Value) -> Read<(u32, Counters)> {
-    let mut fields = Fields::part(record)?;
-    let service = fields.small()?;
-    let mut counters = Counters {
-        ready: fields.number()?,
-        kept: fields.number()?,
-        copies: fields.number()?,
-        parked: fields.number()?,
-        held: fields.number()?,
-        outgoing: fields.number()?,
-        states: [0; State::COUNT],
-        trials: Map::default(),
-        epoch: 0,
-        from_outside: 0,
-        failed: 0,
-    };
-    for state in &mut counters.states {
-        *state = fields.optional_number()?.ok_or(Unreadable::Field("a counter is missing"))?;
-    }
-    let mut trials = Fields::part(&fields.any())?;
-    while let Some(rollbacks) = trials.optional_number()? {
-        counters.trials.insert(rollbacks, trials.number()?);
-    }
-    counters.epoch = fields.number()?;
-    counters.from_outside = fields.optional_number()?.unwrap_or(0);
-    counters.failed = fields.optional_number()?.unwrap_or(0);
-    Ok((service, counters))
-}
-
-impl Counters {
-    pub(crate) fn record(&self, service: u32) -> Value {
-        let mut record = vec![Value::from(service)];
-        record.extend([self.ready, self.kept, self.copies, self.parked, self.held, self.outgoing].map(record::value));
-        record.extend(self.states.map(record::value));
-        let trials = self.trials.iter().flat_map(|(rollbacks, sides)| [*rollbacks, *sides].map(record::value));
-        record.push(Value::list(trials.collect()));
-        record.push(record::value(self.epoch));
-        if self.from_outside + self.failed > 0 {
-            record.extend([self.from_outside, self.failed].map(record::value));
-        }
-        Value::list(record)
-    }
-
-    /// Counts what an endpoint says of its rows. How transactions have fared with them is forgotten.
-    pub(crate) fn add_side(&mut self, conversation: &Conversation, role: Role, side: &EndpointRecord) {
-        self.ready += side.unread;
-        self.kept += side.kept;
-        self.copies += side.copies;
-        self.parked += side.parked;
-        self.held += side.held_count();
-        let outgoing = side.outgoing.as_ref().filter(|outgoing| outgoing.entry.is_some());
-        self.outgoing += outgoing.map_or(0, |outgoing| side.next_send.saturating_sub(outgoing.acknowledged));
-        self.from_outside += u64::from(conversation.is_from_outside(role));
-        self.failed += u64::from(conversation.has_failed());
-        self.moved(None, Some(side.state));
-        self.epoch = self.epoch.max(side.attempt_counts.epoch + 1);
-    }
-
-    /// Takes over what another service had.
-    pub(crate) fn add(&mut self, other: &Self) {
-        self.ready += other.ready;
-        self.kept += other.kept;
-        self.copies += other.copies;
-        self.parked += other.parked;
-        self.held += other.held;
-        self.outgoing += other.outgoing;
-        self.from_outside += other.from_outside;
-        self.failed += other.failed;
-        self.states.iter_mut().zip(other.states).for_each(|(count, more)| *count += more);
-    }
-
-    /// An endpoint has gone from one count of rollbacks in a row to another.
-    pub(crate) fn tried(&mut self, before: u64, after: u64) {
-        if before > 0 {
-            self.trials.update(before, |sides| *sides = sides.saturating_sub(1));
-        }
-        if after > 0 {
-            self.trials.update(after, |sides| *sides += 1);
-        }
-        self.trials.retain(|_, sides| *sides > 0);
-    }
-
-    /// An endpoint has gone from one state to another; `None`: it was not there, or is gone.
-    pub(crate) fn moved(&mut self, from: Option<State>, to: Option<State>) {
-        if let Some(count) = from.and_then(|state| self.states.get_mut(state.index())) {
-            *count = count.saturating_sub(1);
-        }
-        if let Some(count) = to.and_then(|state| self.states.get_mut(state.index())) {
-            *count += 1;
-        }
-    }
-}
-
-impl Queue {
-    /// The row that says when its oldest retained row is too old.
+    /// The due row at which the queue's oldest retained row expires.
     pub(crate) fn due(number: u32, at: Instant) -> Due {
         Due { at, stamp: 0, kind: DueKind::Retention, number: number.into() }
     }

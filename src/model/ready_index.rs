@@ -1,15 +1,18 @@
-//! Turns: small records that say which side has something to receive, so that nobody looks for it.
+//! The ready index (object store `turns`): small entries that say which endpoints have work. Finding the next one takes
+//! one short read, however many conversations there are.
 //!
-//! | kind | key | there is one exactly while |
+//! | kind | key | exists exactly while |
 //! |---|---|---|
 //! | to receive | [queue, 0, 10 − priority, order, side] | the side has unread rows |
-//! | to receive in a group | [queue, 1, group, 10 − priority, order, side] | so, and the side was put into a group |
-//! | to come in | [queue, 2, order, side] | messages wait outside because the queue is off |
-//! | to transmit | [0, 3, far service, when, 10 − priority, time, side] and [0, 4, time, side] | rows wait for their transmission |
+//! | to receive in a group | [queue, 1, group, 10 − priority, order, side] | the same, and the side was put into a group |
+//! | held | [queue, 2, order, side] | messages are held back because the queue is off |
+//! | to transmit | [0, 3, remote service, when, 10 − priority, time, side] and [0, 4, time, side] | rows await transmission |
 //!
-//! "When" is 0 for what may be handed over at once, "time" since when something waits.
-//! The order in a key is a lower bound of the order of the side's oldest unread row: it is corrected when somebody looks, not at every
-//! RECEIVE.
+//! "When" is the earliest time to transmit, or 0 for now. "Time" is when the wait began. "Order" is a lower bound of
+//! the queuing order of the oldest unread row: it is corrected lazily, not at every RECEIVE.
+//!
+//! The transmission queue has no object store. Held messages are already stored at the receiver, hidden, and messages
+//! for a remote service stay at the sender. The entries of kinds 2 and 4 find them.
 
 use std::rc::Rc;
 
@@ -20,7 +23,7 @@ use crate::model::conversation::Conversation;
 use crate::model::record::{self, Fields, Read};
 use crate::store::{Bound, Key, Range};
 
-/// A turn to receive.
+/// The entry of an endpoint that has unread rows.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct ReadyEntry {
     pub(crate) queue: u32,
@@ -30,11 +33,11 @@ pub(crate) struct ReadyEntry {
     pub(crate) service: u32,
     /// The group that has to be held to receive.
     pub(crate) group: Rc<str>,
-    /// Sides were put into that group: there is a twin.
+    /// The endpoint was put into its group, so the entry has a twin under the group's key.
     pub(crate) is_shared: bool,
 }
 
-/// Whose turn a key is.
+/// The endpoint in an entry's key.
 pub(crate) fn side_of(key: &Key) -> Option<EndpointId> {
     let Key::List(parts) = key else { return None };
     match parts.last()? {
@@ -52,7 +55,7 @@ fn number(number: u64) -> Key {
 }
 
 impl ReadyEntry {
-    /// Every turn to receive of a queue, the first in line first.
+    /// All entries of a queue, in receive order.
     pub(crate) fn of_queue(queue: u32) -> Range {
         Range::prefix(vec![queue.into(), 0u32.into()])
     }
@@ -62,17 +65,17 @@ impl ReadyEntry {
         Range::prefix(vec![queue.into(), 0u32.into(), rank(priority)])
     }
 
-    /// Where those of the priorities below one begin.
+    /// The key at which the lower priorities begin.
     pub(crate) fn after_priority(queue: u32, priority: u32) -> Key {
         Key::list([queue.into(), 0u32.into(), rank(priority.saturating_sub(1))])
     }
 
-    /// Those of a group that sides were put into.
+    /// The twin entries of a group.
     pub(crate) fn of_group(queue: u32, group: &str) -> Range {
         Range::prefix(vec![queue.into(), 1u32.into(), group.into()])
     }
 
-    /// The turn of a side; `None`: it has nothing to receive.
+    /// The entry of an endpoint. `None` if it has nothing to receive.
     pub(crate) fn of(conversation: &Conversation, id: EndpointId, queue: u32) -> Option<Self> {
         let side = conversation.side(id.role)?;
         Some(Self {
@@ -117,7 +120,6 @@ impl ReadyEntry {
         ])
     }
 
-    /// Reads a record of a turn to receive.
     pub(crate) fn read(value: &Value) -> Read<Self> {
         let mut fields = Fields::open(value)?;
         Ok(Self {
@@ -132,7 +134,7 @@ impl ReadyEntry {
     }
 }
 
-/// The turn of a side whose messages wait outside because the queue is off.
+/// The entry of an endpoint whose messages are held back because the queue is off.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct HeldEntry {
     pub(crate) queue: u32,
@@ -164,23 +166,23 @@ impl HeldEntry {
     }
 }
 
-/// The turns of a side with rows to transmit: one among those for the same service, and one among all.
+/// The entry of an endpoint with rows to transmit. It is stored twice: by remote service, and (the twin) by age.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct OutgoingEntry {
-    /// The far service.
+    /// The remote service.
     pub(crate) service: Rc<str>,
-    /// When something may be handed over; 0: at once.
+    /// The earliest time to transmit. 0: now.
     pub(crate) at: Instant,
     pub(crate) priority: u32,
-    /// Since when something waits.
+    /// When the wait began.
     pub(crate) time: Instant,
     pub(crate) side: EndpointId,
-    /// It may go by a route. What comes in here, or is for this very broker, has no turn among those of the service.
+    /// Whether a route may carry it. If not, the target is in this broker and only the twin is stored.
     pub(crate) is_far: bool,
 }
 
 impl OutgoingEntry {
-    /// The one of a side; `None`: it has nothing to transmit, or may not.
+    /// The entry of an endpoint. `None` if it has nothing to transmit, or may not transmit, as in state ER.
     pub(crate) fn of(conversation: &Conversation, role: Role) -> Option<Self> {
         let side = conversation.side(role)?;
         let outgoing = side.outgoing.as_ref()?;
@@ -194,22 +196,22 @@ impl OutgoingEntry {
         })
     }
 
-    /// All, whoever has waited longest first.
+    /// All twin entries, oldest first.
     pub(crate) fn all() -> Range {
         Range::prefix(vec![0u32.into(), 4u32.into()])
     }
 
-    /// Those of all services, service by service.
+    /// All entries, grouped by service.
     pub(crate) fn by_service() -> Range {
         Range::prefix(vec![0u32.into(), 3u32.into()])
     }
 
-    /// Those of one service, what may be handed over at once first.
+    /// The entries of one service, the ready ones first.
     pub(crate) fn of_service(service: &str) -> Range {
         Range::prefix(vec![0u32.into(), 3u32.into(), service.into()])
     }
 
-    /// The service in a key, and when something may be handed over.
+    /// The service and the earliest time to transmit in a key.
     pub(crate) fn place(key: &Key) -> Option<(Rc<str>, Instant)> {
         let Key::List(parts) = key else { return None };
         match (parts.get(2)?, parts.get(3)?) {
@@ -218,23 +220,23 @@ impl OutgoingEntry {
         }
     }
 
-    /// Where those of the services behind one begin.
+    /// The key at which the following services begin.
     pub(crate) fn after_service(service: &str) -> Key {
-        // No part of a key comes behind an empty list.
+        // An empty list sorts after every part of a key.
         Key::list([0u32.into(), 3u32.into(), service.into(), Key::List(Vec::new())])
     }
 
-    /// Those for a service that may be handed over at once, the higher priority first.
+    /// The entries of a service that are ready now, highest priority first.
     pub(crate) fn ready(service: &str) -> Range {
         Range::prefix(vec![0u32.into(), 3u32.into(), service.into(), 0u32.into()])
     }
 
-    /// Those of one priority among them, whoever has waited longest first.
+    /// The ready entries of one priority, oldest first.
     pub(crate) fn ready_of(service: &str, priority: u32) -> Range {
         Range::prefix(vec![0u32.into(), 3u32.into(), service.into(), 0u32.into(), rank(priority)])
     }
 
-    /// Those for a service that wait for a time, the earliest first.
+    /// The entries of a service that wait for a time, earliest first.
     pub(crate) fn waiting(service: &str) -> Range {
         let kind = [0u32.into(), 3u32.into(), Key::from(service)];
         let behind =
@@ -254,12 +256,11 @@ impl OutgoingEntry {
         ])
     }
 
-    /// The key of its twin.
     pub(crate) fn twin_key(&self) -> Key {
         Key::list([0u32.into(), 4u32.into(), self.time.into(), number(self.side.number())])
     }
 
-    /// The keys of the records that there are.
+    /// The keys under which it is stored.
     pub(crate) fn keys(&self) -> impl Iterator<Item = Key> + use<> {
         [self.is_far.then(|| self.key()), Some(self.twin_key())].into_iter().flatten()
     }

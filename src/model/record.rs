@@ -1,4 +1,4 @@
-//! Records: lists with a format number in front, read field by field.
+//! Record encoding. A record is a list that starts with a format number. New fields are only added at the end.
 
 use std::rc::Rc;
 
@@ -7,7 +7,7 @@ use num_traits::ToPrimitive;
 use crate::base::{Error, ErrorCode, Value};
 use crate::store::{Key, StoreName};
 
-/// A number as a value or key part. Our numbers stay below 2^53.
+/// Converts a number for a value or a key. Exact, because all stored numbers stay below 2^53.
 pub(crate) fn float(number: u64) -> f64 {
     number.to_f64().unwrap_or(f64::MAX)
 }
@@ -25,7 +25,7 @@ pub(crate) fn optional(text: Option<&str>) -> Value {
 /// Why a record can't be read.
 #[derive(Debug)]
 pub(crate) enum Unreadable {
-    /// A field that should be something else.
+    /// A field is missing or has the wrong type.
     Field(&'static str),
     /// Written by a newer build.
     Format(u64),
@@ -45,10 +45,10 @@ impl Unreadable {
     }
 }
 
-/// What can't be read is not a reason to stop reading the rest.
+/// The result of decoding. [`Unreadable::at`] turns the failure into an error that names the record.
 pub(crate) type Read<T> = std::result::Result<T, Unreadable>;
 
-/// Reads records in their order. The first that can't be read ends it: which it is, and why.
+/// Reads records in order. Stops at the first unreadable one, and returns its index and the reason.
 pub(crate) fn read_all<T>(records: &[Value], read: impl Fn(&Value) -> Read<T>) -> Result<Vec<T>, (usize, Unreadable)> {
     records.iter().enumerate().map(|(index, record)| read(record).map_err(|problem| (index, problem))).collect()
 }

@@ -1,4 +1,4 @@
-//! Which rows of a queue or of the archive are asked for.
+//! The filter for views of a queue's rows and of the archive.
 
 use std::rc::Rc;
 
@@ -9,7 +9,7 @@ use crate::model::message::{Run, Status, count};
 use crate::model::record::float;
 use crate::store::Direction;
 
-/// Which rows. What is absent does not matter.
+/// Selects rows. An absent field matches every row.
 #[derive(Clone, Debug, Default)]
 pub struct RowFilter {
     /// Any of these.
@@ -26,14 +26,14 @@ pub struct RowFilter {
     pub limit: Option<f64>,
     /// Newest first.
     pub reverse: bool,
-    /// Of the archive: from this queue.
+    /// Archive only: from this queue.
     pub queue: Option<Rc<str>>,
-    /// Of the archive: of this conversation, either end.
+    /// Archive only: of either endpoint of this conversation.
     pub conversation_id: Option<Rc<str>>,
 }
 
 impl RowFilter {
-    /// What can be seen without looking anything up.
+    /// Validates the fields, without reading storage.
     pub(crate) fn check(&self) -> Result<()> {
         if self.limit.is_some_and(|limit| !(limit >= 0.0 && limit.fract() == 0.0)) {
             return Err(Error::invalid_argument("limit", "is not a whole number from 0"));
@@ -58,10 +58,8 @@ impl RowFilter {
     pub(crate) fn direction(&self) -> Direction {
         if self.reverse { Direction::Backward } else { Direction::Forward }
     }
-}
 
-impl RowFilter {
-    /// What is wanted of a stretch of rows: those that follow each other stay together.
+    /// The matching ranges within rows `from..to` of a run. `last` is the queuing order to continue after.
     pub(crate) fn cut(
         &self,
         run: &Run,
@@ -92,7 +90,7 @@ impl RowFilter {
         stretches
     }
 
-    /// Cuts a stretch to what may still come.
+    /// Shortens a range to at most `left` rows.
     pub(crate) fn limited(&self, (from, to, status): (usize, usize, Status), left: u64) -> (usize, usize, Status) {
         let left = usize::try_from(left).unwrap_or(usize::MAX);
         if self.reverse {
@@ -102,7 +100,7 @@ impl RowFilter {
         }
     }
 
-    /// Cuts a stretch to what fits into `room` bytes: up to the row that fills it.
+    /// Shortens a range to `room` bytes, including the row that exceeds them.
     pub(crate) fn fitting(&self, run: &Run, from: usize, to: usize, mut room: f64) -> (usize, usize) {
         let mut fits = |index: &usize| {
             let fits = room > 0.0;

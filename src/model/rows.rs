@@ -1,4 +1,4 @@
-//! Queue rows, as a reader gets them: columns of one conversation, to be expanded where they are used.
+//! Queue rows as a reader gets them: columns of one conversation, which the caller expands to messages.
 
 use std::rc::Rc;
 
@@ -12,14 +12,14 @@ use crate::model::history::History;
 use crate::model::lane::Place;
 use crate::model::message::{Class, Run, Status, count, system};
 
-/// Rows that follow each other in a queue: the same conversation, the same status, orders and sequence numbers that rise by one.
+/// Consecutive rows of a queue with the same conversation and status. Orders and sequence numbers rise by one.
 #[derive(Clone, Debug)]
 pub struct Rows {
     /// How many.
     pub count: usize,
-    /// Of all of them.
+    /// The status of all rows.
     pub status: Status,
-    /// Of the endpoint, 1 to 10.
+    /// The endpoint's priority, 1 to 10.
     pub priority: u32,
     /// The queuing order of the first.
     pub order: u64,
@@ -35,21 +35,21 @@ pub struct Rows {
     pub service_name: Rc<str>,
     /// The conversation's contract.
     pub contract: Rc<str>,
-    /// Of a lane, if it has one.
+    /// The key of their lane, if it has one.
     pub key: Option<Rc<str>>,
     /// 16 bytes a row.
     pub ids: Value,
-    /// A list, or null: none has any.
+    /// A list, or null if no row has headers.
     pub headers: Value,
     /// A list.
     pub bodies: Value,
-    /// A list, or null: all 0.
+    /// A list, or null if all are 0.
     pub packings: Value,
-    /// They are to be given last to first.
+    /// Whether the rows are to be returned last to first.
     pub is_reversed: bool,
     /// Of archived rows: when, and from which queue.
     pub archived: Option<(Instant, Rc<str>)>,
-    /// What handlers have made of the first of them.
+    /// The retry state of the first row. Only an endpoint's first unread row has one.
     pub(crate) retry: Option<Box<Retry>>,
     /// Of rows that activation receives: what is known about earlier attempts.
     pub(crate) history: Option<Box<History>>,
@@ -60,45 +60,15 @@ pub struct Rows {
     pub(crate) times: Column<Instant>,
 }
 
-/// What the rows of one side have in common.
-#[derive(Clone, Debug)]
-pub(crate) struct Owner {
-    pub(crate) priority: u32,
-    pub(crate) group_id: Rc<str>,
-    pub(crate) handle: Rc<str>,
-    pub(crate) conversation_id: Rc<str>,
-    pub(crate) service: Rc<str>,
-    pub(crate) far_service: Rc<str>,
-    pub(crate) contract: Rc<str>,
-    /// It is a lane.
-    pub(crate) lane: Option<Place>,
-    pub(crate) retry: Option<Box<Retry>>,
-}
-
-impl Owner {
-    pub(crate) fn of(conversation: &Conversation, role: Role) -> Self {
-        Self {
-            priority: conversation.side(role).map_or(5, |side| side.priority),
-            group_id: conversation.group(role),
-            handle: conversation.handle(role),
-            conversation_id: Rc::clone(&conversation.id),
-            service: Rc::clone(conversation.service(role)),
-            far_service: Rc::clone(conversation.service(role.other())),
-            contract: Rc::clone(&conversation.contract),
-            lane: conversation.lane.clone(),
-            retry: conversation.side(role).and_then(|side| side.retry.clone()),
-        }
-    }
-}
-
 impl Rows {
     /// Rows `from` (included) to `to` (excluded) of a run.
     pub(crate) fn of(catalog: &Catalog, owner: &Owner, run: &Run, from: usize, to: usize, status: Status) -> Self {
         let types = run.columns.types.slice(from, to);
-        // What `enqueue` takes the queue says.
-        let taken = owner.lane.as_ref().and_then(|_| catalog.queues.get(&owner.service)).map(|queue| queue.body);
+        // In a lane, the queue's `body` option is the validation of the DEFAULT message type.
+        let lane_validation =
+            owner.lane.as_ref().and_then(|_| catalog.queues.get(&owner.service)).map(|queue| queue.body);
         let letter = |name: &Rc<str>| {
-            if let Some(body) = taken.filter(|_| **name == *DEFAULT) {
+            if let Some(body) = lane_validation.filter(|_| **name == *DEFAULT) {
                 return body.letter();
             }
             catalog.message_types.get(name).map_or_else(|| system_validation(name), |known| known.validation.letter())
@@ -116,7 +86,7 @@ impl Rows {
             status,
             priority: owner.priority,
             order: run.first_order + count(from),
-            // System rows have numbers of their own and show the number at which they came.
+            // System rows are numbered separately, and show the sequence number at which they arrived.
             sequence: (run.sequence + if run.class == Class::System { 0 } else { count(from) }).saturating_sub(base),
             group_id: Rc::clone(&owner.group_id),
             handle: Rc::clone(&owner.handle),
@@ -139,7 +109,7 @@ impl Rows {
         }
     }
 
-    /// The same with the large body of row `index` in its place.
+    /// Puts a large body, which is stored separately, into row `index`.
     pub(crate) fn with_body(mut self, index: usize, body: Value) -> Self {
         self.bodies = self.bodies.with_item(index, body);
         self
@@ -208,7 +178,38 @@ impl Rows {
     }
 }
 
-/// System message types are in no catalog: Error has a body of its own making, EndDialog none, and DialogTimer what the application gave.
+/// What the rows of one side have in common.
+#[derive(Clone, Debug)]
+pub(crate) struct Owner {
+    pub(crate) priority: u32,
+    pub(crate) group_id: Rc<str>,
+    pub(crate) handle: Rc<str>,
+    pub(crate) conversation_id: Rc<str>,
+    pub(crate) service: Rc<str>,
+    pub(crate) far_service: Rc<str>,
+    pub(crate) contract: Rc<str>,
+    /// Set if the conversation is a lane.
+    pub(crate) lane: Option<Place>,
+    pub(crate) retry: Option<Box<Retry>>,
+}
+
+impl Owner {
+    pub(crate) fn of(conversation: &Conversation, role: Role) -> Self {
+        Self {
+            priority: conversation.side(role).map_or(5, |side| side.priority),
+            group_id: conversation.group(role),
+            handle: conversation.handle(role),
+            conversation_id: Rc::clone(&conversation.id),
+            service: Rc::clone(conversation.service(role)),
+            far_service: Rc::clone(conversation.service(role.other())),
+            contract: Rc::clone(&conversation.contract),
+            lane: conversation.lane.clone(),
+            retry: conversation.side(role).and_then(|side| side.retry.clone()),
+        }
+    }
+}
+
+/// System message types are not in the catalog. Error has a JSON body, EndDialog none, and DialogTimer any.
 fn system_validation(message_type: &str) -> &'static str {
     match message_type {
         system::ERROR => "J",
@@ -222,7 +223,7 @@ fn system_validation(message_type: &str) -> &'static str {
 pub struct Message {
     /// 0 retained received, 1 ready, 2 not yet complete, 3 retained sent. A row that RECEIVE gives is 0.
     pub status: Status,
-    /// Of the endpoint, 1 to 10.
+    /// The endpoint's priority, 1 to 10.
     pub priority: u32,
     /// Rises in a queue.
     pub queuing_order: u64,
@@ -238,7 +239,7 @@ pub struct Message {
     pub service_name: Rc<str>,
     /// The conversation's contract.
     pub service_contract_name: Rc<str>,
-    /// Of a lane's message.
+    /// The key of its lane, if it has one.
     pub key: Option<Rc<str>>,
     /// Its message type.
     pub message_type_name: Rc<str>,

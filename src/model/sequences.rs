@@ -1,30 +1,30 @@
-//! Numbers that are given once.
+//! Sequences: the counters from which unique numbers are claimed.
 
 use crate::base::{Instant, Result, Value};
 use crate::store::{Key, StoreName};
 
-/// Conversation numbers are claimed in blocks of this size; what a context does not use is never used.
+/// Conversation numbers are claimed in blocks of this size. The unused rest of a block is never reused.
 pub(crate) const CONVERSATIONS: u64 = 4_096;
 
-/// Kinds of numbers that are given once.
+/// The sequences.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Number {
     Conversation,
     Order,
     Queue,
     Service,
-    /// Of the definitions, and of due and archived rows.
+    /// Stamps of the definitions, of due and archived rows, and of delayed messages.
     Stamp,
 }
 
-/// The next number of each kind: a record of the store `meta`. Whoever stores a delayed message claims a number for it, so the count of those is
-/// beside them.
+/// The next number of each sequence: a record of `meta`. It also counts the delayed messages, because storing one
+/// claims a stamp and so writes this record anyway.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Numbers {
     next: [u64; 5],
     /// How many messages are delayed.
     pub(crate) delayed: u64,
-    /// When the last wait began, of those that are to be over when the clock is set back ([`crate::rules::clock_skew`]).
+    /// When the latest back-off or other internal wait began. See [`crate::rules::clock_skew`].
     pub(crate) waited: Instant,
 }
 
@@ -35,12 +35,11 @@ impl Default for Numbers {
 }
 
 impl Numbers {
-    /// Where the record is.
     pub(crate) fn key() -> Key {
         Key::from("numbers")
     }
 
-    /// The next of each kind, in their order, and how many messages are delayed. When a wait began nobody knows: whoever polls next looks.
+    /// A rebuilt record. The start of the latest wait is unknown, so it is set to make the next poll check all waits.
     pub(crate) fn beginning_with(next: [u64; 5], delayed: u64) -> Self {
         Self { next, delayed, waited: f64::MAX }
     }
@@ -48,7 +47,7 @@ impl Numbers {
     pub(crate) fn read(record: Option<&Value>) -> Result<Self> {
         let mut numbers = Self::default();
         let mut read = || {
-            // Every database is born with it.
+            // The record is created with the database.
             let record = record.ok_or(crate::model::record::Unreadable::Field("it is missing"))?;
             let mut fields = crate::model::record::Fields::open(record)?;
             for number in &mut numbers.next {

@@ -1,8 +1,9 @@
-//! What a broker counts of what it does. What the database holds is counted by the commits: see [`crate::queue`].
+//! Counters of a broker's activity, in memory. The counters of stored data are in [`super::queue`].
 
 use std::cell::Cell;
 
-/// What a broker has done since it was opened. What its context does by itself counts for every broker that is open in it.
+/// What a broker has done since it was opened, counted at the commit. A transaction counts for the broker that began
+/// it. Background work, such as polling, counts for every open broker of the context.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Messages of SEND.
@@ -17,7 +18,7 @@ pub struct Counts {
     pub transmitted: u64,
     /// Transactions that were rolled back after they had done something.
     pub rollbacks: u64,
-    /// Messages that went nowhere.
+    /// Messages that were dropped.
     pub dropped: u64,
     /// Timers that fired.
     pub timers: u64,

@@ -1,20 +1,20 @@
-//! Which rows of a run are in the queue, and with what status. Nothing else decides.
+//! The one place that decides which rows of a run are in the queue, and with which status.
 //!
 //! | class | number | status |
 //! |---|---|---|
 //! | system | unread and not held | 1; received and still stored: 0 |
 //! | received | ≥ cursor, and not held | 1 |
-//! | | < cursor, inside a retained stretch | 0 |
+//! | | < cursor, inside a retained interval | 0 |
 //! | parked | any | 2 |
-//! | sent | inside a copied stretch | 3 |
+//! | sent | inside a copied interval | 3 |
 //!
-//! Everything else is not in the queue, even where its run still is on disk. An endpoint in state DO or CD has no rows.
+//! Any other row is not in the queue, even if its run is still stored. An endpoint in state DO or CD has no rows.
 
 use crate::model::conversation::Interval;
 use crate::model::conversation::endpoint::EndpointRecord;
 use crate::model::message::{Class, Run, Status, count};
 
-/// The rows of a run that are in the queue: stretches `from` (included) to `to` (excluded) with their status, in order.
+/// The rows of a run that are in the queue, in order: ranges `from..to` with their status.
 pub(crate) fn segments(side: &EndpointRecord, run: &Run) -> Vec<(usize, usize, Status)> {
     if side.state.is_over() {
         return Vec::new();

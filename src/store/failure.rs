@@ -2,7 +2,7 @@
 
 use crate::base::error::{Error, ErrorCode};
 
-/// The store refuses: `name` is what IndexedDB calls the refusal, and `text` what it says.
+/// A refusal by the store, with the name and text of IndexedDB's exception.
 pub(super) fn refused(name: &str, text: &str) -> Error {
     let said = text.trim_end_matches('.');
     Error::new(
@@ -38,7 +38,7 @@ pub(super) fn connection_lost() -> Error {
     Error::new(ErrorCode::StorageLost, "The connection to the database was lost. Nothing was written; try again.")
 }
 
-/// The connection went away between the commit and its answer: only a look at the data can tell what happened.
+/// The connection was lost during the commit. Only reading the data can show whether it succeeded.
 pub(super) fn outcome_unknown() -> Error {
     Error::new(
         ErrorCode::StorageLost,

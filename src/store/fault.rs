@@ -1,4 +1,4 @@
-//! A store that fails on purpose, and counts.
+//! A store for tests that wraps another one, injects faults and counts calls.
 
 mod plan;
 
@@ -21,7 +21,7 @@ use crate::base::error::{Error, Result};
 pub struct FaultStore {
     inner: Rc<dyn Store>,
     faults: Faults,
-    /// How often the connection was let go of.
+    /// How often the connection was released.
     losses: Rc<Cell<u64>>,
 }
 
@@ -61,7 +61,7 @@ impl Store for FaultStore {
         .boxed_local()
     }
 
-    /// What runs is cut off, whatever the other store does.
+    /// Fails the running sessions, whatever the inner store does.
     fn let_go(&self) {
         self.losses.set(self.losses.get() + 1);
         self.inner.let_go();

@@ -104,7 +104,7 @@ impl MemorySession {
         let (sender, answer) = oneshot::channel();
         let outstanding = Outstanding::new(&self.engine, self.number);
         let request = move |tables: &mut Tables, _: &mut _| {
-            // The receiver is gone if the future was dropped: nobody wants the answer.
+            // The receiver is gone if its future was dropped.
             let _ = sender.send(work(tables));
         };
         self.engine.request(self.number, Box::new(request));
@@ -208,7 +208,7 @@ impl Outstanding {
 
 impl Drop for Outstanding {
     fn drop(&mut self) {
-        self.engine.let_go(self.number);
+        self.engine.release(self.number);
     }
 }
 

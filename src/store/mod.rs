@@ -1,7 +1,8 @@
-//! The storage port: transactions over object stores, and nothing above them.
+//! The storage port and its adapters: transactions over object stores.
 //!
-//! A [`Store`] is IndexedDB (`IndexedDbStore`, in browsers), memory that obeys the same awkward rules ([`MemoryStore`]), or another store
-//! that fails on purpose ([`FaultStore`]). All pass one conformance suite. The rules know this module only.
+//! A [`Store`] is IndexedDB (`IndexedDbStore`, in browsers), memory that follows IndexedDB's rules ([`MemoryStore`]),
+//! or a wrapper that injects faults ([`FaultStore`]). All pass one conformance suite. Higher layers reach storage only
+//! through this port. It must not interpret records, or use any layer but `base`.
 
 mod failure;
 mod fault;
@@ -107,11 +108,11 @@ pub trait Store {
     /// `StorageUnavailable`, `StorageLost`, `VersionTooNew`, `Closed`: nothing has happened then.
     fn begin<'a>(&'a self, scope: &'a [StoreName], mode: Mode) -> LocalBoxFuture<'a, Result<Box<dyn Session>>>;
 
-    /// Lets go of the connection. Running transactions finish; later ones are refused with `Closed`.
+    /// Closes the connection. Running transactions finish; later ones are refused with `Closed`.
     fn close(&self);
 
-    /// Lets go of the connection, until the next transaction opens another one. What runs is rolled back with `StorageLost`, unless its commit was
-    /// asked for.
+    /// Releases the connection until the next transaction opens another. Running transactions are rolled back with
+    /// `StorageLost`, unless they are committing.
     fn let_go(&self) {}
 
     /// How many connections there have been. One that was opened because the last was lost may lead to another database.

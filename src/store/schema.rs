@@ -6,50 +6,34 @@
 /// The version that this build writes. IndexedDB's version number is the number of the last step.
 pub const VERSION: u32 = 1;
 
-/// An object store of the broker's database.
-///
-/// | store | key | value |
-/// |---|---|---|
-/// | journal | number, given by the store | a commit; reserved, not written yet |
-/// | meta | name, or list of name and what it is about | birth, blocks of numbers, sweeps, leases |
-/// | definitions | [kind, name] | message type, contract, queue, service, priority |
-/// | queues | queue number | flags and counters (`queue.rs`) |
-/// | conversations | conversation number | both sides of a conversation (`conversation.rs`) |
-/// | members | ["g", group, side], ["s", group], ["l", service, key, priority], ["r", from, to, contract, reuse], ["d", side, time, last stamp, count], ["i", message id], ["o", side, stamp], ["h", message id] | what names a conversation, or a delayed message |
-/// | messages | [side, class, last sequence] | a run of messages (`message.rs`) |
-/// | bodies | [side, class, sequence] | one large body |
-/// | turns | [queue, kind, …] | who has something to receive or to transmit (`turn.rs`) |
-/// | due | [time, stamp, kind, number] | what is to happen at a time |
-/// | delayed | [time, last stamp, count] with the side if there is one, ["hop", stamp], ["gone", message id] | a run of delayed messages (`delayed/run.rs`); one that is for another store, or was in it (`delayed/custom/hop.rs`, `delayed/custom/memory.rs`) |
-/// | archive | [archived at, stamp, part, rows] | a run that END copied |
-/// | seen | [kind, queue, id] | ids not to be taken twice (`seen.rs`) |
+/// An object store of the broker's database. `docs/storage-format.md` lists the keys and values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum StoreName {
-    /// Commits, one record each.
+    /// Reserved and empty.
     Journal,
-    /// Birth, number blocks, sweeps, leases.
+    /// The instance id, sequences, pending sweeps and leases.
     Meta,
     /// What `define` made.
     Definitions,
-    /// Flags and counters.
+    /// Each queue's counters.
     Queues,
     /// Both sides of each conversation.
     Conversations,
-    /// Names that lead to conversations.
+    /// Lookups: group members and state, lanes, reusable dialogs, delayed messages and remote conversations.
     Members,
     /// Runs of messages.
     Messages,
     /// Large bodies.
     Bodies,
-    /// Who has something to receive or to transmit.
+    /// The ready index: the endpoints that have something to receive or to transmit.
     Turns,
-    /// What is to happen at a time.
+    /// Scheduled work, by time.
     Due,
-    /// Delayed messages.
+    /// Runs of delayed messages, and the handoffs and tombstones for a custom store.
     Delayed,
     /// What END copied.
     Archive,
-    /// Ids not to be taken twice.
+    /// Dedupe keys, and the ids of removed delayed messages and finished conversations.
     Seen,
 }
 

@@ -19,7 +19,7 @@ extern "C" {
     fn structured_clone(value: &JsValue) -> std::result::Result<JsValue, JsValue>;
 }
 
-/// The name of a field as a JavaScript string. Each is decoded once: decoding costs more than all the rest of reading a field.
+/// A field name as a cached JavaScript string. Decoding the name would cost more than the rest of reading the field.
 fn interned(name: &'static str) -> JsValue {
     thread_local! {
         static NAMES: RefCell<Map<(usize, usize), JsValue>> = const { RefCell::new(Map::new()) };
@@ -63,7 +63,7 @@ impl Value {
     pub fn object(fields: Vec<(&'static str, Self)>) -> Self {
         let object = Object::new();
         for (name, value) in fields {
-            // An ordinary object takes every field.
+            // Setting a field of a plain object cannot fail.
             let _ = Reflect::set(&object, &interned(name), &value.0);
         }
         Self(object.into())

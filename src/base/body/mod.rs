@@ -1,8 +1,8 @@
-//! What is stored: a structured-clone value.
+//! Structured-clone values and message bodies.
 //!
-//! [`Value`] is a message's body, which the rules carry and never look into, and what the rules' own records are made of. In a browser it
-//! is a `JsValue` and crosses the boundary untouched; natively it is a value of the same shape, so that the rules can be tested without one.
-//! Records are lists with a format number in front; positions are only ever added at the end.
+//! Bodies and the broker's own records are made of [`Value`]s. The rules pass a body on without inspecting it. In a
+//! browser a value is a `JsValue`, cloned once at the call and untouched afterwards. Natively it is a tree of the same
+//! shape, so that the rules can be tested without a browser. Code outside this module must not depend on which.
 
 #[cfg(target_arch = "wasm32")]
 #[path = "js.rs"]
@@ -15,11 +15,11 @@ pub use value::Value;
 
 use std::rc::Rc;
 
-/// A value on its own, or an item of a list that came as one: such items become a list again in one call instead of one for each.
+/// A value, or a reference to an item of a list. Adjacent items can be copied to a new list in one JavaScript call.
 #[derive(Clone, Debug)]
 pub struct Part(Inner);
 
-/// So many pieces of lists become one list without a look at their items.
+/// The most slices that `Part::list` concatenates. With more, it copies item by item.
 const STRETCHES: usize = 8;
 
 #[derive(Clone, Debug)]
@@ -44,7 +44,7 @@ impl Part {
 
     /// A list of these.
     pub(crate) fn list<'a>(parts: impl ExactSizeIterator<Item = &'a Self> + Clone) -> Value {
-        // Stretches of items that follow each other in one list, as long as there are few.
+        // Ranges of consecutive items of one list.
         let mut stretches: Vec<(&Rc<Value>, usize, usize)> = Vec::new();
         for part in parts.clone() {
             let Inner::Item(list, index) = &part.0 else { return Value::list(parts.map(Self::value).collect()) };
@@ -67,12 +67,15 @@ impl From<Value> for Part {
     }
 }
 
+/// A body of at least this size gets a record of its own.
+pub(crate) const LARGE_BODY: f64 = 65_536.0;
+
 /// A body as it goes into a message.
 #[derive(Clone, Debug)]
 pub struct Body {
     /// The value; `undefined` when there is none.
     pub value: Part,
-    /// How the value is packed: 0 as it is. Other numbers belong to the layer that packed it, which gets them back with the value.
+    /// How the value is encoded. 0: not at all. Other numbers are defined by the caller, and returned with the value.
     pub packing: u32,
     /// Estimated size in bytes. Large bodies get a record of their own.
     pub size: f64,
@@ -88,12 +91,7 @@ impl Body {
     pub fn small(value: Value) -> Self {
         Self { value: value.into(), packing: 0, size: 64.0 }
     }
-}
 
-/// A body of at least this size gets a record of its own.
-pub(crate) const LARGE_BODY: f64 = 65_536.0;
-
-impl Body {
     /// Whether it gets a record of its own.
     pub(crate) fn is_large(&self) -> bool {
         self.size >= LARGE_BODY

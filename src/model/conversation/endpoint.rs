@@ -1,4 +1,6 @@
-//! TODO
+//! One endpoint's part of a conversation record.
+//!
+//! Retention copies and rewrites nothing: the endpoint lists the intervals of row numbers that are kept.
 
 use std::rc::Rc;
 
@@ -13,31 +15,31 @@ pub(crate) struct EndpointRecord {
     pub(crate) service: u32,
     pub(crate) state: State,
     pub(crate) priority: u32,
-    /// The group that it was put into; `None`: its own.
+    /// The group that it was put into. `None`: its own group, whose id is computed like the handle and not stored.
     pub(crate) group: Option<Rc<str>>,
     /// The next number to send, and the next that is expected.
     pub(crate) next_send: u64,
     pub(crate) next_expected: u64,
     /// The first number that has not been received by a reader.
     pub(crate) cursor: u64,
-    /// Rows by what they are, for queue counters and `count`.
+    /// Rows of status 1, 0, 3 and 2, for the queue's counters and `count`.
     pub(crate) unread: u64,
     pub(crate) kept: u64,
     pub(crate) copies: u64,
     pub(crate) parked: u64,
-    /// Which received rows stay, and which sent ones.
+    /// The retained received rows, and the retained sent rows.
     pub(crate) kept_intervals: Vec<Interval>,
     pub(crate) copied_intervals: Vec<Interval>,
     pub(crate) system: Vec<SystemRow>,
     pub(crate) next_system: u64,
-    /// The order in the key of its turn to receive, while there is one: not above that of its oldest unread row.
+    /// The order in the key of its ready entry, if it has one. At most the order of its oldest unread row.
     pub(crate) entry: Option<u64>,
     pub(crate) held: Option<Held>,
-    /// The order in the key of its turn to come back in, while the queue is off and something waits.
+    /// The order in the key of its held entry, while messages are held back.
     pub(crate) held_entry: Option<u64>,
-    /// Another one when the side was made anew from a record that could not be read.
+    /// Changes when the endpoint is rebuilt from an unreadable record, so that an earlier receive cannot commit.
     pub(crate) fence: u64,
-    /// Runs on disk, about: END sweeps many of them in slices.
+    /// The approximate number of stored runs. If there are many, END leaves them to be swept in slices.
     pub(crate) runs: u64,
     /// The orders of its first and last row, for the walk that removes dead index entries.
     pub(crate) first_order: u64,
@@ -46,16 +48,13 @@ pub(crate) struct EndpointRecord {
     pub(crate) has_bodies: bool,
     /// Its own group has a state.
     pub(crate) has_group_state: bool,
-    /// With a far broker, or a service that is not here.
+    /// Transmission state, if the peer is remote or its service is not defined here.
     pub(crate) outgoing: Option<Outgoing>,
     pub(crate) timers: Vec<Timer>,
-    /// How transactions have fared with its rows.
     pub(crate) attempt_counts: AttemptCounts,
-    /// How handlers have fared with its first row.
     pub(crate) retry: Option<Box<Retry>>,
-    /// How many messages it has under way in the delayed store.
+    /// The number of its delayed messages that have not been dispatched.
     pub(crate) delayed: u64,
-    /// Which rows are parked, and what is known of those that are still to come.
     pub(crate) ahead: Ahead,
 }
 
@@ -95,7 +94,7 @@ impl EndpointRecord {
         }
     }
 
-    /// The first number in sequence that is hidden, or the next expected.
+    /// The first sequence number that is held back, or else the next expected one.
     pub(crate) fn visible_end(&self) -> u64 {
         self.held.map_or(self.next_expected, |held| held.from)
     }
@@ -105,12 +104,12 @@ impl EndpointRecord {
         self.visible_end().saturating_sub(self.cursor)
     }
 
-    /// Rows that wait outside.
+    /// Rows that are held back because the queue is off.
     pub(crate) fn held_count(&self) -> u64 {
         self.held_rows(|_| true)
     }
 
-    /// Those of them that the far side has sent.
+    /// The held rows that the peer sent.
     pub(crate) fn held_from_far(&self) -> u64 {
         self.held_rows(|row| !row.own)
     }
@@ -120,7 +119,7 @@ impl EndpointRecord {
         self.next_expected.saturating_sub(self.visible_end()) + u64::try_from(system).unwrap_or_default()
     }
 
-    /// Adds a stretch to a list of intervals; a stretch that follows the last one lengthens it.
+    /// Appends `from..to`, and merges it with the last interval if they are adjacent.
     pub(crate) fn add_interval(intervals: &mut Vec<Interval>, from: u64, to: u64) {
         match intervals.last_mut().filter(|last| last.to == from) {
             Some(last) => last.to = to,
@@ -128,10 +127,8 @@ impl EndpointRecord {
             None => {}
         }
     }
-}
 
-impl EndpointRecord {
-    /// It is passed over until a time: something of it has failed.
+    /// Whether it is in a back-off after a failure. RECEIVE skips it until that ends.
     pub(crate) fn waits(&self) -> bool {
         self.retry.as_ref().is_some_and(|retry| retry.until.is_some())
     }
@@ -143,22 +140,20 @@ impl EndpointRecord {
             _ => self.cursor == number && number < self.visible_end(),
         }
     }
-}
 
-impl EndpointRecord {
-    /// Rows of a run's class below `end` are not retained any more: they were the oldest.
+    /// Stops retaining the rows of the run's class below `end`.
     pub(crate) fn forget(&mut self, run: &Run, end: u64) {
         let intervals = match run.class {
             Class::Received => &mut self.kept_intervals,
             Class::Sent => &mut self.copied_intervals,
-            // What is not listed as unread is retained as long as it is stored.
+            // A system row that is not listed as unread is retained as long as it is stored.
             Class::System | Class::Parked => return,
         };
         intervals.iter_mut().for_each(|interval| interval.from = interval.from.max(end));
         intervals.retain(|interval| interval.from < interval.to);
     }
 
-    /// Whether something of a run is retained, unread, or to be transmitted.
+    /// Whether any row of a run is retained, unread, or awaiting transmission.
     pub(crate) fn needs(&self, run: &Run) -> bool {
         let overlaps = |intervals: &[Interval]| {
             intervals.iter().any(|interval| interval.from <= run.last && run.first() < interval.to)
@@ -173,30 +168,26 @@ impl EndpointRecord {
             }
         }
     }
-}
 
-impl EndpointRecord {
-    /// Whether a number has come already, or is not wanted any more.
+    /// Whether a sequence number has already arrived, or is no longer expected.
     pub(crate) fn is_here(&self, number: u64) -> bool {
         number < self.next_expected
             || self.ahead.has(number)
-            || (self.has_failed_there() && self.ahead.last.is_some_and(|last| number <= last))
+            || (self.is_failed() && self.ahead.last.is_some_and(|last| number <= last))
     }
 
-    /// The highest number below which nothing is missing.
+    /// The highest sequence number up to which nothing is missing.
     pub(crate) fn arrived(&self) -> Option<u64> {
-        let last = self.ahead.last.filter(|_| self.has_failed_there());
+        let last = self.ahead.last.filter(|_| self.is_failed());
         last.or(self.next_expected.checked_sub(1))
     }
 
-    /// The far side has ended with an Error: what is missing before it never comes.
-    fn has_failed_there(&self) -> bool {
+    /// In state ER, messages that are missing before the peer's Error will never arrive.
+    fn is_failed(&self) -> bool {
         self.state == State::Error
     }
-}
 
-impl EndpointRecord {
-    /// What it still has to say is an Error.
+    /// Whether its final Error still awaits transmission.
     pub(crate) fn has_last_word(&self) -> bool {
         self.outgoing.as_ref().is_some_and(|outgoing| outgoing.is_last_word && outgoing.acknowledged < self.next_send)
     }

@@ -1,19 +1,22 @@
-//! A conversation: one record for both of its sides.
+//! Conversations. Both endpoints share one record, so a local SEND reads and writes one record for sender and receiver.
 //!
 //! ```text
 //!            begin            first send           EndDialog arrives          END
 //!  (nothing) ─────▶ SO ─────────────────▶ CO ─────────────────────▶ DI ─────────────▶ (gone)
 //!                                         ▲ │  Error arrives
 //!  (nothing) ─── first message arrives ───┘ ├─────────────────────▶ ER ── END ───────▶ (gone)
-//!                                           │  END, nothing waits outside
+//!                                           │  END, nothing undelivered
 //!                                           ├───────────────────────────────────────▶ (gone)
-//!                                           │  END, something waits outside
-//!                                           └─────────────────────▶ DO ── the last of it has gone ─▶ (gone)
+//!                                           │  END, messages undelivered
+//!                                           └─────────────────────▶ DO ── the last is delivered ─▶ (gone)
 //! ```
 //!
-//! Delivery inside one broker acknowledges at once, so DO is seen only while messages wait outside: because the far queue is off, or because
-//! the far service is not here. SI is never seen: a message arrives whole. A target whose far side is elsewhere does not go at once: it is
-//! shown in state CD for a while (`transmission/closed.rs`).
+//! Delivery within one broker is acknowledged at once. So DO appears only while messages are undelivered, because the
+//! peer's queue is off or its service is not in this broker. SI never appears, because a message arrives whole. Only a
+//! target with a remote peer stays in CD for a while (`rules/remote/closed.rs`). Any other finished endpoint is removed
+//! at once, and only its last event says CD.
+//!
+//! This module must not read or write storage. The verbs and rules make the transitions.
 
 pub(crate) mod endpoint;
 pub(crate) mod record;
@@ -28,21 +31,19 @@ use crate::base::{Bits, Decoded, EndpointId, Instant, Role};
 use crate::model::conversation::endpoint::EndpointRecord;
 use crate::model::lane::Place;
 
-/// A stretch of sequence numbers: `from` is the first, `to` the one after the last.
+/// The sequence numbers `from..to`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Interval {
     pub(crate) from: u64,
     pub(crate) to: u64,
 }
 
-/// What a row of class system is. In the order in which they are read.
+/// The kinds of system row, in the order in which they are received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum System {
-    /// Read before everything else.
     DialogTimer,
-    /// Read before the rest.
     Error,
-    /// A message that came back from the error queue: read before the ordinary ones.
+    /// A message redriven from the error queue. It is received before the ordinary messages.
     Returned,
 }
 
@@ -52,23 +53,24 @@ pub(crate) struct SystemRow {
     pub(crate) kind: System,
     /// Its number within the class.
     pub(crate) number: u64,
-    /// It waits outside: the queue is off.
+    /// Held back because the queue is off.
     pub(crate) held: bool,
-    /// The broker made it for this side: it does not come from the far one, and does not go with it.
+    /// Created by the broker for this endpoint: a DialogTimer, or the Error of an expired lifetime. The peer's END does
+    /// not drop it.
     pub(crate) own: bool,
 }
 
-/// A timer that runs.
+/// A running dialog timer.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Timer {
-    /// "" unless it was given one. A side has one timer of a name.
+    /// Empty by default. An endpoint has at most one timer per name.
     pub(crate) name: Rc<str>,
-    /// When, and the stamp of its due row.
+    /// When it fires, and the stamp of its due row.
     pub(crate) at: Instant,
     pub(crate) stamp: u64,
 }
 
-/// Messages that wait outside because the queue is off: those from `from` on.
+/// The messages that are held back because the queue is off: sequence numbers `from` and above.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Held {
     pub(crate) from: u64,
@@ -76,28 +78,28 @@ pub(crate) struct Held {
     pub(crate) ends: bool,
 }
 
-/// What a side has to do with a far broker. Numbers are those of what the side has sent.
+/// An endpoint's transmission state. The numbers are sequence numbers of the messages that it has sent.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Outgoing {
     /// The next number that is not acknowledged.
     pub(crate) acknowledged: u64,
-    /// Since when something waits, as its turn to transmit says; `None`: nothing waits, or it is held.
+    /// When the wait began, as in its outgoing entry. `None`: it has no entry, because nothing waits or may be sent.
     pub(crate) entry: Option<Instant>,
-    /// How often in a row the transport could not take the next one.
+    /// Consecutive failed attempts to transmit the next message.
     pub(crate) attempts: u64,
-    /// Why, and until when nothing is handed over.
+    /// The reason for the last failure, and the end of the back-off.
     pub(crate) reason: Rc<str>,
     pub(crate) retry_at: Option<Instant>,
     /// The number after the highest that was ever handed over.
     pub(crate) handed: u64,
-    /// A transport has accepted what comes before this number: it is offered again then.
+    /// A transport has accepted the messages below this number. Unless acknowledged, they are sent again at that time.
     pub(crate) accepted: u64,
     pub(crate) offer_again_at: Option<Instant>,
-    /// The far broker has acknowledged something, so it is known which one it is.
+    /// The remote broker has acknowledged something, so its identity is known.
     pub(crate) is_confirmed: bool,
-    /// The route that something was handed to last.
+    /// The route that was used last.
     pub(crate) via: Option<Rc<str>>,
-    /// What waits is an Error: it goes although nothing else may be sent any more.
+    /// The waiting message is the endpoint's final Error. It is transmitted even in state ER, and after END in DO.
     pub(crate) is_last_word: bool,
     /// How many of the last messages that were handed over are known not to have been sent.
     pub(crate) unsent: u64,
@@ -120,7 +122,7 @@ impl Outgoing {
         next_send.min(self.acknowledged + if self.is_confirmed { WINDOW } else { 1 })
     }
 
-    /// When something may be handed over, as far as the side's numbers go; 0: at once.
+    /// The earliest time to transmit, given the back-off and the window. 0: now.
     pub(crate) fn ready_at(&self, next_send: u64) -> Instant {
         if let Some(at) = self.retry_at {
             return at;
@@ -134,28 +136,28 @@ impl Outgoing {
 pub(crate) struct Conversation {
     pub(crate) number: u64,
     pub(crate) bits: Bits,
-    /// Shared by both ends; it travels.
+    /// Shared by both endpoints, and sent in envelopes.
     pub(crate) id: Rc<str>,
     pub(crate) contract: Rc<str>,
     pub(crate) created_at: Instant,
-    /// When it expires, and the stamp of its due row; `None`: it has expired.
+    /// When it expires, and the stamp of its due row. The stamp is `None` once it has expired.
     pub(crate) lifetime: Option<(Instant, Option<u64>)>,
-    /// Names, of services here or elsewhere.
+    /// The names of the services, local or remote.
     pub(crate) initiator_service: Rc<str>,
     pub(crate) target_service: Rc<str>,
     /// The broker that the initiator asked for.
     pub(crate) to_broker: Option<Rc<str>>,
-    /// The far broker, once it is known.
+    /// The remote broker, once it is known.
     pub(crate) far_broker: Option<Rc<str>>,
     /// Both ends are in this broker. Decided by the first message.
     pub(crate) local: Option<bool>,
     pub(crate) initiator: Option<EndpointRecord>,
     pub(crate) target: Option<EndpointRecord>,
-    /// What its beginner asked for to find it again, as long as it can be found.
+    /// The `reuse` key that `beginDialog` was given, while the dialog can still be reused.
     pub(crate) reuse: Option<Rc<str>>,
-    /// It is a lane: its target is there alone.
+    /// Set if this is a lane, which has only a target.
     pub(crate) lane: Option<Place>,
-    /// Its target, whose far side is elsewhere, is finished and goes then: the time and the stamp of the due row.
+    /// For a target in state CD: when it is removed, and the stamp of the due row.
     pub(crate) closes: Option<(Instant, u64)>,
 }
 
@@ -202,12 +204,13 @@ impl Conversation {
         }
     }
 
-    /// Whether a handle, or the id of a side's own group, is one of its own.
+    /// Whether a handle or a default group id belongs to one of its endpoints.
     pub(crate) fn has(&self, decoded: Decoded) -> bool {
         self.bits == decoded.bits && self.side(decoded.side.role).is_some()
     }
 
-    /// Whether what this end sends waits for its transmission: the far end is elsewhere, or is here by now and what was sent before waits.
+    /// Whether this endpoint's messages go through the transmission queue. They do if the peer is not in this broker,
+    /// or if its service was defined late and earlier messages still wait: new ones must not overtake them.
     pub(crate) fn transmits(&self, role: Role) -> bool {
         self.local == Some(false) || self.side(role).is_some_and(|side| side.outgoing.is_some())
     }
@@ -217,14 +220,12 @@ impl Conversation {
         self.local == Some(false) && self.far_broker.is_some()
     }
 
-    /// Whether nothing of it is left.
+    /// Whether both endpoints have been removed.
     pub(crate) fn is_gone(&self) -> bool {
         self.initiator.is_none() && self.target.is_none()
     }
-}
 
-impl Conversation {
-    /// Whether one of its ends was begun from outside, and is not finished.
+    /// Whether the endpoint is the unfinished target of a conversation that a remote broker began.
     pub(crate) fn is_from_outside(&self, role: Role) -> bool {
         let is_open = self.side(role).is_some_and(|side| side.state != State::Closed);
         role == Role::Target && self.local == Some(false) && is_open

@@ -1,4 +1,4 @@
-//! The record of a conversation, field by field.
+//! The encoding of the conversation record.
 
 use std::rc::Rc;
 
@@ -45,7 +45,7 @@ impl Conversation {
         })
     }
 
-    /// What a record that can't be read still says of the endpoints of a dialog: its head, without what they had. They are in state ER.
+    /// Rebuilds a dialog from the leading fields of an unreadable record. Its endpoints are empty and in state ER.
     pub(crate) fn salvage(number: u64, record: &Value) -> Option<Box<Self>> {
         let read = || -> Read<Option<Self>> {
             let mut fields = Fields::open(record)?;
@@ -72,11 +72,11 @@ impl Conversation {
                 closes: None,
             };
             let (initiator, target) = (fields.any(), fields.any());
-            // Whoever has received from the one that was there comes too late.
+            // The new fence refuses the commit of a transaction that received from the old endpoint.
             let failed = |there: bool| {
                 there.then(|| EndpointRecord { fence: 1, ..EndpointRecord::new(0, State::Error, 5, None) })
             };
-            // The end of a lane is alone, and one that was never reached is not here.
+            // No target is rebuilt for a lane, or for a dialog whose target was never reached.
             conversation.initiator = failed(!initiator.is_null());
             let is_both = conversation.local == Some(true) && conversation.initiator.is_some();
             conversation.target = failed(

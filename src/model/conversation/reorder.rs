@@ -1,32 +1,32 @@
-//! What has arrived at a side from a far broker ahead of its turn.
+//! The reorder buffer: messages from a remote broker that arrived before their predecessors.
 
 use super::Interval;
 use crate::base::Value;
 use crate::model::record::{self, Fields, Read};
 
-/// Rows with status 2, and what is known of the last one of all.
+/// An endpoint's parked rows (status 2).
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Ahead {
-    /// The numbers of the rows, in their order.
+    /// Their sequence numbers, in ascending order.
     pub(crate) parked: Vec<Interval>,
-    /// What their bodies and headers take.
+    /// The size of their bodies and headers.
     pub(crate) bytes: f64,
-    /// The number of the far side's EndDialog or Error, once it is here: nothing comes behind it.
+    /// The sequence number of the peer's EndDialog or Error, once it has arrived. No message follows it.
     pub(crate) last: Option<u64>,
 }
 
 impl Ahead {
-    /// Whether a row is here.
+    /// Whether this number is parked.
     pub(crate) fn has(&self, number: u64) -> bool {
         self.parked.iter().any(|interval| (interval.from..interval.to).contains(&number))
     }
 
-    /// Whether a row behind a number is here.
+    /// Whether a higher number is parked.
     pub(crate) fn has_behind(&self, number: u64) -> bool {
         self.parked.last().is_some_and(|interval| interval.to > number + 1)
     }
 
-    /// A row that is not here yet has come.
+    /// Adds a number that is not parked yet.
     pub(crate) fn park(&mut self, number: u64, size: f64) {
         self.bytes += size;
         let index = self.parked.partition_point(|interval| interval.to < number);
@@ -44,12 +44,12 @@ impl Ahead {
         }
     }
 
-    /// Where the stretch ends that begins with a number; the number itself if it is not here.
+    /// The end of the first interval if it begins at `number`, and otherwise `number`.
     pub(crate) fn end_of(&self, number: u64) -> u64 {
         self.parked.first().filter(|first| first.from == number).map_or(number, |first| first.to)
     }
 
-    /// The first stretch has had its turn.
+    /// Removes the first interval, after the gap before it has closed.
     pub(crate) fn take(&mut self, size: f64) {
         if !self.parked.is_empty() {
             self.parked.remove(0);
@@ -57,13 +57,13 @@ impl Ahead {
         self.bytes = if self.parked.is_empty() { 0.0 } else { (self.bytes - size).max(0.0) };
     }
 
-    /// Where the stretch ends that a number is in.
+    /// The end of the interval that contains `number`, or `number` if there is none.
     pub(crate) fn end_of_stretch(&self, number: u64) -> u64 {
         let stretch = self.parked.iter().find(|interval| (interval.from..interval.to).contains(&number));
         stretch.map_or(number, |interval| interval.to)
     }
 
-    /// Rows are not here any more: they may come again. `left`: what the others take. Gives how many there were.
+    /// Removes `from..to`, so that those rows can arrive again, and returns their count. `left` is the size of the rest.
     pub(crate) fn forget(&mut self, from: u64, to: u64, left: f64) -> u64 {
         let before = self.count();
         let parts = self.parked.iter().flat_map(|interval| {
@@ -75,7 +75,6 @@ impl Ahead {
         before - self.count()
     }
 
-    /// How many rows are here.
     pub(crate) fn count(&self) -> u64 {
         self.parked.iter().map(|interval| interval.to - interval.from).sum()
     }

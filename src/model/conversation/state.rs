@@ -9,9 +9,9 @@ pub enum State {
     StartedInbound,
     /// Conversing: both sides may send.
     Conversing,
-    /// Disconnected inbound: the far side has ended.
+    /// Disconnected inbound: the peer has ended.
     DisconnectedInbound,
-    /// Disconnected outbound: this side has ended, the far one does not know yet.
+    /// Disconnected outbound: this endpoint has ended, and the peer does not know yet.
     DisconnectedOutbound,
     /// An Error has arrived.
     Error,
@@ -85,9 +85,7 @@ impl State {
             Self::StartedOutbound | Self::StartedInbound | Self::Conversing | Self::DisconnectedInbound | Self::Error
         )
     }
-}
 
-impl State {
     /// Whether MOVE is allowed.
     pub(crate) fn may_move(self) -> bool {
         matches!(self, Self::StartedOutbound | Self::Conversing | Self::DisconnectedInbound | Self::Error)

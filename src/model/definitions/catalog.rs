@@ -1,7 +1,6 @@
-//! The catalogue: every definition, in memory.
+//! The catalog: all definitions in memory, and their records.
 //!
-//! Each queue record carries the stamp of the definitions that it was written under, so that whoever reads one sees at once whether its
-//! catalogue is still the present one.
+//! Each queue record carries the stamp of the definitions, so reading one shows whether a cached catalog is current.
 
 use std::rc::Rc;
 
@@ -47,10 +46,29 @@ pub(crate) struct MessageType {
     pub(crate) validation: Validation,
 }
 
+impl MessageType {
+    pub(crate) fn record(&self, name: &str) -> Value {
+        let mut record = head(Kind::MessageType, name);
+        record.push(Value::from(self.validation.letter()));
+        Value::list(record)
+    }
+}
+
 /// `CREATE CONTRACT`.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Contract {
     pub(crate) entries: Vec<(Rc<str>, SentBy)>,
+}
+
+impl Contract {
+    pub(crate) fn record(&self, name: &str) -> Value {
+        let mut record = head(Kind::Contract, name);
+        let entry = |(message_type, sent_by): &(Rc<str>, SentBy)| {
+            Value::list(vec![Value::from(&**message_type), Value::from(sent_by.name())])
+        };
+        record.push(Value::list(self.entries.iter().map(entry).collect()));
+        Value::list(record)
+    }
 }
 
 /// `CREATE QUEUE`.
@@ -69,6 +87,26 @@ pub(crate) struct QueueDefinition {
     pub(crate) body: Validation,
 }
 
+impl QueueDefinition {
+    pub(crate) fn record(&self) -> Value {
+        let mut record = head(Kind::Queue, &self.name);
+        let bound = |bound: Option<u64>| bound.map_or_else(Value::null, record::value);
+        record.extend([
+            Value::from(self.number),
+            Value::from(self.receive_enabled),
+            Value::from(self.enqueue_enabled),
+            Value::from(self.retention),
+            bound(self.max_rows),
+            bound(self.max_age),
+            Value::from(self.poison_message_handling),
+            Value::from(self.archive),
+            Value::from(self.activation),
+            Value::from(self.body.letter()),
+        ]);
+        Value::list(record)
+    }
+}
+
 /// `CREATE SERVICE`.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct ServiceDefinition {
@@ -76,8 +114,22 @@ pub(crate) struct ServiceDefinition {
     pub(crate) number: u32,
     pub(crate) queue: u32,
     pub(crate) contracts: Vec<Rc<str>>,
-    /// Of a queue's own name, made with the queue.
+    /// Created with its queue, under the queue's name.
     pub(crate) implicit: bool,
+}
+
+impl ServiceDefinition {
+    pub(crate) fn record(&self) -> Value {
+        let mut record = head(Kind::Service, &self.name);
+        let contracts = self.contracts.iter().map(|contract| Value::from(&**contract)).collect();
+        record.extend([
+            Value::from(self.number),
+            Value::from(self.queue),
+            Value::from(self.implicit),
+            Value::list(contracts),
+        ]);
+        Value::list(record)
+    }
 }
 
 /// Every definition, as of `stamp`.
@@ -91,7 +143,7 @@ pub(crate) struct Catalog {
     pub(crate) priorities: Map<Rc<str>, PriorityRule>,
     queue_names: Map<u32, Rc<str>>,
     service_names: Map<u32, Rc<str>>,
-    /// The service that was dropped last, by its number alone: what is left of it is cleared away by the same commit.
+    /// The service that was dropped last. It can still be found by number, because the same commit cleans up after it.
     dropped: Option<ServiceDefinition>,
 }
 
@@ -131,7 +183,8 @@ impl Catalog {
         self.services.values().filter(move |service| service.queue == queue)
     }
 
-    /// The level of an endpoint, from the rules in their eight steps: contract, local and remote service, the more exact first; else 5.
+    /// An endpoint's priority: the level of the most specific matching rule, or 5. The contract weighs most, then the
+    /// local service, then the remote one.
     pub(crate) fn priority(&self, contract: &str, local: &str, remote: &str) -> u32 {
         let exactness = |rule: &PriorityRule| {
             let fits = |want: &Option<Rc<str>>, have: &str| want.as_deref().is_none_or(|want| want == have);
@@ -167,12 +220,12 @@ impl Catalog {
         self.dropped.iter().for_each(|service| _ = self.service_names.remove(&service.number));
     }
 
-    /// Whether a service is the one that its queue was made with: of the queue's own name.
+    /// Whether a service has the name of its own queue.
     pub(crate) fn is_own(&self, service: &ServiceDefinition) -> bool {
         self.queues.get(&service.name).is_some_and(|queue| queue.number == service.queue)
     }
 
-    /// Takes in one record of the store.
+    /// Adds the definition in a record.
     pub(crate) fn read(&mut self, record: &Value) -> Read<()> {
         let mut fields = Fields::open(record)?;
         let kind = fields.number()?;
@@ -238,59 +291,6 @@ fn read_queue(name: Rc<str>, fields: &mut Fields) -> Read<QueueDefinition> {
 
 fn head(kind: Kind, name: &str) -> Vec<Value> {
     vec![Value::from(1u32), Value::from(kind.number()), Value::from(name)]
-}
-
-impl MessageType {
-    pub(crate) fn record(&self, name: &str) -> Value {
-        let mut record = head(Kind::MessageType, name);
-        record.push(Value::from(self.validation.letter()));
-        Value::list(record)
-    }
-}
-
-impl Contract {
-    pub(crate) fn record(&self, name: &str) -> Value {
-        let mut record = head(Kind::Contract, name);
-        let entry = |(message_type, sent_by): &(Rc<str>, SentBy)| {
-            Value::list(vec![Value::from(&**message_type), Value::from(sent_by.name())])
-        };
-        record.push(Value::list(self.entries.iter().map(entry).collect()));
-        Value::list(record)
-    }
-}
-
-impl QueueDefinition {
-    pub(crate) fn record(&self) -> Value {
-        let mut record = head(Kind::Queue, &self.name);
-        let bound = |bound: Option<u64>| bound.map_or_else(Value::null, record::value);
-        record.extend([
-            Value::from(self.number),
-            Value::from(self.receive_enabled),
-            Value::from(self.enqueue_enabled),
-            Value::from(self.retention),
-            bound(self.max_rows),
-            bound(self.max_age),
-            Value::from(self.poison_message_handling),
-            Value::from(self.archive),
-            Value::from(self.activation),
-            Value::from(self.body.letter()),
-        ]);
-        Value::list(record)
-    }
-}
-
-impl ServiceDefinition {
-    pub(crate) fn record(&self) -> Value {
-        let mut record = head(Kind::Service, &self.name);
-        let contracts = self.contracts.iter().map(|contract| Value::from(&**contract)).collect();
-        record.extend([
-            Value::from(self.number),
-            Value::from(self.queue),
-            Value::from(self.implicit),
-            Value::list(contracts),
-        ]);
-        Value::list(record)
-    }
 }
 
 impl PriorityRule {

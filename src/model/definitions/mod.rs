@@ -1,6 +1,7 @@
 //! Definitions: message types, contracts, queues, services and priorities, as the application gives them.
 //!
-//! `CREATE MESSAGE TYPE`, `CREATE CONTRACT`, `CREATE QUEUE`, `CREATE SERVICE` and `CREATE BROKER PRIORITY` in one idempotent call.
+//! One idempotent call does the work of `CREATE MESSAGE TYPE`, `CREATE CONTRACT`, `CREATE QUEUE`, `CREATE SERVICE` and
+//! `CREATE BROKER PRIORITY`. This module must not read or write storage: `rules::definitions` does.
 
 pub(crate) mod catalog;
 mod names;
@@ -13,7 +14,7 @@ use serde::Deserialize;
 
 use crate::base::Role;
 
-/// The number of the queue "error", which is always there.
+/// The number of the queue "error". It always exists, so verbs read its record to check that the catalog is current.
 pub(crate) const FIRST_QUEUE: u32 = 1;
 
 /// The message type and the contract that are always there.
@@ -27,7 +28,7 @@ pub const ERROR_QUEUE: &str = "error";
 pub struct Definitions {
     /// Name and what a body of this type must be.
     pub message_types: Vec<(String, Validation)>,
-    /// Name and entries: a message type and who sends it.
+    /// Name and entries: a message type and the side that may send it.
     pub contracts: Vec<(String, Vec<(String, SentBy)>)>,
     /// Name and options.
     pub queues: Vec<(String, QueueOptions)>,
@@ -123,11 +124,11 @@ pub enum Status {
 pub struct QueueOptions {
     /// `STATUS`. Default on. `define` sets it only when it creates the queue.
     pub status: Option<Status>,
-    /// `RETENTION`. Default false. Bounds go with it: those that are not given with it are none.
+    /// `RETENTION`. Default false. Setting it also replaces both bounds: an absent one is removed.
     pub retention: Option<bool>,
-    /// The oldest retained rows beyond this many go. Default: no bound.
+    /// The most rows to retain. The oldest are deleted first. Default: no bound.
     pub max_rows: Option<f64>,
-    /// Retained rows older than this many milliseconds go. Default: no bound.
+    /// Retained rows older than this many milliseconds are deleted. Default: no bound.
     pub max_age: Option<f64>,
     /// `POISON_MESSAGE_HANDLING`. Default true.
     pub poison_message_handling: Option<bool>,
@@ -135,7 +136,7 @@ pub struct QueueOptions {
     pub archive: Option<bool>,
     /// `ACTIVATION (STATUS)`. Default on.
     pub activation: Option<Status>,
-    /// What `enqueue` takes. Default anything.
+    /// The validation of bodies given to `enqueue`. Default: none.
     pub body: Option<Validation>,
 }
 
@@ -149,10 +150,10 @@ pub struct ServiceOptions {
     pub contracts: Vec<String>,
 }
 
-/// `ALTER SERVICE`: what is absent stays.
+/// `ALTER SERVICE`. An absent field changes nothing.
 #[derive(Clone, Debug, Default)]
 pub struct ServiceChange {
-    /// The queue that it goes to, with all that it has.
+    /// The queue to move the service to, with all its messages.
     pub queue: Option<Rc<str>>,
     /// Contracts that it accepts as a target from now on.
     pub add_contracts: Vec<Rc<str>>,
@@ -167,7 +168,7 @@ pub struct PriorityRule {
     /// The conversation's contract.
     #[serde(default)]
     pub contract: Option<Rc<str>>,
-    /// The service of the endpoint that is rated.
+    /// The service of the endpoint that gets the priority.
     #[serde(default)]
     pub local_service: Option<Rc<str>>,
     /// The service at its other end.

@@ -1,4 +1,4 @@
-//! What may be a name.
+//! Validation of names.
 
 use crate::base::{Error, ErrorCode, Result};
 

@@ -1,12 +1,15 @@
-//! Delayed messages: what is to be sent, or put into a queue, at a later time.
+//! Delayed messages: messages to be sent, or put into a queue, at a later time.
 //!
-//! A message lies in the store `delayed` until then, in a run ([`run`]) with those that were stored together with it. Its place is [time, stamp];
-//! messages of one time are in the order in which they were stored. The commit that takes it out sends it ([`dispatch`]), so it is sent once,
-//! whoever tries.
+//! Until then a message is in the object store `delayed`, in a [`run`]. Its *place* is [time, stamp], so messages with
+//! the same time keep the order in which they were stored. The commit that removes a message also sends it
+//! ([`crate::rules::delayed::dispatch`]), so it is sent once, whichever context tries.
 //!
-//! Its id says its place, where the commit could still choose it: cancelling needs no index, and dispatching no second delete. A message of a
-//! transaction has its id before it has a place; a record of the store `members` leads from the one to the other, and so it does once a message
-//! has been rescheduled. Another one there says which runs an endpoint has under way: they go with its END.
+//! If the commit chooses the id, the id encodes the place: cancelling needs no index, and dispatching no second delete.
+//! A transaction's message has its id before its place, and rescheduling changes the place. In both cases a *name*, a
+//! record of `members`, maps the id to the place. A *mark*, also in `members`, links an endpoint to one of its runs, so
+//! that END can delete them.
+//!
+//! This module must not read or write storage, or call a custom store.
 
 pub(crate) mod properties;
 pub(crate) mod run;
@@ -25,7 +28,7 @@ use crate::model::message::{self, Class, Row};
 use crate::model::record::{Fields, Read, Unreadable, float};
 use crate::store::{Bound, Key, Range, StoreName};
 
-/// For so many milliseconds somebody is at it: a call takes no longer, and does not begin late.
+/// The length of a claim on a handoff row, in milliseconds. It outlasts a call to the custom store.
 pub(crate) const CLAIM: f64 = 61_000.0;
 
 /// The last instant that a JavaScript Date has.
@@ -33,20 +36,20 @@ const LATEST: Instant = 8.64e15;
 /// Times and stamps below these fit into an id.
 const TIMES: u64 = 1 << 48;
 const STAMPS: u64 = 1 << 42;
-/// Of an id whose random bits are beside the stamp.
-const CHANCE: u32 = 32;
+/// The number of random bits that follow the stamp in an id.
+const RANDOM_BITS: u32 = 32;
 
 /// When a message is to be delivered. Whole milliseconds: fractions are rounded up, so that nothing comes early.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Delay {
-    /// So many milliseconds after the commit.
+    /// This many milliseconds after the commit.
     After(f64),
-    /// At this instant; one in the past is as good as now.
+    /// At this instant. An instant in the past means now.
     At(Instant),
 }
 
 impl Delay {
-    /// What can be seen without looking anything up. `now`: the time of the call.
+    /// Validates the delay, without reading storage. `now` is the time of the call.
     pub(crate) fn check(self, now: Instant) -> Result<()> {
         match self {
             Self::After(delay) if !(delay >= 0.0 && delay.is_finite()) => {
@@ -63,7 +66,7 @@ impl Delay {
         }
     }
 
-    /// When it is due, if it is stored at an instant.
+    /// The due time of a message that is stored at `now`.
     pub(crate) fn due(self, now: Instant) -> Instant {
         match self {
             Self::After(delay) => (now + delay).ceil(),
@@ -113,7 +116,7 @@ impl To {
     }
 }
 
-/// Where a message stands among all: no two have the same place. Of one time, what was stored first has the lower stamp.
+/// A message's unique position in due order. Among equal times, the message stored first has the lower stamp.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Place {
     pub(crate) at: Instant,
@@ -121,58 +124,57 @@ pub(crate) struct Place {
 }
 
 impl Place {
-    /// In the order of these, messages are due.
+    /// A key that sorts in due order.
     pub(crate) fn key(self) -> Key {
         Key::list([self.at.into(), float(self.stamp).into()])
     }
 
-    /// The place that an id says.
+    /// The place that an id encodes, if any.
     pub(crate) fn of(id: Uuid) -> Option<Self> {
         let bits = Some(id.as_u128()).filter(|_| id.get_version_num() == 8)?;
         let rest = ((bits >> 64 & 0xfff) << 62) | (bits & ((1 << 62) - 1));
-        let stamp = u64::try_from(rest >> CHANCE).ok()?;
+        let stamp = u64::try_from(rest >> RANDOM_BITS).ok()?;
         Some(Self { at: (bits >> 80).to_f64()?, stamp })
     }
 
-    /// An id that says this place; `None`: it does not fit. `chance`: an id to take the random bits from.
-    pub(crate) fn id(self, chance: Uuid) -> Option<Uuid> {
+    /// An id that encodes this place, with random bits from `random`. `None` if the place does not fit.
+    pub(crate) fn id(self, random: Uuid) -> Option<Uuid> {
         let at = self.at.to_u64().filter(|at| self.at >= 0.0 && *at < TIMES)?;
         let stamp = Some(self.stamp).filter(|stamp| *stamp < STAMPS)?;
-        let rest = (u128::from(stamp) << CHANCE) | (chance.as_u128() & ((1 << CHANCE) - 1));
+        let rest = (u128::from(stamp) << RANDOM_BITS) | (random.as_u128() & ((1 << RANDOM_BITS) - 1));
         let bits = (u128::from(at) << 80) | ((rest >> 62) << 64) | (rest & ((1 << 62) - 1));
         Some(Builder::from_custom_bytes(bits.to_be_bytes()).into_uuid())
     }
 
-    /// Where the body of its message is, if that has a record of its own: no side has number 0.
+    /// The key of the message's large body. It uses endpoint number 0, which no endpoint has.
     pub(crate) fn body(self) -> Key {
         message::key(EndpointId { conversation: 0, role: Role::Initiator }, Class::System, self.stamp)
     }
 }
 
-/// A message that is delayed.
 #[derive(Clone, Debug)]
 pub(crate) struct Delayed {
     pub(crate) place: Place,
     pub(crate) to: To,
     pub(crate) id: Uuid,
-    /// A record leads from its id to its place.
+    /// A record of `members` maps its id to its place.
     pub(crate) is_named: bool,
     pub(crate) message_type: Rc<str>,
     pub(crate) headers: Option<Part>,
-    /// Without its value, if that is large, until that is read.
+    /// The value of a large body is absent until it is read.
     pub(crate) body: Body,
-    /// When it was to be delivered; its place is later when that had to wait.
+    /// The requested delivery time. The place is later if the dispatch was postponed.
     pub(crate) time: Instant,
-    /// How often it had to wait.
+    /// How often the dispatch was postponed.
     pub(crate) waits: u64,
-    /// The id that `enqueue` was given with it, not to be taken twice.
+    /// The dedupe key that `enqueue` was given.
     pub(crate) seen: Option<Rc<str>>,
-    /// `Some`: it is for a store of the application's own, and lies in the hop.
+    /// Set while it waits to be forwarded to a custom store.
     pub(crate) handoff: Option<Handoff>,
 }
 
 impl Delayed {
-    /// Where its large body is.
+    /// The key of its large body.
     pub(crate) fn body_key(&self) -> Key {
         self.place.body()
     }
@@ -186,12 +188,11 @@ impl Delayed {
         self.to.side()
     }
 
-    /// Of the endpoint that it is sent by.
+    /// The handle of the endpoint that sends it.
     pub(crate) fn handle(&self) -> Option<&Rc<str>> {
         self.to.handle()
     }
 
-    /// As it goes, or lies among others.
     pub(crate) fn row(&self, time: Instant) -> Row {
         Row {
             message_type: Rc::clone(&self.message_type),
@@ -202,25 +203,25 @@ impl Delayed {
         }
     }
 
-    /// The key of the record that leads to it.
+    /// The key of the record that maps this id to a place.
     pub(crate) fn name(id: Uuid) -> Key {
         Key::list(["i".into(), Key::Text(text(id))])
     }
 }
 
-/// What an endpoint knows of the runs that it has under way.
+/// The keys of an endpoint's marks.
 pub(crate) fn marks_of(side: EndpointId) -> Range {
     Range::prefix(vec!["d".into(), float(side.number()).into()])
 }
 
-/// The keys of all runs. Records under keys that no build makes are nobody's, and stand in nobody's way.
+/// The keys of all runs. Records under any other key are outside this range, so they block nothing.
 pub(crate) fn all_messages() -> Range {
     Range::up_to(Key::list([f64::NEG_INFINITY.into()]), Key::list(["".into()]))
 }
 
-/// The keys of what is due at an instant, and of what is not.
+/// The keys of the runs that are due at `now`, and of those that are not.
 pub(crate) fn due_at(now: Instant) -> (Range, Range) {
-    // Behind every run of that time.
+    // Sorts after every run with that time.
     let end = Key::list([now.into(), Key::List(Vec::new())]);
     let all = all_messages();
     (Range { upper: Bound::Excluding(end.clone()), ..all.clone() }, Range { lower: Bound::Including(end), ..all })
@@ -233,42 +234,42 @@ impl Unreadable {
     }
 }
 
+/// The state of a message that waits to be forwarded to a custom store.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(crate) struct Handoff {
+    /// The store may already have the message with another time. That copy must be removed first.
+    pub(crate) replaces: bool,
+    /// The earliest time for the next attempt.
+    pub(crate) not_before: Instant,
+    /// How often storing it has failed.
+    pub(crate) failures: u64,
+    /// Until then one context may be removing the old copy. No other may, or it could remove the newly stored one.
+    pub(crate) claimed: Instant,
+}
+
 impl Handoff {
-    /// Of a message that was moved again. Whoever is at it does not know.
+    /// The state after another reschedule. The claim is kept, because its holder does not know about the change.
     pub(crate) fn moved(self) -> Self {
         Self { replaces: true, claimed: self.claimed, ..Self::default() }
     }
 
-    /// Until when somebody is at it, if somebody is. One further ahead than it can be: the clock was set back.
+    /// The end of the current claim, if any. A claim that ends too far ahead is ignored: the clock was set back.
     pub(crate) fn claimed_until(&self, now: Instant) -> Option<Instant> {
         Some(self.claimed).filter(|until| *until > now && *until <= now + CLAIM)
     }
 }
 
-/// How a message lies in the hop.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(crate) struct Handoff {
-    /// The store may have it already, at another time: that one is removed first.
-    pub(crate) replaces: bool,
-    /// It is not offered before.
-    pub(crate) not_before: Instant,
-    /// How often the store has failed to take it.
-    pub(crate) failures: u64,
-    /// Until then somebody may be about to remove what it takes the place of: nobody else is to, who might remove what that one has stored since.
-    pub(crate) claimed: Instant,
-}
-
-/// What becomes of a message.
+/// A pending change to a delayed message.
 #[derive(Clone, Debug)]
 pub(crate) struct Shift {
-    /// Where the store has it, if it is to be taken out of there.
+    /// The place to remove it from, if any.
     pub(crate) from: Option<Place>,
-    /// How it is to be stored; `None`: it is gone.
+    /// The message to store. `None`: it is gone.
     pub(crate) to: Option<Rc<Delayed>>,
 }
 
 impl Shift {
-    /// It was taken out of the store, and is nowhere.
+    /// For a message that has already been removed from the object store.
     pub(crate) fn gone() -> Self {
         Self { from: None, to: None }
     }
@@ -284,16 +285,16 @@ mod tests {
 
     #[test]
     fn an_id_says_its_key() {
-        let chance = Uuid::from_u128(0x1234_5678_9abc_4def_8123_4567_89ab_cdef);
+        let random = Uuid::from_u128(0x1234_5678_9abc_4def_8123_4567_89ab_cdef);
         for (at, stamp) in [(0.0, 1), (1.7e12, 77), (253_402_300_799_999.0, STAMPS - 1)] {
             let place = Place { at, stamp };
-            let id = place.id(chance).expect("it fits");
+            let id = place.id(random).expect("it fits");
             assert_eq!(Place::of(id), Some(place));
             assert_eq!(id.get_version_num(), 8);
         }
         for (at, stamp) in [(-1.0, 1), (281_474_976_710_656.0, 1), (0.0, STAMPS)] {
-            assert_eq!(Place { at, stamp }.id(chance), None, "{at} {stamp}");
+            assert_eq!(Place { at, stamp }.id(random), None, "{at} {stamp}");
         }
-        assert_eq!(Place::of(chance), None);
+        assert_eq!(Place::of(random), None);
     }
 }

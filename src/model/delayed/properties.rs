@@ -1,4 +1,4 @@
-//! A delayed message as the rules know it, and as a store does.
+//! Conversion between the internal [`Delayed`] and the [`DelayedMessage`] that a custom store sees.
 
 use std::rc::Rc;
 
@@ -34,7 +34,7 @@ impl From<Delayed> for DelayedMessage {
             message_id: text(delayed.id),
             destination,
             time: delayed.time,
-            // In a list, those that have none are undefined.
+            // In a column of headers, a message without any has `undefined`.
             headers: delayed.headers.filter(|headers| !headers.value().is_undefined()),
             properties: properties.into_iter().map(|(name, value)| (name.into(), value)).collect(),
             body: delayed.body,
@@ -44,12 +44,13 @@ impl From<Delayed> for DelayedMessage {
 }
 
 impl DelayedMessage {
-    /// A property by its name: `messageType`; of a message for a queue `priority`, too, and `key`, `ordered` and `dedupeId` if it has them.
+    /// A property by name. Every message has `messageType`. One for a queue also has `priority`, and may have `key`,
+    /// `ordered` and `dedupeId`.
     pub fn property(&self, name: &str) -> Option<&Rc<str>> {
         self.properties.iter().find(|(other, _)| &**other == name).map(|(_, value)| value)
     }
 
-    /// As the rules know it; or what is wrong with it.
+    /// Converts to the internal form, or says what is invalid.
     pub(crate) fn read(&self) -> Result<Delayed, &'static str> {
         let id = Uuid::try_parse(&self.message_id).map_err(|_| "its `messageId` is no UUID")?;
         if !self.time.is_finite() {

@@ -1,11 +1,11 @@
-//! Messages that are stored together: a run, which is a record of the store `delayed`.
+//! Runs of delayed messages: the records of the object store `delayed`.
 //!
-//! A run has up to 256 messages or 64 KiB for one destination and one time, in the order in which they were stored. Its key says what has to be
-//! known of it even if the record can't be read: when it is due, the stamp of its last message, how many messages it has, and the side that
-//! they are sent by, if there is one. A message is found by its place: its run is the first whose last message does not come before it, since
-//! messages of one run have stamps that follow each other when they are stored.
+//! A run has up to 256 messages or 64 KiB with one destination and one time, in the order in which they were stored.
+//! Its key has the time, the last stamp, the count and the sending endpoint, if any, so counters stay right even if the
+//! record is unreadable. Stamps are consecutive when a run is stored, so the run of a place is the first one whose last
+//! message is not before that place.
 //!
-//! A message that is cancelled, or moved, leaves its run, which is written anew without it; the last one takes the run along.
+//! Cancelling or rescheduling a message rewrites its run without it. An empty run is deleted.
 
 use std::rc::Rc;
 
@@ -54,7 +54,7 @@ impl RunKey {
         if key.count > count(RUN_ROWS) { Err(Unreadable::Field("its key says too much")) } else { Ok(key) }
     }
 
-    /// The key of the record that its side has of it.
+    /// The key of the run's [`Mark`], if an endpoint sends it.
     pub(crate) fn mark(self) -> Option<Key> {
         let place = [self.at.into(), float(self.last).into(), float(self.count).into()];
         let mut parts = vec!["d".into(), float(self.side?.number()).into()];
@@ -74,19 +74,19 @@ impl RunKey {
         })
     }
 
-    /// Where its large bodies are, if nothing has left it since it was stored.
+    /// The keys of its large bodies, provided that no message has left the run.
     pub(crate) fn bodies(self) -> Range {
         let body = |stamp| Place { at: self.at, stamp }.body();
         Range::between(body((self.last + 1).saturating_sub(self.count)), body(self.last))
     }
 }
 
-/// How many messages are in the runs of these keys; what is under keys that no build makes are none.
+/// The number of messages in the runs with these keys. An unreadable key counts as 0.
 pub(crate) fn count_messages(keys: &[Value]) -> u64 {
     keys.iter().filter_map(|key| RunKey::read(key).ok()).map(|key| key.count).sum()
 }
 
-/// The same of the records that sides have of them.
+/// The same for the keys of marks.
 pub(crate) fn count_marked(marks: &[Value]) -> u64 {
     marks.iter().filter_map(|mark| RunKey::of_mark(mark).ok()).map(|key| key.count).sum()
 }
@@ -136,7 +136,7 @@ impl Run {
     }
 }
 
-/// The stamps of a run's messages; `None` in the record: they follow each other.
+/// The stamps of a run's messages. The record has null if they are consecutive.
 fn read_stamps(key: RunKey, stamps: &Value) -> Read<Vec<u64>> {
     if stamps.is_null() {
         return Ok(((key.last + 1).saturating_sub(key.count)..=key.last).collect());
@@ -172,12 +172,12 @@ pub(crate) fn record(messages: &[Rc<Delayed>]) -> Value {
 }
 
 impl Delayed {
-    /// The record of one that is alone.
+    /// The record of a run with only this message.
     pub(crate) fn record(&self) -> Value {
         record(&[Rc::new(self.clone())])
     }
 
-    /// Reads it.
+    /// Reads such a record.
     pub(crate) fn read(place: Place, record: &Value) -> Read<Self> {
         let side = To::read(&record.item(1))?.side();
         let run = Run::of(RunKey { at: place.at, last: place.stamp, count: 1, side }, record)?;
@@ -185,10 +185,10 @@ impl Delayed {
     }
 }
 
-/// What a side knows of one of its runs: whose names and bodies go with it.
+/// An endpoint's record of one of its runs. Lists the names and large bodies to delete with the run.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Mark {
-    /// Those of its messages that have records of their own.
+    /// The ids of the messages that have a name in `members`.
     pub(crate) names: Vec<Uuid>,
     /// The stamps of its large bodies.
     pub(crate) large: Vec<u64>,

@@ -5,22 +5,22 @@ use std::rc::Rc;
 use super::store::TransactionMode;
 use crate::model::definitions::ERROR_QUEUE;
 
-/// Settings of delayed delivery. Most are about stores of the application's own.
+/// Settings of delayed delivery. Most concern custom stores.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DelayedSettings {
-    /// Whether what was dispatched is remembered.
+    /// Whether dispatched messages are remembered, to prevent a second delivery.
     pub mode: TransactionMode,
     /// How often a dispatch that has failed is tried again, before the message goes to the error queue. Default 0.
     pub number_of_retries: u64,
-    /// For how many milliseconds storing messages may fail before it is told. Default 30 000.
+    /// For how many milliseconds storing may keep failing before it is reported. Default 30 000.
     pub store_breaker: f64,
-    /// The same of fetching what is due, or reading it from the built-in store. Default 30 000.
+    /// The same for fetching due messages, from a custom or the built-in store. Default 30 000.
     pub fetch_breaker: f64,
-    /// The same of dispatching. Default 30 000.
+    /// The same for dispatching. Default 30 000.
     pub dispatch_breaker: f64,
-    /// How often a second, on average over 30 s, counting a failure may fail before it is told. Default 1.
+    /// How often per second, averaged over 30 s, recording a failure may fail before it is reported. Default 1.
     pub recovery_failures: f64,
-    /// The queue that failed messages go to, handlers' as well. Default "error", where they go, too, if there is no such queue.
+    /// The queue for failed messages, including those of handlers. "error" is the default and the fallback.
     pub error_queue: Rc<str>,
 }
 

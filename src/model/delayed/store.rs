@@ -1,4 +1,4 @@
-//! The interface of a delayed message store.
+//! The interface of a custom delayed message store.
 
 use std::rc::Rc;
 
@@ -9,7 +9,7 @@ use crate::base::{Body, Error, Instant, Part, Result};
 /// A message that waits for its time.
 #[derive(Clone, Debug)]
 pub struct DelayedMessage {
-    /// Its id, as the call that sent it gave it: a UUID.
+    /// The UUID that the sending call returned.
     pub message_id: Rc<str>,
     /// A queue, or the handle of the conversation that it is sent on.
     pub destination: Rc<str>,
@@ -43,29 +43,29 @@ impl DelayedMessage {
 /// What a store has fetched.
 #[derive(Clone, Debug)]
 pub enum Fetched {
-    /// Nothing is due that nobody else holds.
+    /// No message is due, apart from those that other instances hold.
     Nothing,
     /// A message.
     Message(DelayedMessage),
-    /// Something that is no message: what it is, its id if it has one, and what is wrong with it. It goes to the error queue as it is.
+    /// A value that is not a valid message. It goes to the error queue unchanged.
     Unreadable {
         /// As the store gave it.
         raw: Body,
         /// Its id, if there is one.
         message_id: Option<Rc<str>>,
-        /// For people.
+        /// What is wrong with it.
         problem: Rc<str>,
     },
 }
 
-/// How far a delayed message and what it is dispatched to are one thing.
+/// How atomic removing a delayed message and dispatching it are.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TransactionMode {
-    /// What was dispatched is not remembered: after a crash a message may be delivered twice.
+    /// Dispatches are not remembered, so a message may be delivered twice after a crash.
     None,
-    /// The same.
+    /// Behaves like `None`.
     ReceiveOnly,
-    /// What was dispatched is remembered with the dispatch, in one commit, so that a message that the store gives again is only removed.
+    /// The commit that dispatches a message also remembers it. If the store returns it again, it is only removed.
     #[default]
     SendsAtomicWithReceive,
     /// The store takes part in the commit, which only the built-in one does.
@@ -92,8 +92,8 @@ impl TransactionMode {
     }
 }
 
-/// A place for delayed messages outside of the broker's database. It goes by the id of a message alone: `remove` and `increment_failure_count` may be
-/// called with a message of which nothing else is known. Dropping a future takes the call back.
+/// A store for delayed messages outside the broker's database. It must identify a message by its id alone: `remove` and
+/// `increment_failure_count` may get a message with no other field set. Dropping a future cancels the call.
 pub trait DelayedMessageStore {
     /// Creates what is missing. Called before [`DelayedMessageStore::initialize`], perhaps by several contexts at once.
     fn setup_infrastructure(
@@ -122,33 +122,33 @@ pub trait DelayedMessageStore {
     /// When the earliest message is due, held or not.
     fn next(&self) -> LocalBoxFuture<'static, Result<Option<Instant>>>;
 
-    /// The earliest message with a time up to `at` that no other instance holds; of one time, the one that was stored first. Holds it for 60 s, or
-    /// until it is removed, released or its count is incremented.
+    /// The earliest message due by `at` that no other instance holds; among equal times, the one stored first. Holds it
+    /// for 60 s, or until it is removed or released or its count is incremented.
     fn fetch_next_due_timeout(&self, at: Instant) -> LocalBoxFuture<'static, Result<Fetched>>;
 
-    /// Holds a message no longer.
+    /// Releases a fetched message.
     fn release(&self, message: DelayedMessage) -> LocalBoxFuture<'static, Result<()>>;
 
-    /// Messages in the order of their times. `None`: it can't tell.
+    /// Messages in the order of their times. `None` if the store cannot list them.
     fn select(&self, filter: &DelayedFilter) -> LocalBoxFuture<'static, Result<Option<Vec<DelayedMessage>>>>;
 
-    /// How many messages there are. `None`: it can't tell.
+    /// The number of messages. `None` if the store cannot count them.
     fn count(&self) -> LocalBoxFuture<'static, Result<Option<u64>>>;
 }
 
-/// Which delayed messages.
+/// Selects delayed messages. An absent field matches every message.
 #[derive(Clone, Debug, Default)]
 pub struct DelayedFilter {
     /// Those for this queue, or this conversation by its handle.
     pub destination: Option<Rc<str>>,
     /// Those that are to be delivered before this instant.
     pub before: Option<f64>,
-    /// At most so many.
+    /// At most this many.
     pub limit: Option<f64>,
 }
 
 impl DelayedFilter {
-    /// What can be seen without looking anything up.
+    /// Validates the fields, without reading storage.
     pub(crate) fn check(&self) -> Result<()> {
         if self.limit.is_some_and(|limit| !(limit >= 0.0 && (limit.fract() == 0.0 || limit.is_infinite()))) {
             return Err(Error::invalid_argument("limit", "is not a whole number from 0 on"));

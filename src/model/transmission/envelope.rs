@@ -1,4 +1,4 @@
-//! What travels between brokers, in version 1.
+//! The envelopes that brokers exchange, in version 1 of the wire format.
 
 use std::rc::Rc;
 
@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 use crate::base::{Body, Part};
 
-/// A message on its way.
+/// A message in transit.
 #[derive(Clone, Debug)]
 pub struct MessageEnvelope {
     /// The same at every attempt.
@@ -29,7 +29,7 @@ pub struct MessageEnvelope {
     pub contract: Rc<str>,
     /// The type of the message, or of a system message.
     pub message_type: Rc<str>,
-    /// Milliseconds that are left to the conversation; `None`: no limit.
+    /// The conversation's remaining lifetime in milliseconds. `None`: no limit.
     pub lifetime: Option<f64>,
     /// A plain object of texts.
     pub headers: Option<Part>,
@@ -37,17 +37,17 @@ pub struct MessageEnvelope {
     pub body: Body,
 }
 
-/// Nothing is missing up to a number.
+/// Confirms that all messages up to a sequence number have arrived.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Acknowledgement {
     /// The conversation.
     pub conversation_id: Rc<str>,
-    /// Whose messages are acknowledged.
+    /// Whether the acknowledged messages are the initiator's.
     pub from_initiator: bool,
-    /// The highest number below which nothing is missing.
+    /// The highest sequence number up to which nothing is missing.
     pub sequence: u64,
-    /// Who acknowledges.
+    /// The broker that acknowledges.
     pub from_broker: Rc<str>,
-    /// To whom.
+    /// The broker that sent the messages.
     pub to_broker: Rc<str>,
 }

@@ -1,4 +1,4 @@
-//! Envelopes as they come: anything may be in them. What is not exactly an envelope is refused by name.
+//! Validation of incoming envelopes, which are untrusted. Anything invalid is refused with a named reason.
 
 use std::fmt;
 use std::rc::Rc;
@@ -21,7 +21,7 @@ const MAX_LIFETIME: f64 = 2_147_483_647_000.0;
 const MAX_NUMBER: u64 = (1 << 53) - 1;
 /// The longest description of an Error, in code points.
 pub(crate) const MAX_DESCRIPTION: usize = 3_000;
-/// What the error queue writes into headers itself, and what it begins with.
+/// The header names, and the prefix, that are reserved for the error queue.
 const RESERVED: [&str; 4] = ["FailedQ", "TimeOfFailure", "ProcessingEndpoint", "Retries"];
 const RESERVED_PREFIX: &str = "ExceptionInfo.";
 
@@ -30,60 +30,8 @@ const RESERVED_PREFIX: &str = "ExceptionInfo.";
 pub struct GivenEnvelope {
     /// A plain object with the fields of an envelope, or anything else. `body` is not looked at.
     pub fields: Value,
-    /// What has become of the body.
+    /// The result of decoding and validating the body.
     pub body: GivenBody,
-}
-
-/// The body of an envelope, as far as who hands it in could tell.
-#[derive(Clone, Debug)]
-pub enum GivenBody {
-    /// Decoded and measured. It is what its message type asks for, as far as that is known here.
-    Fine(Body),
-    /// It, or another field, can't be read, and why.
-    Malformed(Rc<str>),
-    /// It takes so many bytes.
-    TooLarge(f64),
-    /// Its message type refuses it, and why.
-    Invalid(Rc<str>),
-    /// Nobody here can tell for now, and why.
-    Unchecked(Rc<str>),
-}
-
-/// Why an envelope is refused: a name, and what is wrong with this one.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Refusal(pub(crate) Rc<str>);
-
-impl fmt::Display for Refusal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-/// What is known of a body that is an envelope's.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
-    Fine,
-    Invalid(Rc<str>),
-    Unchecked(Rc<str>),
-}
-
-/// An envelope whose fields are what they have to be.
-#[derive(Clone, Debug)]
-pub(crate) enum Envelope {
-    Message(Box<MessageEnvelope>, Verdict),
-    /// It is refused, and its sender has to be told.
-    TooLarge(Box<MessageEnvelope>, Refusal),
-    Acknowledgement(Acknowledgement),
-}
-
-type Read<T> = Result<T, Refusal>;
-
-pub(crate) fn refusal(name: &str, problem: impl fmt::Display) -> Refusal {
-    Refusal(format!("{name}: {problem}").into())
-}
-
-fn malformed(field: &str, problem: &str) -> Refusal {
-    refusal("malformed", format_args!("`{field}` {problem}"))
 }
 
 impl GivenEnvelope {
@@ -144,7 +92,7 @@ impl GivenEnvelope {
             system::ERROR => body.value = error_body(&body.value.value())?.into(),
             _ => {}
         }
-        // Both are kept, and both count.
+        // Headers are stored too, so they count toward the limit.
         body.size += header_bytes;
         let fits = (0.0..=MAX_BYTES).contains(&body.size) && !matches!(self.body, GivenBody::TooLarge(_));
         let too_large = (!fits).then(|| too_large(body.size));
@@ -171,7 +119,7 @@ impl GivenEnvelope {
         }
     }
 
-    /// What can be shown of it, whatever it is: no body, and nothing long.
+    /// A summary for events, safe for any input: no body, and long texts are truncated.
     pub(crate) fn shown(&self) -> Value {
         let fields = [
             "v",
@@ -200,6 +148,58 @@ impl GivenEnvelope {
         };
         Value::object(fields.into_iter().filter_map(short).collect())
     }
+}
+
+/// What the caller found when it decoded and validated an envelope's body.
+#[derive(Clone, Debug)]
+pub enum GivenBody {
+    /// Decoded, measured, and valid for its message type as far as that is known here.
+    Fine(Body),
+    /// The body or another field is unreadable, for this reason.
+    Malformed(Rc<str>),
+    /// Too large, with this size in bytes.
+    TooLarge(f64),
+    /// Invalid for its message type, for this reason.
+    Invalid(Rc<str>),
+    /// It cannot be validated here at present, for this reason.
+    Unchecked(Rc<str>),
+}
+
+/// Why an envelope is refused, as "name: problem".
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Refusal(pub(crate) Rc<str>);
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// The result of validating an envelope's body.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    Fine,
+    Invalid(Rc<str>),
+    Unchecked(Rc<str>),
+}
+
+/// An envelope with valid fields.
+#[derive(Clone, Debug)]
+pub(crate) enum Envelope {
+    Message(Box<MessageEnvelope>, Verdict),
+    /// Refused, and the sender must get an Error.
+    TooLarge(Box<MessageEnvelope>, Refusal),
+    Acknowledgement(Acknowledgement),
+}
+
+type Read<T> = Result<T, Refusal>;
+
+pub(crate) fn refusal(name: &str, problem: impl fmt::Display) -> Refusal {
+    Refusal(format!("{name}: {problem}").into())
+}
+
+fn malformed(field: &str, problem: &str) -> Refusal {
+    refusal("malformed", format_args!("`{field}` {problem}"))
 }
 
 const LONGEST_SHOWN: usize = 256;
@@ -248,7 +248,7 @@ fn lifetime(fields: &Value) -> Read<Option<f64>> {
     given.map(Some).ok_or_else(|| malformed("lifetime", "must be milliseconds from 0 to 2 147 483 647 000, or null"))
 }
 
-/// The headers, if there are any, and what they take.
+/// The headers, if any, and their size in bytes.
 fn headers(fields: &Value) -> Read<(Option<Part>, f64)> {
     let headers = fields.field("headers");
     let Some(entries) = headers.entries() else { return Err(malformed("headers", "must be an object of texts")) };
@@ -267,7 +267,7 @@ pub(crate) fn is_error_code(code: f64) -> bool {
     code.fract() == 0.0 && code.abs() >= 1.0 && code.abs() <= f64::from(i32::MAX)
 }
 
-/// An Error's body says a code and a description, and nothing else.
+/// Reduces an Error's body to its code and description, and validates both.
 fn error_body(body: &Value) -> Read<Value> {
     let code = body.field("code").number();
     let code = code.filter(|code| is_error_code(*code));

@@ -1,7 +1,9 @@
-//! Transmission: messages for services of other brokers go out, theirs come in, each once and in order.
+//! The data that is exchanged with other brokers: envelopes, their validation, and the transport interface.
 //!
-//! A row that is sent to a far service stays with the endpoint that sent it until it is acknowledged: the copy that retention keeps and the row to
-//! be transmitted are one record. The endpoint says up to where everything is acknowledged, and a turn, that something waits.
+//! A row for a remote service stays with its sender until it is acknowledged. The same record serves as the retained
+//! copy. The endpoint records how far its messages are acknowledged, and an outgoing entry says that some still wait.
+//!
+//! This module must not call a transport: `features::transmitter` does.
 
 pub(crate) mod envelope;
 pub(crate) mod inbound;
@@ -9,7 +11,7 @@ pub(crate) mod transport;
 
 use std::rc::Rc;
 
-/// The far services that a route is for.
+/// The remote services that a route is for.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Services {
     One(Rc<str>),

@@ -1,4 +1,4 @@
-//! What carries envelopes.
+//! The transport interface and its results.
 
 use std::rc::Rc;
 
@@ -10,8 +10,8 @@ use crate::model::history::{History, Report};
 
 /// Carries envelopes to another broker, or to a server. It may lose, repeat, delay and reorder them.
 pub trait Transport {
-    /// Hands envelopes of one conversation over, in their order: one result for each, in order. An error means that all of them are to be tried
-    /// again. Dropping the future says that nobody waits for the answer any more.
+    /// Sends envelopes of one conversation in order, and returns one result for each. After an error all of them are
+    /// retried. The broker drops the future when it no longer waits for the answer.
     fn send(&self, envelopes: Vec<MessageEnvelope>) -> LocalBoxFuture<'static, Result<Vec<SendResult>>>;
 
     /// [`send`](Self::send) for a transport that needs to know about earlier attempts. This is the method that the broker
@@ -40,34 +40,34 @@ pub trait Transport {
         false
     }
 
-    /// Whether it will probably reach nobody now: then one conversation at a time is tried. It never stops anything.
+    /// Whether the destination is probably unreachable. The broker then still sends, but one conversation at a time.
     fn is_slow(&self) -> bool {
         false
     }
 }
 
-/// What became of an envelope that was handed over.
+/// The result of sending one envelope.
 #[derive(Clone, Debug)]
 pub enum SendResult {
-    /// It has arrived for good.
+    /// It has arrived, and is not sent again.
     Acknowledged {
-        /// Everything up to this number has; `None`: up to its own.
+        /// Everything up to this sequence number has arrived. `None`: up to the envelope's own.
         up_to: Option<u64>,
-        /// The far broker, where the transport knows it.
+        /// The remote broker, if the transport knows it.
         from_broker: Option<Rc<str>>,
         /// A message that came with the answer.
         reply: Option<Reply>,
     },
-    /// An acknowledgement will come by itself. It is offered again after so many milliseconds.
+    /// The acknowledgement will come separately. Without one, the envelope is sent again after this many milliseconds.
     Accepted(f64),
-    /// Not now.
+    /// It failed, and is to be retried.
     Retry {
-        /// After so many milliseconds, an hour at most; `None`: 1 s, doubling to 60 s.
+        /// After this many milliseconds, an hour at most. `None`: 1 s, doubling up to 60 s.
         after: Option<f64>,
-        /// Why, for people.
+        /// A human-readable reason.
         reason: Rc<str>,
     },
-    /// Never.
+    /// It failed permanently.
     Refused(Refusal),
 }
 
@@ -78,18 +78,19 @@ pub struct Reply {
     pub message_type: Rc<str>,
     /// Its body.
     pub body: Body,
-    /// Why it can't be taken, if it can't be: its body is not what its type says.
+    /// Why it cannot be accepted, if its body is invalid for its type.
     pub problem: Option<Rc<str>>,
 }
 
-/// Why an envelope is refused for good, and what comes of it.
+/// Why an envelope was refused permanently, and the consequence.
 #[derive(Clone, Debug)]
 pub struct Refusal {
-    /// A number, of the transport's own: the status of an HTTP answer, say.
+    /// A code of the transport's choice, such as an HTTP status.
     pub code: f64,
-    /// For people.
+    /// A human-readable description.
     pub description: Rc<str>,
-    /// The conversation gets an Error with that; else the message goes to the error queue, and the conversation goes on.
+    /// `true`: the conversation gets an Error. `false`: the message goes to the error queue, and the conversation
+    /// continues.
     pub ends: bool,
     /// Headers that the message gets in the error queue.
     pub headers: Vec<(&'static str, Rc<str>)>,

@@ -112,7 +112,7 @@ impl Faults {
         self.0.borrow().open
     }
 
-    /// One more.
+    /// Counts a session as open until the guard is dropped.
     pub(super) fn opened(&self) -> Open {
         self.0.borrow_mut().open += 1;
         Open(self.clone())

@@ -28,9 +28,9 @@ pub(super) enum Fate {
     Open,
     /// The browser took it away. Another one may be opened.
     Lost,
-    /// We let go of it. Another one may be opened.
-    LetGo,
-    /// It was closed, by us or for another tab's sake.
+    /// It was released by `Store::let_go`. Another one may be opened.
+    Released,
+    /// It was closed, by this context or for another tab's upgrade or deletion.
     Closed,
 }
 
@@ -111,7 +111,7 @@ impl Connection {
         self.fate.get()
     }
 
-    /// Begins a transaction. A connection that was closed behind our back is found out here.
+    /// Begins a transaction. This is also where a connection that closed without an event is detected.
     pub(super) fn begin(&self, scope: &[StoreName], mode: Mode) -> Result<IdbTransaction> {
         self.arguments.begin(&self.database, &self.scope(scope), mode).map_err(|exception| {
             if is_over(&exception) {
@@ -123,18 +123,18 @@ impl Connection {
         })
     }
 
-    /// What runs is rolled back, unless its commit was asked for: nobody is to wait for it.
-    pub(super) fn let_go(&self) {
+    /// Releases the connection. Running transactions are rolled back without waiting, unless they are committing.
+    pub(super) fn release(&self) {
         if self.fate.get() == Fate::Open {
-            self.fate.set(Fate::LetGo);
+            self.fate.set(Fate::Released);
         }
-        // Whoever waits for an answer rolls back when he hears that there is none.
+        // Failing the pending requests makes their tasks roll back.
         self.requests.lose();
-        self.transactions.let_go();
+        self.transactions.release();
         self.shut();
     }
 
-    /// Rolls back a transaction that gets no answer, if that is still possible. The connection may be the cause, so the next one gets another.
+    /// Rolls back an unanswered transaction, if still possible. The connection may be the cause, so it is replaced.
     pub(super) fn give_up(&self, running: &Rc<Running>) {
         self.transactions.forget(running);
         running.give_up();

@@ -8,9 +8,9 @@ use super::super::failure::{connection_lost, outcome_unknown, refused};
 use crate::base::body::Value;
 use crate::base::error::{Error, ErrorCode};
 
-/// What WebKit tells the running transactions when its network process dies. One that was committing may have committed.
+/// WebKit's error for running transactions when its network process dies. A committing one may have committed.
 const SERVER_DIED: &str = "internal error was encountered in the Indexed Database server";
-/// What it tells the page from then on, until it is reloaded.
+/// WebKit's error from then on, until the page is reloaded.
 const SERVER_LOST: &str = "Database server lost";
 
 /// What an exception means. It goes along as the cause.
@@ -67,7 +67,7 @@ pub(super) fn from_opening(database: &str, exception: JsValue) -> Error {
 
 /// What an error of `idb` means.
 pub(super) fn from_idb(error: idb::Error) -> Error {
-    // Not spelled out what it can be: the texts of `idb` would weigh more than all of this file.
+    // The error's own text is not used: the texts of `idb` would add more to the wasm than this whole file.
     exception_of(error).map_or_else(|| refused("Error", "IndexedDB gave something unexpected"), from_exception)
 }
 
@@ -96,7 +96,7 @@ pub(super) fn exception_of(error: idb::Error) -> Option<JsValue> {
     }
 }
 
-/// Why a transaction aborted that was not told to. `committing`: its commit had been asked for.
+/// The cause of an abort that was not requested. `committing`: the commit had been requested.
 pub(super) fn cause_of_abort(transaction: &IdbTransaction, committing: bool) -> Error {
     match transaction.error() {
         Some(exception) if !is_loss(&exception) => from_exception(exception.into()),
@@ -124,7 +124,7 @@ pub(super) fn is_over(exception: &JsValue) -> bool {
     string(exception, "name") == "InvalidStateError"
 }
 
-/// Whether the exception only says that the connection went away, taking the transaction with it. Nobody but the browser aborts so.
+/// Whether the exception only means that the connection was lost with its transaction. Only the browser aborts that way.
 pub(super) fn is_loss(exception: &JsValue) -> bool {
     let text = string(exception, "message");
     string(exception, "name") == "AbortError" || text.contains(SERVER_DIED) || text.contains(SERVER_LOST)

@@ -1,9 +1,15 @@
 //! A store on IndexedDB, by way of the crate `idb`.
 //!
-//! `idb` opens databases, makes ranges and requests. Transactions are driven here, because three things decide whether a queue loses
-//! messages: a commit counts only after the event `complete`; an abort has its cause in `transaction.error` and nowhere else; durability is
-//! an option of `transaction()`. The event handlers belong to the connection, made once for all its transactions and requests, so a write
-//! costs no closure, and a handler wakes its task in a microtask, before the transaction can close itself.
+//! `idb` opens databases and makes ranges and requests. Transactions are driven here, because three details decide
+//! whether a queue loses messages: a commit counts only after the `complete` event, the cause of an abort is only in
+//! `transaction.error`, and durability is an option of `transaction()`. The event handlers are created once per
+//! connection, so a write costs no closure. A handler wakes its task in a microtask, before the transaction can
+//! auto-commit.
+//!
+//! A connection closes on `versionchange`. A lost one is reopened, and a transaction that could not begin on it is
+//! tried once more. A loss during a commit is reported as an unknown outcome.
+//!
+//! This module must not interpret records, or expose IndexedDB types through the port.
 
 mod connection;
 mod error;
@@ -67,15 +73,15 @@ pub struct IndexedDbStore {
     opening: RefCell<Waiting>,
 }
 
-/// While a connection is being opened again: who else waits for it.
+/// While a connection is being reopened: the other tasks that wait for it.
 type Waiting = Option<Vec<oneshot::Sender<Result<()>>>>;
 
-/// Tells those who wait, also when it is given up.
+/// Wakes the waiting tasks, also if the reopening is dropped.
 struct Opening<'a>(&'a RefCell<Waiting>);
 
 impl Opening<'_> {
-    fn tell(self, opened: &Result<()>) {
-        // Nobody listens if the future was dropped.
+    fn finish(self, opened: &Result<()>) {
+        // The receiver is gone if its future was dropped.
         self.0.take().into_iter().flatten().for_each(|waiting| _ = waiting.send(opened.clone()));
     }
 }
@@ -110,7 +116,7 @@ impl IndexedDbStore {
             match self.fate(&current) {
                 Fate::Open => return Ok(current),
                 Fate::Closed => return Err(Error::closed()),
-                Fate::Lost | Fate::LetGo => {}
+                Fate::Lost | Fate::Released => {}
             }
             let waiting = self.opening.borrow_mut().as_mut().map(|others| {
                 let (sender, opened) = oneshot::channel();
@@ -118,13 +124,13 @@ impl IndexedDbStore {
                 opened
             });
             match waiting {
-                // However it ends for the one that opens it. If that one is given up, this one looks again.
+                // Shares the result of the task that reopens. If that task is dropped, the loop tries again.
                 Some(opened) => opened.await.unwrap_or(Ok(()))?,
                 None => {
                     self.opening.replace(Some(Vec::new()));
                     let opening = Opening(&self.opening);
                     let opened = self.open_again().await;
-                    opening.tell(&opened);
+                    opening.finish(&opened);
                     opened?;
                 }
             }
@@ -132,10 +138,10 @@ impl IndexedDbStore {
     }
 
     async fn open_again(&self) -> Result<()> {
-        // What the browser has taken away with its data is made anew, and found to be another one.
-        let is_known = self.connection.borrow().fate() == Fate::LetGo;
+        // After a loss, a database that the browser has deleted is recreated. The caller detects that it is a new one.
+        let is_known = self.connection.borrow().fate() == Fate::Released;
         let opened = Connection::open(&self.name, &self.options, is_known).await;
-        // While there was no connection, nobody asked it to close.
+        // Without a connection there was no `versionchange` event, so an upgrade or deletion shows only now.
         let reason = match opened.as_ref().map_err(Error::code) {
             Err(ErrorCode::VersionTooNew) => Some(CloseReason::UpgradedElsewhere),
             Err(ErrorCode::Closed) => Some(CloseReason::Deleted),
@@ -145,7 +151,7 @@ impl IndexedDbStore {
             self.options.on_close.iter().for_each(|notify| notify(reason));
             return Err(Error::closed());
         }
-        // To a verb it is storage that does not answer: nobody has asked for an upgrade.
+        // The caller requested no upgrade, so this is reported as unavailable storage.
         let opened = opened.map_err(|error| match error.code() {
             ErrorCode::UpgradeBlocked => open::held(ErrorCode::StorageUnavailable, &self.name),
             _ => error,
@@ -180,7 +186,7 @@ impl Store for IndexedDbStore {
     }
 
     fn let_go(&self) {
-        self.connection.borrow().let_go();
+        self.connection.borrow().release();
     }
 
     fn connections(&self) -> u64 {

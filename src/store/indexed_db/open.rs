@@ -1,4 +1,4 @@
-//! Opening and deleting databases, without ever hanging (D40).
+//! Opening and deleting databases, with time limits so that neither hangs.
 
 use std::cell::RefCell;
 use std::ops::Deref;
@@ -22,10 +22,10 @@ use crate::base::error::{Error, ErrorCode, Result};
 
 /// How long an open may take.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// How long IndexedDB may take to say that it is alive.
-const SIGN_OF_LIFE: Duration = Duration::from_secs(2);
+/// How long IndexedDB may take to answer the probe in `is_alive`.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// An open database. It is closed when this is dropped, also if nobody came to take it.
+/// An open database. Dropping it closes it, also if the caller of `open` has given up.
 #[derive(Debug)]
 pub(super) struct Database(IdbDatabase);
 
@@ -52,7 +52,7 @@ impl Drop for Database {
     }
 }
 
-/// Opens a database, and makes its object stores where they are missing. `is_known`: it was there before. If it is not any more, none is made: `Closed`.
+/// Opens a database and creates missing object stores. With `is_known`, a missing database gives `Closed` instead.
 pub(super) async fn open(name: &str, is_known: bool) -> Result<Database> {
     let mut request = factory()?.open(name, Some(VERSION)).map_err(|error| unopened(name, error))?;
     let upgrade = Rc::new(RefCell::new(Upgrade { is_known, ..Upgrade::default() }));
@@ -63,7 +63,7 @@ pub(super) async fn open(name: &str, is_known: bool) -> Result<Database> {
     let settled = settled(&mut request);
     let (sender, answer) = oneshot::channel();
     let database = name.to_owned();
-    // A task of its own: the request's handlers must live until it settles, even if nobody waits for it any more.
+    // A separate task: the request's handlers must live until it settles, even if the caller has given up.
     spawn_local(async move {
         let _ = settled.await;
         let opened = match request.error() {
@@ -94,7 +94,7 @@ fn ours(database: idb::Database) -> Result<Database> {
 /// Deletes a database, if there is one. Its connections in other tabs close themselves first.
 ///
 /// # Errors
-/// Within 10 seconds: `UpgradeBlocked` if a tab does not let go, or `StorageUnavailable`. It may still be deleted later.
+/// Within 10 seconds: `UpgradeBlocked` if a tab keeps it open, or `StorageUnavailable`. It may still be deleted later.
 pub async fn delete_database(name: &str) -> Result<()> {
     let mut request = factory()?.delete(name).map_err(|error| unopened(name, error))?;
     let settled = settled(&mut request);
@@ -107,7 +107,7 @@ pub async fn delete_database(name: &str) -> Result<()> {
             Ok(Some(exception)) => Err(from_opening(&database, exception.into())),
             Err(error) => Err(unopened(&database, error)),
         };
-        // Nobody listens any more if it took too long.
+        // The receiver is gone after a timeout.
         let _ = sender.send(deleted);
     });
     in_time(name, answer).await
@@ -181,7 +181,7 @@ fn factory() -> Result<Factory> {
 /// Resolves once the request has succeeded or failed.
 fn settled(request: &mut impl Request) -> oneshot::Receiver<()> {
     let (sender, settled) = oneshot::channel();
-    // Dropping the sender tells, whichever handler gets to do it.
+    // Either handler signals by dropping the sender.
     let sender = Rc::new(RefCell::new(Some(sender)));
     request.on_success({
         let sender = Rc::clone(&sender);
@@ -204,8 +204,8 @@ async fn in_time<T>(name: &str, answer: oneshot::Receiver<Result<T>>) -> Result<
     answer.unwrap_or_else(|_| Err(dead(name)))
 }
 
-/// Whether IndexedDB answers at all: it is asked to delete a database that nobody has. Firefox up to 140 answers `databases()`, and whatever is
-/// asked after it, only when nothing is blocked any more.
+/// Whether IndexedDB answers at all, tested by deleting a database that does not exist. `databases()` would not do:
+/// Firefox up to 140 answers it, and every later request, only once nothing is blocked.
 async fn is_alive() -> bool {
     let Ok(mut request) = factory().and_then(|factory| factory.delete("pocket-broker:").map_err(from_idb)) else {
         return false;
@@ -218,7 +218,7 @@ async fn is_alive() -> bool {
         drop(request);
         let _ = sender.send(());
     });
-    matches!(select(answered, pin!(sleep(SIGN_OF_LIFE))).await, Either::Left(_))
+    matches!(select(answered, pin!(sleep(PROBE_TIMEOUT))).await, Either::Left(_))
 }
 
 /// IndexedDB is alive, and still does not answer for this database.

@@ -1,4 +1,4 @@
-//! Requests that have not been answered, and who waits for their answers.
+//! Pending requests, and the channels that deliver their results.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -132,7 +132,7 @@ fn take(pending: &RefCell<Vec<Pending>>, event: &Event) -> Option<Pending> {
 }
 
 impl Pending {
-    /// Hands on the answer, or returns what is still to come. Nobody takes the answer if the future was dropped.
+    /// Delivers the result, or returns the request if more is to come. The receiver is gone if its future was dropped.
     fn succeed(self) -> Option<Self> {
         let Self { request, transaction, purpose } = self;
         transaction.silence.set(0);
@@ -175,7 +175,7 @@ impl Purpose {
     fn answer(self, result: Result<JsValue>) {
         match self {
             Self::Result(answer) | Self::Walk { answer, .. } => drop(answer.send(result)),
-            // Its transaction's own events tell.
+            // The transaction's own events report the failure.
             Self::Commit => {}
         }
     }

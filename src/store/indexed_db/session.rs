@@ -38,7 +38,7 @@ impl IndexedDbSession {
     pub(super) fn begin(connection: Rc<Connection>, scope: &[StoreName], mode: Mode) -> Result<Self> {
         let transaction = connection.begin(scope, mode)?;
         let (running, outcome) = match mode {
-            // Its requests tell all there is to know.
+            // A read-only transaction needs no outcome: its requests report every failure.
             Mode::ReadOnly => (Rc::new(Running::new(transaction)), None),
             Mode::ReadWrite | Mode::Relaxed => {
                 let (running, outcome) = connection.transactions.follow(transaction);

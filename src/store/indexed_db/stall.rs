@@ -1,8 +1,8 @@
 //! Keeps a transaction from committing half of its writes while microtasks are stalled.
 //!
-//! The work of a transaction continues in a microtask after each answer. Firefox delivers answers but runs no microtasks while a page of the same
-//! process is inside `window.open`, and a transaction without requests commits by itself. Microtasks normally run between two listeners of one
-//! event, so the second listener can tell, and abort in time.
+//! A transaction's work continues in a microtask after each answer. While a page of the same process is inside
+//! `window.open`, Firefox delivers answers but runs no microtasks, and a transaction without requests auto-commits.
+//! Microtasks normally run between two listeners of one event, so the second listener can detect a stall and abort.
 
 use std::cell::Cell;
 

@@ -112,8 +112,8 @@ pub(super) fn has(object: &JsValue, name: &str) -> bool {
     Reflect::has(object, &name.into()).unwrap_or(false)
 }
 
-/// Whether `commit()` must wait until the writes have succeeded. If it is called earlier, Firefox commits the other writes when one of them fails, and
-/// WebKit locks the database for everybody when the worker is terminated.
+/// Whether `commit()` must wait until the writes have succeeded. If it is called earlier, Firefox commits the other
+/// writes when one fails, and WebKit locks the database for all contexts when the worker is terminated.
 pub(super) fn commits_late() -> bool {
     let global = js_sys::global();
     let agent = Reflect::get(&global, &"navigator".into())
@@ -128,6 +128,6 @@ pub(super) fn commits_late() -> bool {
 }
 
 fn set(object: &Object, name: &str, value: &JsValue) {
-    // An ordinary object takes every field.
+    // Setting a field of a plain object cannot fail.
     let _ = Reflect::set(object, &name.into(), value);
 }

@@ -1,4 +1,4 @@
-//! Transactions that have not finished, and who waits for their end.
+//! Unfinished transactions, and the channels that deliver their outcomes.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -72,8 +72,9 @@ impl Transactions {
         unfinished.is_some()
     }
 
-    /// Nobody is to wait for them any more: what is not to commit yet is aborted, and its end not waited for.
-    pub(super) fn let_go(&self) {
+    /// Aborts the transactions that are not committing, without waiting for their `abort` events. WebKitGTK may fire
+    /// none for a transaction that has not started.
+    pub(super) fn release(&self) {
         while let Some(running) = take(&self.running, |running| !running.is_committing()) {
             running.detach();
             running.abort();
@@ -81,7 +82,7 @@ impl Transactions {
         }
     }
 
-    /// The connection is lost: nothing will be heard of any of them.
+    /// The connection is lost: none of them will get another event.
     pub(super) fn lose(&self) {
         for running in self.running.take() {
             running.detach();
@@ -96,7 +97,7 @@ fn take(running: &RefCell<Vec<Rc<Running>>>, is_it: impl Fn(&Rc<Running>) -> boo
 }
 
 impl Running {
-    /// A transaction that nobody follows.
+    /// A transaction whose events are not followed.
     pub(super) fn new(transaction: IdbTransaction) -> Self {
         let (committing, silence, failure, outcome) = Default::default();
         Self { transaction, committing, silence, failure, outcome }
@@ -106,7 +107,7 @@ impl Running {
         &self.transaction
     }
 
-    /// From now on only its events tell what became of it.
+    /// From now on only its events show the outcome.
     pub(super) fn set_committing(&self) {
         self.committing.set(true);
     }
@@ -156,7 +157,7 @@ impl Running {
             self.fail(error.clone());
         }
         if let Some(sender) = self.outcome.take() {
-            // Nobody listens if the future was dropped.
+            // The receiver is gone if its future was dropped.
             let _ = sender.send(outcome);
         }
     }

@@ -1,6 +1,7 @@
-//! Gives up on transactions that IndexedDB never answers: a frozen tab may block them, or the connection may have died silently.
+//! Aborts transactions that IndexedDB never answers, and has their connection replaced. A frozen tab may block them, or
+//! the connection may have died silently.
 //!
-//! It counts ticks instead of reading a clock, so a page or machine that slept finds one tick gone, not its whole patience.
+//! It counts ticks instead of reading a clock, so a suspended page or machine loses one tick, not the whole time limit.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -56,7 +57,7 @@ impl Connection {
 
     fn tick(self: &Rc<Self>) {
         self.watchdog.timer.take();
-        // Waiting behind a transaction of ours that is at work is not silence.
+        // Time spent queued behind an active transaction of this connection does not count.
         let mut is_queued = false;
         for running in self.watchdog.watched.take() {
             let silence = running.silence.get();

@@ -1,4 +1,4 @@
-//! The transactions of a memory store: who waits for whom, and when each is over.
+//! Scheduling of a memory store's transactions: which ones block which, and when each ends.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -26,7 +26,7 @@ struct State {
     /// The transactions that have not finished, in order of creation.
     live: Vec<Transaction>,
     begun: u64,
-    /// Who waits for an answer.
+    /// The tasks that wait for an answer.
     waiting: Vec<Waker>,
 }
 
@@ -87,8 +87,8 @@ impl Engine {
         }
     }
 
-    /// The answer was taken, or nobody wants it any more. If the transaction asks for nothing else, those who wait for it will find out.
-    pub(super) fn let_go(&self, number: u64) {
+    /// An answer was taken or abandoned. If the transaction requests nothing more, the tasks that it blocks will notice.
+    pub(super) fn release(&self, number: u64) {
         let mut state = self.0.borrow_mut();
         if let Some(transaction) = state.find(number) {
             transaction.outstanding = transaction.outstanding.saturating_sub(1);
@@ -109,7 +109,7 @@ impl Engine {
         receiver
     }
 
-    /// Undoes a transaction, unless it has finished or was told to commit.
+    /// Undoes a transaction, unless it has finished or is committing.
     pub(super) fn roll_back(&self, number: u64) {
         let mut state = self.0.borrow_mut();
         let position =
@@ -136,8 +136,8 @@ impl Engine {
 }
 
 impl State {
-    /// Whoever waits is polled by the executor. So control has been with it, and every other transaction that asked for nothing meanwhile
-    /// has closed itself, as in IndexedDB.
+    /// A waiting task is being polled, so control has returned to the executor. As in IndexedDB, every other
+    /// transaction without an outstanding request auto-commits.
     fn close_idle(&mut self, current: u64) {
         self.live.retain(|transaction| {
             let busy =
@@ -147,7 +147,7 @@ impl State {
         self.serve();
     }
 
-    /// Serves every transaction that nobody blocks. Only earlier ones can block, so one pass in order of creation is enough.
+    /// Serves every unblocked transaction. Only earlier ones can block, so one pass in order of creation is enough.
     fn serve(&mut self) {
         let mut position = 0;
         while position < self.live.len() {
@@ -162,7 +162,7 @@ impl State {
             }
             if let Some(done) = transaction.committing.take() {
                 self.live.remove(position);
-                // Whoever asked may have gone away; the commit counts all the same.
+                // The commit counts even if the receiver is gone.
                 let _ = done.send(());
             } else {
                 position += 1;
