@@ -1,4 +1,5 @@
-//! What was read once and can be known to be still so.
+//! In-memory caches of one context. Each is immutable data, is validated against a stored record before use, or is only
+//! a prediction of what to prefetch.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -8,22 +9,22 @@ use crate::base::{EndpointId, Map};
 use crate::model::message::count;
 use crate::model::{Lane, ReadyEntry, Run};
 
-/// Runs that somebody is in the middle of, or about to read. A run never changes and a side's number is never given again, so what the cursor points into is
-/// right as long as the side is there.
+/// Runs that a reader is partway through, or about to read. A run never changes and an endpoint never reuses a row
+/// number, so a cached run stays valid as long as its endpoint exists.
 ///
-/// A body that was handed out must not be handed out again: after a rollback the runs are forgotten and read anew.
+/// A body must not be handed out twice, so a rollback clears the cache.
 #[derive(Debug, Default)]
 pub(crate) struct Runs {
     begun: RefCell<Map<EndpointId, Rc<Run>>>,
-    /// The end of what RECEIVE has read from the store last: runs of one side that follow each other.
+    /// The last consecutive runs of one endpoint that RECEIVE read from the store.
     stretch: RefCell<Vec<Rc<Run>>>,
 }
 
-/// How many are kept of each kind. A run has at most 64 KiB.
+/// The most runs kept in each of the two fields. A run has at most 64 KiB.
 const RUNS: usize = 16;
 
 impl Runs {
-    /// The run of a side in which the row with this number is.
+    /// The cached run of `side` that contains row `number`.
     pub(crate) fn get(&self, side: EndpointId, number: u64) -> Option<Rc<Run>> {
         let (begun, stretch) = (self.begun.borrow(), self.stretch.borrow());
         let mut runs = begun.get(&side).into_iter().chain(&*stretch);
@@ -38,8 +39,8 @@ impl Runs {
         runs.insert(run.side, run);
     }
 
-    /// How many runs are worth reading from a row on. A reader that goes on where it has stopped gets twice as many as last time, as from a
-    /// file system: the calls that follow save a phase of reads. Readers that take turns would only throw them away.
+    /// How many runs to read, starting at row `number`. A sequential reader gets twice as many as last time, like a
+    /// file system's read-ahead, which saves its next calls a read phase. Interleaved readers would only discard them.
     pub(crate) fn read_ahead(&self, side: EndpointId, number: u64) -> u64 {
         let stretch = self.stretch.borrow();
         let goes_on = stretch.last().is_some_and(|run| run.side == side && run.last + 1 == number);
@@ -56,7 +57,8 @@ impl Runs {
     }
 }
 
-/// The first turns of each queue. The queue's record says with a number whether they are still the first. And whose turn it probably is.
+/// Per queue: the first ready-index entries, valid while the version in the queue's record is unchanged, and a
+/// prediction of the next entry.
 #[derive(Debug, Default)]
 pub(crate) struct Heads {
     first: RefCell<Map<u32, Head>>,
@@ -66,17 +68,16 @@ pub(crate) struct Heads {
 /// What the next reader of a queue will probably meet.
 #[derive(Debug, Default)]
 pub(crate) struct Expected {
-    /// Groups before it that somebody held.
+    /// Groups ahead of the next entry that were held.
     pub(crate) held: Vec<Rc<str>>,
-    /// Whose turn it is, and who follows.
+    /// The next entry, and those after it.
     pub(crate) entries: VecDeque<ReadyEntry>,
 }
 
-/// The first turns of one queue, and as of which number.
+/// A version of a queue's ready index, and its first entries at that version.
 type Head = (u64, Rc<Vec<ReadyEntry>>);
 
 impl Heads {
-    /// The turns of a queue as of `version`.
     pub(crate) fn get(&self, queue: u32, version: u64) -> Option<Rc<Vec<ReadyEntry>>> {
         self.first.borrow().get(&queue).filter(|(known, _)| *known == version).map(|(_, entries)| Rc::clone(entries))
     }
@@ -89,19 +90,19 @@ impl Heads {
         self.first.borrow_mut().clear();
     }
 
-    /// Whose turn it probably is: worth reading ahead.
+    /// The entry that the next receive will probably pick, for prefetching.
     pub(crate) fn predict(&self, queue: u32) -> Option<ReadyEntry> {
         self.next.borrow().get(&queue).and_then(|expected| expected.entries.front().cloned())
     }
 
-    /// The guess is held by somebody else: the one behind it is the better guess.
+    /// Moves the prediction on to the following entry, because the group of `side` is held.
     pub(crate) fn pass(&self, queue: u32, side: EndpointId) {
         if let Some(expected) = self.next.borrow_mut().get_mut(&queue) {
             expected.entries.pop_front_if(|entry| entry.side == side);
         }
     }
 
-    /// Which locks are worth asking for before a storage transaction.
+    /// The groups whose locks are worth requesting before the storage transaction begins.
     pub(crate) fn predict_groups(&self, queue: u32) -> Vec<Rc<str>> {
         let next = self.next.borrow();
         let expected = next.get(&queue);
@@ -114,11 +115,11 @@ impl Heads {
     }
 }
 
-/// Which queue each side is on: worth reading ahead, together with its conversation.
+/// The queue of each endpoint, so that it can be prefetched together with the conversation.
 #[derive(Debug, Default)]
 pub(crate) struct Routes(RefCell<Map<EndpointId, u32>>);
 
-/// How many are kept.
+/// The most entries kept.
 const ROUTES: usize = 2_048;
 
 impl Routes {
@@ -135,11 +136,11 @@ impl Routes {
     }
 }
 
-/// Which conversation a lane is: worth reading ahead. The conversation's record says whether it still is.
+/// The conversation number of each lane, for prefetching. The conversation's record confirms or refutes it.
 #[derive(Debug, Default)]
 pub(crate) struct Lanes(RefCell<Map<Lane, u64>>);
 
-/// How many are kept.
+/// The most entries kept.
 const LANES: usize = 2_048;
 
 impl Lanes {
@@ -160,13 +161,13 @@ impl Lanes {
     }
 }
 
-/// So many deleted runs are worth a walk over their index entries.
+/// The number of deleted runs that starts a sweep.
 pub(crate) const DEAD: u64 = 64;
 
-/// Index entries of deleted runs, by service: the orders that they span, and how many.
+/// Index entries of deleted runs: the span of their order numbers per service, and their total.
 ///
-/// Chromium keeps the index entries of deleted records until a read-write walk meets them; readers from the front of the index would pay for
-/// all of them every time.
+/// Chromium keeps the index entries of deleted records until a read-write walk meets them. Until then, every read from
+/// the front of the index pays for all of them.
 #[derive(Debug, Default)]
 pub(crate) struct DeadEntries {
     pub(crate) spans: std::cell::RefCell<Map<u32, (u64, u64)>>,

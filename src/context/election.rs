@@ -1,4 +1,4 @@
-//! TODO
+//! This context's state in the election for one leader role. `runtime::election` runs the election.
 
 use std::cell::{Cell, RefCell};
 use std::fmt;
@@ -9,21 +9,20 @@ use futures_channel::oneshot;
 use crate::context::lease::{Leases, ROLE};
 use crate::context::locks::Guard;
 
-/// Whether this context has a role.
 pub(crate) struct Election {
     pub(crate) name: Rc<str>,
-    /// The name of its lock. No group is called that.
+    /// The name of the role's lock. It cannot collide with a group id.
     pub(crate) lock: Rc<str>,
     pub(crate) term: RefCell<Option<Term>>,
     pub(crate) is_waiting: Cell<bool>,
-    /// Another context is to have it once what is under way is done.
+    /// The role is to be handed over once the work in flight has finished.
     is_leaving: Cell<bool>,
 }
 
-/// What the holder of a role has.
+/// What the leader holds during its term.
 pub(crate) struct Term {
     pub(crate) _guard: Option<Guard>,
-    /// Dropping it ends the signs of life.
+    /// Dropping it stops the heartbeat.
     pub(crate) _heartbeat: oneshot::Sender<()>,
     /// Set once there is a lease to give back.
     pub(crate) leases: Option<Rc<Leases>>,
@@ -36,7 +35,7 @@ impl fmt::Debug for Election {
 }
 
 impl Default for Election {
-    /// The one that polls a store of the application's own.
+    /// The role that polls the custom store.
     fn default() -> Self {
         Self::new("poller")
     }
@@ -57,22 +56,21 @@ impl Election {
         self.term.borrow().is_some()
     }
 
-    /// Whether it is held, and something more may be begun by it.
+    /// Whether the role is held and new work may start under it.
     pub(crate) fn leads(&self) -> bool {
         self.is_held() && !self.is_leaving.get()
     }
 
-    /// Nothing more is to be begun by it: whoever does something by it lets go when that is done.
+    /// Stops new work. The task that uses the role releases it when the work in flight has finished.
     pub(crate) fn leave(&self) {
         self.is_leaving.set(self.is_held());
     }
 
-    /// Whether it waits in line.
+    /// Whether this context is waiting for the role's lock or lease.
     pub(crate) fn is_waiting(&self) -> bool {
         self.is_waiting.get()
     }
 
-    /// Lets go of it.
     pub(crate) fn release(&self) {
         self.is_leaving.set(false);
         if let Some(leases) = self.term.take().and_then(|term| term.leases) {

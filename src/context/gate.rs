@@ -1,4 +1,13 @@
-//! TODO
+//! Suspension. Whatever a frozen or cached page holds blocks other tabs, so `Broker::suspend` releases everything: it
+//! rolls back open transactions, releases groups, roles and the connection, and stops the poller.
+//!
+//! The store and the locks are wrapped in a [`Gate`], which is closed meanwhile. Requests for a storage transaction or
+//! a lock wait there, and a queued lock request is withdrawn, so most code need not know about suspension.
+//!
+//! A storage transaction that is still reading would block every tab, so it is rolled back and begun again behind the
+//! gate. One whose commit was requested goes on. The commit of an application's transaction is not begun again but
+//! refused (`Verb::All`), because its groups were released. Notifications are missed while the gate is closed, so
+//! `Broker::restore` makes every waiter, poller and listener check again.
 
 use std::cell::Cell;
 use std::fmt;
@@ -12,12 +21,12 @@ use crate::context::host::Host;
 use crate::context::locks::{Guard, Locks, Sharing};
 use crate::store::{Mode, Session, Store, StoreName};
 
-/// Closed while the context sleeps: nobody gets to the ports.
+/// Closed while the page is suspended.
 #[derive(Debug, Default)]
 pub(crate) struct Gate {
     is_closed: Cell<bool>,
     closings: Cell<u64>,
-    /// Told when it is opened or closed.
+    /// Notified when the gate opens or closes.
     changed: Notifier,
 }
 
@@ -26,12 +35,12 @@ impl Gate {
         self.is_closed.get()
     }
 
-    /// How often it was closed: what has failed meanwhile may have failed by that.
+    /// How often the gate has closed. If this changed during an operation, a suspension may be why it failed.
     pub(crate) fn closings(&self) -> u64 {
         self.closings.get()
     }
 
-    /// Gives whether that changed anything.
+    /// Returns whether the state changed.
     pub(crate) fn set(&self, closed: bool) -> bool {
         if self.is_closed.replace(closed) == closed {
             return false;
@@ -41,26 +50,25 @@ impl Gate {
         true
     }
 
-    /// Opens it for good: who waits finds out what has become of the ports.
+    /// Opens the gate for good, so that waiters reach the ports and get their errors.
     pub(crate) fn unlock(&self) {
         self.set(false);
     }
 
     async fn opened(&self) {
         while self.is_closed() {
-            // Whatever has become of it: it is looked at again.
+            // The loop checks the state again, so the result does not matter.
             let _ = self.changed.listen().await;
         }
     }
 }
 
-/// A port behind the gate.
 struct Gated<T: ?Sized> {
     port: Rc<T>,
     gate: Rc<Gate>,
 }
 
-/// The same host behind a gate.
+/// Puts the store and the locks of `host` behind `gate`.
 pub(crate) fn gated(host: Host, gate: &Rc<Gate>) -> Host {
     let sharing = match host.sharing {
         Sharing::Locks(port) => Sharing::Locks(Rc::new(Gated { port, gate: Rc::clone(gate) })),
@@ -84,7 +92,7 @@ impl Store for Gated<dyn Store> {
                 if !self.gate.is_closed() {
                     return session;
                 }
-                // Closed while it was begun, perhaps on a connection that was opened too late to be let go of.
+                // The gate closed during `begin`, which may have opened a connection after `suspend` released it.
                 drop(session);
                 self.port.let_go();
             }
@@ -125,7 +133,7 @@ impl Locks for Gated<dyn Locks> {
         async move {
             loop {
                 gate.opened().await;
-                // Who waits for a lock would get it while he sleeps.
+                // Withdraws the request when the gate closes, or the lock could be granted to a suspended page.
                 match select(port.lock(&name), gate.changed.listen()).await {
                     Either::Left((guard, _)) if !gate.is_closed() => return guard,
                     _ => {}
@@ -136,7 +144,7 @@ impl Locks for Gated<dyn Locks> {
     }
 
     fn steal(&self, name: &str) -> LocalBoxFuture<'static, Option<Guard>> {
-        // Who sleeps takes nothing away.
+        // A suspended page must not steal.
         if self.gate.is_closed() { std::future::ready(None).boxed_local() } else { self.port.steal(name) }
     }
 

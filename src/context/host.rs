@@ -1,4 +1,4 @@
-//! TODO
+//! The ports through which the broker reaches its environment.
 
 use std::fmt;
 use std::rc::Rc;
@@ -10,32 +10,32 @@ use crate::context::locks::Sharing;
 use crate::model::{DelayedMessageStore, DelayedSettings, Notification};
 use crate::store::Store;
 
-/// Everything the rules need and do not have: storage, time, chance, a place to run.
+/// Everything that the broker needs from outside: storage, time, randomness and a way to run tasks.
 #[derive(Clone)]
 pub struct Host {
-    /// What the broker is called: it is said in messages that failed.
+    /// The broker's name, which is recorded in failed messages.
     pub name: Rc<str>,
     /// Where records are kept.
     pub store: Rc<dyn Store>,
-    /// The present.
+    /// The current time.
     pub clock: Rc<dyn Clock>,
-    /// To wait with.
+    /// Sleeps by `clock`.
     pub timer: Rc<dyn Timer>,
     /// Random bytes.
     pub ids: Rc<dyn Ids>,
-    /// What keeps other contexts from the groups that this one reads.
+    /// How other contexts are kept out of the groups that this one holds.
     pub sharing: Sharing,
-    /// Real time, to tell the living from the dead by.
+    /// Real time, whatever `clock` the application gave. Heartbeats, leases and takeovers use it.
     pub pulse: RealTime,
     /// Settings of delayed delivery.
     pub delayed: DelayedSettings,
-    /// Where delayed messages wait, if not in the broker's database.
+    /// The custom store for delayed messages. `None`: they wait in the broker's database.
     pub delayed_store: Option<Rc<dyn DelayedMessageStore>>,
-    /// Whether nobody sees the context, so that its timers may be late.
+    /// Whether the page is hidden, so that its timers may be throttled.
     pub is_hidden: Rc<dyn Fn() -> bool>,
-    /// Runs a task beside the caller.
+    /// Starts a background task.
     pub spawn: Rc<dyn Fn(LocalBoxFuture<'static, ()>)>,
-    /// Tells other contexts what a commit touched. A hint: nothing depends on its arrival.
+    /// Publishes a notification to other contexts. It is a hint: correctness does not depend on its arrival.
     pub wake: Rc<dyn Fn(&Notification)>,
 }
 

@@ -1,8 +1,8 @@
-//! Leases: records in `meta` that say which context holds a group, and until when the others have to believe it.
+//! Leases: records in `meta` that say which context holds a group or a leader role, and until when.
 //!
-//! Where the origin has locks, only a group that is held for long has one: the sign of life of its holder, who may be frozen or wedged. Where
-//! it has none (plain http), the lease is the lock. Either way it is no more than a promise: what protects messages is the commit of
-//! `verbs/take.rs`.
+//! With Web Locks, only a long holding has a lease, as its heartbeat. Without them (plain http), the lease is the lock.
+//! It is taken in a storage transaction of its own with relaxed durability, and deleted by the commit or by another
+//! such transaction. A dead tab's lease expires. Leases are advisory: the checks in `rules::consume` protect messages.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -17,35 +17,34 @@ use crate::context::locks::Sharing;
 use crate::model::{Fields, Notification, Read, record};
 use crate::store::{Bound, Key, Mode, Range, StoreName, Tx, transact};
 
-/// So long after a sign of life a holder counts as alive, in milliseconds.
+/// How long a lease lasts after a heartbeat, in milliseconds.
 pub(crate) const LIFE: f64 = 150_000.0;
-/// The number of a holding that is a role and not a group.
+/// The holding number of every leader role.
 pub(crate) const ROLE: u64 = 0;
 /// The life of a role's lease where it is the lock, in milliseconds. It is short because a page that is reloaded leaves
 /// its lease behind, and two holders of a role only repeat each other's work.
 pub(crate) const ROLE_LIFE: f64 = 15_000.0;
-/// Leases that are looked through at a time for those of contexts that died.
+/// The most leases that one heartbeat checks for those of dead contexts.
 const MANY: usize = 64;
-/// Whoever waits for a lease looks at it this often, in milliseconds: nobody tells of the end of a short one, or of a holder that has died.
-const LOOK: f64 = 500.0;
+/// How often a waiter polls a lease, in milliseconds. No notification comes for a short holding or a dead holder.
+const POLL: f64 = 500.0;
 
-/// A group that this context holds, and the number that this holding has in it.
+/// A group that this context holds, and the number of that holding.
 pub(crate) type Holding = (Rc<str>, u64);
 
 /// The leases of one context.
 pub(crate) struct Leases {
     host: Host,
-    /// This context.
+    /// This context's id.
     context: Rc<str>,
-    /// How far they were looked through for those of contexts that died; `None`: from the first on.
+    /// Where the scan for dead contexts' leases continues. `None`: at the start.
     looked: RefCell<Option<Key>>,
-    /// How many storage transactions that give leases back have begun and ended, and who waits for the next to end.
+    /// How many storage transactions of `give_back` have begun and ended. `waiting` is notified at each end.
     leaving: Cell<u64>,
     left: Cell<u64>,
     waiting: Notifier,
 }
 
-/// A lease as it is stored.
 #[derive(Debug, PartialEq)]
 struct Lease {
     context: Rc<str>,
@@ -72,12 +71,12 @@ impl Lease {
         *self.context == *context && self.number == number
     }
 
-    /// Its holder may only be late: a page that has slept comes back and shows that it is alive.
+    /// Whether the holder may merely be late, like a suspended page that resumes and sends a heartbeat.
     fn may_come_back(&self, now: Instant) -> bool {
         self.until + LIFE > now && self.until <= now + LIFE + BLUR
     }
 
-    /// One that lies further ahead than a life is of a clock that was set back since.
+    /// A lease that ends more than `LIFE` from now predates a clock that was set back, and counts as expired.
     fn is_alive(&self, now: Instant) -> bool {
         self.until > now && self.until <= now + LIFE + BLUR
     }
@@ -87,7 +86,7 @@ pub(crate) fn key(group: &str) -> Key {
     Key::list(["lease".into(), group.into()])
 }
 
-/// A lease, if there is one that can be read: what can't be is nobody's.
+/// The lease of a group. An unreadable one counts as absent.
 async fn find(tx: &Tx, group: &str) -> Result<Option<Lease>> {
     Ok(tx.get(StoreName::Meta, &key(group)).await?.and_then(|record| Lease::read(&record).ok()))
 }
@@ -112,7 +111,7 @@ impl Leases {
         Lease { context: Rc::clone(&self.context), number, until: self.now() + life }
     }
 
-    /// Whether there is nothing else that keeps others out.
+    /// Whether leases are the locks, because there are no Web Locks.
     pub(crate) fn is_lock(&self) -> bool {
         matches!(self.host.sharing, Sharing::Leases)
     }
@@ -128,7 +127,7 @@ impl Leases {
         transact(&*self.host.store, &[StoreName::Meta], Mode::Relaxed, work).await
     }
 
-    /// Takes a group from whoever shows no sign of life any more. `Some`: until when its holder has to be believed.
+    /// Takes the lease unless another context has a live one. In that case, returns when that one expires.
     pub(crate) async fn take(&self, group: &str, number: u64) -> Result<Option<Instant>> {
         self.acquire(group, number, false).await
     }
@@ -158,7 +157,7 @@ impl Leases {
         Ok(true)
     }
 
-    /// Takes a role's lease, whoever has it. If that fails, the old lease soon ends by itself.
+    /// Takes a role's lease even if it is live. If that fails, the old lease soon expires.
     pub(crate) async fn seize(&self, role: &str) {
         _ = self.acquire(role, ROLE, true).await;
     }
@@ -166,18 +165,18 @@ impl Leases {
     /// Resolves when no other context holds the group any more, as far as its lease says.
     pub(crate) async fn wait(&self, group: &str) {
         loop {
-            self.sleep(LOOK).await;
+            self.sleep(POLL).await;
             let store = &*self.host.store;
             let lease = transact(store, &[StoreName::Meta], Mode::ReadOnly, async |tx| find(tx, group).await).await;
-            // Whoever waits hears from the store himself what is wrong with it.
+            // A storage error ends the wait too. The caller meets it again in its own storage transaction.
             if !lease.is_ok_and(|lease| lease.is_some_and(|lease| self.is_others(&lease))) {
                 return;
             }
         }
     }
 
-    /// A sign of life for all of these; `true`: it should have a lease already. Gives those that another context has taken over. Deletes what contexts
-    /// that died have left, some at a time.
+    /// Writes a heartbeat for each holding (`true`: it should have a lease already) and returns those that another
+    /// context has taken over. Also deletes some of the leases that dead contexts left.
     pub(crate) async fn renew(&self, holdings: &[(Holding, bool)]) -> Result<Vec<Holding>> {
         self.change(async |tx| {
             let (mut lost, now) = (Vec::new(), self.now());
@@ -189,7 +188,7 @@ impl Leases {
             for key in keys {
                 let record = tx.get(StoreName::Meta, &key).await?;
                 let lease = record.and_then(|record| Lease::read(&record).ok());
-                // This context's own may be overdue: that is what this sign of life is for.
+                // This context's own lease may be overdue, and is about to be renewed.
                 if lease.is_none_or(|lease| lease.context != self.context && !lease.may_come_back(now)) {
                     tx.delete(StoreName::Meta, key);
                 }
@@ -197,7 +196,7 @@ impl Leases {
             for ((group, number), has_lease) in holdings {
                 let found = find(tx, group).await?;
                 let is_ours = found.as_ref().is_some_and(|lease| lease.is(&self.context, *number));
-                // With locks it is of one who died, whose lock this context has got.
+                // With Web Locks, another context's lease is a leftover: this context has the lock.
                 let is_taken = self.is_lock() && found.is_some_and(|lease| self.is_others(&lease));
                 if is_taken || (*has_lease && !is_ours) {
                     lost.push((Rc::clone(group), *number));
@@ -210,13 +209,13 @@ impl Leases {
         .await
     }
 
-    /// Gives groups back, beside whatever else goes on. `is_waited_for`: the other contexts are told. (A call on its own has them for a moment only: what
-    /// it does tells enough, and who told of every look would wake others to look, and they him.)
+    /// Deletes leases in a background task, and notifies other contexts if `is_waited_for`. A call outside a transaction does
+    /// not notify: its commit does, and contexts that published every attempt would wake each other for ever.
     pub(crate) fn give_back(self: &Rc<Self>, holdings: Vec<Holding>, is_waited_for: bool) {
         let this = Rc::clone(self);
         self.leaving.set(self.leaving.get() + 1);
         let give_back = async move {
-            // A lease that can't be deleted ends by itself.
+            // A lease that cannot be deleted expires.
             let _ = this
                 .change(async |tx| {
                     for (group, number) in &holdings {
@@ -241,7 +240,7 @@ impl Leases {
     pub(crate) async fn given_back(&self) {
         let leaving = self.leaving.get();
         while self.left.get() < leaving {
-            // However it came about: it is looked at again.
+            // The loop checks the count again, so the result does not matter.
             let _ = self.waiting.listen().await;
         }
     }
@@ -251,12 +250,12 @@ impl Leases {
         Lease::read(record).is_ok_and(|lease| lease.is(&self.context, number))
     }
 
-    /// Tells the other contexts that a group was given back.
+    /// Notifies other contexts that a group was released.
     pub(crate) fn publish_release(&self) {
         (self.host.wake)(&Notification { released: true, ..Notification::default() });
     }
 
-    /// The groups that have a living holder.
+    /// The names of all live leases.
     pub(crate) async fn held(&self) -> Result<Vec<String>> {
         let now = self.now();
         transact(&*self.host.store, &[StoreName::Meta], Mode::ReadOnly, async |tx| {

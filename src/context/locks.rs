@@ -1,4 +1,4 @@
-//! TODO
+//! The port for origin-wide locks. `web::locks` implements it with Web Locks.
 
 use std::any::Any;
 use std::fmt;
@@ -6,36 +6,23 @@ use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
 
-/// A lock that is held. Dropping it lets go.
+/// A held lock. Dropping it releases the lock.
 pub type Guard = Box<dyn Any>;
 
-/// The [`Guard`] given when the locks refuse or don't answer. It excludes nobody: a group gets a lease instead, and a role does without.
+/// The [`Guard`] given when the lock manager refuses or does not answer. It excludes no other context: a group gets a
+/// lease instead, and a role does without.
 pub(crate) struct NoLock;
 
-/// Whom a context shares its database with.
+/// How a context shares its database with others.
 #[derive(Clone, Default)]
 pub enum Sharing {
-    /// Nobody, or only the commit keeps others out.
+    /// No locks: there is no other context, or only the commit's checks keep them apart.
     #[default]
     Alone,
-    /// Other contexts, which see the same locks.
+    /// Other contexts see the same locks.
     Locks(Rc<dyn Locks>),
-    /// Other contexts, and there are no such locks: leases in the database take their place.
+    /// There are other contexts but no shared locks. Leases in the database replace them.
     Leases,
-}
-
-/// Locks over all contexts of an origin. Whoever dies lets go.
-pub trait Locks {
-    /// Takes the lock; `None` when somebody has it.
-    fn try_lock(&self, name: &str) -> LocalBoxFuture<'static, Option<Guard>>;
-    /// Waits for the lock. Dropping the future gives up.
-    fn lock(&self, name: &str) -> LocalBoxFuture<'static, Guard>;
-    /// Takes the lock away from whoever has it. `None`: that can't be done.
-    fn steal(&self, name: &str) -> LocalBoxFuture<'static, Option<Guard>>;
-    /// The names of those that are held, and by which context.
-    fn held(&self) -> LocalBoxFuture<'static, Vec<(String, String)>>;
-    /// Calls `lost` with the name of a lock that was taken away from this context.
-    fn on_lost(&self, lost: Rc<dyn Fn(&str)>);
 }
 
 impl fmt::Debug for Sharing {
@@ -46,4 +33,18 @@ impl fmt::Debug for Sharing {
             Self::Leases => "Leases",
         })
     }
+}
+
+/// Locks shared by all contexts of an origin. A context that ends releases its locks.
+pub trait Locks {
+    /// Takes the lock, or returns `None` if it is held.
+    fn try_lock(&self, name: &str) -> LocalBoxFuture<'static, Option<Guard>>;
+    /// Waits for the lock. Dropping the future withdraws the request.
+    fn lock(&self, name: &str) -> LocalBoxFuture<'static, Guard>;
+    /// Takes the lock from its holder. `None`: that is not possible.
+    fn steal(&self, name: &str) -> LocalBoxFuture<'static, Option<Guard>>;
+    /// The name of each held lock, and the id of the context that holds it.
+    fn held(&self) -> LocalBoxFuture<'static, Vec<(String, String)>>;
+    /// Calls `lost` with the name of each lock that is stolen from this context.
+    fn on_lost(&self, lost: Rc<dyn Fn(&str)>);
 }

@@ -1,4 +1,5 @@
-//! TODO
+//! What one context (a tab or worker) holds for one database: ports, locks, leases, caches and routes. It builds on
+//! `base`, `store` and `model`, and must not use `work` or any later layer.
 
 pub(crate) mod cache;
 pub(crate) mod election;
@@ -73,7 +74,7 @@ impl Context {
         Rc::clone(&self.catalog.borrow())
     }
 
-    /// Keeps a catalogue, unless a later one is known. Whether it is the present one shows at every queue's record.
+    /// Caches a catalogue unless a later one is known. The stamp in each queue's record shows whether it is current.
     pub(crate) fn keep_catalog(&self, catalog: Rc<Catalog>) {
         let mut known = self.catalog.borrow_mut();
         if catalog.stamp >= known.stamp {
@@ -81,14 +82,14 @@ impl Context {
         }
     }
 
-    /// The next number of the block that this context has, if there is one left.
+    /// The next conversation number of this context's block, if one is left. Unused numbers are never given out again.
     pub(crate) fn next_number(&self) -> Option<u64> {
         let (next, end) = self.conversations.get();
         self.conversations.set((next + u64::from(next < end), end));
         (next < end).then_some(next)
     }
 
-    /// Keeps what is left of a block that was claimed by a commit.
+    /// Adopts the rest of a block that a commit claimed, if it is larger than the current one.
     pub(crate) fn keep_block(&self, block: (u64, u64)) {
         let (next, end) = self.conversations.get();
         if end - next < block.1 - block.0 {
@@ -96,8 +97,8 @@ impl Context {
         }
     }
 
-    /// A storage transaction was rolled back: what was remembered from within it is wrong, and bodies that were handed out with it are not
-    /// handed out again but read anew.
+    /// Clears the caches after a storage transaction was rolled back. They may hold uncommitted data, and bodies that
+    /// were already handed out must be read again.
     pub(crate) fn forget_uncommitted(&self) {
         self.runs.clear();
         self.heads.clear();
@@ -109,7 +110,7 @@ impl Context {
         self.counter.get()
     }
 
-    /// A call that may lock groups.
+    /// Starts a call that may lock groups.
     pub(crate) fn locking(&self) -> Locking<'_> {
         Locking { locks: &self.locks, call: self.unique() }
     }

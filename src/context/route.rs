@@ -1,4 +1,5 @@
-//! Routes: where messages for far services go, in this context. None of it is stored: a route is given again after a reload, and rows wait until then.
+//! Routes: the transport that carries this context's messages for each remote service. Routes are not stored. After a
+//! reload, messages wait until the application adds the route again.
 
 use std::cell::{Cell, RefCell};
 use std::fmt;
@@ -14,40 +15,40 @@ use crate::model::{Services, Transport};
 /// The name of a route for every service that has none of its own.
 pub(crate) const ANY: &str = "*";
 
-/// At most so many conversations are passed over because they were probed. Each makes a pick read one more record.
+/// The most entries of [`Route::probed`]. Each makes a pick read one more record.
 const PROBED: usize = 256;
 
-/// The role of transmitting for a service, or for [`ANY`].
+/// The leader role that transmits for a service, or for [`ANY`].
 pub(crate) fn role_of(name: &str) -> Rc<Election> {
     Rc::new(Election::new(&format!("route:{name}")))
 }
 
-/// A route, and how it stands.
+/// A route and the state of its transmitter.
 pub(crate) struct Route {
-    /// No two of a context have the same.
+    /// Unique within the context.
     pub(crate) number: u64,
-    /// The far service, or [`ANY`].
+    /// The remote service, or [`ANY`].
     pub(crate) name: Rc<str>,
     pub(crate) transport: Rc<dyn Transport>,
-    /// At most so many messages are handed over at once.
+    /// The most messages in one call of the transport.
     pub(crate) batch: u64,
     pub(crate) role: Rc<Election>,
     pub(crate) claims: Claims,
     pub(crate) is_removed: Cell<bool>,
     pub(crate) is_running: Cell<bool>,
-    /// Something has come since it last looked.
+    /// There may be new work since the transmitter last checked.
     pub(crate) is_wanted: Cell<bool>,
-    /// What the transmitter is woken by.
+    /// Wakes the transmitter.
     pub(crate) wake: Notifier,
-    /// Of the calls that are under way: told when nobody waits for their answers any more.
+    /// Abandons the transport calls in flight.
     pub(crate) closing: Notifier,
-    /// Who waits until there is nothing to do.
+    /// Notified when the transmitter has nothing to do.
     pub(crate) idle: Notifier,
-    /// How many messages have left by it, or were accepted.
+    /// How many messages the transport has delivered or accepted.
     pub(crate) sent: Cell<u64>,
     /// The service looked at last.
     pub(crate) after: RefCell<Option<Rc<str>>>,
-    /// Conversations that can't be read, and can't be mended.
+    /// Endpoints whose conversations can be neither read nor repaired.
     pub(crate) unreadable: RefCell<Vec<EndpointId>>,
     /// Conversations that were tried one at a time while the transport was slow. Others go before they are tried again.
     pub(crate) probed: RefCell<Vec<EndpointId>>,
@@ -81,8 +82,8 @@ impl Route {
         }
     }
 
-    /// Notes which conversations a pick has given. Returns whether to pick again, because it gave none while some were
-    /// passed over.
+    /// Records which conversations a pick returned. Returns whether to pick again, because it found none while some
+    /// were excluded as probed.
     pub(crate) fn rotate(&self, picked: &[EndpointId], is_slow: bool) -> bool {
         let mut probed = self.probed.borrow_mut();
         let was_limited = !probed.is_empty();
@@ -93,19 +94,19 @@ impl Route {
         was_limited && picked.is_empty()
     }
 
-    /// Lets go of its roles.
+    /// Releases all its roles.
     pub(crate) fn release(&self) {
         self.claims.release();
         self.role.release();
     }
 
-    /// Wakes it, whatever it waits for.
+    /// Wakes the transmitter, whatever it is waiting for.
     pub(crate) fn notify(&self) {
         self.is_wanted.set(true);
         self.wake.notify();
     }
 
-    /// Something is to be transmitted. Who waits for the role keeps its place in the line.
+    /// Signals new work. A transmitter that waits for its role is not woken, so it keeps its place in the lock's queue.
     pub(crate) fn want(&self) {
         self.is_wanted.set(true);
         if !self.role.is_waiting() {
@@ -113,17 +114,16 @@ impl Route {
         }
     }
 
-    /// How many messages have left by it, or were accepted.
     pub(crate) fn sent(&self) -> u64 {
         self.sent.get()
     }
 
-    /// The roles that it needs and somebody else holds.
+    /// The roles that the route needs and another holder has.
     pub(crate) fn awaited(&self) -> Vec<Rc<Election>> {
         if self.role.is_waiting() { vec![Rc::clone(&self.role)] } else { self.claims.denied_roles() }
     }
 
-    /// Looks now. Resolves when there is nothing to do.
+    /// Signals new work, and resolves when the transmitter is idle.
     pub(crate) fn wake(&self) -> oneshot::Receiver<()> {
         let idle = self.idle.listen();
         self.want();
@@ -135,14 +135,14 @@ impl Route {
 #[derive(Debug, Default)]
 pub(crate) struct Transmission {
     routes: RefCell<Vec<Rc<Route>>>,
-    /// The roles whose holders were pinged and have not answered, and since when.
+    /// The roles whose leaders have not answered a ping, with the time of the first unanswered one.
     pub(crate) silent: RefCell<Vec<(Rc<str>, Instant)>>,
 }
 
 impl Transmission {
     pub(crate) fn add(&self, route: &Rc<Route>) {
         self.routes.borrow_mut().push(Rc::clone(route));
-        // Another one may not be for this service any more.
+        // The route "*" may no longer cover this service.
         self.notify();
     }
 
@@ -153,7 +153,7 @@ impl Transmission {
         route.release();
         route.closing.notify();
         route.notify();
-        // "*" may be for its service from now on.
+        // The route "*" may cover this service now.
         self.notify();
     }
 
@@ -170,7 +170,6 @@ impl Transmission {
         roles
     }
 
-    /// Whether there is a route of this name.
     pub(crate) fn has(&self, name: &str) -> bool {
         self.routes.borrow().iter().any(|route| *route.name == *name)
     }
@@ -180,7 +179,7 @@ impl Transmission {
         self.routes.borrow().iter().any(|route| *route.name == *service || *route.name == *ANY)
     }
 
-    /// The services that a route is for: names win.
+    /// The services that a route covers. A named route takes precedence over [`ANY`].
     pub(crate) fn services(&self, route: &Route) -> Services {
         if *route.name != *ANY {
             return Services::One(Rc::clone(&route.name));
@@ -190,17 +189,16 @@ impl Transmission {
         Services::AllBut(named.cloned().collect())
     }
 
-    /// Wakes all.
     pub(crate) fn notify(&self) {
         self.routes().iter().for_each(|route| route.notify());
     }
 
-    /// Something is to be transmitted.
+    /// Signals new work to every route.
     pub(crate) fn want(&self) {
         self.routes().iter().for_each(|route| route.want());
     }
 
-    /// The page sleeps, or the last broker is closed: another context is to transmit, and no answer is waited for.
+    /// On suspension, or when the last broker closes: leaves the roles to other contexts and abandons the calls in flight.
     pub(crate) fn close(&self) {
         for route in self.routes() {
             route.release();

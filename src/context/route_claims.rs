@@ -12,7 +12,7 @@ use crate::model::Services;
 /// How long a service that another route transmits for is left alone, in milliseconds.
 pub(crate) const ASK_AGAIN: f64 = 1_000.0;
 
-/// The services that a route has asked for.
+/// The services whose roles the route "*" holds, or was denied.
 #[derive(Default)]
 pub(crate) struct Claims {
     held: RefCell<Vec<(Rc<str>, Rc<Election>)>>,
@@ -50,7 +50,7 @@ impl Claims {
         !self.denied.borrow().is_empty()
     }
 
-    /// Whether one was taken away, is to be handed on, or has got a route of its own.
+    /// Whether a held role was stolen or is being handed over, or its service now has a named route.
     pub(crate) fn is_any_stale(&self, services: &Services) -> bool {
         self.held.borrow().iter().any(|(service, role)| !role.leads() || !services.has(service))
     }

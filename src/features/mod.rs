@@ -1,4 +1,5 @@
-//! TODO
+//! Async features that the runtime never calls: views, the transmitter, the custom store's tasks and the audit. The
+//! broker starts them. They must not use `broker`, `web` or `wasm`.
 
 #[cfg(feature = "audit")]
 pub(crate) mod audit;

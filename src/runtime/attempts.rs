@@ -1,4 +1,4 @@
-//! TODO
+//! Tracks a transaction's attempts for poison message handling. `rules::poison` does the counting.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -13,8 +13,8 @@ use crate::runtime::driver::Driver;
 use crate::verbs::Verb;
 use crate::work::{Cached, ChangeSet, Outcome, Purpose, ReadSet, UnitOfWork};
 
-/// Goes along the line as it was last seen until it has the lock of a group. Finding out in the store that a group is held would cost a
-/// storage transaction for each.
+/// Follows the cached receive order until it gets the lock of a group. Learning from the store that a group is held
+/// would cost one storage transaction per group.
 pub(crate) async fn lock_next_ready(core: &Core, queue: u32, caller: Caller) {
     while let Some(entry) = core.heads.predict(queue).filter(|_| core.locks.are_asked_for_cheaply()) {
         if !core.locks.is_held_by_another(&entry.group, caller) {
@@ -27,7 +27,7 @@ pub(crate) async fn lock_next_ready(core: &Core, queue: u32, caller: Caller) {
     }
 }
 
-/// The begin of an attempt, stored with the first rows that a transaction receives from a queue.
+/// The start of an attempt, stored when a transaction first receives from a queue.
 #[derive(Debug)]
 pub(crate) struct Begun {
     queue: u32,
@@ -37,12 +37,12 @@ pub(crate) struct Begun {
     catalog: Rc<Catalog>,
 }
 
-/// The attempts of one transaction: by queue, whose rows it received first.
+/// The attempts of one transaction: per queue, the endpoint that it first received from.
 #[derive(Debug, Default)]
 pub(crate) struct Attempts(RefCell<Map<u32, EndpointId>>);
 
 impl Attempts {
-    /// Whether an attempt may begin with a verb: it may be the first to receive from its queue.
+    /// Whether the verb may be the transaction's first receive from its queue.
     pub(crate) fn may_begin(&self, core: &Core, verb: &Verb) -> bool {
         let Verb::Receive(name, _) = verb else { return false };
         let catalog = core.catalog();
@@ -50,8 +50,8 @@ impl Attempts {
         number.is_none_or(|number| !self.0.borrow().contains_key(&number))
     }
 
-    /// Counts the begin of an attempt, in the storage transaction that reads the rows, and puts turns that were found too far in front
-    /// where they belong. What `reader` has read is not read again.
+    /// Counts the start of an attempt in the storage transaction that reads the rows, and corrects the ready-index
+    /// entries that were found to sort too early. Reuses what `reader` has read.
     pub(crate) async fn begin(&self, reader: &Driver<'_>, side: EndpointId) -> Outcome<Option<Begun>> {
         let (mut reads, mut changes) = (ReadSet::default(), ChangeSet::default());
         let late = &reader.changes.late;
@@ -89,7 +89,7 @@ impl Attempts {
         Ok(Some((queue, count(work, id, Attempt::Begun)?)))
     }
 
-    /// After that commit.
+    /// Called once [`Self::begin`] is committed. Fails if the messages were poison and the queue was switched off.
     pub(crate) fn begun(&self, core: &Rc<Core>, begun: Begun) -> Result<()> {
         if !begun.is_poison {
             self.0.borrow_mut().insert(begun.queue, begun.side);
@@ -103,23 +103,23 @@ impl Attempts {
         Err(Error::new(ErrorCode::QueueDisabled, text).with("reason", "poison"))
     }
 
-    /// The transaction has committed: the commit has set the counts to 0.
+    /// Forgets the attempts, because the transaction's commit has reset their counts.
     pub(crate) fn succeed(&self) {
         self.0.borrow_mut().clear();
     }
 
-    /// What counts their end, if any has begun.
+    /// The verb that counts the end of the attempts, if any began.
     pub(crate) fn end(&self, attempt: Attempt) -> Option<Rc<Verb>> {
         let attempts = self.take();
         (!attempts.is_empty()).then(|| Rc::new(Verb::Attempts(attempts, attempt)))
     }
 
-    /// Whose marks are to be taken off.
+    /// Takes the endpoints that carry the mark of an attempt.
     pub(crate) fn take(&self) -> Vec<EndpointId> {
         self.0.take().values().copied().collect()
     }
 
-    /// They were ended by something else than a failure of the application: they do not count.
+    /// Ends the attempts without counting them, because the application did not fail.
     pub(crate) fn withdraw(&self, core: &Rc<Core>) {
         if let Some(verb) = self.end(Attempt::Withdrawn) {
             drop(core.commit(verb, Purpose::Commit, 0, None, None));

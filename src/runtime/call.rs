@@ -1,4 +1,4 @@
-//! What is asked of a broker or of a transaction, on its way to the verb.
+//! Turns a call on a broker or transaction into a verb, and retries the verb while its groups are locked.
 
 use std::rc::Rc;
 
@@ -10,7 +10,6 @@ use crate::runtime::core::Core;
 use crate::verbs::{BeginDialog, Begun, Verb};
 use crate::work::{Interrupt, Outcome};
 
-/// What is asked of a broker or a transaction.
 #[derive(Debug)]
 pub(crate) enum Call {
     Verb(Verb),
@@ -19,7 +18,7 @@ pub(crate) enum Call {
 }
 
 impl Call {
-    /// The verb, after all that can be checked without looking anything up.
+    /// Builds the verb, after the checks that need no stored data.
     pub(crate) async fn verb(self, core: &Rc<Core>) -> Result<Verb> {
         match self {
             Self::Begin(options) => {
@@ -37,8 +36,8 @@ impl Call {
     }
 }
 
-/// Runs a verb, which stops when it needs a lock of the origin first, and asks for it. When the verb finds its group held, waits for a release
-/// and runs it again, at most until the time is over. `guesses`: the groups that it will probably need.
+/// Requests the locks of the `predicted` groups, then runs `attempt`. Runs it again after requesting a lock that it
+/// needs, after a repair, or after a held group is released. Waits for releases for at most `timeout`.
 pub(crate) async fn with_groups<T>(
     core: &Rc<Core>,
     timeout: f64,
@@ -68,10 +67,10 @@ pub(crate) async fn with_groups<T>(
         }
         let elsewhere = core.locks.passed(call).filter(|(_, elsewhere)| *elsewhere);
         core.watch_holders(call);
-        // Who waits for one group keeps no other, but what its transaction holds.
+        // A waiting call keeps no groups except those of its transaction.
         core.locks.finish(call);
         let deadline = deadline.get_or_insert_with(|| core.host.timer.sleep(timeout));
-        // Has somebody let go since it was seen held? Then there is nothing to wait for, but the time may be over all the same.
+        // After a release during the attempt there is nothing to wait for, but the deadline still applies.
         let is_over = if core.locks.releases() == releases {
             let released = core.locks.released().map(|_| false).boxed_local();
             let mut wakers = vec![deadline.map(|()| true).boxed_local(), released];
@@ -88,7 +87,7 @@ pub(crate) async fn with_groups<T>(
     }
 }
 
-/// A verb answered with something that is not its answer: can't be, and says so instead of panicking.
+/// The error for a verb that returned the wrong kind of answer. That is a bug, reported without a panic.
 pub(crate) fn unexpected() -> Error {
     Error::new(
         ErrorCode::Terminated,

@@ -1,8 +1,8 @@
 //! Group commit: verbs that were issued together share one storage transaction.
 //!
-//! What comes while a storage transaction runs waits for the next one, so ten thousand calls without `await` need a handful. Each verb still
-//! stands for itself: one that is refused fails alone, and when the shared transaction fails because of one of them, they are tried in
-//! smaller parts until only the guilty one fails.
+//! Verbs issued while a storage transaction runs wait for the next one, so ten thousand calls without `await` need only
+//! a handful. A refused verb fails alone. If the shared transaction fails and the storage itself is intact (a full
+//! quota, a value that cannot be stored), the batch is split until the failing verbs are isolated. Order is kept.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -39,10 +39,10 @@ const PLAIN: [StoreName; 9] = [
     StoreName::Seen,
 ];
 
-/// Says that the caller does not want it any more.
+/// Returns whether the caller has cancelled the call.
 pub type Cancelled = Rc<dyn Fn() -> bool>;
 
-/// How often a batch asks for locks that were not guessed.
+/// How often a batch as a whole requests locks that were not predicted. After that, each call requests its own.
 const ASKS: u32 = 4;
 
 struct Command {
@@ -54,15 +54,28 @@ struct Command {
     answer: oneshot::Sender<Outcome<Answer>>,
 }
 
-/// What came of a command, and what is to be counted once it is committed.
+/// A command's outcome, and what it adds to the statistics once committed.
 type Done = (Outcome<Answer>, Counts);
 
-/// The commands that wait, and whether somebody is at work on them.
+/// The waiting commands, and whether a task is committing them.
 #[derive(Default)]
 pub(crate) struct GroupCommit {
     waiting: RefCell<VecDeque<Command>>,
     running: Cell<bool>,
     idle: Notifier,
+}
+
+impl GroupCommit {
+    fn next(&self) -> Vec<Command> {
+        let mut waiting = self.waiting.borrow_mut();
+        let mut size = 0.0;
+        let fits = |command: &&Command| {
+            size += command.verb.size();
+            size <= BYTES
+        };
+        let length = waiting.iter().take(VERBS).take_while(fits).count().max(1).min(waiting.len());
+        waiting.drain(..length).collect()
+    }
 }
 
 impl fmt::Debug for GroupCommit {
@@ -72,7 +85,7 @@ impl fmt::Debug for GroupCommit {
 }
 
 impl Core {
-    /// Runs a verb with the others that wait and resolves after the commit. `tally`: whose doing it is; `None`: the context's own.
+    /// Queues a verb and resolves after its commit. `tally`: the calling broker's; `None`: the context's own work.
     pub(crate) fn commit(
         self: &Rc<Self>,
         verb: Rc<Verb>,
@@ -85,7 +98,7 @@ impl Core {
         self.commits.waiting.borrow_mut().push_back(Command { verb, purpose, call, cancelled, tally, answer });
         if !self.commits.running.replace(true) {
             let core = Rc::clone(self);
-            (self.host.spawn)(async move { core.work_off().await }.boxed_local());
+            (self.host.spawn)(async move { core.commit_waiting().await }.boxed_local());
         }
         outcome.map(|outcome| outcome.unwrap_or_else(|_| Err(Error::closed().into())))
     }
@@ -98,7 +111,7 @@ impl Core {
         }
     }
 
-    async fn work_off(self: Rc<Self>) {
+    async fn commit_waiting(self: Rc<Self>) {
         loop {
             let batch = self.commits.next();
             if batch.is_empty() {
@@ -110,7 +123,7 @@ impl Core {
         self.commits.idle.notify();
     }
 
-    /// Commits a batch, and halves it until only the guilty fail.
+    /// Commits a batch. On failure, splits it in half and retries until the failing verbs are isolated.
     async fn commit_together(self: &Rc<Self>, batch: Vec<Command>) {
         let mut parts = vec![batch];
         while let Some(mut part) = parts.pop() {
@@ -125,7 +138,7 @@ impl Core {
                 }
                 Err(error) => {
                     self.forget_uncommitted();
-                    // It may have been committed: live views and waiting readers have to look.
+                    // The commit may have succeeded, so live views and waiting readers must check.
                     if error.code() == ErrorCode::StorageLost && !error.is_rolled_back() {
                         self.announce(&self.anything_changed());
                     }
@@ -141,7 +154,7 @@ impl Core {
         }
     }
 
-    /// One storage transaction for all of them. When the definitions turn out to be old, another one reads them and goes on by them.
+    /// Runs a batch in one storage transaction. Starts over for missing locks, a stale catalogue, a suspension or a rollback.
     async fn attempt(self: &Rc<Self>, batch: &[Command]) -> Result<Vec<Done>> {
         let (mut is_stale, mut retried, mut asks) = (false, false, ASKS);
         let predicted = batch.iter().filter(|command| command.purpose == Purpose::Commit);
@@ -169,7 +182,7 @@ impl Core {
                     crate::runtime::sweeper::after_commit(self);
                     return Ok(outcomes);
                 }
-                // All of them wait for the locks: they stay in order.
+                // The whole batch waits for the locks, so that its verbs stay in order.
                 Err(Interrupt::NeedsLock(_)) if !wanted.is_empty() => {
                     self.forget_uncommitted();
                     asks = asks.saturating_sub(1);
@@ -180,7 +193,7 @@ impl Core {
                     is_stale = true;
                 }
                 Err(Interrupt::Failed(error)) if self.was_suspended(&error, closings) => self.forget_uncommitted(),
-                // It was rolled back, and whatever did it may have passed (D27).
+                // Nothing was written and the cause may be transient, so retry once (D27).
                 Err(Interrupt::Failed(error)) if !retried && error.is_rolled_back() => {
                     self.forget_uncommitted();
                     retried = true;
@@ -225,7 +238,7 @@ impl Core {
             }
             match outcome {
                 Err(Interrupt::StaleCatalog) => return Err(Interrupt::StaleCatalog),
-                // Half of it is done: it has to be undone, and with it what shares its storage transaction.
+                // The verb failed after it had effects. Only rolling back the storage transaction undoes them.
                 Err(interrupt) if driver.changes.effects != effects => return Err(Error::from(interrupt).into()),
                 Err(Interrupt::Failed(error)) if error.is_storage() => return Err(error.into()),
                 outcome => outcomes.push((outcome, std::mem::take(&mut driver.changes.counts))),
@@ -241,19 +254,6 @@ impl Core {
         let catalog = driver.catalog;
         changes.notification.settle();
         Ok((outcomes, changes.notification, catalog, changes.block))
-    }
-}
-
-impl GroupCommit {
-    fn next(&self) -> Vec<Command> {
-        let mut waiting = self.waiting.borrow_mut();
-        let mut size = 0.0;
-        let fits = |command: &&Command| {
-            size += command.verb.size();
-            size <= BYTES
-        };
-        let length = waiting.iter().take(VERBS).take_while(fits).count().max(1).min(waiting.len());
-        waiting.drain(..length).collect()
     }
 }
 

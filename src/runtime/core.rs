@@ -1,4 +1,4 @@
-//! What all brokers of one database share in one context: the store, the catalogue, the commits under way, the locks.
+//! [`Core`]: opens a database, and holds what its brokers share in one context.
 
 use std::cell::{Cell, RefCell};
 use std::ops::Deref;
@@ -18,10 +18,11 @@ use crate::runtime::transaction::Transaction;
 use crate::runtime::wait_for::QueueNotifier;
 use crate::store::{Key, Mode, StoreName, Tx, transact};
 
-/// Gets every notice.
+/// Receives every notification.
 pub type Listener = Rc<dyn Fn(&Notification)>;
 
-/// Called once, when the database is gone: `true` if it may have been deleted while the page slept, `false` if the browser has thrown it away.
+/// Called once when the database is gone. `true`: it may have been deleted during a suspension. `false`: the browser
+/// evicted it.
 pub(crate) type OnLost = Rc<dyn Fn(bool)>;
 
 /// A [`Context`] with the state of its running tasks. All brokers of one database in one tab or worker share it.
@@ -44,7 +45,7 @@ pub(crate) struct Core {
     transactions: RefCell<Vec<Weak<Transaction>>>,
     /// One for each open broker.
     pub(crate) tallies: RefCell<Vec<Weak<Tally>>>,
-    /// The connection that is known to lead to this broker's database, and how often the page had slept by then.
+    /// The last connection known to lead to this database, and the gate's closings at that time.
     connection: Cell<(u64, u64)>,
     on_lost: RefCell<Option<OnLost>>,
     listeners: RefCell<Vec<(u64, Listener)>>,
@@ -58,17 +59,9 @@ impl Deref for Core {
     }
 }
 
-/// Claims numbers in a storage transaction of its own.
-async fn claim(tx: &Tx, number: Number, count: u64) -> Result<u64> {
-    let mut numbers = Numbers::read(tx.get(StoreName::Meta, &Numbers::key()).await?.as_ref())?;
-    let first = numbers.claim(number, count);
-    tx.put(StoreName::Meta, Numbers::key(), numbers.record());
-    Ok(first)
-}
-
 impl Core {
-    /// Opens the database: gives it its birth record if it has none, and reads the definitions. Independent of the number of rows.
-    /// Also returns when the first thing is due.
+    /// Opens the database, writes its birth record if it has none, and reads the definitions. The cost does not depend
+    /// on the number of rows. Also returns the earliest due time.
     pub(crate) async fn open(host: Host, codec: Value) -> Result<(Rc<Self>, Option<Instant>)> {
         let gate = Rc::<Gate>::default();
         let host = gated(host, &gate);
@@ -109,10 +102,10 @@ impl Core {
         due.into_iter().for_each(|at| self.poll_by(at));
     }
 
-    /// After a lost connection: whether the database is still the one that was opened. A browser may have thrown it away.
+    /// After a reconnection, checks that the database is still the one that was opened. The browser may have evicted it.
     pub(crate) async fn check_database(&self, tx: &Tx) -> Result<()> {
         let (connection, closings) = (self.host.store.connections(), self.gate.closings());
-        let (known, slept) = self.connection.get();
+        let (known, known_closings) = self.connection.get();
         if connection == known {
             return Ok(());
         }
@@ -123,8 +116,8 @@ impl Core {
         }
         self.closed.set(true);
         let on_lost = self.on_lost.take();
-        // While the page slept, nobody told it who was at work.
-        let was_deleted = slept != closings;
+        // A suspended page has no connection, so it gets no event when another context deletes the database.
+        let was_deleted = known_closings != closings;
         on_lost.into_iter().for_each(|lost| lost(was_deleted));
         if was_deleted {
             return Err(Error::closed());
@@ -137,12 +130,12 @@ impl Core {
         self.on_lost.replace(Some(lost));
     }
 
-    /// Whether anybody may ask for something now.
+    /// Whether a broker is open and the page is not suspended.
     pub(crate) fn is_open(&self) -> bool {
         self.brokers.get() > 0 && !self.closed.get() && !self.gate.is_closed()
     }
 
-    /// A conversation number that nobody has ever had.
+    /// An unused conversation number. Claims a new block in a storage transaction of its own when needed.
     pub(crate) async fn conversation_number(self: &Rc<Self>) -> Result<u64> {
         let mut repaired = None;
         loop {
@@ -167,12 +160,12 @@ impl Core {
         transactions.push(Rc::downgrade(transaction));
     }
 
-    /// Of all brokers, those that somebody still has.
+    /// The transactions of all brokers that have not been dropped.
     pub(crate) fn transactions(&self) -> Vec<Rc<Transaction>> {
         self.transactions.borrow().iter().filter_map(Weak::upgrade).collect()
     }
 
-    /// Rolls back the transactions that can't commit any more.
+    /// Rolls back the matching transactions, which can no longer commit.
     pub(crate) fn lose(&self, loss: Loss, is_meant: impl Fn(&Transaction) -> bool) {
         let lost = self.transactions();
         lost.iter().filter(|transaction| is_meant(transaction)).for_each(|transaction| transaction.lose(loss));
@@ -188,7 +181,7 @@ impl Core {
         self.listeners.borrow_mut().retain(|(other, _)| *other != number);
     }
 
-    /// Tells this context what a commit touched.
+    /// Delivers a notification to this context's waiting readers and listeners.
     pub(crate) fn publish_locally(&self, notification: &Notification) {
         self.wake.notify(&notification.queues);
         // A copy: a listener may open or close brokers.
@@ -196,13 +189,13 @@ impl Core {
         listeners.iter().for_each(|(_, listener)| listener(notification));
     }
 
-    /// Tells whoever is open of trouble that is no message's fault.
+    /// Reports a critical error, one that no message caused, to the brokers of all contexts.
     pub(crate) fn warn(self: &Rc<Self>, source: &str, error: Thrown) {
         let critical = vec![Critical { source: source.into(), error }];
         self.announce(&Notification { critical, ..Notification::default() });
     }
 
-    /// Tells this context and the others.
+    /// Publishes a notification to all contexts, and wakes the local tasks that it concerns.
     pub(crate) fn announce(self: &Rc<Self>, notification: &Notification) {
         if !notification.is_empty() {
             (self.host.wake)(notification);
@@ -216,10 +209,8 @@ impl Core {
             }
         }
     }
-}
 
-impl Core {
-    /// The tally of a broker that opens.
+    /// Registers the tally of a new broker.
     pub(crate) fn new_tally(&self) -> Rc<Tally> {
         let tally = Rc::new(Tally::default());
         let mut tallies = self.tallies.borrow_mut();
@@ -228,11 +219,18 @@ impl Core {
         tally
     }
 
-    /// Counts for the broker that did it; `None`: nobody asked for it.
+    /// Adds to the calling broker's tally. Background work (`None`) counts for every broker of this context.
     pub(crate) fn count(&self, whose: Option<&Rc<Tally>>, counts: &Counts) {
         match whose {
             Some(tally) => tally.add(counts),
             None => self.tallies.borrow().iter().filter_map(Weak::upgrade).for_each(|tally| tally.add(counts)),
         }
     }
+}
+
+async fn claim(tx: &Tx, number: Number, count: u64) -> Result<u64> {
+    let mut numbers = Numbers::read(tx.get(StoreName::Meta, &Numbers::key()).await?.as_ref())?;
+    let first = numbers.claim(number, count);
+    tx.put(StoreName::Meta, Numbers::key(), numbers.record());
+    Ok(first)
 }

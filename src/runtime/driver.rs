@@ -1,4 +1,4 @@
-//! Runs verbs: reads what they miss and runs them again.
+//! Runs a verb in a storage transaction: fetches the records that it misses, and runs it again.
 
 use std::rc::Rc;
 
@@ -10,7 +10,19 @@ use crate::runtime::core::Core;
 use crate::store::{StoreName, Tx};
 use crate::work::{ChangeSet, Interrupt, Outcome, Purpose, ReadSet, UnitOfWork};
 
-/// What one storage transaction lends to the verbs that run in it.
+/// The object stores that views and dry runs read.
+pub(crate) const SCOPE: [StoreName; 8] = [
+    StoreName::Meta,
+    StoreName::Definitions,
+    StoreName::Queues,
+    StoreName::Conversations,
+    StoreName::Members,
+    StoreName::Messages,
+    StoreName::Bodies,
+    StoreName::Turns,
+];
+
+/// The state that the verbs of one storage transaction share.
 pub(crate) struct Driver<'a> {
     pub(crate) core: &'a Core,
     pub(crate) tx: &'a Tx,
@@ -24,12 +36,12 @@ pub(crate) struct Driver<'a> {
 }
 
 impl<'a> Driver<'a> {
-    /// Goes by the definitions that are known so far, for no call in particular.
+    /// Starts with the cached catalogue and no call.
     pub(crate) fn new(core: &'a Core, tx: &'a Tx, reads: &'a mut ReadSet, changes: &'a mut ChangeSet) -> Self {
         Self { core, tx, call: 0, catalog: core.catalog(), is_fresh: false, reads, changes }
     }
 
-    /// Reads the definitions within the storage transaction: from here on they are the present ones, whatever other contexts do.
+    /// Reads the definitions. They stay current until the storage transaction ends, whatever other contexts do.
     pub(crate) async fn read_definitions(&mut self) -> Result<()> {
         self.catalog = Rc::new(load::load(self.tx).await?);
         self.is_fresh = true;
@@ -37,21 +49,21 @@ impl<'a> Driver<'a> {
         Ok(())
     }
 
-    /// Hands what has changed to the storage transaction: what is read afterwards sees it.
+    /// Flushes the changes into the storage transaction, so that later reads see them.
     pub(crate) async fn hand_over(&mut self) -> Outcome<()> {
-        self.run(Purpose::Commit, |work| flush(work)).await?;
+        self.run(Purpose::Commit, flush).await?;
         std::mem::take(&mut self.changes.writes).into_iter().for_each(|change| self.tx.apply(change));
         self.changes.handed_over();
         self.reads.clear();
         Ok(())
     }
 
-    /// Runs a plain function that changes nothing.
+    /// Runs a function as a dry run.
     pub(crate) async fn look<T>(&mut self, view: impl Fn(&mut UnitOfWork<'_>) -> Outcome<T>) -> Outcome<T> {
         self.run(Purpose::DryRun(0), view).await
     }
 
-    /// Runs `verb` until it has all that it needs. Each time it misses something, what it had changed is taken back.
+    /// Runs `verb` until it has all the records that it needs. Its effects are undone before each new run.
     pub(crate) async fn run<T>(
         &mut self,
         purpose: Purpose,
@@ -60,7 +72,7 @@ impl<'a> Driver<'a> {
         if !self.reads.is_complete() {
             self.reads.fetch(self.tx, self.changes).await?;
         }
-        // One instant for all attempts: what is asked for by the time is asked for again.
+        // One instant for all runs, so that a read that depends on the time is the same request each time.
         let now = self.core.host.clock.now();
         loop {
             let mark = self.changes.mark();
@@ -94,15 +106,3 @@ impl<'a> Driver<'a> {
         }
     }
 }
-
-/// What views read.
-pub(crate) const SCOPE: [StoreName; 8] = [
-    StoreName::Meta,
-    StoreName::Definitions,
-    StoreName::Queues,
-    StoreName::Conversations,
-    StoreName::Members,
-    StoreName::Messages,
-    StoreName::Bodies,
-    StoreName::Turns,
-];

@@ -1,11 +1,12 @@
-//! Who does a thing for all contexts of the origin: the one that holds a lock. An economy, and no matter of correctness: storage decides what happens.
+//! Leader election: the context that holds a role's lock does that job for the whole origin. This only saves work.
+//! Storage decides what happens, so two leaders deliver nothing twice.
 //!
-//! Whoever can do it waits in line for the lock. The browser gives it to the next when the holder is gone. A holder that is hidden, where timers are
-//! late, hands over to a context that can be seen and asks for it.
-//! A holder that shows no sign of life is robbed, as that of a group is (D26).
+//! Candidates queue for the Web Lock, and the browser grants it to the next when the leader is gone. A hidden leader,
+//! whose timers are throttled, hands over to a visible context that asks. A leader writes heartbeats and is taken over
+//! without them, like the holder of a group (D26).
 //!
-//! Without Web Locks a route is held by a lease. A custom delayed message store is then polled by every context: that
-//! role is never idle, so its lease would have to be written all the time, and the store has locks of its own.
+//! Without Web Locks, a route is held by a lease, and every context polls the custom store. That role is never idle, so
+//! its lease would have to be written all the time, and the store has locks of its own.
 
 use std::rc::{Rc, Weak};
 
@@ -20,10 +21,10 @@ use crate::model::{ElectionMessage, Notification, RoleKind};
 use crate::runtime::core::Core;
 use crate::runtime::heartbeat::HEARTBEAT_INTERVAL;
 
-/// How long a holder may leave pings unanswered, in milliseconds.
-const PATIENCE: f64 = 5_000.0;
+/// How long a leader may leave pings unanswered, in milliseconds.
+const PING_TIMEOUT: f64 = 5_000.0;
 
-/// Waits until this context has the role, or is to look again. The caller checks which it is.
+/// Waits until this context has the role or should check again. The caller finds out which.
 pub(crate) async fn lead(core: Rc<Core>, role: Rc<Election>, woken: oneshot::Receiver<()>) {
     let weak = Rc::downgrade(&core);
     let granted_lock = if let Sharing::Locks(locks) = &core.host.sharing {
@@ -31,7 +32,7 @@ pub(crate) async fn lead(core: Rc<Core>, role: Rc<Election>, woken: oneshot::Rec
         let (weak, name) = (Weak::clone(&weak), Rc::clone(&role.lock));
         let wait = async move {
             loop {
-                // A siege ends with its holder, and the next in line may be wedged, too.
+                // A watch ends with the leader that it watched, and the next leader may hang too.
                 let again = weak.upgrade().map(|core| {
                     core.watch_holder(Rc::clone(&name));
                     core.host.pulse.timer.sleep(HEARTBEAT_INTERVAL)
@@ -58,7 +59,7 @@ pub(crate) async fn lead(core: Rc<Core>, role: Rc<Election>, woken: oneshot::Rec
     }
 }
 
-/// Writes signs of life until the tenure is over. It does not keep the database open.
+/// Renews a role's lease until the term ends. It does not keep the database open.
 async fn heartbeat(core: Weak<Core>, role: Weak<Election>, leases: Rc<Leases>, mut over: oneshot::Receiver<()>) {
     let pause = if leases.is_lock() { ROLE_LIFE / 3.0 } else { HEARTBEAT_INTERVAL };
     while let Either::Right(_) = select(&mut over, leases.sleep(pause)).await {
@@ -66,7 +67,7 @@ async fn heartbeat(core: Weak<Core>, role: Weak<Election>, leases: Rc<Leases>, m
         if let Some(term) = role.term.borrow_mut().as_mut() {
             term.leases = Some(Rc::clone(&leases));
         }
-        // One that can't be written is missed. At worst two contexts then do the same work.
+        // A failed write is a missed heartbeat. At worst, two contexts then do the same work.
         if leases.renew(&[((Rc::clone(&role.lock), ROLE), false)]).await.is_ok_and(|lost| !lost.is_empty()) {
             core.lose_role(&role.lock);
         }
@@ -82,9 +83,9 @@ impl Core {
                 guard => self.assume(role, guard, None),
             },
             (_, Some(leases)) if !Rc::ptr_eq(role, &self.stored.role) => {
-                // Or the end of the last tenure would delete the new lease.
+                // Otherwise the previous term's cleanup could delete the new lease.
                 leases.given_back().await;
-                // A lease that can't be written stops nobody: transmitting is what makes room.
+                // Go on if the lease cannot be written: on a full disk, transmitting is what frees space.
                 let is_others = matches!(leases.take(&role.lock, ROLE).await, Ok(Some(_)));
                 if is_others || self.holds_role(&role.lock) {
                     return false;
@@ -112,8 +113,8 @@ impl Core {
         self.roles().iter().any(|role| *role.lock == *lock && role.is_held())
     }
 
-    /// Pings the holder of a role, and takes the role away from one that stays silent. This is for callers that cannot
-    /// wait for a siege, such as a service worker's event.
+    /// Pings a role's leader, and steals the role after [`PING_TIMEOUT`] without an answer. This is for callers that
+    /// cannot wait for a takeover, such as a service worker's event.
     pub(crate) async fn ping(&self, role: &Election) {
         if self.holds_role(&role.lock) {
             return;
@@ -122,12 +123,12 @@ impl Core {
         let (silent, now) = (&self.transmission.silent, self.host.pulse.clock.now());
         let since = silent.borrow().iter().find(|(name, _)| *name == role.name).map(|(_, since)| *since);
         let Some(since) = since else { return silent.borrow_mut().push((Rc::clone(&role.name), now)) };
-        if (now - since).abs() < PATIENCE {
+        if (now - since).abs() < PING_TIMEOUT {
             return;
         }
         self.end_silence(&role.name);
         if let Sharing::Locks(locks) = &self.host.sharing {
-            // The next in line gets it.
+            // The next context in the lock's queue gets it.
             drop(locks.steal(&role.lock).await);
         } else if let Some(leases) = &self.leases {
             leases.seize(&role.lock).await;
@@ -138,7 +139,7 @@ impl Core {
         self.transmission.silent.borrow_mut().retain(|(name, _)| **name != *role);
     }
 
-    /// Another context has taken a lock away, which may be that of a role.
+    /// Ends the term of the role, if any, whose lock another context has stolen.
     pub(crate) fn lose_role(&self, lock: &str) {
         for role in self.roles().iter().filter(|role| *role.lock == *lock) {
             role.release();
@@ -152,19 +153,19 @@ impl Core {
         self.host.delayed_store.iter().map(|_| Rc::clone(&self.stored.role)).chain(self.transmission.roles()).collect()
     }
 
-    /// Asks holders that are hidden to hand over to this context, which waits and can be seen.
+    /// Asks hidden leaders to hand over the roles that this context waits for, if it is visible.
     pub(crate) fn ask_for_roles(&self) {
         self.roles().iter().for_each(|role| self.ask_for(role));
     }
 
     fn ask_for(&self, role: &Election) {
-        // Leases have no line: a holder that let go would take its lease again at once.
+        // Leases have no queue: a leader that released its lease would take it again at once.
         if matches!(self.host.sharing, Sharing::Locks(_)) && role.is_waiting.get() && !(self.host.is_hidden)() {
             self.publish_election(role, RoleKind::Wanted);
         }
     }
 
-    /// Whoever can be seen, and waits, may have what this context holds: it has just been hidden, perhaps.
+    /// Offers this context's roles to visible candidates, if it is hidden.
     pub(crate) fn offer_roles(&self) {
         self.roles().iter().for_each(|role| self.offer(role));
     }
@@ -175,7 +176,7 @@ impl Core {
         }
     }
 
-    /// What another context has said of a role.
+    /// Handles an election message from another context.
     pub(crate) fn on_election_message(self: &Rc<Self>, notification: &ElectionMessage) {
         if notification.kind == RoleKind::Pong {
             self.end_silence(&notification.role);
@@ -184,7 +185,7 @@ impl Core {
             match notification.kind {
                 RoleKind::Hidden => self.ask_for(role),
                 RoleKind::Wanted if role.is_held() && (self.host.is_hidden)() => {
-                    // Of one conversation two calls are never under way: a transmitter waits for the answers that it will get.
+                    // A transmitter first awaits its calls, so that a conversation never has two in flight.
                     if Rc::ptr_eq(role, &self.stored.role) {
                         role.release()
                     } else {

@@ -1,4 +1,5 @@
-//! Signs of life: what a transaction holds for long is shown to be held, so that others can tell a slow holder from a dead one (D26).
+//! Heartbeats, by which other contexts tell a slow holder of a group from a dead one (D26). A group that a transaction
+//! has held for [`HEARTBEAT_INTERVAL`] gets a lease, with Web Locks too, and each heartbeat renews it.
 
 use std::rc::{Rc, Weak};
 
@@ -9,26 +10,27 @@ use futures_util::future::select;
 use crate::model::Loss;
 use crate::runtime::core::Core;
 
-/// From one sign of life to the next, in milliseconds, and how long a group is held without any.
+/// The time between heartbeats, in milliseconds. A shorter holding writes none.
 pub(crate) const HEARTBEAT_INTERVAL: f64 = 30_000.0;
 
 impl Core {
-    /// A transaction may hold a group: sees to it that there are signs of life while one does.
+    /// Starts the heartbeat task if a transaction holds a group.
     pub(crate) fn ensure_heartbeat(self: &Rc<Self>) {
         if self.leases.is_some() && self.locks.is_any_held() && !self.has_heartbeat.replace(true) {
             (self.host.spawn)(heartbeat(Rc::downgrade(self)).boxed_local());
         }
     }
 
-    /// Awaited before the application hears of an outcome: it may reload the page at once, and a lease left behind would lock its group.
+    /// Awaited before a call, a transaction or `close` resolves. The application may reload the page at once, and a
+    /// lease left behind would lock its group.
     pub(crate) async fn leases_given_back(&self) {
-        // While the page sleeps nothing can be given back.
+        // A suspended page cannot delete leases.
         if let Some(leases) = self.leases.as_ref().filter(|_| !self.gate.is_closed()) {
             leases.given_back().await;
         }
     }
 
-    /// Another context has taken a group or a role over.
+    /// Handles a group or role that another context has stolen.
     pub(crate) fn lost(&self, group: &str, number: Option<u64>) {
         self.lose_role(group);
         let Some(holder) = self.locks.lost(group, number) else { return };
@@ -55,7 +57,7 @@ async fn heartbeat(core: Weak<Core>) {
         if held.is_empty() {
             continue;
         }
-        // One that can't be written is missed; if others take it for the last one, the commit keeps them apart.
+        // A failed write is a missed heartbeat. If that leads to a takeover, the commit detects the conflict.
         let Ok(lost) = leases.renew(&held).await else { continue };
         for (holding, _) in held {
             if lost.contains(&holding) {

@@ -1,4 +1,5 @@
-//! TODO
+//! The async machinery that runs verbs: storage transactions, group commit, the application's transactions, the poller,
+//! heartbeats and elections. It must not use `features` or any later layer; it only wakes their tasks.
 
 pub(crate) mod attempts;
 pub(crate) mod call;
@@ -9,7 +10,6 @@ pub(crate) mod election;
 pub(crate) mod heartbeat;
 pub(crate) mod poller;
 pub(crate) mod repair;
-pub(crate) mod store_calls;
 pub(crate) mod store_poller;
 pub(crate) mod suspend;
 pub(crate) mod sweeper;

@@ -1,8 +1,8 @@
-//! The poller: sleeps until the earliest due row is due, then does what is due.
+//! The poller: sleeps until the earliest due time, then commits `Verb::Poll`.
 //!
-//! Every context with an open broker has one; which of them does a thing is decided by the storage transaction that deletes its row. A poller
-//! knows one number, the earliest time: read when the database is opened, made earlier by what commits tell, read anew by each poll, and once a
-//! minute, since nobody need have told: a tab may be gone between its commit and that.
+//! Every context with an open broker has one, without a leader: the storage transaction that deletes a due row does its
+//! work. A poller knows only the earliest due time. It reads that at open and in each poll, and notifications move it
+//! earlier. It also rereads it about once a minute, because a tab may close between its commit and its notification.
 
 use std::cell::Cell;
 use std::rc::{Rc, Weak};
@@ -19,29 +19,28 @@ use crate::store::{Bound, Key, Mode, Range, StoreName, Tx, transact};
 use crate::verbs::{Answer, Poll, Polled, Verb, Which};
 use crate::work::Purpose;
 
-/// The shortest sleep: whatever is due by then is done together.
+/// The shortest sleep, in milliseconds. Whatever is due by then is done together.
 const SHORTEST: f64 = 10.0;
-/// The longest, in milliseconds: a clock that was set is noticed by then, and what nobody told of.
+/// The longest sleep. It bounds how long a changed clock or a missed notification goes unnoticed.
 const LONGEST: f64 = 60_000.0;
-/// Without anything to wait for it looks this often, in milliseconds.
-const LOOK: f64 = 50_000.0;
+/// The sleep when nothing is scheduled.
+const IDLE: f64 = 50_000.0;
 /// The most due rows in one storage transaction.
 const ROWS: usize = 256;
 
-/// What is known, and how to wake who sleeps.
 #[derive(Debug, Default)]
 pub(crate) struct Poller {
     /// When the earliest row is due, as far as is known.
     next: Cell<Option<Instant>>,
     is_running: Cell<bool>,
-    /// Wakes the poller when the time that it sleeps for has changed.
+    /// Wakes the poller when `next` has changed.
     pub(crate) wake: Notifier,
-    /// Reading what is due, and doing it, which is one storage transaction.
+    /// Covers both reading and doing what is due, which are one storage transaction.
     pub(crate) breaker: CircuitBreaker,
 }
 
 impl Core {
-    /// Something is due at a time: committed here, or, as a hint says, elsewhere.
+    /// Makes the poller run at `at` or earlier.
     pub(crate) fn poll_by(self: &Rc<Self>, at: Instant) {
         let poller = &self.poller;
         if poller.next.get().is_some_and(|next| next <= at) {
@@ -52,21 +51,21 @@ impl Core {
         self.keep_polling();
     }
 
-    /// Sees to it that there is a poller.
+    /// Starts the poller unless it is running.
     pub(crate) fn keep_polling(self: &Rc<Self>) {
         if self.is_open() && !self.poller.is_running.replace(true) {
             (self.host.spawn)(run(Rc::downgrade(self)).boxed_local());
         }
     }
 
-    /// One storage transaction for what is due.
+    /// Does one batch of what is due. Falls back to single rows if one row fails the batch.
     pub(crate) async fn poll(self: &Rc<Self>) -> Result<Polled> {
         let mut repaired = None;
         loop {
             match self.poll_all().await {
-                // Where there is no room to mend in, the others go on all the same.
+                // If the repair fails, as on a full disk, the other rows still go on.
                 Err(error) if self.repair(&error, &mut repaired).await.unwrap_or(false) => {}
-                Err(error) if leaves_a_row(&error) => return self.poll_singly().await,
+                Err(error) if is_row_error(&error) => return self.poll_singly().await,
                 polled => return polled,
             }
         }
@@ -86,13 +85,13 @@ impl Core {
         Ok(polled)
     }
 
-    /// Whether `next` was due when a poll began, and is now: after the clock was set back, going on would spin until it has caught up.
+    /// Whether `next` was due when a poll began and still is. Without the second test, a clock that was set back would
+    /// make the caller spin.
     pub(crate) fn is_still_due(&self, next: Option<Instant>, began: Instant) -> bool {
         next.is_some_and(|next| next <= began && next <= self.host.clock.now())
     }
 
-    /// There is a record that can't be read, or no room for what comes of a row. Each row for itself: what is due elsewhere does not have to wait
-    /// for it.
+    /// Polls row by row, so that a row that is corrupt or exceeds the quota does not hold up the others.
     async fn poll_singly(self: &Rc<Self>) -> Result<Polled> {
         let now = self.host.clock.now();
         let mut all = self.poll_delayed(now).await?;
@@ -104,7 +103,7 @@ impl Core {
                     all.moved += polled.moved;
                     all.next = polled.next;
                 }
-                Err(error) if leaves_a_row(&error) => {
+                Err(error) if is_row_error(&error) => {
                     let keys =
                         transact::<Vec<Key>, Error>(&*self.host.store, &[StoreName::Due], Mode::ReadOnly, async |tx| {
                             tx.get_keys(StoreName::Due, &range, Some(2)).await
@@ -125,8 +124,8 @@ impl Core {
         Ok(all)
     }
 
-    /// What is delayed goes first, as much of it as there is room for: before the lifetimes that end meanwhile. What can't be sent for what can't be
-    /// read goes to the error queue.
+    /// Dispatches as many delayed messages as fit, before any lifetime that has ended meanwhile. A message that a
+    /// corrupt record keeps from being sent goes to the error queue.
     async fn poll_delayed(self: &Rc<Self>, now: Instant) -> Result<Polled> {
         let mut all = Polled::default();
         let mut attempts = vec![(Which::Delayed(None), 1), (Which::Delayed(None), ROWS)];
@@ -140,7 +139,7 @@ impl Core {
                     }
                     attempts = vec![(Which::Delayed(None), 1), (Which::Delayed(None), ROWS)];
                 }
-                Err(error) if leaves_a_row(&error) => {
+                Err(error) if is_row_error(&error) => {
                     let may_refuse = rows == 1 && error.is_corrupt() && matches!(which, Which::Delayed(None));
                     attempts.extend(may_refuse.then(|| (Which::Delayed(Some(error.clone())), 1)));
                     all.problem = Some(error);
@@ -151,12 +150,12 @@ impl Core {
         Ok(all)
     }
 
-    /// Looks when something is due: somebody may have stored it who could tell nobody any more.
+    /// Rereads the earliest due time, in case a notification was missed.
     async fn look_up_next(self: &Rc<Self>) {
         let now = self.host.clock.now();
         let first =
             transact::<_, Error>(&*self.host.store, &FIRST_DUE, Mode::ReadOnly, async |tx| first_due(tx, now).await);
-        // What can't be read now is read in a minute. A poll tells what is wrong.
+        // A failed read is repeated after the next sleep. Only polls report errors.
         first.await.ok().flatten().into_iter().for_each(|at| self.poll_by(at));
     }
 
@@ -169,10 +168,10 @@ impl Core {
     }
 }
 
-/// Where [`first_due`] looks.
+/// The object stores that [`first_due`] reads.
 const FIRST_DUE: [StoreName; 3] = [StoreName::Meta, StoreName::Due, StoreName::Delayed];
 
-/// When the first is due, or has to be looked after.
+/// The earliest time at which a due row, a delayed message or a clock that was set back needs a poll.
 pub(crate) async fn first_due(tx: &Tx, now: Instant) -> Result<Option<Instant>> {
     let mut due = tx.get_keys(StoreName::Due, &Range::all(), Some(1)).await?;
     due.extend(tx.get_keys(StoreName::Delayed, &all_messages(), Some(1)).await?);
@@ -180,13 +179,13 @@ pub(crate) async fn first_due(tx: &Tx, now: Instant) -> Result<Option<Instant>> 
     Ok(due.chain(clock_skew::next(tx, now).await?).reduce(f64::min))
 }
 
-/// Whether it is the fault of one row, and others may go on.
-fn leaves_a_row(error: &Error) -> bool {
+/// Whether a single row may have caused the error, so that the others can go on.
+fn is_row_error(error: &Error) -> bool {
     error.is_corrupt() || error.code() == ErrorCode::QuotaExceeded
 }
 
-/// Tells what is wrong, if it is time to. Gives the pause before it is tried again.
-fn trouble(core: &Rc<Core>, error: &Error) -> f64 {
+/// Records a failure, and reports it when the breaker says so. Returns the pause before the next attempt.
+fn report_failure(core: &Rc<Core>, error: &Error) -> f64 {
     let failing = core.poller.breaker.failure(core.host.clock.now(), core.host.delayed.fetch_breaker);
     if failing.should_report && core.is_open() {
         core.warn("fetch", error.into());
@@ -194,7 +193,7 @@ fn trouble(core: &Rc<Core>, error: &Error) -> f64 {
     failing.pause
 }
 
-/// Lives as long as there is somebody to do it for. It does not keep the database open.
+/// Runs while a broker is open and the page is not suspended. It does not keep the database open.
 async fn run(core: Weak<Core>) {
     let (mut pause, mut seen, mut is_more) = (0.0, f64::MIN, false);
     loop {
@@ -205,7 +204,7 @@ async fn run(core: Weak<Core>) {
             return;
         }
         if now < seen - BLUR {
-            // The clock was set back: what was to come soon may have become far, and should not have.
+            // The clock was set back. Poll now, so that retries and back-offs do not last longer than intended.
             this.poller.next.set(Some(now));
         }
         seen = now;
@@ -215,12 +214,12 @@ async fn run(core: Weak<Core>) {
             let sleep = match next {
                 Some(_) if pause > 0.0 => this.host.timer.sleep(pause),
                 Some(next) => this.host.timer.sleep((next - now).clamp(SHORTEST, LONGEST)),
-                // By real time: a test's clock stands still as long as nothing is due by it.
-                None => this.host.pulse.timer.sleep(LOOK),
+                // Real time, because a test's clock stands still while nothing is due.
+                None => this.host.pulse.timer.sleep(IDLE),
             };
             drop(this);
             let was_woken = matches!(select(sleep, woken).await, Either::Right(_));
-            // A hidden page's timers are late. Restarting the shortest sleep at every wake would put off what is due for ever.
+            // A hidden page's timers are late. Restarting the shortest sleep at every wake would starve due work.
             let was_shortest = pause == 0.0 && next.is_some_and(|next| next <= now);
             let is_late = was_shortest && core.upgrade().is_some_and(|this| this.host.clock.now() > now + SHORTEST);
             if was_woken && !is_late {
@@ -236,28 +235,28 @@ async fn run(core: Weak<Core>) {
             this.look_up_next().await;
             continue;
         };
-        // What is committed from now on is told, and what was before is read.
+        // The poll reads what was committed before now, and notifications report the rest.
         this.poller.next.set(None);
         match this.poll().await {
             Ok(polled) => {
-                // It may have been a transmission's retry, whose row another context took without its hint arriving here.
+                // A transmission's retry may be due, even if another context took its row and the notification was lost.
                 this.transmit_by();
                 pause = 0.0;
-                // A hidden page may sleep for a minute between two of them.
+                // Skip the sleep between two productive polls: on a hidden page it may last a minute.
                 is_more = polled.moved > 0 && polled.next.is_some_and(|next| next <= this.host.clock.now());
                 polled.next.into_iter().for_each(|next| this.poll_by(next));
                 match polled.problem {
-                    // The others go on meanwhile.
+                    // The other rows go on meanwhile.
                     Some(problem) => {
-                        let again = trouble(&this, &problem);
+                        let again = report_failure(&this, &problem);
                         this.poll_by(this.host.clock.now() + again);
                     }
                     None => this.poller.breaker.success(),
                 }
             }
-            // Nobody waits for an answer: it is tried again.
+            // There is no caller to fail, so try again.
             Err(error) => {
-                pause = trouble(&this, &error);
+                pause = report_failure(&this, &error);
                 this.poll_by(next);
             }
         }

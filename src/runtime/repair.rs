@@ -1,4 +1,4 @@
-//! TODO
+//! Repairs the record that a `StorageCorrupt` error names, in a commit of its own, so that the call can run again.
 
 use std::rc::Rc;
 
@@ -12,14 +12,15 @@ use crate::verbs::{Answer, Verb};
 use crate::work::Purpose;
 
 impl Core {
-    /// Mends what a call has failed by; false: it can't be mended, or was mended for this call already. `last`: what was mended for it last.
+    /// Returns whether the call should run again: not if the record cannot be repaired, or is `last`, the one repaired
+    /// before.
     pub(crate) fn repair<'a>(
         self: &'a Rc<Self>,
         error: &Error,
         last: &'a mut Option<Place>,
     ) -> LocalBoxFuture<'a, Result<bool>> {
         let place = place_of(error).filter(|place| last.as_ref() != Some(place));
-        // One future for all who may need it: it is small where it is not.
+        // Boxed, so that the many futures that may await it stay small.
         async move {
             let Some(place) = place else { return Ok(false) };
             *last = Some(place.clone());
@@ -27,13 +28,13 @@ impl Core {
             loop {
                 let verb = Rc::new(Verb::Repair(next.clone()));
                 let answer = self.commit(verb, Purpose::Commit, 0, None, None).await.map_err(Error::from);
-                // Bodies that were handed out with what failed are read anew.
+                // Bodies that the failed call handed out must be read again.
                 self.forget_uncommitted();
                 match answer {
                     Ok(Answer::RepairOutcome(RepairOutcome::Partly)) => {}
                     Ok(Answer::RepairOutcome(RepairOutcome::Yes)) if next != place => next = place.clone(),
                     Ok(answer) => return Ok(matches!(answer, Answer::RepairOutcome(RepairOutcome::Yes))),
-                    // Whatever else stands in the way is mended first, once.
+                    // The repair met another corrupt record. Repair that first, once.
                     Err(error) => match place_of(&error).filter(|other| !met.contains(other)) {
                         Some(other) => {
                             met.push(other.clone());
@@ -47,7 +48,7 @@ impl Core {
         .boxed_local()
     }
 
-    /// Mends what was passed over, beside whatever else goes on.
+    /// Repairs in the background a record that a verb skipped.
     pub(crate) fn repair_skipped(self: &Rc<Self>) {
         if let Some(place) = self.passed_over.take().as_ref().and_then(place_of) {
             drop(self.commit(Rc::new(Verb::Repair(place)), Purpose::Commit, 0, None, None));

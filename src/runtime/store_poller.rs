@@ -1,43 +1,53 @@
-//! TODO
+//! The state of the custom store's tasks. The tasks are in `features::custom_store`; the runtime only wakes them.
 
 use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::rc::Rc;
 
 use futures_channel::oneshot;
+use futures_util::future::select;
 use uuid::Uuid;
 
 use crate::base::ids::text;
 use crate::base::{CircuitBreaker, FailureRate, Instant, Map, Notifier};
 use crate::context::election::Election;
+use crate::context::host::Host;
 use crate::model::{Delayed, DelayedMessage, To};
 use crate::runtime::core::Core;
-use crate::runtime::store_calls::Calls;
 
-/// What the leader does, each beside the others: what one of them waits for does not hold up the rest.
+/// The leader's jobs. They run concurrently, so one that waits does not hold up the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Job {
-    /// Giving the store what lies in the hop.
+    /// Gives the messages in the handoff to the store.
     Forward,
-    /// Having it remove what is not to be there any more.
+    /// Has the store remove cancelled and dispatched messages.
     Clean,
-    /// Dispatching what is due.
+    /// Fetches and dispatches what is due.
     Fetch,
 }
 
-/// How a chore stands.
+impl Job {
+    const ALL: [Self; 3] = [Self::Forward, Self::Clean, Self::Fetch];
+
+    /// The longest pause after a failure.
+    pub(crate) fn longest_pause(self) -> f64 {
+        if self == Self::Clean { 60_000.0 } else { 10_000.0 }
+    }
+}
+
+/// The state of one job.
 #[derive(Default)]
 pub(crate) struct State {
-    /// Something has come, or the page is back, since it last looked.
+    /// There may be new work since the last round began.
     pub(crate) is_wanted: Cell<bool>,
-    /// Whether what has failed is not waited for.
+    /// The next round ignores pauses and back-offs.
     pub(crate) is_eager: Cell<bool>,
     pub(crate) wake: Notifier,
-    /// Who waits for the round that runs; `None`: none runs.
+    /// Callers that await the end of the running round. `None`: no round is running.
     pub(crate) waiters: RefCell<Option<Vec<oneshot::Sender<()>>>>,
-    /// Until then it pauses after a failure.
+    /// The end of the pause after a failure.
     pub(crate) paused_until: Cell<Instant>,
-    /// How often it has failed in a row.
+    /// Consecutive failures.
     pub(crate) failures: Cell<u64>,
 }
 
@@ -48,35 +58,35 @@ impl State {
     }
 }
 
-/// What the poller knows, and how to wake it.
+/// The state that the jobs share.
 #[derive(Default)]
 pub(crate) struct StorePoller {
     pub(crate) calls: Calls,
     pub(crate) role: Rc<Election>,
-    /// Giving messages to the store, fetching what is due, dispatching it.
+    /// The breakers for storing, fetching and dispatching.
     pub(crate) store: CircuitBreaker,
     pub(crate) fetch: CircuitBreaker,
     pub(crate) dispatch: CircuitBreaker,
     pub(crate) rate: FailureRate,
-    /// How often messages that can't be dispatched were tried here, whatever the store counts.
+    /// Failed dispatch attempts per message, counted here in case the store does not count them.
     pub(crate) attempts: RefCell<Map<Uuid, u64>>,
-    /// What was dispatched here in a mode that remembers nothing, and could not be removed: it does not come again and again.
+    /// Dispatched messages that the store failed to remove, in a mode without tombstones. They are not dispatched again.
     pub(crate) lingering: RefCell<Vec<Uuid>>,
-    /// What is no message and has no id to be known by, as it was told last.
-    pub(crate) strange: RefCell<Option<Rc<str>>>,
-    /// Behind which row of the hop the pump goes on, and what waits before that.
+    /// The problem last reported for a fetched value that is no message and has no id.
+    pub(crate) unidentified: RefCell<Option<Rc<str>>>,
+    /// The stamp of the handoff row after which the forwarder continues, and the waiting rows up to it.
     pub(crate) resume: RefCell<Option<(u64, Vec<Waiting>)>>,
-    /// What was fetched and had been moved: held until the pump has been there.
+    /// Fetched messages that were rescheduled. They stay held until the forwarder has replaced them.
     pub(crate) moved: RefCell<Vec<DelayedMessage>>,
-    /// What this context has dispatched and is about to have removed.
-    pub(crate) in_hand: RefCell<Vec<Uuid>>,
+    /// Messages that the fetch job is dispatching and will remove itself.
+    pub(crate) dispatching: RefCell<Vec<Uuid>>,
     pub(crate) is_running: Cell<bool>,
-    /// Of who waits to lead, or for a breaker to trigger.
+    /// Wakes the tasks that wait for the role and watch the breakers.
     pub(crate) wake: Notifier,
     forward: State,
     clean: State,
     fetching: State,
-    /// How often in a row nothing could be had although something was due: others hold it.
+    /// Consecutive rounds in which a due message could not be fetched, because another instance holds it.
     pub(crate) passed: Cell<u64>,
 }
 
@@ -95,20 +105,20 @@ impl StorePoller {
         }
     }
 
-    /// Wakes it, whatever it waits for.
+    /// Wakes all tasks, whatever they are waiting for.
     pub(crate) fn notify(&self) {
         self.wake.notify();
         Job::ALL.into_iter().for_each(|job| self.state(job).wake.notify());
     }
 
-    /// The store has something new: when the next is due is to be asked again.
+    /// Wakes the fetch job, because the store has new messages.
     pub(crate) fn fetch_again(&self) {
         let state = self.state(Job::Fetch);
         state.want(false);
         state.wake.notify();
     }
 
-    /// The broker is closed, or the page sleeps: another context is to lead, and nothing that the store has begun for this one is to be in its way.
+    /// On close or suspension: leaves the role to another context, and cancels calls to the store that could block it.
     pub(crate) fn close(&self) {
         self.role.release();
         self.calls.close();
@@ -116,22 +126,13 @@ impl StorePoller {
     }
 }
 
-impl Job {
-    const ALL: [Self; 3] = [Self::Forward, Self::Clean, Self::Fetch];
-
-    /// The longest pause after a failure.
-    pub(crate) fn longest_pause(self) -> f64 {
-        if self == Self::Clean { 60_000.0 } else { 10_000.0 }
-    }
-}
-
 impl Core {
-    /// Something lies in the hop, or is to be removed: committed here, or, as a hint says, elsewhere.
+    /// Signals that there may be messages to forward or remove.
     pub(crate) fn wake_store_poller(self: &Rc<Self>) {
         self.want_jobs(false);
     }
 
-    /// The page is back, or is seen by somebody: what has failed is tried at once, and whoever can be seen leads.
+    /// Like [`Self::wake_store_poller`], but retries failed work at once. For a page that resumes or becomes visible.
     pub(crate) fn wake_store_poller_eagerly(self: &Rc<Self>) {
         self.want_jobs(true);
     }
@@ -143,7 +144,7 @@ impl Core {
         for job in Job::ALL {
             let state = self.stored.state(job);
             state.want(eager);
-            // Who waits to lead keeps its place in the line.
+            // A context that waits for the role is not woken, so it keeps its place in the lock's queue.
             if self.stored.role.is_held() {
                 state.wake.notify();
             }
@@ -151,7 +152,7 @@ impl Core {
     }
 }
 
-/// A row that waits: those of its time and destination that were stored after it are not to go first.
+/// A handoff row that waits. Later rows with the same time and destination must not overtake it.
 #[derive(Clone, Debug)]
 pub(crate) struct Waiting {
     pub(crate) id: Rc<str>,
@@ -168,5 +169,57 @@ impl Waiting {
     pub(crate) fn keeps(&self, other: &Self) -> bool {
         let has_order = !matches!(&self.to, To::Lane { key, .. } if key.is_loose());
         has_order && self.stamp < other.stamp && self.at.total_cmp(&other.at).is_eq() && self.to == other.to
+    }
+}
+
+/// How long `close` waits for [`Lasting`] calls, in milliseconds.
+const CLOSE_TIMEOUT: f64 = 5_000.0;
+
+/// The calls to the custom store that are in flight.
+#[derive(Debug, Default)]
+pub(crate) struct Calls {
+    /// Notified when the last broker closes or the page is suspended.
+    pub(crate) closing: Notifier,
+    pub(crate) is_closed: Cell<bool>,
+    /// The number of [`Lasting`] calls.
+    lasting: Cell<u32>,
+    ended: Notifier,
+}
+
+impl Calls {
+    /// Abandons the calls in flight and refuses new ones.
+    pub(crate) fn close(&self) {
+        self.is_closed.set(true);
+        self.closing.notify();
+    }
+
+    pub(crate) fn open(&self) {
+        self.is_closed.set(false);
+    }
+
+    /// Resolves when the [`Lasting`] calls have finished, or after [`CLOSE_TIMEOUT`].
+    pub(crate) async fn ended(&self, host: &Host) {
+        if self.lasting.get() > 0 {
+            select(self.ended.listen(), host.pulse.timer.sleep(CLOSE_TIMEOUT)).await;
+        }
+    }
+}
+
+/// Marks a call that `close` waits for.
+pub(crate) struct Lasting<'a>(&'a Calls);
+
+impl<'a> Lasting<'a> {
+    pub(crate) fn new(calls: &'a Calls) -> Self {
+        calls.lasting.set(calls.lasting.get() + 1);
+        Self(calls)
+    }
+}
+
+impl Drop for Lasting<'_> {
+    fn drop(&mut self) {
+        self.0.lasting.set(self.0.lasting.get().saturating_sub(1));
+        if self.0.lasting.get() == 0 {
+            self.0.ended.notify();
+        }
     }
 }

@@ -1,8 +1,4 @@
-//! Suspension: what is held while a page sleeps is in others' way, so a page that is put away or frozen lets go of everything.
-//!
-//! Open transactions are rolled back, groups and the connection are let go of, the poller ends. What has been asked for and is not committed waits:
-//! for a storage transaction or a lock, at the [`Gate`] before the ports. A storage transaction that was in the middle of its reads is rolled back
-//! and begun again. When the page comes back, everybody looks again, because hints were missed.
+//! Retries storage transactions that a suspension cut off. [`crate::context::gate`] describes suspension.
 
 use crate::base::{Error, Result};
 use crate::model::Notification;
@@ -10,12 +6,12 @@ use crate::runtime::core::Core;
 use crate::store::{Mode, StoreName, Tx, transact};
 
 impl Core {
-    /// Whether an error came of a suspension: nothing has happened then, and the same may be begun again. `closings`: how many there were before.
+    /// Whether a suspension caused the error, so that the work can be repeated. `closings`: the gate's count before it began.
     pub(crate) fn was_suspended(&self, error: &Error, closings: u64) -> bool {
         error.is_rolled_back() && self.gate.closings() != closings
     }
 
-    /// One storage transaction; another one when a suspension has cut it off.
+    /// Runs a storage transaction, and repeats it if a suspension cut it off.
     pub(crate) async fn transact<T>(
         &self,
         scope: &[StoreName],
@@ -31,7 +27,7 @@ impl Core {
         }
     }
 
-    /// The notice for when nobody knows what has changed.
+    /// The notification for when it is unknown what has changed.
     pub(crate) fn anything_changed(&self) -> Notification {
         let queues = self.catalog().queues.keys().cloned().collect();
         let (conversations, delayed, transmission, archive) = (true, true, true, true);

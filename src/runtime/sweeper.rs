@@ -1,4 +1,4 @@
-//! TODO
+//! The sweeper deletes, a slice at a time, the runs that END left behind, and clears the index entries of deleted runs.
 
 use std::rc::Rc;
 
@@ -12,17 +12,17 @@ use crate::rules::sweep::key;
 use crate::runtime::core::Core;
 use crate::store::{Key, Mode, Range, Source, StoreName, Tx};
 
-/// Runs in a slice.
+/// The runs deleted per storage transaction.
 const SLICE: u32 = 128;
 
-/// After a commit: sweeps when there is enough to sweep.
+/// Starts a sweep if enough runs were deleted.
 pub(crate) fn after_commit(core: &Rc<Core>) {
     if core.dead.count.get() >= DEAD {
         resume(core);
     }
 }
 
-/// Sweeps beside whatever else goes on.
+/// Starts a sweep in the background, unless one is running.
 pub(crate) fn resume(core: &Rc<Core>) {
     if core.dead.sweeping.replace(true) {
         return;
@@ -31,7 +31,7 @@ pub(crate) fn resume(core: &Rc<Core>) {
     let sweep = {
         let core = Rc::clone(&core);
         async move {
-            // What fails is left for the next time: nobody waits for it.
+            // No caller awaits the result. What fails is left for the next sweep.
             let _ = sweep(&core).await;
             core.dead.sweeping.set(false);
         }
@@ -59,7 +59,7 @@ async fn sweep(core: &Core) -> Result<()> {
     .await
 }
 
-/// Deletes one slice of one side that has ended; false when there is none.
+/// Deletes one slice of an ended endpoint's runs. Returns `false` if no endpoint is left to sweep.
 async fn sweep_slice(tx: &Tx) -> Result<bool> {
     let range = Range::prefix(vec!["sweep".into()]);
     let Some(record) = tx.first(StoreName::Meta, &range).await? else { return Ok(false) };
@@ -84,6 +84,7 @@ async fn sweep_slice(tx: &Tx) -> Result<bool> {
     Ok(true)
 }
 
+/// The count is discarded: a read-write walk is what makes Chromium drop the index entries of deleted runs.
 async fn walk(tx: &Tx, service: u32, first: u64, last: u64) -> Result<()> {
     let order = |order: u64| Key::list([service.into(), float(order).into()]);
     tx.count(Source::Order, &Range::between(order(first), order(last))).await.map(drop)

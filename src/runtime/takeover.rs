@@ -1,7 +1,9 @@
-//! Sieges: a group that another context holds for long is watched, and taken away from a holder who shows no sign of life (D26).
+//! Takeovers: a Web Lock is stolen from a holder that sends no heartbeat (D26).
 //!
-//! A siege waits in line for the group's lock. Whoever lets go of it ends the siege, so a holder that is still the same at its end has held the
-//! group all the time, however often others have taken turns before.
+//! A call that finds a group held by another context starts a watch. After [`HEARTBEAT_INTERVAL`] the watch queues for
+//! the lock, so any release ends it, and a holder that outlasts it has held the lock throughout. After [`LIFE`] with
+//! the same holder and no live lease, this context writes its own lease, steals the lock and releases both. The old
+//! holder learns of it from Web Locks, at its next heartbeat, or when its commit is refused.
 
 use std::rc::Rc;
 
@@ -14,19 +16,19 @@ use crate::context::locks::{Locks, Sharing};
 use crate::runtime::core::Core;
 use crate::runtime::heartbeat::HEARTBEAT_INTERVAL;
 
-/// What a siege needs. It does not keep the database open.
+/// One watch. It does not keep the database open.
 struct Takeover {
     origin: Rc<dyn Locks>,
     leases: Rc<Leases>,
     group: Rc<str>,
-    /// That of the holding that ends it.
+    /// The holding number for the lease that is written before stealing.
     number: u64,
 }
 
 impl Core {
-    /// A call has met groups that other contexts hold: sees to it that they are watched.
+    /// Watches the groups that a call found held by other contexts.
     pub(crate) fn watch_holders(self: &Rc<Self>, call: u64) {
-        // Another call may have got it since.
+        // Another call of this context may have got the group since.
         let elsewhere = self.locks.elsewhere(call).into_iter().filter(|group| !self.locks.is_held_here(group));
         elsewhere.for_each(|group| self.watch_holder(group));
     }
@@ -45,7 +47,7 @@ impl Core {
         let core = Rc::downgrade(self);
         let watch = async move {
             let group = Rc::clone(&takeover.group);
-            // One that was given up may have a successor, which is left alone.
+            // A cancelled watch may have a successor under the same name, which must not be removed.
             let Either::Right((was_stolen, _)) = select(over, takeover.watch().boxed_local()).await else { return };
             let Some(core) = core.upgrade() else { return };
             core.locks.takeovers.cancel(&group);
@@ -59,9 +61,9 @@ impl Core {
 }
 
 impl Takeover {
-    /// Ends when the group is free; `true`: it was taken away from its holder.
+    /// Ends when the group is free. Returns whether it was stolen.
     async fn watch(&self) -> bool {
-        // Most are free long before that.
+        // Most groups are released long before this.
         self.leases.sleep(HEARTBEAT_INTERVAL).await;
         loop {
             let Some(holder) = self.holder().await else { return false };
@@ -89,9 +91,9 @@ impl Takeover {
         held.into_iter().find(|(name, _)| **name == *self.group).map(|(_, owner)| owner)
     }
 
-    /// Takes the lock away, and lets go of it at once: who wants the group asks for it as always.
+    /// Steals the lock and releases it at once. Callers that want the group request it as usual.
     async fn steal(&self, holder: &str) -> bool {
-        // The lease was written meanwhile.
+        // The holder may have changed while the lease was written.
         let is_same = self.holder().await.as_deref() == Some(holder);
         let guard = if is_same { self.origin.steal(&self.group).await } else { None };
         self.leases.give_back(vec![(Rc::clone(&self.group), self.number)], true);

@@ -1,4 +1,4 @@
-//! TODO
+//! Commits the steps of transmission, and resets back-offs. The transmitter itself is in `features::transmitter`.
 
 use std::rc::Rc;
 
@@ -14,12 +14,12 @@ use crate::verbs::{Answer, Verb};
 use crate::work::Purpose;
 
 impl Core {
-    /// Something is to be transmitted: committed here, or, as a hint says, elsewhere.
+    /// Signals to the transmitters that there may be something to send.
     pub(crate) fn transmit_by(&self) {
         self.transmission.want();
     }
 
-    /// A step, with the verbs that wait. What can't be read is mended first.
+    /// Commits a step through group commit. If it meets a corrupt record, repairs that and tries again.
     pub(crate) fn transmission_step(self: &Rc<Self>, step: Step) -> LocalBoxFuture<'static, Result<StepResult>> {
         let (core, verb) = (Rc::clone(self), Rc::new(Verb::Transmit(step)));
         // Issued now: steps that are issued together share a storage transaction.
@@ -39,19 +39,20 @@ impl Core {
         .boxed_local()
     }
 
-    /// What has failed is tried at once, by whoever transmits.
+    /// Makes failed transmissions due at once, in whichever context transmits them.
     pub(crate) async fn reset_backoffs(self: &Rc<Self>) -> Result<()> {
         self.reset_backoffs_of(None).await
     }
 
-    /// What was accepted and not acknowledged is offered again by a route.
+    /// Makes a route resend the messages that were accepted but not acknowledged.
     pub(crate) async fn offer_again(self: &Rc<Self>, number: u64) -> Result<()> {
         let routes = self.transmission.routes();
         let Some(route) = routes.iter().find(|route| route.number == number) else { return Ok(()) };
         self.reset_backoffs_of(Some(self.transmission.services(route))).await
     }
 
-    /// The same for all conversations, a page at a time: what has failed, or what was accepted for some services.
+    /// Goes through all conversations, a page at a time. `None` resets back-offs; `Some` resends what was accepted for
+    /// those services.
     pub(crate) async fn reset_backoffs_of(self: &Rc<Self>, accepted: Option<Services>) -> Result<()> {
         let mut after = None;
         loop {

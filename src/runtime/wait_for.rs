@@ -12,10 +12,10 @@ use crate::runtime::commit::{Cancelled, aborted};
 use crate::runtime::core::Core;
 use crate::verbs::{MaybeNothing, Wait};
 
-/// A waiting reader looks this often by itself, in milliseconds: a hint may get lost.
+/// How often a waiting reader checks anyway, in milliseconds, because a notification may be lost.
 const POLL: f64 = 15_000.0;
 
-/// Tells waiting readers that a commit, of this context or another one, has touched their queue.
+/// Wakes waiting readers when a commit of any context touches their queue.
 #[derive(Debug, Default)]
 pub(crate) struct QueueNotifier(RefCell<Vec<(Rc<str>, oneshot::Sender<()>)>>);
 
@@ -29,12 +29,10 @@ impl QueueNotifier {
         receiver
     }
 
-    /// These queues were touched.
     pub(crate) fn notify(&self, queues: &[Rc<str>]) {
         self.wake(|queue| queue.is_empty() || queues.contains(queue));
     }
 
-    /// Everybody is to look again.
     pub(crate) fn notify_all(&self) {
         self.wake(|_| true);
     }
@@ -47,8 +45,9 @@ impl QueueNotifier {
     }
 }
 
-/// Runs `attempt` until it finds something or the time is over. It sleeps between two attempts, without a storage transaction, until a commit
-/// touches the queue, a group is let go of, or the first group that it could not have is free.
+/// Runs `attempt` until it finds something or times out. Between attempts it sleeps, without a storage transaction,
+/// until a commit touches the queue, this context releases a group, or the first group that it skipped is free. It
+/// queues for that group's lock itself, so a rollback or crash in another context wakes it too.
 pub(crate) async fn wait_for<T: MaybeNothing>(
     core: &Rc<Core>,
     call: u64,
@@ -58,7 +57,7 @@ pub(crate) async fn wait_for<T: MaybeNothing>(
 ) -> Result<T> {
     let mut deadline = None;
     loop {
-        // Listened to before it looks: what comes in between is not missed.
+        // Listen before the attempt, so that nothing in between is missed.
         let (woken, released) = (core.wake.listen(&wait.queue), core.locks.released());
         let found = attempt().await?;
         core.watch_holders(call);

@@ -1,4 +1,4 @@
-//! What a unit of work has read and changed, and how to take the changes of a verb back.
+//! The records that a unit of work has read and changed, with an undo log for the running verb.
 
 use std::rc::Rc;
 
@@ -25,9 +25,7 @@ impl<T: Clone> Cached<T> {
     pub(crate) fn read(value: Option<T>) -> Self {
         Self { stored: value.clone(), current: value, dirty: false }
     }
-}
 
-impl<T: Clone> Cached<T> {
     fn handed_over(&mut self) {
         if std::mem::take(&mut self.dirty) {
             self.stored.clone_from(&self.current);
@@ -35,7 +33,7 @@ impl<T: Clone> Cached<T> {
     }
 }
 
-/// Rows of one side and class that follow each other and are not in a run yet.
+/// Consecutive rows of one endpoint and class that are not in a run yet.
 #[derive(Debug)]
 pub(crate) struct Pending {
     pub(crate) side: EndpointId,
@@ -50,7 +48,31 @@ pub(crate) struct Pending {
     pub(crate) rows: Vec<Row>,
 }
 
-/// What a transaction has received from a side. It is not given to it again, and taken out at the commit.
+impl Pending {
+    /// Splits the rows into runs whose orders start at `first_order`, each with the large bodies that are stored separately.
+    pub(crate) fn runs(&self, first_order: u64) -> Vec<(Run, Vec<message::LargeBody>)> {
+        let mut runs = Vec::new();
+        let mut done = 0;
+        let mut rest = self.rows.as_slice();
+        while !rest.is_empty() {
+            let (rows, remaining) = rest.split_at(run_length(rest.iter().map(|row| &row.body)));
+            runs.push(Run::of(
+                self.side,
+                self.class,
+                self.is_visible.then_some(self.service),
+                first_order + done,
+                self.first + done,
+                self.sequence + done,
+                rows,
+            ));
+            done += message::count(rows.len());
+            rest = remaining;
+        }
+        runs
+    }
+}
+
+/// What a transaction has received from an endpoint. It does not receive these rows again, and its commit consumes them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Taken {
     pub(crate) cursor: u64,
@@ -58,7 +80,7 @@ pub(crate) struct Taken {
     pub(crate) rows: u64,
 }
 
-/// Which message has an id, and until when; `None`: it is free again.
+/// The message that has a dedupe key, and when the key expires. `None`: the key was deleted.
 type Noted = Option<(Uuid, Instant)>;
 
 /// What has been read and changed. A transaction keeps it from call to call; every other unit of work begins with an empty one.
@@ -71,29 +93,30 @@ pub(crate) struct ChangeSet {
     pub(crate) numbers: Option<Numbers>,
     pub(crate) pending: Vec<Pending>,
     pub(crate) taken: Map<EndpointId, Taken>,
-    /// What has been ENDed.
+    /// Endpoints that were ended.
     pub(crate) ended: Vec<EndpointId>,
-    /// Sides whose turns are stored too far in front, and the orders of their oldest unread rows.
+    /// Endpoints whose ready-index entries sort too early, each with the order of its oldest unread row.
     pub(crate) late: Vec<(EndpointId, u64)>,
     pub(crate) group_states: Map<Rc<str>, Option<Body>>,
-    /// Lanes that were begun, and ids that were noted (queue, id) with the message that has it and until when, or are noted no more.
+    /// The conversation numbers of new lanes.
     pub(crate) lanes: Map<Lane, u64>,
+    /// Changed dedupe keys, by queue and id.
     pub(crate) seen: Map<(u32, Rc<str>), Noted>,
-    /// What becomes of delayed messages.
+    /// Changes to delayed messages.
     pub(crate) delayed: Map<Uuid, Shift>,
-    /// What is left of a block of conversation numbers that was claimed: the next, and its end.
+    /// The rest of a claimed block of conversation numbers: the next number and the end.
     pub(crate) block: (u64, u64),
     /// Writes that concern no cached record.
     pub(crate) writes: Vec<Change>,
     pub(crate) notification: Notification,
-    /// What the verb that runs has done.
+    /// What the running verb adds to the statistics.
     pub(crate) counts: Counts,
-    /// How many effects there have been.
+    /// The number of effects since the last flush.
     pub(crate) effects: u64,
     undo: Vec<Undo>,
 }
 
-/// How to take one effect back.
+/// How to undo one effect.
 #[derive(Debug)]
 enum Undo {
     Conversation {
@@ -107,19 +130,16 @@ enum Undo {
         current: Option<Queue>,
         dirty: bool,
     },
-    /// So many rows were pending at this place.
+    /// An index into `pending`, and how many rows it had.
     Rows(usize, usize),
-    /// These rows were pending at this place.
+    /// An index into `pending`, and the rows dropped from it.
     Dropped(usize, Vec<Row>),
-    /// The lane was this conversation.
     Lane(Lane, Option<u64>),
-    /// This was noted of the id.
-    Seen((u32, Rc<str>), Option<Noted>),
-    /// This was noted of the delayed message.
+    DedupeKey((u32, Rc<str>), Option<Noted>),
     Delayed(Uuid, Option<Shift>),
 }
 
-/// A point to go back to.
+/// A savepoint for [`ChangeSet::back_to`].
 #[derive(Debug)]
 pub(crate) struct Mark {
     effects: u64,
@@ -134,7 +154,7 @@ pub(crate) struct Mark {
 }
 
 impl ChangeSet {
-    /// A conversation as it was found in the store.
+    /// Caches a conversation's stored record, or the error if it is unreadable.
     pub(crate) fn read_conversation(&mut self, number: u64, record: Option<&Value>) {
         match record.map(|record| Conversation::from_record(number, record)).transpose() {
             Ok(conversation) => _ = self.conversations.insert(number, Cached::read(conversation)),
@@ -147,7 +167,7 @@ impl ChangeSet {
         self.conversations.contains_key(&number) || self.unreadable.contains_key(&number)
     }
 
-    /// Forgets what was only read: others may have changed it since.
+    /// Forgets records that were only read, because other commits may have changed them since.
     pub(crate) fn forget_unchanged(&mut self) {
         self.unreadable = Map::default();
         self.conversations.retain(|_, cached| cached.dirty);
@@ -155,7 +175,7 @@ impl ChangeSet {
         self.late.clear();
     }
 
-    /// Everything has been handed to the storage transaction: it is stored as far as this unit of work can see.
+    /// Marks all changes as stored, after they were applied to the storage transaction.
     pub(crate) fn handed_over(&mut self) {
         self.conversations.for_each(Cached::handed_over);
         self.queues.for_each(Cached::handed_over);
@@ -163,7 +183,7 @@ impl ChangeSet {
         self.effects = 0;
     }
 
-    /// The present: [`ChangeSet::back_to`] takes back what comes after it.
+    /// Sets a savepoint. Only the latest one is valid.
     pub(crate) fn mark(&mut self) -> Mark {
         self.undo.clear();
         Mark {
@@ -179,7 +199,7 @@ impl ChangeSet {
         }
     }
 
-    /// Takes everything back that came after the last mark.
+    /// Undoes the effects since the savepoint.
     pub(crate) fn back_to(&mut self, mark: &Mark) {
         while let Some(undo) = self.undo.pop() {
             match undo {
@@ -206,8 +226,8 @@ impl ChangeSet {
                 }
                 Undo::Lane(lane, Some(number)) => _ = self.lanes.insert(lane, number),
                 Undo::Lane(lane, None) => _ = self.lanes.remove(&lane),
-                Undo::Seen(key, Some(before)) => _ = self.seen.insert(key, before),
-                Undo::Seen(key, None) => _ = self.seen.remove(&key),
+                Undo::DedupeKey(key, Some(before)) => _ = self.seen.insert(key, before),
+                Undo::DedupeKey(key, None) => _ = self.seen.remove(&key),
                 Undo::Delayed(id, Some(before)) => _ = self.delayed.insert(id, before),
                 Undo::Delayed(id, None) => _ = self.delayed.remove(&id),
             }
@@ -223,7 +243,7 @@ impl ChangeSet {
         self.counts = mark.counts;
     }
 
-    /// The sides that this unit of work has put into another group than they are stored in.
+    /// The endpoints that this unit of work has moved to another group.
     pub(crate) fn moved(&self) -> Vec<EndpointId> {
         let mut moved = Vec::new();
         for (number, cached) in self.conversations.iter().filter(|(_, cached)| cached.dirty) {
@@ -238,7 +258,7 @@ impl ChangeSet {
         moved
     }
 
-    /// Puts the sides of a conversation, as it is stored now, into the groups that this unit of work has put them into.
+    /// Applies this unit of work's group moves to a conversation that was just read.
     pub(crate) fn regroup(&self, stored: &mut Conversation) {
         let own = self.conversations.get(&stored.number).filter(|cached| cached.dirty);
         let Some(own) = own.and_then(|cached| cached.current.as_ref()) else { return };
@@ -279,26 +299,23 @@ impl ChangeSet {
         }
     }
 
-    /// A lane was begun.
+    /// Records a new lane.
     pub(crate) fn name_lane(&mut self, lane: Lane, number: u64) {
         let before = self.lanes.insert(lane.clone(), number);
         self.undo.push(Undo::Lane(lane, before));
     }
 
-    /// An id is noted with this message until then; `None`: it is noted no more.
     pub(crate) fn note_dedupe_key(&mut self, key: (u32, Rc<str>), noted: Noted) {
         let before = self.seen.insert(key.clone(), noted);
-        self.undo.push(Undo::Seen(key, before));
+        self.undo.push(Undo::DedupeKey(key, before));
     }
 
-    /// This becomes of a delayed message.
     pub(crate) fn note_delayed(&mut self, id: Uuid, shift: Shift) {
         self.effects += 1;
         let before = self.delayed.insert(id, shift);
         self.undo.push(Undo::Delayed(id, before));
     }
 
-    /// A queue's record goes.
     pub(crate) fn remove_queue(&mut self, number: u32) {
         self.change_queue(number, |_| {});
         if let Some(cached) = self.queues.get_mut(&number) {
@@ -306,7 +323,7 @@ impl ChangeSet {
         }
     }
 
-    /// Rows that follow others of their side and class become one piece with them.
+    /// Adds pending rows, merged into the previous entry of their endpoint and class if they continue it.
     pub(crate) fn append(&mut self, added: Pending) {
         let follows = |pending: &Pending| {
             let same = pending.is_visible == added.is_visible && added.class != Class::System;
@@ -327,34 +344,10 @@ impl ChangeSet {
         }
     }
 
-    /// Rows that were to be stored are not to be any more. What is left of a piece stays in its place: others are found by their places.
+    /// Discards pending rows. The emptied entries stay, because the undo log refers to entries by index.
     pub(crate) fn drop_rows(&mut self, is_dropped: impl Fn(&Pending) -> bool) {
         for (index, pending) in self.pending.iter_mut().enumerate().filter(|(_, pending)| is_dropped(pending)) {
             self.undo.push(Undo::Dropped(index, std::mem::take(&mut pending.rows)));
         }
-    }
-}
-
-impl Pending {
-    /// The rows as runs, whose orders begin with `first_order`, and the bodies that get records of their own.
-    pub(crate) fn runs(&self, first_order: u64) -> Vec<(Run, Vec<message::LargeBody>)> {
-        let mut runs = Vec::new();
-        let mut done = 0;
-        let mut rest = self.rows.as_slice();
-        while !rest.is_empty() {
-            let (rows, remaining) = rest.split_at(run_length(rest.iter().map(|row| &row.body)));
-            runs.push(Run::of(
-                self.side,
-                self.class,
-                self.is_visible.then_some(self.service),
-                first_order + done,
-                self.first + done,
-                self.sequence + done,
-                rows,
-            ));
-            done += message::count(rows.len());
-            rest = remaining;
-        }
-        runs
     }
 }

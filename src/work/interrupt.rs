@@ -1,24 +1,27 @@
-//! How a verb stops before its end.
+//! The ways in which a verb returns early.
 
 use std::rc::Rc;
 
 use crate::base::{Error, ErrorCode};
 use crate::store::StoreName;
 
-/// Why a verb stopped.
+/// Why a verb returned early, and what the runtime does about it.
 #[derive(Debug)]
 pub(crate) enum Interrupt {
     /// It is refused, or the storage failed.
     Failed(Error),
-    /// It needs what has not been read yet.
+    /// It needs a record that is not read yet. The record is read, and the verb runs again.
     NeedsRead,
-    /// It has to see in the store what the verbs before it did: they are handed over first.
+    /// It must find the effects of earlier verbs in the store. They are flushed, and it runs again in the same storage
+    /// transaction.
     NeedsFlush,
-    /// The definitions have changed elsewhere: they are read, and it begins again.
+    /// The definitions changed in another context. They are read, and the verb runs again with them. Once is enough,
+    /// because both happen in one storage transaction.
     StaleCatalog,
-    /// Another transaction holds this group.
+    /// Another transaction holds this group. The call waits for a release, for up to `lockTimeout`.
     GroupHeld(Rc<str>),
-    /// The origin's lock of this group is to be taken first.
+    /// The origin-wide lock of this group is needed. It is requested outside the storage transaction, and the verb runs
+    /// again.
     NeedsLock(Rc<str>),
 }
 
@@ -49,7 +52,7 @@ impl From<Interrupt> for Error {
 }
 
 impl Interrupt {
-    /// The same, naming the conversation whose record can't be read.
+    /// Adds the conversation's handle to an error about a corrupt record.
     pub(crate) fn about(self, handle: &str) -> Self {
         match self {
             Self::Failed(error) if error.is_corrupt() => Self::Failed(error.with("handle", handle)),
@@ -58,10 +61,10 @@ impl Interrupt {
     }
 }
 
-/// What a verb gives.
+/// The result of a verb, or of one of its steps.
 pub(crate) type Outcome<T> = std::result::Result<T, Interrupt>;
 
-/// One of several that can't be read is passed over. Why the first could not be is kept, for when nothing else is to be had.
+/// Skips a corrupt record by returning `None`. `problem` keeps the first such error, for when nothing else is found.
 pub(crate) fn pass_over<T>(outcome: Outcome<T>, problem: &mut Option<Error>) -> Outcome<Option<T>> {
     match outcome {
         Err(Interrupt::Failed(error)) if error.is_corrupt() => {

@@ -15,7 +15,7 @@ impl UnitOfWork<'_> {
         if self.try_lock(group)? { Ok(()) } else { Err(Interrupt::GroupHeld(Rc::clone(group))) }
     }
 
-    /// Several groups, all or none: who held some and waited for another would keep others from them.
+    /// Locks all the groups or none, so that a caller never blocks some groups while it waits for another.
     pub(crate) fn lock_all(&self, groups: &[&Rc<str>]) -> Outcome<()> {
         if let Some(held) = groups.iter().find(|group| !self.is_free(group)) {
             return Err(Interrupt::GroupHeld(Rc::clone(held)));
@@ -40,7 +40,7 @@ impl UnitOfWork<'_> {
         }
     }
 
-    /// In the commit of a transaction: gives its leases back, and refuses if another context has taken one over.
+    /// In a transaction's commit: deletes its leases, and refuses the commit if one is missing or was taken over.
     pub(crate) fn check_leases(&mut self) -> Outcome<()> {
         let (Purpose::CommitOf(transaction), Some(leases)) = (self.purpose, &self.context.leases) else {
             return Ok(());

@@ -1,10 +1,12 @@
-//! The unit of work: what a verb reads, and what it changes.
+//! The unit of work, through which a verb reads records and states its effects. It builds on `context` and the layers
+//! below, and must not use `rules` or any later layer. Only [`ReadSet::fetch`], which the runtime calls, awaits.
 //!
-//! A verb is a plain function. It asks for records, checks its preconditions, and then states its effects. A record that has not been read
-//! yet makes it stop with [`Interrupt::NeedsRead`]: whoever runs it reads what is missing, all at once, undoes what the verb had begun, and runs it
-//! again from the start. So a verb never waits, and everything it needs is read in as few phases as can be.
+//! A verb is a synchronous function, so it cannot close an IndexedDB transaction by awaiting something else. When it
+//! asks for a record that is not read yet, it returns [`Interrupt::NeedsRead`]. The driver reads everything missing at
+//! once, undoes the verb's effects and runs it again. A verb must therefore be repeatable: ids are made before it runs,
+//! and every change goes through [`UnitOfWork`], which can undo it.
 //!
-//! Nothing is written before [`Work::flush`], so verbs that share a storage transaction see each other's effects.
+//! Effects stay in memory until `rules::flush`. Verbs that share a storage transaction see each other's effects there.
 
 pub(crate) mod change_set;
 pub(crate) mod interrupt;
@@ -33,19 +35,19 @@ use crate::store::{Change, Direction, Key, Range, Source, StoreName};
 /// Why a unit of work runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// To be committed at once.
+    /// A call outside a transaction, committed at once.
     Commit,
-    /// The commit of transaction `holder`: preconditions were checked before, and some may have changed since.
+    /// The commit of this transaction. Its preconditions are checked again, since they may no longer hold.
     CommitOf(u64),
-    /// A call inside transaction `holder`: nothing will be written.
+    /// A call inside this transaction, or a view. Nothing is written.
     DryRun(u64),
 }
 
-/// A unit of work.
+/// What one run of a verb reads and changes.
 pub(crate) struct UnitOfWork<'a> {
     pub(crate) context: &'a Context,
     pub(crate) catalog: Rc<Catalog>,
-    /// It is the one that is stored: it was read in this very storage transaction.
+    /// The catalogue was read in this storage transaction, so it is current.
     pub(crate) is_fresh: bool,
     pub(crate) now: Instant,
     pub(crate) purpose: Purpose,
@@ -73,7 +75,7 @@ impl UnitOfWork<'_> {
         Ok(self.reads.answer(Request::Range(source, range, Some(limit), Direction::Forward))?.to_vec())
     }
 
-    /// What a range of a store holds, read. A record that can't be read is named by its key, which only the store knows for sure.
+    /// Reads and decodes a range. The error for an unreadable record takes its key from the store, not from the record.
     pub(crate) fn read_range<T>(
         &mut self,
         store: StoreName,
@@ -95,19 +97,20 @@ impl UnitOfWork<'_> {
         self.reads.answer(Request::Keys(store, range, limit))
     }
 
-    /// The sides of a service, as they are stored. Takes a time that grows with the number of all conversations.
+    /// The stored endpoints of a service. Scans all conversations.
     pub(crate) fn sides_of(&mut self, service: u32) -> Outcome<Vec<EndpointId>> {
         let numbers = self.reads.answer(Request::Sides(service))?.iter().filter_map(Value::number);
         Ok(numbers.filter_map(|number| number.to_u64()).map(EndpointId::from_number).collect())
     }
 
-    /// What all endpoints say of their rows, by service. Takes as long. One that can't be read has nothing.
+    /// Recomputes each service's counters from its endpoints. Scans all conversations, and skips unreadable ones.
     pub(crate) fn recount(&mut self) -> Outcome<Map<u32, Counters>> {
         let counted = self.reads.answer(Request::Recount)?.iter().map(read_counters).collect::<Read<_>>();
         Ok(counted.map_err(|problem| problem.at(StoreName::Queues, &Key::Number(0.0)))?)
     }
 
-    /// Stops unless all of these have been read: for what will be needed anyway. One that can't be read is the trouble of who asks for it.
+    /// Interrupts until all of these are read, so that they share one read phase. An unreadable conversation is not an
+    /// error here. It fails the verb that later reads it.
     pub(crate) fn need(
         &mut self,
         conversations: impl IntoIterator<Item = u64>,
@@ -126,7 +129,7 @@ impl UnitOfWork<'_> {
 
     /// A conversation by its number.
     pub(crate) fn conversation(&mut self, number: u64) -> Outcome<Option<Box<Conversation>>> {
-        // One that has been read stops nobody, so a verb can go on collecting what it misses.
+        // A cached conversation never interrupts, so the verb can go on collecting the reads that it needs.
         if !self.changes.has_read(number) {
             self.need([number], [])?;
         }
@@ -136,8 +139,8 @@ impl UnitOfWork<'_> {
         Ok(self.changes.conversations.get(&number).and_then(|cached| cached.current.clone()))
     }
 
-    /// A conversation as it is stored now, but for the groups that its sides were moved to: a transaction that receives wants to know what
-    /// has arrived since its last call.
+    /// In a dry run, the conversation as it is stored now, with this transaction's group moves applied. A receive in a
+    /// transaction must see what has arrived since the transaction's last call.
     pub(crate) fn stored(&mut self, number: u64) -> Outcome<Option<Box<Conversation>>> {
         if !self.is_dry_run() {
             return self.conversation(number);
@@ -158,7 +161,7 @@ impl UnitOfWork<'_> {
         self.find(handle)?.ok_or_else(|| self.not_found(handle).into())
     }
 
-    /// The same, or `None`.
+    /// Like [`Self::endpoint`], but `None` for an unknown handle.
     pub(crate) fn find(&mut self, handle: &str) -> Outcome<Option<(Box<Conversation>, Role)>> {
         let Some(decoded) = Decoded::parse(handle).filter(|decoded| !decoded.is_group) else { return Ok(None) };
         let conversation = self.conversation(decoded.side.conversation).map_err(|interrupt| interrupt.about(handle))?;
@@ -178,7 +181,7 @@ impl UnitOfWork<'_> {
         self.at_commit(error)
     }
 
-    /// Says that an error came up only when a transaction was committed.
+    /// Adds `at: "commit"` to an error that arises in a transaction's commit.
     pub(crate) fn at_commit(&self, error: Error) -> Error {
         if matches!(self.purpose, Purpose::CommitOf(_)) { error.with("at", "commit") } else { error }
     }
@@ -188,7 +191,8 @@ impl UnitOfWork<'_> {
         Err(self.at_commit(error).into())
     }
 
-    /// A queue's record. Stops when it was written under other definitions than ours.
+    /// A queue's record. If it is missing or its stamp differs from the catalogue's, the catalogue is stale. If the
+    /// catalogue is known to be current, the record is corrupt instead.
     pub(crate) fn queue(&mut self, number: u32) -> Outcome<&Queue> {
         self.need([], [number])?;
         let is_fresh = self.is_fresh;
@@ -206,10 +210,10 @@ impl UnitOfWork<'_> {
         }
     }
 
-    /// The definition of the queue that a service has, checked to be the present one.
+    /// The definition of a service's queue, checked to be current.
     pub(crate) fn queue_of(&mut self, service: u32) -> Outcome<QueueDefinition> {
         let Some(definition) = self.catalog.queue_of(service).cloned() else {
-            // Not heard of yet, or dropped since this transaction first saw the conversation.
+            // Either the catalogue is stale, or the service was dropped after this transaction read the conversation.
             self.queue(crate::model::definitions::FIRST_QUEUE)?;
             let text = "The service of the conversation was dropped meanwhile, and the conversation with it.";
             return Err(self.at_commit(Error::new(ErrorCode::ServiceNotFound, text)).into());
@@ -218,13 +222,13 @@ impl UnitOfWork<'_> {
         Ok(definition)
     }
 
-    /// What the catalogue says under a name that it may not know yet.
+    /// Looks up a definition, and checks that the catalogue is current before it reports one as missing.
     pub(crate) fn look_up<T: Clone>(&mut self, find: impl Fn(&Catalog) -> Result<&T>) -> Outcome<T> {
         let catalog = Rc::clone(&self.catalog);
         match find(&catalog) {
             Ok(definition) => Ok(definition.clone()),
             Err(error) => {
-                // Before saying no: has another tab defined it meanwhile?
+                // Interrupts if another context has changed the definitions.
                 self.queue(crate::model::definitions::FIRST_QUEUE)?;
                 Err(self.at_commit(error).into())
             }
@@ -236,14 +240,14 @@ impl UnitOfWork<'_> {
         matches!(self.purpose, Purpose::DryRun(_))
     }
 
-    /// Stops a verb that has to see in the store what the verbs before it did.
+    /// Interrupts with [`Interrupt::NeedsFlush`] if earlier verbs have effects that are not in the store yet.
     pub(crate) fn after_others(&self) -> Outcome<()> {
         if self.purpose == Purpose::Commit && self.changes.effects > 0 { Err(Interrupt::NeedsFlush) } else { Ok(()) }
     }
 
     // ── effects ──
 
-    /// Keeps a changed conversation.
+    /// Saves a changed conversation, or deletes it if both endpoints are gone.
     pub(crate) fn save(&mut self, conversation: Box<Conversation>) {
         self.changes.notification.conversations = true;
         let number = conversation.number;
@@ -263,7 +267,7 @@ impl UnitOfWork<'_> {
         self.changes.change_queue(number, change);
     }
 
-    /// An endpoint goes from one state to another.
+    /// Counts and reports an endpoint's change of state.
     pub(crate) fn move_state(
         &mut self,
         conversation: &Conversation,
@@ -283,7 +287,7 @@ impl UnitOfWork<'_> {
         Ok(())
     }
 
-    /// Adds rows to a side. They follow the ones that were added before.
+    /// Adds rows to an endpoint, after those added before.
     pub(crate) fn append(&mut self, pending: Pending) {
         self.changes.effects += 1;
         if !self.is_dry_run() {
@@ -298,10 +302,8 @@ impl UnitOfWork<'_> {
             self.changes.writes.push(change);
         }
     }
-}
 
-impl UnitOfWork<'_> {
-    /// Notes what becomes of a message. `from`: where the store has it, if it was found there.
+    /// Adds, moves or removes a delayed message. `from`: its place in the store, if it was found there.
     pub(crate) fn shift(&mut self, id: Uuid, from: Option<Place>, to: Option<Delayed>) {
         if let Some(delayed) = to.as_ref().filter(|delayed| delayed.handoff.is_none()) {
             self.changes.notification.due_by(delayed.place.at);

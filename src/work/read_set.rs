@@ -1,4 +1,4 @@
-//! What a unit of work has read, and what it still wants: questions in, answers out, in as few phases as can be.
+//! The reads of a unit of work. Requests are collected and fetched together, in as few phases as possible.
 
 use std::rc::Rc;
 
@@ -13,27 +13,27 @@ use crate::store::{Bound, Direction, Key, Range, Source, StoreName, Tx};
 use crate::work::change_set::{Cached, ChangeSet};
 use crate::work::interrupt::{Interrupt, Outcome};
 
-/// So many conversations are worth a ranged read.
+/// From this many conversations on, one ranged read is tried first.
 const MANY: usize = 8;
-/// So many conversations are looked through at once.
+/// The conversations per page of a scan.
 const PAGE: u32 = 256;
-/// The most runs in one answer, 4 MiB at their largest: the browser deserializes an answer in one go, and the page stands still meanwhile.
+/// The most runs per request, 4 MiB at most. The browser blocks the page while it deserializes a result.
 const RUNS: u32 = 64;
 
-/// A question to the store.
+/// A read request.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Request {
     Get(StoreName, Key),
     Range(Source, Range, Option<u32>, Direction),
     /// Primary keys, as values.
     Keys(StoreName, Range, Option<u32>),
-    /// The numbers of a service's sides. There is no index: every conversation is looked at.
+    /// The numbers of a service's endpoints. There is no index, so all conversations are scanned.
     Sides(u32),
-    /// What all sides say of their rows, counted, by service.
+    /// Each service's counters, recomputed from its endpoints.
     Recount,
 }
 
-/// Answers that came, and questions that are to be asked.
+/// Fetched results, and requests still to be fetched.
 #[derive(Debug, Default)]
 pub(crate) struct ReadSet {
     /// Values by their keys: a batch may ask for thousands.
@@ -46,7 +46,7 @@ pub(crate) struct ReadSet {
 }
 
 impl ReadSet {
-    /// The answer to a question, or [`Interrupt::NeedsRead`] when it has not been asked yet.
+    /// The result of a request. If it is not fetched yet, queues it and returns [`Interrupt::NeedsRead`].
     pub(crate) fn answer(&mut self, request: Request) -> Outcome<&[Value]> {
         match self.answers.iter().position(|(other, _)| *other == request).and_then(|index| self.answers.get(index)) {
             Some((_, answer)) => Ok(answer),
@@ -57,7 +57,7 @@ impl ReadSet {
         }
     }
 
-    /// The value of a key, or [`Interrupt::NeedsRead`] when it has not been asked for yet.
+    /// Like [`Self::answer`], for the value of one key.
     pub(crate) fn value(&mut self, store: StoreName, key: Key) -> Outcome<Option<Value>> {
         let place = (store, key);
         match self.values.get(&place) {
@@ -69,7 +69,7 @@ impl ReadSet {
         }
     }
 
-    /// The value of a key is to be read.
+    /// Queues the read of a key.
     pub(crate) fn want(&mut self, store: StoreName, key: Key) {
         let place = (store, key);
         if !self.values.contains_key(&place) {
@@ -77,42 +77,40 @@ impl ReadSet {
         }
     }
 
-    /// A conversation is to be read.
     pub(crate) fn want_conversation(&mut self, number: u64) {
         if self.conversations.last() != Some(&number) && !self.conversations.contains(&number) {
             self.conversations.push(number);
         }
     }
 
-    /// The record of a conversation is to be read as it is stored, whatever a transaction has made of it.
+    /// Queues the read of a conversation's stored record, whatever a transaction has changed in its own copy.
     pub(crate) fn want_stored(&mut self, number: u64) {
         self.want(StoreName::Conversations, Key::from(float(number)));
     }
 
-    /// That record, if it was read and exists.
+    /// The record that [`Self::want_stored`] asked for, if it was fetched and exists.
     pub(crate) fn stored(&self, number: u64) -> Option<&Value> {
         self.values.get(&(StoreName::Conversations, Key::from(float(number))))?.as_ref()
     }
 
-    /// A queue is to be read.
     pub(crate) fn want_queue(&mut self, number: u32) {
         if !self.queues.contains(&number) {
             self.queues.push(number);
         }
     }
 
-    /// Forgets the answers: they have changed.
+    /// Forgets the results, which a flush makes stale.
     pub(crate) fn clear(&mut self) {
         self.values.clear();
         self.answers.clear();
     }
 
-    /// Whether nothing is to be asked.
+    /// Whether no request is queued.
     pub(crate) fn is_complete(&self) -> bool {
         self.requests.is_empty() && self.gets.is_empty() && self.conversations.is_empty() && self.queues.is_empty()
     }
 
-    /// Asks everything that is to be asked, at once.
+    /// Fetches all queued requests concurrently.
     pub(crate) async fn fetch(&mut self, tx: &Tx, changes: &mut ChangeSet) -> Result<()> {
         let mut conversations = std::mem::take(&mut self.conversations);
         if conversations.len() >= MANY {
@@ -193,7 +191,7 @@ async fn read_in_pages(tx: &Tx, mut range: Range, mut limit: u32) -> Result<Vec<
     }
 }
 
-/// Looks at all sides, a page of conversations at a time, so that no more than a page is in memory. `passes`: over those that can't be read.
+/// Visits all endpoints, with one page of conversations in memory at a time. `passes`: skip unreadable conversations.
 async fn walk(tx: &Tx, passes: bool, see: &mut dyn FnMut(&Conversation, Role, &EndpointRecord)) -> Result<()> {
     let mut range = Range::all();
     loop {
@@ -216,7 +214,7 @@ async fn walk(tx: &Tx, passes: bool, see: &mut dyn FnMut(&Conversation, Role, &E
     }
 }
 
-/// Conversations that were begun one after the other have numbers that follow each other: one ranged read gets them all.
+/// Reads the conversations with one ranged read if their numbers are dense, as when they were begun in a row.
 async fn read_neighbours(tx: &Tx, numbers: &[u64], changes: &mut ChangeSet) -> Result<()> {
     let (Some(first), Some(last)) = (numbers.iter().min(), numbers.iter().max()) else { return Ok(()) };
     if last - first >= count(numbers.len()) * 4 {
@@ -224,7 +222,7 @@ async fn read_neighbours(tx: &Tx, numbers: &[u64], changes: &mut ChangeSet) -> R
     }
     let range = Range::between(float(*first).into(), float(*last).into());
     for record in tx.get_range(StoreName::Conversations, &range, None, Direction::Forward).await? {
-        // One that does not say which it is is read again by its number, and named by it.
+        // A record without a readable number is read again by key, so that the error can name it.
         let Some(number) = record.item(1).number().and_then(|number| number.to_u64()) else { continue };
         if !changes.has_read(number) {
             changes.read_conversation(number, Some(&record));

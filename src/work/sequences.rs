@@ -1,4 +1,4 @@
-//! TODO
+//! Numbers that are given out only once (order and conversation numbers), and due rows.
 
 use crate::base::{Map, Value};
 use crate::model::{CONVERSATIONS, Due, Number, Numbers, message};
@@ -6,8 +6,12 @@ use crate::store::{Change, StoreName};
 use crate::work::UnitOfWork;
 use crate::work::interrupt::Outcome;
 
+/// Order numbers are claimed in blocks of this size. So `queuingOrder` is unique across queues but has gaps, and rows
+/// that a service brings to another queue sort by block, not by time.
+const ORDERS: u64 = 65_536;
+
 impl UnitOfWork<'_> {
-    /// Stores a due row, and tells those who wait for the earliest one.
+    /// Stores a due row, and puts its time into the notification for the pollers.
     pub(crate) fn put_due(&mut self, due: &Due, record: Value) {
         self.changes.notification.due_by(due.at);
         self.write(Change::Put(StoreName::Due, due.key(), record));
@@ -16,13 +20,8 @@ impl UnitOfWork<'_> {
     pub(crate) fn drop_due(&mut self, due: &Due) {
         self.write(Change::Delete(StoreName::Due, due.key()));
     }
-}
 
-/// Order numbers are claimed in blocks of this size.
-const ORDERS: u64 = 65_536;
-
-impl UnitOfWork<'_> {
-    /// Sees to it that every queue has as many order numbers left as rows were added to it.
+    /// Ensures that every queue has enough order numbers left for its pending rows.
     pub(crate) fn claim_orders(&mut self) -> Outcome<()> {
         let mut wanted: Map<u32, u64> = Map::default();
         for index in 0..self.changes.pending.len() {
@@ -35,7 +34,7 @@ impl UnitOfWork<'_> {
         for (number, count) in wanted.iter() {
             let queue = self.queue(*number)?;
             if queue.next_order + count > queue.end_of_orders {
-                // A commit of more rows than a block has takes as many blocks in one piece.
+                // More rows than one block holds take several consecutive blocks.
                 let size = count.div_ceil(ORDERS).max(1) * ORDERS;
                 let first = self.claim(Number::Order, size)?;
                 self.change_queue(*number, |queue| (queue.next_order, queue.end_of_orders) = (first, first + size));
@@ -44,16 +43,14 @@ impl UnitOfWork<'_> {
         Ok(())
     }
 
-    /// The first of `count` order numbers of a service's queue.
+    /// Takes `count` order numbers of a service's queue and returns the first.
     pub(crate) fn orders(&mut self, service: u32, count: u64) -> Outcome<u64> {
         let number = self.queue_of(service)?.number;
         let first = self.queue(number)?.next_order;
         self.change_queue(number, |queue| queue.next_order += count);
         Ok(first)
     }
-}
 
-impl UnitOfWork<'_> {
     /// The number of a new conversation.
     pub(crate) fn conversation_number(&mut self) -> Outcome<u64> {
         let (next, end) = self.changes.block;
@@ -69,12 +66,12 @@ impl UnitOfWork<'_> {
         Ok(first)
     }
 
-    /// The first of `count` numbers of a kind that have never been given before.
+    /// Claims `count` unused numbers of a kind and returns the first.
     pub(crate) fn claim(&mut self, number: Number, count: u64) -> Outcome<u64> {
         self.change_numbers(|numbers| numbers.claim(number, count))
     }
 
-    /// Changes the record of the numbers. In a view nothing is written: any number does.
+    /// Changes the [`Numbers`] record. A dry run writes nothing, so it returns a default.
     pub(crate) fn change_numbers<T: Default>(&mut self, change: impl FnOnce(&mut Numbers) -> T) -> Outcome<T> {
         if self.is_dry_run() {
             return Ok(T::default());
@@ -88,7 +85,7 @@ impl UnitOfWork<'_> {
         Ok(changed)
     }
 
-    /// The numbers as they are.
+    /// The [`Numbers`] record, with this unit of work's changes.
     pub(crate) fn numbers(&mut self) -> Outcome<Numbers> {
         if let Some(numbers) = self.changes.numbers {
             return Ok(numbers);

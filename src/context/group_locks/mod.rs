@@ -1,9 +1,13 @@
-//! Conversation groups: the lock unit. A transaction that received from a group, or changed one of its conversations, holds it to its end.
+//! Locks on conversation groups. A transaction holds a group from its first call on it until it ends; a call outside a
+//! transaction holds it while it commits. Meanwhile readers skip the group, and verbs such as END wait for up to
+//! `lockTimeout`. SEND needs no lock.
 //!
-//! Within a context a table says who holds what. Between contexts a group has a lock of the origin ([`Locks`]), or a lease (`lease.rs`) where there
-//! are none; a context takes it before anybody in it gets the group, and lets go with the last one in it. A verb can't wait for such a lock
-//! in the middle of a storage transaction: it stops with [`Interrupt::NeedsLock`](crate::stop::Interrupt::NeedsLock), the lock is asked for, and it runs
-//! again. The commit does not rely on locks: see `verbs/take.rs`.
+//! A table records the holders within this context. The context takes the group's origin-wide lock (a Web Lock, or else a
+//! lease) for the first holder and releases it after the last. A verb cannot await that lock inside a storage transaction: it
+//! returns `Interrupt::NeedsLock`, and the runtime requests the lock and runs it again. Usually the group is predicted and
+//! locked beforehand, which saves that storage transaction; a wrong prediction is released after the call.
+//!
+//! A commit must not rely on these locks, because a frozen tab may have lost them. See `rules::consume`.
 
 pub(crate) mod origin;
 pub(crate) mod takeovers;
@@ -18,66 +22,65 @@ use crate::context::group_locks::takeovers::Takeovers;
 use crate::context::lease::Leases;
 use crate::context::locks::{Guard, Sharing};
 
-/// Who asks for a group: a call, on its own or within a transaction.
+/// The call that asks for a group, and its transaction, if any.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Caller {
     pub(crate) call: u64,
     pub(crate) transaction: Option<u64>,
 }
 
-/// What comes of asking for a group.
+/// The result of [`GroupLocks::claim`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Claim {
     /// The caller may go on.
     Ours,
     /// Another transaction holds it, here or elsewhere.
     Held,
-    /// Nobody here holds it: the lock of the origin is to be asked for first.
+    /// It is not held in this context: the origin-wide lock must be requested first.
     Wanted,
 }
 
-/// Who of this context holds a group. With nobody left the guard goes.
+/// The transaction and calls in this context that hold a group. The lock is released when the last one finishes.
 #[derive(Default)]
 struct Holders {
     transaction: Option<u64>,
-    /// Calls that asked for the lock or share it; they are over soon.
+    /// Calls that requested the lock or share it. They are short-lived.
     calls: Vec<u64>,
     guard: Option<Guard>,
-    /// Which of all the holdings of this context it is.
+    /// Identifies this holding (one period of holding a group) within the context.
     number: u64,
     since: Instant,
-    /// Others see it in the database.
+    /// A lease for it is stored.
     has_lease: bool,
 }
 
-/// What a call has found out.
+/// The groups that one call found held.
 #[derive(Debug, Default)]
 struct Contention {
     /// Groups that other contexts hold.
     elsewhere: Vec<Rc<str>>,
-    /// The first group that it could not have.
+    /// The first group that the call could not get.
     passed: Option<Rc<str>>,
 }
 
-/// A group that a call has claimed before its lock was asked for.
+/// A group and the call that claimed it before its lock was requested.
 type Assumed = (Rc<str>, u64);
 
-/// Who holds which group.
+/// The lock table of one context.
 #[derive(Default)]
 pub(crate) struct GroupLocks {
     sharing: Sharing,
     /// `None`: this context is alone.
     leases: Option<Rc<Leases>>,
     groups: RefCell<Map<Rc<str>, Holders>>,
-    /// Locks that are being asked for, and who waits for the answer.
+    /// Lock requests in flight, each with the other calls that await its result.
     asking: RefCell<Map<Rc<str>, Vec<oneshot::Sender<()>>>>,
     calls: RefCell<Map<u64, Contention>>,
-    /// What a batch has claimed before its locks were asked for: see [`GroupLocks::assume`].
+    /// What the running batch has claimed without a lock: see [`GroupLocks::assume`].
     assumed: RefCell<Option<Vec<Assumed>>>,
     waiting: Notifier,
-    /// Groups of other contexts that are watched.
     pub(crate) takeovers: Takeovers,
-    /// How often somebody has let go.
+    /// Counts the calls of [`GroupLocks::wake`].
     releases: Cell<u64>,
     holdings: Cell<u64>,
 }
@@ -87,7 +90,7 @@ impl GroupLocks {
         Self { sharing, leases, ..Self::default() }
     }
 
-    /// Asks for a group. A transaction that gets it holds it to its end.
+    /// Claims a group for the caller. A transaction that gets it holds it until it ends.
     pub(crate) fn claim(&self, group: &Rc<str>, caller: Caller) -> Claim {
         let mut groups = self.groups.borrow_mut();
         if let Some(holders) = groups.get_mut(&**group) {
@@ -124,7 +127,8 @@ impl GroupLocks {
         Claim::Ours
     }
 
-    /// Takes the group of a transaction that is being committed: it held it all the time, or the commit finds out that it did not.
+    /// Claims a group for a committing transaction, without the origin-wide lock. Either it held the group all along,
+    /// or the commit's own checks find out that it did not.
     pub(crate) fn keep(&self, group: &Rc<str>, transaction: u64) -> bool {
         let mut groups = self.groups.borrow_mut();
         match groups.get_mut(&**group) {
@@ -136,7 +140,7 @@ impl GroupLocks {
         }
     }
 
-    /// Whether somebody else is known to hold the group.
+    /// Whether another transaction or context is known to hold the group.
     pub(crate) fn is_held_by_another(&self, group: &Rc<str>, caller: Caller) -> bool {
         let holder = self.groups.borrow().get(&**group).and_then(|holders| holders.transaction);
         match holder {
@@ -145,7 +149,7 @@ impl GroupLocks {
         }
     }
 
-    /// The opposite. A group that is not free counts as passed over by the call.
+    /// The negation of [`Self::is_held_by_another`]. Also records a held group as skipped by the call.
     pub(crate) fn is_free(&self, group: &Rc<str>, caller: Caller) -> bool {
         let is_free = !self.is_held_by_another(group, caller);
         if !is_free {
@@ -154,28 +158,26 @@ impl GroupLocks {
         is_free
     }
 
-    /// Whether the lock of the origin is to be asked for before the caller can have the group.
+    /// Whether the origin-wide lock must be requested before the caller can have the group.
     pub(crate) fn is_wanted(&self, group: &Rc<str>, caller: Caller) -> bool {
         let is_assumed = caller.transaction.is_none() && self.assumed.borrow().is_some();
         self.is_shared() && !is_assumed && !self.groups.borrow().contains_key(&**group)
     }
 
-    /// Whether this transaction holds the group.
     pub(crate) fn is_held_by(&self, group: &str, transaction: u64) -> bool {
         self.groups.borrow().get(group).is_some_and(|holders| holders.transaction == Some(transaction))
     }
 
-    /// Whether this transaction holds any group.
     pub(crate) fn holds_any(&self, transaction: u64) -> bool {
         self.groups.borrow().values().any(|holders| holders.transaction == Some(transaction))
     }
 
-    /// Whether somebody of this context holds the group.
+    /// Whether a transaction or call of this context holds the group.
     pub(crate) fn is_held_here(&self, group: &str) -> bool {
         self.groups.borrow().contains_key(group)
     }
 
-    /// The groups that anybody holds, as the locks of the origin tell.
+    /// The groups held by any context, according to the origin's locks or the leases.
     pub(crate) async fn held_in_origin(&self) -> Vec<String> {
         match (&self.sharing, &self.leases) {
             (Sharing::Locks(origin), _) => origin.held().await.into_iter().map(|(name, _)| name).collect(),
@@ -198,7 +200,7 @@ impl GroupLocks {
             .update(call, |contention| _ = contention.passed.get_or_insert_with(|| Rc::clone(group)));
     }
 
-    /// The first group that a call could not have, and whether another context holds it.
+    /// The first group that a call could not get, and whether another context holds it.
     pub(crate) fn passed(&self, call: u64) -> Option<(Rc<str>, bool)> {
         let calls = self.calls.borrow();
         let contention = calls.get(&call)?;
@@ -207,25 +209,25 @@ impl GroupLocks {
         Some((group, elsewhere))
     }
 
-    /// The groups that a call has found in other contexts' hands.
+    /// The groups that a call found held by other contexts.
     pub(crate) fn elsewhere(&self, call: u64) -> Vec<Rc<str>> {
         self.calls.borrow().get(&call).map(|contention| contention.elsewhere.clone()).unwrap_or_default()
     }
 
-    /// A call looks anew.
+    /// Forgets which groups a call found held.
     pub(crate) fn look_again(&self, call: u64) {
         self.calls.borrow_mut().remove(&call);
     }
 
-    // ── letting go ──
+    // ── releasing ──
 
-    /// A call is over: it lets go of what no transaction holds.
+    /// Ends a call, and releases the groups that only this call held.
     pub(crate) fn finish(&self, call: u64) {
         self.calls.borrow_mut().remove(&call);
         self.release_where(|holders| holders.calls.retain(|other| *other != call));
     }
 
-    /// Lets go of everything that a transaction holds, and wakes those who wait.
+    /// Releases the groups of a transaction and wakes the waiters.
     pub(crate) fn release(&self, transaction: u64) {
         self.release_where(|holders| _ = holders.transaction.take_if(|holder| *holder == transaction));
         self.wake();
@@ -246,14 +248,14 @@ impl GroupLocks {
             is_held
         });
         drop(groups);
-        // Only now: letting go may run others.
+        // After the borrow has ended: dropping a guard may run other code.
         drop(free);
         if let Some(leases) = self.leases.as_ref().filter(|_| !leased.is_empty()) {
             leases.give_back(leased, is_waited_for);
         }
     }
 
-    /// Lets go of everything, whoever holds it, and wakes those who wait.
+    /// Releases every group and wakes the waiters.
     pub(crate) fn release_all(&self) {
         self.release_where(|holders| {
             holders.transaction = None;
@@ -262,13 +264,13 @@ impl GroupLocks {
         self.wake();
     }
 
-    /// Lets everybody who waits look again.
+    /// Makes every waiter check again.
     pub(crate) fn wake(&self) {
         self.releases.set(self.releases.get() + 1);
         self.waiting.notify();
     }
 
-    /// A number that is another one after somebody has let go.
+    /// A counter that changes whenever the waiters are woken.
     pub(crate) fn releases(&self) -> u64 {
         self.releases.get()
     }
@@ -279,7 +281,7 @@ impl GroupLocks {
     }
 }
 
-/// A call that may lock groups. Dropping it lets go of what it holds itself.
+/// Calls [`GroupLocks::finish`] when a call that may lock groups is dropped.
 pub(crate) struct Locking<'a> {
     pub(crate) locks: &'a GroupLocks,
     pub(crate) call: u64,

@@ -1,4 +1,4 @@
-//! Groups over all contexts: asking for a lock, waiting for it, and what becomes of one whose holder shows no sign of life.
+//! The origin-wide side of group locks: requesting a Web Lock or lease, waiting for it, and losing it.
 
 use std::rc::Rc;
 
@@ -11,7 +11,7 @@ use crate::context::locks::{NoLock, Sharing};
 use crate::store::Tx;
 
 impl GroupLocks {
-    /// Asks for the lock of a group that nobody here holds. What came of it, [`GroupLocks::claim`] says.
+    /// Requests the lock of a group that is not held here, without queueing. [`GroupLocks::claim`] then gives the result.
     pub(crate) async fn ask(&self, group: &Rc<str>, call: u64) {
         if !self.is_shared() || self.groups.borrow().contains_key(&**group) {
             return;
@@ -22,7 +22,7 @@ impl GroupLocks {
             receiver
         });
         if let Some(answered) = answered {
-            // However it ended for the other call: this one looks for itself.
+            // Whatever the other call's result was, this one claims the group for itself afterwards.
             let _ = answered.await;
             return;
         }
@@ -40,7 +40,7 @@ impl GroupLocks {
         }
     }
 
-    /// Whether asking costs no storage transaction.
+    /// Whether requesting a lock needs no storage transaction.
     pub(crate) fn are_asked_for_cheaply(&self) -> bool {
         !matches!(self.sharing, Sharing::Leases)
     }
@@ -54,34 +54,35 @@ impl GroupLocks {
             match leases.take(group, number).await {
                 Ok(None) => has_lease = true,
                 Ok(Some(_)) => return None,
-                // Where there is no room for a lease, receiving is what makes room: the commit keeps others out.
+                // Go on without a lease: on a full disk, receiving is what frees space. The commit still detects conflicts.
                 Err(_) => {}
             }
         }
-        // It begins now: the page may have slept meanwhile.
+        // The holding starts now and not at the request, because the page may have been suspended in between.
         Some(Holders { guard, has_lease, number, ..self.holding() })
     }
 
-    /// A number for a holding.
+    /// A new holding number.
     pub(crate) fn next_number(&self) -> u64 {
         self.holdings.set(self.holdings.get() + 1);
         self.holdings.get()
     }
 
-    /// A holding that begins.
+    /// A holding that starts now.
     pub(super) fn holding(&self) -> Holders {
         let since = self.leases.as_ref().map_or(0.0, |leases| leases.now());
         Holders { number: self.next_number(), since, ..Holders::default() }
     }
 
-    /// A batch finds out which groups it needs: until [`GroupLocks::assumed`], a group that is wanted counts as had. When there were any, the
-    /// batch must not be committed: its locks are asked for, and it is run again.
+    /// Lets a batch discover the groups that it needs: until [`GroupLocks::assumed`], claims outside a transaction
+    /// succeed without the lock and are recorded. [`GroupLocks::check_assumed`] decides whether the batch may commit.
     pub(crate) fn assume(&self) {
         self.assumed.replace(Some(Vec::new()));
     }
 
-    /// The first assumed group whose lock the batch has to ask for. Where leases are the locks, it is enough that `tx` sees none: a lease of the batch's own would cost
-    /// two more storage transactions, and outlive a page that is reloaded between them.
+    /// The first assumed group, if the batch must request its locks and run again. Where leases are the locks, it is
+    /// enough that `tx` sees no other context's lease. Taking one would cost two more storage transactions, and it
+    /// would outlive a page that is reloaded between them.
     pub(crate) async fn check_assumed(&self, tx: &Tx) -> Result<Option<Rc<str>>> {
         let groups: Vec<_> = self.assumed.borrow().iter().flatten().map(|(group, _)| Rc::clone(group)).collect();
         let Some(first) = groups.first() else { return Ok(None) };
@@ -91,19 +92,19 @@ impl GroupLocks {
         }
     }
 
-    /// Ends it: the groups that were assumed.
+    /// Ends [`GroupLocks::assume`] and returns the assumed groups.
     pub(crate) fn assumed(&self) -> Vec<Assumed> {
         self.assumed.take().unwrap_or_default()
     }
 
-    /// Asks for many at once.
+    /// Requests several locks concurrently.
     pub(crate) async fn ask_all(&self, wanted: Vec<Assumed>) {
         if self.is_shared() {
             join_all(wanted.iter().map(|(group, call)| self.ask(group, *call))).await;
         }
     }
 
-    /// Waits for the lock of a group that another context holds. A lease is looked at now and then; mostly, who gives it back tells.
+    /// Waits for the lock of a group that another context holds. A lease is polled, though its release is usually published.
     pub(crate) async fn wait(&self, group: &Rc<str>, call: u64) {
         if let Sharing::Locks(origin) = &self.sharing {
             let guard = origin.lock(group).await;
@@ -121,16 +122,16 @@ impl GroupLocks {
     fn got(&self, group: &Rc<str>, call: u64, new: Holders) {
         self.takeovers.cancel(group);
         self.groups.borrow_mut().update(Rc::clone(group), |holders| {
-            // A commit may have taken it for granted meanwhile.
+            // A commit may have claimed the group meanwhile, through `keep`.
             let (transaction, mut calls) = (holders.transaction, std::mem::take(&mut holders.calls));
             calls.push(call);
             *holders = Holders { transaction, calls, ..new };
         });
     }
 
-    // ── signs of life ──
+    // ── heartbeats ──
 
-    /// What transactions have held at least since a time, and whether there is a sign of it that others have seen, or should have seen.
+    /// What transactions have held since `time` or longer, each with whether it has a lease or is overdue for one.
     pub(crate) fn held_since(&self, time: Instant) -> Vec<(Holding, bool)> {
         let groups = self.groups.borrow();
         let long = groups.iter().filter(|(_, holders)| holders.transaction.is_some() && holders.since <= time);
@@ -139,19 +140,18 @@ impl GroupLocks {
             .collect()
     }
 
-    /// Whether any transaction holds a group.
     pub(crate) fn is_any_held(&self) -> bool {
         self.groups.borrow().values().any(|holders| holders.transaction.is_some())
     }
 
-    /// A holding has a lease now; `false`: it is over.
+    /// Records that a holding has a lease. Returns `false` if the holding has ended.
     pub(crate) fn leased(&self, (group, number): &Holding) -> bool {
         let mut groups = self.groups.borrow_mut();
         let holders = groups.get_mut(&**group).filter(|holders| holders.number == *number);
         holders.map(|holders| holders.has_lease = true).is_some()
     }
 
-    /// What a transaction holds that others may have taken over: what they can see, and what they should have seen for long.
+    /// The holdings of a transaction that may have been taken over: those with a lease, and those overdue for one.
     pub(crate) fn leases_of(&self, transaction: u64) -> Vec<Holding> {
         let Some(leases) = &self.leases else { return Vec::new() };
         let (groups, time) = (self.groups.borrow(), leases.now() - LIFE);
@@ -162,13 +162,13 @@ impl GroupLocks {
         leased.map(|(group, holders)| (Rc::clone(group), holders.number)).collect()
     }
 
-    /// A transaction has committed, and its commit has given back what it held.
+    /// Records that the commit of a transaction deleted its leases.
     pub(crate) fn given_back(&self, transaction: u64) {
         let mut had_lease = false;
         self.groups.borrow_mut().for_each(|holders| {
             if holders.transaction == Some(transaction) && std::mem::take(&mut holders.has_lease) {
                 had_lease = true;
-                // Where the lease was the lock, other calls have lost it, too: they ask again.
+                // Where the lease was the lock, calls that shared it have lost it too, and must request it again.
                 if holders.guard.is_none() {
                     holders.calls.clear();
                 }
@@ -177,27 +177,27 @@ impl GroupLocks {
         self.leases.iter().filter(|_| had_lease).for_each(|leases| leases.publish_release());
     }
 
-    /// A group was taken away. Gives the transaction that held it: until it ends it has the group to lose. `number`: only if it is still that
-    /// holding.
+    /// Records that a group was stolen; with `number`, only from that holding. Returns the transaction that held the
+    /// group, which stays in the table until it ends.
     pub(crate) fn lost(&self, group: &str, number: Option<u64>) -> Option<u64> {
         let mut groups = self.groups.borrow_mut();
         let holders = groups.get_mut(group).filter(|holders| number.is_none_or(|number| holders.number == number))?;
-        // Its commit looks for a lease that it does not find.
+        // Its commit will look for the lease, miss it and be refused.
         holders.has_lease = true;
-        // What other calls had by it is lost with it.
+        // Calls that shared the lock lose it too.
         holders.calls.clear();
         let (transaction, guard) = (holders.transaction, holders.guard.take());
         if transaction.is_none() {
             groups.remove(group);
         }
         drop(groups);
-        // Only now: letting go may run others.
+        // After the borrow has ended: dropping a guard may run other code.
         drop(guard);
         transaction
     }
 }
 
-/// Tells those who wait for the same answer, also when the call that asked is given up.
+/// On drop, wakes the calls that await the same lock request, even if the requesting call was cancelled.
 struct Asking<'a> {
     locks: &'a GroupLocks,
     group: &'a Rc<str>,

@@ -1,4 +1,4 @@
-//! TODO
+//! The locks of other contexts that `runtime::takeover` is watching.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -7,17 +7,16 @@ use futures_channel::oneshot;
 
 use crate::base::Map;
 
-/// The groups under siege. Dropping a sender gives one up.
+/// The watched locks by name. Dropping a sender cancels its watch.
 #[derive(Debug, Default)]
 pub(crate) struct Takeovers(pub(crate) RefCell<Map<Rc<str>, oneshot::Sender<()>>>);
 
 impl Takeovers {
-    /// Gives all of them up.
     pub(crate) fn clear(&self) {
         drop(self.0.take());
     }
 
-    /// This context has got the group: who goes on watching would besiege himself.
+    /// Stops watching a lock. Needed when this context gets it, or the context would steal from itself.
     pub(crate) fn cancel(&self, group: &str) {
         let takeover = self.0.borrow_mut().remove(group);
         drop(takeover);

@@ -1,4 +1,4 @@
-//! What is delayed, and what leads to it.
+//! Audits delayed messages, their counters and the records that point to them.
 
 use std::collections::BTreeMap;
 
@@ -14,11 +14,11 @@ use crate::rules::delayed::handoff::{self, Location};
 use crate::rules::delayed::tombstones;
 use crate::store::{Key, StoreName, Tx};
 
-/// The delayed store, and how many messages the numbers say that it has.
+/// The contents of the `delayed` store, and the stored count of its messages.
 #[derive(Default)]
 pub(crate) struct Waiting {
     runs: Vec<Run>,
-    /// Those that lie in the hop, and those that came through it and have a name.
+    /// The messages in the handoff. `named` has the name records of all that entered it and are not dispatched yet.
     in_handoff: Vec<Delayed>,
     named: Vec<(Uuid, Location)>,
     problems: Vec<String>,

@@ -1,15 +1,16 @@
-//! The audit: reads a whole database and says where it contradicts itself. For tests and diagnosis; the time it takes grows with the rows.
+//! The audit: reads a whole database and lists its inconsistencies. It must not write. It is for tests and diagnosis,
+//! and its time grows with the number of rows.
 //!
 //! | what | must be |
 //! |---|---|
-//! | counters of a side | a recount of its rows, by what [`crate::visible`] says |
-//! | counters of a queue | the sums over the sides of its services |
-//! | runs of a side | every row that is in the queue, waits outside or is to be transmitted, once; orders rise with the numbers; nothing that nobody needs |
+//! | counters of an endpoint | a recount of its rows, by [`crate::model::visibility`] |
+//! | counters of a queue | the sums over the endpoints of its services |
+//! | runs of an endpoint | each row that is in the queue, held or to be transmitted, once, and no unneeded run; orders rise with numbers |
 //! | bodies | one for each large row, and no other |
-//! | turns, members, due rows | those that the conversations and the ids of `enqueue` name, and no other; the due row of a transmission's retry may be gone |
-//! | a delayed message | is counted, by its side too, and found by its id |
-//! | a lane | has one end, something in it, and a record that names it |
-//! | a side that is gone | leaves nothing, or runs that are listed for the sweep |
+//! | index entries, members, due rows | exactly those that conversations and dedupe keys name; a transmission's retry row may be gone |
+//! | a delayed message | is counted, by its endpoint too, and found by its id |
+//! | a lane | has one endpoint, something in it, and a record that names it |
+//! | an endpoint that is gone | leaves nothing, or runs that are listed for the sweep |
 
 pub(crate) mod delayed;
 pub(crate) mod rows;
@@ -53,10 +54,10 @@ struct Audit {
     bodies: BTreeSet<Key>,
     entries: BTreeSet<Key>,
     members: BTreeSet<Key>,
-    /// Conversations by what they are found again by, and by the lanes that they are.
+    /// Conversation numbers by the keys of their reuse and lane records.
     named: BTreeMap<Key, u64>,
-    /// Ids that `enqueue` was given, each with the key of its due row.
-    seen: Vec<(Key, Option<Key>)>,
+    /// Dedupe keys, each with the key of its due row.
+    dedupe_keys: Vec<(Key, Option<Key>)>,
     due: BTreeSet<Key>,
     swept: BTreeSet<EndpointId>,
     waiting: delayed::Waiting,
@@ -74,7 +75,7 @@ impl Audit {
             entries: keys(tx, StoreName::Turns).await?,
             members: keys(tx, StoreName::Members).await?,
             named: BTreeMap::new(),
-            seen: Vec::new(),
+            dedupe_keys: Vec::new(),
             due: keys(tx, StoreName::Due).await?,
             swept: BTreeSet::new(),
             waiting: delayed::Waiting::read(tx).await?,
@@ -108,7 +109,7 @@ impl Audit {
         }
         for (key, record) in records(tx, StoreName::Seen).await? {
             let due = due_key(&key, &record);
-            audit.seen.push((key, due));
+            audit.dedupe_keys.push((key, due));
         }
         for key in keys(tx, StoreName::Meta).await? {
             if let Key::List(parts) = &key
@@ -146,7 +147,7 @@ impl Audit {
         }
         expected.due.extend(deliveries);
         expected.due.extend(put_back);
-        for (key, due) in std::mem::take(&mut self.seen) {
+        for (key, due) in std::mem::take(&mut self.dedupe_keys) {
             match due {
                 Some(due) => _ = expected.due.insert(due),
                 None => self.find("id", &key, "it can't be read"),
@@ -215,7 +216,7 @@ impl Audit {
             let state = state_key(&group);
             if side.group.is_some() {
                 expected.members.insert(member_key(&group, id));
-                // A group may know something or not.
+                // Group state is optional.
                 if self.members.contains(&state) {
                     expected.members.insert(state);
                 }
@@ -226,12 +227,12 @@ impl Audit {
     }
 
     fn check_state(&mut self, conversation: &Conversation, id: EndpointId, side: &EndpointRecord) {
-        let far = conversation.side(id.role.other());
+        let peer = conversation.side(id.role.other());
         let waits = side.outgoing.as_ref().is_some_and(|outgoing| outgoing.acknowledged < side.next_send);
         let problem = match side.state {
             State::StartedOutbound if side.next_send > 0 || conversation.local.is_some() => "it has sent something",
             State::DisconnectedOutbound
-                if conversation.local == Some(true) && !waits && far.is_none_or(|far| far.held_from_far() == 0) =>
+                if conversation.local == Some(true) && !waits && peer.is_none_or(|peer| peer.held_from_far() == 0) =>
             {
                 "nothing of it waits outside"
             }
@@ -239,7 +240,7 @@ impl Audit {
                 "nothing of it is to be transmitted"
             }
             State::Conversing
-                if far.is_some_and(|far| far.state == State::DisconnectedOutbound && far.outgoing.is_none())
+                if peer.is_some_and(|peer| peer.state == State::DisconnectedOutbound && peer.outgoing.is_none())
                     && side.held_from_far() == 0 =>
             {
                 "the far side has ended"
@@ -322,7 +323,7 @@ impl Audit {
     }
 }
 
-/// What the conversations say that there must be.
+/// The records and counters that the conversations imply.
 #[derive(Default)]
 struct Expected {
     entries: BTreeSet<Key>,

@@ -1,4 +1,4 @@
-//! The rows of one side, recounted.
+//! Audits an endpoint's rows against its record.
 
 use std::collections::BTreeMap;
 
@@ -10,14 +10,14 @@ use crate::model::{Class, Conversation, Counters, EndpointRecord, Interval, Run,
 use crate::store::Key;
 
 impl Audit {
-    /// Checks what a side says of its rows against the rows, and gives the recount.
+    /// Checks an endpoint's record against its rows, and returns the recount.
     pub(crate) fn check_side(
         &mut self,
         conversation: &Conversation,
         id: EndpointId,
         side: &EndpointRecord,
     ) -> Counters {
-        // One that has ended and waits outside may have runs that are to be swept: they are not its rows any more.
+        // An ended endpoint whose record remains may have runs listed for the sweep. They no longer count as its rows.
         let is_swept = side.state.is_over() && self.swept.contains(&id);
         let runs = self.runs.get(&id).filter(|_| !is_swept).cloned().unwrap_or_default();
         let mut problems = Vec::new();
@@ -35,7 +35,7 @@ impl Audit {
         }
         for class in Class::ALL {
             let runs: Vec<&Run> = runs.iter().filter(|run| run.class == class).collect();
-            check_receive_order(class, &runs, &mut problems);
+            check_run_order(class, &runs, &mut problems);
             for interval in needed(side, class) {
                 check_interval(class, interval, &runs, &mut problems);
             }
@@ -51,7 +51,7 @@ impl Audit {
         check_system(side, &runs, &mut problems);
         check_ahead(side, &runs, &mut problems);
         check_summary(side, &runs, &mut problems);
-        // One that has ended has no rows in a queue, and may have outlived its service.
+        // An ended endpoint has no rows in a queue, and may have outlived its service.
         if !side.state.is_over() && runs.iter().any(|run| run.service.is_some_and(|service| service != side.service)) {
             problems.push("a run is in another service's queue".to_owned());
         }
@@ -67,7 +67,8 @@ impl Audit {
         counters
     }
 
-    /// Each large row has a body of its own, and each such body a row. What the END of a lane took has none, though its run may have to stay.
+    /// Each large row has a body record, and each body record a row. Rows removed by a lane's END have none, even if
+    /// their run stays.
     pub(crate) fn check_bodies(&mut self, conversations: &BTreeMap<u64, Conversation>) {
         let ended = |run: &Run| {
             let lane = conversations.get(&run.side.conversation).and_then(|conversation| conversation.lane.as_ref());
@@ -85,7 +86,7 @@ impl Audit {
         let swept: Vec<Key> = self.swept.iter().map(|side| part(side.number())).collect();
         let is_swept =
             |key: &Key| matches!(key, Key::List(parts) if parts.first().is_some_and(|side| swept.contains(side)));
-        // Nobody misses the body of a row that has gone while others of its run are there.
+        // A removed row needs no body, even if its run stays for other rows.
         let is_missed = |key: &Key| {
             self.runs.values().flatten().any(|run| {
                 let side = conversations.get(&run.side.conversation).and_then(|found| found.side(run.side.role));
@@ -110,7 +111,7 @@ impl Audit {
         self.found.extend(found);
     }
 
-    /// No order number is given twice, and none that is still to be given.
+    /// No order number is used twice, and no run uses one that its queue has yet to give out.
     pub(crate) fn check_orders(&mut self) {
         let mut orders: BTreeMap<u64, &Run> = BTreeMap::new();
         let mut found = Vec::new();
@@ -196,7 +197,7 @@ fn is_needed(side: &EndpointRecord, run: &Run) -> bool {
 }
 
 /// Runs of a class do not overlap, and their orders rise with their numbers.
-fn check_receive_order(class: Class, runs: &[&Run], problems: &mut Vec<String>) {
+fn check_run_order(class: Class, runs: &[&Run], problems: &mut Vec<String>) {
     for (run, next) in runs.iter().zip(runs.iter().skip(1)) {
         if next.first() <= run.last {
             problems.push(format!("{class:?}: the number {} is stored twice", next.first()));
@@ -260,7 +261,7 @@ fn check_system(side: &EndpointRecord, runs: &[Run], problems: &mut Vec<String>)
     }
 }
 
-/// Rows with status 2 are those that their side knows of, and others are missing before each of them.
+/// Parked rows (status 2) match the endpoint's record, and a gap precedes the first.
 fn check_ahead(side: &EndpointRecord, runs: &[Run], problems: &mut Vec<String>) {
     let ahead = &side.ahead;
     let parked = runs.iter().filter(|run| run.class == Class::Parked);

@@ -1,4 +1,4 @@
-//! What a broker asks of a store of the application's own.
+//! The broker's operations that call the custom store directly: initializing, cancelling and rescheduling.
 
 use std::rc::Rc;
 
@@ -14,7 +14,7 @@ use crate::verbs::Verb;
 use crate::verbs::custom_store::change::{Recall, Settle, Withdraw, Withdrawn};
 use crate::verbs::custom_store::{Step, StepResult};
 
-/// Makes the store ready, before anything else is asked of it.
+/// Sets up and initializes the store, before any other call to it.
 pub(crate) async fn initialize_store(core: &Rc<Core>) -> Result<()> {
     let (Some(store), mode) = (core.host.delayed_store.clone(), core.host.delayed.mode) else { return Ok(()) };
     if mode == TransactionMode::TransactionScope {
@@ -39,11 +39,12 @@ pub(crate) async fn initialize_store(core: &Rc<Core>) -> Result<()> {
     })
 }
 
-/// Cancels a message that neither the built-in store nor the hop has. Gives whether it will not be delivered.
+/// Cancels a message that is neither in the built-in store nor in the handoff. Returns whether it was cancelled. The
+/// tombstone is committed before the store is asked, so that a concurrent dispatch skips the message.
 pub(crate) async fn cancel_in_store(core: &Rc<Core>, id: &str) -> Result<bool> {
     let (Some(store), Ok(id)) = (core.host.delayed_store.clone(), Uuid::try_parse(id)) else { return Ok(false) };
     if core.stored.lingering.borrow().contains(&id) {
-        // It was delivered: the store has only not removed it.
+        // It was delivered, and only its removal failed.
         return Ok(false);
     }
     match commit_step(core, Step::Withdraw(Withdraw { id, asks: true })).await? {
@@ -63,14 +64,14 @@ pub(crate) async fn cancel_in_store(core: &Rc<Core>, id: &str) -> Result<bool> {
     }
 }
 
-/// What cancels such a message in a transaction. `None`: the store does not have it.
+/// The call that cancels a message of the custom store in a transaction. `None`: the store does not have it.
 pub(crate) async fn withdraw(core: &Rc<Core>, id: &str) -> Result<Option<Call>> {
     let (Some(store), Ok(uuid)) = (core.host.delayed_store.clone(), Uuid::try_parse(id)) else { return Ok(None) };
     let found = find(core, &store, id).await?;
     Ok(found.map(|_| Call::Verb(Verb::Custom(Step::Withdraw(Withdraw { id: uuid, asks: false })))))
 }
 
-/// What delivers such a message at another time. `None`: the store does not have it.
+/// The call that reschedules a message of the custom store. `None`: the store does not have it.
 pub(crate) async fn recall(core: &Rc<Core>, id: &str, to: Instant) -> Result<Option<Call>> {
     let Some(store) = core.host.delayed_store.clone() else { return Ok(None) };
     let is_lingering = |id: Uuid| core.stored.lingering.borrow().contains(&id);
@@ -91,7 +92,7 @@ fn unsupported(text: String, mode: TransactionMode) -> Error {
     Error::new(ErrorCode::UnsupportedTransactionMode, text).with("transactionMode", mode.name())
 }
 
-/// Whether it was there is not known, and it will not be delivered from now on.
+/// The error for a cancellation whose `remove` failed. The message will not be delivered from now on.
 fn unknown(error: &Error, id: Uuid) -> Error {
     let text = format!(
         "The delayed message store could not be asked to remove the message {id}, so it is not known whether it was still there. It is not delivered from now on, and the store is asked again. {error}"

@@ -1,4 +1,4 @@
-//! Calls of a store, which may fail, hang or never answer.
+//! Calls to the custom store, which may fail or never answer.
 
 use std::rc::Rc;
 
@@ -6,15 +6,15 @@ use futures_util::future::{Either, LocalBoxFuture, select};
 
 use crate::base::{Error, ErrorCode, Result};
 use crate::runtime::core::Core;
-use crate::runtime::store_calls::Lasting;
+use crate::runtime::store_poller::Lasting;
 use crate::verbs::custom_store::{Step, StepResult};
 use crate::verbs::{Answer, Verb};
 use crate::work::Purpose;
 
-/// For so many milliseconds an answer is waited for.
+/// The timeout of a call, in milliseconds of real time.
 const LIMIT: f64 = 60_000.0;
 
-/// Waits for an answer, not longer than the broker is open.
+/// Awaits a call. Abandons it when the last broker closes or the page is suspended.
 pub(crate) async fn ask<T>(core: &Rc<Core>, method: &str, call: LocalBoxFuture<'static, Result<T>>) -> Result<T> {
     if core.stored.calls.is_closed.get() {
         return Err(Error::closed());
@@ -26,7 +26,7 @@ pub(crate) async fn ask<T>(core: &Rc<Core>, method: &str, call: LocalBoxFuture<'
     }
 }
 
-/// Waits for an answer, whatever becomes of the broker.
+/// Awaits a call that must finish even if the broker closes, such as `remove` after a dispatch. `close` waits briefly for it.
 pub(crate) async fn ask_to_the_end<T>(
     core: &Rc<Core>,
     method: &str,
@@ -41,7 +41,6 @@ pub(crate) async fn ask_to_the_end<T>(
     answer
 }
 
-/// By real time, whatever the application's clock says: so long a call may take.
 async fn limited<T>(core: &Rc<Core>, method: &str, call: LocalBoxFuture<'static, Result<T>>) -> Result<T> {
     match select(call, core.host.pulse.timer.sleep(LIMIT)).await {
         Either::Left((answer, _)) => answer,
@@ -53,7 +52,7 @@ async fn limited<T>(core: &Rc<Core>, method: &str, call: LocalBoxFuture<'static,
     }
 }
 
-/// One step, in a storage transaction that it may share.
+/// Commits a step through group commit. If it meets a corrupt record, repairs that and tries again.
 pub(crate) async fn commit_step(core: &Rc<Core>, step: Step) -> Result<StepResult> {
     let verb = Rc::new(Verb::Custom(step));
     let mut repaired = None;

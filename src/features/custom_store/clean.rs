@@ -1,4 +1,4 @@
-//! Has the store remove what was cancelled, and what was dispatched by somebody who could not ask it any more.
+//! The clean job: has the store remove cancelled messages, and dispatched ones whose removal failed or never happened.
 
 use std::rc::Rc;
 
@@ -16,12 +16,12 @@ use crate::verbs::custom_store::change::Settle;
 
 /// Records that are read at once.
 const ROWS: u32 = 32;
-/// So many failures end it.
+/// A round ends after this many failures.
 const FAILURES: u32 = 8;
-/// For so long, in milliseconds, whoever withdraws a message asks the store himself whether it was there.
+/// How long a message is left to the call that cancels it, in milliseconds. That call asks the store itself.
 const ASKING: f64 = 60_000.0;
 
-/// Gives when there is something to do again.
+/// Returns when the job should run again.
 pub(crate) async fn clean(core: &Rc<Core>, store: &Rc<dyn DelayedMessageStore>) -> Result<Option<Instant>> {
     let mut range = gone();
     let mut again: Option<Instant> = None;
@@ -36,7 +36,7 @@ pub(crate) async fn clean(core: &Rc<Core>, store: &Rc<dyn DelayedMessageStore>) 
         let mut removed = Vec::new();
         for (key, record) in keys.iter().zip(&records) {
             let now = core.host.clock.now();
-            // One that can't be read says at least that it is not to be there.
+            // An unreadable tombstone still means that the message must be removed.
             let (removal, since) = read(record).unwrap_or((Removal::Cancelled, now));
             if removal == Removal::Asking && (now - since).abs() < ASKING {
                 again_at(&mut again, since + ASKING);
@@ -44,11 +44,11 @@ pub(crate) async fn clean(core: &Rc<Core>, store: &Rc<dyn DelayedMessageStore>) 
             }
             let Some(id) = id_of(&key.to_value()) else { continue };
             let uuid = Uuid::try_parse(&id).ok();
-            if uuid.is_some_and(|id| core.stored.in_hand.borrow().contains(&id)) {
+            if uuid.is_some_and(|id| core.stored.dispatching.borrow().contains(&id)) {
                 continue;
             }
             match ask(core, "remove", store.remove(DelayedMessage::with_id(Rc::clone(&id)))).await {
-                // It was not there, so nobody who has asked is told that it was.
+                // The store did not have it, so the cancellation must not count as successful.
                 Ok(false) if removal == Removal::Asking => {
                     let Some(id) = uuid else { continue };
                     commit_step(core, Step::Settle(Settle { id, was_there: Some(false) })).await?;
@@ -60,7 +60,7 @@ pub(crate) async fn clean(core: &Rc<Core>, store: &Rc<dyn DelayedMessageStore>) 
                     }
                     removed.extend(uuid);
                 }
-                // One that can't be removed is in nobody's way; a store that is out of reach is left alone.
+                // A message that cannot be removed blocks nothing. Many failures mean that the store is unreachable.
                 Err(error) => {
                     failures += 1;
                     failed = failed.or(Some(error));

@@ -1,4 +1,4 @@
-//! What is due in the store: fetched, dispatched, removed.
+//! The fetch job: fetches due messages from the store, dispatches them and has them removed.
 
 use std::rc::Rc;
 
@@ -13,14 +13,14 @@ use crate::runtime::core::Core;
 use crate::verbs::custom_store::dispatch::{Arrive, Arrived, Incoming};
 use crate::verbs::custom_store::{Step, StepResult};
 
-/// The wait when a store gives one message again and again.
+/// The pause, in milliseconds, when the store keeps returning the same message.
 const REPEATED: f64 = 1_000.0;
-/// At most so many things that are no messages are passed over at once.
-const STRANGE: usize = 64;
-/// So many messages that failed are counted here.
+/// The most unidentifiable values skipped in one round.
+const UNIDENTIFIED: usize = 64;
+/// The most messages tracked in `attempts`, and in `lingering`.
 const COUNTED: usize = 1_024;
 
-/// Fetches until there is nothing, dispatching one after the other. Gives a pause, if it has to stop before.
+/// Fetches and dispatches one message at a time until none is due. Returns a pause if it has to stop early.
 pub(crate) async fn fetch_all(
     core: &Rc<Core>,
     store: &Rc<dyn DelayedMessageStore>,
@@ -39,27 +39,27 @@ pub(crate) async fn fetch_all(
             Ok(fetched) => fetched,
             Err(error) => break Err(error),
         };
-        // Nothing is not a success yet: `next` is still to come.
+        // An empty fetch does not reset the breaker yet, because `next` may still fail.
         let Some((incoming, message)) = read(fetched) else { break Ok(None) };
         let is_early = matches!(incoming, Incoming::Message(_)) && message.time > at;
         if is_early {
-            // A message that has not come to its time is none that is due, whatever the store says.
+            // A message is never delivered early, whatever the store says.
             let error = early(&message);
             let _ = ask(core, "release", store.release(message)).await;
             break Err(error);
         }
         if let Incoming::Unreadable { id: None, problem, .. } = &incoming
-            && core.stored.strange.replace(Some(Rc::clone(problem))).as_ref() == Some(problem)
+            && core.stored.unidentified.replace(Some(Rc::clone(problem))).as_ref() == Some(problem)
         {
-            // It is in the error queue already, and can't be told from others like it. What is behind it is to have its turn.
-            passed.push(strange(problem));
+            // One like it is in the error queue already, and they cannot be told apart. Go on to the messages behind it.
+            passed.push(unidentified(problem));
             match passed.len() {
-                STRANGE.. => break Ok(None),
+                UNIDENTIFIED.. => break Ok(None),
                 _ => continue,
             }
         }
         let is_repeated = had.insert(Rc::clone(&message.message_id), ()).is_some();
-        match take(core, store, (incoming, when), message, &mut removed, round).await {
+        match dispatch(core, store, (incoming, when), message, &mut removed, round).await {
             Ok(()) => {}
             Err(Left::Closed) => break Ok(None),
             Err(Left::Waits(error)) => round.problem = round.problem.take().or(Some(error)),
@@ -74,7 +74,7 @@ pub(crate) async fn fetch_all(
     };
     let noted =
         if removed.0.is_empty() { Ok(StepResult::Nothing) } else { commit_step(core, Step::Removed(removed)).await };
-    core.stored.in_hand.take();
+    core.stored.dispatching.take();
     noted?;
     match passed.pop() {
         Some(error) if outcome.is_ok() => Err(error),
@@ -82,7 +82,7 @@ pub(crate) async fn fetch_all(
     }
 }
 
-/// What was fetched, if anything was, as the rules know it and as the store does.
+/// Converts a fetch result into the input of the dispatch, and the message to pass back to the store.
 fn read(fetched: Fetched) -> Option<(Incoming, DelayedMessage)> {
     Some(match fetched {
         Fetched::Nothing => return None,
@@ -101,7 +101,7 @@ fn read(fetched: Fetched) -> Option<(Incoming, DelayedMessage)> {
     })
 }
 
-fn strange(problem: &str) -> Error {
+fn unidentified(problem: &str) -> Error {
     let text = format!(
         "The delayed message store goes on giving something that is no message and has no UUID as its `messageId`: {problem}. It lies in the error queue as it is; take it out of the store."
     );
@@ -121,12 +121,12 @@ enum Left {
     Closed,
     /// It is due again later.
     Waits(Error),
-    /// Nor could that be said to the store.
+    /// The store could not be told to postpone it.
     Stuck(Error),
 }
 
 /// Dispatches one message and has it removed.
-async fn take(
+async fn dispatch(
     core: &Rc<Core>,
     store: &Rc<dyn DelayedMessageStore>,
     (incoming, fetched): (Incoming, (Instant, u64)),
@@ -146,13 +146,13 @@ async fn take(
     if id.is_some_and(|id| core.stored.lingering.borrow().contains(&id)) {
         return remove(core, store, id, message, removed).await;
     }
-    core.stored.in_hand.borrow_mut().extend(id);
+    core.stored.dispatching.borrow_mut().extend(id);
     let first = Arrive { removed: Removed(std::mem::take(&mut removed.0)), ..arrive(None) };
     let noted = first.removed.clone();
     let arrived = match commit_step(core, Step::Arrive(first)).await {
         Ok(result) => result,
         Err(error) => {
-            // Nothing was noted.
+            // The failed commit did not record these removals.
             removed.0 = noted.0;
             if error.code() == ErrorCode::Closed {
                 let _ = ask_to_the_end(core, "release", store.release(message)).await;
@@ -161,20 +161,20 @@ async fn take(
             let wait = pause(core, &core.stored.dispatch, settings.dispatch_breaker, "dispatch", &error);
             let attempts = attempt(core, id, message.number_of_retries);
             if attempts <= settings.number_of_retries {
-                return Err(put_off(core, store, message, wait.max(back_off(core, attempts - 1)), error).await);
+                return Err(postpone(core, store, message, wait.max(back_off(core, attempts - 1)), error).await);
             }
             match commit_step(core, Step::Arrive(arrive(Some((error.clone(), attempts))))).await {
                 Ok(result) => result,
-                // Not even the error queue takes it: it stays.
+                // Dead-lettering failed too, so the message stays in the store.
                 Err(_) => {
-                    return Err(put_off(core, store, message, wait.max(back_off(core, attempts - 1)), error).await);
+                    return Err(postpone(core, store, message, wait.max(back_off(core, attempts - 1)), error).await);
                 }
             }
         }
     };
     let moved = match arrived {
         StepResult::Arrived(Arrived::Done(moved)) => moved,
-        // The pump tells the store at once, and then lets go of it. Until then it comes not again.
+        // Keep it held, so that it is not fetched again. The forwarder replaces it in the store, then releases it.
         StepResult::Arrived(Arrived::Moved) => {
             let mut moved = core.stored.moved.borrow_mut();
             moved.retain(|other| other.message_id != message.message_id);
@@ -185,7 +185,7 @@ async fn take(
         }
         _ => return Ok(()),
     };
-    // What came of it came, whatever the store answers.
+    // The dispatch is committed, whatever `remove` returns.
     round.moved += moved;
     remove(core, store, id, message, removed).await
 }
@@ -211,12 +211,12 @@ async fn remove(
         Err(error) => {
             let wait = pause(core, &core.stored.dispatch, settings.dispatch_breaker, "dispatch", &error);
             let attempts = attempt(core, id, message.number_of_retries);
-            Err(put_off(core, store, message, wait.max(back_off(core, attempts - 1)), error).await)
+            Err(postpone(core, store, message, wait.max(back_off(core, attempts - 1)), error).await)
         }
     }
 }
 
-/// Whether a message that was dispatched is still in the store, and nothing else says that it was.
+/// Records whether a dispatched message is still in the store without a tombstone.
 fn note_lingering(core: &Core, id: Option<Uuid>, lingers: bool) {
     let mut lingering = core.stored.lingering.borrow_mut();
     lingering.retain(|other| Some(*other) != id);
@@ -227,7 +227,7 @@ fn note_lingering(core: &Core, id: Option<Uuid>, lingers: bool) {
     }
 }
 
-/// How often a message was tried by now, this time included. A store that does not count is not believed.
+/// Counts an attempt and returns the total: one more than the store's count or this context's, whichever is higher.
 fn attempt(core: &Core, id: Option<Uuid>, counted: u64) -> u64 {
     let mut attempts = core.stored.attempts.borrow_mut();
     let Some(id) = id else { return counted + 1 };
@@ -240,8 +240,8 @@ fn attempt(core: &Core, id: Option<Uuid>, counted: u64) -> u64 {
     attempt
 }
 
-/// The message is due again later, and holds up nobody.
-async fn put_off(
+/// Has the store postpone the message, so that it does not block others.
+async fn postpone(
     core: &Rc<Core>,
     store: &Rc<dyn DelayedMessageStore>,
     message: DelayedMessage,

@@ -1,4 +1,4 @@
-//! The pump: gives what lies in the hop to the store.
+//! The forward job: gives the messages in the handoff to the store, then deletes them from the handoff.
 
 use std::rc::Rc;
 
@@ -15,21 +15,21 @@ use crate::verbs::custom_store::claim::{Claim, Claimed};
 use crate::verbs::custom_store::stored::{NotStored, Stored};
 use crate::verbs::custom_store::{Step, StepResult};
 
-/// Rows that are read, and given to the store before a commit says so; and the most bytes of their bodies.
+/// The most rows, and bytes of bodies, given to the store before a commit records it.
 const ROWS: u32 = 32;
 const BYTES: f64 = 16_777_216.0;
-/// What is said to be begun is begun within so many milliseconds of real time, or not at all.
+/// A claimed replacement starts within this many milliseconds of real time, or not at all.
 const PROMPT: f64 = 1_000.0;
-/// The longest wait of a row that the store does not take.
+/// The longest back-off of a row that the store rejects.
 const LONGEST: f64 = 60_000.0;
 
-/// Rows of the hop, and the key of the last record that was read.
+/// Rows of the handoff, and the key of the last record read.
 struct HandoffPage {
     messages: Vec<Rc<Delayed>>,
     last: Option<Key>,
-    /// The first that can't be read.
+    /// The error for the first unreadable row.
     problem: Option<Error>,
-    /// How often the page had slept.
+    /// The gate's closings before the read.
     closings: u64,
 }
 
@@ -65,43 +65,43 @@ async fn read_page(core: &Core, range: &Range) -> Result<HandoffPage> {
     .await
 }
 
-/// Gives all that waits to the store. `eager`: what has failed is tried, too. Gives when something is to be tried again.
+/// Forwards all waiting rows. `eager`: including those in back-off. Returns when the job should run again.
 pub(crate) async fn forward(
     core: &Rc<Core>,
     store: &Rc<dyn DelayedMessageStore>,
     eager: bool,
     given: &mut u64,
 ) -> Result<Option<Instant>, Pause> {
-    // It goes on behind what has failed last, and comes to that at its end: what the store never takes holds up nobody else.
+    // Starts after the row that failed last and reaches it at the end, so a row that always fails does not block the others.
     let resumed = core.stored.resume.take();
     let mut range = resumed.as_ref().map_or_else(rows, |(stamp, _)| behind(*stamp));
     let mut is_whole = resumed.is_none();
     let mut again: Option<Instant> = None;
-    // What waits keeps those of its time and destination behind it: they were stored after it.
+    // A waiting row holds back later rows with the same time and destination.
     let mut waiting: Vec<Waiting> = resumed.map(|(_, waiting)| waiting).unwrap_or_default();
     while core.is_open() {
         let page = read_page(core, &range).await.map_err(|error| Pause::of(core, &error))?;
         if let Some(problem) = &page.problem {
-            // It goes to the error queue as it is. Where there is no room for that, the others go on.
+            // The repair quarantines the row. If that fails, as on a full disk, the other rows go on.
             let _ = core.repair(problem, &mut None).await;
         }
         let mut stored = Vec::new();
-        let mut trouble = None;
+        let mut failure = None;
         for delayed in &page.messages {
             let handoff = delayed.handoff.unwrap_or_default();
             let (now, own) = (core.host.clock.now(), Waiting::of(delayed));
-            // One further ahead than it can be: the clock was set back.
-            let is_put_off = !eager && handoff.not_before > now && handoff.not_before <= now + LONGEST;
+            // A back-off longer than the maximum means that the clock was set back.
+            let is_postponed = !eager && handoff.not_before > now && handoff.not_before <= now + LONGEST;
             let claimed = handoff.claimed_until(now).filter(|_| handoff.replaces);
-            if is_put_off || claimed.is_some() || waiting.iter().any(|other| other.keeps(&own)) {
-                if is_put_off {
+            if is_postponed || claimed.is_some() || waiting.iter().any(|other| other.keeps(&own)) {
+                if is_postponed {
                     again_at(&mut again, handoff.not_before);
                 }
                 claimed.into_iter().for_each(|until| again_at(&mut again, until));
                 waiting.push(own);
                 continue;
             }
-            // While the page slept others may have pumped.
+            // Another context may have forwarded these rows while the page was suspended.
             if core.gate.closings() != page.closings || !core.is_open() {
                 return Ok(Some(now));
             }
@@ -113,7 +113,7 @@ pub(crate) async fn forward(
                 }
                 Ok(false) => waiting.push(own),
                 Err(error) => {
-                    trouble = Some((delayed, handoff, claimed, error));
+                    failure = Some((delayed, handoff, claimed, error));
                     break;
                 }
             }
@@ -124,7 +124,7 @@ pub(crate) async fn forward(
             commit_step(core, stored).await.map_err(|error| Pause::of(core, &error))?;
             core.stored.fetch_again();
         }
-        match trouble {
+        match failure {
             Some((.., error)) if error.code() == ErrorCode::Closed => return Err(Pause::closed()),
             Some((delayed, handoff, claimed, error)) => {
                 let stamp = delayed.place.stamp;
@@ -132,14 +132,14 @@ pub(crate) async fn forward(
                     core.stored.store.success();
                     let refused = Step::NotStored(NotStored { stamp, claimed, error, again_at: None });
                     commit_step(core, refused).await.map_err(|error| Pause::of(core, &error))?;
-                    // Those behind it have not been offered.
+                    // The rows after it have not been offered yet.
                     range = behind(stamp);
                     continue;
                 }
                 let pause = Pause::of(core, &error);
                 let wait = back_off(core, handoff.failures).max(pause.wait);
                 let again_at = Some(core.host.clock.now() + wait);
-                // Where that can't be written, it is the first again.
+                // If this commit fails, the row is retried without a back-off of its own.
                 let _ = commit_step(core, Step::NotStored(NotStored { stamp, claimed, error, again_at })).await;
                 waiting.push(Waiting::of(delayed));
                 core.stored.resume.replace(Some((stamp, waiting)));
@@ -156,7 +156,7 @@ pub(crate) async fn forward(
             }
         }
     }
-    // What was fetched under its old time is not held any longer: it was replaced. What waits to be would only be fetched again.
+    // Releases the messages fetched under their old time. Those not replaced yet stay held, or they would be fetched again.
     let mut moved = core.stored.moved.take();
     let is_waiting = |message: &DelayedMessage| waiting.iter().any(|other| *other.id == *message.message_id);
     core.stored.moved.borrow_mut().extend(moved.extract_if(.., |message| is_waiting(message)));
@@ -166,7 +166,8 @@ pub(crate) async fn forward(
     Ok(again)
 }
 
-/// The store has it. False: somebody else is at it, or it is there no more.
+/// Gives one message to the store. Returns `false` if another context is replacing it, or it has left the handoff. A
+/// replacement is claimed in a commit first, so that its `remove` cannot delete what another leader has stored since.
 async fn give(
     core: &Rc<Core>,
     store: &Rc<dyn DelayedMessageStore>,
@@ -176,7 +177,7 @@ async fn give(
 ) -> Result<bool> {
     let message = shown(delayed);
     if !handoff.replaces {
-        // Whether it had it already is no matter: the commit that would have said so was lost.
+        // The store may have it already, if the commit that recorded that was lost.
         return ask(core, "store", store.store(message)).await.map(|_| true);
     }
     let began = core.host.pulse.clock.now();
@@ -184,7 +185,7 @@ async fn give(
     let StepResult::Claimed(Some(own)) = result else { return Ok(false) };
     *claimed = Some(own);
     if (core.host.pulse.clock.now() - began).abs() > PROMPT {
-        // The page has slept: by now somebody else may be at it.
+        // The page may have been frozen, and another context may have claimed the row since.
         return Ok(false);
     }
     let id = Rc::clone(&message.message_id);
@@ -195,7 +196,7 @@ async fn give(
     }
 }
 
-/// What was there before was not removed, or was stored again by a call that took its time.
+/// The old version was not removed, or a slow call stored it again.
 fn still_there(id: &str) -> Error {
     let text = format!(
         "The delayed message store still has the message {id}, which was moved to another time, although it was asked to remove it. It is asked again."
@@ -203,12 +204,12 @@ fn still_there(id: &str) -> Error {
     Error::new(ErrorCode::DelayedStoreFailed, text).with("messageId", id)
 }
 
-/// Whether the store says that it will never take it.
+/// Whether the store says that it will never accept the message.
 fn is_unrecoverable(error: &Error) -> bool {
     error.details().iter().any(|(name, _)| *name == "unrecoverable")
 }
 
-/// It can't go on now.
+/// Why the job stopped, and for how long.
 #[derive(Debug)]
 pub(crate) struct Pause {
     pub(crate) wait: f64,

@@ -1,4 +1,4 @@
-//! The tasks of a store of the application's own: who leads does the chores, each as often as it is wanted.
+//! The custom store's background task: waits for the leader role, then runs the jobs and watches the breakers.
 
 use std::rc::{Rc, Weak};
 
@@ -15,7 +15,7 @@ use crate::runtime::store_poller::Job;
 const SHORTEST: f64 = 10.0;
 const LONGEST: f64 = 60_000.0;
 
-/// Lives as long as a broker is open. It does not keep the database open.
+/// Runs while a broker is open. It does not keep the database open.
 pub(crate) async fn run(core: Weak<Core>) {
     loop {
         let Some(this) = core.upgrade() else { return };
@@ -35,7 +35,7 @@ pub(crate) async fn run(core: Weak<Core>) {
     }
 }
 
-/// A chore, as long as this context leads.
+/// Runs rounds of a job while this context leads.
 async fn run_job(core: &Weak<Core>, job: Job) {
     loop {
         let Some(this) = core.upgrade().filter(|this| this.is_open() && this.stored.role.is_held()) else { return };
@@ -43,18 +43,17 @@ async fn run_job(core: &Weak<Core>, job: Job) {
         let woken = state.wake.listen();
         let round = run_round(&this, job, state.is_eager.take()).await;
         if !this.is_open() || !this.stored.role.is_held() || state.is_wanted.get() {
-            // A failure that can't pause because the broker is closed ends with it.
+            // After a close, the check at the top ends the loop.
             continue;
         }
         let wait = round.again.map_or(LONGEST, |at| (at - this.host.clock.now()).clamp(SHORTEST, LONGEST));
         let sleep = this.host.timer.sleep(wait);
         drop(this);
-        // Either way it looks.
         select(sleep, woken).await;
     }
 }
 
-/// Triggers the breakers whose time is over, also if nothing is tried any more.
+/// Trips each breaker when its time is up, even if nothing is being tried.
 async fn watch_breakers(core: &Weak<Core>) {
     loop {
         let Some(this) = core.upgrade().filter(|this| this.is_open() && this.stored.role.is_held()) else { return };
@@ -68,7 +67,7 @@ async fn watch_breakers(core: &Weak<Core>) {
     }
 }
 
-/// Tells what has failed for long enough, also if nothing was tried since. Gives when the next of the breakers would trigger.
+/// Reports the breakers that have failed for long enough. Returns when the next one would trip.
 fn trip(core: &Rc<Core>) -> Option<Instant> {
     let (now, settings, poller) = (core.host.clock.now(), &core.host.delayed, &core.stored);
     let breakers = [

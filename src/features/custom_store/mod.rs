@@ -1,11 +1,10 @@
-//! Delayed messages in a store of the application's own.
+//! The tasks that keep delayed messages in a custom store. One context, the [`leader`], runs them.
 //!
-//! Such a store is outside of the broker's database, so nothing is done in both at once. On its way in a message lies in the broker's database first,
-//! in the *hop* ([`hop`]), with the commit that sends it; the pump ([`pump`]) gives it to the store and then takes it out of the hop. On its way out
-//! the poller ([`poller`]) fetches it, dispatches it ([`dispatch`]) and then has the store remove it. What was dispatched is remembered ([`memory`])
-//! in the commit that does it, so a message that the store gives again is only removed.
-//!
-//! One context does both, the leader ([`crate::role`]).
+//! The store is outside the broker's database, and must not be called inside a storage transaction. Each step is one commit
+//! here and one call there, ordered so that either may be lost. The commit that sends a message puts it into the *handoff*;
+//! the [`forwarder`] gives it to the store and then deletes it there. When it is due, [`fetch`] dispatches it in a commit
+//! that also writes a tombstone, and then has the store remove it. A message that the store returns again is only removed. A
+//! failing message backs off by itself; a failing store pauses the job through its circuit breaker.
 
 pub(crate) mod api;
 pub(crate) mod calls;

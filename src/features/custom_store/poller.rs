@@ -1,4 +1,4 @@
-//! The poller of a store of the application's own: pumps, fetches what is due, dispatches it, has it removed, and sleeps until the next is due.
+//! Runs one round of a custom store's job, and pauses the job after a failure.
 
 use std::rc::Rc;
 
@@ -19,12 +19,12 @@ use crate::runtime::store_poller::{Job, State};
 /// The shortest sleep, and the longest, in milliseconds.
 const SHORTEST: f64 = 10.0;
 const LONGEST: f64 = 60_000.0;
-/// For so many milliseconds of real time whoever asks for a poll waits for what is not delivering.
-const PATIENCE: f64 = 5_000.0;
+/// How long [`poll_store`] waits for the forward and clean jobs, in milliseconds of real time.
+const DETACH_AFTER: f64 = 5_000.0;
 /// The first wait after a failure.
 const FIRST: f64 = 1_000.0;
 
-/// The earlier of two times.
+/// Sets `again` to the earlier of itself and `at`.
 pub(crate) fn again_at(again: &mut Option<Instant>, at: Instant) {
     *again = Some(again.map_or(at, |again| again.min(at)));
 }
@@ -33,23 +33,23 @@ pub(crate) fn again_at(again: &mut Option<Instant>, at: Instant) {
 #[derive(Debug, Default)]
 pub(crate) struct Round {
     pub(crate) moved: u64,
-    /// When something is to be done again.
+    /// When the job should run again.
     pub(crate) again: Option<Instant>,
     pub(crate) problem: Option<Error>,
 }
 
-/// The wait after so many failures of one message: 1 s, doubling to 60 s, and not the same for all.
+/// The back-off after `failures` failures: 1 s, doubling up to 60 s, less up to a quarter of jitter.
 pub(crate) fn back_off(core: &Core, failures: u64) -> f64 {
     let doubled = crate::model::record::float(1 << failures.min(6));
-    let chance = core.host.ids.uuid().as_bytes().last().copied().map_or(0.0, f64::from) / 256.0;
-    (FIRST * doubled).min(LONGEST) * (1.0 - chance / 4.0)
+    let jitter = core.host.ids.uuid().as_bytes().last().copied().map_or(0.0, f64::from) / 256.0;
+    (FIRST * doubled).min(LONGEST) * (1.0 - jitter / 4.0)
 }
 
-/// A failure: tells it, if it is time to, and gives the pause before it is tried again.
+/// Records a failure, and reports it when the breaker says so. Returns the pause before the next attempt.
 pub(crate) fn pause(core: &Rc<Core>, breaker: &CircuitBreaker, length: f64, source: &str, error: &Error) -> f64 {
     let failing = breaker.failure(core.host.clock.now(), length);
     breaker.keep(error.clone());
-    // Whoever watches the breakers has something to wait for.
+    // `watch_breakers` has a new deadline.
     core.stored.wake.notify();
     if failing.should_report && core.is_open() {
         core.warn(source, error.into());
@@ -57,7 +57,7 @@ pub(crate) fn pause(core: &Rc<Core>, breaker: &CircuitBreaker, length: f64, sour
     failing.pause
 }
 
-/// Sees to it that there is a poller, if there is a store of the application's own.
+/// Starts the background task if there is a custom store and it is not running.
 pub(crate) fn keep_polling_store(core: &Rc<Core>) {
     if core.is_open() && core.host.delayed_store.is_some() {
         core.stored.calls.open();
@@ -67,36 +67,36 @@ pub(crate) fn keep_polling_store(core: &Rc<Core>) {
     }
 }
 
-/// One round of each chore, after those that run. `eager`: what has failed is not waited for. A store that hangs over what it is given is not waited
-/// for until it has taken too long: that goes on by itself.
+/// Runs one round of each job. `eager`: ignore pauses and back-offs. A forward or clean round that hangs goes on in the
+/// background after [`DETACH_AFTER`].
 pub(crate) async fn poll_store(core: &Rc<Core>, eager: bool) -> Round {
     if core.host.delayed_store.is_none() {
         return Round::default();
     }
     let (forwarded, cleaned, fetched) = join3(
-        do_beside(core, Job::Forward, eager),
-        do_beside(core, Job::Clean, eager),
+        run_detached(core, Job::Forward, eager),
+        run_detached(core, Job::Clean, eager),
         run_round(core, Job::Fetch, eager),
     )
     .await;
-    // What was pumped is perhaps due.
+    // A forwarded message may be due already.
     let more = if forwarded.moved > 0 { run_round(core, Job::Fetch, eager).await } else { Round::default() };
     let problem = forwarded.problem.or(cleaned.problem).or(fetched.problem).or(more.problem);
     Round { moved: fetched.moved + more.moved, again: more.again, problem }
 }
 
-/// A round that goes on when nobody waits for it any more.
-async fn do_beside(core: &Rc<Core>, job: Job, eager: bool) -> Round {
+/// Runs a round in its own task, which goes on if the wait for it times out.
+async fn run_detached(core: &Rc<Core>, job: Job, eager: bool) -> Round {
     let (sender, round) = oneshot::channel();
     let own = Rc::clone(core);
     (core.host.spawn)(async move { _ = sender.send(run_round(&own, job, eager).await) }.boxed_local());
-    match select(round, core.host.pulse.timer.sleep(PATIENCE)).await {
+    match select(round, core.host.pulse.timer.sleep(DETACH_AFTER)).await {
         Either::Left((Ok(round), _)) => round,
         _ => Round::default(),
     }
 }
 
-/// One round of a chore, after the one that runs, if one does.
+/// Runs one round of a job, after any round that is already running.
 pub(crate) async fn run_round(core: &Rc<Core>, job: Job, eager: bool) -> Round {
     let Some(store) = core.host.delayed_store.clone() else { return Round::default() };
     let state = core.stored.state(job);
@@ -107,7 +107,7 @@ pub(crate) async fn run_round(core: &Rc<Core>, job: Job, eager: bool) -> Round {
             receiver
         });
         let Some(running) = running else { break };
-        // However it ended: this one looks for itself.
+        // However that round ended, check again.
         let _ = running.await;
     }
     state.waiters.replace(Some(Vec::new()));
@@ -116,7 +116,7 @@ pub(crate) async fn run_round(core: &Rc<Core>, job: Job, eager: bool) -> Round {
     let now = core.host.clock.now();
     let until = state.paused_until.get();
     let mut round = Round::default();
-    // A pause further ahead than it can be: the clock was set back.
+    // A pause longer than the maximum means that the clock was set back.
     if !eager && until > now && until <= now + job.longest_pause() {
         round.again = Some(until);
         return round;
@@ -163,7 +163,7 @@ pub(crate) async fn run_round(core: &Rc<Core>, job: Job, eager: bool) -> Round {
     round
 }
 
-/// Dispatches what is due, and finds out what is next. Gives the pause after a failure.
+/// Dispatches what is due and asks the store for the next due time. Returns the pause after a failure.
 async fn fetch_due(core: &Rc<Core>, store: &Rc<dyn DelayedMessageStore>, round: &mut Round) -> Option<f64> {
     let failed = |round: &mut Round, error: Error| {
         let is_closed = error.code() == ErrorCode::Closed;
@@ -187,7 +187,7 @@ async fn fetch_due(core: &Rc<Core>, store: &Rc<dyn DelayedMessageStore>, round: 
     }
 }
 
-/// The round that runs; whoever waits for it is told of its end.
+/// On drop, wakes the callers that await the end of the round.
 struct RunningRound<'a>(&'a State);
 
 impl Drop for RunningRound<'_> {
@@ -197,7 +197,7 @@ impl Drop for RunningRound<'_> {
     }
 }
 
-/// What is due and could not be had is held by another instance: it is looked at less and less often.
+/// When to fetch again. A due message that could not be fetched is held by another instance, so the polling slows down.
 fn look_again(core: &Core, next: Instant) -> Instant {
     let now = core.host.clock.now();
     if next > now {

@@ -1,4 +1,4 @@
-//! What is delayed, wherever it is: in the built-in store, in the hop, and in the store of the application's own.
+//! Views of delayed messages that combine the built-in store, the handoff and the custom store.
 
 use std::rc::Rc;
 
@@ -11,8 +11,8 @@ use crate::rules::delayed::handoff::{read, rows, stamp_of, whole};
 use crate::runtime::core::Core;
 use crate::store::{Direction, Key, Mode, StoreName};
 
-/// Completes the answer of a view of what is delayed. `None`: it is about something else, or there is nothing to add. Without a store the hop
-/// may have something all the same: it was opened with one before, and will be again.
+/// Answers a view of delayed messages. `None`: the database alone answers this view. The handoff may have rows even
+/// without a custom store, if the broker was opened with one before.
 pub(crate) async fn query_delayed(
     core: &Rc<Core>,
     view: &View,
@@ -28,7 +28,7 @@ pub(crate) async fn query_delayed(
             let QueryResult::Delayed(mut page) = query_database(core, view, None, Extent::All).await? else {
                 return Ok(None);
             };
-            // Those that the hop replaces do not count.
+            // No limit yet, because messages that the handoff replaces are dropped afterwards.
             let unlimited = DelayedFilter { limit: None, ..filter.clone() };
             let stored = match store {
                 Some(store) => selected(core, &store, &unlimited).await?,
@@ -57,7 +57,7 @@ pub(crate) async fn query_delayed(
             let handoff = handoff.iter().map(|delayed| delayed.handoff.unwrap_or_default().not_before);
             let stored = ask(core, "next", store.next()).await?;
             let all: Vec<Instant> = handoff.chain(own).chain(stored).collect();
-            // What can't be done now is no reason to pass over what is due later.
+            // Overdue work that cannot be done now must not hide what is due later.
             let now = core.host.clock.now();
             let ahead = all.iter().copied().filter(|at| *at > now).reduce(f64::min);
             Ok(Some(QueryResult::Next(ahead.or_else(|| all.first().map(|_| now)))))
@@ -66,7 +66,6 @@ pub(crate) async fn query_delayed(
     }
 }
 
-/// What the store has.
 async fn selected(
     core: &Rc<Core>,
     store: &Rc<dyn DelayedMessageStore>,
@@ -92,7 +91,7 @@ fn not_supported(method: &str) -> Error {
     Error::new(ErrorCode::NotSupported, text).with("method", method)
 }
 
-/// The messages of the hop, in the order in which they were sent, without large bodies.
+/// The messages in the handoff, in the order in which they were sent, without large bodies.
 async fn in_handoff(core: &Core) -> Result<Vec<Delayed>> {
     core.transact(&[StoreName::Delayed], Mode::ReadOnly, async |tx| {
         let keys = tx.get_keys(StoreName::Delayed, &rows(), None).await?;
@@ -101,13 +100,13 @@ async fn in_handoff(core: &Core) -> Result<Vec<Delayed>> {
         }
         let records = tx.get_range(StoreName::Delayed, &rows(), None, Direction::Forward).await?;
         let read = |(key, record): (&Key, &Value)| stamp_of(&key.to_value()).and_then(|stamp| read(stamp, record)).ok();
-        // One that can't be read goes to the error queue.
+        // An unreadable row is skipped. The forwarder quarantines it.
         Ok(keys.iter().zip(&records).filter_map(read).collect())
     })
     .await
 }
 
-/// The same with their large bodies.
+/// Adds the large bodies to messages from the handoff.
 async fn with_bodies(core: &Core, messages: Vec<Delayed>) -> Result<Vec<DelayedMessage>> {
     core.transact(&[StoreName::Bodies], Mode::ReadOnly, async |tx| {
         let mut shown = Vec::with_capacity(messages.len());
@@ -128,7 +127,7 @@ fn is_same(wanted: &str, destination: &str) -> bool {
     wanted == destination || (Decoded::parse(destination).is_some() && wanted.eq_ignore_ascii_case(destination))
 }
 
-/// In the order of their times. What is in the hop counts: the store may have it already, or still under another time.
+/// Merges by time. A message in the handoff overrides the store's copy, which may still have its old time.
 async fn merge(
     core: &Core,
     own: Vec<DelayedMessage>,

@@ -1,4 +1,8 @@
-//! The transmitter of a route: one among the contexts that have the route. It hands over what waits, and sleeps until a commit or the poller wakes it.
+//! The transmitter of a route: hands waiting messages to the transport, and sleeps until a commit or the poller wakes
+//! it. It must not call the transport inside a storage transaction, or without the route's leader role.
+//!
+//! It holds the role only while it has something to send. An overlap after a takeover is harmless, because the receiver
+//! deduplicates by sequence number or idempotency key. A conversation has at most one call in flight.
 
 pub(crate) mod next;
 
@@ -19,16 +23,16 @@ use crate::verbs::transmit::pick::{Handed, Pick, Picked};
 use crate::verbs::transmit::settle::Settle;
 use crate::verbs::transmit::{Step, StepResult};
 
-/// So many conversations are under way at a time.
+/// The most conversations in flight. While the transport is slow (offline, say), it is one.
 const SIDES: usize = 6;
-/// So long a call may take, in milliseconds of real time.
+/// The timeout of a transport call, in milliseconds of real time. The messages are then retried.
 const CALL: f64 = 120_000.0;
 /// The longest sleep, in milliseconds.
 const LONGEST: f64 = 60_000.0;
-/// The first pause after the storage has failed; it doubles.
+/// The first pause after a storage failure. It doubles with each failure.
 const PAUSE: f64 = 1_000.0;
 
-/// Lives as long as its route is given and a broker is open. It does not keep the database open.
+/// Runs while the route exists and a broker is open. It does not keep the database open.
 pub(crate) async fn run(core: Weak<Core>, route: Rc<Route>) {
     let mut failures = 0;
     while let Some(this) = core.upgrade().filter(|this| this.is_open() && !route.is_removed.get()) {
@@ -47,7 +51,7 @@ pub(crate) async fn run(core: Weak<Core>, route: Rc<Route>) {
                 continue;
             }
             Ok(Some(at)) if at <= now => match drain(&this, &route).await {
-                // What can't be read is passed over, and looked at again later.
+                // Unreadable conversations were skipped. Try them again later.
                 Ok(0) if route.role.leads() => {
                     route.unreadable.take();
                     LONGEST
@@ -59,13 +63,13 @@ pub(crate) async fn run(core: Weak<Core>, route: Rc<Route>) {
                     }
                     continue;
                 }
-                Err(error) => trouble(&this, &mut failures, &error),
+                Err(error) => report_failure(&this, &mut failures, &error),
             },
-            // A retry is a due row.
+            // A retry has a due row, so the poller wakes this task.
             Ok(_) => LONGEST,
-            Err(error) => trouble(&this, &mut failures, &error),
+            Err(error) => report_failure(&this, &mut failures, &error),
         };
-        // Nobody keeps a role without anything to do.
+        // An idle transmitter keeps no role.
         let is_denied = route.claims.is_any_denied();
         route.release();
         if !is_denied {
@@ -77,7 +81,6 @@ pub(crate) async fn run(core: Weak<Core>, route: Rc<Route>) {
         }
         let sleep = this.host.timer.sleep(wait.min(LONGEST));
         drop(this);
-        // Either way it looks.
         select(sleep, woken).await;
     }
     route.is_running.set(false);
@@ -85,10 +88,10 @@ pub(crate) async fn run(core: Weak<Core>, route: Rc<Route>) {
     route.idle.notify();
 }
 
-/// A call of the transport, and the conversation that it is about.
+/// An endpoint, and the result of its transport call.
 type Called = (EndpointId, Option<Settle>);
 
-/// Sees to it that each route has its transmitter.
+/// Starts a transmitter for each route that has none.
 pub(crate) fn keep_transmitting(core: &Rc<Core>) {
     if !core.is_open() {
         return;
@@ -100,8 +103,8 @@ pub(crate) fn keep_transmitting(core: &Rc<Core>) {
     }
 }
 
-/// The storage fails: tells it, and gives the pause before it is tried again.
-fn trouble(core: &Rc<Core>, failures: &mut u32, error: &Error) -> f64 {
+/// Reports the first storage failure of a series, and returns the pause before the next attempt.
+fn report_failure(core: &Rc<Core>, failures: &mut u32, error: &Error) -> f64 {
     if *failures == 0 && core.is_open() {
         core.warn("transmission", error.into());
     }
@@ -109,14 +112,13 @@ fn trouble(core: &Rc<Core>, failures: &mut u32, error: &Error) -> f64 {
     PAUSE * f64::from(1u32 << failures.saturating_sub(1).min(6))
 }
 
-/// When a route may hand something over; 0: at once.
+/// When the route may next send something. 0: at once.
 async fn next_to_transmit(core: &Core, route: &Route) -> Result<Option<Instant>> {
     let services = core.transmission.services(route);
     core.transact(&[StoreName::Turns], Mode::ReadOnly, async |tx| next::first(tx, &services).await).await
 }
 
-/// Hands over what may go, some conversations side by side, until nothing may.
-/// Returns how many calls there were.
+/// Sends everything that may be sent now, several conversations at a time. Returns the number of transport calls.
 async fn drain(core: &Rc<Core>, route: &Rc<Route>) -> Result<u64> {
     let mut called = 0;
     let mut calls: FuturesUnordered<LocalBoxFuture<'static, Called>> = FuturesUnordered::new();
@@ -155,7 +157,7 @@ async fn drain(core: &Rc<Core>, route: &Rc<Route>) -> Result<u64> {
             core.warn("transmission", (&error).into());
             route.unreadable.borrow_mut().push(side);
         }
-        // While that was committed the route may have been removed, or the broker closed: then nobody would end a call any more.
+        // During the commit the route may have been removed or the broker closed. A call begun now would never be abandoned.
         for handed in picked.handed.into_iter().filter(|_| may_go_on(core, route)) {
             under_way.push(handed.side);
             calls.push(call(core, route, handed));
@@ -186,11 +188,11 @@ async fn drain(core: &Rc<Core>, route: &Rc<Route>) -> Result<u64> {
                     settled.extend(outcome);
                 }
                 Either::Left((None, _)) => break,
-                // Somebody else may have something to send.
+                // Another conversation may have something to send.
                 Either::Right(_) if under_way.len() < max => break,
                 Either::Right(_) => continue,
             }
-            // What has come meanwhile is settled together.
+            // Calls that have finished meanwhile are settled together.
             while let Some(Some((side, outcome))) = calls.next().now_or_never() {
                 under_way.retain(|other| *other != side);
                 settled.extend(outcome);
@@ -211,7 +213,7 @@ async fn claim(core: &Rc<Core>, route: &Route, service: Rc<str>) {
     }
 }
 
-/// Whether something more may be handed over. A holder of the role that is to hand it on begins nothing new.
+/// Whether new calls may start. A leader that is handing over its role starts none.
 fn may_go_on(core: &Core, route: &Route) -> bool {
     core.is_open() && !route.is_removed.get() && route.role.leads()
 }
@@ -234,7 +236,8 @@ fn pick(core: &Core, route: &Route, under_way: &[EndpointId], sides: usize) -> P
     }
 }
 
-/// What has been answered is stored, and the next is picked: one storage transaction. An answer that can't be stored is no answer, and is told next time.
+/// Stores the transport's results and picks the next messages, in one storage transaction. A result that cannot be
+/// stored becomes a retry, which the next round stores.
 async fn round(core: &Rc<Core>, route: &Route, settled: &mut Vec<Settle>, pick: Option<Pick>) -> Result<Picked> {
     let settling: Vec<_> = std::mem::take(settled)
         .into_iter()
@@ -266,20 +269,20 @@ async fn round(core: &Rc<Core>, route: &Route, settled: &mut Vec<Settle>, pick: 
         },
         None => return failed.map_or(Ok(Picked::default()), Err),
     };
-    // The answers are lost, and what they were about is handed over again: it arrives once all the same.
+    // The results are lost, so their messages will be sent again. The receiver deduplicates them.
     if let Some(error) = failed {
         return Err(error);
     }
     if picked.after.is_some() {
         route.after.replace(picked.after.take());
     }
-    // What came of it is not known in the database: nothing more of it goes before it is.
+    // A conversation sends nothing more until its last result is stored.
     let is_known = |handed: &Handed| settled.iter().all(|settle| settle.side != handed.side);
     picked.handed.retain(is_known);
     Ok(picked)
 }
 
-/// One call of the transport. `None`: nobody waits for the answer any more.
+/// One call of the transport. Its result is `None` if the call was abandoned.
 fn call(core: &Core, route: &Route, handed: Handed) -> LocalBoxFuture<'static, Called> {
     let (side, first, count) = (handed.side, handed.first, handed.envelopes.len());
     let closed = route.closing.listen();

@@ -1,13 +1,13 @@
-//! When something may be handed over: a short read for each far service that something waits for.
+//! Finds when a route may next send, with one short read per remote service that has waiting messages.
 
 use crate::base::{Instant, Result};
 use crate::model::{OutgoingEntry, Services};
 use crate::store::{Bound, StoreName, Tx};
 
-/// So many services are looked at.
+/// The most services examined.
 const SERVICES: usize = 1_024;
 
-/// When something for these services may be handed over; 0: at once. `None`: nothing waits.
+/// When a message for these services may next be sent. 0: at once. `None`: nothing waits.
 pub(crate) async fn first(tx: &Tx, services: &Services) -> Result<Option<Instant>> {
     let mut first: Option<Instant> = None;
     let mut range = match services {

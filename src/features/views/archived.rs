@@ -15,7 +15,7 @@ use crate::work::Outcome;
 /// Records that are read at once.
 const RECORDS: u32 = 32;
 
-/// What the archive shows, oldest first. `position` is the key of the last record that was read, and how many rows may still come.
+/// Archived rows, oldest first. `position` is the key of the last record read, then the remaining limit.
 pub(crate) async fn select_archive(
     driver: &mut Driver<'_>,
     filter: &RowFilter,

@@ -1,4 +1,4 @@
-//! The delayed store: what waits, how many, and since when the first is due.
+//! Views of the built-in delayed store: its messages, and the next due time.
 
 use num_traits::ToPrimitive;
 
@@ -14,12 +14,12 @@ use crate::runtime::driver::Driver;
 use crate::store::{Bound, Direction, Key, Range, StoreName};
 use crate::work::Outcome;
 
-/// So many records are read at first, four times as many each time, and so many at most: what is stored together may be a page already.
+/// The first read takes `FEW` records, since one run may fill a page. Each further read takes four times as many, up to
+/// `RECORDS`.
 const FEW: u32 = 2;
 const RECORDS: u32 = 128;
 
-/// Messages in the order in which they will be delivered. `position` is the place of the last message that was looked at, and how many may still
-/// come.
+/// Messages in delivery order. `position` is the place of the last message examined, then the remaining limit.
 pub(crate) async fn select_delayed(
     driver: &mut Driver<'_>,
     filter: &DelayedFilter,
@@ -30,13 +30,13 @@ pub(crate) async fn select_delayed(
     let mut range = all_messages();
     let mut after = None;
     if let Some([at, stamp, rest]) = position {
-        // Of the run that it is in, those behind it.
+        // Continues inside the run that contains this place.
         range.lower = Bound::Excluding(Key::list([(*at).into(), (*stamp).into(), Key::List(Vec::new())]));
         after = Some(Place { at: *at, stamp: stamp.to_u64().unwrap_or(u64::MAX) });
         left = rest.to_u64().unwrap_or(u64::MAX);
     }
     let mut page = Page { rows: Vec::new(), next: None };
-    // What had to wait lies behind its time, but no further than that.
+    // A postponed message is stored later than its own time, but no later than this.
     let longest = driver.core.host.clock.now() + LONGEST;
     let is_behind = |at: Instant| filter.before.is_some_and(|before| at >= before.max(longest));
     let is_meant = |delayed: &Delayed| {
@@ -52,7 +52,7 @@ pub(crate) async fn select_delayed(
         let keys = driver.tx.get_keys(StoreName::Delayed, &range, Some(records)).await?;
         let runs = driver.tx.get_range(StoreName::Delayed, &range, Some(records), Direction::Forward).await?;
         for (key, record) in keys.iter().zip(&runs) {
-            // One that can't be read goes to the error queue when it is due.
+            // An unreadable run goes to the error queue when it is due.
             let Ok(run) = Run::read(&key.to_value(), record) else { continue };
             for mut delayed in run.messages {
                 let place = delayed.place;
@@ -89,13 +89,13 @@ pub(crate) async fn select_delayed(
     Ok(page)
 }
 
-/// When the first is due.
+/// When the first delayed message is due.
 pub(crate) async fn next_delayed(driver: &mut Driver<'_>) -> Outcome<Option<Instant>> {
     let keys = driver.tx.get_keys(StoreName::Delayed, &all_messages(), Some(1)).await?;
     Ok(keys.first().and_then(|key| key.to_value().item(0).number()))
 }
 
-/// When something is due, of whatever kind.
+/// The earliest time of any due row or delayed message.
 pub(crate) async fn next_due(driver: &mut Driver<'_>) -> Outcome<Option<Instant>> {
     let due = driver.tx.get_keys(StoreName::Due, &Range::all(), Some(1)).await?;
     let due = due.first().and_then(|key| key.to_value().item(0).number());

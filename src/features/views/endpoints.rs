@@ -15,7 +15,7 @@ use crate::runtime::driver::Driver;
 use crate::store::{Bound, Direction, Key, Range, StoreName};
 use crate::work::{Interrupt, Outcome, UnitOfWork, pass_over};
 
-/// Which endpoints. What is absent does not matter.
+/// Selects endpoints. A field that is `None` matches all.
 #[derive(Clone, Debug, Default)]
 pub struct EndpointFilter {
     /// Of this service.
@@ -26,14 +26,14 @@ pub struct EndpointFilter {
     pub group: Option<Rc<str>>,
     /// Of this conversation: both ends, if both are here.
     pub conversation_id: Option<Rc<str>>,
-    /// Begun before.
+    /// Begun before this time.
     pub created_before: Option<f64>,
 }
 
 /// An endpoint.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Endpoint {
-    /// Names it.
+    /// Its handle.
     pub conversation_handle: Rc<str>,
     /// Shared by both ends.
     pub conversation_id: Rc<str>,
@@ -49,7 +49,7 @@ pub struct Endpoint {
     pub far_broker_instance: Option<Rc<str>>,
     /// The contract.
     pub contract: Rc<str>,
-    /// Of a lane, if it has one.
+    /// The key, if the conversation is a lane with one.
     pub key: Option<Rc<str>>,
     /// Its state.
     pub state: State,
@@ -63,7 +63,7 @@ pub struct Endpoint {
     pub send_sequence: u64,
     /// The next number that is expected.
     pub receive_sequence: u64,
-    /// When the conversation was begun or first heard of.
+    /// When the conversation was begun, or its first message arrived.
     pub created_at: Instant,
     /// It is alone in its own group.
     pub(crate) is_alone: bool,
@@ -92,7 +92,7 @@ impl Endpoint {
             send_sequence: side.next_send,
             receive_sequence: side.next_expected.saturating_sub(conversation.lane.as_ref().map_or(0, |lane| lane.base)),
             created_at: conversation.created_at,
-            // One that is finished is in no group.
+            // A closed endpoint is in no group.
             is_alone: side.group.is_none() && side.state != State::Closed,
             ready: side.unread,
         })
@@ -141,7 +141,7 @@ pub(crate) async fn conversations(
         let mut last = None;
         for record in records {
             let number = record.item(1).number().and_then(|number| number.to_u64()).unwrap_or_default();
-            // One that can't be read says so when it is asked for by its handle.
+            // An unreadable conversation is skipped. A call that names its handle gets the error.
             let conversation =
                 pass_over(Conversation::from_record(number, &record).map_err(Interrupt::from), &mut None)?;
             let endpoints = [Role::Initiator, Role::Target]
@@ -154,7 +154,7 @@ pub(crate) async fn conversations(
             return Ok(page);
         }
         if last.is_none() {
-            // Only the store knows which one it is.
+            // The last record was unreadable, so its number must come from its key.
             last = match driver.tx.get_keys(StoreName::Conversations, &range, limit).await?.pop() {
                 Some(Key::Number(number)) => Some(number),
                 _ => None,

@@ -1,7 +1,7 @@
-//! `groups`: conversation groups, and who holds them.
+//! `groups`: conversation groups and their holders.
 //!
-//! A group that conversations were put into has a record per member: those come first, in the order of their ids. Then come the sides that are
-//! alone in their own group, which is not stored. A page that ends within a group says how far it has counted.
+//! Explicit groups have one record per member, and come first, ordered by id. Then come endpoints that are alone in their
+//! default group, which is not stored: its id is computed. A page that ends within a group carries its counts so far.
 
 use std::rc::Rc;
 
@@ -20,7 +20,7 @@ use crate::runtime::driver::Driver;
 use crate::store::{Bound, StoreName};
 use crate::work::Outcome;
 
-/// Who holds a group.
+/// Which context holds a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HeldBy {
     /// A transaction of this context, or a verb that is just being committed.
@@ -42,7 +42,7 @@ pub struct ConversationGroup {
     pub conversations: u64,
     /// Messages that wait in it.
     pub ready: u64,
-    /// Who holds it, as far as locks tell.
+    /// Its holder, according to the locks.
     pub held_by: Option<HeldBy>,
 }
 
@@ -72,7 +72,7 @@ pub(crate) async fn groups(
     position: Option<&[f64]>,
     extent: Extent,
 ) -> Outcome<Page<ConversationGroup>> {
-    // Whether the definitions are the present ones.
+    // Interrupts if the catalogue is stale.
     driver.look(|work| work.queue(crate::model::FIRST_QUEUE).map(drop)).await?;
     let mut page = Page { rows: Vec::new(), next: None };
     let alone = match position {
@@ -88,7 +88,7 @@ pub(crate) async fn groups(
     Ok(page)
 }
 
-/// Groups that conversations were put into.
+/// Explicit groups, from their member records.
 async fn shared(
     driver: &mut Driver<'_>,
     service: Option<&str>,
@@ -116,7 +116,7 @@ async fn shared(
                 let done = current.replace(Counted::new(Rc::clone(group)));
                 page.rows.extend(done.and_then(|done| show(driver, done, service)));
             }
-            // One that can't be read says so when it is asked for by its handle.
+            // An unreadable conversation is skipped. A call that names its handle gets the error.
             let cached = driver.changes.conversations.get(&id.conversation);
             let conversation = cached.and_then(|cached| cached.current.as_ref());
             if let (Some(current), Some(conversation)) = (&mut current, conversation)
@@ -140,7 +140,7 @@ async fn shared(
     Ok(())
 }
 
-/// Sides that are alone in their own group.
+/// Endpoints that are alone in their default group.
 async fn own(
     driver: &mut Driver<'_>,
     service: Option<&str>,
@@ -182,8 +182,8 @@ fn position_in(counted: &Counted, side: EndpointId) -> Option<Vec<f64>> {
     Some(position)
 }
 
-/// Says who holds each of the groups: a context knows its own, and asks the origin's locks about others.
-pub(crate) async fn say_who_holds(core: &Core, groups: &mut [ConversationGroup]) {
+/// Sets `held_by` from this context's lock table and the origin's locks.
+pub(crate) async fn fill_held_by(core: &Core, groups: &mut [ConversationGroup]) {
     let held = core.locks.held_in_origin().await;
     for group in groups {
         let id = &group.conversation_group_id;

@@ -1,4 +1,5 @@
-//! Views: reading without locks, from what is committed.
+//! Views: queries that take no locks, and must not write except to repair a corrupt record. They show what is
+//! committed, even inside a transaction, whose own changes only verbs see.
 
 pub(crate) mod archived;
 pub(crate) mod delayed;
@@ -17,7 +18,7 @@ use crate::features::custom_store::views::query_delayed;
 use crate::features::views::archived::select_archive;
 use crate::features::views::delayed::{next_delayed, next_due, select_delayed};
 use crate::features::views::endpoints::{Endpoint, EndpointFilter, conversations, info};
-use crate::features::views::groups::{ConversationGroup, groups, say_who_holds};
+use crate::features::views::groups::{ConversationGroup, fill_held_by, groups};
 use crate::features::views::queues::{QueueInfo, count_rows, queues};
 use crate::features::views::select::select;
 use crate::features::views::stats::{BrokerStats, gauges};
@@ -38,10 +39,10 @@ pub enum Extent {
     All,
 }
 
-/// Rows a page at a time.
+/// The most rows, and bytes of bodies, in a page.
 pub(crate) const PAGE_ROWS: u64 = 256;
 pub(crate) const PAGE_BYTES: f64 = 4_194_304.0;
-/// The most records that a page looks at: where a filter lets little through, a page that is not the last may be short, or empty.
+/// The most records that a page examines. With a selective filter, a page before the last may be short or empty.
 pub(crate) const PAGE_RECORDS: u64 = 4_096;
 
 /// A part of a view, and where the next one begins.
@@ -49,11 +50,11 @@ pub(crate) const PAGE_RECORDS: u64 = 4_096;
 pub struct Page<T> {
     /// The rows.
     pub rows: Vec<T>,
-    /// Numbers to give back for the next page; `None`: there is none.
+    /// The position to pass for the next page. `None`: this is the last.
     pub next: Option<Vec<f64>>,
 }
 
-/// A question that changes nothing.
+/// A read-only query.
 #[derive(Clone, Debug)]
 pub(crate) enum View {
     Select(Rc<str>, RowFilter),
@@ -76,7 +77,7 @@ pub(crate) enum View {
     NextDue,
 }
 
-/// Its answer.
+/// The result of a [`View`].
 #[derive(Debug)]
 pub(crate) enum QueryResult {
     Rows(Page<Rows>),
@@ -91,8 +92,7 @@ pub(crate) enum QueryResult {
     Next(Option<Instant>),
 }
 
-/// Answers in one read-only storage transaction. A record that can't be read is set aside first, if it can be.
-/// With what is delayed elsewhere.
+/// Answers a view. Views of delayed messages include the handoff and the custom store.
 pub(crate) async fn query(
     core: &Rc<Core>,
     view: &View,
@@ -105,6 +105,7 @@ pub(crate) async fn query(
     }
 }
 
+/// Answers in one read-only storage transaction. If it meets a corrupt record, repairs that and tries again.
 pub(crate) async fn query_database(
     core: &Rc<Core>,
     view: &View,
@@ -148,7 +149,7 @@ async fn query_once(core: &Rc<Core>, view: &View, position: Option<&[f64]>, exte
     });
     let mut result = result.await?;
     if let QueryResult::Groups(page) = &mut result {
-        say_who_holds(core, &mut page.rows).await;
+        fill_held_by(core, &mut page.rows).await;
     }
     Ok(result)
 }

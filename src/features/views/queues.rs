@@ -16,7 +16,7 @@ pub struct QueueInfo {
     pub name: Rc<str>,
     /// RECEIVE is possible.
     pub is_receive_enabled: bool,
-    /// Messages come in; else they wait in the transmission queue.
+    /// Messages can enter it. Otherwise they wait in the transmission queue.
     pub is_enqueue_enabled: bool,
     /// Sent and received rows stay until END.
     pub is_retention_enabled: bool,
@@ -28,7 +28,7 @@ pub struct QueueInfo {
     pub ready: u64,
     /// Rows of status 0 and 3.
     pub retained: u64,
-    /// The highest count of its conversations.
+    /// The most consecutive rollbacks of any of its conversations.
     pub consecutive_rollbacks: u64,
 }
 
@@ -36,7 +36,7 @@ pub struct QueueInfo {
 pub(crate) fn queues(work: &mut UnitOfWork<'_>) -> Outcome<Vec<QueueInfo>> {
     let catalog = Rc::clone(&work.catalog);
     work.need([], catalog.queues.values().map(|queue| queue.number))?;
-    // The first queue's stamp says whether a queue is missing here.
+    // The first queue's stamp shows whether the catalogue is stale and may lack a queue.
     work.queue(crate::model::FIRST_QUEUE)?;
     let info = |queue: &QueueDefinition, record: &Queue| QueueInfo {
         name: Rc::clone(&queue.name),
@@ -62,7 +62,7 @@ pub(crate) async fn count_rows(driver: &mut Driver<'_>, name: &str, filter: &Row
     Ok(filter.limit().map_or(total, |limit| total.min(limit)))
 }
 
-/// From counters: of the queue, or of one side.
+/// Counts from the counters of the queue, or of one endpoint.
 fn counted(work: &mut UnitOfWork<'_>, name: &str, filter: &RowFilter) -> Outcome<u64> {
     let queue = work.look_up(|catalog| catalog.queue(name))?;
     let record = work.queue(queue.number)?;

@@ -1,4 +1,4 @@
-//! `select`: the rows of a queue, every status, in queuing order. And the rows of the archive.
+//! `select`: the rows of a queue, of every status, in queuing order.
 
 use std::collections::VecDeque;
 
@@ -29,7 +29,7 @@ struct Stream {
     is_complete: bool,
 }
 
-/// Runs that are read at first, since one run may fill a page, and at once after that.
+/// The runs in the first read (few, since one may fill a page), and in each later read.
 const FIRST_RUNS: u32 = 4;
 const RUNS: u32 = 32;
 
@@ -38,7 +38,7 @@ impl Stream {
         Self { source, class, range, runs: VecDeque::new(), batch: FIRST_RUNS, is_complete: false }
     }
 
-    /// The next run, without taking it.
+    /// The first order of the next run, which stays in the stream.
     async fn peek(&mut self, driver: &mut Driver<'_>, direction: Direction) -> Outcome<Option<u64>> {
         if self.runs.is_empty() && !self.is_complete {
             let batch = std::mem::replace(&mut self.batch, RUNS);
@@ -67,7 +67,7 @@ impl Stream {
         Ok(self.runs.front().map(|run| run.first_order))
     }
 
-    /// The error for record `index` of what is left to be read: only the store knows its key for sure.
+    /// The error for unreadable record `index` of the remaining range. Its key is read from the store.
     async fn unreadable(
         &self,
         driver: &mut Driver<'_>,
@@ -94,7 +94,8 @@ fn order_key(service: u32, order: u64) -> Key {
     Key::list([service.into(), float(order).into()])
 }
 
-/// What `select` shows, of a queue or of all that hold failed messages. `position` is what the page before gave: the last order, how many rows may still come, and per class where to go on.
+/// The rows of a queue or, without `name`, of all queues that hold failed messages. `position` comes from the previous
+/// page: the last order, the remaining limit, and where each class continues.
 pub(crate) async fn select(
     driver: &mut Driver<'_>,
     name: Option<&str>,
@@ -110,7 +111,7 @@ pub(crate) async fn select(
     let mut page = Page { rows: Vec::new(), next: None };
     let (mut rows, mut bytes, mut reached) = (0, 0.0, last);
     loop {
-        // Orders are unique, and a run's follow each other: the runs of all streams are in one line.
+        // Orders are unique and consecutive within a run, so the streams can be merged run by run.
         let mut next: Option<(usize, u64)> = None;
         for (index, stream) in streams.iter_mut().enumerate() {
             if let Some(order) = stream.peek(driver, direction).await? {
@@ -178,7 +179,7 @@ fn streams(
     }
 }
 
-/// Where the next page begins: behind the last row that was given, and, in one side's rows, at which run of each class.
+/// Where the next page begins: after the last row returned and, for one endpoint, at which run of each class.
 fn position_after(streams: &[Stream], reached: Option<u64>, left: u64, filter: &RowFilter) -> Vec<f64> {
     let mut position = vec![float(reached.unwrap_or(0)), left.to_f64().unwrap_or(f64::MAX)];
     if filter.conversation.is_some() {
@@ -227,7 +228,7 @@ fn queue_streams(work: &mut UnitOfWork<'_>, queue: u32, filter: &RowFilter, last
         None => {}
     }
     if filter.status.as_deref() == Some(&[1.0]) {
-        // What is ready is no older than the first turns say.
+        // No ready row is older than the first ready-index entries.
         let Some(oldest) = oldest_entry(work, queue)? else { return Ok(Vec::new()) };
         from = from.max(oldest.saturating_sub(reach));
     }

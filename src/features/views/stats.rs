@@ -10,7 +10,7 @@ use crate::model::{Class, Counters, Counts, FIRST_QUEUE, HeldEntry, OutgoingEntr
 use crate::store::{Bound, Range, StoreName};
 use crate::work::{Interrupt, Outcome, UnitOfWork, pass_over};
 
-/// The most turns of one priority that are looked at: the key of a turn may say less than how long its side has waited.
+/// The most ready-index entries examined per priority. One is not enough, because an entry's order is only a lower bound.
 const ENTRIES: u32 = 16;
 
 /// What a broker has done, and what the database holds.
@@ -20,7 +20,7 @@ pub struct BrokerStats {
     pub counts: Counts,
     /// Of the database.
     pub gauges: Gauges,
-    /// How the breakers of delayed delivery stand, in this context: storing, fetching and dispatching.
+    /// The state of this context's breakers for delayed delivery: storing, fetching and dispatching.
     pub breakers: [BreakerState; 3],
 }
 
@@ -33,20 +33,20 @@ pub struct Gauges {
     pub transmission_queued: u64,
     /// Messages in the delayed store.
     pub delayed: u64,
-    /// Failed messages that nobody has received from the error queue.
+    /// Failed messages that have not been received from an error queue.
     pub failed: u64,
     /// When the ready message that has waited longest was sent.
     pub oldest_ready: Option<Instant>,
-    /// The same of those that wait outside.
+    /// When the oldest message in the transmission queue was sent.
     pub oldest_transmission: Option<Instant>,
 }
 
-/// One short read for each queue with something ready, and for each with something outside; no row is counted.
+/// Uses the stored counters, and a few short reads per queue that has ready or held messages. It counts no rows.
 pub(crate) fn gauges(work: &mut UnitOfWork<'_>) -> Outcome<Gauges> {
     let catalog = Rc::clone(&work.catalog);
     let numbers = work.numbers();
     work.need([], catalog.queues.values().map(|queue| queue.number))?;
-    // The first queue's stamp says whether a queue is missing here.
+    // The first queue's stamp shows whether the catalogue is stale and may lack a queue.
     work.queue(FIRST_QUEUE)?;
     let mut gauges = Gauges { delayed: numbers?.delayed, ..Gauges::default() };
     let mut outgoing = 0;
@@ -81,7 +81,7 @@ struct Oldest {
 }
 
 impl Oldest {
-    /// Those that are missing are read together; what can't be read says so to who receives it.
+    /// Defers `NeedsRead`, so that the missing records are read together. Skips corrupt ones, which RECEIVE will meet.
     fn among(&mut self, time: Outcome<Option<Instant>>) -> Outcome<()> {
         match pass_over(time, &mut None) {
             Err(Interrupt::NeedsRead) => self.is_missing = true,
@@ -99,8 +99,8 @@ impl Oldest {
     }
 }
 
-/// Priority by priority the side that has waited longest. The order in the key of a turn is a lower bound: who has waited longer than the next
-/// key says is the oldest.
+/// When the oldest ready row was sent, over all priorities. An entry's order is a lower bound, so the search within a
+/// priority ends once a row is no younger than the next entry.
 fn oldest_ready(work: &mut UnitOfWork<'_>, queue: u32) -> Outcome<Option<Instant>> {
     let mut oldest = Oldest::default();
     let mut range = ReadyEntry::of_queue(queue);
@@ -126,14 +126,14 @@ fn first_priority(work: &mut UnitOfWork<'_>, range: &Range, oldest: &mut Oldest)
     Ok(Some(priority))
 }
 
-/// A queue that is off lets nobody in, so its turns to come in stay as they were made.
+/// Nothing enters a queue that is off, so its first held entry is exact.
 fn oldest_held(work: &mut UnitOfWork<'_>, queue: u32) -> Outcome<Option<Instant>> {
     let entries = work.read_range(StoreName::Turns, HeldEntry::of_queue(queue), Some(1), HeldEntry::read)?;
     let Some(entry) = entries.first() else { return Ok(None) };
     Ok(first_row(work, entry.side, true)?.map(|(_, time)| time))
 }
 
-/// The first of the turns to transmit says since when something waits.
+/// The first outgoing entry carries the time of the oldest message.
 fn oldest_outgoing(work: &mut UnitOfWork<'_>) -> Outcome<Option<Instant>> {
     let entries = work.read_range(StoreName::Turns, OutgoingEntry::all(), Some(1), OutgoingEntry::read)?;
     Ok(entries.first().map(|entry| entry.time))
@@ -146,7 +146,7 @@ fn earlier(one: Place, other: Place) -> Place {
     if other.0 < one.0 { other } else { one }
 }
 
-/// The first of the rows of a side that are ready, or that wait outside.
+/// An endpoint's first ready row or, with `is_held`, its first row that waits for a queue that is off.
 fn first_row(work: &mut UnitOfWork<'_>, id: EndpointId, is_held: bool) -> Outcome<Option<Place>> {
     let conversation = work.conversation(id.conversation)?;
     let Some(side) = conversation.as_ref().and_then(|conversation| conversation.side(id.role)) else { return Ok(None) };

@@ -1,4 +1,5 @@
-//! `transmissionQueue`: what has been sent and is not where it should be, and why.
+//! `transmissionQueue`: messages that were sent but have not arrived, and why. It has no store of its own: rows for a
+//! queue that is off are hidden at the receiver, and rows for a remote service are at the sender.
 
 use std::rc::Rc;
 
@@ -21,7 +22,7 @@ pub struct TransmissionRow {
     pub conversation_handle: Rc<str>,
     /// To which service.
     pub to_service: Rc<str>,
-    /// Of which broker, where that is known.
+    /// The target broker, if known.
     pub to_broker: Option<Rc<str>>,
     /// From which service.
     pub from_service: Rc<str>,
@@ -39,7 +40,7 @@ pub struct TransmissionRow {
     pub attempts: u64,
     /// When it is tried next.
     pub next_attempt: Option<Instant>,
-    /// Why it is still here; "" when it was not tried.
+    /// Why it is still here. Empty if it was not tried.
     pub transmission_status: Rc<str>,
     /// The body, and how it is packed.
     pub body: Value,
@@ -59,8 +60,8 @@ impl TransmissionRow {
     }
 }
 
-/// The kinds of rows that wait at a side. Its queue is off: messages for it, the far side's Error, and what the broker
-/// itself has to tell it. Or they are its own messages, which wait for their transmission.
+/// The kinds of rows that wait at an endpoint. While its queue is off: messages for it, the peer's Error, and the
+/// broker's own system messages. `OUTGOING`: the messages it sent, which wait for transmission.
 const HELD: u64 = 0;
 const HELD_ERROR: u64 = 1;
 const HELD_OWN: u64 = 2;
@@ -77,8 +78,8 @@ type Room = (u64, f64);
 
 /// Rows that wait because the queue of their target is off, then those that wait for their transmission.
 ///
-/// A position lists the parts that are left, in reverse, and then the next row's number. It is not a key among the
-/// turns, because a turn moves back with each acknowledgement, and its rows would be shown twice.
+/// A position lists the parts that are left, in reverse, and then the next row's number. It is not an index key,
+/// because an outgoing entry moves back with each acknowledgement, and its rows would be shown twice.
 pub(crate) async fn transmission_queue(
     driver: &mut Driver<'_>,
     sender: Option<&str>,
@@ -109,12 +110,12 @@ pub(crate) async fn transmission_queue(
 
 /// The parts that may have rows, the last one first.
 fn parts(work: &mut UnitOfWork<'_>, sender: Option<&str>) -> Outcome<Vec<f64>> {
-    // A queue that is not known here yet may hold something back.
+    // A stale catalogue may lack a queue that holds messages back.
     work.queue(crate::model::FIRST_QUEUE)?;
     if let Some(handle) = sender {
         let Some((conversation, role)) = work.find(handle)? else { return Ok(Vec::new()) };
-        let (own, far) = (conversation.id_of(role), conversation.id_of(partner(&conversation, role)));
-        return Ok(vec![part(own, OUTGOING), part(own, HELD_OWN), part(far, HELD_ERROR), part(far, HELD)]);
+        let (own, peer) = (conversation.id_of(role), conversation.id_of(partner(&conversation, role)));
+        return Ok(vec![part(own, OUTGOING), part(own, HELD_OWN), part(peer, HELD_ERROR), part(peer, HELD)]);
     }
     let mut parts = Vec::new();
     for queue in Rc::clone(&work.catalog).queues.values() {
@@ -129,7 +130,7 @@ fn parts(work: &mut UnitOfWork<'_>, sender: Option<&str>) -> Outcome<Vec<f64>> {
     Ok(parts)
 }
 
-/// Nobody but the lane itself stands for those who put something into it.
+/// The peer's role. A lane has only one endpoint, which stands in for its senders.
 fn partner(conversation: &Conversation, role: Role) -> Role {
     if conversation.lane.is_some() { role } else { role.other() }
 }
@@ -185,7 +186,7 @@ fn read(work: &mut UnitOfWork<'_>, part: u64, from: u64, room: Room) -> Outcome<
         if run.large_between(index, index + 1).next().is_some() {
             match work.get(StoreName::Bodies, message::key(id, class, number)) {
                 Ok(body) => row.body = body.unwrap_or(row.body),
-                // Those that are missing are read together.
+                // The missing bodies are read together.
                 Err(Interrupt::NeedsRead) => is_missing = true,
                 Err(interrupt) => return Err(interrupt),
             }

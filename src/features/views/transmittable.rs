@@ -1,13 +1,13 @@
-//! Whether something waits for a route: what a service worker asks before it lets the browser believe that everything has gone.
+//! Whether messages wait for a route. A service worker asks this before it reports a sync as complete.
 
 use crate::model::{OutgoingEntry, Services};
 use crate::store::StoreName;
 use crate::work::{Outcome, UnitOfWork};
 
-/// So many conversations are read together.
+/// The conversations per read phase.
 const PAGE: usize = 64;
 
-/// Whether one of the routes could hand something over, now or after a failure. What was accepted waits for its acknowledgement alone.
+/// Whether a route has something to send, now or as a retry. Accepted messages that await acknowledgement do not count.
 pub(crate) fn is_transmittable(work: &mut UnitOfWork<'_>, routes: &[Services]) -> Outcome<bool> {
     if routes.is_empty() {
         return Ok(false);
