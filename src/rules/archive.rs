@@ -1,4 +1,4 @@
-//! The archive: copies of a side's rows that outlive its END.
+//! The archive: copies of an endpoint's rows that outlive its END.
 
 use std::rc::Rc;
 
@@ -14,7 +14,7 @@ use crate::rules::repair::rows::read_or_quarantine;
 use crate::store::{Bound, Change, Key, Range, StoreName};
 use crate::work::{Interrupt, Outcome, UnitOfWork};
 
-/// Copies every row of a side, or those that have been received. Gives how many there are.
+/// Archives all rows of an endpoint, or only the received ones. Returns their count.
 pub(crate) fn copy(
     work: &mut UnitOfWork<'_>,
     conversation: &Conversation,
@@ -24,7 +24,7 @@ pub(crate) fn copy(
 ) -> Outcome<u64> {
     let Some(side) = conversation.side(role) else { return Ok(0) };
     let id = conversation.id_of(role);
-    // What a transaction has received is gone by its commit, unless the queue retains it.
+    // The transaction's commit deletes the rows it has received, unless the queue retains them.
     let retains = work.catalog.queue_of(side.service).is_some_and(|queue| queue.retention);
     let taken = work.changes.taken.get(&id).map_or(0, |taken| taken.rows);
     let rows = match (only_received, retains) {
@@ -39,7 +39,7 @@ pub(crate) fn copy(
     let mut range = message::keys_of(id);
     let mut partly = Vec::new();
     if only_received {
-        // Those below the cursor, and the one that it points into.
+        // Received rows are in the runs below the cursor and in the run that contains it.
         partly = read_runs(
             work,
             conversation,
@@ -53,7 +53,7 @@ pub(crate) fn copy(
     runs.append(&mut partly);
     let bodies = large_bodies(work, &runs)?;
     let stamp = work.claim(Number::Stamp, 1)?;
-    // Rows of this very unit of work are in no run yet.
+    // Rows added by this unit of work are not in a stored run yet.
     let mut fresh = Vec::new();
     work.claim_orders()?;
     for index in 0..if only_received { 0 } else { work.changes.pending.len() } {
@@ -69,7 +69,7 @@ pub(crate) fn copy(
             runs.push(run);
         }
     }
-    // As they were in the queue: what was sent among what was received.
+    // Queue order, which interleaves sent and received rows.
     sort_by_key(&mut runs, |run| run.first_order);
     let owner = Owner::of(conversation, role);
     let (mut part, mut copied) = (0u64, 0);
@@ -105,7 +105,7 @@ fn read_runs(
     runs.map_err(|interrupt| interrupt.about(&conversation.handle(role)))
 }
 
-/// The bodies with records of their own, by class and number.
+/// Reads the bodies that have their own records, and returns them with their class and number.
 fn large_bodies(work: &mut UnitOfWork<'_>, runs: &[Run]) -> Outcome<Vec<((Class, u64), Value)>> {
     let places =
         runs.iter().flat_map(|run| run.large_between(0, run.count).map(move |index| (run, run.first() + count(index))));
@@ -114,7 +114,6 @@ fn large_bodies(work: &mut UnitOfWork<'_>, runs: &[Run]) -> Outcome<Vec<((Class,
     for (run, number) in places {
         match work.get(StoreName::Bodies, message::key(run.side, run.class, number)) {
             Ok(body) => bodies.extend(body.map(|body| ((run.class, number), body))),
-            // Those that are missing are read together.
             Err(Interrupt::NeedsRead) => is_missing = true,
             Err(interrupt) => return Err(interrupt),
         }
@@ -159,10 +158,9 @@ fn archived(owner: &Owner, queue: &str, key: [f64; 4], run: &Run, from: usize, r
     Value::list(record)
 }
 
-/// A record of the archive.
 pub(crate) struct Archived {
     pub(crate) at: Instant,
-    /// When, stamp, part, rows.
+    /// Time, stamp, part, row count.
     pub(crate) key: Vec<f64>,
     pub(crate) queue: Rc<str>,
     pub(crate) status: Status,
@@ -171,7 +169,6 @@ pub(crate) struct Archived {
 }
 
 impl Archived {
-    /// Reads a record of the store `archive`.
     pub(crate) fn read(record: &Value) -> Read<Self> {
         let mut fields = Fields::open(record)?;
         let key = vec![fields.float()?, fields.float()?, fields.float()?, fields.float()?];
@@ -203,9 +200,9 @@ impl Archived {
     }
 }
 
-/// Deletes what was archived before `before`. Gives how many rows: their number stands in the keys.
+/// Deletes what was archived before `before`. Returns the row count, which the keys hold.
 pub(crate) fn purge(work: &mut UnitOfWork<'_>, before: Instant) -> Outcome<u64> {
-    // What is archived by the verbs before this one is to be seen.
+    // Earlier verbs of this storage transaction may have archived rows.
     work.after_others()?;
     let range = Range { lower: Bound::Open, upper: Bound::Excluding(Key::List(vec![before.into()])) };
     let keys = work.get_keys(StoreName::Archive, range.clone(), None)?;

@@ -1,4 +1,7 @@
-//! What arrives at a side: messages in sequence, EndDialog, Error. And what waits outside while a queue is off.
+//! Adds rows to the receiving endpoint: messages in sequence, EndDialog, Error and DialogTimer.
+//!
+//! While its queue is off, rows are *held*: they are stored in their final place but hidden from the queue, and the
+//! transmission queue shows them. An `own` system row is made by the broker, not the peer, so the peer's END leaves it.
 
 use crate::base::{Body, Role, Value};
 use crate::model::message::{count, system};
@@ -7,8 +10,7 @@ use crate::rules::remote::closed;
 use crate::rules::send::change_state;
 use crate::work::{Outcome, Pending, UnitOfWork};
 
-/// Puts rows behind those that the side has. While its queue is off they lie in place but are not in the queue: the transmission queue shows
-/// them. `ends`: the last of them is an EndDialog.
+/// Appends rows in sequence, held if the queue is off. `ends`: the last row is an EndDialog.
 pub(crate) fn arrive(
     work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
@@ -41,7 +43,7 @@ pub(crate) fn arrive(
     Ok(())
 }
 
-/// An Error of the broker's own for one side, which is in state ER from then on.
+/// Gives an endpoint an Error made by the broker, which puts it in state ER once it is in the queue.
 pub(crate) fn fail(
     work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
@@ -52,13 +54,13 @@ pub(crate) fn fail(
     let Some(side) = conversation.side(role) else { return Ok(()) };
     work.queue_of(side.service)?;
     if side.system.iter().any(|row| row.kind == System::Error && row.held) {
-        // The one that waits outside says it already.
+        // A held Error already reports the failure.
         return Ok(());
     }
     fail_anew(work, conversation, role, code, description)
 }
 
-/// The same, whatever waits outside.
+/// Like [`fail`], even if an Error is already held.
 pub(crate) fn fail_anew(
     work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
@@ -70,7 +72,7 @@ pub(crate) fn fail_anew(
     arrive_own(work, conversation, role, System::Error, row)
 }
 
-/// A timer of this side has come to its time: read before everything else.
+/// Adds the DialogTimer of an expired timer. It is received before all other rows.
 pub(crate) fn time_out(
     work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
@@ -81,18 +83,17 @@ pub(crate) fn time_out(
     arrive_own(work, conversation, role, System::DialogTimer, row)
 }
 
-/// The row of an Error.
 pub(crate) fn error_row(work: &UnitOfWork<'_>, code: f64, description: &str) -> Row {
     let body = Value::object(vec![("code", Value::from(code)), ("description", Value::from(description))]);
     system_row(work, system::ERROR, Body::small(body))
 }
 
-/// A row that the broker makes.
+/// A row made by the broker, with a new id.
 pub(crate) fn system_row(work: &UnitOfWork<'_>, message_type: &str, body: Body) -> Row {
     Row { message_type: message_type.into(), id: work.context.host.ids.uuid(), time: work.now, headers: None, body }
 }
 
-/// What the broker itself has to tell one side shows the number at which it came.
+/// Adds a row made by the broker. It shows the sequence number that the endpoint expects next.
 fn arrive_own(
     work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
@@ -104,7 +105,7 @@ fn arrive_own(
     arrive_system(work, conversation, role, (kind, true), row, sequence)
 }
 
-/// An Error of the far application: read before the messages, whatever its number.
+/// Adds an Error from the peer. It is received before the messages, whatever its sequence number.
 pub(crate) fn arrive_error(
     work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
@@ -115,7 +116,7 @@ pub(crate) fn arrive_error(
     arrive_system(work, conversation, role, (System::Error, false), row, sequence)
 }
 
-/// A message that came back from the error queue: ahead of the others, with the number that it had.
+/// Adds a message redriven from the error queue. It is received before the others and keeps its sequence number.
 pub(crate) fn give_back(
     work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
@@ -126,7 +127,7 @@ pub(crate) fn give_back(
     arrive_system(work, conversation, role, (System::Returned, true), row, sequence)
 }
 
-/// Puts a row of class system before the others. While the queue is off it waits outside, as they do.
+/// Adds a system row, held if the queue is off. System rows are received before rows in sequence.
 fn arrive_system(
     work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
@@ -167,7 +168,7 @@ fn arrive_system(
     Ok(())
 }
 
-/// The queue is on again: what waited outside comes in, in its order, and with the last of it goes the far endpoint that had ENDed.
+/// Moves held rows into a queue that is on again. A peer that has ENDed and has nothing else to send is finished.
 pub(crate) fn release(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> Outcome<()> {
     let Some(side) = conversation.side_mut(role).as_mut() else { return Ok(()) };
     let released = side.held_count();
@@ -191,14 +192,14 @@ pub(crate) fn release(work: &mut UnitOfWork<'_>, conversation: &mut Conversation
     } else if ends {
         change_state(work, conversation, role, State::DisconnectedInbound)?;
     }
-    // What it has sent may have come in partly: see `verbs/deliver.rs`.
-    if conversation.side(role.other()).is_some_and(|far| far.outgoing.is_none()) {
+    // Late delivery may have moved only some of the peer's messages: see `local_delivery`.
+    if conversation.side(role.other()).is_some_and(|peer| peer.outgoing.is_none()) {
         finish_outbound(work, conversation, role.other())?;
     }
     Ok(())
 }
 
-/// An endpoint in state DO goes when nothing of it waits outside any more.
+/// Finishes an endpoint if it is in state DO. Call it when none of its rows is held or awaits transmission.
 pub(crate) fn finish_outbound(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> Outcome<()> {
     let is_over = conversation.side(role).is_some_and(|side| side.state == State::DisconnectedOutbound);
     if is_over { closed::finish(work, conversation, role) } else { Ok(()) }

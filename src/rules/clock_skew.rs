@@ -1,8 +1,9 @@
-//! Waits that the clock was set back over. A retry or a back-off lasts so long and no longer: one that began in the future, as the clock is now, lies
-//! further ahead than it was ever meant to, and is over (L19). What an application has asked for at an instant is none of these: it does not come early.
+//! Ends the broker's own waits when the clock is set back, so that no retry or back-off lasts longer than intended
+//! (L19). A time that the application asked for never comes early.
 //!
-//! The record of the numbers says when the last of them began, so nobody looks for any unless the clock was set back. A lease says by its own end
-//! whether that can be ([`crate::lease`]).
+//! Each wait's due row says when it began, and [`Numbers`] says when the latest one did. Only if that is in the future
+//! does a poll scan the due rows, and it ends every wait that began in the future. Leases are checked separately, by
+//! their expiry time ([`crate::context::lease`]).
 
 use crate::base::{BLUR, Instant, Result, Value};
 use crate::model::delayed::Place;
@@ -12,10 +13,10 @@ use crate::rules::resume;
 use crate::store::{Bound, Key, Range, StoreName, Tx};
 use crate::work::{Interrupt, Outcome, UnitOfWork, pass_over};
 
-/// The most due rows that are looked at in one storage transaction.
+/// The most due rows scanned in one storage transaction.
 const PAGE: u32 = 1_024;
 
-/// Such a wait begins. Gives the stamp for its row.
+/// Records that a wait begins now. Returns the stamp for its due row.
 pub(crate) fn begin(work: &mut UnitOfWork<'_>) -> Outcome<u64> {
     let now = work.now;
     work.change_numbers(|numbers| {
@@ -24,31 +25,31 @@ pub(crate) fn begin(work: &mut UnitOfWork<'_>) -> Outcome<u64> {
     })
 }
 
-/// Whether something that began at an instant can have begun. The clocks of two contexts differ a little.
-fn is_to_come(since: Instant, now: Instant) -> bool {
+/// Allows for small differences between the clocks of two contexts.
+fn is_in_future(since: Instant, now: Instant) -> bool {
     since > now + BLUR
 }
 
 /// Whether there may be waits that began in the future.
 pub(crate) fn are_too_long(work: &mut UnitOfWork<'_>) -> Outcome<bool> {
     let now = work.now;
-    work.numbers().map(|numbers| is_to_come(numbers.waited, now))
+    work.numbers().map(|numbers| is_in_future(numbers.waited, now))
 }
 
-/// The same when a database is opened: when somebody has to look.
+/// [`are_too_long`] for the poller, outside a unit of work. Returns `now` if a poll is needed.
 pub(crate) async fn next(tx: &Tx, now: Instant) -> Result<Option<Instant>> {
     let record = tx.get(StoreName::Meta, &Numbers::key()).await?;
-    // What can't be read is mended by whoever needs it.
+    // An unreadable record is repaired by the next verb that needs it.
     let numbers = Numbers::read(record.as_ref()).unwrap_or_default();
-    Ok(is_to_come(numbers.waited, now).then_some(now))
+    Ok(is_in_future(numbers.waited, now).then_some(now))
 }
 
-/// The due rows that may be such waits.
+/// The range of due rows that may hold such waits.
 pub(crate) fn ahead(now: Instant) -> Range {
     Range { lower: Bound::Including(Key::list([now.into()])), ..Range::all() }
 }
 
-/// Ends those in the first page of a range. Returns the rest of the range, if any.
+/// Ends the waits that began in the future, in the first page of `range`. Returns the rest of the range, if any.
 pub(crate) fn expire_backoffs(work: &mut UnitOfWork<'_>, range: Range) -> Outcome<Option<Range>> {
     let now = work.now;
     let keys = work.get_keys(StoreName::Due, range, Some(PAGE))?;
@@ -63,14 +64,14 @@ pub(crate) fn expire_backoffs(work: &mut UnitOfWork<'_>, range: Range) -> Outcom
         let since = match due.kind {
             DueKind::Retry => record.item(2).number(),
             DueKind::PutBack => record.item(1).number(),
-            // It was to be done at once.
+            // A delivery is due at the time it was created.
             _ => Some(due.at),
         };
-        if since.is_some_and(|since| is_to_come(since, now)) {
+        if since.is_some_and(|since| is_in_future(since, now)) {
             too_long.push((due, record));
         }
     }
-    // All that they are about, at once.
+    // Request the runs and the conversations in one read phase.
     let put_back = too_long.iter().filter(|(due, _)| due.kind == DueKind::PutBack).map(|(due, _)| place(due));
     let put_back = runs::read_ahead(work, put_back);
     work.need(too_long.iter().filter_map(|(due, _)| due.conversation()), [])?;
@@ -79,7 +80,7 @@ pub(crate) fn expire_backoffs(work: &mut UnitOfWork<'_>, range: Range) -> Outcom
         match due.kind {
             DueKind::Retry => {
                 let resumed = resume::when_due(work, &due);
-                // The row of a conversation that can't be read goes with that.
+                // If the conversation is unreadable, its repair deletes the due row.
                 if pass_over(resumed, &mut None)?.is_none() {
                     continue;
                 }
@@ -95,12 +96,12 @@ pub(crate) fn expire_backoffs(work: &mut UnitOfWork<'_>, range: Range) -> Outcom
     Ok(rest)
 }
 
-/// Where the delayed message is that such a row is about.
+/// The place of the delayed message that a `PutBack` row refers to.
 fn place(due: &Due) -> Place {
     Place { at: due.at, stamp: due.stamp }
 }
 
-/// Reads records, all at once.
+/// Reads records in one read phase.
 fn read(work: &mut UnitOfWork<'_>, store: StoreName, keys: impl Iterator<Item = Key>) -> Outcome<Vec<Value>> {
     let (mut records, mut is_missing) = (Vec::new(), false);
     for key in keys {

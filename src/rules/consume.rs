@@ -1,4 +1,8 @@
-//! The second half of RECEIVE: the rows that a reader got are taken out, or become retained ones.
+//! The second half of RECEIVE: deletes or retains the rows that a reader got. Stored runs are never changed; moving the
+//! endpoint's cursor consumes any number of rows, and runs that are no longer needed are deleted by key range.
+//!
+//! The commit does not rely on locks, because a frozen tab may have lost them. It checks that the endpoint's cursor,
+//! group and fence are as they were at the read. If not, it fails with `TransactionClosed` and changes nothing.
 
 use std::rc::Rc;
 
@@ -8,25 +12,24 @@ use crate::rules::{poison, recoverability, sweep};
 use crate::store::{Change, StoreName};
 use crate::work::{Outcome, UnitOfWork};
 
-/// What was received from one side.
+/// The rows received from one endpoint.
 #[derive(Clone, Debug)]
 pub(crate) struct Consume {
     pub(crate) side: EndpointId,
-    /// The group that was held meanwhile.
+    /// The endpoint's group when the rows were read.
     pub(crate) group: Rc<str>,
-    /// What the side was when the rows were read.
+    /// Its fence at that time. Repair sets the fence when it rebuilds the endpoint.
     pub(crate) fence: u64,
-    /// The rows in sequence: the cursor as it was, and as it will be.
+    /// The cursor before and after consuming the rows in sequence.
     pub(crate) from: u64,
     pub(crate) to: u64,
     pub(crate) system: Vec<(System, u64)>,
     /// The runs that the rows were in.
     pub(crate) runs: Vec<ConsumedRun>,
-    /// What comes after them in sequence has no lower order; `None`: nothing does.
+    /// A lower bound for the order of the remaining rows in sequence; `None` if none remain.
     pub(crate) left: Option<u64>,
 }
 
-/// A run that rows were taken from.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ConsumedRun {
     pub(crate) first: u64,
@@ -36,12 +39,11 @@ pub(crate) struct ConsumedRun {
 }
 
 impl Consume {
-    /// How many rows.
     pub(crate) fn count(&self) -> u64 {
         self.to.saturating_sub(self.from) + message::count(self.system.len())
     }
 
-    /// The lowest order that what follows the rows in sequence can have.
+    /// A lower bound for the order of the next row in sequence.
     pub(crate) fn next_order(&self) -> u64 {
         self.runs.last().map_or(0, |run| match self.to {
             to if to <= run.last => run.first_order + to.saturating_sub(run.first),
@@ -51,18 +53,16 @@ impl Consume {
 
     fn has(&self, (class, number): (Class, u64)) -> bool {
         match class {
-            Class::System => self.system.iter().any(|(_, taken)| *taken == number),
+            Class::System => self.system.iter().any(|(_, consumed)| *consumed == number),
             _ => (self.from..self.to).contains(&number),
         }
     }
 
-    /// The first of them.
     pub(crate) fn first(&self) -> (Class, u64) {
         self.system.first().map_or((Class::Received, self.from), |(_, number)| (Class::System, *number))
     }
 
-    /// Moves the cursor. Whoever comes late, because the group was taken from him or another reader was faster, is refused: nothing is
-    /// received twice.
+    /// Moves the cursor. Fails if the endpoint has changed since the read, so no row is received twice.
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         let conversation = work.conversation(self.side.conversation)?;
         let Some(mut conversation) = conversation.filter(|conversation| conversation.side(self.side.role).is_some())
@@ -92,31 +92,31 @@ impl Consume {
             return Err(work.at_commit(error.with("handle", &*handle)).into());
         }
         let service = side.service;
-        let taken = self.count();
+        let consumed = self.count();
         poison::settle(work, side)?;
-        work.changes.counts.receives += taken;
+        work.changes.counts.receives += consumed;
         if side.retry.as_ref().is_some_and(|retry| self.has(retry.row)) {
             recoverability::forget(work, self.side, side);
         }
         side.cursor = self.to;
         side.system.retain(|row| !self.system.contains(&(row.kind, row.number)));
-        side.unread = side.unread.saturating_sub(taken);
+        side.unread = side.unread.saturating_sub(consumed);
         let retains = work.queue_of(service)?.retention;
         if retains {
-            side.kept += taken;
+            side.kept += consumed;
             EndpointRecord::add_interval(&mut side.kept_intervals, self.from, self.to);
         } else {
             self.delete(work, side);
         }
         work.count(service, |counters| {
-            counters.ready = counters.ready.saturating_sub(taken);
-            counters.kept += if retains { taken } else { 0 };
+            counters.ready = counters.ready.saturating_sub(consumed);
+            counters.kept += if retains { consumed } else { 0 };
         })?;
         work.save(conversation);
         Ok(())
     }
 
-    /// Deletes the runs that nobody needs any more: all their rows are received, and none is retained.
+    /// Deletes the runs whose rows are all received and not retained.
     fn delete(&self, work: &mut UnitOfWork<'_>, side: &mut EndpointRecord) {
         for (_, number) in &self.system {
             work.write(Change::Delete(StoreName::Messages, message::key(self.side, Class::System, *number)));
@@ -130,7 +130,7 @@ impl Consume {
         };
         let gone: Vec<&ConsumedRun> = self.runs.iter().filter(|run| run.last < self.to && !is_kept(run)).collect();
         let (Some(first), Some(last)) = (gone.first(), gone.last()) else { return };
-        // They follow each other, unless a retained one is between them.
+        // One range covers them, unless a retained run lies between them.
         let ranges = if gone.len() == self.runs.len() || side.kept_intervals.is_empty() {
             vec![(first.first, last.last)]
         } else {

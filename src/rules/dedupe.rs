@@ -1,7 +1,7 @@
-//! Ids that `enqueue` was given: a second message with the same one is not taken (D38).
+//! Deduplication for `enqueue`: a second message with the same dedupe key is not stored (D38).
 //!
-//! A record of the store `seen` keeps the id of the first message and when it expires; a due row takes the record away some time after that.
-//! Each has the other.
+//! A record in the store `seen` holds the first message's id and the expiry time. Exactly one due row deletes it
+//! shortly after that. Queue number 0 is used for delayed-message tombstones and finished remote conversations.
 
 use std::rc::Rc;
 
@@ -13,10 +13,9 @@ use crate::model::{Due, DueKind, Fields, Read, Unreadable};
 use crate::store::{Change, Key, StoreName};
 use crate::work::{Outcome, UnitOfWork};
 
-/// Expired ids are taken away together: once in so many milliseconds.
+/// Expired keys are deleted in batches, at multiples of this many milliseconds.
 const STEP: f64 = 60_000.0;
 
-/// An id, of one queue.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct DedupeKey {
     pub(crate) queue: u32,
@@ -24,7 +23,7 @@ pub(crate) struct DedupeKey {
 }
 
 impl DedupeKey {
-    /// The id that a key is of.
+    /// Parses a key of the store `seen`.
     pub(crate) fn of(key: &Key) -> Option<Self> {
         let Key::List(parts) = key else { return None };
         let [_, Key::Number(queue), Key::Text(id)] = parts.as_slice() else { return None };
@@ -35,19 +34,19 @@ impl DedupeKey {
         Key::list([0u32.into(), self.queue.into(), Key::Text(Rc::clone(&self.id))])
     }
 
-    /// The row that takes the record away.
+    /// The due row that deletes the record.
     fn due(&self, expires_at: Instant) -> Due {
         let at = ((expires_at / STEP).floor() + 1.0) * STEP;
         Due { at, stamp: 0, kind: DueKind::Dedupe(Rc::clone(&self.id)), number: self.queue.into() }
     }
 
-    /// The message that has the id already.
+    /// The message that holds this key, unless the key has expired.
     pub(crate) fn find(&self, work: &mut UnitOfWork<'_>) -> Outcome<Option<Uuid>> {
         let before = self.known(work)?;
         Ok(before.filter(|(_, expires_at)| *expires_at > work.now).map(|(first, _)| first))
     }
 
-    /// What is known of it, with what this unit of work has noted: of that the store does not know yet.
+    /// The message and expiry time, including changes by this unit of work that are not stored yet.
     fn known(&self, work: &mut UnitOfWork<'_>) -> Outcome<Option<(Uuid, Instant)>> {
         match work.changes.seen.get(&(self.queue, Rc::clone(&self.id))) {
             Some(noted) => Ok(*noted),
@@ -63,7 +62,7 @@ impl DedupeKey {
             .map_err(|problem| problem.at(StoreName::Seen, &self.key()))?)
     }
 
-    /// The id is free again, if this message has it.
+    /// Frees the key if `message` holds it.
     pub(crate) fn forget(&self, work: &mut UnitOfWork<'_>, message: Uuid) -> Outcome<()> {
         let Some((_, expires_at)) = self.known(work)?.filter(|(first, _)| *first == message) else { return Ok(()) };
         work.drop_due(&self.due(expires_at));
@@ -72,9 +71,8 @@ impl DedupeKey {
         Ok(())
     }
 
-    /// The message that has the id already. If there is none, it is this one's for `window` milliseconds from now.
+    /// Returns the message that already holds the key. If there is none, gives it to `message` for `window` milliseconds.
     pub(crate) fn take(&self, work: &mut UnitOfWork<'_>, message: Uuid, window: f64) -> Outcome<Option<Uuid>> {
-        // One of this unit of work the store does not know yet.
         if let Some(first) = self.find(work)? {
             return Ok(Some(first));
         }
@@ -90,7 +88,7 @@ impl DedupeKey {
     }
 }
 
-/// What a record says: the first message, and when the id is free again.
+/// Parses a record into the first message's id and the expiry time.
 pub(crate) fn read(record: &Value) -> Read<(Uuid, Instant)> {
     let mut fields = Fields::open(record)?;
     let message = fields.any().bytes().and_then(|bytes| Uuid::from_slice(&bytes).ok());
@@ -104,7 +102,7 @@ pub(crate) fn due_key(key: &Key, record: &Value) -> Option<Key> {
     Some(DedupeKey::of(key)?.due(expires_at).key())
 }
 
-/// A due row: the id has expired.
+/// Deletes the record of an expired key when its due row fires.
 pub(crate) fn expire(work: &mut UnitOfWork<'_>, due: &Due) {
     if let (DueKind::Dedupe(id), Ok(queue)) = (&due.kind, u32::try_from(due.number)) {
         let key = DedupeKey { queue, id: Rc::clone(id) }.key();

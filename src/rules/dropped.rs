@@ -1,4 +1,4 @@
-//! Messages that go nowhere, and who hears of it (D13).
+//! Reports and counts messages that cannot be delivered (D13).
 
 use std::rc::Rc;
 
@@ -7,11 +7,11 @@ use crate::model::message::count;
 use crate::model::{Conversation, Dropped, Row, record};
 use crate::work::UnitOfWork;
 
-/// Why a message is dropped.
+/// Reasons for dropping a message.
 pub(crate) const HAS_ENDED: &str = "the far side has ended the conversation";
 pub(crate) const IS_GONE: &str = "the far endpoint is gone";
 
-/// Rows that `role` has sent go nowhere: every broker hears of each.
+/// Reports each of these rows, sent by `role`, as dropped.
 pub(crate) fn drop_rows(
     work: &mut UnitOfWork<'_>,
     conversation: &Conversation,
@@ -32,7 +32,7 @@ pub(crate) fn drop_rows(
     work.changes.counts.dropped += count(rows.len());
 }
 
-/// The same for rows that are stored, so many from a number on. They are not read for it: every broker hears of all of them together.
+/// Reports `rows` stored rows from number `first` as dropped. One report covers all, so they need not be read.
 pub(crate) fn drop_stored(
     work: &mut UnitOfWork<'_>,
     conversation: &Conversation,
@@ -51,7 +51,7 @@ pub(crate) fn drop_stored(
     work.changes.counts.dropped += rows;
 }
 
-/// What the messages that `role` has sent have in common.
+/// The report columns common to all messages that `role` has sent.
 pub(crate) fn shared_columns(conversation: &Conversation, role: Role) -> Vec<(&'static str, Value)> {
     vec![
         ("conversationHandle", Value::from(&*conversation.handle(role))),

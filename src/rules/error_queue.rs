@@ -1,10 +1,10 @@
-//! The error queue: where messages go whose handlers have failed to the last attempt, and whence they come back (D31).
+//! The error queue, which holds messages whose last attempt has failed until they are redriven (D31).
 //!
-//! A message in it is a lane of its own, which keeps its id, type, headers and body and says where it failed, and with what. That is read from the
+//! Each message gets its own lane and keeps its id, type, headers and body. Where and why it failed is read from the
 //! lane, never from headers.
 //!
-//! It is the queue "error", or the one that the application has named. Contexts may name different ones, and the same application another one later:
-//! the counters of each queue say whether it holds such lanes, and whoever looks for failed messages looks into all that do.
+//! The queue is "error" unless the application names another. There may be several, because contexts may name different
+//! ones and the name may change. Each queue's counters say how many such lanes it has, so [`queues`] finds them all.
 
 use std::rc::Rc;
 
@@ -36,21 +36,22 @@ impl Unread {
         Ok(Self { id, class, number, sequence, row, run })
     }
 
-    /// System messages stay: nobody else would ever handle them. So does what fails in the error queue itself, and what has failed before.
+    /// False for system messages, which nothing else would handle, and for messages that are already dead-lettered or
+    /// fail in the error queue itself.
     pub(crate) fn may_be_moved(&self, work: &mut UnitOfWork<'_>, queue: &str) -> Outcome<bool> {
         let conversation = work.conversation(self.id.conversation)?;
         let has_failed = conversation.is_some_and(|conversation| conversation.has_failed());
         Ok(!system::is_system(&self.row.message_type) && !has_failed && queue != &*service(work)?.0.name)
     }
 
-    /// Takes it out of its side, as RECEIVE does.
-    fn take(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
+    /// Removes the row from its endpoint, as RECEIVE does.
+    fn consume(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         let Some(conversation) = work.conversation(self.id.conversation)? else { return Ok(()) };
         let Some(side) = conversation.side(self.id.role) else { return Ok(()) };
         let run = &self.run;
         let is_system = self.class == Class::System;
         let kind = side.system.iter().find(|row| row.number == self.number).map(|row| row.kind);
-        let take = Consume {
+        let consume = Consume {
             side: self.id,
             group: conversation.group(self.id.role),
             fence: side.fence,
@@ -68,11 +69,11 @@ impl Unread {
                 .collect(),
             left: None,
         };
-        take.run(work)
+        consume.run(work)
     }
 }
 
-/// Moves a message to the error queue; its conversation goes on.
+/// Moves a message to the error queue. Its conversation continues with the next one.
 pub(crate) fn dead_letter(
     work: &mut UnitOfWork<'_>,
     unread: Unread,
@@ -93,11 +94,11 @@ pub(crate) fn dead_letter(
         at: work.now,
         was_delayed: false,
     };
-    unread.take(work)?;
+    unread.consume(work)?;
     put(work, failed, unread.row.with_headers(headers))
 }
 
-/// Puts a message into the error queue.
+/// Adds a row to the error queue, in a new lane.
 pub(crate) fn put(work: &mut UnitOfWork<'_>, failed: FailedAt, row: Row) -> Outcome<()> {
     let (service, missing) = service(work)?;
     work.changes.notification.critical.extend(missing);
@@ -107,8 +108,8 @@ pub(crate) fn put(work: &mut UnitOfWork<'_>, failed: FailedAt, row: Row) -> Outc
     Ok(())
 }
 
-/// Where failed messages go: the own service of the queue that the application has named. Where that queue is missing nothing is lost, and it is told:
-/// "error" is always there.
+/// The own service of the configured error queue. If that queue is not defined, returns the service of "error", which
+/// always exists, and a critical error to report.
 fn service(work: &mut UnitOfWork<'_>) -> Outcome<(ServiceDefinition, Option<Critical>)> {
     let name = Rc::clone(&work.context.host.delayed.error_queue);
     let error = match work.look_up(|catalog| catalog.queue(&name).and_then(|_| catalog.service(&name))) {
@@ -124,11 +125,11 @@ fn service(work: &mut UnitOfWork<'_>) -> Outcome<(ServiceDefinition, Option<Crit
     Ok((service, Some(Critical { source: "recovery".into(), error })))
 }
 
-/// The queues that failed messages may be in, by number: the one where they go, "error", and all that hold some.
+/// The numbers of the queues that may hold failed messages: the configured one, "error", and any that counts some.
 pub(crate) fn queues(work: &mut UnitOfWork<'_>) -> Outcome<Vec<u32>> {
     let catalog = Rc::clone(&work.catalog);
     work.need([], catalog.queues.values().map(|queue| queue.number))?;
-    // The first queue's stamp says whether a queue is missing here.
+    // Reading the first queue's record detects a stale catalog, which could lack a queue.
     work.queue(FIRST_QUEUE)?;
     let mut found = Vec::new();
     for queue in catalog.queues.values() {
@@ -141,7 +142,7 @@ pub(crate) fn queues(work: &mut UnitOfWork<'_>) -> Outcome<Vec<u32>> {
     Ok(found)
 }
 
-/// Puts a message whose order does not matter into a lane of its own, where it waits and holds up nobody. Gives the lane's handle.
+/// Moves a message from an unordered lane to a new lane, so that its wait blocks no other. Returns the new handle.
 pub(crate) fn step_aside(
     work: &mut UnitOfWork<'_>,
     unread: Unread,
@@ -152,7 +153,7 @@ pub(crate) fn step_aside(
     let lane = conversation.as_ref().and_then(|conversation| Some((conversation, conversation.side(ROLE)?)));
     let Some((conversation, side)) = lane else { return Ok("".into()) };
     let (service, priority) = (side.service, side.priority);
-    unread.take(work)?;
+    unread.consume(work)?;
     let mut lane = lane::of_one(work, (service, conversation.service(ROLE)), priority, None)?;
     arrival::arrive(work, &mut lane, ROLE, vec![unread.row], false)?;
     let (id, handle) = (lane.id_of(ROLE), lane.handle(ROLE));

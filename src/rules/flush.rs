@@ -1,4 +1,4 @@
-//! From changed records to writes: runs, turns, conversations, queues.
+//! Turns a unit of work's changes into writes: runs, ready-index entries, conversations and queue records.
 
 use crate::base::{EndpointId, Map, Role, Value};
 use crate::model::record::float;
@@ -9,7 +9,6 @@ use crate::rules::remote::name::flush_names;
 use crate::store::{Change, Key, StoreName};
 use crate::work::{Outcome, Pending, UnitOfWork};
 
-/// Turns everything that has changed into writes.
 pub(crate) fn flush(work: &mut UnitOfWork<'_>) -> Outcome<()> {
     flush_delayed(work)?;
     remove_empty_lanes(work)?;
@@ -47,7 +46,7 @@ pub(crate) fn flush(work: &mut UnitOfWork<'_>) -> Outcome<()> {
     Ok(())
 }
 
-/// A lane is there as long as it has something.
+/// Removes lanes that are now empty. RECEIVE does not, because a timer or message may follow in the same transaction.
 fn remove_empty_lanes(work: &mut UnitOfWork<'_>) -> Outcome<()> {
     let changed = work.changes.conversations.values().filter(|cached| cached.dirty);
     let lanes = changed.filter_map(|cached| cached.current.as_ref());
@@ -55,7 +54,7 @@ fn remove_empty_lanes(work: &mut UnitOfWork<'_>) -> Outcome<()> {
     empty.into_iter().try_for_each(|conversation| lane::remove(work, conversation))
 }
 
-/// Writes the pending rows as runs. Gives the first order of what each side got, to be received or held.
+/// Writes pending rows as runs. Returns the order of each endpoint's first new row to receive, held or not.
 fn flush_rows(work: &mut UnitOfWork<'_>) -> Outcome<Map<EndpointId, u64>> {
     let mut arrivals = Map::default();
     for pending in std::mem::take(&mut work.changes.pending).into_iter().filter(|pending| !pending.rows.is_empty()) {
@@ -94,7 +93,7 @@ fn put_runs(work: &mut UnitOfWork<'_>, pending: &Pending, first_order: u64) {
     }
 }
 
-/// Remembers which queue a side is on: the next verbs of the conversation will want to read it ahead.
+/// Caches an endpoint's queue, so that later verbs on the conversation can prefetch the queue's record.
 fn remember_route(work: &UnitOfWork<'_>, id: EndpointId) {
     let conversation = work.changes.conversations.get(&id.conversation).and_then(|cached| cached.current.as_ref());
     let side = conversation.and_then(|conversation| conversation.side(id.role));
@@ -103,12 +102,12 @@ fn remember_route(work: &UnitOfWork<'_>, id: EndpointId) {
     }
 }
 
-/// Makes the turns of a side what its record says: there is one to receive exactly while something is unread, one to come in exactly
-/// while something is held, one to transmit exactly while something is outgoing.
+/// Makes an endpoint's ready-index entries match its record: a ready entry while it has unread rows and no retry wait,
+/// a held entry while rows are held, and an outgoing entry while rows await transmission.
 fn reconcile(work: &mut UnitOfWork<'_>, id: EndpointId, arrivals: &Map<EndpointId, u64>) {
     let Some(cached) = work.changes.conversations.get_mut(&id.conversation) else { return };
     let before = cached.stored.as_ref().and_then(|stored| stored.side(id.role));
-    // One that has waited has older rows than those that come with the end of its wait.
+    // After a retry wait, the oldest unread row may be older than the rows that just arrived.
     let has_waited = before.is_some_and(EndpointRecord::waits);
     if let Some(side) = cached.current.as_mut().and_then(|conversation| conversation.side_mut(id.role).as_mut()) {
         let arrived = arrivals.get(&id).copied().unwrap_or(side.first_order);
@@ -126,7 +125,7 @@ fn reconcile(work: &mut UnitOfWork<'_>, id: EndpointId, arrivals: &Map<EndpointI
         cached.stored.as_ref().and_then(|stored| stored.side(id.role)),
         cached.current.as_ref().and_then(|current| current.side(id.role)),
     );
-    // The columns of the transmission queue: attempts, next attempt, status.
+    // Notify if the transmission queue's columns changed: attempts, next attempt or status.
     let [was, is] = [before, after].map(|side| side?.outgoing.as_ref().filter(|outgoing| outgoing.entry.is_some()));
     work.changes.notification.transmission |= was != is;
     let held = |side: &EndpointRecord| side.held_entry.map(|order| HeldEntry { queue: queue(side), order, side: id });

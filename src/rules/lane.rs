@@ -1,8 +1,8 @@
-//! Lanes: where `enqueue` puts its messages. A lane is a queue, a key and a priority.
+//! Lanes: the partitions of a queue, by key and priority, that `enqueue` writes to.
 //!
-//! It is a conversation with one end, the receiving one, at the queue's own service. A record of the store `members` names it, and it says which
-//! lane it is: each the other. It is there while it has a row of any status or a timer; the commit that empties it removes it, so that a
-//! million different keys leave nothing behind.
+//! A lane is a conversation with only a receiving endpoint, on the queue's own service. A record in the store `members`
+//! maps the lane to its conversation, which stores the lane in turn. A lane exists while it has a row of any status or
+//! a timer. The commit that empties it removes it, so a million different keys leave nothing behind.
 
 use std::rc::Rc;
 
@@ -14,9 +14,9 @@ use crate::rules::{membership, poison, recoverability, sweep};
 use crate::store::{Change, StoreName};
 use crate::work::{Interrupt, Outcome, UnitOfWork};
 
-/// The number of its conversation, if it has one.
+/// The number of the lane's conversation, if it has one.
 pub(crate) fn number(lane: &Lane, work: &mut UnitOfWork<'_>) -> Outcome<Option<u64>> {
-    // One of this unit of work the store does not know yet; a remembered one says itself whether it still is the lane.
+    // Try lanes created by this unit of work, then the cache. Either may be outdated, so check the conversation.
     let known = work.changes.lanes.get(lane).copied().into_iter().chain(work.context.lanes.get(lane));
     for number in known {
         if work.conversation(number)?.is_some_and(|conversation| Lane::of(&conversation).as_ref() == Some(lane)) {
@@ -27,13 +27,12 @@ pub(crate) fn number(lane: &Lane, work: &mut UnitOfWork<'_>) -> Outcome<Option<u
     named(&record).map(Some).map_err(|problem| problem.at(StoreName::Members, &lane.name()).into())
 }
 
-/// Its conversation.
 fn find(lane: &Lane, work: &mut UnitOfWork<'_>) -> Outcome<Option<Box<Conversation>>> {
     let Some(number) = number(lane, work)? else { return Ok(None) };
     Ok(work.conversation(number)?.filter(|conversation| Lane::of(conversation).as_ref() == Some(lane)))
 }
 
-/// Reads several at once.
+/// Reads the conversations of several lanes together.
 pub(crate) fn read_ahead<'a>(work: &mut UnitOfWork<'_>, lanes: impl Iterator<Item = &'a Lane>) -> Outcome<()> {
     let mut is_missing = false;
     for lane in lanes {
@@ -45,7 +44,7 @@ pub(crate) fn read_ahead<'a>(work: &mut UnitOfWork<'_>, lanes: impl Iterator<Ite
     if is_missing { Err(Interrupt::NeedsRead) } else { Ok(()) }
 }
 
-/// Its conversation, which is begun if there is none.
+/// Returns the lane's conversation, creating it if needed.
 pub(crate) fn open(lane: &Lane, work: &mut UnitOfWork<'_>, service: &Rc<str>) -> Outcome<Box<Conversation>> {
     if let Some(conversation) = find(lane, work)? {
         return Ok(conversation);
@@ -54,7 +53,7 @@ pub(crate) fn open(lane: &Lane, work: &mut UnitOfWork<'_>, service: &Rc<str>) ->
     begin(lane, work, number, service, None)
 }
 
-/// One for a single message.
+/// Creates a lane for a single message.
 pub(crate) fn of_one(
     work: &mut UnitOfWork<'_>,
     (service, name): (u32, &Rc<str>),
@@ -100,7 +99,7 @@ fn begin(
     Ok(conversation)
 }
 
-/// A lane goes, and whatever rows it still has on disk.
+/// Deletes a lane and any rows it still has in storage.
 pub(crate) fn remove(work: &mut UnitOfWork<'_>, mut conversation: Box<Conversation>) -> Outcome<()> {
     let (Some(lane), Some(side)) = (Lane::of(&conversation), conversation.side(ROLE).cloned()) else { return Ok(()) };
     let id = conversation.id_of(ROLE);

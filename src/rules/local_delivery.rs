@@ -1,4 +1,7 @@
-//! Delivery within this broker: to the far end at once, or when its service is defined at last.
+//! Delivery to a peer in this broker: at once, or late, when the target service is defined after messages were sent.
+//!
+//! Late delivery runs from a due row and moves a bounded batch per commit. So a conversation may already be local while
+//! earlier messages still await transmission; new ones queue behind them ([`Conversation::transmits`]).
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -15,9 +18,11 @@ use crate::rules::{arrival, clock_skew, retention, sweep};
 use crate::store::{Bound, Key, StoreName};
 use crate::work::{Interrupt, Outcome, UnitOfWork};
 
-/// So many endpoints that wait are looked at in one storage transaction, and so many of their runs come in.
+/// Limits of one late-delivery commit: outgoing entries examined, and runs moved.
 const ENTRIES: u32 = 64;
 const RUNS: u64 = 64;
+
+const NOT_ACCEPTED: &str = "the target service does not accept the contract";
 
 /// Whether the target service is in this broker.
 pub(crate) fn is_local(work: &mut UnitOfWork<'_>, conversation: &Conversation) -> Outcome<bool> {
@@ -25,7 +30,7 @@ pub(crate) fn is_local(work: &mut UnitOfWork<'_>, conversation: &Conversation) -
         .to_broker
         .as_deref()
         .is_none_or(|broker| broker == "current" || *broker == *work.context.instance_id);
-    // What a far broker has been told of is told to the end.
+    // A conversation stays remote once a remote broker may know of it.
     let was_handed =
         |role| conversation.side(role).and_then(|side| side.outgoing.as_ref()).is_some_and(|sent| sent.handed > 0);
     if conversation.far_broker.is_some() || was_handed(Role::Initiator) || was_handed(Role::Target) {
@@ -37,14 +42,14 @@ pub(crate) fn is_local(work: &mut UnitOfWork<'_>, conversation: &Conversation) -
     Ok(here && work.catalog.services.contains_key(&conversation.target_service))
 }
 
-/// Puts the messages straight into the queue of the far end, in the same broker.
+/// Puts rows straight into the queue of the local peer.
 pub(crate) fn deliver(
     work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
     role: Role,
     rows: Vec<Row>,
 ) -> Outcome<()> {
-    let far = role.other();
+    let peer = role.other();
     let is_first = role == Role::Initiator
         && conversation.target.is_none()
         && conversation.side(role).is_some_and(|side| side.next_send == count(rows.len()));
@@ -52,26 +57,24 @@ pub(crate) fn deliver(
         drop_rows(work, conversation, role, &rows, NOT_ACCEPTED);
         return refuse(work, conversation, role);
     }
-    match conversation.side(far).map(|side| (side.state, side.service)) {
+    match conversation.side(peer).map(|side| (side.state, side.service)) {
         Some((State::DisconnectedOutbound, service)) => {
             work.queue_of(service)?;
             drop_rows(work, conversation, role, &rows, HAS_ENDED);
         }
-        Some(_) => arrival::arrive(work, conversation, far, rows, false)?,
+        Some(_) => arrival::arrive(work, conversation, peer, rows, false)?,
         None => {
             drop_rows(work, conversation, role, &rows, IS_GONE);
-            miss(work, conversation, role)?;
+            fail_peer_gone(work, conversation, role)?;
         }
     }
     Ok(())
 }
 
-const NOT_ACCEPTED: &str = "the target service does not accept the contract";
-
-/// Makes the target endpoint, with a group and a priority of its own. False: the service does not accept the contract.
+/// Creates the target endpoint, with its own group and priority. Returns false if the service refuses the contract.
 fn open_target(work: &mut UnitOfWork<'_>, conversation: &mut Conversation) -> Outcome<bool> {
     let service = work.look_up(|catalog| catalog.service(&conversation.target_service))?;
-    // Whoever reads the queue's record sees whether the service has changed.
+    // Reading the queue's record detects a stale catalog.
     work.queue_of(service.number)?;
     if !service.contracts.contains(&conversation.contract) {
         return Ok(false);
@@ -83,7 +86,7 @@ fn open_target(work: &mut UnitOfWork<'_>, conversation: &mut Conversation) -> Ou
     Ok(true)
 }
 
-/// The sender hears that the contract is not accepted.
+/// Gives the sender an Error saying that the contract is not accepted.
 fn refuse(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> Outcome<()> {
     let description = format!(
         "The service \"{}\" does not accept the contract \"{}\".",
@@ -92,13 +95,12 @@ fn refuse(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role
     arrival::fail(work, conversation, role, -8409, &description)
 }
 
-/// The sender hears that nobody is there.
-fn miss(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> Outcome<()> {
+fn fail_peer_gone(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> Outcome<()> {
     arrival::fail(work, conversation, role, -8462, "The far endpoint of the conversation is gone.")
 }
 
-/// Services are about to be defined: what waits for them comes in by a due row, so that a commit has a bounded share of it. A cursor goes over the
-/// turns to transmit, and stays where a conversation has come in partly.
+/// Starts late delivery, because new services are being defined. The due row holds a cursor over the outgoing entries,
+/// which stays before a conversation until all its rows are delivered.
 pub(crate) fn deliver_later(work: &mut UnitOfWork<'_>) -> Outcome<()> {
     if !work.get_keys(StoreName::Turns, OutgoingEntry::all(), Some(1))?.is_empty() {
         let stamp = clock_skew::begin(work)?;
@@ -112,9 +114,9 @@ fn record(cursor: Option<&Key>) -> Value {
     Value::list(vec![Value::from(1u32), cursor.map(Key::to_value).unwrap_or_default()])
 }
 
-/// The next share. Gives how many rows came in, and whether there is more.
+/// Delivers the next batch. Returns the number of rows delivered, and whether more remain.
 pub(crate) fn go_on(work: &mut UnitOfWork<'_>, due: &Due) -> Outcome<(u64, bool)> {
-    // The definitions are the present ones.
+    // Detects a stale catalog.
     work.queue(FIRST_QUEUE)?;
     let mut cursor = work.get(StoreName::Due, due.key())?.and_then(|record| Key::from_value(&record.item(1)));
     let mut range = OutgoingEntry::all();
@@ -130,10 +132,10 @@ pub(crate) fn go_on(work: &mut UnitOfWork<'_>, due: &Due) -> Outcome<(u64, bool)
             Share::Nothing => true,
             Share::Rows(arriving) => {
                 let is_last = arriving.is_last;
-                rows += come_in(work, arriving)?;
+                rows += deliver_waiting(work, arriving)?;
                 is_last
             }
-            // One that can't be mended is left where it is, and so is one that nothing came of: it would be met again for ever.
+            // Skip the entry if the repair failed or changed nothing. Otherwise it would be retried forever.
             Share::Unreadable(error) => {
                 let effects = work.changes.effects;
                 !quarantine(work, &error)? || work.changes.effects == effects
@@ -152,25 +154,25 @@ pub(crate) fn go_on(work: &mut UnitOfWork<'_>, due: &Due) -> Outcome<(u64, bool)
     Ok((rows, is_more))
 }
 
-/// What comes in by one turn.
+/// What one outgoing entry contributes to a batch.
 enum Share {
     Nothing,
     Rows(Arriving),
     Unreadable(Error),
-    /// No more runs may come in.
+    /// The batch has reached its limit of runs.
     Later,
 }
 
-/// What comes in of one endpoint's messages.
+/// The rows of one sender that this batch delivers.
 struct Arriving {
     id: EndpointId,
     runs: VecDeque<Rc<Run>>,
     rows: Vec<Row>,
-    /// Nothing of them is left behind.
+    /// The sender has no more rows waiting.
     is_last: bool,
 }
 
-/// For each turn: what comes in by it. Everything is read together.
+/// Reads the share of each entry, all in the same read phases.
 fn shares(work: &mut UnitOfWork<'_>, entries: &[Key]) -> Outcome<Vec<Share>> {
     let sides: Vec<EndpointId> = entries.iter().filter_map(ready_index::side_of).collect();
     work.need(sides.iter().map(|side| side.conversation), [])?;
@@ -204,12 +206,11 @@ impl Arriving {
         let runs = read_runs(work, (id, Class::Sent), outgoing.acknowledged, limit)?;
         let (mut rows, mut next, mut is_missing, mut problem) = (Vec::new(), outgoing.acknowledged, false, None);
         'runs: for run in &runs {
-            // The first of them may have come in, or been set aside, before the others.
+            // The run's first rows may already be delivered or quarantined.
             let Some(from) = next.checked_sub(run.first()).and_then(|from| usize::try_from(from).ok()) else { break };
             for index in from..run.count {
                 match copy_row(run, work, index) {
                     Ok(row) => rows.push(row),
-                    // Those that are missing are read together.
                     Err(Interrupt::NeedsRead) => is_missing = true,
                     Err(Interrupt::Failed(error)) if error.is_corrupt() => {
                         problem = Some(error);
@@ -224,7 +225,7 @@ impl Arriving {
             return Err(Interrupt::NeedsRead);
         }
         if rows.is_empty() {
-            // What comes before it can be had: it stops who comes next.
+            // Fail only if no row precedes the unreadable one. Otherwise deliver those, and the next batch meets it.
             return Err(problem.unwrap_or_else(|| missing((id, Class::Sent), next)).into());
         }
         let is_last = next >= side.next_send;
@@ -232,42 +233,42 @@ impl Arriving {
     }
 }
 
-/// Messages that have waited for the target's service come in, in their order. Gives how many.
-fn come_in(work: &mut UnitOfWork<'_>, Arriving { id, runs, mut rows, .. }: Arriving) -> Outcome<u64> {
+/// Delivers, in order, rows that have waited for the target service. Returns their count.
+fn deliver_waiting(work: &mut UnitOfWork<'_>, Arriving { id, runs, mut rows, .. }: Arriving) -> Outcome<u64> {
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(0) };
-    let (role, far) = (id.role, id.role.other());
+    let (role, peer) = (id.role, id.role.other());
     let is_first = conversation.local.replace(true) == Some(false)
         && conversation.target.is_none()
         && conversation.side(role).and_then(|side| side.outgoing.as_ref()).is_some_and(|sent| sent.acknowledged == 0);
     let is_refused = is_first && !open_target(work, &mut conversation)?;
     let mut moved = 0;
-    if let Some(state) = conversation.side(far).map(|side| side.state) {
+    if let Some(state) = conversation.side(peer).map(|side| side.state) {
         moved = count(rows.len());
         let kind = rows.last().map(|row| row.message_type.clone()).unwrap_or_else(|| "".into());
         if state == State::DisconnectedOutbound {
             rows.retain(|row| !system::is_system(&row.message_type));
             drop_rows(work, &conversation, role, &rows, HAS_ENDED);
         } else if &*kind == system::ERROR {
-            // An END WITH ERROR has dropped everything before it.
+            // END WITH ERROR has dropped all earlier rows, so the Error is the only one.
             let sequence = runs.front().map_or(0, |run| run.sequence);
             for row in rows {
-                arrival::arrive_error(work, &mut conversation, far, row, sequence)?;
+                arrival::arrive_error(work, &mut conversation, peer, row, sequence)?;
             }
         } else {
-            arrival::arrive(work, &mut conversation, far, rows, &*kind == system::END_DIALOG)?;
+            arrival::arrive(work, &mut conversation, peer, rows, &*kind == system::END_DIALOG)?;
         }
         acknowledge(work, &mut conversation, role, &runs, moved)?;
     } else if conversation.side(role).is_some_and(|side| side.state == State::DisconnectedOutbound) {
         drop_outgoing(work, &mut conversation, role, if is_refused { NOT_ACCEPTED } else { IS_GONE })?;
     } else if is_refused {
-        // What it has sent is held from then on, and goes with its END.
+        // Its unsent rows are no longer offered for transmission. Its END deletes them.
         refuse(work, &mut conversation, role)?;
     } else {
-        miss(work, &mut conversation, role)?;
+        fail_peer_gone(work, &mut conversation, role)?;
     }
     work.changes.notification.transmission = true;
     let waits = |side: &EndpointRecord| {
-        side.outgoing.is_some() || conversation.side(far).is_some_and(|far| far.held_from_far() > 0)
+        side.outgoing.is_some() || conversation.side(peer).is_some_and(|peer| peer.held_from_far() > 0)
     };
     if conversation.side(role).is_some_and(|side| !waits(side)) {
         arrival::finish_outbound(work, &mut conversation, role)?;
@@ -276,7 +277,7 @@ fn come_in(work: &mut UnitOfWork<'_>, Arriving { id, runs, mut rows, .. }: Arriv
     Ok(moved)
 }
 
-/// Rows have arrived. Their runs go, unless they are copies, too.
+/// Marks rows as delivered and deletes their runs, unless retention keeps them as copies.
 fn acknowledge(
     work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
@@ -298,7 +299,8 @@ fn acknowledge(
     work.count(service, |counters| counters.outgoing = counters.outgoing.saturating_sub(moved))
 }
 
-/// What an endpoint that has ENDed has sent, and has not arrived, never will. Its last word is no loss: nobody is there to hear it.
+/// Drops the undelivered rows of an endpoint that has ENDed. Its final EndDialog or Error is not reported as dropped,
+/// because there is no peer to receive it.
 pub(crate) fn drop_outgoing(
     work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,

@@ -1,6 +1,7 @@
-//! Who is in which group, and what a group knows.
+//! Conversation group membership and group state.
 //!
-//! A side is alone in its own group until another joins it or it is put into one: from then on the group has a record per member.
+//! An endpoint starts alone in its own group, whose id is computed, not stored. Once another endpoint joins it, or it
+//! joins another group, that group has one record per member in the store `members`.
 
 use std::rc::Rc;
 
@@ -16,12 +17,12 @@ pub(crate) fn member_key(group: &str, side: EndpointId) -> Key {
     Key::list(["g".into(), group.into(), float(side.number()).into()])
 }
 
-/// Every member of every group that sides were put into.
+/// The range of all stored member records.
 pub(crate) fn all_members() -> Range {
     Range::prefix(vec!["g".into()])
 }
 
-/// The group and the side in the key of a member.
+/// Parses a member key into its group and endpoint.
 pub(crate) fn read_member(key: &Key) -> Option<(Rc<str>, EndpointId)> {
     let Key::List(parts) = key else { return None };
     match parts.as_slice() {
@@ -34,13 +35,12 @@ pub(crate) fn state_key(group: &str) -> Key {
     Key::list(["s".into(), group.into()])
 }
 
-/// A side is put into a group.
 pub(crate) fn join(work: &mut UnitOfWork<'_>, group: &str, side: EndpointId) {
     let number = Value::from(float(side.number()));
     work.write(Change::Put(StoreName::Members, member_key(group, side), Value::list(vec![Value::from(1u32), number])));
 }
 
-/// Others are to be put into the group of a side. If it is still alone in its own group, it becomes a member of it like them.
+/// Prepares an endpoint's group for more members: an endpoint still alone in its own group gets a member record.
 pub(crate) fn open(
     work: &mut UnitOfWork<'_>,
     group: &Rc<str>,
@@ -50,19 +50,19 @@ pub(crate) fn open(
     let id = conversation.id_of(role);
     let Some(side) = conversation.side_mut(role).as_mut().filter(|side| side.group.is_none()) else { return Ok(()) };
     side.group = Some(Rc::clone(group));
-    // Its turn gets a twin.
+    // Loads the queue's record, which the flush updates when it adds the endpoint's per-group ready entry.
     work.count(side.service, |_| {})?;
     join(work, group, id);
     work.save(conversation);
     Ok(())
 }
 
-/// Reads what [`leave`] will want to know of a group that sides were put into.
+/// Reads what [`leave`] needs for a group with member records.
 pub(crate) fn read_ahead(work: &mut UnitOfWork<'_>, group: &str) -> Outcome<()> {
     some_members(work, group).map(drop)
 }
 
-/// A side ends, or is put into another group: it leaves its group, and the last to leave takes what the group knows with it.
+/// Removes an endpoint from its group when it ends or moves. The last member to leave deletes the group's state.
 pub(crate) fn leave(work: &mut UnitOfWork<'_>, conversation: &Conversation, role: Role) -> Outcome<()> {
     let Some(side) = conversation.side(role) else { return Ok(()) };
     let id = conversation.id_of(role);
@@ -85,12 +85,12 @@ fn forget_state(work: &mut UnitOfWork<'_>, group: &str) {
     work.write(Change::Delete(StoreName::Members, state_key(group)));
 }
 
-/// The sides that were put into a group.
+/// The endpoints with a member record in the group.
 pub(crate) fn members(work: &mut UnitOfWork<'_>, group: &str) -> Outcome<Vec<EndpointId>> {
     read_members(work, group, None)
 }
 
-/// Some of them; none only if there is none. One more than can have left in this unit of work tells.
+/// Some members; none only if the group has none. Reads more than can have left in this unit of work.
 fn some_members(work: &mut UnitOfWork<'_>, group: &str) -> Outcome<Vec<EndpointId>> {
     let known = (work.changes.conversations.len() * 2 + 2).next_power_of_two();
     read_members(work, group, u32::try_from(known).ok())
@@ -98,10 +98,9 @@ fn some_members(work: &mut UnitOfWork<'_>, group: &str) -> Outcome<Vec<EndpointI
 
 fn read_members(work: &mut UnitOfWork<'_>, group: &str, limit: Option<u32>) -> Outcome<Vec<EndpointId>> {
     let range = Range::prefix(vec!["g".into(), group.into()]);
-    // The key says it all.
     let keys = work.get_keys(StoreName::Members, range, limit)?.iter().filter_map(Key::from_value);
     let mut sides: Vec<_> = keys.filter_map(|key| read_member(&key)).map(|(_, side)| side).collect();
-    // Those that joined or left in this unit of work: the store does not know them yet.
+    // Apply the joins and leaves of this unit of work, which are not stored yet.
     for (number, cached) in work.changes.conversations.iter() {
         for role in [Role::Initiator, Role::Target] {
             let side = EndpointId { conversation: *number, role };
@@ -115,21 +114,21 @@ fn read_members(work: &mut UnitOfWork<'_>, group: &str, limit: Option<u32>) -> O
     Ok(sides)
 }
 
-/// The side that is alone in its own group and whether it waits, as the store has it: a transaction may have put another one beside it already.
+/// The endpoint that is stored as alone in this group, and whether it is in a retry wait. Ignores members that the
+/// transaction has added.
 pub(crate) fn stored_alone(work: &mut UnitOfWork<'_>, group: &str) -> Outcome<Option<(EndpointId, bool)>> {
     let Some(own) = Decoded::parse(group).filter(|own| own.is_group) else { return Ok(None) };
-    // One that can't be read was passed over for another member.
+    // If it is unreadable, the caller has already skipped it for another member.
     let conversation = pass_over(work.stored(own.side.conversation), &mut None)?.flatten();
     let alone = conversation.filter(|conversation| is_alone(conversation, own));
     Ok(alone.map(|alone| (own.side, alone.side(own.side.role).is_some_and(EndpointRecord::waits))))
 }
 
-/// Whether a side is in its own group, and none else.
 fn is_alone(conversation: &Conversation, own: Decoded) -> bool {
     conversation.bits == own.bits && conversation.side(own.side.role).is_some_and(|side| side.group.is_none())
 }
 
-/// Some conversation of a group that can be read: the one whose own group it is, or one that was put into it.
+/// Any readable member: the endpoint whose own group this is, or one that has joined it.
 pub(crate) fn any_member(work: &mut UnitOfWork<'_>, group: &str) -> Outcome<Option<(Box<Conversation>, Role)>> {
     let mut problem = None;
     if let Some(own) = Decoded::parse(group).filter(|own| own.is_group) {
@@ -148,8 +147,7 @@ pub(crate) fn any_member(work: &mut UnitOfWork<'_>, group: &str) -> Outcome<Opti
     problem.map_or(Ok(None), |problem| Err(problem.into()))
 }
 
-/// A group that nobody is in is to be made. Refused when the id is that of a target's own group, and the target is still to come: it would find
-/// others in a group that it must be alone in.
+/// Checks the id of a new group. Refuses the own group of a target that does not exist yet, which must start alone in it.
 pub(crate) fn check_new(work: &mut UnitOfWork<'_>, group: &str) -> Outcome<()> {
     let Some(own) = Decoded::parse(group).filter(|own| own.is_group && own.side.role == Role::Target) else {
         return Ok(());
@@ -164,7 +162,7 @@ pub(crate) fn check_new(work: &mut UnitOfWork<'_>, group: &str) -> Outcome<()> {
     Err(is_kept(work, group).into())
 }
 
-/// The error for a group of an id that is kept.
+/// The error for a group id that is reserved for a future endpoint.
 pub(crate) fn is_kept(work: &UnitOfWork<'_>, group: &str) -> Error {
     let text = format!(
         "The id {group} is kept for the group of an endpoint that is still to come. Take a random UUID for a new group."
@@ -172,17 +170,15 @@ pub(crate) fn is_kept(work: &UnitOfWork<'_>, group: &str) -> Error {
     work.at_commit(Error::new(ErrorCode::GroupInvalid, text).with("group", group))
 }
 
-/// What a group knows.
 pub(crate) fn state(work: &mut UnitOfWork<'_>, group: &Rc<str>) -> Outcome<Option<Body>> {
     if let Some(state) = work.changes.group_states.get(group) {
-        // A copy: what was handed out or in is not shared with the caller.
+        // Return a copy, so that the caller cannot change the pending value.
         return Ok(state.as_ref().map(copy).transpose()?);
     }
     let Some(record) = work.get(StoreName::Members, state_key(group))? else { return Ok(None) };
     Ok(Some(read_state(&record).map_err(|problem| problem.at(StoreName::Members, &state_key(group)))?))
 }
 
-/// Reads a record of what a group knows.
 pub(crate) fn read_state(record: &Value) -> Read<Body> {
     let mut fields = Fields::open(record)?;
     Ok(Body { value: fields.any().into(), packing: fields.small()?, size: fields.float()? })
@@ -192,13 +188,13 @@ fn copy(body: &Body) -> Result<Body> {
     Ok(Body { value: body.value.value().copy()?.into(), ..body.clone() })
 }
 
-/// Counts the commits that have set what a group knows; 0 while there is no record.
+/// The number of commits that have set the group's state; 0 if it has none.
 pub(crate) fn state_revision(work: &mut UnitOfWork<'_>, group: &str) -> Outcome<u64> {
     let record = work.get(StoreName::Members, state_key(group))?;
     Ok(record.and_then(|record| record.item(4).number()?.to_u32()).map_or(0, u64::from))
 }
 
-/// What a group is to know from now on. `revision` is that of the state that it replaces.
+/// Sets the group's state. `revision` is that of the state it replaces.
 pub(crate) fn set_state(work: &mut UnitOfWork<'_>, group: &Rc<str>, state: &Body, revision: u64) {
     work.changes.group_states.insert(Rc::clone(group), Some(state.clone()));
     let record =

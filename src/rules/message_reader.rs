@@ -1,4 +1,4 @@
-//! Reading the unread rows of one side.
+//! Reads an endpoint's stored rows without changing anything. This is the first half of RECEIVE; `consume` is the second.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -12,7 +12,7 @@ use crate::rules::consume::{Consume, ConsumedRun};
 use crate::store::{Key, StoreName, Tx};
 use crate::work::{Interrupt, Outcome, UnitOfWork};
 
-/// The most rows, and bytes of bodies, that RECEIVE gives without `top`; one larger row comes alone.
+/// The most rows and body bytes that RECEIVE returns without `top`. A single larger row is returned alone.
 const ROWS: u64 = 10_000;
 const BYTES: f64 = 67_108_864.0;
 /// The most runs that are read at once.
@@ -20,7 +20,7 @@ const RUNS: u64 = 2_048;
 /// Above every sequence number.
 const END: u64 = 1 << 53;
 
-/// How much may still be given.
+/// How many more rows and bytes a RECEIVE may return.
 #[derive(Debug)]
 pub(crate) struct Allowance {
     rows: u64,
@@ -29,7 +29,7 @@ pub(crate) struct Allowance {
 }
 
 impl Allowance {
-    /// `top`: so many rows, whatever their size.
+    /// With `top`, only the row count is limited.
     pub(crate) fn new(top: Option<u64>) -> Self {
         let (rows, bytes) = top.map_or((ROWS, BYTES), |top| (top, f64::INFINITY));
         Self { rows, bytes, is_untouched: true }
@@ -51,17 +51,16 @@ impl Allowance {
     }
 }
 
-/// What of a side can be received.
 #[derive(Debug)]
 pub(crate) struct Readable {
-    /// In sequence: from the cursor to what is not there yet, or hidden.
+    /// The rows in sequence: from the cursor up to the first missing or held row.
     from: u64,
     to: u64,
     /// DialogTimer first, then Error.
     system: Vec<(System, u64)>,
 }
 
-/// What of a side can be received; `None`: nothing. What the transaction has received already is not in it, nor is what it has ENDed.
+/// The rows an endpoint can receive, if any. Excludes rows the transaction has received and endpoints it has ENDed.
 pub(crate) fn readable(work: &UnitOfWork<'_>, conversation: &Conversation, id: EndpointId) -> Option<Readable> {
     if work.changes.ended.contains(&id) {
         return None;
@@ -100,7 +99,7 @@ fn find_first_order(work: &mut UnitOfWork<'_>, conversation: &Conversation, id: 
     Ok(first)
 }
 
-/// Reads what can be received of a side, as far as the allowance goes and up to what can't be read. Nothing changes by it.
+/// Reads receivable rows into `rows`, until the allowance is used up or a record is unreadable.
 pub(crate) fn read_rows(
     work: &mut UnitOfWork<'_>,
     conversation: &Conversation,
@@ -111,7 +110,7 @@ pub(crate) fn read_rows(
 ) -> Outcome<Option<Consume>> {
     let Some(readable) = readable(work, conversation, id) else { return Ok(None) };
     let fence = conversation.side(id.role).map_or(0, |side| side.fence);
-    let mut take = Consume {
+    let mut consume = Consume {
         side: id,
         group: Rc::clone(&owner.group_id),
         fence,
@@ -122,13 +121,13 @@ pub(crate) fn read_rows(
         left: None,
     };
     let is_behind = conversation.side(id.role).is_some_and(|side| side.cursor < readable.from);
-    match fill(work, conversation, &readable, owner, allowance, &mut take, rows) {
-        // What comes before it can be had, now or by this transaction before: it stops who comes next.
-        Err(Interrupt::Failed(error)) if (take.count() > 0 || is_behind) && error.is_corrupt() => {}
+    match fill(work, conversation, &readable, owner, allowance, &mut consume, rows) {
+        // If earlier rows were read, now or before in this transaction, succeed. The next reader meets the bad record.
+        Err(Interrupt::Failed(error)) if (consume.count() > 0 || is_behind) && error.is_corrupt() => {}
         outcome => outcome.map_err(|interrupt| interrupt.about(&owner.handle))?,
     }
-    take.left = (take.to < readable.to).then(|| take.next_order());
-    Ok(Some(take).filter(|take| take.count() > 0))
+    consume.left = (consume.to < readable.to).then(|| consume.next_order());
+    Ok(Some(consume).filter(|consume| consume.count() > 0))
 }
 
 fn fill(
@@ -137,10 +136,10 @@ fn fill(
     readable: &Readable,
     owner: &Owner,
     allowance: &mut Allowance,
-    take: &mut Consume,
+    consume: &mut Consume,
     rows: &mut Vec<Rows>,
 ) -> Outcome<()> {
-    let id = take.side;
+    let id = consume.side;
     for (kind, number) in readable.system.iter().copied() {
         let run = read_system(work, id, number)?;
         if !allowance.take(run.columns.size) {
@@ -148,28 +147,28 @@ fn fill(
         }
         let row = Rows::of(&work.catalog, owner, &run, 0, run.count, Status::RetainedReceived);
         rows.push(put_large_bodies(work, &run, 0, run.count, row)?);
-        take.system.push((kind, number));
+        consume.system.push((kind, number));
     }
 
     let (runs, unread) = conversation.side(id.role).map_or((0, 0), |side| (side.runs, side.unread_in_sequence()));
     let mut ahead = VecDeque::new();
-    while take.to < readable.to && !allowance.is_used_up() {
-        let run = match ahead.pop_front().or_else(|| work.context.runs.get(id, take.to)) {
+    while consume.to < readable.to && !allowance.is_used_up() {
+        let run = match ahead.pop_front().or_else(|| work.context.runs.get(id, consume.to)) {
             Some(run) => run,
             None => {
                 let rows_in_run = (unread / runs.max(1)).max(1);
-                let wanted = allowance.rows.min(readable.to - take.to).div_ceil(rows_in_run);
-                let wanted = wanted.max(work.context.runs.read_ahead(id, take.to)).min(RUNS);
-                ahead = read_runs(work, (id, Class::Received), take.to, wanted)?;
+                let wanted = allowance.rows.min(readable.to - consume.to).div_ceil(rows_in_run);
+                let wanted = wanted.max(work.context.runs.read_ahead(id, consume.to)).min(RUNS);
+                ahead = read_runs(work, (id, Class::Received), consume.to, wanted)?;
                 work.context.runs.put_stretch(&ahead);
-                ahead.pop_front().ok_or_else(|| missing((id, Class::Received), take.to))?
+                ahead.pop_front().ok_or_else(|| missing((id, Class::Received), consume.to))?
             }
         };
         let first = run.first();
-        if !(first..=run.last).contains(&take.to) {
-            return Err(missing((id, Class::Received), take.to).into());
+        if !(first..=run.last).contains(&consume.to) {
+            return Err(missing((id, Class::Received), consume.to).into());
         }
-        let from = usize::try_from(take.to - first).unwrap_or(usize::MAX);
+        let from = usize::try_from(consume.to - first).unwrap_or(usize::MAX);
         let mut to = from;
         while to < run.count && first + count(to) < readable.to && allowance.take(run.size_of(to)) {
             to += 1;
@@ -178,7 +177,7 @@ fn fill(
             work.context.runs.put(run);
             break;
         }
-        // What comes before a body that is missing can be had.
+        // Rows before a missing body are still returned.
         let problem = missing_body(work, &run, from, to)?;
         if let Some((index, error)) = &problem {
             if *index == from {
@@ -188,8 +187,8 @@ fn fill(
         }
         let part = Rows::of(&work.catalog, owner, &run, from, to, Status::RetainedReceived);
         rows.push(put_large_bodies(work, &run, from, to, part)?);
-        take.to = first + count(to);
-        take.runs.push(ConsumedRun {
+        consume.to = first + count(to);
+        consume.runs.push(ConsumedRun {
             first,
             last: run.last,
             first_order: run.first_order,
@@ -213,7 +212,6 @@ fn missing_body(work: &mut UnitOfWork<'_>, run: &Run, from: usize, to: usize) ->
         match work.get(StoreName::Bodies, key.clone()) {
             Ok(Some(_)) => {}
             Ok(None) => problem = problem.or_else(|| Some((index, no_body(&key)))),
-            // Those that have not been read are read together.
             Err(Interrupt::NeedsRead) => is_unread = true,
             Err(interrupt) => return Err(interrupt),
         }
@@ -221,7 +219,7 @@ fn missing_body(work: &mut UnitOfWork<'_>, run: &Run, from: usize, to: usize) ->
     if is_unread { Err(Interrupt::NeedsRead) } else { Ok(problem) }
 }
 
-/// Puts the large bodies of rows `from` to `to` of a run into their places.
+/// Fills in the large bodies of rows `from` to `to` of a run.
 fn put_large_bodies(work: &mut UnitOfWork<'_>, run: &Run, from: usize, to: usize, mut rows: Rows) -> Outcome<Rows> {
     let mut is_missing = false;
     for index in run.large_between(from, to) {
@@ -229,7 +227,6 @@ fn put_large_bodies(work: &mut UnitOfWork<'_>, run: &Run, from: usize, to: usize
         match work.get(StoreName::Bodies, key.clone()) {
             Ok(Some(body)) => rows = rows.with_body(index - from, body),
             Ok(None) => return Err(no_body(&key).into()),
-            // Those that are missing are read together.
             Err(Interrupt::NeedsRead) => is_missing = true,
             Err(interrupt) => return Err(interrupt),
         }
@@ -237,7 +234,7 @@ fn put_large_bodies(work: &mut UnitOfWork<'_>, run: &Run, from: usize, to: usize
     if is_missing { Err(Interrupt::NeedsRead) } else { Ok(rows) }
 }
 
-/// The same for views, which read as they go.
+/// [`put_large_bodies`] for views, which read from the storage transaction directly.
 pub(crate) async fn with_large_bodies(tx: &Tx, run: &Run, from: usize, to: usize, mut rows: Rows) -> Result<Rows> {
     for index in run.large_between(from, to) {
         let key = run.body_key(index);
@@ -251,7 +248,7 @@ fn no_body(key: &Key) -> Error {
     Error::corrupt(StoreName::Bodies.name(), key, "the body of a message is missing")
 }
 
-/// One of its rows, to be stored elsewhere.
+/// Copies one row of a run, with its body, to be stored elsewhere.
 pub(crate) fn copy_row(run: &Run, work: &mut UnitOfWork<'_>, index: usize) -> Outcome<Row> {
     let value = match run.large_between(index, index + 1).next() {
         Some(_) => {
@@ -264,7 +261,7 @@ pub(crate) fn copy_row(run: &Run, work: &mut UnitOfWork<'_>, index: usize) -> Ou
     Ok(run.row_with(index, Body { value: value.into(), packing, size: run.size_of(index) }))
 }
 
-/// One unread row as it was stored, to be stored elsewhere; its sequence number, and the run that it is in.
+/// Copies one unread row to be stored elsewhere. Also returns its sequence number and its run.
 pub(crate) fn read_row(
     work: &mut UnitOfWork<'_>,
     id: EndpointId,
@@ -284,7 +281,7 @@ pub(crate) fn read_row(
     Ok((row, sequence, run))
 }
 
-/// Runs of a class, from the one that holds number `from`, up to one that can't be read.
+/// Reads runs of a class, starting with the one that holds `from` and stopping before an unreadable one.
 pub(crate) fn read_runs(
     work: &mut UnitOfWork<'_>,
     (id, class): (EndpointId, Class),
@@ -294,7 +291,7 @@ pub(crate) fn read_runs(
     read_runs_in(work, message::keys_between(id, class, from, END), limit)
 }
 
-/// The runs that hold `rows` sent rows from a number on, and at most a run's worth of rows more.
+/// Reads the runs that hold `rows` sent rows from number `from`, and at most one run's worth of rows more.
 pub(crate) fn read_sent(work: &mut UnitOfWork<'_>, id: EndpointId, from: u64, rows: u64) -> Outcome<VecDeque<Rc<Run>>> {
     let last = from + rows + message::count(message::RUN_ROWS);
     read_runs_in(work, message::keys_between(id, Class::Sent, from, last), rows)
@@ -304,7 +301,7 @@ fn read_runs_in(work: &mut UnitOfWork<'_>, range: crate::store::Range, limit: u6
     let records = work.get_range(StoreName::Messages, range.clone(), limit.to_u32())?;
     let runs: VecDeque<_> = records.iter().map_while(|record| Run::read(record).ok()).map(Rc::new).collect();
     if runs.is_empty() {
-        // The first can't be read, or there is none.
+        // If the first run is unreadable, fail with its key.
         work.read_range(StoreName::Messages, range, limit.to_u32(), Run::read)?;
     }
     Ok(runs)

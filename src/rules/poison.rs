@@ -1,8 +1,11 @@
-//! Poison messages: attempts of transactions are counted, and the queue of a conversation that fails again and again is switched off.
+//! Poison messages: counts the attempts of transactions, and switches off the queue of a conversation that keeps failing.
 //!
-//! An attempt begins when a transaction receives its first rows: the mark of it is stored with that call, so that a tab that dies over a
-//! message leaves a trace. It ends with the transaction. What is counted belongs to the conversation of the first row; a commit that received
-//! from a conversation sets its counts to 0, and so does switching the queue on.
+//! A transaction's first receive from a queue begins an attempt. It is counted as unfinished on the endpoint of the
+//! first row, in the storage transaction that reads the rows, so a tab that crashes on a message leaves a trace. A
+//! failure of the application turns it into a rollback; any other failure withdraws it. A commit that receives from the
+//! endpoint resets its counts, and so does switching the queue on.
+//!
+//! The queue's record counts endpoints by consecutive rollbacks, so the highest count is known without a scan.
 
 use std::rc::Rc;
 
@@ -11,28 +14,28 @@ use crate::model::{EndpointRecord, QueueDefinition};
 use crate::rules::definitions::define::Defining;
 use crate::work::{Outcome, UnitOfWork};
 
-/// So many rollbacks in a row are poison.
+/// This many consecutive rollbacks switch the queue off.
 pub(crate) const ROLLBACKS: u64 = 5;
-/// So many attempts in a row that never ended are poison, too: a tab dies for other reasons than its messages.
+/// So do this many unfinished attempts. The limit is higher because tabs also die for unrelated reasons.
 pub(crate) const UNFINISHED: u64 = 20;
 
-/// What becomes of an attempt.
+/// An event in the life of an attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Attempt {
     Begun,
-    /// The application gave up on the messages.
+    /// The application failed to handle the messages.
     Failed,
-    /// The same, and its mark is off: the commit had failed before.
+    /// Like `Failed`, but a failed commit has already withdrawn the attempt.
     Refused,
-    /// Something else was in the way: the storage, a lock, the caller's abort.
+    /// It ended for another reason: a storage failure, a lock, or the caller's abort.
     Withdrawn,
 }
 
-/// Counts an attempt. Gives whether the messages are poison: then the queue is off from now on.
+/// Counts an attempt. Returns whether the messages are poison, in which case the queue is off.
 pub(crate) fn count(work: &mut UnitOfWork<'_>, id: EndpointId, attempt: Attempt) -> Outcome<bool> {
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(false) };
     let side = conversation.side_mut(id.role).as_mut();
-    // One that has ended has nothing left to try, and nobody would take off what is counted.
+    // An ended endpoint has nothing to retry, and nothing would ever reset its counts.
     let Some(side) = side.filter(|side| !side.state.is_over()) else { return Ok(false) };
     let service = side.service;
     let queue = work.queue_of(service)?;
@@ -52,7 +55,7 @@ pub(crate) fn count(work: &mut UnitOfWork<'_>, id: EndpointId, attempt: Attempt)
         && (attempt_counts.rollbacks >= ROLLBACKS || attempt_counts.unfinished > UNFINISHED);
     if is_poison && queue.poison_message_handling && queue.receive_enabled {
         if attempt == Attempt::Begun {
-            // It does not begin.
+            // The attempt is refused, so it does not count.
             attempt_counts = before;
         }
         switch_off(work, &queue, "poison")?;
@@ -61,13 +64,13 @@ pub(crate) fn count(work: &mut UnitOfWork<'_>, id: EndpointId, attempt: Attempt)
     let checkpoint = work.changes.notification.checkpoint();
     work.save(conversation);
     if attempt == Attempt::Withdrawn {
-        // Nothing that anybody can see has changed.
+        // Nothing visible has changed, so publish no notification.
         work.changes.notification.back_to(checkpoint);
     }
     Ok(is_poison && queue.poison_message_handling)
 }
 
-/// A commit has received from the side, or ENDs it: its counts are 0.
+/// Resets an endpoint's counts, when a commit receives from it or ENDs it.
 pub(crate) fn settle(work: &mut UnitOfWork<'_>, side: &mut EndpointRecord) -> Outcome<()> {
     let counted = std::mem::take(&mut side.attempt_counts);
     if counted.rollbacks > 0 {
@@ -79,7 +82,7 @@ pub(crate) fn settle(work: &mut UnitOfWork<'_>, side: &mut EndpointRecord) -> Ou
     Ok(())
 }
 
-/// A queue is switched off by the broker itself.
+/// Switches a queue off on the broker's own initiative, and reports why.
 pub(crate) fn switch_off(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, reason: &'static str) -> Outcome<()> {
     let off = QueueDefinition { receive_enabled: false, enqueue_enabled: false, ..queue.clone() };
     let mut defining = Defining::from(&work.catalog);

@@ -1,4 +1,8 @@
-//! Who is next in line in a queue: the highest priority, then who has waited longest, among the groups that nobody else holds.
+//! Chooses the next endpoint to receive from: by priority, then oldest unread row, skipping groups that others hold.
+//!
+//! The order in a ready-index key is only a lower bound for the oldest unread row. It is corrected when it could change
+//! the choice: by RECEIVE or, in a transaction, by the write that begins its attempt. A corrected entry is compared
+//! with all entries that may now precede it, including those on unread pages.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -11,13 +15,14 @@ use crate::rules::message_reader::{first_order, readable};
 use crate::store::{Bound, Key, Range, StoreName};
 use crate::work::{Outcome, UnitOfWork, pass_over};
 
-/// Turns are read in pages of this size.
+/// Ready-index entries per page.
 const PAGE: u32 = 16;
 
-/// So many groups that others hold are asked for beforehand the next time: what a look finds out one by one, costs a storage transaction each.
+/// How many groups held by others are cached. The next receive asks for their locks in advance, because finding each
+/// one held would cost a storage transaction.
 const HELD: usize = 8;
 
-/// Sides whose rows come together, and why others can't be read.
+/// Endpoints whose rows are received together, and the first error of any that were skipped as unreadable.
 #[derive(Debug, Default)]
 pub(crate) struct Sides {
     pub(crate) sides: Vec<EndpointId>,
@@ -30,11 +35,11 @@ impl From<EndpointId> for Sides {
     }
 }
 
-/// The members of a group that have something to receive, the higher priority first.
+/// The members of a group that have rows to receive, highest priority first.
 pub(crate) fn ready_members(work: &mut UnitOfWork<'_>, queue: u32, group: &str) -> Outcome<Sides> {
     let Page { entries, mut problem, .. } = read_entries(work, ReadyEntry::of_group(queue, group), None)?;
     let mut entries = VecDeque::from(entries);
-    // What the transaction itself has put into other groups is still stored in its old one.
+    // Endpoints that this transaction has moved are still stored under their old group.
     let moved = if work.is_dry_run() { work.changes.moved() } else { Vec::new() };
     for id in moved {
         entries.retain(|entry| entry.side != id);
@@ -46,20 +51,20 @@ pub(crate) fn ready_members(work: &mut UnitOfWork<'_>, queue: u32, group: &str) 
     Ok(Sides { sides: entries.iter().map(|entry| entry.side).collect(), problem })
 }
 
-/// Where a turn belongs.
+/// An entry's sort key.
 type Place = (u32, u64, EndpointId);
 
 fn place(entry: &ReadyEntry) -> Place {
     (10u32.saturating_sub(entry.priority), entry.order, entry.side)
 }
 
-/// Puts a turn where it belongs.
+/// Inserts an entry in sort order.
 fn put(entries: &mut VecDeque<ReadyEntry>, entry: ReadyEntry) {
     let position = entries.iter().position(|other| place(other) > place(&entry)).unwrap_or(entries.len());
     entries.insert(position, entry);
 }
 
-/// The order in the key of a side's turn is made that of its oldest unread row.
+/// Sets the order of an endpoint's entry to `order`, that of its oldest unread row.
 pub(crate) fn correct(work: &mut UnitOfWork<'_>, id: EndpointId, order: u64) -> Outcome<()> {
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(()) };
     let Some(side) = conversation.side_mut(id.role) else { return Ok(()) };
@@ -70,21 +75,21 @@ pub(crate) fn correct(work: &mut UnitOfWork<'_>, id: EndpointId, order: u64) -> 
     Ok(())
 }
 
-/// The turns of a queue in their order, page by page. What can't be read is passed over.
+/// Iterates over a queue's ready-index entries, page by page, skipping unreadable ones.
 #[derive(Debug)]
 pub(crate) struct ReceiveOrder {
     queue: u32,
     entries: VecDeque<ReadyEntry>,
-    /// The key of the last turn that was read, and whether none follows.
+    /// The key of the last entry read.
     last: Option<Key>,
     is_complete: bool,
-    /// The place of the last turn that was read: none of those that were not comes before it.
+    /// The place of the last entry read. No unread entry precedes it.
     end: Option<Place>,
-    /// Groups that the transaction holds already are passed over.
+    /// Skip groups that the transaction already holds.
     only_new: bool,
     /// The first groups that others hold.
     held: Vec<Rc<str>>,
-    /// Why the first that was passed over could not be read.
+    /// The error of the first unreadable record that was skipped.
     pub(crate) problem: Option<Error>,
 }
 
@@ -102,13 +107,12 @@ impl ReceiveOrder {
         }
     }
 
-    /// The same without the groups that the transaction holds already.
     pub(crate) fn of_others(mut self) -> Self {
         self.only_new = true;
         self
     }
 
-    /// The next whose group can be had and which has something to receive.
+    /// The next entry whose group is available and whose endpoint has rows to receive.
     pub(crate) fn next(&mut self, work: &mut UnitOfWork<'_>) -> Outcome<Option<ReadyEntry>> {
         loop {
             self.read_on(work)?;
@@ -132,7 +136,7 @@ impl ReceiveOrder {
                 continue;
             }
             self.read_on(work)?;
-            // The order in a key is a lower bound. It matters only if another of the same priority may have waited longer.
+            // The key's order is a lower bound. The exact order matters only if the next entry has the same priority.
             let rival = self.entries.front().filter(|rival| rival.priority == entry.priority).map(|rival| rival.order);
             if let Some(rival) = rival {
                 let order = first_order(work, &conversation, entry.side);
@@ -146,7 +150,7 @@ impl ReceiveOrder {
         }
     }
 
-    /// Puts a turn where it belongs, here and in the store. A transaction's call notes it, for who may write.
+    /// Moves an entry to its exact order. A dry run cannot write, so it records the correction for the start of the attempt.
     fn step_back(&mut self, work: &mut UnitOfWork<'_>, entry: ReadyEntry, order: u64) -> Outcome<()> {
         if !work.is_dry_run() {
             correct(work, entry.side, order)?;
@@ -157,28 +161,28 @@ impl ReceiveOrder {
         Ok(())
     }
 
-    /// What the next reader will probably meet when `turn` has got its rows. `left`: not above the order of what it still has.
+    /// Predicts the entries for the next reader once `entry` is consumed. `left` is a lower bound for its remaining rows.
     pub(crate) fn after(mut self, entry: ReadyEntry, left: Option<u64>) -> Expected {
         if let Some(order) = left {
-            // An order is one row's alone: a rival that has this very one comes first.
+            // Orders are unique, so a rival with exactly this order comes first.
             let is_before = |rival: &&ReadyEntry| (entry.priority, rival.order) <= (rival.priority, order);
             self.entries.insert(self.entries.iter().take_while(is_before).count(), ReadyEntry { order, ..entry });
         }
         Expected { held: self.held, entries: self.entries }
     }
 
-    /// The same when the lock of `turn` has to be asked for first.
+    /// The prediction when the lock of `entry` must be acquired first.
     pub(crate) fn before(mut self, entry: ReadyEntry) -> Expected {
         self.entries.push_front(entry);
         Expected { held: self.held, entries: self.entries }
     }
 
-    /// The same when nothing was to be had.
+    /// The prediction, and the first read error, when no entry was available.
     pub(crate) fn after_all(self) -> (Expected, Option<Error>) {
         (Expected { held: self.held, entries: self.entries }, self.problem)
     }
 
-    /// Reads until it is known who comes next: who has stepped back may be behind some that were not read.
+    /// Reads pages until the first entry is certain. A corrected entry may belong after entries not read yet.
     fn read_on(&mut self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         while !self.is_complete
             && self.entries.front().is_none_or(|front| self.end.is_none_or(|end| place(front) > end))
@@ -188,7 +192,7 @@ impl ReceiveOrder {
         Ok(())
     }
 
-    /// Reads the next turns. The first page is remembered as long as the queue's record says that it is current.
+    /// Reads the next page. The first page is cached while the queue's `index_version` is unchanged.
     fn read_page(&mut self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         let version = work.queue(self.queue)?.index_version;
         let is_first = self.last.is_none();
@@ -220,18 +224,17 @@ impl ReceiveOrder {
     }
 }
 
-/// Turns that were read together.
 #[derive(Debug)]
 struct Page {
     entries: Vec<ReadyEntry>,
-    /// How many records there were, and the key of the last.
+    /// The number of records, readable or not, and the key of the last.
     count: u64,
     last: Option<Key>,
-    /// Why the first of those that are left out can't be read.
+    /// The error of the first unreadable record.
     problem: Option<Error>,
 }
 
-/// Reads turns to receive, as far as they can be read.
+/// Reads a range of ready entries, skipping unreadable ones.
 fn read_entries(work: &mut UnitOfWork<'_>, range: Range, limit: Option<u32>) -> Outcome<Page> {
     let records = work.get_range(StoreName::Turns, range.clone(), limit)?.to_vec();
     let mut page =
@@ -240,7 +243,7 @@ fn read_entries(work: &mut UnitOfWork<'_>, range: Range, limit: Option<u32>) -> 
         match ReadyEntry::read(record) {
             Ok(entry) => page.entries.push(entry),
             Err(problem) => {
-                // Only the store knows the key of such a record.
+                // An unreadable record does not reveal its key, so read the keys.
                 let keys = work.get_keys(StoreName::Turns, range.clone(), limit)?;
                 page.last = keys.last().and_then(Key::from_value);
                 let key = keys.get(index).and_then(Key::from_value).unwrap_or(Key::Number(-1.0));

@@ -1,8 +1,11 @@
-//! Recoverability: what a handler's failure means (D35).
+//! Decides what follows a handler's failure (D35), in the storage transaction that counts it.
 //!
-//! A message that failed stays where it is, the first of its conversation, and keeps its place. It is tried again at once, a few times; then its
-//! conversation waits, and the others go on; after the last round it is moved, or waits again, or is left to the poison rule. The attempts are
-//! counted with the conversation, so they go over reloads and tabs.
+//! The failed message stays first in its conversation and is retried at once a few times. Then the endpoint waits while
+//! others proceed. After the last round, the policy dead-letters the message or lets it wait again; a rollback policy
+//! leaves it to the poison rule instead. A message of an unordered lane waits in a new lane of its own.
+//!
+//! The attempts and the wait are stored on the endpoint, so they hold across reloads and tabs, and apply to its first
+//! row only. A waiting endpoint has a due row and no ready-index entry, so readers do not see it.
 
 use std::rc::Rc;
 
@@ -15,17 +18,17 @@ use crate::rules::poison::{self, Attempt};
 use crate::rules::{clock_skew, error_queue};
 use crate::work::{Outcome, UnitOfWork};
 
-/// The longest that a conversation waits, in milliseconds, when the wait grows from time to time.
+/// The cap, in milliseconds, for waits that keep growing.
 const LONGEST: Instant = 60_000.0;
-/// The first wait of a message that is put off without a time.
+/// The first wait of a message that is postponed without a time.
 const FIRST: Instant = 1_000.0;
 
-/// A failure is counted, and says what comes next.
+/// Counts a failure and decides the next step.
 #[derive(Debug)]
 pub(crate) struct Recover {
     pub(crate) id: EndpointId,
     pub(crate) row: (Class, u64),
-    /// The attempts of the transaction: their marks are taken off.
+    /// The endpoints on which the transaction began attempts, which end here.
     pub(crate) attempts: Vec<EndpointId>,
     pub(crate) failure: Failure,
     pub(crate) policy: Recoverability,
@@ -45,7 +48,7 @@ impl Recover {
         let nothing = Recovered { attempts: 0, next: Next::Rollback, retry_at: None, handle: "".into() };
         let Some(mut conversation) = work.conversation(self.id.conversation)? else { return Ok(nothing) };
         let handle = conversation.handle(self.id.role);
-        // Somebody has received it, or ENDed the conversation: there is nothing left to try.
+        // The row was received or the conversation ended meanwhile: nothing is left to retry.
         let Some(side) = conversation.side_mut(self.id.role).as_mut().filter(|side| side.has_unread(self.row)) else {
             return Ok(nothing);
         };
@@ -97,7 +100,7 @@ impl Recover {
         Ok(recovered)
     }
 
-    /// What comes next, and after what wait.
+    /// Returns the next step and the wait before it, in milliseconds.
     fn decide(&self, retry: &mut Retry) -> (Next, Option<f64>) {
         let policy = &self.policy;
         if let FailureKind::Later(after) = self.failure.kind {
@@ -134,7 +137,7 @@ fn doubling(times: u64) -> f64 {
     (FIRST * 2.0_f64.powi(exponent)).min(LONGEST)
 }
 
-/// Keeps what is said of a side's first row. With a time, the side is passed over until then.
+/// Stores the retry state of an endpoint's first row. With `retry_at`, readers skip the endpoint until then.
 pub(crate) fn keep(
     work: &mut UnitOfWork<'_>,
     id: EndpointId,
@@ -152,13 +155,13 @@ pub(crate) fn keep(
         None => None,
     };
     side.retry = Some(Box::new(retry));
-    // Its turn changes: whoever remembers the line is to see that by the queue's record.
+    // Loads the queue's record: the entry changes, so the flush must invalidate cached receive orders.
     work.count(side.service, |_| {})?;
     work.save(conversation);
     Ok(())
 }
 
-/// Nothing is said of the side's first row any more, and it waits for nothing. Gives what was said.
+/// Removes and returns an endpoint's retry state, and cancels its wait.
 pub(crate) fn forget(work: &mut UnitOfWork<'_>, id: EndpointId, side: &mut EndpointRecord) -> Option<Retry> {
     let retry = side.retry.take()?;
     retry.until.into_iter().for_each(|until| work.drop_due(&Due::retry(id, until)));

@@ -1,4 +1,5 @@
-//! Ends the waits of conversations whose handlers have postponed a message or failed.
+//! Ends the waits of conversations whose handlers have postponed a message or failed: when they are due, or early, such
+//! as when the browser comes back online.
 
 use std::rc::Rc;
 

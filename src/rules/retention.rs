@@ -1,7 +1,11 @@
-//! Bounds of retention: a queue keeps no more received rows and copies than it is told to, and none that are older. The oldest go.
+//! Enforces a queue's retention limits (`maxRows`, `maxAge`) by deleting the oldest retained rows and sent copies.
 //!
-//! This happens in the commit that goes beyond a bound, once everything else of it is stored, and by a due row when rows get too old. A commit looks
-//! through so many runs and no more: what is left is for the next one.
+//! This runs at the end of the commit that exceeds a limit, and from a due row when rows get too old. Each commit scans
+//! a bounded number of runs and leaves the rest to the next.
+//!
+//! It takes no group lock, which would cost each such commit a second storage transaction. That is safe even when it
+//! removes an emptied lane: rows that a lock holder has received count as unread until it commits, and so keep the
+//! lane. A holder that only adds a timer or state fails at commit, as after any END (D29), and then finds a new lane.
 
 use std::collections::VecDeque;
 
@@ -14,13 +18,13 @@ use crate::rules::sweep;
 use crate::store::{Bound, Change, Key, Range, Source, StoreName};
 use crate::work::{Outcome, UnitOfWork, pass_over};
 
-/// Runs that are read at once, and how many pages of them are looked through.
+/// Runs per page, and pages per commit.
 const RUNS: u32 = 32;
 const PAGES: usize = 8;
-/// The oldest rows go together: the next look is no sooner than this part of the greatest age.
+/// Age checks are at least `maxAge / PART` apart, so that old rows are deleted in batches.
 const PART: f64 = 64.0;
 
-/// After a commit has stored everything else: drops what is beyond the bounds of the queues that it touched. Whether anything has changed.
+/// Applies the limits of the queues that a commit touched, after its other writes. Returns whether anything changed.
 pub(crate) fn bound(work: &mut UnitOfWork<'_>) -> Outcome<bool> {
     let numbers: Vec<u32> = work.changes.queues.keys().copied().collect();
     let effects = work.changes.effects;
@@ -51,13 +55,13 @@ fn bound_queue(
         let left = drop_oldest(work, queue, excess, max_age.map(|age| work.now - age))?;
         next = max_age.and_then(|age| match left {
             Left::Row(oldest) => Some((oldest + age).max(work.now + age / PART)),
-            // It goes on at once as long as it gets anywhere.
+            // Continue at once while there is progress.
             Left::Unseen if work.changes.effects > effects => Some(work.now),
             Left::Unseen => Some(work.now + age / PART),
             Left::Nothing => None,
         });
     }
-    // One that is set already may be a little early.
+    // Keep an existing due row that fires no later than needed.
     if next.is_some() && due.is_some_and(|due| due > work.now && next.is_some_and(|next| due <= next)) {
         return Ok(());
     }
@@ -71,7 +75,7 @@ fn bound_queue(
     Ok(())
 }
 
-/// The runs of one service that are to be looked through, the oldest first.
+/// A scan over one service's runs, oldest first.
 struct OldestRuns {
     service: u32,
     range: Range,
@@ -90,7 +94,7 @@ impl OldestRuns {
             *pages -= 1;
             let records = work.get_page(Source::Order, self.range.clone(), RUNS)?;
             self.is_complete = count(records.len()) < u64::from(RUNS);
-            // One that can't be read says so when it is asked for.
+            // Skip unreadable runs. They fail the call that asks for them.
             self.runs = records.iter().filter_map(|record| Run::read(record).ok()).collect();
             match self.runs.back() {
                 Some(last) => {
@@ -104,16 +108,16 @@ impl OldestRuns {
     }
 }
 
-/// What is left when the oldest have gone.
+/// What remains after [`drop_oldest`].
 enum Left {
-    /// A row of this time is the oldest that stays.
+    /// The time of the oldest row that stays.
     Row(Instant),
-    /// As many runs as one commit may were looked through.
+    /// Unknown: the scan reached the limit for one commit.
     Unseen,
     Nothing,
 }
 
-/// Drops `excess` rows, and those from before a time, the oldest first.
+/// Drops the `excess` oldest rows, and all rows up to the time `before`.
 fn drop_oldest(
     work: &mut UnitOfWork<'_>,
     queue: &QueueDefinition,
@@ -121,20 +125,20 @@ fn drop_oldest(
     before: Option<Instant>,
 ) -> Outcome<Left> {
     let services: Vec<u32> = work.catalog.services_on(queue.number).map(|service| service.number).collect();
-    let mut lines: Vec<OldestRuns> = services.into_iter().map(OldestRuns::new).collect();
+    let mut scans: Vec<OldestRuns> = services.into_iter().map(OldestRuns::new).collect();
     let mut pages = PAGES;
     loop {
         let mut next: Option<(usize, u64)> = None;
-        for (index, line) in lines.iter_mut().enumerate() {
-            if let Some(order) = line.peek(work, &mut pages)? {
+        for (index, scan) in scans.iter_mut().enumerate() {
+            if let Some(order) = scan.peek(work, &mut pages)? {
                 next = if next.is_none_or(|(_, other)| order < other) { Some((index, order)) } else { next };
             }
         }
-        // One that has no run in hand may have older ones than the others.
-        if lines.iter().any(|line| line.runs.is_empty() && !line.is_complete) {
+        // A service whose next page could not be read within the limit may have the oldest run.
+        if scans.iter().any(|scan| scan.runs.is_empty() && !scan.is_complete) {
             return Ok(Left::Unseen);
         }
-        let run = next.and_then(|(index, _)| lines.get_mut(index)?.runs.pop_front());
+        let run = next.and_then(|(index, _)| scans.get_mut(index)?.runs.pop_front());
         let Some(run) = run else { return Ok(Left::Nothing) };
         if let Some(stays) = drop_of_run(work, &run, &mut excess, before)? {
             return Ok(Left::Row(stays));
@@ -142,7 +146,7 @@ fn drop_oldest(
     }
 }
 
-/// Drops of one run what is to go. Gives the time of the first row that is retained and stays.
+/// Applies [`drop_oldest`] to one run. Returns the time of the first retained row that stays.
 fn drop_of_run(
     work: &mut UnitOfWork<'_>,
     run: &Run,
@@ -190,7 +194,7 @@ fn drop_of_run(
     Ok(stays)
 }
 
-/// Nobody needs a run any more.
+/// Deletes a run and its large bodies.
 pub(crate) fn delete(work: &mut UnitOfWork<'_>, run: &Run, side: &EndpointRecord) {
     work.write(Change::Delete(StoreName::Messages, run.key()));
     if side.has_bodies {

@@ -1,14 +1,14 @@
-//! Dialogs that are used again: whoever begins one with the same services, contract and `reuse` gets the one that is open.
+//! Dialog reuse: beginning a dialog with the same services, contract and `reuse` key returns the open one.
 //!
-//! A record of the store `members` names the conversation, and the conversation says that it is named: each the other, until its initiator ENDs
-//! or another takes its place.
+//! A record in the store `members` maps these to the conversation, which stores the key in turn. Both last until the
+//! initiator ENDs or another dialog takes over the key.
 
 use crate::base::Value;
 use crate::model::{Conversation, Fields, Read, record};
 use crate::store::{Change, Key, StoreName};
 use crate::work::{Outcome, UnitOfWork};
 
-/// What dialogs have in common that may stand for each other.
+/// What identifies a reusable dialog.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Reuse<'a> {
     pub(crate) from: &'a str,
@@ -18,7 +18,6 @@ pub(crate) struct Reuse<'a> {
 }
 
 impl<'a> Reuse<'a> {
-    /// What a conversation is named by, if it is.
     pub(crate) fn of(conversation: &'a Conversation) -> Option<Self> {
         Some(Self {
             from: &conversation.initiator_service,
@@ -32,10 +31,10 @@ impl<'a> Reuse<'a> {
         Key::list(["r".into(), self.from.into(), self.to.into(), self.contract.into(), self.reuse.into()])
     }
 
-    /// The conversation that is named, in whatever state it is.
+    /// The conversation registered under this key, in any state.
     pub(crate) fn find(&self, work: &mut UnitOfWork<'_>) -> Outcome<Option<Box<Conversation>>> {
         let is_named = |conversation: &Conversation| Reuse::of(conversation) == Some(*self);
-        // One of this unit of work: the store does not know it yet.
+        // One begun in this unit of work is not stored yet.
         let known = work
             .changes
             .conversations
@@ -50,19 +49,19 @@ impl<'a> Reuse<'a> {
         Ok(work.conversation(number)?.filter(|conversation| is_named(conversation)))
     }
 
-    /// Names a conversation, in place of the one before.
+    /// Registers a conversation under this key, replacing any other.
     pub(crate) fn name(&self, work: &mut UnitOfWork<'_>, number: u64) {
         let record = Value::list(vec![Value::from(1u32), record::value(number)]);
         work.write(Change::Put(StoreName::Members, self.key(), record));
     }
 }
 
-/// The number of the conversation in a record.
+/// Parses the conversation number in a reuse record.
 pub(crate) fn named(record: &Value) -> Read<u64> {
     Fields::open(record)?.number()
 }
 
-/// The initiator ENDs: nobody gets its dialog any more.
+/// Unregisters a dialog when its initiator ENDs.
 pub(crate) fn forget(work: &mut UnitOfWork<'_>, conversation: &mut Conversation) {
     if let Some(key) = Reuse::of(conversation).map(|reuse| reuse.key()) {
         work.write(Change::Delete(StoreName::Members, key));

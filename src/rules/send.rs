@@ -1,4 +1,5 @@
-//! TODO
+//! The sending endpoint's part of SEND and END: sequence numbers, retained copies, local delivery or transmission, and
+//! state changes. Rows for a remote service are stored at the sender; the transmission queue has no store of its own.
 
 use std::rc::Rc;
 
@@ -10,67 +11,6 @@ use crate::rules::local_delivery::{deliver, is_local};
 use crate::rules::remote::arriving;
 use crate::store::{Change, StoreName};
 use crate::work::{Outcome, Pending, Purpose, UnitOfWork};
-
-/// The last row that an endpoint has for the far side, if it has one. `drops`: what waits before it goes nowhere. Copies of it stay.
-pub(crate) fn append_last_word(
-    work: &mut UnitOfWork<'_>,
-    conversation: &mut Conversation,
-    role: Role,
-    row: Option<Row>,
-    drops: bool,
-    reason: &str,
-) -> Outcome<()> {
-    let (id, now, is_told) = (conversation.id_of(role), work.now, row.is_some());
-    let Some(side) = conversation.side_mut(role).as_mut() else { return Ok(()) };
-    let (service, next) = (side.service, side.next_send);
-    // The last number of one that has ended is its EndDialog's.
-    let messages_end = next.saturating_sub(u64::from(side.state == State::DisconnectedOutbound));
-    let outgoing = side.outgoing.get_or_insert_with(Outgoing::default);
-    let first = outgoing.acknowledged;
-    let waiting = if outgoing.entry.is_some() { next.saturating_sub(first) } else { 0 };
-    if drops {
-        outgoing.acknowledged = next;
-        outgoing.is_last_word |= is_told;
-        let copied: Vec<_> = side.copied_intervals.iter().map(|interval| (interval.from, interval.to)).collect();
-        let is_copied = |number: u64| copied.iter().any(|(from, to)| (*from..*to).contains(&number));
-        work.changes
-            .drop_rows(|pending| pending.side == id && pending.class == Class::Sent && !is_copied(pending.first));
-        // Not the number of the Error that takes their place.
-        let mut from = 0;
-        for (copy, end) in copied.iter().copied().chain([(next, next)]) {
-            if from < copy {
-                let range = message::keys_between(id, Class::Sent, from, copy - 1);
-                work.write(Change::DeleteRange(StoreName::Bodies, range.clone()));
-                work.write(Change::DeleteRange(StoreName::Messages, range));
-            }
-            from = end;
-        }
-    }
-    outgoing.entry = is_told.then(|| outgoing.entry.unwrap_or(now));
-    if let Some(row) = row {
-        side.next_send += 1;
-        work.append(Pending {
-            side: id,
-            class: Class::Sent,
-            service,
-            is_visible: false,
-            first: next,
-            sequence: next,
-            rows: vec![row],
-        });
-    }
-    work.changes.notification.transmission = true;
-    work.count(service, |counters| {
-        if drops {
-            counters.outgoing = counters.outgoing.saturating_sub(waiting);
-        }
-        counters.outgoing += u64::from(is_told);
-    })?;
-    if drops {
-        drop_stored(work, conversation, role, (first, messages_end.saturating_sub(first)), reason);
-    }
-    Ok(())
-}
 
 /// Sends rows on a conversation whose state allows it.
 pub(crate) fn send(
@@ -85,10 +25,10 @@ pub(crate) fn send(
         conversation.local = Some(is_local(work, &conversation)?);
     }
     let is_local = !conversation.transmits(role);
-    let has_said_its_last = side.outgoing.as_ref().is_some_and(|outgoing| outgoing.is_last_word);
-    // Nothing comes behind the Error of a side that has failed, which may have gone already.
-    if (is_local || has_said_its_last) && is_late(work, side.state) {
-        // No other queue's record says whether the definitions are current.
+    let has_final_error = side.outgoing.as_ref().is_some_and(|outgoing| outgoing.is_last_word);
+    // Nothing may follow a failed endpoint's Error, which may already be transmitted.
+    if (is_local || has_final_error) && is_late(work, side.state) {
+        // Detects a stale catalog. No other queue record is read on this path.
         work.queue_of(side.service)?;
         drop_rows(
             work,
@@ -118,7 +58,7 @@ pub(crate) fn send(
     Ok(())
 }
 
-/// Retention at the sender keeps a copy with status 3. A row that has to be transmitted is the same row.
+/// Stores rows at the sender if its queue retains copies (status 3) or they must be transmitted. One row serves both.
 fn keep_copies(
     work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
@@ -152,14 +92,14 @@ fn keep_copies(
     Ok(())
 }
 
-/// The rows wait for a route to a service that is not here.
+/// Marks `added` stored rows as awaiting transmission to a service that is not in this broker.
 fn transmit(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role, added: u64) -> Outcome<()> {
     let now = work.now;
     let (handle, far) = (conversation.handle(role), Rc::clone(conversation.service(role.other())));
     let Some(sender) = conversation.side_mut(role).as_mut() else { return Ok(()) };
     let may_go = sender.state.may_send();
     if sender.outgoing.is_none() && !work.context.transmission.leads_to(&far) {
-        // Once: who has misspelt it is to see it.
+        // Report it once, so that a misspelt service name is noticed.
         let reason = format!("There is no service \"{far}\" here, and this context has no route to it.");
         work.changes.notification.unsent.push((handle, reason.into()));
     }
@@ -172,12 +112,74 @@ fn transmit(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Ro
     work.count(service, |counters| counters.outgoing += if may_go { added } else { 0 })
 }
 
-/// In the commit of a transaction: the far side ended, or failed, after the transaction had sent. That is not the transaction's fault.
+/// Whether the peer ended or failed between a transaction's SEND and its commit. This does not fail the commit.
 pub(crate) fn is_late(work: &UnitOfWork<'_>, state: State) -> bool {
     matches!(work.purpose, Purpose::CommitOf(_)) && matches!(state, State::DisconnectedInbound | State::Error)
 }
 
-/// An endpoint goes into another state.
+/// Queues an endpoint's final row for the peer, if there is one. With `drops`, the rows still awaiting transmission are
+/// dropped, but their retained copies stay.
+pub(crate) fn append_last_word(
+    work: &mut UnitOfWork<'_>,
+    conversation: &mut Conversation,
+    role: Role,
+    row: Option<Row>,
+    drops: bool,
+    reason: &str,
+) -> Outcome<()> {
+    let (id, now, has_row) = (conversation.id_of(role), work.now, row.is_some());
+    let Some(side) = conversation.side_mut(role).as_mut() else { return Ok(()) };
+    let (service, next) = (side.service, side.next_send);
+    // After END, the last sequence number is the EndDialog's.
+    let messages_end = next.saturating_sub(u64::from(side.state == State::DisconnectedOutbound));
+    let outgoing = side.outgoing.get_or_insert_with(Outgoing::default);
+    let first = outgoing.acknowledged;
+    let waiting = if outgoing.entry.is_some() { next.saturating_sub(first) } else { 0 };
+    if drops {
+        outgoing.acknowledged = next;
+        outgoing.is_last_word |= has_row;
+        let copied: Vec<_> = side.copied_intervals.iter().map(|interval| (interval.from, interval.to)).collect();
+        let is_copied = |number: u64| copied.iter().any(|(from, to)| (*from..*to).contains(&number));
+        work.changes
+            .drop_rows(|pending| pending.side == id && pending.class == Class::Sent && !is_copied(pending.first));
+        // Delete the gaps between copies, but not number `next`, which the Error takes.
+        let mut from = 0;
+        for (copy, end) in copied.iter().copied().chain([(next, next)]) {
+            if from < copy {
+                let range = message::keys_between(id, Class::Sent, from, copy - 1);
+                work.write(Change::DeleteRange(StoreName::Bodies, range.clone()));
+                work.write(Change::DeleteRange(StoreName::Messages, range));
+            }
+            from = end;
+        }
+    }
+    outgoing.entry = has_row.then(|| outgoing.entry.unwrap_or(now));
+    if let Some(row) = row {
+        side.next_send += 1;
+        work.append(Pending {
+            side: id,
+            class: Class::Sent,
+            service,
+            is_visible: false,
+            first: next,
+            sequence: next,
+            rows: vec![row],
+        });
+    }
+    work.changes.notification.transmission = true;
+    work.count(service, |counters| {
+        if drops {
+            counters.outgoing = counters.outgoing.saturating_sub(waiting);
+        }
+        counters.outgoing += u64::from(has_row);
+    })?;
+    if drops {
+        drop_stored(work, conversation, role, (first, messages_end.saturating_sub(first)), reason);
+    }
+    Ok(())
+}
+
+/// Changes an endpoint's state. DI and ER stop its transmission, except of a final Error; ER also drops parked rows.
 pub(crate) fn change_state(
     work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
@@ -192,7 +194,7 @@ pub(crate) fn change_state(
         && let Some(outgoing) = side.outgoing.as_mut().filter(|_| !goes)
         && outgoing.entry.take().is_some()
     {
-        // What is still to be transmitted is held from then on, and goes with END.
+        // The unsent rows lose their entry and leave the transmission queue. END deletes them.
         let waiting = next.saturating_sub(outgoing.acknowledged);
         work.changes.notification.transmission = true;
         work.count(service, |counters| counters.outgoing = counters.outgoing.saturating_sub(waiting))?;

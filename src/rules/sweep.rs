@@ -1,4 +1,5 @@
-//! Sweeping: what can be deleted later is deleted in slices, so that END takes the same time at any size.
+//! Deletes the runs of an ended endpoint, so that END takes the same time at any size. Up to [`MANY`] runs are deleted
+//! by one key range. For more, a marker is stored and `runtime::sweeper` deletes them in slices.
 
 use crate::base::{EndpointId, Value};
 use crate::context::cache::DEAD;
@@ -7,14 +8,13 @@ use crate::model::{EndpointRecord, message};
 use crate::store::{Change, Key, StoreName};
 use crate::work::UnitOfWork;
 
-/// More runs than this are left to the sweep.
 const MANY: u64 = 512;
 
 pub(crate) fn key(side: EndpointId) -> Key {
     Key::list(["sweep".into(), float(side.number()).into()])
 }
 
-/// Leaves the runs of a side that has ENDed to the sweep. Nobody sees them: the side is gone.
+/// Leaves an endpoint's runs to the sweeper. They are invisible meanwhile, because the endpoint is gone.
 fn later(work: &mut UnitOfWork<'_>, id: EndpointId, side: &EndpointRecord) {
     let record = vec![
         Value::from(1u32),
@@ -27,7 +27,7 @@ fn later(work: &mut UnitOfWork<'_>, id: EndpointId, side: &EndpointRecord) {
     work.context.dead.count.set(work.context.dead.count.get().saturating_add(DEAD));
 }
 
-/// The runs of a side that nobody needs any more: now, or later if there are many.
+/// Deletes all runs of an endpoint: now, or later if there are many.
 pub(crate) fn remove(work: &mut UnitOfWork<'_>, id: EndpointId, side: &EndpointRecord) {
     if side.runs > MANY {
         later(work, id, side);
@@ -40,7 +40,7 @@ pub(crate) fn remove(work: &mut UnitOfWork<'_>, id: EndpointId, side: &EndpointR
     }
 }
 
-/// Notes the index entries of runs that are deleted.
+/// Records the order range of deleted runs. The sweeper walks it, which makes Chromium drop their index entries.
 pub(crate) fn note(work: &UnitOfWork<'_>, service: u32, first_order: u64, last_order: u64, runs: u64) {
     if work.is_dry_run() {
         return;

@@ -1,4 +1,4 @@
-//! `define`: what is new is added, what is there must say the same.
+//! `define`: adds new definitions, and checks that existing ones do not conflict.
 
 use std::rc::Rc;
 
@@ -15,11 +15,11 @@ use crate::rules::local_delivery::deliver_later;
 use crate::store::{Change, StoreName};
 use crate::work::{Cached, Interrupt, Outcome, UnitOfWork};
 
-/// `CREATE` for everything that is not there yet.
+/// `CREATE` for every definition that does not exist yet.
 pub(crate) fn define(work: &mut UnitOfWork<'_>, definitions: &Definitions) -> Outcome<()> {
-    // What the verbs before this one sent may wait for a service that comes now.
+    // Messages sent by earlier verbs may be waiting for a service defined here.
     work.after_others()?;
-    // Only what is present can be compared with.
+    // Detects a stale catalog before comparing with it.
     work.queue(FIRST_QUEUE)?;
     let mut defining = Defining::from(&work.catalog);
     for (name, validation) in &definitions.message_types {
@@ -43,7 +43,7 @@ pub(crate) fn define(work: &mut UnitOfWork<'_>, definitions: &Definitions) -> Ou
     defining.finish(work)
 }
 
-/// Definitions that are about to be others: the catalogue as it will be, and the records that make it so.
+/// A pending change of definitions: the new catalog, and the writes that store it.
 pub(crate) struct Defining {
     catalog: Catalog,
     changes: Vec<Change>,
@@ -196,7 +196,7 @@ impl Defining {
             let on = self.catalog.queue_by_number(known.queue).map_or("?", |queue| &queue.name);
             return Err(conflict("service", name, &format!("it is on the queue \"{on}\"")).into());
         }
-        // A queue's own service keeps the contract that it came with.
+        // A queue's own service always accepts the default contract.
         if self.catalog.queues.contains_key(name) && !contracts.iter().any(|contract| &**contract == DEFAULT) {
             contracts.insert(0, DEFAULT.into());
         }
@@ -256,8 +256,8 @@ impl Defining {
         self.dropped_queues.push(queue);
     }
 
-    /// Writes what is new, and stamps every queue's record: who reads one knows that the definitions have changed. Who reads that of a
-    /// dropped queue finds none, which says the same.
+    /// Writes the changes and gives every queue record a new stamp. Another context learns that its catalog is stale
+    /// when it reads a record with that stamp, or finds that of a dropped queue missing.
     pub(crate) fn finish(mut self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         if self.changes.is_empty() {
             return Ok(());
@@ -313,7 +313,7 @@ pub(crate) fn implicit_service(queue: &QueueDefinition, number: u32) -> ServiceD
     }
 }
 
-/// What a number of JavaScript holds exactly.
+/// 2^53, up to which a JavaScript number holds every integer exactly.
 const MAX_BOUND: f64 = 9_007_199_254_740_992.0;
 
 pub(crate) fn set_options(queue: &mut QueueDefinition, options: &QueueOptions) -> Result<()> {

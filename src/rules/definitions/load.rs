@@ -1,4 +1,4 @@
-//! The definitions as they are stored, and those that a new database has.
+//! Loads the stored definitions, and initializes a new database.
 
 use std::rc::Rc;
 
@@ -24,7 +24,7 @@ pub(crate) fn check_codec(stored: &Value, given: &Value) -> Result<()> {
     Err(Error::invalid_argument("codec", problem))
 }
 
-/// The instance id, the codec and the definitions; stores them when the database is new.
+/// Returns the instance id, the codec and the definitions. Stores them first if the database is new.
 pub(crate) async fn birth(tx: &Tx, ids: &dyn Ids, codec: &Value) -> Result<(Rc<str>, Value, Catalog)> {
     let key = Key::from("birth");
     if let Some(record) = tx.get(StoreName::Meta, &key).await? {
@@ -49,7 +49,6 @@ pub(crate) async fn birth(tx: &Tx, ids: &dyn Ids, codec: &Value) -> Result<(Rc<s
     Ok((id, codec.clone(), load(tx).await?))
 }
 
-/// Reads every definition.
 pub(crate) async fn load(tx: &Tx) -> Result<Catalog> {
     let mut catalog = Catalog::default();
     catalog.message_types.insert(DEFAULT.into(), MessageType { validation: Validation::None });
@@ -57,7 +56,7 @@ pub(crate) async fn load(tx: &Tx) -> Result<Catalog> {
     let records = tx.get_range(StoreName::Definitions, &Range::all(), None, Direction::Forward).await?;
     for (index, record) in records.iter().enumerate() {
         if let Err(problem) = catalog.read(record) {
-            // Only the store knows the key of such a record.
+            // An unreadable record does not reveal its key, so read the keys.
             let keys = tx.get_keys(StoreName::Definitions, &Range::all(), None).await?;
             pass_over(problem, keys.get(index))?;
         }
@@ -66,7 +65,7 @@ pub(crate) async fn load(tx: &Tx) -> Result<Catalog> {
     catalog.stamp = match first.map(|first| Queue::from_record(FIRST_QUEUE, &first)).transpose() {
         Ok(Some(first)) => first.stamp,
         Err(error) if !error.is_corrupt() => return Err(error),
-        // The others have it, too: whoever needs this one mends it.
+        // Every queue record has the stamp. The first verb that needs this record repairs it.
         _ => {
             let queues = tx.get_range(StoreName::Queues, &Range::all(), None, Direction::Forward).await?;
             queues
@@ -80,8 +79,8 @@ pub(crate) async fn load(tx: &Tx) -> Result<Catalog> {
     Ok(catalog)
 }
 
-/// A definition can't be read. What has no number is as if it had never been defined: the application defines it again, and it is the same. A queue
-/// and a service are what their rows say that they belong to, by numbers that nobody else knows.
+/// Handles an unreadable definition. A message type, contract or priority counts as undefined until the application
+/// defines it again. A queue or service fails the load: rows refer to it by a number that only this record holds.
 fn pass_over(problem: Unreadable, key: Option<&Key>) -> Result<()> {
     let key = key.cloned().unwrap_or(Key::Number(-1.0));
     let error = problem.at(StoreName::Definitions, &key);

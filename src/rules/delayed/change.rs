@@ -1,4 +1,4 @@
-//! TODO
+//! Finds a delayed message by id or place, to cancel it or move it to another time.
 
 use std::rc::Rc;
 
@@ -11,9 +11,9 @@ use crate::model::{Delayed, Fields, Number, Read, To};
 use crate::store::{Change, StoreName};
 use crate::work::{Interrupt, Outcome, UnitOfWork, pass_over};
 
-/// The message at a place has waited for long enough: it is due now, but not before its own time.
+/// Ends the back-off of the message at `place`. It becomes due now, but not before its own time.
 pub(crate) fn resume(work: &mut UnitOfWork<'_>, place: Place) -> Outcome<()> {
-    // What can't be read goes to the error queue when it is due.
+    // An unreadable run is quarantined when it is due.
     let run = pass_over(runs::at(work, place), &mut None)?.flatten();
     let delayed = run.and_then(|run| run.messages.into_iter().find(|delayed| delayed.place == place));
     let Some(found) = delayed.map(Found::stored) else { return Ok(()) };
@@ -23,10 +23,10 @@ pub(crate) fn resume(work: &mut UnitOfWork<'_>, place: Place) -> Outcome<()> {
     Ok(())
 }
 
-/// A message that waits.
+/// A delayed message that is not dispatched yet.
 pub(crate) struct Found {
     pub(crate) delayed: Rc<Delayed>,
-    /// Where the store has it; `None`: this unit of work has stored or moved it.
+    /// Its stored place; `None` if this unit of work has scheduled or moved it.
     pub(crate) stored: Option<Place>,
 }
 
@@ -35,12 +35,12 @@ impl Found {
         Self { stored: Some(delayed.place), delayed: Rc::new(delayed) }
     }
 
-    /// Where it is to be taken out of a run. The hop has none.
+    /// Its place in a stored run; `None` if it is in the handoff or not stored yet.
     pub(crate) fn in_run(&self) -> Option<Place> {
         self.stored.filter(|_| self.delayed.handoff.is_none())
     }
 
-    /// The same at another time. A large body goes along: it lies under the stamp of its message.
+    /// Returns the message at a new place. A large body is keyed by the stamp, so it is read and deleted here.
     pub(crate) fn delayed_to(&self, work: &mut UnitOfWork<'_>, at: Instant) -> Outcome<Delayed> {
         let mut moved = Delayed::clone(&self.delayed);
         if let Some(place) = self.stored.filter(|_| moved.is_large() && !work.is_dry_run()) {
@@ -51,7 +51,7 @@ impl Found {
         Ok(moved)
     }
 
-    /// Not one whose conversation has ended in this unit of work, and took it along.
+    /// `None` if this unit of work has ended the sending endpoint, which discards its delayed messages.
     fn if_wanted(self, work: &mut UnitOfWork<'_>) -> Outcome<Option<Self>> {
         if let To::Conversation(handle) = &self.delayed.to {
             let found = work.find(handle)?;
@@ -62,14 +62,14 @@ impl Found {
     }
 }
 
-/// The message with an id, if it waits.
+/// Finds a message by id in the built-in store or the handoff.
 pub(crate) fn find(work: &mut UnitOfWork<'_>, id: &str) -> Outcome<Option<Found>> {
     let Ok(id) = Uuid::try_parse(id) else { return Ok(None) };
     if let Some(known) = work.changes.delayed.get(&id) {
         return Ok(known.to.clone().map(|delayed| Found { delayed, stored: None }));
     }
     work.after_others()?;
-    // All at once.
+    // Request all three in one read phase.
     let run = Place::of(id).map(|place| runs::at(work, place));
     let name = work.get(StoreName::Members, Delayed::name(id));
     let in_handoff = handoff::find_by_id(work, id);

@@ -1,4 +1,4 @@
-//! What is due is sent, or put into its queue: "as if sent then".
+//! Delivers due messages to their conversation or lane, as if they were sent at that moment.
 
 use std::rc::Rc;
 
@@ -12,11 +12,11 @@ use crate::rules::send::send;
 use crate::rules::{arrival, clock_skew, error_queue, lane};
 use crate::work::{Interrupt, Outcome, UnitOfWork};
 
-/// The first wait of a message whose sender's queue is off, and the longest.
+/// The first and the longest back-off, in milliseconds, of a message whose sender's queue is off.
 const WAIT: f64 = 1_000.0;
 pub(crate) const LONGEST_WAIT: f64 = 60_000.0;
 
-/// Messages of one destination go there. Gives how many.
+/// Delivers messages that share a destination. Returns how many were delivered.
 pub(crate) fn dispatch(work: &mut UnitOfWork<'_>, run: &[Delayed]) -> Outcome<u64> {
     let Some(to) = run.first().map(|delayed| &delayed.to) else { return Ok(0) };
     match to {
@@ -40,7 +40,7 @@ pub(crate) fn dispatch(work: &mut UnitOfWork<'_>, run: &[Delayed]) -> Outcome<u6
     }
 }
 
-/// So many of an endpoint are no longer under way.
+/// Lowers an endpoint's count of pending delayed messages.
 pub(crate) fn leave(work: &mut UnitOfWork<'_>, side: Option<EndpointId>, count: u64) -> Outcome<()> {
     let Some(id) = side else { return Ok(()) };
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(()) };
@@ -66,7 +66,7 @@ fn on_conversation(work: &mut UnitOfWork<'_>, handle: &Rc<str>, run: &[Delayed])
         return fail(work, run, &Error::new(ErrorCode::InvalidState, text).numbered(8429));
     }
     if own.retention && !own.enqueue_enabled {
-        // SEND would be refused: what is sent can't be kept. They go when the queue is on again.
+        // SEND would be refused, because the queue cannot store the copy. Retry until the queue is on again.
         run.iter().try_for_each(|delayed| wait(work, delayed))?;
         return Ok(0);
     }
@@ -86,19 +86,19 @@ fn into_lane(work: &mut UnitOfWork<'_>, to: &To, run: &[Delayed]) -> Outcome<u64
     Ok(count(run.len()))
 }
 
-/// The lane, and the name of its service.
+/// The destination lane and the name of its service.
 pub(crate) fn lane_of(work: &UnitOfWork<'_>, to: &To) -> Option<(Lane, Rc<str>)> {
     let To::Lane { queue, key, priority } = to else { return None };
     let service = work.catalog.service(queue).ok()?;
     Some((Lane { service: service.number, priority: *priority, key: key.clone() }, Rc::clone(&service.name)))
 }
 
-/// As they go: at their destination they are as old as this commit.
+/// The rows to deliver. Their enqueue time is that of this commit.
 fn rows(work: &UnitOfWork<'_>, run: &[Delayed]) -> Vec<Row> {
     run.iter().map(|delayed| delayed.row(work.now)).collect()
 }
 
-/// Puts a message back, to be tried again: later each time, and behind what is due by then.
+/// Schedules a message again with exponential back-off, after the messages already due at the new time.
 fn wait(work: &mut UnitOfWork<'_>, delayed: &Delayed) -> Outcome<()> {
     let stamp = clock_skew::begin(work)?;
     work.change_numbers(|numbers| numbers.delayed += 1)?;
@@ -119,13 +119,12 @@ fn wait(work: &mut UnitOfWork<'_>, delayed: &Delayed) -> Outcome<()> {
     Ok(())
 }
 
-/// They can't go where they were to go: to the error queue, at once.
+/// Dead-letters undeliverable messages without a retry. Returns 0, the number delivered.
 pub(crate) fn fail(work: &mut UnitOfWork<'_>, run: &[Delayed], error: &Error) -> Outcome<u64> {
     run.iter().try_for_each(|delayed| fail_one(work, delayed, error, 1))?;
     Ok(0)
 }
 
-/// The same of one, after so many attempts.
 pub(crate) fn fail_one(work: &mut UnitOfWork<'_>, delayed: &Delayed, error: &Error, attempts: u64) -> Outcome<()> {
     let (queue, handle, lane) = match &delayed.to {
         To::Lane { queue, key, priority } => (Rc::clone(queue), "".into(), Some((key.clone(), *priority))),

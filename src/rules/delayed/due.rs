@@ -1,4 +1,4 @@
-//! What is due: read, and taken out of the store, to be dispatched.
+//! Reads a batch of due messages from the built-in store, deletes them and dispatches them.
 
 use super::dispatch::{dispatch, fail, lane_of, leave};
 use super::runs::{delete_marked, marked_bodies};
@@ -14,33 +14,32 @@ use crate::work::{Interrupt, Outcome, UnitOfWork, pass_over};
 /// The most messages, and bytes of bodies, in one storage transaction.
 const MESSAGES: u64 = 4_096;
 const BYTES: f64 = 16_777_216.0;
-/// So many runs are read at first: full ones have no fewer messages. Where they have, four times as many are read each time.
+/// Runs in the first read; that many full runs fill a batch. Each further read asks for four times as many.
 const RUNS: u32 = 16;
 
-/// What is due, and when more is.
+/// A batch of due messages, and the time at which the next one is due.
 #[derive(Default)]
 pub(crate) struct Due {
     messages: Vec<Delayed>,
-    /// Those whose large bodies are not there.
+    /// Messages whose large body is missing.
     bodiless: Vec<Delayed>,
-    /// Runs that can't be read.
     unreadable: Vec<Remains>,
-    /// So many runs these are, and so many messages and bytes.
+    /// The size of the batch so far.
     runs: usize,
     count: u64,
     bytes: f64,
-    /// The last run of each side.
+    /// The last run of each sending endpoint.
     sides: Map<EndpointId, RunKey>,
     /// The first and the last key.
     span: Option<(Key, Key)>,
     pub(crate) next: Option<Instant>,
 }
 
-/// Reads the first messages that are due, in so many runs at most.
+/// Reads the earliest due messages, from at most `max` runs.
 pub(crate) fn read_due(work: &mut UnitOfWork<'_>, max: u32) -> Outcome<Due> {
     let (range, later) = due_at(work.now);
     let mut size = RUNS.min(max);
-    // All at once.
+    // Request all three in one read phase.
     let keys = work.get_keys(StoreName::Delayed, range.clone(), Some(max + 1)).map(<[Value]>::to_vec);
     let records = work.get_range(StoreName::Delayed, range.clone(), Some(size)).map(<[Value]>::to_vec);
     let later = work.get_keys(StoreName::Delayed, later, Some(1)).map(|keys| keys.first().cloned());
@@ -65,7 +64,7 @@ pub(crate) fn read_due(work: &mut UnitOfWork<'_>, max: u32) -> Outcome<Due> {
     Ok(due)
 }
 
-/// What is left of a run that can't be read.
+/// An unreadable run and the records that belong to it.
 struct Remains {
     key: Key,
     run: Option<RunKey>,
@@ -76,12 +75,12 @@ struct Remains {
 }
 
 impl Remains {
-    /// It goes to the error queue as it is, and what led to its messages goes.
+    /// Moves the raw run to the error queue, and deletes its messages' name records and large bodies.
     fn quarantine(self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         if let Some(run) = self.run {
             match &self.mark {
                 Some(mark) => delete_marked(mark, work),
-                // What it still says of itself.
+                // Without a mark, use the ids that can still be read from the record.
                 None => {
                     delete_marked(&Mark { names: read_ids(&self.record.item(4)), large: Vec::new() }, work);
                     work.write(Change::DeleteRange(StoreName::Bodies, run.bodies()));
@@ -99,7 +98,7 @@ impl Remains {
         )
     }
 
-    /// What its side knows of it, and its large bodies.
+    /// Reads the run's mark and large bodies.
     fn read(&mut self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         let Some(run) = self.run else { return Ok(()) };
         let mark = run.mark().map(|mark| work.get(StoreName::Members, mark)).transpose()?.flatten();
@@ -112,7 +111,7 @@ impl Remains {
     }
 }
 
-/// All at once.
+/// Reads the remains of all unreadable runs together.
 fn read_remains(work: &mut UnitOfWork<'_>, unreadable: &mut [Remains]) -> Outcome<()> {
     let mut is_missing = false;
     for remains in unreadable {
@@ -125,7 +124,7 @@ fn read_remains(work: &mut UnitOfWork<'_>, unreadable: &mut [Remains]) -> Outcom
 }
 
 impl Due {
-    /// Takes a run, if there is room for it.
+    /// Adds a run to the batch. Returns false if it does not fit.
     fn take(&mut self, key: &Value, record: &Value) -> bool {
         let run_key = RunKey::read(key).ok();
         let count = run_key.map_or(0, |run| run.count);
@@ -155,7 +154,7 @@ impl Due {
         true
     }
 
-    /// Reads the large bodies, all at once, and takes out the messages whose bodies are not there.
+    /// Reads the large bodies in one read phase, and moves messages that lack theirs to `bodiless`.
     fn read_bodies(&mut self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         let (mut is_missing, mut lost) = (false, Vec::new());
         for delayed in self.messages.iter_mut().filter(|delayed| delayed.is_large()) {
@@ -173,11 +172,11 @@ impl Due {
         Ok(())
     }
 
-    /// Dispatches all of it, in its order, and deletes it. Gives how many messages that were.
+    /// Dispatches the batch in order and deletes it. Returns how many messages were delivered.
     pub(crate) fn dispatch(self, work: &mut UnitOfWork<'_>) -> Outcome<u64> {
         let lanes = self.to_each().filter_map(|first| lane_of(work, &first.to)).map(|(lane, _)| lane);
         let lanes: Vec<Lane> = lanes.collect();
-        // All that they will need, at once: of an endpoint, the queues that it was last seen on, and its far end.
+        // Prefetch the queues of the lanes, and the cached queues of each sender and its peer.
         let of_lanes = lanes.iter().filter_map(|lane| work.catalog.queue_of(lane.service)).map(|queue| queue.number);
         let of_sides = self.sides.keys().flat_map(|side| [*side, side.peer()]);
         let of_sides = of_sides.filter_map(|side| work.context.routes.get(side));
@@ -188,7 +187,7 @@ impl Due {
         self.go(work, &|work, together| dispatch(work, together))
     }
 
-    /// All of it goes to the error queue. What can't be read stands in nobody's way.
+    /// Dead-letters the whole batch. An unreadable conversation does not prevent that.
     pub(crate) fn refuse(self, work: &mut UnitOfWork<'_>, error: &Error) -> Outcome<u64> {
         self.go(work, &|work, together| {
             let side = together.first().and_then(|delayed| delayed.side());
@@ -201,7 +200,7 @@ impl Due {
         work.need(self.sides.keys().map(|side| side.conversation), queues)
     }
 
-    /// Of messages that follow each other to one destination: the first.
+    /// The first message of each consecutive group with one destination.
     fn to_each(&self) -> impl Iterator<Item = &Delayed> {
         self.messages.chunk_by(|one, other| one.to == other.to).filter_map(|together| together.first())
     }
@@ -216,7 +215,7 @@ impl Due {
         work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(self.count))?;
         work.changes.notification.delayed = true;
         work.write(Change::DeleteRange(StoreName::Delayed, Range::between(first, last)));
-        // Whatever a side has before the last of them is among them.
+        // All of an endpoint's runs up to its last one here are in the batch, so one range covers their marks.
         for (side, mark) in self.sides.iter().filter_map(|(side, run)| Some((*side, run.mark()?))) {
             let range = Range { upper: Bound::Including(mark), ..marks_of(side) };
             work.write(Change::DeleteRange(StoreName::Members, range));
@@ -236,7 +235,7 @@ impl Due {
     }
 }
 
-/// Deletes what leads to a message, and its large body.
+/// Deletes a message's name record and large body.
 fn forget(work: &mut UnitOfWork<'_>, delayed: &Delayed) {
     if delayed.is_named {
         work.write(Change::Delete(StoreName::Members, Delayed::name(delayed.id)));

@@ -1,14 +1,15 @@
-//! The hop: where a delayed message lies between the commit that sends it and the store of the application's own.
+//! The handoff: holds a delayed message from the commit that sends it until the forwarder has put it in the custom
+//! store. That store is outside our storage transactions, so every step must tolerate the loss of the next one.
 //!
-//! | object store | key | value |
-//! |---|---|---|
-//! | delayed | ["hop", stamp] | time, message, whether it takes the place of one in the store, not before, failures, until when somebody is at it |
-//! | members | ["h", message id] | time, stamp, endpoint if it has one, whether it is in the store by now, the id of `enqueue` |
-//! | members | ["o", side, stamp] | message id: the endpoint has it under way |
+//! | record | object store | key | value |
+//! |---|---|---|---|
+//! | row | delayed | ["hop", stamp] | time, message, replace flag, retry time, failures, claim expiry |
+//! | name | members | ["h", message id] | time, stamp, sending endpoint, whether the custom store has it, dedupe key |
+//! | mark | members | ["o", side, stamp] | message id; only for messages on a conversation |
 //!
-//! With the pump's commit the row goes. The two others stay until it is dispatched: cancelling asks nobody else, and END finds by them what is to go
-//! with it. Of a conversation what they do not name was dispatched already, or is not to be; what has no name and is for a queue may come from
-//! somewhere else.
+//! The forwarder's commit deletes the row. The name and mark stay until dispatch, so cancel and END need not ask the
+//! custom store. A message on a conversation without a name was already dispatched or cancelled. One for a queue
+//! without a name may have been stored by another sender.
 
 use std::rc::Rc;
 
@@ -24,18 +25,17 @@ use crate::model::{Delayed, Fields, Handoff, Read, To, Unreadable};
 use crate::store::{Bound, Change, Key, Range, StoreName};
 use crate::work::{Outcome, UnitOfWork};
 
-/// Where a message is that came through the hop.
+/// The value of a name record: where a message that entered the handoff is now.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Location {
     pub(crate) place: Place,
-    /// The endpoint that it is sent by, if it is sent on a conversation.
+    /// The sending endpoint, for a message on a conversation.
     pub(crate) side: Option<EndpointId>,
     pub(crate) is_in_store: bool,
-    /// The queue, and the id that `enqueue` was given with it, not to be taken twice.
+    /// The queue and the dedupe key that `enqueue` was given.
     pub(crate) seen: Option<(Rc<str>, Rc<str>)>,
 }
 
-/// The rows of the hop.
 pub(crate) fn rows() -> Range {
     Range::prefix(vec!["hop".into()])
 }
@@ -56,7 +56,6 @@ pub(crate) fn marks_of(side: EndpointId) -> Range {
     Range::prefix(vec!["o".into(), float(side.number()).into()])
 }
 
-/// What a name says of its message.
 pub(crate) fn read_name(record: &Value) -> Read<Location> {
     let mut fields = Fields::open(record)?;
     let place = Place { at: fields.float()?, stamp: fields.number()? };
@@ -71,7 +70,6 @@ pub(crate) fn name_record(delayed: &Delayed, is_in_store: bool) -> Value {
 }
 
 impl Location {
-    /// Of a message.
     pub(crate) fn of(delayed: &Delayed, is_in_store: bool) -> Self {
         let queue = match &delayed.to {
             To::Lane { queue, .. } => Some(Rc::clone(queue)),
@@ -104,7 +102,7 @@ pub(crate) fn names(work: &mut UnitOfWork<'_>) -> Outcome<Vec<(Uuid, Location)>>
     Ok(keys.iter().zip(&records).filter_map(|(key, record)| Some((id(key)?, read_name(record).ok()?))).collect())
 }
 
-/// All marks: of which endpoint, under which stamp, and the message if that can be read.
+/// All marks: endpoint, stamp, and the message id if it is readable.
 pub(crate) fn marks(work: &mut UnitOfWork<'_>) -> Outcome<Vec<(EndpointId, u64, Option<Uuid>)>> {
     let range = Range::prefix(vec!["o".into()]);
     let keys = work.get_keys(StoreName::Members, range.clone(), None).map(<[Value]>::to_vec);
@@ -119,14 +117,14 @@ pub(crate) fn marks(work: &mut UnitOfWork<'_>) -> Outcome<Vec<(EndpointId, u64, 
     Ok(marked.map(|((side, stamp), id)| (side, stamp, id)).collect())
 }
 
-/// Where a message is that came through the hop. `None`: it is not under way any more, or came from elsewhere.
+/// Reads a message's name. `None`: it is no longer pending, or another sender stored it.
 pub(crate) fn find_name(work: &mut UnitOfWork<'_>, id: Uuid) -> Outcome<Option<Location>> {
     let record = work.get(StoreName::Members, name(id))?;
     let location = record.map(|record| read_name(&record)).transpose();
     Ok(location.map_err(|problem| problem.at(StoreName::Members, &name(id)))?)
 }
 
-/// The message with an id, if it lies in the hop, without a large body.
+/// The message with this id, without its large body, if it is still in the handoff.
 pub(crate) fn find_by_id(work: &mut UnitOfWork<'_>, id: Uuid) -> Outcome<Option<Delayed>> {
     match find_name(work, id)? {
         Some(found) if !found.is_in_store => find(work, found.place.stamp),
@@ -134,20 +132,19 @@ pub(crate) fn find_by_id(work: &mut UnitOfWork<'_>, id: Uuid) -> Outcome<Option<
     }
 }
 
-/// Whether a message is in the store by now.
+/// Whether the custom store is known to have the message.
 pub(crate) fn is_in_store(work: &mut UnitOfWork<'_>, id: &str) -> Outcome<bool> {
     let Ok(id) = Uuid::try_parse(id) else { return Ok(false) };
     Ok(find_name(work, id)?.is_some_and(|name| name.is_in_store))
 }
 
-/// The message of a stamp, without a large body.
+/// The message in the row with this stamp, without its large body.
 pub(crate) fn find(work: &mut UnitOfWork<'_>, stamp: u64) -> Outcome<Option<Delayed>> {
     let record = work.get(StoreName::Delayed, key(stamp))?;
     let delayed = record.map(|record| read(stamp, &record)).transpose();
     Ok(delayed.map_err(|problem| problem.at(StoreName::Delayed, &key(stamp)))?)
 }
 
-/// Reads a row of the hop.
 pub(crate) fn read(stamp: u64, row: &Value) -> Read<Delayed> {
     let mut fields = Fields::open(row)?;
     let (at, message) = (fields.float()?, fields.any());
@@ -157,7 +154,6 @@ pub(crate) fn read(stamp: u64, row: &Value) -> Read<Delayed> {
     Ok(Delayed { handoff: Some(handoff), ..delayed })
 }
 
-/// The stamp in a key of a row.
 pub(crate) fn stamp_of(key: &Value) -> Read<u64> {
     let mut parts = Fields::part(key)?;
     parts.any();
@@ -176,7 +172,7 @@ pub(crate) fn row(delayed: &Delayed, handoff: Handoff) -> Value {
     ])
 }
 
-/// Stores a message in the hop, but for a large body.
+/// Writes a message's row, name and mark. The caller writes a large body.
 pub(crate) fn put(work: &mut UnitOfWork<'_>, delayed: &Delayed, handoff: Handoff) {
     let Place { stamp, .. } = delayed.place;
     if let Some(side) = delayed.side() {
@@ -188,7 +184,7 @@ pub(crate) fn put(work: &mut UnitOfWork<'_>, delayed: &Delayed, handoff: Handoff
     work.changes.notification.hop = true;
 }
 
-/// Takes a message out of the hop. `all`: it is not to be delivered, even if the store has it by now.
+/// Deletes a message's row and mark. With `all`, also cancels it, even if the custom store already has it.
 pub(crate) fn withdraw(work: &mut UnitOfWork<'_>, delayed: &Delayed, all: bool) {
     let Place { stamp, .. } = delayed.place;
     work.write(Change::Delete(StoreName::Delayed, key(stamp)));
@@ -204,20 +200,20 @@ pub(crate) fn withdraw(work: &mut UnitOfWork<'_>, delayed: &Delayed, all: bool) 
     }
 }
 
-/// Forgets what leads to a message that was dispatched, or is not to be.
+/// Deletes the name and mark of a dispatched or cancelled message.
 pub(crate) fn forget(work: &mut UnitOfWork<'_>, id: Uuid, side: Option<EndpointId>, stamp: u64) {
     work.write(Change::Delete(StoreName::Members, name(id)));
     side.into_iter().for_each(|side| work.write(Change::Delete(StoreName::Members, mark(side, stamp))));
 }
 
-/// What a side has under way by a store of the application's own goes with it: the store may have it until it is asked to remove it. Gives how many
-/// these are, and how many of them were still in the hop.
+/// Cancels an ending endpoint's messages in the handoff and the custom store, which keeps them until it is asked to
+/// remove them. Returns their count, and how many of them were in the handoff.
 pub(crate) fn forget_all(work: &mut UnitOfWork<'_>, id: EndpointId) -> Outcome<(u64, u64)> {
     if work.is_dry_run() {
         return Ok((0, 0));
     }
     let mut ids = work.read_range(StoreName::Members, marks_of(id), None, read_mark)?;
-    // Those that this unit of work has withdrawn, or moved, are not where the store has them.
+    // The stored marks are outdated for messages that this unit of work has withdrawn or moved.
     ids.retain(|id| !work.changes.delayed.contains_key(id));
     if ids.is_empty() {
         return Ok((0, 0));
@@ -250,19 +246,19 @@ fn read_mark(record: &Value) -> Read<Uuid> {
     Uuid::try_parse(&fields.text()?).map_err(|_| Unreadable::Field("the id of a message is missing"))
 }
 
-/// The rows behind a stamp.
+/// The range of rows after a stamp.
 pub(crate) fn behind(stamp: u64) -> Range {
     Range { lower: Bound::Excluding(key(stamp)), ..rows() }
 }
 
-/// A message of the hop whose large body was read.
+/// Attaches a large body that was read separately.
 pub(crate) fn whole(delayed: Delayed, body: Option<Value>) -> Delayed {
     let mut delayed = delayed;
     body.into_iter().for_each(|body| delayed.body.value = body.into());
     delayed
 }
 
-/// The message as it is for the store.
+/// The message in the form that the custom store gets.
 pub(crate) fn shown(delayed: &Rc<Delayed>) -> crate::model::DelayedMessage {
     Delayed::clone(delayed).into()
 }

@@ -1,5 +1,5 @@
-//! What a unit of work does to delayed messages: noted one by one while its verbs run, and made runs of at its end. So those that are stored
-//! together become one run, whatever verbs they are of, and what goes again before the end was never stored.
+//! Writes a unit of work's changes to delayed messages when it flushes. So messages from different verbs can share a run,
+//! a run is rewritten once for all messages that leave it, and one that is cancelled before the flush is never stored.
 
 use std::rc::Rc;
 
@@ -14,7 +14,6 @@ use crate::model::{Delayed, record};
 use crate::store::{Change, Key, StoreName};
 use crate::work::{Interrupt, Outcome, UnitOfWork};
 
-/// Writes all of it.
 pub(crate) fn flush_delayed(work: &mut UnitOfWork<'_>) -> Outcome<()> {
     if work.changes.delayed.is_empty() {
         return Ok(());
@@ -51,7 +50,7 @@ fn is_taken_out(work: &UnitOfWork<'_>, id: Uuid) -> bool {
     work.changes.delayed.get(&id).is_some_and(|shift| shift.from.is_some())
 }
 
-/// The runs that messages are to be taken out of. Those of a side that has ended are gone.
+/// The runs that lose messages, except those of ended endpoints, which are already deleted.
 fn runs_to_change(work: &mut UnitOfWork<'_>) -> Outcome<Vec<Run>> {
     let from: Vec<Place> = work.changes.delayed.values().filter_map(|shift| shift.from).collect();
     let (mut runs, mut is_missing) = (Vec::<Run>::new(), false);
@@ -62,7 +61,6 @@ fn runs_to_change(work: &mut UnitOfWork<'_>) -> Outcome<Vec<Run>> {
         }
         match runs::at(work, place) {
             Ok(run) => runs.extend(run),
-            // Those that have not been read are read together.
             Err(Interrupt::NeedsRead) => is_missing = true,
             Err(interrupt) => return Err(interrupt),
         }
@@ -71,11 +69,11 @@ fn runs_to_change(work: &mut UnitOfWork<'_>) -> Outcome<Vec<Run>> {
     if is_missing { Err(Interrupt::NeedsRead) } else { Ok(runs) }
 }
 
-/// What of a message is not in its run: its large body, and its name.
+/// Writes the records kept outside a message's run: its large body and its name.
 fn put_apart(work: &mut UnitOfWork<'_>, delayed: &Delayed) {
     if delayed.is_large() {
         let body = delayed.body.value.value();
-        // One that was missing is still.
+        // A missing body stays missing.
         if !body.is_undefined() {
             work.write(Change::Put(StoreName::Bodies, delayed.body_key(), body));
         }
@@ -87,7 +85,7 @@ fn put_apart(work: &mut UnitOfWork<'_>, delayed: &Delayed) {
     }
 }
 
-/// How many of these messages become one run: their stamps follow each other, and they have everything else in common that a run says once.
+/// How many leading messages form one run: consecutive stamps, and equal in every field that a run stores once.
 fn length(messages: &[Rc<Delayed>]) -> usize {
     let Some(first) = messages.first().filter(|first| first.seen.is_none()) else { return 1 };
     let is_like_first = |(delayed, stamp): &(&Rc<Delayed>, u64)| {

@@ -1,4 +1,4 @@
-//! TODO
+//! Reads and writes runs of delayed messages, and their marks: the records by which END finds an endpoint's runs.
 
 use std::rc::Rc;
 
@@ -11,7 +11,7 @@ use crate::model::{Delayed, RUN_ROWS, RunKey};
 use crate::store::{Bound, Change, Key, Range, StoreName};
 use crate::work::{Interrupt, Outcome, UnitOfWork};
 
-/// The large bodies that are there, read all at once.
+/// Reads a mark's large bodies in one read phase, omitting missing ones.
 pub(crate) fn marked_bodies(mark: &Mark, work: &mut UnitOfWork<'_>) -> Outcome<Vec<Value>> {
     let (mut bodies, mut is_missing) = (Vec::new(), false);
     for stamp in &mark.large {
@@ -24,7 +24,7 @@ pub(crate) fn marked_bodies(mark: &Mark, work: &mut UnitOfWork<'_>) -> Outcome<V
     if is_missing { Err(Interrupt::NeedsRead) } else { Ok(bodies) }
 }
 
-/// Deletes what leads to the messages, and their bodies.
+/// Deletes the name records and large bodies that a mark lists.
 pub(crate) fn delete_marked(mark: &Mark, work: &mut UnitOfWork<'_>) {
     for id in &mark.names {
         work.write(Change::Delete(StoreName::Members, Delayed::name(*id)));
@@ -34,7 +34,7 @@ pub(crate) fn delete_marked(mark: &Mark, work: &mut UnitOfWork<'_>) {
     }
 }
 
-/// Writes a run and what its side knows of it.
+/// Writes a run and its mark.
 pub(crate) fn put(work: &mut UnitOfWork<'_>, messages: &[Rc<Delayed>]) {
     let Some(key) = RunKey::of(messages) else { return };
     if let Some(mark) = key.mark() {
@@ -43,7 +43,7 @@ pub(crate) fn put(work: &mut UnitOfWork<'_>, messages: &[Rc<Delayed>]) {
     work.write(Change::Put(StoreName::Delayed, key.key(), record(messages)));
 }
 
-/// Deletes a run and what its side knows of it.
+/// Deletes a run and its mark.
 pub(crate) fn delete(work: &mut UnitOfWork<'_>, key: RunKey) {
     if let Some(mark) = key.mark() {
         work.write(Change::Delete(StoreName::Members, mark));
@@ -51,12 +51,12 @@ pub(crate) fn delete(work: &mut UnitOfWork<'_>, key: RunKey) {
     work.write(Change::Delete(StoreName::Delayed, key.key()));
 }
 
-/// The run that a message with this place is in, as it is stored, if it is in one.
+/// The first stored run that ends at or after `place`, which is the only one that can contain it.
 pub(crate) fn at(work: &mut UnitOfWork<'_>, Place { at, stamp }: Place) -> Outcome<Option<Run>> {
     let end = Key::list([at.into(), float(stamp + count(RUN_ROWS)).into()]);
     let range =
         Range { lower: Bound::Including(Key::list([at.into(), float(stamp).into()])), upper: Bound::Excluding(end) };
-    // Both at once.
+    // Request both in one read phase.
     let key = work.get_keys(StoreName::Delayed, range.clone(), Some(1)).map(|keys| keys.first().cloned());
     let record = work.get_range(StoreName::Delayed, range, Some(1)).map(|records| records.first().cloned());
     let (key, record) = (key?, record?);
@@ -64,7 +64,7 @@ pub(crate) fn at(work: &mut UnitOfWork<'_>, Place { at, stamp }: Place) -> Outco
     Run::read(&key, &record).map(Some).map_err(|problem| Interrupt::from(problem.of_delayed(&key)))
 }
 
-/// Reads the runs of several places, all at once. One that can't be read is the trouble of who asks for it.
+/// Reads the runs of several places in one read phase. An unreadable run fails only the step that later uses it.
 pub(crate) fn read_ahead(work: &mut UnitOfWork<'_>, places: impl Iterator<Item = Place>) -> Outcome<()> {
     let mut is_missing = false;
     for place in places {

@@ -1,4 +1,4 @@
-//! SEND and `enqueue` with a delay: the message is stored until then. And what END makes of it.
+//! Schedules the messages of a delayed SEND or `enqueue`, and discards an endpoint's delayed messages at END.
 
 use std::rc::Rc;
 
@@ -14,8 +14,8 @@ use crate::model::{Conversation, Delay, Delayed, EndpointRecord, Handoff, Number
 use crate::store::{Change, Key, StoreName};
 use crate::work::{Interrupt, Outcome, Purpose, UnitOfWork};
 
-/// Stores messages, all due at one time, and gives their ids. Those that are sent on a conversation are counted by its side, which is the caller's
-/// to do. `seen`: the id that a single one was given, not to be taken twice.
+/// Schedules messages for one time and returns their ids. For a conversation, the caller updates the endpoint's count.
+/// `seen` is the dedupe key of a single message.
 pub(crate) fn schedule(
     work: &mut UnitOfWork<'_>,
     delay: Delay,
@@ -31,7 +31,7 @@ pub(crate) fn schedule(
     let mut ids = Vec::with_capacity(messages.len());
     for (stamp, (to, message_type, message)) in (first..).zip(messages) {
         let place = Place { at, stamp };
-        // In a transaction the application has the id already.
+        // The id can encode the place only outside a transaction, where the application does not have it yet.
         let is_built_in = work.context.host.delayed_store.is_none();
         let may_choose = is_built_in && work.purpose == Purpose::Commit;
         let chosen = Some(place).filter(|_| may_choose).and_then(|place| place.id(message.id));
@@ -54,7 +54,7 @@ pub(crate) fn schedule(
     Ok(ids)
 }
 
-/// Refuses what would come after the end of the conversation.
+/// Refuses a time after the end of the conversation's lifetime.
 pub(crate) fn check_lifetime(
     work: &UnitOfWork<'_>,
     conversation: &Conversation,
@@ -72,14 +72,14 @@ pub(crate) fn check_lifetime(
     Err(work.at_commit(error.with("handle", handle).with("lifetime", end)))
 }
 
-/// What a side has under way goes with it.
+/// Discards all delayed messages of an endpoint that ends.
 pub(crate) fn forget_all(work: &mut UnitOfWork<'_>, id: EndpointId, side: &EndpointRecord) -> Outcome<()> {
-    // Of what this unit of work has changed the store does not know yet.
+    // Changes by this unit of work may remain even if the count is 0.
     if side.delayed == 0 && work.changes.delayed.is_empty() {
         return Ok(());
     }
-    let (elsewhere, in_handoff) = if side.delayed > 0 { handoff::forget_all(work, id)? } else { (0, 0) };
-    let built_in = side.delayed.saturating_sub(elsewhere);
+    let (custom, in_handoff) = if side.delayed > 0 { handoff::forget_all(work, id)? } else { (0, 0) };
+    let built_in = side.delayed.saturating_sub(custom);
     work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(built_in + in_handoff))?;
     let own = work.changes.delayed.values().filter_map(|shift| shift.to.clone());
     let own: Vec<_> = own.filter(|own| own.side() == Some(id)).collect();

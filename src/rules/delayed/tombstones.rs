@@ -1,9 +1,9 @@
-//! What was dispatched, and what is not to be: a message that the store gives again is only removed.
+//! Tombstones of dispatched and cancelled messages. If the custom store returns such a message, it is removed, not delivered.
 //!
-//! | object store | key | value |
+//! | object store | key | meaning |
 //! |---|---|---|
-//! | delayed | ["gone", message id] | its fate, its time: the store is still to remove it |
-//! | seen | of queue 0 and the message id | the store has removed it: for half an hour more |
+//! | delayed | ["gone", message id] | the custom store has yet to remove it; holds a [`Removal`] and the due time |
+//! | seen | queue 0, message id | the custom store has removed it; expires after [`KNOWN`] |
 
 use std::rc::Rc;
 
@@ -16,23 +16,21 @@ use crate::rules::dedupe::DedupeKey;
 use crate::store::{Change, Key, Range, StoreName};
 use crate::work::{Outcome, UnitOfWork};
 
-/// For so many milliseconds a message is known after the store has removed it.
+/// How long a tombstone lasts after the removal or the due time, whichever is later, in milliseconds.
 const KNOWN: f64 = 1_800_000.0;
 
-/// What has become of a message that the store may still have.
+/// What became of a message that the custom store may still have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Removal {
-    /// It is where it was to go.
     Dispatched,
-    /// It is not to be delivered.
     Cancelled,
-    /// The same, and somebody is just asking the store whether it was there.
+    /// Cancelled, and the caller is asking the custom store whether it had the message.
     Asking,
-    /// The same, and somebody who was about to deliver it did not.
+    /// Cancelled, and a dispatch has since skipped it, which proves that the custom store had it.
     Spared,
 }
 
-/// The messages that the store is to remove.
+/// The range of tombstones whose messages the custom store has yet to remove.
 pub(crate) fn gone() -> Range {
     Range::prefix(vec!["gone".into()])
 }
@@ -41,8 +39,8 @@ fn key(id: Uuid) -> Key {
     Key::list(["gone".into(), Key::Text(text(id))])
 }
 
-/// No queue has this number.
-fn seen(id: Uuid) -> DedupeKey {
+/// No queue has number 0, so this cannot collide with a key of `enqueue`.
+fn dedupe_key(id: Uuid) -> DedupeKey {
     DedupeKey { queue: 0, id: text(id) }
 }
 
@@ -61,29 +59,28 @@ pub(crate) fn remember(work: &mut UnitOfWork<'_>, id: Uuid, removal: Removal, ti
     work.changes.notification.hop = true;
 }
 
-/// What is known of a message.
+/// A message's tombstone.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Known {
-    /// The store is still to remove it.
+    /// The custom store has yet to remove the message.
     Gone(Removal, Instant),
-    /// It has done so. `is_spared`: it was not delivered.
+    /// It has removed the message. `is_spared`: the message was not delivered.
     Removed { is_spared: bool },
 }
 
-/// What has become of a message.
+/// Reads a message's tombstone, if it has one.
 pub(crate) fn recall(work: &mut UnitOfWork<'_>, id: Uuid) -> Outcome<Option<Known>> {
-    // Both at once.
+    // Request both in one read phase.
     let gone = work.get(StoreName::Delayed, key(id));
-    let seen = seen(id).find(work);
-    let (gone, seen) = (gone?, seen?);
+    let removed = dedupe_key(id).find(work);
+    let (gone, removed) = (gone?, removed?);
     let gone =
         gone.map(|record| read(&record)).transpose().map_err(|problem| problem.at(StoreName::Delayed, &key(id)))?;
     Ok(gone
         .map(|(removal, time)| Known::Gone(removal, time))
-        .or(seen.map(|message| Known::Removed { is_spared: message.is_nil() })))
+        .or(removed.map(|message| Known::Removed { is_spared: message.is_nil() })))
 }
 
-/// What a record says: the fate and the time of a message.
 pub(crate) fn read(record: &Value) -> Read<(Removal, Instant)> {
     let mut fields = Fields::open(record)?;
     let removal = match fields.number()? {
@@ -96,33 +93,34 @@ pub(crate) fn read(record: &Value) -> Read<(Removal, Instant)> {
     Ok((removal, fields.float()?))
 }
 
-/// The message that a key is of.
+/// The message id in a "gone" key.
 pub(crate) fn id_of(key: &Value) -> Option<Rc<str>> {
     key.item(1).text().map(Rc::from)
 }
 
-/// It is not known any more.
+/// Deletes a "gone" record.
 pub(crate) fn forget(work: &mut UnitOfWork<'_>, id: Uuid) {
     work.write(Change::Delete(StoreName::Delayed, key(id)));
 }
 
-/// The store has removed messages.
+/// Messages that the custom store has removed.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Removed(pub(crate) Vec<Uuid>);
 
 impl Removed {
-    /// They are known for a while. What was cancelled before its time may be on its way into the store: it is known until that is over.
+    /// Makes their tombstones expire, but not before their due time: a cancelled message may still be on its way to the
+    /// store.
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         for id in &self.0 {
             work.reads.want(StoreName::Delayed, key(*id));
-            work.reads.want(StoreName::Seen, seen(*id).key());
+            work.reads.want(StoreName::Seen, dedupe_key(*id).key());
         }
         for id in &self.0 {
             let Some(Known::Gone(removal, time)) = recall(work, *id)? else { continue };
             forget(work, *id);
             let window = (time - work.now).max(0.0) + KNOWN;
             let message = if removal == Removal::Dispatched { *id } else { Uuid::nil() };
-            seen(*id).take(work, message, window)?;
+            dedupe_key(*id).take(work, message, window)?;
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! Rows have arrived at the far broker.
+//! Removes rows from the transmission queue when they are acknowledged or given up.
 
 use super::failing;
 use crate::base::Role;
@@ -7,8 +7,8 @@ use crate::rules::message_reader::read_sent;
 use crate::rules::{arrival, retention};
 use crate::work::{Outcome, UnitOfWork};
 
-/// Everything that an endpoint has sent below `end` has arrived for good: the rows go, unless retention keeps them as copies. With the last of them
-/// goes an endpoint that has ENDed. Gives how many they were. The conversation is to be saved.
+/// Acknowledges all rows sent below `end` and deletes them, unless retention keeps them as copies. An ENDed endpoint is
+/// finished with its last row. Returns the row count. The caller saves the conversation.
 pub(crate) fn acknowledge(
     work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
@@ -18,20 +18,20 @@ pub(crate) fn acknowledge(
     if failing::began_with_gap(conversation, role) {
         failing::fail_at_gap(work, conversation, role)?;
     }
-    go(work, conversation, role, end, true)
+    remove_sent(work, conversation, role, end, true)
 }
 
-/// The same for what will never arrive, and is elsewhere by now.
+/// Like [`acknowledge`], for rows that will never arrive because they were dropped or dead-lettered.
 pub(crate) fn release(
     work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
     role: Role,
     end: u64,
 ) -> Outcome<u64> {
-    go(work, conversation, role, end, false)
+    remove_sent(work, conversation, role, end, false)
 }
 
-fn go(
+fn remove_sent(
     work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
     role: Role,
@@ -43,7 +43,7 @@ fn go(
     let Some(outgoing) = side.outgoing.as_ref() else { return Ok(0) };
     let (first, end) = (outgoing.acknowledged, end.min(side.next_send));
     let Some(arrived) = end.checked_sub(first).filter(|arrived| *arrived > 0) else { return Ok(0) };
-    // One more, if there is one: it says since when the rest waits.
+    // Read one more row: its time becomes the entry's waiting-since time.
     let runs = read_sent(work, id, first, arrived + 1).map_err(|interrupt| interrupt.about(&handle))?;
     let queue = work.queue_of(side.service)?;
 

@@ -1,4 +1,4 @@
-//! Numbers come in their order, or wait for those before them.
+//! Puts rows from a remote broker in sequence. A row that arrives early is stored in class *parked* until the gap closes.
 
 use std::rc::Rc;
 
@@ -11,33 +11,32 @@ use crate::rules::{arrival, retention};
 use crate::store::{Change, StoreName};
 use crate::work::{Interrupt, Outcome, Pending, UnitOfWork};
 
-/// The most rows, and bytes, that wait for others of their conversation.
+/// The most parked rows and bytes per endpoint.
 const MAX_ROWS: u64 = 1_000;
 const MAX_BYTES: f64 = 16_777_216.0;
-/// Above every number.
+/// Above every sequence number.
 const END: u64 = 1 << 53;
 
-/// A number that is not here yet, and what it takes.
+/// The sequence number and body size of a new row.
 pub(crate) struct Number {
     pub(crate) number: u64,
     pub(crate) size: f64,
 }
 
-/// Where it goes.
 pub(crate) enum Place {
-    /// It is the next one. What waits for it follows.
+    /// It is next in sequence, and these parked runs follow it.
     Next(Vec<Following>),
-    /// Others are missing before it.
+    /// Earlier rows are missing, so it is parked.
     Ahead,
 }
 
-/// A run that has waited, and its rows.
+/// A parked run and its rows.
 pub(crate) struct Following {
     run: Rc<Run>,
     rows: Vec<Row>,
 }
 
-/// Where a number goes, with all that has to be read for it. `Err`: too much waits already, and why.
+/// Decides where a row goes, and reads the parked rows that follow it. The inner `Err` says that too much is parked.
 pub(crate) fn place(
     work: &mut UnitOfWork<'_>,
     conversation: &Conversation,
@@ -57,7 +56,7 @@ pub(crate) fn place(
     if end == number + 1 {
         return Ok(Ok(Place::Next(Vec::new())));
     }
-    // Those of this unit of work are to be found in the store.
+    // Rows parked by this unit of work must be written before they can be read.
     let is_its = |pending: &Pending| pending.side == id && pending.class == Class::Parked && !pending.rows.is_empty();
     if work.changes.pending.iter().any(is_its) {
         return Err(Interrupt::NeedsFlush);
@@ -79,7 +78,6 @@ fn read_following(work: &mut UnitOfWork<'_>, id: EndpointId, from: u64, to: u64)
         for index in 0..run.count {
             match copy_row(&run, work, index) {
                 Ok(row) => rows.push(row),
-                // Those that are missing are read together.
                 Err(Interrupt::NeedsRead) => is_missing = true,
                 Err(interrupt) => return Err(interrupt),
             }
@@ -96,7 +94,7 @@ fn read_following(work: &mut UnitOfWork<'_>, id: EndpointId, from: u64, to: u64)
     Ok(following)
 }
 
-/// The next number, and what has waited for it.
+/// Adds the next row in sequence, and the parked rows that follow it.
 pub(crate) fn next(
     work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
@@ -130,7 +128,6 @@ pub(crate) fn next(
     Ok(())
 }
 
-/// One that others are missing before.
 pub(crate) fn park(
     work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
@@ -159,7 +156,7 @@ pub(crate) fn park(
     Ok(())
 }
 
-/// An Error of the far side, whatever its number: what is missing before it never comes.
+/// Adds the peer's Error at once, whatever its number. Missing earlier rows will never arrive.
 pub(crate) fn error(
     work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
@@ -174,7 +171,7 @@ pub(crate) fn error(
     Ok(())
 }
 
-/// The conversation has failed: what waits for others never has its turn.
+/// Drops the parked rows of a failed endpoint, because their gap will never close.
 pub(crate) fn drop_parked(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> Outcome<()> {
     let id = conversation.id_of(role);
     let Some(side) = conversation.side_mut(role) else { return Ok(()) };

@@ -1,5 +1,5 @@
-//! Targets whose far sides are elsewhere, when they are finished: shown as CD for a while, and remembered for long, so that nothing that is
-//! delivered again begins a conversation anew.
+//! Finishes endpoints. A target with a remote initiator is shown in state CD for 30 minutes, and its conversation id is
+//! remembered for 30 days, so that a redelivered envelope does not start it again. Other endpoints are removed at once.
 
 use std::rc::Rc;
 
@@ -11,40 +11,38 @@ use crate::rules::dedupe::DedupeKey;
 use crate::rules::membership;
 use crate::work::{Outcome, UnitOfWork};
 
-/// So long it is shown, and so long its id is remembered, in milliseconds.
 const SHOWN: f64 = 1_800_000.0;
 const REMEMBERED: f64 = 2_592_000_000.0;
 
-/// No queue has this number, and no message this id.
-fn seen(id: &str) -> DedupeKey {
+/// No queue has number 0, and the prefix keeps the key apart from tombstones.
+fn dedupe_key(id: &str) -> DedupeKey {
     DedupeKey { queue: 0, id: format!("c:{id}").into() }
 }
 
-/// Whether a conversation was a target's here that is finished.
+/// Whether the conversation had a target here that is finished.
 pub(crate) fn is_remembered(work: &mut UnitOfWork<'_>, id: &str) -> Outcome<bool> {
-    Ok(seen(id).find(work)?.is_some())
+    Ok(dedupe_key(id).find(work)?.is_some())
 }
 
-/// The key of what remembers it, to be read ahead.
+/// The key that [`is_remembered`] reads, for prefetching.
 pub(crate) fn key(id: &str) -> crate::store::Key {
-    seen(id).key()
+    dedupe_key(id).key()
 }
 
-/// From now on it is remembered.
 pub(crate) fn remember(work: &mut UnitOfWork<'_>, id: &Rc<str>) -> Outcome<()> {
     if work.is_dry_run() {
-        // The commit does it: nobody asks before.
+        // Leave it to the commit: nothing in the transaction reads it.
         return Ok(());
     }
-    seen(id).take(work, Uuid::try_parse(id).unwrap_or_default(), REMEMBERED).map(drop)
+    dedupe_key(id).take(work, Uuid::try_parse(id).unwrap_or_default(), REMEMBERED).map(drop)
 }
 
-/// An endpoint without rows is finished: nobody is to be told anything any more. A target of a far broker's is shown for a while.
+/// Finishes an endpoint that has no rows and nothing left to send.
 pub(crate) fn finish(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> Outcome<()> {
     if conversation.is_from_outside(role) { close(work, conversation) } else { remove(work, conversation, role) }
 }
 
-/// An endpoint without rows goes at once.
+/// Removes an endpoint without rows, skipping state CD.
 pub(crate) fn remove(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> Outcome<()> {
     let Some((service, state)) = conversation.side(role).map(|side| (side.service, side.state)) else { return Ok(()) };
     if conversation.is_from_outside(role) {
@@ -53,7 +51,7 @@ pub(crate) fn remove(work: &mut UnitOfWork<'_>, conversation: &mut Conversation,
     }
     membership::leave(work, conversation, role)?;
     if state == State::Closed {
-        // Everybody knows.
+        // The change to CD was already published.
         work.count(service, |counters| counters.moved(Some(state), None))?;
     } else {
         work.move_state(conversation, role, service, Some(state), None)?;
@@ -85,7 +83,7 @@ fn close(work: &mut UnitOfWork<'_>, conversation: &mut Conversation) -> Outcome<
     Ok(())
 }
 
-/// A due row: it has been shown for long enough.
+/// Removes a target in state CD when its due row fires.
 pub(crate) fn expire(work: &mut UnitOfWork<'_>, due: &Due) -> Outcome<()> {
     let Some(mut conversation) = work.conversation(due.number)? else { return Ok(()) };
     if conversation.closes == Some((due.at, due.stamp)) {

@@ -1,4 +1,4 @@
-//! A message that can't be what it should: the conversation has failed, here and there.
+//! Fails a remote conversation at both endpoints, when a message is invalid or a sequence number can never arrive.
 
 use crate::base::Role;
 use crate::model::transmission::inbound::{MAX_DESCRIPTION, is_error_code};
@@ -7,7 +7,7 @@ use crate::rules::arrival;
 use crate::rules::send::append_last_word;
 use crate::work::{Outcome, UnitOfWork};
 
-/// Why the messages that still waited are dropped.
+/// The reason reported for dropped rows that awaited transmission.
 const FAILED: &str = "the conversation has failed before it had arrived";
 /// The code of the Error for a message that can never arrive.
 const LOST: f64 = -9672.0;
@@ -17,8 +17,14 @@ const BEYOND_ALL: u64 = 1 << 48;
 /// of its own, and the receiver has to send it back to end the conversation on both sides.
 pub(crate) const UNNUMBERED: u64 = 1 << 52;
 
-/// An Error for this side, and one for the far side. It goes although this side is in state ER: what this side has sent before and has not arrived
-/// never will.
+/// Why a message is invalid for its conversation: the code and text of the resulting Error.
+pub(crate) struct Fault {
+    pub(crate) code: i32,
+    pub(crate) text: String,
+}
+
+/// Gives an Error to this endpoint and its peer. The peer's is transmitted despite state ER, and replaces all
+/// unacknowledged rows.
 pub(crate) fn fail(
     work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
@@ -33,7 +39,7 @@ pub(crate) fn fail(
     append_last_word(work, conversation, role, Some(row), true, FAILED)
 }
 
-/// Tells the far broker that an endpoint has failed whose record, and with it its numbers, could not be read.
+/// Fails an endpoint rebuilt from an unreadable record, whose sequence numbers are lost, and informs the remote broker.
 pub(crate) fn fail_salvaged(
     work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
@@ -48,8 +54,8 @@ pub(crate) fn fail_salvaged(
     fail(work, conversation, role, &Fault { code, text: text.into() })
 }
 
-/// Rows that waited were set aside. A plain server can do without them, but a broker needs every number, and an
-/// endpoint that has ended needs a last row to be finished by.
+/// Handles the quarantine of rows that awaited transmission. A plain server can do without them. But a broker needs
+/// every number, and an ended endpoint needs a final row to finish, so those conversations fail.
 pub(crate) fn after_loss(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> Outcome<()> {
     let Some(side) = conversation.side(role) else { return Ok(()) };
     let is_empty = side.outgoing.as_ref().is_some_and(|sent| sent.acknowledged >= side.next_send);
@@ -59,20 +65,20 @@ pub(crate) fn after_loss(work: &mut UnitOfWork<'_>, conversation: &mut Conversat
     Ok(())
 }
 
-/// A message will never be transmitted, and the far side would wait for it forever.
+/// Fails the conversation because a message will never be transmitted, and the peer would wait for it forever.
 pub(crate) fn fail_at_gap(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role) -> Outcome<()> {
     end(work, conversation, role, LOST, "A message could not be transmitted. See the sender's error queue.")
 }
 
-/// Whether the first messages were skipped before it was known that the far side is a broker.
+/// Whether the first messages were skipped before the peer was known to be a broker.
 pub(crate) fn began_with_gap(conversation: &Conversation, role: Role) -> bool {
     let outgoing = conversation.side(role).and_then(|side| side.outgoing.as_ref());
     conversation.is_with_far_broker()
         && outgoing.is_some_and(|sent| sent.acknowledged > 0 && !sent.is_confirmed && !sent.is_last_word)
 }
 
-/// Fails a conversation over a message that cannot arrive: an Error here, and one for the far side in place of
-/// everything that still waits.
+/// Fails a conversation over a message that cannot arrive. This endpoint gets an Error, and one for the peer replaces
+/// all unacknowledged rows.
 pub(crate) fn end(
     work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
@@ -85,18 +91,12 @@ pub(crate) fn end(
     let code = if is_error_code(code) { code } else { LOST };
     let row = arrival::error_row(work, code, &text.chars().take(MAX_DESCRIPTION).collect::<String>());
     match side.state {
-        // The Error that was to go is itself the message that is lost.
+        // The lost message is itself the final Error.
         _ if side.outgoing.as_ref().is_some_and(|outgoing| outgoing.is_last_word) => {}
         State::Conversing => arrival::arrive_error(work, conversation, role, row.clone(), 0)?,
-        // Nobody is here any more to be told.
+        // This endpoint has ENDed, so it has no reader for an Error.
         State::DisconnectedOutbound => {}
         _ => return Ok(()),
     }
     append_last_word(work, conversation, role, Some(row), true, FAILED)
-}
-
-/// Why a message can't be taken as one of its conversation: a code for the sender, and a text.
-pub(crate) struct Fault {
-    pub(crate) code: i32,
-    pub(crate) text: String,
 }

@@ -1,4 +1,5 @@
-//! TODO
+//! State changes of conversations whose peer is in another broker: reordering, acknowledging, failing and closing. Must
+//! not call a transport or parse envelopes; `verbs::transmit` and `verbs::deliver` drive these steps.
 
 pub(crate) mod acknowledge;
 pub(crate) mod arriving;

@@ -1,6 +1,7 @@
-//! The name that an endpoint has for far brokers: the id of its conversation, which both ends share, and which end it is.
+//! Finds an endpoint by the name that remote brokers use: the conversation id, which both endpoints share, and its role.
 //!
-//! It is kept as long as the far end is elsewhere and knows the id: a target has heard it from there, an initiator has handed something over.
+//! The name is a record in `members`, written at the flush. A target always has one, an initiator from its first
+//! transmission.
 
 use crate::base::{EndpointId, Role, Value};
 use crate::model::record::float;
@@ -12,16 +13,15 @@ pub(crate) fn key(id: &str, role: Role) -> Key {
     Key::list(["c".into(), id.into(), u32::from(role == Role::Target).into()])
 }
 
-/// The key of an endpoint's name, as long as it has one.
+/// The key of an endpoint's name, if it has one.
 pub(crate) fn name_of(conversation: &Conversation, role: Role) -> Option<Key> {
     let side = conversation.side(role).filter(|_| conversation.local == Some(false))?;
     let is_known = role == Role::Target || side.outgoing.as_ref().is_some_and(|outgoing| outgoing.handed > 0);
     is_known.then(|| key(&conversation.id, role))
 }
 
-/// The endpoint with this name.
 pub(crate) fn find(work: &mut UnitOfWork<'_>, id: &str, role: Role) -> Outcome<Option<Box<Conversation>>> {
-    // Whatever this unit of work has changed the store does not know yet.
+    // Changes by this unit of work are not stored yet.
     let name = key(id, role);
     let changed = work.changes.conversations.values().filter_map(|cached| cached.current.as_ref());
     if let Some(known) = changed.into_iter().find(|known| name_of(known, role).as_ref() == Some(&name)) {
@@ -33,7 +33,7 @@ pub(crate) fn find(work: &mut UnitOfWork<'_>, id: &str, role: Role) -> Outcome<O
     Ok(conversation.filter(|found| *found.id == *id && name_of(found, role).is_some()))
 }
 
-/// Makes the names of a conversation what its record says.
+/// Makes a conversation's name records match its current state.
 pub(crate) fn flush_names(work: &mut UnitOfWork<'_>, number: u64) {
     let Some(cached) = work.changes.conversations.get(&number) else { return };
     let mut writes = Vec::new();
@@ -50,7 +50,6 @@ pub(crate) fn flush_names(work: &mut UnitOfWork<'_>, number: u64) {
     work.changes.writes.extend(writes);
 }
 
-/// The end in the record of a name.
 pub(crate) fn read_side(record: &Value) -> Read<EndpointId> {
     Fields::open(record)?.number().map(EndpointId::from_number)
 }

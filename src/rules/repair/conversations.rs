@@ -1,5 +1,6 @@
-//! A conversation whose record can't be read. What it has goes to the error queue as it is, run by run, some at a time; then the record itself, and an
-//! endpoint whose handle can still be told stays, in state ER. A lane is begun anew by the next message.
+//! Repairs a conversation whose record is unreadable. Its runs are quarantined in batches. The last storage transaction
+//! deletes all that refers to it, recounts the queues and quarantines the record. An endpoint whose handle can be
+//! recovered stays, in state ER. A lane is recreated by its next message.
 
 use std::rc::Rc;
 
@@ -20,7 +21,7 @@ use crate::work::{Outcome, UnitOfWork};
 
 /// The code of the Error that the endpoints get.
 const REMOVED: i32 = -9686;
-/// So many runs are moved in one storage transaction.
+/// Runs quarantined per storage transaction.
 const RUNS: u32 = 32;
 
 pub(crate) fn repair(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<RepairOutcome> {
@@ -37,7 +38,7 @@ pub(crate) fn repair(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<RepairOutc
         }
     }
     let others = expunge(work, number)?;
-    // Nobody knows what it had: the counters are counted without it.
+    // Its share of the counters is unknown, so recount without it.
     let mut counted = work.recount()?;
     for queue in Rc::clone(&work.catalog).queues.values() {
         work.queue(queue.number)?;
@@ -60,20 +61,20 @@ pub(crate) fn repair(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<RepairOutc
     error_queue::put(work, failed, row)?;
     work.write(Change::Delete(StoreName::Conversations, key.clone()));
     if let Some(left) = left {
-        stay(work, left)?;
+        store_salvaged(work, left)?;
     }
     work.changes.notification.conversations = true;
     Ok(RepairOutcome::Yes)
 }
 
-/// The endpoints that were there stay, and say that they have failed.
-fn stay(work: &mut UnitOfWork<'_>, mut conversation: Box<Conversation>) -> Outcome<()> {
+/// Stores the salvaged endpoints in state ER, each with an Error to receive.
+fn store_salvaged(work: &mut UnitOfWork<'_>, mut conversation: Box<Conversation>) -> Outcome<()> {
     let mut delayed = Vec::new();
     for role in [Role::Initiator, Role::Target] {
         let id = conversation.id_of(role);
         let built_in = count_marked(work.get_keys(StoreName::Members, marks_of(id), None)?);
-        let elsewhere = work.get_keys(StoreName::Members, handoff::marks_of(id), None)?.len();
-        delayed.push(built_in + count(elsewhere));
+        let custom = work.get_keys(StoreName::Members, handoff::marks_of(id), None)?.len();
+        delayed.push(built_in + count(custom));
     }
     for role in [Role::Initiator, Role::Target] {
         let name = Rc::clone(conversation.service(role));
@@ -81,7 +82,7 @@ fn stay(work: &mut UnitOfWork<'_>, mut conversation: Box<Conversation>) -> Outco
         match (conversation.side_mut(role), service) {
             (Some(side), Some(service)) => {
                 side.service = service;
-                // What it has under way is still known.
+                // Its delayed messages are still known from their marks.
                 side.delayed = delayed.get(usize::from(role == Role::Target)).copied().unwrap_or(0);
             }
             (side, _) => {
@@ -101,20 +102,20 @@ fn stay(work: &mut UnitOfWork<'_>, mut conversation: Box<Conversation>) -> Outco
     Ok(())
 }
 
-/// Whatever else names the conversation goes. Gives it, but for the turns, which say nothing of their own.
+/// Deletes the other records that refer to the conversation. Returns them, except ready-index entries, which are derived.
 fn expunge(work: &mut UnitOfWork<'_>, number: u64) -> Outcome<Vec<Value>> {
     let is_of = |side: EndpointId| side.conversation == number;
     let members = work.get_keys(StoreName::Members, all_members(), None)?;
     let members: Vec<_> = members.iter().filter_map(Key::from_value).filter_map(|key| read_member(&key)).collect();
     let (own, others): (Vec<_>, Vec<_>) = members.into_iter().partition(|(_, side)| is_of(*side));
     let is_in = |members: &[(Rc<str>, EndpointId)], group: &Rc<str>| members.iter().any(|(other, _)| other == group);
-    // What a group knows goes with the last of its members.
+    // A group's state is deleted with its last member.
     let was_last = |group: &Rc<str>| {
         let is_own = || Decoded::parse(group).is_some_and(|own| own.is_group && is_of(own.side));
         (is_in(&own, group) || is_own()) && !is_in(&others, group)
     };
     let mut gone = Vec::new();
-    // What leads to delayed messages is not among them: they are sent on a conversation, or go to the error queue, when they are due.
+    // Records of delayed messages stay: those messages are sent or dead-lettered when they are due.
     let names = ["g", "l", "r", "s", "c"].map(|kind| (StoreName::Members, Range::prefix(vec![kind.into()])));
     let others = [StoreName::Turns, StoreName::Due].map(|store| (store, Range::all()));
     for (store, range) in names.into_iter().chain(others) {
@@ -138,7 +139,7 @@ fn expunge(work: &mut UnitOfWork<'_>, number: u64) -> Outcome<Vec<Value>> {
     Ok(gone)
 }
 
-/// Whether a record of the store `members` is of a conversation: a member of a group, what a group knows that it was the last of, a name.
+/// Whether a record in `members` belongs to the conversation: a membership, a name, or the state of a group it leaves empty.
 fn is_member(key: &Key, record: &Value, number: u64, was_last: &dyn Fn(&Rc<str>) -> bool) -> bool {
     let Key::List(parts) = key else { return false };
     match parts.as_slice() {

@@ -1,4 +1,4 @@
-//! What can't be read of the hop and of what was dispatched.
+//! Repairs the records kept for a custom store: handoff rows, names, marks and tombstones.
 
 use uuid::Uuid;
 
@@ -12,7 +12,7 @@ use crate::rules::delayed::tombstones::{self, Removal};
 use crate::store::{Change, Key, StoreName};
 use crate::work::{Outcome, UnitOfWork};
 
-/// A row of the hop goes to the error queue as it is, and is not delivered, even if the store has it; of what is to be removed no more needs to be known.
+/// Quarantines a handoff row and cancels its message, even if the custom store has it. Rewrites a tombstone as cancelled.
 pub(crate) fn repair(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> {
     let value = key.to_value();
     let Some(record) = work.get(StoreName::Delayed, key.clone())? else { return Ok(true) };
@@ -31,7 +31,7 @@ pub(crate) fn repair(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> {
 
 fn repair_row(work: &mut UnitOfWork<'_>, key: &Key, stamp: u64, record: &Value) -> Outcome<bool> {
     let Err(problem) = handoff::read(stamp, record) else { return Ok(true) };
-    // What it still says of itself.
+    // Use the fields that can still be read.
     let message = record.item(2);
     let side = message.item(1).text().and_then(|handle| Decoded::parse(&handle)).map(|decoded| decoded.side);
     let id = read_ids(&message.item(4)).first().copied();
@@ -56,7 +56,7 @@ fn repair_row(work: &mut UnitOfWork<'_>, key: &Key, stamp: u64, record: &Value) 
     Ok(true)
 }
 
-/// The name of a message is said by its row in the hop, or by the mark of its endpoint. Each of them is looked for among all.
+/// Rebuilds a message's name from its handoff row or its mark, by scanning all of them.
 pub(crate) fn repair_name(work: &mut UnitOfWork<'_>, key: &Key, id: &str) -> Outcome<bool> {
     let id = Uuid::try_parse(id).unwrap_or_default();
     let rows = work.get_keys(StoreName::Delayed, handoff::rows(), None).map(<[Value]>::to_vec);
@@ -83,7 +83,7 @@ pub(crate) fn repair_name(work: &mut UnitOfWork<'_>, key: &Key, id: &str) -> Out
     Ok(true)
 }
 
-/// The mark of a message is said by its name, which is looked for among all.
+/// Rebuilds a message's mark from its name, by scanning all names.
 pub(crate) fn repair_mark(work: &mut UnitOfWork<'_>, key: &Key, side: EndpointId, stamp: u64) -> Outcome<bool> {
     let named =
         handoff::names(work)?.into_iter().find(|(_, found)| found.place.stamp == stamp && found.side == Some(side));

@@ -1,8 +1,11 @@
-//! Records that can't be read are set aside, and what they belong to goes on (D37).
+//! Quarantines or rebuilds unreadable records, so that they block nothing for long (D37).
 //!
-//! A call that meets one stops with `StorageCorrupt`, which says where the record is. It is mended in a storage transaction of its own, by
-//! whoever comes first, and the call runs again. Nothing is deleted that somebody could repair by hand: messages move to the error queue as
-//! they are. What a newer build has written is not touched: that is `VersionTooNew`.
+//! A call that meets one fails with `StorageCorrupt`, which names the store and key. The runtime then runs [`repair`]
+//! in its own storage transaction and retries the call. Several tabs may try; the later ones find the record repaired.
+//!
+//! Repair must not delete what could be recovered by hand: such records are quarantined, that is, moved to the error queue as
+//! they are. Derived records (ready-index entries, names, counters) are rebuilt. Repair must not touch a record of a newer
+//! build, which fails with `VersionTooNew`. A record that cannot be repaired stays, and fails the calls that need it.
 
 pub(crate) mod conversations;
 pub(crate) mod delayed;
@@ -25,10 +28,9 @@ use crate::rules::{arrival, error_queue};
 use crate::store::{Change, Key, StoreName};
 use crate::work::{Outcome, UnitOfWork};
 
-/// Where a record is.
 pub(crate) type Place = (StoreName, Key);
 
-/// Where the record is that can't be read.
+/// The location of the unreadable record that an error names.
 pub(crate) fn place_of(error: &Error) -> Option<Place> {
     let detail = |wanted: &str| error.details().iter().find(|(name, _)| *name == wanted).map(|(_, value)| value);
     let store = detail("store")?.text().filter(|_| error.is_corrupt())?;
@@ -36,12 +38,11 @@ pub(crate) fn place_of(error: &Error) -> Option<Place> {
     Some((store, Key::from_value(detail("key")?)?))
 }
 
-/// What came of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RepairOutcome {
-    /// Whoever met it may go on.
+    /// Repaired: the failed call can be retried.
     Yes,
-    /// There is more to do, in another storage transaction.
+    /// More work remains, for another storage transaction.
     Partly,
     No,
 }
@@ -52,9 +53,9 @@ impl From<bool> for RepairOutcome {
     }
 }
 
-/// Sets a record aside, or makes it anew: a verb of its own.
+/// Quarantines or rebuilds a record. Runs as a verb of its own.
 pub(crate) fn repair(work: &mut UnitOfWork<'_>, place: &Place) -> Outcome<RepairOutcome> {
-    // What the verbs before this one did is to be seen.
+    // Earlier verbs of this storage transaction may have changed the record.
     work.after_others()?;
     match place {
         (StoreName::Conversations, key) => conversations::repair(work, key),
@@ -62,12 +63,11 @@ pub(crate) fn repair(work: &mut UnitOfWork<'_>, place: &Place) -> Outcome<Repair
     }
 }
 
-/// What a verb has met, within that verb.
+/// Repairs the record that `error` names, within the current verb. Returns false if it cannot, as for a conversation.
 pub(crate) fn quarantine(work: &mut UnitOfWork<'_>, error: &Error) -> Outcome<bool> {
     place_of(error).map_or(Ok(false), |place| quarantine_at(work, &place))
 }
 
-/// Gives whether whoever met it may go on.
 fn quarantine_at(work: &mut UnitOfWork<'_>, (store, key): &Place) -> Outcome<bool> {
     match store {
         StoreName::Messages => rows::repair_run(work, key),
@@ -95,7 +95,7 @@ fn repair_archived(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> {
     Ok(true)
 }
 
-/// A turn is said by its conversation: the record is made anew, or goes.
+/// Rebuilds a ready-index entry from its conversation, or deletes it.
 fn repair_entry(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> {
     let Some(id) = ready_index::side_of(key) else { return Ok(false) };
     let conversation = work.conversation(id.conversation)?;
@@ -117,23 +117,22 @@ fn repair_entry(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> {
     Ok(true)
 }
 
-/// Messages of a side that can't be read: where, the first number, and how many.
+/// A range of an endpoint's messages that are unreadable.
 struct Lost<'a> {
     conversation: &'a Conversation,
     role: Role,
-    /// Who sent them.
     sender: Role,
     first: u64,
     count: u64,
 }
 
 impl<'a> Lost<'a> {
-    /// What is no message.
+    /// An empty range, for a record that holds no messages.
     fn nothing(conversation: &'a Conversation, role: Role) -> Self {
         Self { conversation, role, sender: role, first: 0, count: 0 }
     }
 
-    /// Every broker hears of them, all together.
+    /// Reports the messages as dropped, in one report.
     fn report(&self, work: &mut UnitOfWork<'_>) {
         let mut message = shared_columns(self.conversation, self.sender);
         message.push(("messageSequenceNumber", crate::model::record::value(self.shown())));
@@ -141,13 +140,13 @@ impl<'a> Lost<'a> {
         work.changes.counts.dropped += self.count;
     }
 
-    /// The number as it is shown.
+    /// The first sequence number as the application sees it.
     fn shown(&self) -> u64 {
         let base = self.conversation.lane.as_ref().map_or(0, |lane| lane.base);
         self.first.saturating_sub(base)
     }
 
-    /// What is left of them goes to the error queue. It can't go back from there by itself: it was never tried.
+    /// Puts their remains in the error queue. With 0 attempts, they can be discarded but not redriven.
     fn quarantine(&self, work: &mut UnitOfWork<'_>, row: Row, problem: &str) -> Outcome<()> {
         let service = self.conversation.side(self.role).map(|side| side.service);
         let lane = Lane::of(self.conversation).map(|lane| (lane.key, lane.priority));
@@ -156,7 +155,7 @@ impl<'a> Lost<'a> {
     }
 }
 
-/// Where something was lost, as far as it is known.
+/// The failure details of a quarantined record, as far as they are known.
 fn lost_in(work: &UnitOfWork<'_>, service: Option<u32>, handle: Rc<str>, sequence: u64, problem: &str) -> FailedAt {
     let queue = service.and_then(|service| work.catalog.queue_of(service)).map(|queue| Rc::clone(&queue.name));
     FailedAt {
@@ -177,7 +176,7 @@ fn lost_in(work: &UnitOfWork<'_>, service: Option<u32>, handle: Rc<str>, sequenc
     }
 }
 
-/// Puts a record of messages that nobody has got yet into the error queue, as it is. Their own records stay the caller's to delete.
+/// Puts a raw record that no endpoint holds into the error queue. The caller deletes the original.
 pub(crate) fn quarantine_record(
     work: &mut UnitOfWork<'_>,
     (store, key): (StoreName, &Key),
@@ -193,7 +192,7 @@ pub(crate) fn quarantine_record(
     error_queue::put(work, failed, row)
 }
 
-/// Puts what a store of the application's own has given in place of a message into the error queue, as it is.
+/// Puts a value from a custom store that is not a valid message into the error queue, unchanged.
 pub(crate) fn quarantine_foreign(work: &mut UnitOfWork<'_>, raw: &Body, problem: &str) -> Outcome<()> {
     let problem =
         format!("The delayed message store has given something that is no message: {}.", problem.trim_end_matches('.'));
@@ -204,7 +203,7 @@ pub(crate) fn quarantine_foreign(work: &mut UnitOfWork<'_>, raw: &Body, problem:
     error_queue::put(work, failed, row)
 }
 
-/// The row of a record as it is, with the key that it had and the large bodies that belonged to it.
+/// An error-queue row whose body holds a raw record, its key and its large bodies.
 fn raw_row(work: &UnitOfWork<'_>, store: StoreName, key: &Key, record: Value, bodies: Vec<Value>) -> Row {
     let value = Value::object(vec![
         ("store", Value::from(store.name())),
@@ -212,12 +211,12 @@ fn raw_row(work: &UnitOfWork<'_>, store: StoreName, key: &Key, record: Value, bo
         ("record", record),
         ("bodies", Value::list(bodies)),
     ]);
-    // Nobody has measured it: it gets a record of its own.
+    // The size is unknown, so store it as a large body.
     let body = Body { value: value.into(), packing: 0, size: LARGE_BODY };
     arrival::system_row(work, DEFAULT, body)
 }
 
-/// What is wrong with a record, for people.
+/// A readable description of the problem. Fails if the record is not corrupt but from a newer build.
 fn problem_of(problem: Unreadable, (store, key): (StoreName, &Key)) -> Result<String> {
     text_of(problem.at(store, key), store)
 }
@@ -228,7 +227,6 @@ fn text_of(error: Error, store: StoreName) -> Result<String> {
     Ok(format!("A record of the object store \"{}\" could not be read: {problem}.", store.name()))
 }
 
-/// A number in a key.
 fn number(part: &Key) -> Option<u64> {
     match part {
         Key::Number(number) => number.to_u64(),
@@ -236,7 +234,7 @@ fn number(part: &Key) -> Option<u64> {
     }
 }
 
-/// The side, the class and the number in a key of a run or a body.
+/// Parses the key of a run or body into endpoint, class and number.
 fn read_key(key: &Key) -> Option<(EndpointId, Class, u64)> {
     let Key::List(parts) = key else { return None };
     let [side, class, last] = parts.as_slice() else { return None };

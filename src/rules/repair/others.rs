@@ -1,4 +1,4 @@
-//! Records that other records tell the most of: timers, names, the state of a group, the counters of a queue.
+//! Repairs timers, names, group state, dedupe keys and queue records, mostly by rebuilding them from other records.
 
 use super::{Lost, delayed, lost_in, problem_of, raw_row};
 use crate::base::{Body, EndpointId, Value};
@@ -11,7 +11,7 @@ use crate::rules::{error_queue, membership};
 use crate::store::{Change, Key, Range, StoreName};
 use crate::work::{Interrupt, Outcome, UnitOfWork, pass_over};
 
-/// A timer fires all the same, without its body, which goes to the error queue as it is.
+/// Quarantines a timer's due row, and rebuilds it so that the timer still fires, without its body.
 pub(crate) fn repair_timer(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> {
     let due = Due::read(&key.to_value()).filter(|due| due.kind == DueKind::Timer);
     let (Some(due), Some(record)) = (due, work.get(StoreName::Due, key.clone())?) else { return Ok(false) };
@@ -24,7 +24,7 @@ pub(crate) fn repair_timer(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool
     let side = conversation.as_ref().and_then(|conversation| conversation.side(id.role));
     let timer = side.and_then(|side| side.timers.iter().find(|timer| Due::timer(id, timer) == due));
     let (Some(conversation), Some(timer)) = (&conversation, timer) else {
-        // Nobody has begun it: it would do nothing.
+        // No endpoint has this timer, so the row would do nothing.
         work.write(Change::Delete(StoreName::Due, key.clone()));
         return Ok(true);
     };
@@ -38,7 +38,7 @@ pub(crate) fn repair_timer(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool
     Ok(true)
 }
 
-/// What the store `members` holds under a key.
+/// Repairs a record of the store `members`, by its kind.
 pub(crate) fn repair_member(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> {
     let Key::List(parts) = key else { return Ok(false) };
     let Some(record) = work.get(StoreName::Members, key.clone())? else { return Ok(true) };
@@ -63,7 +63,7 @@ pub(crate) fn repair_member(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<boo
     }
 }
 
-/// The name of a lane, or of a dialog that is used again, is said by its conversation, too. It is looked for among all of the service.
+/// Rebuilds the name of a lane or reusable dialog, by scanning the service's conversations.
 fn repair_name(work: &mut UnitOfWork<'_>, key: &Key, record: &Value, service: u32) -> Outcome<bool> {
     if let Err(problem) = named(record) {
         problem_of(problem, (StoreName::Members, key))?;
@@ -89,7 +89,7 @@ fn repair_name(work: &mut UnitOfWork<'_>, key: &Key, record: &Value, service: u3
     Ok(true)
 }
 
-/// The name that an endpoint has for far brokers is said by its conversation, too. It may be any.
+/// Rebuilds the name that remote brokers use for an endpoint, by scanning all conversations.
 fn repair_remote_name(work: &mut UnitOfWork<'_>, key: &Key, record: &Value) -> Outcome<bool> {
     let Err(problem) = read_side(record) else { return Ok(true) };
     problem_of(problem, (StoreName::Members, key))?;
@@ -115,7 +115,7 @@ fn repair_remote_name(work: &mut UnitOfWork<'_>, key: &Key, record: &Value) -> O
     Ok(true)
 }
 
-/// What a group knew goes to the error queue as it is: from now on it knows nothing.
+/// Quarantines a group's state and leaves the state empty.
 fn repair_state(work: &mut UnitOfWork<'_>, key: &Key, record: Value, group: &std::rc::Rc<str>) -> Outcome<bool> {
     let problem = match membership::read_state(&record) {
         Ok(_) => return Ok(true),
@@ -128,34 +128,34 @@ fn repair_state(work: &mut UnitOfWork<'_>, key: &Key, record: Value, group: &std
     Ok(true)
 }
 
-/// An id that `enqueue` was given is free again: which message had it, and for how long, nobody else knows. The record goes to the error queue as it is.
+/// Quarantines a dedupe record. The key becomes free, because no other record holds its message or expiry time.
 pub(crate) fn repair_dedupe_key(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> {
-    let Some(seen) = DedupeKey::of(key) else { return Ok(false) };
+    let Some(dedupe_key) = DedupeKey::of(key) else { return Ok(false) };
     let Some(record) = work.get(StoreName::Seen, key.clone())? else { return Ok(true) };
     let problem = match dedupe::read(&record) {
         Ok(_) => return Ok(true),
         Err(problem) => problem_of(problem, (StoreName::Seen, key))?,
     };
-    // What takes the record away would take the next one of the id away.
-    let kind = DueKind::Dedupe(std::rc::Rc::clone(&seen.id));
+    // A leftover due row would delete the next record with this key.
+    let kind = DueKind::Dedupe(std::rc::Rc::clone(&dedupe_key.id));
     let due: Vec<Due> = work
         .get_keys(StoreName::Due, Range::all(), None)?
         .iter()
         .filter_map(Due::read)
-        .filter(|due| due.kind == kind && due.number == u64::from(seen.queue))
+        .filter(|due| due.kind == kind && due.number == u64::from(dedupe_key.queue))
         .collect();
     due.iter().for_each(|due| work.drop_due(due));
     work.write(Change::Delete(StoreName::Seen, key.clone()));
     let row = raw_row(work, StoreName::Seen, key, record, Vec::new());
-    let queue = work.catalog.queue_by_number(seen.queue).map(|queue| std::rc::Rc::clone(&queue.name));
+    let queue = work.catalog.queue_by_number(dedupe_key.queue).map(|queue| std::rc::Rc::clone(&queue.name));
     let failed = lost_in(work, None, "".into(), 0, &problem);
     let queue = queue.unwrap_or_else(|| std::rc::Rc::clone(&failed.queue));
     error_queue::put(work, FailedAt { queue, ..failed }, row)?;
     Ok(true)
 }
 
-/// The counters of a queue are counted anew, from all conversations of its services; and one whose record is missing, or was written under
-/// other definitions than those that are stored, gets one that belongs to them.
+/// Recounts a missing or unreadable queue record from its services' conversations. A readable one with the wrong stamp
+/// only gets the current stamp.
 pub(crate) fn repair_queue(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> {
     let Some(number) = crate::rules::repair::number(key).and_then(|number| u32::try_from(number).ok()) else {
         return Ok(false);
@@ -177,7 +177,7 @@ pub(crate) fn repair_queue(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool
         }
     }
     let Some(definition) = catalog.queue_by_number(number) else { return Ok(false) };
-    // Its due row is named by nobody else.
+    // Only the lost record referred to the retention due row, so search for it.
     let due = work
         .get_keys(StoreName::Due, Range::all(), None)?
         .iter()
@@ -185,7 +185,7 @@ pub(crate) fn repair_queue(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool
         .find(|due| due.kind == DueKind::Retention && due.number == u64::from(number));
     let mut services = work.recount()?;
     services.retain(|service, _| catalog.queue_of(*service).is_some_and(|queue| queue.number == number));
-    // The numbers that it had are not given again. Who remembers its line does not know this number of the turns.
+    // The current time is a version that no context has cached a receive order for.
     let index_version = num_traits::ToPrimitive::to_u64(&work.now).unwrap_or_default();
     let oldest_due = due.map(|due| due.at);
     let queue = Queue { index_version, services, oldest_due, ..Queue::new(number, catalog.stamp) };

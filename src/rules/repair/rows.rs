@@ -1,4 +1,5 @@
-//! Runs that can't be read or are not there, and bodies that are not there.
+//! Repairs unreadable or missing runs, and missing bodies. Unread rows are taken out only once the cursor has reached
+//! them, because a cursor cannot leave a gap.
 
 use super::{Lost, lost_in, problem_of, raw_row, read_key};
 use crate::base::{Body, EndpointId, Role, Value};
@@ -11,12 +12,12 @@ use crate::rules::{arrival, error_queue, recoverability, retention};
 use crate::store::{Change, Key, Range, StoreName};
 use crate::work::{Outcome, Pending, UnitOfWork};
 
-/// The code of the Error that takes the place of one that can't be read.
+/// The code of the Error that replaces an unreadable one.
 const REMOVED: i32 = -9672;
-/// Above every number.
+/// Above every sequence number.
 const END: u64 = 1 << 53;
 
-/// Rows of a side that are to be taken out: numbers `from` (included) to `to` (excluded) of one class.
+/// Rows to remove from an endpoint: numbers `from..to` of one class.
 struct Rows {
     id: EndpointId,
     class: Class,
@@ -24,12 +25,12 @@ struct Rows {
     to: u64,
 }
 
-/// A run, by its key or by the number of a row that should be in it. What of it waits behind readable rows is left until its turn comes.
+/// Repairs a run, given its key or the number of a row that it should hold.
 pub(crate) fn repair_run(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> {
     let Some((id, class, number)) = read_key(key) else { return Ok(false) };
     let Some(conversation) = work.conversation(id.conversation)? else { return Ok(false) };
     let Some(side) = conversation.side(id.role) else { return Ok(false) };
-    // Received rows are asked for by the number of the first: the key is behind it.
+    // A run's key has the number of its last row, so search upwards from `number`.
     let last = if class == Class::System { number } else { END };
     let range = message::keys_between(id, class, number, last);
     let found = work.get_keys(StoreName::Messages, range.clone(), Some(1))?.first().and_then(Key::from_value);
@@ -37,7 +38,7 @@ pub(crate) fn repair_run(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> 
     let (Some(found), Some(record)) = (found, record) else {
         let to = match class {
             Class::System if side.system.iter().any(|row| row.number == number) => number + 1,
-            // The last ones are not there.
+            // No later run exists: all rows up to the end are missing.
             Class::Received => side.visible_end(),
             Class::Sent => side.next_send,
             Class::Parked => side.ahead.end_of_stretch(number),
@@ -57,7 +58,7 @@ pub(crate) fn repair_run(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> 
     take_out(work, &rows, Some((&found, record, &problem))).map(|taken| taken.is_some())
 }
 
-/// Reads runs in the order of their keys. Those that can't be read go to the error queue: whoever asks is about to delete them.
+/// Reads runs in key order, for a caller that is about to delete them. Unreadable ones are quarantined.
 pub(crate) fn read_or_quarantine(
     work: &mut UnitOfWork<'_>,
     conversation: &Conversation,
@@ -86,7 +87,7 @@ pub(crate) fn read_or_quarantine(
     Ok(runs)
 }
 
-/// Moves some runs of a side whose record can't be read to the error queue, and whatever else lies among them; false: there is nothing.
+/// Quarantines up to `max` records from the runs of an endpoint whose conversation is unreadable. False: none was left.
 pub(crate) fn quarantine_some(work: &mut UnitOfWork<'_>, id: EndpointId, max: u32, problem: &str) -> Outcome<bool> {
     let records = work.get_range(StoreName::Messages, message::keys_of(id), Some(max))?.to_vec();
     let keys = work.get_keys(StoreName::Messages, message::keys_of(id), Some(max))?.to_vec();
@@ -118,13 +119,13 @@ pub(crate) fn quarantine_some(work: &mut UnitOfWork<'_>, id: EndpointId, max: u3
     Ok(is_moved)
 }
 
-/// Reads a run that says which it is.
+/// Reads a run, and checks that it matches its key.
 fn read(record: &Value, key: &Key) -> Read<Run> {
     let run = Run::read(record)?;
     if run.key() == *key { Ok(run) } else { Err(Unreadable::Field("its key is another one")) }
 }
 
-/// The body of a message is not there: the message goes to the error queue without it.
+/// Moves a message whose body is missing to the error queue.
 pub(crate) fn repair_body(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> {
     let Some((id, class, number)) = read_key(key) else { return Ok(false) };
     if work.get(StoreName::Bodies, key.clone())?.is_some() {
@@ -143,11 +144,11 @@ pub(crate) fn repair_body(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool>
         Class::System | Class::Parked => number,
     };
     if next.max(run.first()) < number {
-        // Rows of its own run come before it.
+        // Earlier rows of the same run are still to be received or transmitted.
         return Ok(false);
     }
     if class == Class::Parked {
-        // All of its run come again.
+        // Drop the whole run. Parked rows are unacknowledged, so the peer sends them again.
         let taken = take_out(work, &Rows { id, class, from: run.first(), to: run.last + 1 }, None)?;
         let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(false) };
         if let Some(side) = conversation.side_mut(id.role) {
@@ -167,7 +168,7 @@ pub(crate) fn repair_body(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool>
     Ok(taken.is_some())
 }
 
-/// A run goes with the last of its rows.
+/// Deletes a run if none of its rows is needed any more.
 fn delete_unneeded(work: &mut UnitOfWork<'_>, run: &Run) -> Outcome<()> {
     let Some(mut conversation) = work.conversation(run.side.conversation)? else { return Ok(()) };
     let Some(side) = conversation.side_mut(run.side.role).as_mut() else { return Ok(()) };
@@ -179,15 +180,15 @@ fn delete_unneeded(work: &mut UnitOfWork<'_>, run: &Run) -> Outcome<()> {
     Ok(())
 }
 
-/// Takes rows out of a side, and their run, if it is given, to the error queue. Gives how many there were; `None`, and nothing is done: others that
-/// can be read come before them.
+/// Removes rows from an endpoint, and quarantines their run if `raw` gives it. Returns their count, or `None` without a
+/// change if they are held or readable rows precede them.
 fn take_out(work: &mut UnitOfWork<'_>, rows: &Rows, raw: Option<(&Key, Value, &str)>) -> Outcome<Option<u64>> {
     let id = rows.id;
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(None) };
     let before = conversation.clone();
     let Some(side) = conversation.side_mut(id.role).as_mut() else { return Ok(None) };
     let service = side.service;
-    // The queue's record says whether the definitions are the present ones.
+    // Detects a stale catalog.
     work.queue_of(service)?;
     let Some(taken) = rows.take(work, side)? else { return Ok(None) };
     let retry = side.retry.as_ref().map(|retry| retry.row);
@@ -196,7 +197,7 @@ fn take_out(work: &mut UnitOfWork<'_>, rows: &Rows, raw: Option<(&Key, Value, &s
     }
     let gone = taken.unread + taken.kept + taken.parked + taken.copies.max(taken.outgoing);
     if gone == 0 && raw.is_none() {
-        // Somebody else was faster.
+        // Already repaired.
         return Ok(Some(0));
     }
     let bodies = match &raw {
@@ -217,7 +218,7 @@ fn take_out(work: &mut UnitOfWork<'_>, rows: &Rows, raw: Option<(&Key, Value, &s
             work.write(Change::DeleteRange(StoreName::Bodies, rows.range()));
         }
     }
-    rows.say_again(work, &mut conversation, &taken)?;
+    rows.restore_end(work, &mut conversation, &taken)?;
     work.save(conversation);
     let lost = rows.lost(&before, gone);
     lost.report(work);
@@ -228,7 +229,7 @@ fn take_out(work: &mut UnitOfWork<'_>, rows: &Rows, raw: Option<(&Key, Value, &s
     Ok(Some(gone))
 }
 
-/// What rows were in their side.
+/// The removed rows, counted by status.
 #[derive(Default)]
 struct Taken {
     unread: u64,
@@ -236,12 +237,12 @@ struct Taken {
     copies: u64,
     outgoing: u64,
     parked: u64,
-    /// Of one of class system.
+    /// Set for a system row.
     kind: Option<System>,
 }
 
 impl Rows {
-    /// Those of a run that can't be read: it begins behind the run before it, and has no more rows than a run can have.
+    /// The rows of an unreadable run, from its key: they start after the previous run, and number at most `RUN_ROWS`.
     fn of(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<Option<Self>> {
         let Some((id, class, last)) = read_key(key) else { return Ok(None) };
         let lowest = if class == Class::System { last } else { last.saturating_sub(count(RUN_ROWS - 1)) };
@@ -256,7 +257,7 @@ impl Rows {
         Ok(Some(Self { id, class, from, to: last + 1 }))
     }
 
-    /// What they were, and the side without them. `None`: others that can be read come before them.
+    /// Removes the rows from the endpoint's record. `None`: they are held, or readable rows precede them.
     fn take(&self, work: &mut UnitOfWork<'_>, side: &mut EndpointRecord) -> Outcome<Option<Taken>> {
         let mut taken = Taken::default();
         match self.class {
@@ -296,7 +297,7 @@ impl Rows {
                 }
                 taken.copies = cut(&mut side.copied_intervals, self.from, self.to);
             }
-            // It comes again: nobody was told that it is here.
+            // Parked rows are unacknowledged, so the peer sends them again.
             Class::Parked => {
                 let others = message::keys_between(self.id, Class::Parked, 0, END);
                 let others = work.get_range(StoreName::Messages, others, None)?.iter();
@@ -315,7 +316,7 @@ impl Rows {
         Ok(Some(taken))
     }
 
-    /// Whether they begin at a number, or nothing is stored between it and them.
+    /// Whether no stored run lies between `number` and these rows.
     fn is_first(&self, work: &mut UnitOfWork<'_>, number: u64) -> Outcome<bool> {
         if self.from <= number {
             return Ok(true);
@@ -328,7 +329,7 @@ impl Rows {
         message::keys_between(self.id, self.class, self.from, self.to.saturating_sub(1))
     }
 
-    /// The large bodies that belong to them, each with its number.
+    /// Their large bodies, each with its number.
     fn bodies(&self, work: &mut UnitOfWork<'_>) -> Outcome<Vec<Value>> {
         let keys: Vec<Value> = work.get_keys(StoreName::Bodies, self.range(), None)?.to_vec();
         let bodies = work.get_range(StoreName::Bodies, self.range(), None)?.iter().cloned();
@@ -343,15 +344,15 @@ impl Rows {
             role,
             sender: if is_own { role } else { role.other() },
             first: conversation.side(role).filter(|_| self.class == Class::Received).map_or(self.from, |side| {
-                // What was received before is not lost.
+                // Rows that were already received are not lost.
                 if side.cursor < self.to { self.from.max(side.cursor) } else { self.from }
             }),
             count: rows,
         }
     }
 
-    /// What the state of the endpoint says that there was among them is told again: it has ended, or failed.
-    fn say_again(&self, work: &mut UnitOfWork<'_>, conversation: &mut Conversation, taken: &Taken) -> Outcome<()> {
+    /// Replaces a lost Error or EndDialog that the endpoint's state implies. Lost outgoing rows go to [`after_loss`].
+    fn restore_end(&self, work: &mut UnitOfWork<'_>, conversation: &mut Conversation, taken: &Taken) -> Outcome<()> {
         let role: Role = self.id.role;
         if taken.outgoing > 0 {
             return after_loss(work, conversation, role);
@@ -383,7 +384,7 @@ impl Rows {
     }
 }
 
-/// Takes a stretch out of intervals. Gives how many numbers that were.
+/// Removes `from..to` from the intervals. Returns how many numbers were removed.
 fn cut(intervals: &mut Vec<Interval>, from: u64, to: u64) -> u64 {
     let parts = intervals.iter().flat_map(|interval| {
         let before = Interval { from: interval.from, to: interval.to.min(from) };

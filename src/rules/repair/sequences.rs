@@ -1,5 +1,5 @@
-//! The numbers that are given once, and the count of delayed messages beside them. Which ones were given, whatever has one tells; what is gone may have had higher ones, and other contexts may have
-//! claimed some that nothing has yet. So the next are far above the highest that are found.
+//! Rebuilds the record of the sequences and the delayed-message count. Deleted records may have had higher numbers than
+//! any that is stored, and other contexts may hold unused ones. So each sequence restarts far above the highest found.
 
 use super::number;
 use crate::model::delayed::all_messages;
@@ -10,7 +10,7 @@ use crate::rules::delayed::handoff;
 use crate::store::{Change, Direction, Key, Range, Source, StoreName};
 use crate::work::{Interrupt, Outcome, Request, UnitOfWork};
 
-/// How far above: of each kind far more than can have been given and be gone, and few beside those that there can be.
+/// The gaps: far more than can have been used up, yet small compared with the range of each sequence.
 const CONVERSATIONS: u64 = 1 << 24;
 const ORDERS: u64 = 1 << 32;
 const DEFINITIONS: u64 = 1 << 16;
