@@ -10,8 +10,10 @@ const LAYERS: [&str; 12] =
 
 /// Files that may add methods to a type that their layer does not define. Such a method lets a lower layer call a
 /// higher one without an import, so each file needs a reason.
-const FOREIGN_IMPLS: [(&str, &str); 1] =
-    [("broker/verbs.rs", "the public verbs are written once, for `Broker` and for `runtime::Transaction`")];
+const FOREIGN_IMPLS: [(&str, &str); 2] = [
+    ("broker/verbs.rs", "the public verbs are written once, for `Broker` and for `runtime::Transaction`"),
+    ("wasm/verbs.rs", "its macro implements two types of its own layer, which this test cannot see"),
+];
 
 /// A source file: its path below `src`, and its text.
 struct Source {

@@ -31,7 +31,7 @@ pub struct RealTime {
 
 impl fmt::Debug for RealTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Pulse")
+        f.write_str("RealTime")
     }
 }
 
