@@ -50,7 +50,7 @@ test-all: ## every test in every browser, and the long and the timed ones
 
 build: $(DIST) ## the wasm and the npm package, in pkg/
 
-# The package says itself where its wasm is (pkg/src/load.ts): a second place in the glue would make bundlers copy the file twice.
+# The package says itself where its wasm is (pkg/src/wasm/load.ts): a second place in the glue would make bundlers copy the file twice.
 $(WASM): $(RUST_SOURCES)
 	@.ci/tools wasm-target wasm-bindgen npm-pkg
 	RUSTFLAGS="$(RUSTFLAGS) $(REMAP)" cargo build --locked --lib --profile npm --target $(WASM32)

@@ -24,7 +24,7 @@ const defaultLocale = {
 /** The inspector opens brokers, so it comes in one build for each way of loading the wasm. package.json picks as for the main entry. */
 const inspector = (api) => ({ entryPoints: ["src/inspector.ts"], plugins: [apiFrom(api), defaultLocale], loader: { ".css": "text" } });
 
-/** Routes wasm-bindgen's glue through src/trap.ts. It has no hooks for this, so the build fails if a new version words these places differently. */
+/** Routes wasm-bindgen's glue through src/wasm/trap.ts. It has no hooks for this, so the build fails if a new version words these places differently. */
 const trapGuard = {
   name: "trap-guard",
   setup: ({ onLoad }) => onLoad({ filter: /pocket_broker\.js$/ }, ({ path }) => {
@@ -37,7 +37,7 @@ const trapGuard = {
       if (!glue.includes(from)) throw new Error(`${path} no longer contains "${from}". Adapt trapGuard in build.mjs.`);
       glue = glue.replaceAll(from, to);
     }
-    return { contents: `import * as trap from "../src/trap.js";\n${glue}` };
+    return { contents: `import * as trap from "../src/wasm/trap.js";\n${glue}` };
   }),
 };
 
@@ -62,7 +62,7 @@ const results = await Promise.all(Object.entries(ENTRIES).map(([name, options]) 
   entryPoints: [`src/${name}.ts`],
   outfile: `dist/${name}.js`,
   bundle: true,
-  inject: ["src/timers.ts"],
+  inject: ["src/util/timers.ts"],
   format: "esm",
   target: "es2022",
   minify: true,

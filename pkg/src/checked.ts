@@ -1,5 +1,5 @@
 // Argument checks for the entries that are bundled separately.
-import { reading } from "./errors.js";
+import { reading } from "./util/errors.js";
 import { BrokerError } from "./index.js";
 
 /** Like `reading`. That throws this bundle's copy of BrokerError; the application must get the main entry's. */

@@ -7,7 +7,7 @@
  *
  * @packageDocumentation
  */
-import { wasmIsAt } from "./load.js";
+import { wasmIsAt } from "./wasm/load.js";
 
 export * from "./index.js";
 export * from "./http.js";

@@ -3,14 +3,14 @@
  *
  * @packageDocumentation
  */
-import { envelopeTransport } from "./http-envelope.js";
-import { transportOptions } from "./http-options.js";
-import { plainTransport } from "./http-plain.js";
+import { envelopeTransport } from "./http/envelope.js";
+import { transportOptions } from "./http/options.js";
+import { plainTransport } from "./http/plain.js";
 import type { HttpTransportOptions } from "./types/http.js";
 import type { Transport } from "./types/transmission.js";
 
-export { replay } from "./http-replay.js";
-export { toStoredRequest } from "./http-stored-request.js";
+export { replay } from "./http/replay.js";
+export { toStoredRequest } from "./http/stored-request.js";
 export type { HttpOptions, HttpTransportOptions, ReplayOptions, StoredRequest, Verdict } from "./types/http.js";
 
 /**

@@ -8,18 +8,18 @@
  * @packageDocumentation
  */
 export { deleteBroker, openBroker } from "./open.js";
-export { init } from "./load.js";
-export { persistStorage } from "./eviction.js";
-export { defineBroker } from "./definitions.js";
-export { type } from "./validation.js";
-export { decodeBody, encodeBody } from "./encode.js";
-export { BrokerError, isBrokerError } from "./errors.js";
-export { RetryLater, UnrecoverableError } from "./handlers.js";
-export { MessageStatus, SystemMessage } from "./messages.js";
-export { watch } from "./watch.js";
+export { init } from "./wasm/load.js";
+export { persistStorage } from "./util/eviction.js";
+export { defineBroker } from "./client/definitions.js";
+export { type } from "./client/validation.js";
+export { decodeBody, encodeBody } from "./body/encode.js";
+export { BrokerError, isBrokerError } from "./util/errors.js";
+export { RetryLater, UnrecoverableError } from "./features/handlers.js";
+export { MessageStatus, SystemMessage } from "./body/messages.js";
+export { watch } from "./features/watch.js";
 
-export type { EncodedBody } from "./encode.js";
-export type { BrokerErrorInit } from "./errors.js";
+export type { EncodedBody } from "./body/encode.js";
+export type { BrokerErrorInit } from "./util/errors.js";
 export type { BrokerErrorCode } from "./types/errors.js";
 export type { Live } from "./types/live.js";
 export type { Activation, ActivationOptions, Handler, HandlerOf, Recoverability } from "./types/activation.js";

@@ -4,15 +4,15 @@
  * @packageDocumentation
  */
 import type { NatsConnection } from "@nats-io/nats-core";
-import { describe } from "./check.js";
+import { describe } from "./util/check.js";
 import { checked } from "./checked.js";
-import { invalid, type BrokerError } from "./errors.js";
-import { denialReporter } from "./nats-denials.js";
-import { asError, Desk, idOf } from "./nats-listen.js";
-import { isId, Names, type Queue } from "./nats-names.js";
-import { Outbox } from "./nats-outbox.js";
-import { readOn } from "./nats-reader.js";
-import { CLOSED, isTooLarge, Server, wordsFor } from "./nats-server.js";
+import { invalid, type BrokerError } from "./util/errors.js";
+import { denialReporter } from "./nats/denials.js";
+import { asError, Desk, idOf } from "./nats/listen.js";
+import { isId, Names, type Queue } from "./nats/names.js";
+import { Outbox } from "./nats/outbox.js";
+import { readOn } from "./nats/reader.js";
+import { CLOSED, isTooLarge, Server, wordsFor } from "./nats/server.js";
 import type { MessageEnvelope, SendResult, Transport } from "./types/transmission.js";
 
 /** What {@link natsTransport} works with. */

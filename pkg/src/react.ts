@@ -7,7 +7,7 @@
 "use client";
 
 import { useEffect, useInsertionEffect, useMemo, useState, useSyncExternalStore } from "react";
-import { isPlain } from "./check.js";
+import { isPlain } from "./util/check.js";
 import { BrokerError, isBrokerError, watch } from "./index.js";
 import type {
   Activation, ActivationOptions, Broker, BrokerStats, Definitions, Handler, HandlerOf, NamesOf, RowFilter, Selected, Views,

@@ -3,11 +3,11 @@
  *
  * @packageDocumentation
  */
-import { describe, items, options as read, plain, text } from "./check.js";
-import { invalid } from "./errors.js";
+import { describe, items, options as read, plain, text } from "./util/check.js";
+import { invalid } from "./util/errors.js";
 import { checked } from "./checked.js";
-import { BackgroundSync, type SyncManager } from "./service-worker-register.js";
-import { SyncAttempts, type SyncEvent } from "./service-worker-sync.js";
+import { BackgroundSync, type SyncManager } from "./service-worker/register.js";
+import { SyncAttempts, type SyncEvent } from "./service-worker/sync.js";
 import type { Handler } from "./types/activation.js";
 import type { Broker } from "./types/broker.js";
 import type { Definitions } from "./types/definitions.js";

@@ -3,13 +3,13 @@
  *
  * @packageDocumentation
  */
-import { abortSignal, describe, instant, number } from "./check.js";
+import { abortSignal, describe, instant, number } from "./util/check.js";
 import { checked } from "./checked.js";
-import { withHook, type Watched } from "./clock-hook.js";
+import { withHook, type Watched } from "./util/clock-hook.js";
 import { BrokerError } from "./index.js";
 import type { Clock } from "./types/broker.js";
 
-export { checkDelayedMessageStore } from "./store-kit.js";
+export { checkDelayedMessageStore } from "./testing/store-kit.js";
 
 /** A clock that stands still until it is told to go on. Give it to `openBroker` as `clock`. */
 export interface TestClock extends Required<Clock> {

@@ -1,6 +1,6 @@
 // dist/shared.js: the whole API and its state, with no reference to the wasm. Every ES module entry imports it, so an application has one
 // wasm instance and one BrokerError whichever entries it mixes.
-import { wasmIsAt } from "../load.js";
+import { wasmIsAt } from "../wasm/load.js";
 import type { WasmSource } from "../types/broker.js";
 
 export * from "../index.js";

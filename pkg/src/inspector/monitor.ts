@@ -1,6 +1,6 @@
 // Keeps the figures that all views share up to date, and records their history for the plots.
 import type { Broker, BrokerEvents, BrokerStats, QueueInfo } from "../index.js";
-import { REPORT, type Report } from "../report.js";
+import { REPORT, type Report } from "../features/report.js";
 import { errorText } from "./format.js";
 import { Pacer } from "./pacer.js";
 import { Peers, sum, type Totals } from "./peers.js";

@@ -2,9 +2,9 @@
 import { render } from "preact";
 import { useLayoutEffect, useMemo, useState } from "preact/hooks";
 import plotStyles from "uplot/dist/uPlot.min.css";
-import { safely } from "../errors.js";
+import { safely } from "../util/errors.js";
 import type { Broker } from "../index.js";
-import { REPORT } from "../report.js";
+import { REPORT } from "../features/report.js";
 import { App } from "./app.js";
 import { openExisting } from "./databases.js";
 import { errorText } from "./format.js";

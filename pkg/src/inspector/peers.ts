@@ -1,7 +1,7 @@
 // Adds up the reports of every Broker that has the database open, in any tab or worker.
 import type { Broker } from "../index.js";
-import type { Notice } from "../raw.js";
-import { reportChannel, type Report } from "../report.js";
+import type { Notice } from "../wasm/raw.js";
+import { reportChannel, type Report } from "../features/report.js";
 
 /** A Broker that has missed this many questions is no longer listed: its tab was closed or frozen. */
 const MISSED = 6;

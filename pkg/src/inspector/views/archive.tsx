@@ -1,5 +1,5 @@
 import { useMemo, useState } from "preact/hooks";
-import type { ArchiveRow } from "../../messages.js";
+import type { ArchiveRow } from "../../body/messages.js";
 import { useInspection } from "../context.js";
 import { ActionButton, OrderSelect, TimeField, timeOf } from "../controls.js";
 import { counted, localTime, shortId, typeName } from "../format.js";

@@ -1,0 +1,64 @@
+// Counters, readers and circuit breakers live in each Broker's memory, so an inspector has to ask every Broker for them.
+// It asks on the channel that carries commit notices: a Broker that nobody inspects opens and sends nothing extra.
+import type { BrokerStats } from "../types/messages.js";
+
+/** What one Broker tells an inspector. */
+export interface Report {
+  /** Identifies the window or worker. */
+  context: number;
+  /** Identifies the Broker within its context. */
+  broker: number;
+  /** The path of the page or worker script. */
+  path: string;
+  /** Epoch milliseconds. */
+  openedAt: number;
+  /** Epoch milliseconds, in the report that a Broker sends as it closes; null before that. */
+  closedAt: number | null;
+  stats: BrokerStats;
+  /** Running handlers, one entry per activation. */
+  readers: [queue: string, count: number][];
+}
+
+/** The Broker method that returns its report. A registered symbol, because the inspector is bundled separately. */
+export const REPORT = Symbol.for("pocket-broker.report");
+
+export const reportChannel = (instanceId: string) => new BroadcastChannel(`pocket-broker-reports:${instanceId}`);
+
+/** An inspector that has not asked for this many milliseconds is taken to be gone. */
+const WATCHED_FOR = 5_000;
+
+let context: number | undefined;
+let brokers = 0;
+
+/** Answers inspectors on behalf of one Broker. */
+export class Reporter {
+  readonly #identity = { context: context ??= Math.random(), broker: ++brokers, openedAt: Date.now() };
+  readonly #instanceId: string;
+  readonly #measure: () => Promise<Pick<Report, "stats" | "readers">>;
+  #askedAt = -Infinity;
+
+  constructor(instanceId: string, measure: () => Promise<Pick<Report, "stats" | "readers">>) {
+    this.#instanceId = instanceId;
+    this.#measure = measure;
+  }
+
+  get isWatched(): boolean {
+    return Date.now() - this.#askedAt < WATCHED_FOR;
+  }
+
+  async read(isLast: boolean): Promise<Report> {
+    return { ...this.#identity, path: globalThis.location?.pathname ?? "", closedAt: isLast ? Date.now() : null, ...await this.#measure() };
+  }
+
+  async send(isLast: boolean): Promise<void> {
+    this.#askedAt = Date.now();
+    try {
+      const report = await this.read(isLast);
+      const channel = reportChannel(this.#instanceId);
+      channel.postMessage(report);
+      channel.close();
+    } catch {
+      // Being inspected must not cause errors in the application. The counters are cumulative: the next report catches up.
+    }
+  }
+}

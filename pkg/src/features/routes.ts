@@ -1,0 +1,283 @@
+// Routes: where messages for far services go, as the wasm side calls it, in plain values; and what comes from there.
+import { ATTEMPT } from "../util/attempt-hook.js";
+import { Attempt } from "../client/attempt.js";
+import { Backoffs, jitter, LONGEST_WAIT, type Backoff } from "../client/backoff.js";
+import { takeIncoming } from "../client/bodies.js";
+import { unpack } from "../body/blobs.js";
+import { describe, items, options, text, whole } from "../util/check.js";
+import { isCodecError } from "../body/codec.js";
+import { openRaw, reasonOf, type Core } from "../client/core.js";
+import { encodeBody } from "../body/encode.js";
+import { invalid, reading, safely, shown } from "../util/errors.js";
+import type { RawEnvelope, RawReply, RawSendResult, RawTransport } from "../wasm/raw.js";
+import { isOffline } from "../util/retry-later.js";
+import type {} from "../types/disposable.js";
+import type { Delivery, MessageEnvelope, Route, SendResult, Transport } from "../types/transmission.js";
+import { validate } from "../client/validation.js";
+
+const asyncDispose: typeof Symbol.asyncDispose = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose");
+
+/** Messages per call, unless the route says another number. */
+const BATCH = 50;
+
+/** Hands envelopes to the broker; `via`: the names of the routes that they came by. */
+export type Deliver = (envelopes: unknown, context: { from?: string } | undefined, via: readonly string[]) => Promise<Delivery[]>;
+
+/** A route as it was given; removing it a second time does nothing. */
+export interface GivenRoute extends AsyncDisposable { remove(): Promise<void> }
+
+/** What is known of a transport that listens. */
+interface Listening { routes: { name: string; number: number }[]; controller: AbortController; services: string }
+
+/** The routes of one broker. */
+export class Routes {
+  readonly #core: Core;
+  readonly #deliver: Deliver;
+  readonly #listening = new Map<Transport, Listening>();
+  /** By the number of the route. */
+  readonly #backoffs = new Map<number, Backoffs>();
+
+  constructor(core: Core, deliver: Deliver) {
+    this.#core = core;
+    this.#deliver = deliver;
+  }
+
+  async add(given: Route): Promise<GivenRoute> {
+    const { service, transport, batch } = reading(() => readRoute(given));
+    const listens = reading(() => counts(transport));
+    const raw = openRaw(this.#core);
+    const backoffs = backoffsOf(this.#core);
+    let number: number;
+    try {
+      number = raw.route(service, rawTransport(transport, this.#core, backoffs), batch);
+    } catch (error) {
+      throw reasonOf(this.#core, error);
+    }
+    this.#backoffs.set(number, backoffs);
+    if (listens) this.#listen(transport, { name: service, number });
+    let removed: Promise<void> | undefined;
+    const remove = (): Promise<void> => removed ??= this.#remove(transport, number);
+    return { remove, [asyncDispose]: remove };
+  }
+
+  /** The services that others can send to may have changed. */
+  servicesChanged(): void {
+    if (this.#listening.size === 0) return;
+    const services = this.#core.raw.targets().join("\n");
+    for (const [transport, listening] of this.#listening) {
+      if (listening.services === services) continue;
+      listening.controller.abort();
+      this.#begin(transport, listening);
+    }
+  }
+
+  /** When the routes probe a destination that is down, by the broker's clock. */
+  get probes(): number[] {
+    return [...this.#backoffs.values()].flatMap(({ all }) => [...all.values()].flatMap(({ nextProbe }) => nextProbe ?? []));
+  }
+
+  /** Every destination counts as up again. */
+  resume(): void {
+    for (const backoffs of this.#backoffs.values()) backoffs.resume();
+  }
+
+  close(): void {
+    for (const backoffs of this.#backoffs.values()) backoffs.close();
+    for (const { controller } of this.#listening.values()) controller.abort();
+    this.#listening.clear();
+  }
+
+  async #remove(transport: Transport, number: number): Promise<void> {
+    this.#backoffs.get(number)?.close();
+    this.#backoffs.delete(number);
+    const listening = this.#listening.get(transport);
+    if (listening !== undefined) {
+      listening.routes = listening.routes.filter((route) => route.number !== number);
+      if (listening.routes.length === 0) {
+        this.#listening.delete(transport);
+        listening.controller.abort();
+      }
+    }
+    if (this.#core.closed === undefined) this.#core.raw.removeRoute(number);
+  }
+
+  #listen(transport: Transport, route: { name: string; number: number }): void {
+    const known = this.#listening.get(transport);
+    if (known !== undefined) {
+      known.routes.push(route);
+      return;
+    }
+    const listening = { routes: [route], controller: new AbortController(), services: "" };
+    this.#listening.set(transport, listening);
+    this.#begin(transport, listening);
+  }
+
+  /** In a task of its own: what the application throws is told, and nobody waits for it. */
+  #begin(transport: Transport, listening: Listening): void {
+    const core = this.#core;
+    const services = core.raw.targets();
+    const controller = new AbortController();
+    Object.assign(listening, { controller, services: services.join("\n") });
+    const deliver = (envelopes: unknown, context?: { from?: string }): Promise<Delivery[]> =>
+      this.#deliver(envelopes, context, listening.routes.map(({ name }) => name));
+    const offerAgain = (): void => {
+      for (const { number } of listening.routes) {
+        // What fails is tried again by its time.
+        if (core.closed === undefined && !controller.signal.aborted) core.raw.offerAgain(number).catch(() => {});
+      }
+    };
+    void (async () => {
+      await undefined;
+      try {
+        if (!controller.signal.aborted) await transport.listen?.(deliver, { services, instanceId: core.raw.instanceId, signal: controller.signal, offerAgain });
+      } catch (error) {
+        if (controller.signal.aborted || core.closed !== undefined) return;
+        const { name = "Error", message, code } = shown(error);
+        core.raw.warn("transmission", name, `A transport can't listen: ${message}`, code);
+      }
+    })();
+  }
+}
+
+function readRoute(given: Route): Required<Route> {
+  const { service, transport, batch = BATCH } = options(given, "route", {
+    service: text,
+    transport: (value: unknown, argument: string): Transport => {
+      if (typeof value !== "object" || value === null) throw invalid(argument, `must be a transport, not ${describe(value)}`);
+      const { send, listen } = value as Partial<Record<string, unknown>>;
+      if (typeof send !== "function") throw invalid(argument, "has no method send(): a transport hands envelopes over with it");
+      if (listen !== undefined && typeof listen !== "function") throw invalid(`${argument}.listen`, "must be a method, if it is there");
+      return value as Transport;
+    },
+    batch: (value: unknown, argument: string) => whole(value, argument, 1, 10_000),
+  });
+  if (service === undefined) throw invalid("route.service", "is missing: the name of the far service, or \"*\"");
+  if (transport === undefined) throw invalid("route.transport", "is missing: what carries the messages there");
+  return { service, transport, batch };
+}
+
+function backoffsOf(core: Core): Backoffs {
+  // If this fails, the conversations are retried at their own times.
+  const resume = (): void => { safely(() => openRaw(core).resumeTransmission().catch(() => {})); };
+  return new Backoffs({ instanceId: core.raw.instanceId, now: () => safely(() => core.raw.now()) ?? Date.now(), recovered: resume, resumed: resume });
+}
+
+/** A transport of the application's, for the wasm side. Rejections are `{ message }`. */
+function rawTransport(transport: Transport, core: Core, backoffs: Backoffs): RawTransport {
+  const running = new Set<Attempt>();
+  // A route with several destinations goes on, and the transport holds back the requests for the one that is down.
+  const down = (): Backoff | undefined => (backoffs.all.size === 1 ? [...backoffs.all.values()].find(({ isDown }) => isDown) : undefined);
+  return {
+    send: async (raws, history, signal) => {
+      // Outside of the wasm side.
+      await undefined;
+      const attempt = new Attempt(backoffs, raws, history);
+      running.add(attempt);
+      try {
+        signal.throwIfAborted();
+        const results = await send(transport, core, raws, attempt, signal);
+        // The back-off decides when a probe's conversation is tried again. A short wait of its own would only cost storage transactions.
+        for (const result of results) if (result.status === "retry" && down() !== undefined) result.after ??= Math.round(LONGEST_WAIT * (1 - jitter()));
+        return { ...attempt.report(), results };
+      } catch (error) {
+        throw { message: shown(error).message };
+      } finally {
+        attempt.end();
+        running.delete(attempt);
+      }
+    },
+    isSlow: () => isOffline() || down() !== undefined,
+    backOff: () => down()?.probeIn(backoffs.now()) ?? 0,
+    needsMoreTime: () => [...running].some(({ deadline }) => deadline > performance.now()),
+  };
+}
+
+async function send(transport: Transport, core: Core, raws: readonly RawEnvelope[], attempt: Attempt, signal: AbortSignal): Promise<RawSendResult[]> {
+  const envelopes: MessageEnvelope[] = [];
+  let unfit: RawSendResult | undefined;
+  for (const raw of raws) {
+    try {
+      envelopes.push(await envelope(await core.codec?.row(raw) ?? raw));
+    } catch (error) {
+      // Unless the codec failed, it can't travel, ever. What comes behind it goes with the next call.
+      unfit = isCodecError(error) ? { status: "retry", reason: error.message }
+        : { status: "refused", code: 0, description: `The body can't be sent to another broker: ${shown(error).message}`, ends: counts(transport) };
+      break;
+    }
+  }
+  const results = envelopes.length === 0 ? [] : await transport.send(envelopes, { signal, ...{ [ATTEMPT]: attempt } });
+  if (!Array.isArray(results)) throw new TypeError(`The transport must resolve with an array of results, not ${describe(results)}`);
+  const read: RawSendResult[] = [];
+  for (const [index, result] of items(results, "results").slice(0, envelopes.length).entries()) {
+    const retryKey = attempt.results.get((raws[index] as RawEnvelope).messageId)?.headers?.HttpRetryKey;
+    read.push(await readResult(core, result, counts(transport), retryKey));
+  }
+  if (unfit !== undefined && read.length === envelopes.length) {
+    read.push(unfit);
+    if (unfit.status === "refused" && read.length < raws.length) read.push({ status: "retry", after: 0, reason: "It goes with the next call." });
+  }
+  return read;
+}
+
+/** Whether brokers are at its other end, which expect each number: a message that is left out would be waited for. */
+const counts = (transport: Transport): boolean => typeof transport.listen === "function";
+
+async function envelope({ body, packing, headers, ...raw }: RawEnvelope): Promise<MessageEnvelope> {
+  return { v: 1, kind: "message", ...raw, headers: { ...headers }, ...await encodeBody(unpack(body, packing)) };
+}
+
+/** A result as it was given; one that makes no sense is no answer. */
+async function readResult(core: Core, given: unknown, ends: boolean, retryKey: string | undefined): Promise<RawSendResult> {
+  try {
+    if (typeof given !== "object" || given === null) throw new TypeError(`must be an object with a \`status\`, not ${describe(given)}`);
+    const result = given as SendResult;
+    switch (result.status) {
+      case "acknowledged": {
+        const { upTo, fromBroker, reply } = result;
+        if (upTo !== undefined && !(Number.isSafeInteger(upTo) && upTo >= 0)) throw new TypeError(`has an \`upTo\` that is no number of a message: ${describe(upTo)}`);
+        if (fromBroker !== undefined && typeof fromBroker !== "string") throw new TypeError(`has a \`fromBroker\` that is no text but ${describe(fromBroker)}`);
+        return { status: "acknowledged", upTo, fromBroker, ...(reply === undefined || reply === null ? {} : { reply: await readReply(core, reply) }) };
+      }
+      case "accepted": return { status: "accepted", retryAfter: amountOf(result.retryAfter, "retryAfter") ?? 60_000 };
+      case "retry": return { status: "retry", after: amountOf(result.after, "after"), reason: result.reason === undefined ? "" : String(result.reason) };
+      case "refused": {
+        const { code, description, then, httpStatus, httpBody } = result;
+        return {
+          status: "refused", code: Number.isFinite(code) ? code : 0, description: String(description ?? "It gave no reason."), ends: then === undefined ? ends : then === "end",
+          headers: {
+            ...(httpStatus !== undefined && { HttpStatus: String(httpStatus) }), ...(httpBody !== undefined && { HttpBody: String(httpBody) }), ...(retryKey !== undefined && { HttpRetryKey: retryKey }),
+          },
+        };
+      }
+      default: throw new TypeError(`has a \`status\` that is none: ${describe((given as { status?: unknown }).status)}`);
+    }
+  } catch (error) {
+    return { status: "retry", reason: isCodecError(error) ? error.message : `The transport gave a result that can't be read: it ${shown(error).message}` };
+  }
+}
+
+function amountOf(value: unknown, name: string): number | undefined {
+  if (value === undefined) return undefined;
+  if (typeof value !== "number" || Number.isNaN(value)) throw new TypeError(`has a \`${name}\` that is no number of milliseconds but ${describe(value)}`);
+  return value;
+}
+
+/** A message that came with an answer: cloned, measured and validated as one that arrives. */
+async function readReply(core: Core, given: unknown): Promise<RawReply> {
+  const { messageType = "DEFAULT", body } = given as { messageType?: unknown; body?: unknown };
+  const name = typeof messageType === "string" ? messageType : String(messageType);
+  try {
+    const taken = takeIncoming(core, name, body);
+    const late = validate(core, "messageType", [name], [body], [taken], () => "body");
+    await taken.ready;
+    if (late !== undefined) {
+      await late.ready;
+      late.check();
+    }
+    return { messageType: name, body: taken.value, packing: taken.packing, size: taken.size };
+  } catch (error) {
+    // The reply would be dropped. Sending the message again brings it back.
+    if (isCodecError(error)) throw error;
+    return { messageType: name, body: undefined, packing: 0, size: 0, problem: shown(error).message };
+  }
+}

@@ -1,0 +1,149 @@
+import { describe } from "../util/check.js";
+import { invalid, isBrokerError, reading } from "../util/errors.js";
+import type { Broker, Views } from "../types/broker.js";
+import type { Definitions } from "../types/definitions.js";
+import type { Live } from "../types/live.js";
+import { Footprint, tracked, type Changed } from "./watch-views.js";
+
+/**
+ * A live value: runs `read`, and runs it again after each commit of any tab that touches what it read through `views`. Commits that come
+ * during a read cause one more read, however many they are. Fits React's `useSyncExternalStore`.
+ *
+ * Nothing is read until the value is first asked for. Errors: throws InvalidArgument; what `read` rejects with is in {@link Live.error}.
+ */
+export function watch<T, D extends Definitions = any>(broker: Broker<D>, read: (views: Views<D>) => Promise<T>): Live<T>;
+export function watch<T>(broker: Broker, read: (views: Views) => Promise<T>): Live<T> {
+  if (reading(() => typeof broker?.addEventListener !== "function" || typeof broker.select !== "function")) {
+    throw invalid("broker", `must be what openBroker resolves with, not ${describe(broker)}`);
+  }
+  if (typeof read !== "function") throw invalid("read", `must be a function such as (views) => views.count("orders"), not ${describe(read)}`);
+  return reading(() => new Watch(broker, read));
+}
+
+/** What a broker has told so far. A watch without subscribers looks here, and so needs no listener that would keep it alive. */
+interface Heard { commits: number; isClosed: boolean }
+const heardOf = new WeakMap<Broker, Heard>();
+
+function listenTo(broker: Broker): Heard {
+  const heard = { commits: 0, isClosed: false };
+  broker.addEventListener("changed", () => { heard.commits += 1; });
+  broker.addEventListener("close", () => { heard.isClosed = true; });
+  heardOf.set(broker, heard);
+  return heard;
+}
+
+class Watch<T> implements Live<T> {
+  readonly #broker: Broker;
+  readonly #read: (views: Views) => Promise<T>;
+  readonly #heard: Heard;
+  readonly #subscribers = new Set<{ listener: () => void }>();
+  #footprint = new Footprint();
+  /** How many commits the running or last read accounts for; undefined when another read is due. */
+  #asOf: number | undefined;
+  #reading: Promise<void> | undefined;
+  #snapshot: { value: T } | undefined;
+  #failure: { error: unknown } | undefined;
+
+  constructor(broker: Broker, read: (views: Views) => Promise<T>) {
+    this.#broker = broker;
+    this.#read = read;
+    this.#heard = heardOf.get(broker) ?? listenTo(broker);
+  }
+
+  get error(): unknown {
+    return this.#failure?.error;
+  }
+
+  readonly getSnapshot = (): T | undefined => {
+    if (this.#subscribers.size === 0) this.#catchUp();
+    return this.#snapshot?.value;
+  };
+
+  readonly subscribe = (listener: () => void): (() => void) => {
+    if (typeof listener !== "function") throw invalid("listener", `must be a function, not ${describe(listener)}`);
+    const subscriber = { listener };
+    this.#subscribers.add(subscriber);
+    if (!this.#heard.isClosed) this.#listen("addEventListener");
+    this.#catchUp();
+    return () => {
+      this.#subscribers.delete(subscriber);
+      if (this.#subscribers.size === 0) this.#stopListening();
+    };
+  };
+
+  async *[Symbol.asyncIterator](): AsyncGenerator<T, void, undefined> {
+    let wake = (): void => {};
+    const changed = (): void => wake();
+    const unsubscribe = this.subscribe(changed);
+    this.#broker.addEventListener("close", changed);
+    try {
+      // What an earlier subscriber has left may be old.
+      await this.#reading;
+      for (let given: object | undefined; !this.#heard.isClosed;) {
+        const snapshot = this.#snapshot;
+        if (this.#failure !== undefined) throw this.#failure.error;
+        if (snapshot === undefined || snapshot === given) await new Promise<void>((resolve) => { wake = resolve; });
+        else yield snapshot.value;
+        given = snapshot;
+      }
+    } finally {
+      unsubscribe();
+      this.#broker.removeEventListener("close", changed);
+    }
+  }
+
+  #listen(method: "addEventListener" | "removeEventListener"): void {
+    const broker: EventTarget = this.#broker;
+    broker[method]("changed", this.#changed);
+    broker[method]("close", this.#stopListening);
+    // A tab that died right after its commit has told nobody: whoever comes back to this one sees the truth.
+    globalThis.document?.[method]("visibilitychange", this.#shown);
+  }
+
+  readonly #stopListening = (): void => this.#listen("removeEventListener");
+
+  readonly #changed = (event: Event): void => {
+    const isCurrent = this.#asOf === this.#heard.commits - 1 && this.#failure === undefined;
+    if (isCurrent && !this.#footprint.isTouchedBy((event as CustomEvent<Changed>).detail)) this.#asOf = this.#heard.commits;
+    this.#catchUp();
+  };
+
+  readonly #shown = (): void => {
+    if (document.hidden) return;
+    this.#asOf = undefined;
+    this.#catchUp();
+  };
+
+  #catchUp(): void {
+    if (this.#reading !== undefined || this.#asOf === this.#heard.commits) return;
+    // In a microtask: `read` is the application's, and must not run inside of its render.
+    this.#reading = Promise.resolve().then(() => this.#readOnce()).then((isNews) => {
+      this.#reading = undefined;
+      if (isNews) this.#tell();
+      if (this.#subscribers.size > 0) this.#catchUp();
+    });
+  }
+
+  /** Whether subscribers have something new to see. */
+  async #readOnce(): Promise<boolean> {
+    this.#asOf = this.#heard.commits;
+    this.#footprint = new Footprint();
+    const hadFailed = this.#failure !== undefined;
+    try {
+      const value = await this.#read(tracked(this.#broker, this.#footprint));
+      this.#failure = undefined;
+      if (this.#snapshot !== undefined && Object.is(this.#snapshot.value, value)) return hadFailed;
+      this.#snapshot = { value };
+    } catch (error) {
+      // Closing the broker ends a watch; it does not fail it.
+      if (this.#snapshot !== undefined && isBrokerError(error, "Closed")) return false;
+      this.#failure = { error };
+    }
+    return true;
+  }
+
+  #tell(): void {
+    // Each in a microtask of its own: one that throws is reported as uncaught, and stops no other.
+    for (const subscriber of this.#subscribers) queueMicrotask(() => { if (this.#subscribers.has(subscriber)) subscriber.listener(); });
+  }
+}

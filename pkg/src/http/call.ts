@@ -1,0 +1,144 @@
+// One request: its turn, its time, its answer.
+import { describe } from "../util/check.js";
+import type { Arrived } from "./answer.js";
+import type { RequestSettings } from "./options.js";
+import { isOffline } from "../util/retry-later.js";
+
+/** Requests under way at once to one origin: browsers have six connections to it, and the page needs some. */
+const MOST = 4;
+/** The slowest upload that the default time limit allows for, in bytes per second. */
+const SLOW_LINK = 10_000;
+/** A longer timer fires at once. */
+const LONGEST_TIMER = 2 ** 31 - 1;
+
+interface Gate { running: number; readonly waiting: (() => void)[] }
+/** By origin, of all transports of this context. */
+const gates = new Map<string, Gate>();
+
+/** Waits for one's turn. Gives what to call when the request is over. Rejects with the signal's reason. */
+async function enter(origin: string, signal: AbortSignal): Promise<() => void> {
+  signal.throwIfAborted();
+  let gate = gates.get(origin);
+  if (gate === undefined) gates.set(origin, gate = { running: 0, waiting: [] });
+  const { waiting } = gate;
+  const leave = (): void => {
+    const next = waiting.shift();
+    // Whoever comes next takes the place over.
+    if (next !== undefined) next();
+    else if (--gate.running === 0) gates.delete(origin);
+  };
+  if (gate.running < MOST) {
+    gate.running += 1;
+    return leave;
+  }
+  await new Promise<void>((resolve, reject) => {
+    const go = (): void => {
+      signal.removeEventListener("abort", abort);
+      resolve();
+    };
+    const abort = (): void => {
+      waiting.splice(waiting.indexOf(go), 1);
+      reject(signal.reason as Error);
+    };
+    waiting.push(go);
+    signal.addEventListener("abort", abort, { once: true });
+  });
+  return leave;
+}
+
+/** Does something that is given up after `ms`, or with the signal, and is told so by a signal of its own: whatever it does then, nobody waits for it. */
+export async function limited<T>(ms: number, signal: AbortSignal, what: string, work: (own: AbortController) => Promise<T>): Promise<T> {
+  const own = new AbortController();
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  let abort = (): void => {};
+  try {
+    return await new Promise<T>((resolve, reject) => {
+      const stop = (reason: unknown): void => {
+        reject(reason as Error);
+        own.abort(reason);
+      };
+      abort = () => stop(signal.reason);
+      signal.throwIfAborted();
+      signal.addEventListener("abort", abort, { once: true });
+      if (ms <= LONGEST_TIMER) timer = setTimeout(() => stop(new Error(`${what} took longer than \`timeout\`, ${ms} ms.`)), ms);
+      work(own).then(resolve, reject);
+    });
+  } finally {
+    clearTimeout(timer);
+    signal.removeEventListener("abort", abort);
+  }
+}
+
+/** What `fetch` takes; the signal is not in it. */
+export interface Call {
+  readonly input: string | Request;
+  readonly init: RequestInit;
+}
+
+export function originOf({ input }: Call): string {
+  return new URL(typeof input === "string" ? input : input.url).origin;
+}
+
+/** Runs `work` when a connection to the origin is free. Rejects with the signal's reason. */
+export async function inTurn<T>(origin: string, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+  const leave = await enter(origin, signal);
+  try {
+    return await work();
+  } finally {
+    leave();
+  }
+}
+
+/** Sends a request when it is its turn, and reads its answer. Rejects when there is none in time, or with the signal's reason. */
+export function exchange<T>(call: Call, settings: RequestSettings, signal: AbortSignal, read: (arrived: Arrived) => Promise<T>): Promise<T> {
+  return inTurn(originOf(call), signal, async () => fetchWithin(call, settings, await limitOf(call, settings), signal, read));
+}
+
+/** Sends a request now, and reads its answer within `limit` milliseconds. */
+export function fetchWithin<T>(call: Call, settings: RequestSettings, limit: number, signal: AbortSignal, read: (arrived: Arrived) => Promise<T>): Promise<T> {
+  return limited(limit, signal, "The answer", async (own) => {
+    // With "error", a redirect looks like a network error, and a request that was applied would be retried for ever.
+    const forbidsRedirects = (call.init.redirect ?? (call.input as Request).redirect) === "error";
+    // Not as a method: the browser's own fetch refuses a `this`.
+    const { fetch: send } = settings;
+    let response: Response;
+    try {
+      response = await send(call.input, { ...call.init, ...(forbidsRedirects && { redirect: "manual" }), signal: own.signal });
+    } catch (cause) {
+      throw new Error(`${textOf(cause).replace(/\.$/, "")}: ${whyUnanswered(call)}`, { cause });
+    }
+    if (typeof (response as Partial<Response> | undefined)?.status !== "number") throw new TypeError(`\`fetch\` must resolve with a Response, not ${describe(response)}.`);
+    return read({ response, cut: () => own.abort() });
+  });
+}
+
+/** Browsers tell a script nothing about why a request failed. */
+function whyUnanswered(call: Call): string {
+  if (isOffline()) return "the device is offline.";
+  if (originOf(call) === globalThis.location?.origin) return "the server can't be reached, or redirects to another origin that does not allow this page (CORS).";
+  const key = new Headers(call.init.headers).has("idempotency-key") ? " Its Access-Control-Allow-Headers must include Idempotency-Key, unless you pass `idempotencyKey: false`." : "";
+  return `the server can't be reached, or does not allow this page to send the request or to read its answer (CORS).${key} The browser's console says which.`;
+}
+
+/** The time limit of a request. `fetch` shows no upload progress, so the default allows for the body on a slow link. */
+export async function limitOf(call: Call, { timeout, isTimeoutGiven }: RequestSettings): Promise<number> {
+  return isTimeoutGiven ? timeout : timeout + 1_000 * Math.floor(await sizeOf(call) / SLOW_LINK);
+}
+
+/** The bytes of a request's body, or 0 if they can't be known beforehand. */
+async function sizeOf({ input, init: { body } }: Call): Promise<number> {
+  if (typeof input !== "string") return input.clone().blob().then(({ size }) => size, () => 0);
+  if (body === undefined || body === null || body instanceof ReadableStream) return 0;
+  return new Blob(body instanceof FormData ? [...body as unknown as Iterable<BlobPart[]>].flat() : [body as BlobPart]).size;
+}
+
+/** The text of what was thrown, whatever it is. */
+export function textOf(reason: unknown): string {
+  try {
+    const { name, message } = reason as Partial<Error>;
+    if (typeof message !== "string" || message === "") return typeof name === "string" ? name : String(reason);
+    return typeof name === "string" && name !== "Error" ? `${name}: ${message}` : message;
+  } catch {
+    return "something that can't be read";
+  }
+}

@@ -1,0 +1,116 @@
+// The options of the HTTP entry, read once.
+import { describe, number, oneOf, options } from "../util/check.js";
+import { checked } from "../checked.js";
+import { invalid, shown } from "../util/errors.js";
+import type { HttpOptions, HttpTransportOptions, ReplayOptions } from "../types/http.js";
+
+const TIMEOUT = 30_000;
+const PROTOCOLS = ["plain", "envelope"] as const;
+const ON_REFUSED = ["error-queue", "end"] as const;
+
+/** What every request needs. */
+export interface RequestSettings {
+  headers(): Promise<Headers>;
+  /** The same, unless a function has to be asked for them. */
+  readonly fixedHeaders: readonly [string, string][] | undefined;
+  readonly timeout: number;
+  readonly isTimeoutGiven: boolean;
+  readonly fetch: typeof fetch;
+  readonly idempotencyKey: HttpOptions["idempotencyKey"];
+}
+
+export interface ReplaySettings extends RequestSettings {
+  readonly request: ReplayOptions["request"];
+  readonly onResponse: ReplayOptions["onResponse"];
+}
+
+export interface TransportSettings extends RequestSettings {
+  readonly url: string;
+  readonly protocol: "plain" | "envelope";
+  readonly request: HttpTransportOptions["request"];
+  readonly reply: HttpTransportOptions["reply"];
+  readonly onResponse: HttpTransportOptions["onResponse"];
+  readonly onRefused: "error-queue" | "end";
+}
+
+const READERS = { headers: readHeaders, timeout: readTimeout, fetch: readFunction<typeof fetch>, idempotencyKey: readIdempotencyKey };
+
+export function transportOptions(given: HttpTransportOptions): TransportSettings {
+  return checked(() => {
+    const read = options(given, "options", {
+      url: readUrl, protocol: (value, argument) => oneOf(value, argument, PROTOCOLS), request: readFunction<NonNullable<HttpTransportOptions["request"]>>,
+      reply: readFunction<NonNullable<HttpTransportOptions["reply"]>>, onRefused: (value, argument) => oneOf(value, argument, ON_REFUSED),
+      onResponse: readFunction<NonNullable<HttpTransportOptions["onResponse"]>>, ...READERS,
+    });
+    const { url, protocol = "plain", request, reply, onResponse, onRefused = protocol === "plain" ? "error-queue" : "end" } = read;
+    if (url === undefined) throw invalid("url", "must be given: where messages are POSTed");
+    if (protocol === "envelope") {
+      if (request !== undefined) throw invalid("request", "is of the plain protocol: an endpoint that speaks the wire protocol gets envelopes as they are; leave it out");
+      if (reply !== undefined) throw invalid("reply", "is of the plain protocol: an endpoint that speaks the wire protocol answers with envelopes; leave it out");
+      for (const name of ["onResponse", "idempotencyKey"] as const) {
+        if (read[name] !== undefined) throw invalid(name, "is an option of the plain protocol: envelopes carry their own numbers and acknowledgements; leave it out");
+      }
+      if (onRefused !== "end") throw invalid("onRefused", "is \"end\" with the envelope protocol: leave it out");
+    }
+    return { url, protocol, request, reply, onResponse, onRefused, ...requestSettings(read) };
+  });
+}
+
+export function replayOptions(given: ReplayOptions | undefined): ReplaySettings {
+  return checked(() => {
+    const read = options(given, "options", { ...READERS, request: readFunction<NonNullable<ReplayOptions["request"]>>, onResponse: readFunction<NonNullable<ReplayOptions["onResponse"]>> });
+    return { request: read.request, onResponse: read.onResponse, ...requestSettings(read) };
+  });
+}
+
+function requestSettings({ headers, timeout, fetch: own, idempotencyKey }: HttpOptions): RequestSettings {
+  return {
+    headers: async () => new Headers(typeof headers === "function" ? await headers() : headers),
+    fixedHeaders: typeof headers === "function" ? undefined : [...new Headers(headers)],
+    timeout: timeout ?? TIMEOUT,
+    isTimeoutGiven: timeout !== undefined,
+    idempotencyKey,
+    // The global one is looked up at each call, as any script of the page would do it.
+    fetch: own ?? ((...call) => fetch(...call)),
+  };
+}
+
+function readUrl(value: unknown, argument: string): string {
+  const isUrl = typeof value === "string" || value instanceof URL;
+  if (!isUrl) throw invalid(argument, `must be a string or a URL, not ${describe(value)}`);
+  const base = globalThis.document?.baseURI ?? globalThis.location?.href;
+  let url: URL;
+  try {
+    url = new URL(value, base);
+  } catch {
+    throw invalid(argument, `must be a URL, absolute or relative to ${base ?? "a page, which there is none of here"}, not ${JSON.stringify(String(value))}`);
+  }
+  if (!/^https?:$/.test(url.protocol)) throw invalid(argument, `must be of http or https, not of ${url.protocol.slice(0, -1)}`);
+  if (url.username !== "" || url.password !== "") throw invalid(argument, "must have no name and no password in it, which fetch refuses: give them as the header Authorization");
+  return url.href;
+}
+
+function readHeaders(value: unknown, argument: string): NonNullable<HttpOptions["headers"]> {
+  if (typeof value === "function") return value as () => HeadersInit;
+  try {
+    // A copy: what is changed afterwards is not heard of.
+    return new Headers(value as HeadersInit);
+  } catch (error) {
+    throw invalid(argument, `must be what Headers takes, or a function that gives it (${shown(error).message})`);
+  }
+}
+
+function readTimeout(value: unknown, argument: string): number {
+  if (!(number(value, argument) > 0)) throw invalid(argument, `must be above 0, not ${String(value)}`);
+  return value as number;
+}
+
+function readIdempotencyKey(value: unknown, argument: string): NonNullable<HttpOptions["idempotencyKey"]> {
+  if (value !== false && typeof value !== "function") throw invalid(argument, `must be false, or a function from the default key to the header's value, not ${describe(value)}`);
+  return value as false | ((key: string) => string);
+}
+
+function readFunction<F>(value: unknown, argument: string): F {
+  if (typeof value !== "function") throw invalid(argument, `must be a function, not ${describe(value)}`);
+  return value as F;
+}

@@ -1,0 +1,262 @@
+// What arrives: claimed, delivered, acknowledged to its sender, and only then to the server.
+// When the stream is full, the last two steps change places: removing the message makes room for its acknowledgement.
+import type { JsMsg } from "@nats-io/jetstream";
+import { isId, token, type Names } from "./names.js";
+import type { Outbox, Publication } from "./outbox.js";
+import { isFull, isOutOfStorage, isTooLarge, wordsFor, type Server } from "./server.js";
+import type { Acknowledgement, Delivery, MessageEnvelope, Transport } from "../types/transmission.js";
+
+type Deliver = Parameters<NonNullable<Transport["listen"]>>[0];
+
+/** Well within the time after which the server takes a reader for dead. */
+const SIGN_OF_LIFE = 10_000;
+/** How often the rest of a conversation waits for its first message before it is delivered without. */
+const WAITS_FOR_FIRST = 6;
+const LATER = 1_000;
+const LATEST = 60_000;
+
+/** A message that can be handed over. `envelope` may be anything. */
+interface Letter { readonly message: JsMsg; readonly envelope: unknown; readonly from: string }
+
+export class Desk {
+  readonly #server: Server;
+  readonly #outbox: Outbox;
+  readonly #names: Names;
+  readonly #deliver: Deliver;
+  readonly #broker: string;
+  readonly #report: (error: Error) => void;
+
+  constructor(server: Server, outbox: Outbox, deliver: Deliver, broker: string, report: (error: Error) => void) {
+    this.#server = server;
+    this.#outbox = outbox;
+    this.#names = server.names;
+    this.#deliver = deliver;
+    this.#broker = broker;
+    this.#report = report;
+  }
+
+  /** Never rejects: what can't be done now is handed back to the server. */
+  async handle(messages: readonly JsMsg[], kind: "any" | "to"): Promise<void> {
+    const alive = setInterval(() => messages.forEach((message) => quietly(() => message.working())), SIGN_OF_LIFE);
+    try {
+      const opened = await Promise.all(messages.map((message) => this.#open(message, kind).catch((error: unknown) => this.#later(message, error))));
+      await Promise.all(groups(opened.filter((letter) => letter !== undefined)).map((letters) => this.#handOver(letters)));
+    } finally {
+      clearInterval(alive);
+    }
+  }
+
+  /** undefined: it was dealt with. */
+  async #open(message: JsMsg, kind: "any" | "to"): Promise<Letter | undefined> {
+    const tail = this.#names.tail(message.subject);
+    const from = tail.at(-1) ?? "";
+    const envelope = parsed(message);
+    const letter = { message, envelope, from };
+    const wasPassedOn = kind === "to" && tail.length > 2;
+    if (kind === "to" && !wasPassedOn) return letter;
+    if (!isFirst(envelope)) {
+      // The broker refuses it, so that it is counted and told. But under another's name come only messages that begin something.
+      return wasPassedOn ? this.#refuse(message, "it was passed on, and is no message from an initiator to a service") : letter;
+    }
+    // Nobody gets in by one service's door to reach another.
+    if (token(envelope.toService) !== tail.at(-2) || tail.length > 3) return this.#refuse(message, `it is addressed to the service ${JSON.stringify(envelope.toService)}`);
+    if (wasPassedOn || envelope.fromBroker !== from) return letter;
+    let winner: string | undefined;
+    try {
+      winner = await this.#winner(message, envelope);
+    } catch (error) {
+      if (!isOutOfStorage(error)) throw error;
+      // The claim needs the room that the message takes. Afterwards the message goes to the owner's queue, even if this broker is the owner.
+      await this.#makeRoom([message], this.#forwarding(message, envelope));
+      return undefined;
+    }
+    if (winner === this.#broker) return letter;
+    if (winner === undefined) return undefined;
+    if (!isId(winner)) return this.#refuse(message, "its conversation was claimed for what is no broker");
+    await this.#publishFor([message], this.#forwarding(message, envelope, winner));
+    quietly(() => message.ack());
+    return undefined;
+  }
+
+  /** Forwards a first message to the owner of its conversation. Without `owner`, it claims the conversation first. */
+  #forwarding(message: JsMsg, envelope: MessageEnvelope, owner?: string): Publication {
+    const payload = message.string();
+    const subjectFor = (broker: string): string => this.#names.passedOn(broker, token(envelope.toService), envelope.fromBroker);
+    const publish = async (): Promise<void> => {
+      const winner = owner ?? await this.#server.claim(envelope.conversationId, this.#broker);
+      if (!isId(winner)) return this.#refuse(message, "its conversation was claimed for what is no broker");
+      await this.#publish(subjectFor(winner), payload, `${idOf(envelope)}.${winner}`);
+    };
+    const subject = subjectFor(owner ?? this.#broker);
+    return { key: `${subject} ${idOf(envelope)}`, sequence: 0, subject, size: payload.length, publish };
+  }
+
+  /** An acknowledgement or an Error reply for the broker `to`. */
+  #answer(to: string, answer: Acknowledgement | MessageEnvelope): Publication {
+    const subject = this.#names.to(to, this.#broker);
+    const payload = JSON.stringify(answer);
+    const publish = (): Promise<void> => this.#publish(subject, payload, answer.kind === "message" ? idOf(answer) : undefined);
+    const key = `${subject} ${answer.kind} ${answer.conversationId} ${answer.fromInitiator}`;
+    return { key, sequence: answer.sequence, subject, size: payload.length, publish };
+  }
+
+  /** Publishes a payload, or drops and reports it if it can never fit the stream's max_msg_size. */
+  async #publish(subject: string, payload: string, id: string | undefined): Promise<void> {
+    try {
+      await this.#server.publish(subject, payload, id);
+    } catch (error) {
+      if (!isTooLarge(error)) throw error;
+      // The id counts towards the size, and forwarding makes it longer. Brokers drop duplicates without it too.
+      if (id !== undefined) return this.#publish(subject, payload, undefined);
+      this.#report(new Error(`A message for the subject ${subject} was dropped because it is larger than the stream's max_msg_size. Raise that limit.`, { cause: error }));
+    }
+  }
+
+  /** Publishes what these messages call for. When it resolves, they may leave the stream, or have left it. When it rejects, they must stay. */
+  async #publishFor(messages: readonly JsMsg[], publication: Publication): Promise<void> {
+    try {
+      await publication.publish();
+      this.#outbox.forget(publication);
+    } catch (error) {
+      if (!isFull(error)) throw error;
+      await this.#makeRoom(messages, publication);
+    }
+  }
+
+  /** Removes the messages before the publication is stored. That loses nothing, because their sender keeps them until they are acknowledged. */
+  async #makeRoom(messages: readonly JsMsg[], publication: Publication): Promise<void> {
+    // The publication is due whether or not the server confirms. A message that it did not remove is delivered again.
+    await Promise.allSettled(messages.map((message) => this.#server.remove(message)));
+    await this.#outbox.add(publication);
+  }
+
+  /** The broker that has the conversation; undefined: not known yet. */
+  async #winner(message: JsMsg, envelope: MessageEnvelope): Promise<string | undefined> {
+    if (envelope.sequence > 0) {
+      // Where its first message is will be known: the conversation is claimed for that.
+      const winner = await this.#server.claimed(envelope.conversationId);
+      if (winner !== undefined) return winner;
+      if (message.info.deliveryCount < WAITS_FOR_FIRST) return void this.#later(message);
+    }
+    return this.#server.claim(envelope.conversationId, this.#broker);
+  }
+
+  async #handOver(letters: readonly Letter[]): Promise<void> {
+    const [{ from }] = letters as [Letter];
+    let deliveries: readonly Delivery[];
+    try {
+      deliveries = await this.#deliver(letters.map(({ envelope }) => envelope), { from });
+    } catch (error) {
+      for (const { message } of letters) this.#later(message);
+      this.#report(asError(error, "What arrived could not be delivered, which is tried again"));
+      return;
+    }
+    /** Acknowledgements are cumulative: of several to the same side the highest will do. */
+    const answers = new Map<string, { acknowledgement: Acknowledgement; messages: JsMsg[] }>();
+    const sent: Promise<void>[] = [];
+    letters.forEach(({ message }, at) => {
+      const delivery = deliveries[at];
+      if (delivery === undefined || delivery.status === "later") this.#later(message, undefined, delivery?.after);
+      else if (delivery.status === "refused") sent.push(this.#sendBack(message, from, delivery.reply));
+      else if (delivery.acknowledgement === null) quietly(() => message.ack());
+      else {
+        const { acknowledgement } = delivery;
+        const key = `${acknowledgement.conversationId} ${acknowledgement.fromInitiator} ${acknowledgement.toBroker}`;
+        const answer = answers.get(key) ?? { acknowledgement, messages: [] };
+        if (acknowledgement.sequence > answer.acknowledgement.sequence) answer.acknowledgement = acknowledgement;
+        answer.messages.push(message);
+        answers.set(key, answer);
+      }
+    });
+    await Promise.all([...sent, ...[...answers.values()].map((answer) => this.#acknowledge(answer))]);
+  }
+
+  /** Unless the stream is full, the message stays at the server until the acknowledgement is there: delivered once more it gives the same one. */
+  async #acknowledge({ acknowledgement, messages }: { acknowledgement: Acknowledgement; messages: readonly JsMsg[] }): Promise<void> {
+    try {
+      await this.#publishFor(messages, this.#answer(acknowledgement.toBroker, acknowledgement));
+    } catch (error) {
+      for (const message of messages) this.#later(message);
+      this.#report(asError(error, "An acknowledgement could not be sent, which is tried again"));
+      return;
+    }
+    for (const message of messages) quietly(() => message.ack());
+  }
+
+  async #sendBack(message: JsMsg, from: string, reply: MessageEnvelope | undefined): Promise<void> {
+    try {
+      if (reply !== undefined) await this.#publishFor([message], this.#answer(from, reply));
+    } catch (error) {
+      this.#later(message, error);
+      return;
+    }
+    quietly(() => message.term());
+  }
+
+  #refuse(message: JsMsg, reason: string): undefined {
+    quietly(() => message.term());
+    this.#report(new Error(`A message on the subject ${message.subject} was refused: ${reason}.`));
+  }
+
+  #later(message: JsMsg, error?: unknown, after?: number): undefined {
+    const delay = after ?? Math.min(LATEST, LATER * 2 ** (message.info.deliveryCount - 1));
+    quietly(() => message.nak(Math.max(1, Math.round(delay))));
+    if (error !== undefined) this.#report(asError(error, "What arrived could not be dealt with, which is tried again"));
+  }
+}
+
+/** One call per sender. What comes again may be what made the call before fail: it goes alone. */
+function groups(letters: readonly Letter[]): Letter[][] {
+  const together = new Map<string, Letter[]>();
+  const all: Letter[][] = [];
+  for (const letter of letters) {
+    const group = letter.message.redelivered ? undefined : together.get(letter.from);
+    if (group !== undefined) group.push(letter);
+    else {
+      const fresh = [letter];
+      if (!letter.message.redelivered) together.set(letter.from, fresh);
+      all.push(fresh);
+    }
+  }
+  return all;
+}
+
+/** The envelope, or the text where it is none. */
+function parsed(message: JsMsg): unknown {
+  const text = message.string();
+  try {
+    const envelope: unknown = JSON.parse(text);
+    if (typeof envelope !== "object" || envelope === null) return envelope;
+    // The broker takes ids in capitals for the same ones, and so does who claims for it.
+    for (const name of ["conversationId", "fromBroker", "toBroker"] as const) {
+      const id = (envelope as Partial<Record<string, unknown>>)[name];
+      if (typeof id === "string") (envelope as Record<string, unknown>)[name] = id.toLowerCase();
+    }
+    return envelope;
+  } catch {
+    return text; // The broker refuses it, and says why.
+  }
+}
+
+/** Whether it is an initiator's message to a service, as far as it concerns where it goes. */
+function isFirst(envelope: unknown): envelope is MessageEnvelope {
+  if (typeof envelope !== "object" || envelope === null) return false;
+  const { conversationId, sequence, fromInitiator, toService } = envelope as Partial<MessageEnvelope>;
+  return isId(conversationId) && Number.isSafeInteger(sequence) && fromInitiator === true && typeof toService === "string";
+}
+
+/** The same for every attempt to send a message. */
+export const idOf = ({ conversationId, fromInitiator, sequence }: MessageEnvelope): string => `${conversationId}.${fromInitiator ? "i" : "t"}.${sequence}`;
+
+/** Tells the server what became of a message. Where the connection is gone, the server will hand the message out again by itself. */
+function quietly(tell: () => void): void {
+  try {
+    tell();
+  } catch {
+    // As above.
+  }
+}
+
+export function asError(error: unknown, what: string): Error {
+  return new Error(`${what}: ${wordsFor(error)}`, { cause: error });
+}

@@ -1,0 +1,116 @@
+import * as generated from "../../wasm/pocket_broker.js";
+import { describe, tagOf } from "../util/check.js";
+import { BrokerError, invalid, isOwn, safely, withName } from "../util/errors.js";
+import type { Glue } from "./raw.js";
+import type { WasmSource } from "../types/broker.js";
+
+const SERVE_IT = "Serve the package's wasm/pocket_broker_bg.wasm and pass its URL to init(url) or openBroker(name, { wasm }), "
+  + 'or import from "pocket-broker/inline", which needs no separate file.';
+const ALLOW_IT = "Add 'wasm-unsafe-eval' to script-src in the Content-Security-Policy of the page or, in a worker, of the worker's script.";
+const REPLACE_IT = "The file is damaged or belongs to another version of pocket-broker. "
+  + "Serve wasm/pocket_broker_bg.wasm of the installed package, and clear any cached copy.";
+
+const glue = generated as unknown as Glue;
+let loading: Promise<Glue> | undefined;
+/** Set by the entry point before it calls anything that loads. */
+let locate: () => WasmSource;
+
+/** Sets where the wasm comes from when the caller does not say. */
+export function wasmIsAt(source: () => WasmSource): void {
+  locate = source;
+}
+
+/**
+ * Loads the wasm ahead of time; otherwise the first `openBroker` does. Once a load has started, further calls share it and ignore their
+ * argument. After a failure, the next call tries again.
+ *
+ * Errors: LoadFailed, InvalidArgument.
+ *
+ * @param wasm - A URL, a Response or a promise of one, the bytes, or a compiled module. Default: the package's own copy.
+ */
+export async function init(wasm?: WasmSource): Promise<void> {
+  await load(wasm);
+}
+
+/** The wasm side, loaded once however many ask; a failure is forgotten, so that the next call tries again. */
+export function load(source: WasmSource | undefined): Promise<Glue> {
+  if (source !== undefined && !safely(() => isSource(source))) {
+    return Promise.reject(invalid("wasm", `must be a URL, a Response or a promise of one, the bytes, or a WebAssembly.Module, not ${describe(source)}`));
+  }
+  return loading ??= start(source).catch((error: unknown) => {
+    loading = undefined;
+    throw error;
+  });
+}
+
+function isSource(source: unknown): source is WasmSource {
+  if (typeof source === "string") return source !== "";
+  if (typeof source !== "object" || source === null) return false;
+  return ArrayBuffer.isView(source) || ["URL", "Response", "Promise", "ArrayBuffer", "SharedArrayBuffer", "WebAssembly.Module"].includes(tagOf(source)) || typeof (source as { then?: unknown }).then === "function";
+}
+
+async function start(source: WasmSource | undefined): Promise<Glue> {
+  let from = source === undefined ? "the package" : "what was given as `wasm`";
+  try {
+    let given: unknown = source ?? locate();
+    if (typeof given === "string" || tagOf(given as object) === "URL") {
+      from = String(given);
+      given = fetch(given as URL | string);
+    }
+    given = await given;
+    const module = await compile(given, from);
+    // The glue keeps the first module that instantiates, even a foreign one, and no later attempt could replace it.
+    if (!WebAssembly.Module.exports(module).some(({ name }) => name === "deleteBroker")) {
+      throw new WebAssembly.LinkError("the module lacks the package's exports");
+    }
+    await glue.default({ module_or_path: module });
+    return glue;
+  } catch (cause) {
+    throw isOwn(cause) ? cause : failed(from, withName(cause).replace(/\.$/, ""), cause);
+  }
+}
+
+async function compile(given: unknown, from: string): Promise<WebAssembly.Module> {
+  const tag = tagOf(Object(given));
+  if (tag === "WebAssembly.Module") return given as WebAssembly.Module;
+  if (tag === "Response") return fromResponse(given as Response, from);
+  checkBytes(given as BufferSource, from);
+  return WebAssembly.compile(given as BufferSource);
+}
+
+/** Compiles while it downloads, where the content type allows that. */
+async function fromResponse(response: Response, asked: string): Promise<WebAssembly.Module> {
+  const from = response.url === "" ? asked : response.url;
+  const type = response.headers.get("content-type") ?? "";
+  const mime = type.split(";", 1)[0]?.trim().toLowerCase() ?? "";
+  const page = mime === "text/html" ? `an HTML page (${mime})` : undefined;
+  if (!response.ok) throw failed(from, `got ${response.status} ${response.statusText}${page === undefined ? "" : ` and ${page}`}`.trim());
+  if (page !== undefined) throw failed(from, `got ${page} instead of application/wasm: the server answers with a page where the .wasm file should be`);
+  if (type !== "application/wasm" || typeof WebAssembly.compileStreaming !== "function") {
+    return compile(await response.arrayBuffer(), mime === "" ? from : `${from} (${mime})`);
+  }
+  // Some hosts label a fallback page by the extension that was asked for, so only the bytes tell what came.
+  const copy = response.clone();
+  return WebAssembly.compileStreaming(response).catch(async () => compile(await copy.arrayBuffer(), from));
+}
+
+/** WebAssembly begins with "\0asm". */
+function checkBytes(source: BufferSource, from: string): void {
+  const bytes = ArrayBuffer.isView(source) ? new Uint8Array(source.buffer, source.byteOffset, source.byteLength) : new Uint8Array(source);
+  if (bytes[0] === 0 && bytes[1] === 0x61 && bytes[2] === 0x73 && bytes[3] === 0x6d) return;
+  const text = new TextDecoder().decode(bytes.subarray(0, 200)).trimStart();
+  const what = text.startsWith("<") ? "an HTML page" : bytes.length === 0 ? "nothing" : `bytes that are not WebAssembly (${JSON.stringify(text.slice(0, 20))})`;
+  throw failed(from, `got ${what}`);
+}
+
+function failed(from: string, problem: string, cause?: unknown): BrokerError {
+  const message = `The WebAssembly of pocket-broker could not be loaded from ${from}: ${problem}. ${adviceFor(cause)}`;
+  return new BrokerError("LoadFailed", message, { retryable: true, cause, details: { from } });
+}
+
+function adviceFor(cause: unknown): string {
+  if (typeof WebAssembly === "undefined") return "WebAssembly is turned off in this browser. Enable it for this site.";
+  // Browsers report a policy violation as a CompileError too, so only the text tells it from a bad file.
+  if (/Content.Security.Policy|\bCSP\b/i.test(withName(cause))) return ALLOW_IT;
+  return safely(() => cause instanceof WebAssembly.CompileError || cause instanceof WebAssembly.LinkError) ? REPLACE_IT : SERVE_IT;
+}
