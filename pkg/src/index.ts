@@ -15,10 +15,11 @@ export { type } from "./client/validation.js";
 export { decodeBody, encodeBody } from "./body/encode.js";
 export { BrokerError, isBrokerError } from "./util/errors.js";
 export { RetryLater, UnrecoverableError } from "./features/handlers.js";
-export { MessageStatus, SystemMessage } from "./body/messages.js";
+export { MessageStatus } from "./body/messages.js";
+export { SystemMessage } from "./types/messages.js";
 export { watch } from "./features/watch.js";
 
-export type { EncodedBody } from "./body/encode.js";
+export type { EncodedBody } from "./types/messages.js";
 export type { BrokerErrorInit } from "./util/errors.js";
 export type { BrokerErrorCode } from "./types/errors.js";
 export type { Live } from "./types/live.js";

@@ -4,21 +4,9 @@ import { decodeBytes, encodeBytes } from "../util/base64.js";
 import { describe, member, oneOf, plain, tagOf } from "../util/check.js";
 import { BrokerError, invalid, reading } from "../util/errors.js";
 import { jsonProblem } from "./json.js";
+import type { EncodedBody } from "../types/messages.js";
 import { cloneFailure, notCloneable } from "./uncloneable.js";
 import { inside, pathOf, root, type Place } from "./walk.js";
-
-/** A body as fields that JSON keeps, whatever the body is. Made by {@link encodeBody}, read by {@link decodeBody}. */
-export interface EncodedBody {
-  /**
-   * "none": there is no body. "json": `body` is the body itself. "devalue": `body` is the text that the npm package devalue makes of it. "base64": `body` is the text of a
-   * lone buffer's bytes, and `bodyType` what they were.
-   */
-  bodyEncoding: "none" | "json" | "devalue" | "base64";
-  /** Beside "base64": "ArrayBuffer", "DataView", the name of a typed array, or "Blob", with its MIME type after a colon if it has one. */
-  bodyType?: string;
-  /** As `bodyEncoding` says; absent for "none". */
-  body?: unknown;
-}
 
 const ENCODINGS = ["none", "json", "devalue", "base64"] as const;
 

@@ -17,16 +17,6 @@ export const MessageStatus = {
   RetainedSent: 3,
 } as const;
 
-/** The message types of the broker itself. They can't be sent or defined. */
-export const SystemMessage = {
-  /** The far side has ended the conversation: end yours, too. No body. */
-  EndDialog: "http://schemas.microsoft.com/SQL/ServiceBroker/EndDialog",
-  /** The far side has ended with an error, or the broker had to. The body is { code, description }; the broker's own codes are negative. */
-  Error: "http://schemas.microsoft.com/SQL/ServiceBroker/Error",
-  /** A conversation timer was due. */
-  DialogTimer: "http://schemas.microsoft.com/SQL/ServiceBroker/DialogTimer",
-} as const;
-
 const DIGITS = /* @__PURE__ */ Uint8Array.from("0123456789abcdef", (digit) => digit.charCodeAt(0));
 /** Where each of a UUID's 16 bytes stands in its text. */
 const PLACES = [0, 2, 4, 6, 9, 11, 14, 16, 19, 21, 24, 26, 28, 30, 32, 34];

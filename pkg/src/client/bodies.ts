@@ -2,7 +2,7 @@
 import { AS_IS, ENCODED, packBlobs, WITH_BYTES } from "../body/blobs.js";
 import type { Core } from "./core.js";
 import { BrokerError, isOwn } from "../util/errors.js";
-import { SystemMessage } from "../body/messages.js";
+import { SystemMessage } from "../types/messages.js";
 import { Surveyor, type Survey } from "../body/survey.js";
 import { cloneFailure, storeFailure } from "../body/uncloneable.js";
 

@@ -1,12 +1,11 @@
 // What an application gives to `activate`, and what it throws there.
 import { describe, isPlain } from "../util/check.js";
 import { invalid, isBrokerError, safely } from "../util/errors.js";
-import { SystemMessage } from "../body/messages.js";
 import type { RawFailure } from "../wasm/raw.js";
 import { waitOf } from "../util/retry-later.js";
 import type { Handler } from "../types/activation.js";
 import type { Transaction } from "../types/broker.js";
-import type { Message } from "../types/messages.js";
+import { SystemMessage, type Message } from "../types/messages.js";
 
 /** Thrown by a handler: no retry, straight to the error queue. Recognised by its name. */
 export class UnrecoverableError extends Error {

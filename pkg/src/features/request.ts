@@ -3,10 +3,9 @@ import { amount, abortSignal, plain } from "../util/check.js";
 import { isCodecError } from "../body/codec.js";
 import type { Core } from "../client/core.js";
 import { BrokerError, isLoss, reading } from "../util/errors.js";
-import { SystemMessage } from "../body/messages.js";
 import { transact, type UnitOfWork } from "../client/transaction.js";
 import type { Transaction } from "../types/broker.js";
-import type { Message } from "../types/messages.js";
+import { SystemMessage, type Message } from "../types/messages.js";
 import type { BeginDialog, Conversation, SendOptions } from "../types/verbs.js";
 
 const TIMEOUT = 30_000;

@@ -1,5 +1,28 @@
 import type { ConversationRef, GroupId, Handle, MessageId } from "./verbs.js";
 
+/** The message types of the broker itself. They can't be sent or defined. */
+export const SystemMessage = {
+  /** The far side has ended the conversation: end yours, too. No body. */
+  EndDialog: "http://schemas.microsoft.com/SQL/ServiceBroker/EndDialog",
+  /** The far side has ended with an error, or the broker had to. The body is { code, description }; the broker's own codes are negative. */
+  Error: "http://schemas.microsoft.com/SQL/ServiceBroker/Error",
+  /** A conversation timer was due. */
+  DialogTimer: "http://schemas.microsoft.com/SQL/ServiceBroker/DialogTimer",
+} as const;
+
+/** A body as fields that JSON keeps, whatever the body is. Made by {@link encodeBody}, read by {@link decodeBody}. */
+export interface EncodedBody {
+  /**
+   * "none": there is no body. "json": `body` is the body itself. "devalue": `body` is the text that the npm package devalue makes of it. "base64": `body` is the text of a
+   * lone buffer's bytes, and `bodyType` what they were.
+   */
+  bodyEncoding: "none" | "json" | "devalue" | "base64";
+  /** Beside "base64": "ArrayBuffer", "DataView", the name of a typed array, or "Blob", with its MIME type after a colon if it has one. */
+  bodyType?: string;
+  /** As `bodyEncoding` says; absent for "none". */
+  body?: unknown;
+}
+
 /**
  * A queue row: Service Broker's columns in camelCase, and what retrying has to say. A received message is a
  * {@link ConversationRef}: sending to it answers it.

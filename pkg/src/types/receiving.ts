@@ -1,7 +1,6 @@
 // What may arrive. R and S map the message types that one side receives and sends to their bodies.
 // B is the body type that the caller has named, as in `receive<Order>(…)`; it is never if the caller has named none.
-import type { SystemMessage } from "../body/messages.js";
-import type { Message } from "./messages.js";
+import type { Message, SystemMessage } from "./messages.js";
 import type { Accepts, Initiates, IsAny, IsUntyped, QueuesWithBody, ServicesOn, UntypedQueues } from "./names.js";
 import type { QueueBodyOf, Sends, Side } from "./sending.js";
 

@@ -1,4 +1,4 @@
-import type { EncodedBody } from "../body/encode.js";
+import type { EncodedBody } from "./messages.js";
 import type { MessageId } from "./verbs.js";
 
 /** Where messages for a service that is not here go. */
