@@ -1,7 +1,11 @@
 /** Files of the repository that must agree with each other. Needs no browser. */
 import assert from "node:assert/strict";
+import { readdirSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { test } from "node:test";
+import ts from "typescript";
 import { read } from "./support/code-blocks.mjs";
+import { ROOT } from "./support/paths.mjs";
 import { SLOW } from "./support/suites.mjs";
 
 const readJson = (path) => JSON.parse(read(path));
@@ -19,4 +23,48 @@ test("the docs mark a cited test with † exactly if `make test` leaves it out",
   assert.ok(citations.length > 0);
   const wrong = citations.filter(([, title, file, mark]) => isLeftOut(title, file) !== Boolean(mark)).map(([link]) => link);
   assert.deepEqual(wrong, [], `Add or remove the † after these links in docs/guarantees.md or docs/security.md:\n${wrong.join("\n")}`);
+});
+
+/** The layers of pkg/src, lowest first. A name stands for a folder and for a loose file: "http" is http/ and http.ts. */
+const LAYERS = [
+  ["types", "glue"],
+  ["util"],
+  ["wasm"],
+  ["body"],
+  ["client"],
+  ["features"],
+  ["broker", "checked", "index", "open"],
+  ["classic", "entries", "http", "inspector", "nats", "react", "service-worker", "testing"],
+];
+const MAX_LOOSE_FILES = 15;
+
+const sources = readdirSync(join(ROOT, "pkg/src"), { recursive: true }).filter((path) => /\.tsx?$/.test(path));
+
+function layerOf(path) {
+  const [name] = path.split(/[/.]/);
+  const layer = LAYERS.findIndex((names) => names.includes(name));
+  assert.ok(layer >= 0, `pkg/src/${path} is in no layer. Move it into one, or add "${name}" to LAYERS.`);
+  return layer;
+}
+
+/** The files of pkg/src that a file imports, type-only and dynamic imports included. */
+function importsOf(path) {
+  return ts.preProcessFile(read(`pkg/src/${path}`)).importedFiles
+    .filter(({ fileName }) => fileName.startsWith("."))
+    .map(({ fileName }) => join(dirname(path), fileName))
+    .filter((target) => !target.startsWith("../"));
+}
+
+test("no file of pkg/src imports from a higher layer", () => {
+  assert.ok(sources.some((path) => importsOf(path).length > 0));
+  const upward = sources.flatMap((path) => {
+    const layer = layerOf(path);
+    return importsOf(path).filter((target) => layerOf(target) > layer).map((target) => `${path} imports ${target}`);
+  });
+  assert.deepEqual(upward, [], `Move what is imported to a lower layer, or the importer to a higher one:\n${upward.join("\n")}`);
+});
+
+test(`pkg/src has at most ${MAX_LOOSE_FILES} loose files`, () => {
+  const loose = readdirSync(join(ROOT, "pkg/src"), { withFileTypes: true }).filter((entry) => entry.isFile());
+  assert.ok(loose.length <= MAX_LOOSE_FILES, `pkg/src has ${loose.length} loose files. Move new ones into the folder of their layer.`);
 });
