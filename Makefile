@@ -111,7 +111,7 @@ torture: build ## kill renderers and browsers under load, then audit: KILLS=200 
 test-faults: build ## the whole fault matrix in BROWSER=chromium|firefox|webkit (SCENARIO=pattern and FAULT=text narrow it down)
 	$(if $(filter-out chromium firefox webkit,$(BROWSER)),$(error BROWSER is chromium, firefox or webkit))
 	@.ci/tools npm-js $(or $(BROWSER:firefox=firefox-alone),chromium)
-	WHOLE=1 BROWSER=$(BROWSER) node --test --test-reporter=spec tests/js/fault-matrix.test.mjs
+	WHOLE=1 BROWSER=$(BROWSER) node --test --test-reporter=spec tests/js/resilience/fault-matrix.test.mjs
 
 test-packaging: build ## the tarball in fresh projects (bundlers, workers, CSP) and the examples, in Chromium (FILES=name narrows it down)
 	@.ci/tools npm-js npm-packaging chromium wasm-target wasm-bindgen

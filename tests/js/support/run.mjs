@@ -1,4 +1,4 @@
-// Runs tests/js/*.test.mjs against the packed package, once per browser: node tests/js/support/run.mjs chromium firefox
+// Runs tests/js/**/*.test.mjs against the packed package, once per browser: node tests/js/support/run.mjs chromium firefox
 // Each test file finds the browser's name in BROWSER. FILES=name picks test files by a part of their name, and QUICK=1 the quick suite.
 import { spawn } from "node:child_process";
 import { once } from "node:events";

@@ -1,5 +1,5 @@
-// Which test file runs in which browser. Files are named without ".test.mjs". A file that no list names runs in every browser in
-// `make test-all`, and in Chromium in `make test`.
+// Which test file runs in which browser. Files are named without their folder and ".test.mjs". A file that no list names runs in every
+// browser in `make test-all`, and in Chromium in `make test`.
 import { readdirSync } from "node:fs";
 import { basename, join } from "node:path";
 import { ROOT } from "./paths.mjs";
@@ -45,7 +45,25 @@ const QUICK_WITHOUT_LOCKS = ["transaction", "waiting"];
 
 const LISTS = "tests/js/support/suites.mjs";
 const SUFFIX = ".test.mjs";
-const all = readdirSync(join(ROOT, "tests/js")).filter((name) => name.endsWith(SUFFIX)).map((name) => name.slice(0, -SUFFIX.length)).sort();
+
+function testFilesIn(folder) {
+  return readdirSync(join(ROOT, "tests/js", folder), { withFileTypes: true }).flatMap((entry) => {
+    const path = join(folder, entry.name);
+    if (entry.isDirectory()) return entry.name === "node_modules" ? [] : testFilesIn(path);
+    return path.endsWith(SUFFIX) ? [path] : [];
+  });
+}
+
+/** Every test file, by its path from tests/js. */
+export const TEST_FILES = testFilesIn("");
+
+const pathByName = new Map();
+for (const path of TEST_FILES) {
+  const name = basename(path, SUFFIX);
+  if (pathByName.has(name)) throw new Error(`Two test files in tests/js have the same name: ${pathByName.get(name)} and ${path}. Rename one.`);
+  pathByName.set(name, path);
+}
+const all = [...pathByName.keys()].sort();
 
 function runsIn(browser, name) {
   if (browser === "chromium") return !(isQuick && SLOW.includes(name));
@@ -59,7 +77,7 @@ const runsWithoutLocks = (browser, name) => (isQuick ? browser === "chromium" &&
  * The suites to run, without empty ones. Throws if there is none, or if a list above names a file that does not exist.
  * @param {string[]} browsers
  * @param {string} filter a part of the names of the files to run, or a file's path
- * @returns {{name: string, browser: string, locks: "" | "none", files: string[]}[]}
+ * @returns {{name: string, browser: string, locks: "" | "none", files: string[]}[]} `files` are paths from tests/js
  */
 export function suitesFor(browsers, filter) {
   const lost = [NOT_IN_WEBKIT, IN_CHROMIUM_ALONE, WITHOUT_LOCKS, SLOW, ENGINE_SPECIFIC, QUICK_WITHOUT_LOCKS].flat().filter((name) => !all.includes(name));
@@ -69,7 +87,7 @@ export function suitesFor(browsers, filter) {
 
   const suites = browsers.flatMap((browser) => {
     const names = chosen.filter((name) => runsIn(browser, name));
-    const suite = (name, locks, some) => ({ name, browser, locks, files: some.map((each) => each + SUFFIX) });
+    const suite = (name, locks, some) => ({ name, browser, locks, files: some.map((each) => pathByName.get(each)) });
     return [suite(browser, "", names), suite(`${browser}_without_locks`, "none", names.filter((name) => runsWithoutLocks(browser, name)))];
   }).filter(({ files }) => files.length > 0);
   if (suites.length > 0) return suites;

@@ -1,0 +1,166 @@
+/** `watch`: a value that follows the database. */
+import assert from "node:assert/strict";
+import { allowErrors, inPage, inPageAndWorkers, withPages } from "../fixtures/harness.mjs";
+
+allowErrors("a listener's own fault");
+
+inPageAndWorkers("it follows commits, and its functions need no `this`", async (h, { watch }) => {
+  const broker = await h.openShop();
+  const { subscribe, getSnapshot } = watch(broker, (views) => views.select("kitchen").toArray());
+  h.equal(getSnapshot(), undefined);
+  const seen = [];
+  subscribe(() => seen.push(h.bodies(getSnapshot())));
+  await h.until(() => seen.length === 1);
+  await broker.enqueue("kitchen", "soup");
+  await h.until(() => seen.length === 2);
+  h.equal(seen, [[], ["soup"]]);
+  h.ok(getSnapshot() === getSnapshot());
+});
+
+inPage("it reads again only for what it has read, and only while somebody wants it", async (h, { watch }) => {
+  const broker = await h.openShop();
+  let reads = 0;
+  const live = watch(broker, (views) => (reads += 1, views.count("kitchen")));
+  await broker.enqueue("kitchen");
+  h.equal(reads, 0);
+  const unsubscribe = live.subscribe(() => {});
+  await h.until(() => live.getSnapshot() === 1);
+  await broker.enqueue("counter");
+  await broker.enqueue("kitchen");
+  await h.until(() => live.getSnapshot() === 2);
+  unsubscribe();
+  await broker.enqueue("kitchen");
+  await broker.stats();
+  h.equal(reads, 2);
+  await h.until(() => live.getSnapshot() === 3, "a snapshot without a subscriber");
+  h.equal(reads, 3);
+});
+
+inPage("commits during a read cause one more read", async (h, { watch }) => {
+  const broker = await h.openShop();
+  const gate = Promise.withResolvers();
+  const read = [];
+  const live = watch(broker, async (views) => {
+    read.push(await views.count("kitchen"));
+    await gate.promise;
+    return read.at(-1);
+  });
+  live.subscribe(() => {});
+  await h.until(() => read.length === 1);
+  for (let n = 0; n < 20; n += 1) await broker.enqueue("kitchen");
+  await broker.enqueue("counter");
+  gate.resolve();
+  await h.until(() => live.getSnapshot() === 20);
+  h.equal(read, [0, 20]);
+});
+
+inPage("a failed read is in `error` until one succeeds, and a listener that throws stops no other", async (h, { watch }) => {
+  const broker = await h.openShop();
+  const live = watch(broker, (views) => views.count("cellar"));
+  const seen = [];
+  live.subscribe(() => { throw new Error("a listener's own fault"); });
+  live.subscribe(() => seen.push([live.getSnapshot(), live.error?.code]));
+  await h.rejects(live[Symbol.asyncIterator]().next(), { code: "QueueNotFound" });
+  await broker.define({ queues: { cellar: {} } });
+  await h.until(() => seen.length === 2);
+  await broker.dropQueue("cellar");
+  await h.until(() => seen.length === 3);
+  h.equal(seen, [[undefined, "QueueNotFound"], [0, undefined], [0, "QueueNotFound"]]);
+});
+
+inPage("`for await` begins with the present, skips to the newest and ends with the broker", async (h, { watch }) => {
+  const broker = await h.openShop();
+  const live = watch(broker, (views) => views.count("kitchen"));
+  await h.until(() => live.getSnapshot() === 0);
+  await broker.enqueue("kitchen");
+  const seen = [];
+  for await (const count of live) {
+    seen.push(count);
+    if (count === 3) void broker.close();
+    else {
+      await broker.enqueue("kitchen");
+      await broker.enqueue("kitchen");
+      await h.until(() => live.getSnapshot() === 3);
+    }
+  }
+  h.equal([seen, live.getSnapshot(), live.error], [[1, 3], 3, undefined]);
+});
+
+inPage("wrong arguments are named", async (h, { watch }) => {
+  const broker = await h.openShop();
+  const calls = { broker: () => watch(Promise.resolve(broker), () => {}), read: () => watch(broker, "kitchen"), listener: () => watch(broker, () => {}).subscribe() };
+  for (const [argument, call] of Object.entries(calls)) await h.rejects(Promise.resolve().then(call), { code: "InvalidArgument", details: { argument } });
+});
+
+inPage("after every kind of commit every watched view is what a fresh read gives", async (h, { watch, RetryLater, UnrecoverableError }) => {
+  let now = 1_800_000_000_000;
+  const clock = { now: () => now, sleep: () => new Promise(() => {}) };
+  const broker = await h.openShop({ counter: { retention: true }, kitchen: { retention: true }, queues: { spare: {} } }, { clock });
+  const reads = {
+    ...Object.fromEntries(["counter", "kitchen", "spare", "error"].map((queue) => [queue, (views) => views.select(queue).toArray()])),
+    ...Object.fromEntries(["conversations", "transmissionQueue", "archive", "failed"].map((view) => [view, (views) => views[view]().toArray()])),
+    delayed: (views) => views.delayed.select().toArray(),
+    // Who reads and who holds is not in the database.
+    queues: async (views) => (await views.queues()).map(({ readers, ...stored }) => stored),
+    groups: async (views) => (await views.groups().toArray()).map(({ heldBy, ...stored }) => stored),
+  };
+  const watched = Object.entries(reads).map(([name, read]) => ({ name, read, live: watch(broker, read) }));
+  for (const { live } of watched) live.subscribe(() => {});
+  let one, two, far, later, result;
+  const fail = (error) => () => { throw error; };
+  const pass = (ms) => (now += ms, broker.poll());
+  const transmit = (given) => (result = given, broker.transmit());
+  const steps = [
+    async () => { one = await h.order(broker, 3); },
+    async () => { two = await h.order(broker, 3, { lifetime: 1e6 }); },
+    () => one.moveTo(two),
+    () => broker.receive("kitchen", { top: 1 }),
+    () => broker.transaction(async (tx) => { await tx.receive("kitchen"); throw new Error("no"); }).catch(() => {}),
+    () => broker.drain("kitchen", fail(new RetryLater(1_000))),
+    () => one.beginTimer(500),
+    async () => { later = await one.send("Order", 1, { delay: 5_000 }); },
+    () => broker.delayed.reschedule(later, now + 700),
+    () => pass(500), () => pass(200), () => pass(2_000),
+    () => broker.drain("kitchen", fail(new UnrecoverableError("no"))),
+    () => broker.returnToSource({ limit: 1 }),
+    () => broker.discardFailed({}),
+    () => broker.alterQueue("kitchen", { status: "off" }),
+    () => one.send("Order"),
+    () => broker.alterQueue("kitchen", { status: "on" }),
+    () => broker.alterQueue("counter", { retention: { maxRows: 2 } }),
+    () => broker.alterService("Kitchen", { queue: "spare" }),
+    async () => { far = await h.order(broker, 1, { to: "Far", lifetime: 1e6 }); },
+    () => far.send("Order"),
+    () => broker.route({ service: "Far", transport: { send: async (envelopes) => envelopes.map(() => result ?? { status: "retry" }) } }),
+    () => transmit({ status: "accepted" }),
+    () => transmit({ status: "acknowledged" }),
+    () => (result = undefined, far.send("Order")),
+    () => pass(1e6),
+    () => one.send("Order", 1, { delay: 5_000 }),
+    () => one.end({ archive: true }),
+    () => broker.purgeArchive(now + 1),
+    () => broker.dropService("Kitchen"),
+  ];
+  const stale = [];
+  for (const step of steps) {
+    await step();
+    for (const { name, read, live } of watched) {
+      await h.until(async () => JSON.stringify(await read(broker)) === JSON.stringify(live.getSnapshot()), name, 5_000).catch(() => stale.push(`${name} after ${step}`));
+    }
+  }
+  h.equal(stale.join("\n"), "");
+});
+
+withPages("it follows the commits of another tab", 2, async ([left, right]) => {
+  const name = `watch-${crypto.randomUUID()}`;
+  await right.step(async (h, { watch }, name) => {
+    const live = watch(await h.open({ definitions: h.shop() }, name), (views) => views.count("kitchen"));
+    live.subscribe(() => { h.state.count = live.getSnapshot(); });
+    await h.until(() => h.state.count === 0);
+  }, name);
+  await left.step(async (h, _, name) => {
+    const broker = await h.open({}, name);
+    for (let n = 0; n < 30; n += 1) await broker.enqueue("kitchen");
+  }, name);
+  assert.equal(await right.step((h) => h.until(() => h.state.count === 30)), true);
+});

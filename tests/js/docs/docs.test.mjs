@@ -1,0 +1,94 @@
+/** Every code block of the documentation is run here, or is an excerpt of a file that another test runs. PAGE=text picks pages. */
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { mkdir, mkdtemp, rm, symlink, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, before, test } from "node:test";
+import { promisify } from "node:util";
+import { errorsPage } from "../../../site/errors.mjs";
+import { launch } from "../support/browsers.mjs";
+import { blocks, pages, plan, read, statedOutput } from "../support/code-blocks.mjs";
+import { runExample } from "../support/example.mjs";
+import { ROOT } from "../support/paths.mjs";
+
+let browser;
+before(async () => { browser = await launch(process.env.BROWSER || "chromium"); });
+after(() => browser?.close());
+
+async function check(code) {
+  const stated = statedOutput(code);
+  assert.deepEqual(await runExample(browser, code, stated.length), stated);
+}
+
+/** Runs commands in an empty project beside the repository; afterwards the package must be importable there. */
+async function install(commands) {
+  const folder = await mkdtemp(join(tmpdir(), "pocket-broker-docs-"));
+  try {
+    const cwd = join(folder, "app");
+    await mkdir(cwd);
+    await writeFile(join(cwd, "package.json"), "{}");
+    await symlink(ROOT, join(folder, "pocket-broker"));
+    const script = [...commands, `node --input-type=module -e 'import { openBroker } from "pocket-broker"'`].join("\n");
+    await promisify(execFile)("bash", ["-ec", script], { cwd, env: { ...process.env, npm_config_audit: "false" } });
+  } finally {
+    await rm(folder, { recursive: true, force: true });
+  }
+}
+
+for (const page of pages().filter((path) => path.includes(process.env.PAGE ?? ""))) {
+  if (blocks(read(page)).length === 0) continue;
+  const { programs, shell, problems } = plan(read(page));
+  test(`${page}: every block is accounted for`, () => assert.deepEqual(problems, []));
+  for (const { line, code } of programs) test(`${page}:${line} runs and prints what it states`, () => check(code));
+  if (shell.length > 0) test(`${page}: its commands install the package`, () => install(shell));
+}
+
+test("the quick start is ten lines at most, and the same in the package", () => {
+  const first = (page) => blocks(read(page)).find(({ language }) => language === "js").code;
+  assert.ok(first("README.md").trim().split("\n").length <= 10);
+  assert.equal(first("pkg/README.md"), first("README.md"));
+});
+
+test("the errors page is what `node site/errors.mjs` generates", () => assert.equal(read("docs/errors.md"), errorsPage()));
+
+/** Rows of the fault tables that cite no test, and citations that are not part of a test's title. */
+function unproven(page) {
+  const citations = (text) => [...text.matchAll(/\[“?([^[\]]+?)”?\]\(\.\.\/(tests\/.+?)\)/g)];
+  const titles = (file) => (file.endsWith(".rs")
+    ? [...read(file).matchAll(/(?<!#\[ignore.*\s+)^(?:async_test! \{ )?(?:async )?fn (\w+)\(/gm)].map(([, name]) => name.replaceAll("_", " "))
+    : [...read(file).matchAll(/^(?:\w+|(?: +|for .*)(?:test|(?:in|on|with)[A-Z]\w+))\((["'`])(.+?)(?<!\\)\1,/gm)].map(([, , title]) => title));
+  const rows = [...page.matchAll(/\| Test \|\n.+\n((?:\|.+\n)+)/g)].flatMap(([, table]) => table.trim().split("\n"));
+  assert.ok(rows.length > 0);
+  return [
+    ...rows.filter((row) => citations(row).length === 0),
+    ...citations(page).filter(([, words, file]) => !titles(file).some((title) => title.includes(words))).map(([link]) => link),
+  ];
+}
+
+test("every guarantee and defence names a test that exists", () => {
+  assert.deepEqual(unproven(read("docs/guarantees.md") + read("docs/security.md")), []);
+  for (const cell of ["none", "[“in the file, but no title”](../tests/js/docs/docs.test.mjs)", "[“renamed”](../tests/simulation/main.rs)"]) {
+    assert.equal(unproven(`| Fault | Test |\n|---|---|\n| Any | ${cell} |\n`).length, 1, cell);
+  }
+});
+
+test("a block that nothing runs is noticed, and so is an excerpt that has drifted", () => {
+  const file = "tests/js/fixtures/sync-push.js";
+  const excerpt = (marker, code) => `<!-- from: ${marker} -->\n~~~js\n${code}\n~~~`;
+  for (const [page, problem] of [
+    ["~~~html\n<p>\n~~~", /no test runs/],
+    ["    indented()", /no test runs/],
+    ["- item\n\n  ~~~sh\n  make nothing\n  ~~~", /no test runs/],
+    ["<!-- skip -->\n~~~js\n1\n~~~", /no test runs/],
+    [excerpt(`${file}, run by: tests/js/addons/service-worker.test.mjs`, "other()"), /differs/],
+    [excerpt(`${file}, run by: tests/js/api/send.test.mjs`, read(file)), /does not mention/],
+    [excerpt(file, read(file)), /is not a test/],
+  ]) assert.match(plan(page).problems.join(), problem, page);
+});
+
+test("wrong output, unstated output and an exception are noticed", async () => {
+  await assert.rejects(check("console.log(1); // → 2"), assert.AssertionError);
+  await assert.rejects(check("console.log(1);"), assert.AssertionError);
+  await assert.rejects(check('throw new Error("broken");'), /broken/);
+});

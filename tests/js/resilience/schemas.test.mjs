@@ -1,0 +1,124 @@
+/** Databases that other builds wrote or hold open. SAVE_SCHEMA=1 saves a fixture of a new schema; an existing one is never replaced. */
+import assert from "node:assert/strict";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { gunzipSync, gzipSync } from "node:zlib";
+import { inPage, withPages } from "../fixtures/harness.mjs";
+
+const folder = new URL("../fixtures/schemas/", import.meta.url);
+const saved = (file) => JSON.parse(gunzipSync(readFileSync(new URL(file, folder))));
+
+withPages("every schema up to the current one has a fixture, with records in every store in use", 1, async ([page]) => {
+  const { version, encoded } = await page.run(async (h, pb) => {
+    const { dump } = await import("/fixtures/database.mjs");
+    const { openAt, stock } = await import("/fixtures/stocked.mjs");
+    const broker = await openAt(0);
+    await stock(broker);
+    await broker.close();
+    const copy = await dump(broker.name);
+    h.equal(Object.keys(copy.stores).filter((name) => copy.stores[name].records.length === 0), ["journal"]);
+    return { version: copy.version, encoded: JSON.stringify(await pb.encodeBody(copy)) };
+  });
+  if (process.env.SAVE_SCHEMA) writeFileSync(new URL(`${version}.json.gz`, folder), gzipSync(encoded), { flag: "wx" });
+  for (let each = 1; each <= version; each += 1) assert.ok(saved(`${each}.json.gz`));
+});
+
+for (const file of readdirSync(folder)) {
+  inPage(`a saved database opens, and its unfinished work completes (${file})`, async (h, pb, encoded) => {
+    const { dump, restore } = await import("/fixtures/database.mjs");
+    const { EVERYTHING, finish, openAt } = await import("/fixtures/stocked.mjs");
+    const copy = pb.decodeBody(encoded);
+    const broker = await openAt(2, await restore(copy));
+    h.equal(broker.instanceId, new Map(copy.stores.meta.records).get("birth")[1]);
+    h.equal([await finish(broker), await broker.failed().toArray()], [EVERYTHING, []]);
+    const layout = async ({ name }) => Object.entries((await dump(name)).stores).map(([store, { records, ...rest }]) => [store, rest]);
+    h.equal(await layout(broker), await layout(await h.open()), "the same stores and indexes as a new database");
+  }, { argument: saved(file) });
+}
+
+/** Turns a page's package into the next release: it asks for a higher version, and its upgrade has one more step. */
+const becomeNewer = (h) => {
+  h.patch(IDBFactory.prototype, "open", (original) => function (name, version) {
+    const request = original.call(this, name, version && version + 1);
+    request.addEventListener("blocked", () => { h.state.isBlocked = true; });
+    request.addEventListener("upgradeneeded", () => {
+      h.state.isUpgrading = true;
+      const store = request.result.createObjectStore("added");
+      const stall = () => { if (h.state.isStuck) store.count().onsuccess = stall; };
+      stall();
+    });
+    return request;
+  });
+};
+
+const openStocked = async (h) => {
+  const { openAt, stock } = await import("/fixtures/stocked.mjs");
+  h.state.broker = await openAt(0, h.name());
+  await stock(h.state.broker);
+  return h.state.broker.name;
+};
+
+const findEverything = async (h, _, name) => {
+  const { EVERYTHING, finish, openAt } = await import("/fixtures/stocked.mjs");
+  h.equal(await finish(await openAt(2, name)), EVERYTHING);
+};
+
+// Reports: LegendApp/legend-state#640
+withPages("a newer build in a second tab takes over mid-transaction, and the older one stays out", 2, async ([older, newer]) => {
+  const name = await older.step(openStocked);
+  await older.step((h) => new Promise((holding) => {
+    h.state.closed = h.collect(h.state.broker, "close");
+    h.state.work = h.rejects(h.state.broker.transaction(async (tx) => {
+      await tx.receive("kitchen");
+      await tx.enqueue("jobs", "never committed");
+      await new Promise(() => holding());
+    }), { code: "Closed", details: { reason: "upgraded-elsewhere" } });
+  }));
+  await newer.step(becomeNewer);
+  await newer.step(findEverything, name);
+  await older.run(async (h, pb, name) => {
+    await h.state.work;
+    h.equal(h.state.closed, [{ reason: "upgraded-elsewhere" }]);
+    await h.rejects(pb.openBroker(name), { code: "VersionTooNew" });
+  }, name);
+});
+
+// Reports: Stirling-PDF#7416, microsoft/pxt#9324
+withPages("an upgrade that an old tab blocks fails for every caller, and succeeds once that tab is gone", 2, async ([older, newer]) => {
+  const name = await older.step(openStocked);
+  await older.step(async (h, _, name) => { await h.raw(name); }, name);
+  await newer.step(becomeNewer);
+  await newer.step(async (h, pb, name) => {
+    // The five seconds pass once, for all callers. The two that IndexedDB then gets to show that it is alive never run out.
+    const timers = h.holdTimers((ms) => ms === 5_000 || ms === 2_000);
+    const refusals = Promise.all([1, 2, 3].map(() => h.rejects(pb.openBroker(name), { code: "UpgradeBlocked" })));
+    await h.until(() => h.state.isBlocked, "the blocked upgrade");
+    await timers.fire(5_000);
+    await h.within(14_000, refusals, "the refusals");
+    timers.restore();
+  }, name);
+  await older.reload();
+  await newer.run(findEverything, name);
+});
+
+withPages("an upgrade that gets stuck is reported, and leaves the data intact when its tab goes", 2, async ([older, newer]) => {
+  const name = await older.step(openStocked);
+  await newer.step(becomeNewer);
+  await newer.step(async (h, pb, name) => {
+    h.state.isStuck = true;
+    const timers = h.holdTimers((ms) => ms === 5_000 || ms === 2_000);
+    const refusal = h.rejects(pb.openBroker(name), { code: "UpgradeBlocked" });
+    await h.until(() => h.state.isUpgrading, "the upgrade");
+    await timers.fire(5_000);
+    await refusal;
+  }, name);
+  await newer.reload();
+  await older.run(findEverything, name);
+});
+
+// Reports: microsoft/pxt#9324
+inPage("defining a hundred queues needs no upgrade", async (h) => {
+  const broker = await h.open();
+  const other = await h.raw(broker.name);
+  await Promise.all(Array.from({ length: 100 }, (_, n) => broker.define({ queues: { [`queue ${n}`]: {} } })));
+  h.equal([(await broker.queues()).length, await h.versionOf(broker.name)], [101, other.version]);
+});
