@@ -3,7 +3,7 @@ import { inPage } from "../fixtures/harness.mjs";
 
 /** A test whose body gets a new codec and some fixtures as its third argument. */
 const withCodec = (title, body, argument = {}) => inPage(title, `async (h, pb, argument) => {
-  const modules = ["/fixtures/codec.mjs", "/fixtures/envelopes.mjs", "/fixtures/indexed-db-store.mjs", "/pkg/dist/testing.js"];
+  const modules = ["/fixtures/codec.mjs", "/fixtures/envelopes.mjs", "/indexed-db-store.js", "/pkg/dist/testing.js"];
   const tools = Object.assign({}, ...await Promise.all(modules.map((path) => import(path))));
   return (${body})(h, pb, { ...tools, codec: await tools.newCodec(), ...argument });
 }`, { argument });

@@ -19,7 +19,7 @@ after(async () => {
 
 /** Opens a broker whose delayed messages lie in a database of their own. `ahead`: of the store's clock, as if so long had passed for who holds something. */
 const openStored = async (h, pb, { name, ahead = 0 }) => {
-  const { indexedDbStore } = await import("/fixtures/indexed-db-store.mjs");
+  const { indexedDbStore } = await import("/indexed-db-store.js");
   const database = `${name}-delayed`;
   if (ahead > 0) h.forget(database);
   h.state.store = indexedDbStore(database, { now: () => Date.now() + ahead });

@@ -69,7 +69,7 @@ inPage("a store that keeps JSON is told of encodeBody, one whose trouble is anot
 
 inPage("the store in a database of its own keeps the contract, and so does the one that speaks to a server", async (h, pb, url) => {
   const { checkDelayedMessageStore } = await import("pocket-broker/testing");
-  const { indexedDbStore } = await import("/fixtures/indexed-db-store.mjs");
+  const { indexedDbStore } = await import("/indexed-db-store.js");
   const { httpStore } = await import("/fixtures/http-store.mjs");
   const database = h.name("delayed-store");
   h.forget(database);
@@ -78,7 +78,7 @@ inPage("the store in a database of its own keeps the contract, and so does the o
 }, { argument: server.url });
 
 inPage("in a database: a hold runs out after a minute, and what it has outlives the page's connection", async (h) => {
-  const { indexedDbStore } = await import("/fixtures/indexed-db-store.mjs");
+  const { indexedDbStore } = await import("/indexed-db-store.js");
   const database = h.name("delayed-store");
   h.forget(database);
   const { signal } = new AbortController();
@@ -112,7 +112,7 @@ inPage("in a database: a hold runs out after a minute, and what it has outlives 
 });
 
 inPage("in a database: what is aborted on the way is undone, and the reason is the signal's", async (h) => {
-  const { indexedDbStore } = await import("/fixtures/indexed-db-store.mjs");
+  const { indexedDbStore } = await import("/indexed-db-store.js");
   const database = h.name("delayed-store");
   h.forget(database);
   const { signal } = new AbortController();
@@ -197,10 +197,8 @@ inPage("from a server: errors say what it answered, the signal reaches the reque
 test("the page of custom stores shows what is tested here", async () => {
   const page = await readFile(join(ROOT, "docs/custom-delayed-message-store.md"), "utf8");
   const shown = [...page.matchAll(/^```js\n(.*?)^```$/gms)].map(([, code]) => code);
-  for (const name of ["indexed-db-store.mjs", "http-store.mjs", "delayed-store-server.mjs"]) {
-    const code = await readFile(join(ROOT, "tests/js/fixtures", name), "utf8");
-    assert.ok(shown.includes(code), `docs/custom-delayed-message-store.md does not show ${name} as it is`);
+  for (const path of ["www/indexed-db-store.js", "tests/js/fixtures/http-store.mjs", "tests/js/fixtures/delayed-store-server.mjs"]) {
+    const code = await readFile(join(ROOT, path), "utf8");
+    assert.ok(shown.includes(code), `docs/custom-delayed-message-store.md does not show ${path} as it is`);
   }
-  const [tested, served] = await Promise.all(["tests/js/fixtures/indexed-db-store.mjs", "www/indexed-db-store.js"].map((path) => readFile(join(ROOT, path), "utf8")));
-  assert.equal(served, tested, "the page of delayed delivery uses another one");
 });

@@ -178,7 +178,7 @@ withPages("p72, d26: a page that is hidden and frozen for minutes sends what was
 withPages("the poller of a custom store moves to the visible page, and back when that page is frozen", 2, async ([left, right]) => {
   const name = database();
   const openStored = async (h, _, name) => {
-    const { indexedDbStore } = await import("/fixtures/indexed-db-store.mjs");
+    const { indexedDbStore } = await import("/indexed-db-store.js");
     h.state.broker = await h.open({ definitions: h.shop(), delayedDelivery: { store: indexedDbStore(`${name}-delayed`) } }, name);
   };
   const leads = async (h) => {

@@ -14,13 +14,14 @@ const { build } = createRequire(join(ROOT, "pkg/"))("esbuild");
 const PROGRAM = "/pkg/dist/example.js";
 const FIXTURES = join(ROOT, "tests/js/fixtures");
 
-/** One ES module of `code` and its imports. Relative imports are files of tests/js/fixtures; `options` are esbuild's. */
+/** One ES module of `code` and its imports. Relative imports are files of tests/js/fixtures, or the demo's store; `options` are esbuild's. */
 export async function bundle(code, options = {}) {
   const root = await packedPackage();
   const { exports } = JSON.parse(await readFile(join(root, "package.json"), "utf8"));
-  const setup = (plugin) => plugin.onResolve({ filter: /^pocket-broker(\/|$)/ }, ({ path }) => (
-    { path: join(root, exports[path.replace("pocket-broker", ".")].default) }
-  ));
+  const setup = (plugin) => {
+    plugin.onResolve({ filter: /^pocket-broker(\/|$)/ }, ({ path }) => ({ path: join(root, exports[path.replace("pocket-broker", ".")].default) }));
+    plugin.onResolve({ filter: /^\.\/indexed-db-store\.js$/ }, ({ path }) => ({ path: join(ROOT, "www", path) }));
+  };
   const { outputFiles } = await build({
     stdin: { contents: code, loader: "tsx", resolveDir: FIXTURES },
     nodePaths: [join(ROOT, "tests/js/node_modules"), join(ROOT, "pkg/node_modules")],
