@@ -5,11 +5,21 @@
 #![allow(clippy::expect_used, clippy::indexing_slicing, clippy::panic, clippy::string_slice, clippy::unwrap_used)]
 #![allow(clippy::print_stdout)]
 
+#[macro_use]
+mod mount;
 mod support;
 
 #[cfg(not(target_arch = "wasm32"))]
 mod behaviours;
+mod custom_store;
+mod definitions;
+mod delayed;
+mod failures;
+mod locking;
 #[cfg(not(target_arch = "wasm32"))]
 mod random;
+mod repair;
 mod store;
+mod transmission;
 mod verbs;
+mod views;

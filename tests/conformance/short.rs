@@ -5,18 +5,23 @@
 #![allow(clippy::as_conversions, clippy::cast_possible_truncation, clippy::cast_precision_loss, clippy::cast_sign_loss)]
 #![allow(clippy::expect_used, clippy::indexing_slicing, clippy::panic, clippy::string_slice, clippy::unwrap_used)]
 
+#[macro_use]
+#[allow(unused_macros, reason = "the whole suite uses the rest")]
+mod mount;
 #[allow(dead_code, unused_imports, reason = "the whole suite uses the rest")]
 mod support;
 
 mod store;
 
-mod verbs {
-    #[macro_use]
-    #[allow(unused_macros, reason = "the whole suite uses the rest")]
-    mod mount;
+mod delayed {
+    mod delivery;
+}
 
-    mod commit;
-    mod delayed;
-    mod restart;
+mod locking {
     mod tabs;
+}
+
+mod verbs {
+    mod commit;
+    mod restart;
 }

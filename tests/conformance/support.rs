@@ -3,10 +3,10 @@
 #![allow(clippy::expect_used, clippy::panic, clippy::indexing_slicing, reason = "a test fails so")]
 
 pub(crate) mod chance;
-pub(crate) mod elsewhere;
-pub(crate) mod far;
+pub(crate) mod custom_store;
 pub(crate) mod host;
 pub(crate) mod locks;
+pub(crate) mod remote;
 pub(crate) mod shop;
 pub(crate) mod transport;
 

@@ -4,17 +4,20 @@
 #[path = "../conformance"]
 mod conformance {
     pub(crate) mod random;
-    pub(crate) mod support;
-    pub(crate) mod verbs {
-        pub(crate) mod incoming_fuzz;
+    pub(crate) mod repair {
         pub(crate) mod rows_fuzz;
+    }
+    pub(crate) mod support;
+    pub(crate) mod transmission {
+        pub(crate) mod incoming_fuzz;
     }
 }
 
 use conformance::random;
+use conformance::repair::rows_fuzz;
 use conformance::support::chance::Chance;
 use conformance::support::host::block_on;
-use conformance::verbs::{incoming_fuzz, rows_fuzz};
+use conformance::transmission::incoming_fuzz;
 
 /// Damaged records in any object store cause no panic and no endless loop.
 pub fn rows(input: &[u8]) {

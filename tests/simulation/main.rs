@@ -12,12 +12,11 @@
 
 mod actor;
 mod calls;
+mod custom_store;
 mod deploys;
-mod elsewhere;
 mod executor;
 mod explain;
 mod failing;
-mod far;
 mod history;
 mod journal;
 mod lanes;
@@ -25,6 +24,7 @@ mod later;
 mod ledger;
 mod look;
 mod model;
+mod network;
 mod origin;
 mod readers;
 mod run;

@@ -17,7 +17,7 @@ use crate::conformance::random::seen::{own_group, row_of};
 use crate::conformance::support::chance::Chance;
 use crate::conformance::support::host;
 use crate::conformance::support::locks::OriginLocks;
-use crate::elsewhere::Shelf;
+use crate::custom_store::Shelf;
 use crate::executor::{Executor, TabId, Tasks};
 use crate::history::History;
 use crate::journal::Journal;

@@ -24,10 +24,10 @@ use crate::origin::{Kind, Origin, Violation, post};
 use crate::sabotage::Sabotage;
 use crate::time::{SlowTimer, TabTimer};
 
+mod disturbances;
 mod finish;
 mod lateness;
 mod rest;
-mod storm;
 
 const TABS: usize = 3;
 const ACTORS: usize = 2;

@@ -18,7 +18,7 @@ use pocket_broker::{
 
 use uuid::Uuid;
 
-use super::elsewhere::{Elsewhere, watch};
+use super::custom_store::{Elsewhere, watch};
 use super::host::{ManualClock, ManualTimer, RunningClock, TestHost, host};
 use super::locks::OriginLocks;
 use super::{Bench, transact};

@@ -1,0 +1,10 @@
+//! Delayed messages in the broker's own database.
+
+mod change;
+mod clock_set_back;
+pub(crate) mod delivery;
+mod poller;
+mod runs;
+mod runs_changed;
+mod storage_errors;
+mod undeliverable;

@@ -1,0 +1,8 @@
+//! Handlers that fail: retries, poison messages and the error queue.
+
+mod error_queue;
+mod error_queue_named;
+mod history;
+mod poison;
+pub(crate) mod recoverability;
+mod retries;

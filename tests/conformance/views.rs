@@ -1,0 +1,5 @@
+//! Reading without locks: views and statistics.
+
+mod groups;
+mod queries;
+mod stats;
