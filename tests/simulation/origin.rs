@@ -7,8 +7,8 @@ use std::task::{Poll, Waker};
 
 use pocket_broker::clock::Clock;
 use pocket_broker::definitions::QueueOptions;
-use pocket_broker::ids::{Decoded, Ids, Role, SideId, text};
-use pocket_broker::{ConversationInfo, Message, Notice};
+use pocket_broker::ids::{Decoded, EndpointId, Ids, Role, text};
+use pocket_broker::{ConversationInfo, Message, Notification};
 use uuid::Uuid;
 
 use crate::calls::Under;
@@ -46,7 +46,7 @@ pub(crate) struct Origin {
     pub(crate) readers: Readers,
     pub(crate) names: RefCell<Names>,
     /// Hints that have not arrived.
-    pub(crate) mail: RefCell<Vec<(TabId, Notice)>>,
+    pub(crate) mail: RefCell<Vec<(TabId, Notification)>>,
     pub(crate) violation: RefCell<Option<Violation>>,
     pub(crate) is_told: bool,
     pub(crate) mix: Mix,
@@ -301,7 +301,7 @@ impl Origin {
             return;
         }
         let decoded = Decoded::parse(handle).expect("a handle");
-        let far = Decoded { side: SideId { role: Role::Target, ..decoded.side }, ..decoded };
+        let far = Decoded { side: EndpointId { role: Role::Target, ..decoded.side }, ..decoded };
         let ends = [(Rc::clone(id), true), (Rc::clone(id), false)];
         names.handles.insert(ends[0].clone(), Rc::clone(handle));
         names.handles.insert(ends[1].clone(), far.text());
@@ -390,6 +390,6 @@ impl Origin {
 }
 
 /// The hint for one tab and every other.
-pub(crate) fn post(origin: &Origin, from: TabId, notice: &Notice) {
+pub(crate) fn post(origin: &Origin, from: TabId, notice: &Notification) {
     origin.mail.borrow_mut().push((from, notice.clone()));
 }

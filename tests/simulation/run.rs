@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use futures_util::FutureExt;
-use pocket_broker::clock::{Pulse, Timer};
+use pocket_broker::clock::{RealTime, Timer};
 use pocket_broker::definitions::{Definitions, QueueOptions};
 use pocket_broker::store::{FaultStore, Faults, MemoryStore, Store};
 use pocket_broker::{Broker, DelayedSettings, Host, Locks, Sharing};
@@ -212,7 +212,7 @@ impl Run {
             delayed: DelayedSettings { number_of_retries: self.retries, ..DelayedSettings::default() },
             delayed_store: origin.shelf.as_ref().map(|shelf| shelf.of_tab(id)),
             is_hidden: Rc::new(move || is_hidden.get()),
-            pulse: Pulse {
+            pulse: RealTime {
                 clock: Rc::<crate::time::Time>::clone(&origin.time),
                 timer: Rc::new(TabTimer { time: Rc::clone(&origin.time), tab: id }),
             },
@@ -276,16 +276,16 @@ impl Run {
             let broker = tab.broker.borrow().clone().filter(|_| !self.origin.one_in(10));
             if let Some(broker) = broker {
                 if notice.released {
-                    broker.released_elsewhere();
+                    broker.on_release();
                 }
-                broker.hear(&notice.queues);
-                notice.due.into_iter().for_each(|at| broker.due_elsewhere(at));
+                broker.on_commit(&notice.queues);
+                notice.due.into_iter().for_each(|at| broker.on_due(at));
                 if notice.hop {
-                    broker.hop_elsewhere();
+                    broker.on_handoff();
                 }
-                notice.role.iter().for_each(|role| broker.hear_of_role(role));
+                notice.role.iter().for_each(|role| broker.on_election_message(role));
                 if notice.outgoing {
-                    broker.transmission_elsewhere();
+                    broker.on_outgoing();
                 }
             }
         }

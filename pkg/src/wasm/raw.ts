@@ -74,9 +74,9 @@ export interface RawFailure extends RawReport {
   kind: "ordinary" | "unrecoverable" | "later"; after?: number; name: string; message: string; code?: BrokerErrorCode; messageId: string; queue: string;
   stack: string; endpoint: string;
 }
-/** What is stored about earlier attempts; src/history.rs explains the fields. */
+/** What is stored about earlier attempts; src/model/history.rs explains the fields. */
 export interface RawHistory { sent: number; refusedSince: number | null; pauses: [destination: string, since: number, until: number][] }
-/** What is stored with a failed attempt; src/history.rs explains the fields. */
+/** What is stored with a failed attempt; src/model/history.rs explains the fields. */
 export interface RawReport {
   sent?: number; refusedSince?: number | undefined; destination?: string; pausedUntil?: number; isFirm?: boolean | undefined; jitter?: number; headers?: FailureHeaders | undefined;
 }

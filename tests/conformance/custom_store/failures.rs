@@ -7,8 +7,8 @@ use pocket_broker::definitions::{Definitions, QueueOptions, Status};
 use pocket_broker::error::{Error, ErrorCode};
 use pocket_broker::store::{Fault, Key, Mode, Operation, Range, StoreName};
 use pocket_broker::{
-    BreakerState, Broker, DelayedSettings, EnqueueOptions, FailedFilter, Fetched, Notice, RoleKind, RoleNotice,
-    RowFilter,
+    BreakerState, Broker, DelayedSettings, ElectionMessage, EnqueueOptions, FailedFilter, Fetched, Notification,
+    RoleKind, RowFilter,
 };
 
 use super::super::delayed::delivery::at;
@@ -65,7 +65,7 @@ fn retries(number_of_retries: u64) -> DelayedSettings {
 }
 
 #[cfg(not(target_arch = "wasm32"))]
-fn critical(notices: &[Notice]) -> Vec<&str> {
+fn critical(notices: &[Notification]) -> Vec<&str> {
     notices.iter().flat_map(|notice| &notice.critical).map(|critical| &*critical.source).collect()
 }
 
@@ -469,10 +469,10 @@ async fn l07_one_tab_leads_and_the_next_takes_over(shop: &Shop) {
     settle().await;
     elsewhere.calls();
     enqueue_at(shop, &second, "m1", at(1_000.0)).await;
-    second.hop_elsewhere();
+    second.on_handoff();
     settle().await;
     assert!(elsewhere.bodies().is_empty(), "the other leads, and nobody has told it in this test");
-    first.hop_elsewhere();
+    first.on_handoff();
     settle().await;
     assert_eq!(elsewhere.bodies(), ["m1"]);
     first.close().await;
@@ -542,12 +542,12 @@ async fn d34_a_leader_that_is_hidden_hands_over(shop: &Shop) {
     settle().await;
     let second = shop.tab_with(settings(), &elsewhere).await;
     settle().await;
-    let said = |notices: Vec<Notice>| {
+    let said = |notices: Vec<Notification>| {
         notices.into_iter().filter_map(|notice| notice.role).map(|said| said.kind).collect::<Vec<_>>()
     };
-    let wanted = RoleNotice { role: "poller".into(), kind: RoleKind::Wanted };
+    let wanted = ElectionMessage { role: "poller".into(), kind: RoleKind::Wanted };
     assert_eq!(said(shop.notices()).last(), Some(&RoleKind::Wanted), "it can be seen, and asks");
-    first.hear_of_role(&wanted);
+    first.on_election_message(&wanted);
     enqueue_at(shop, &first, "m1", at(1_000.0)).await;
     settle().await;
     assert_eq!(elsewhere.bodies(), ["m1"], "who can be seen does not hand over");
@@ -555,7 +555,7 @@ async fn d34_a_leader_that_is_hidden_hands_over(shop: &Shop) {
     second.wake();
     settle().await;
     assert_eq!(said(shop.notices()), [RoleKind::Wanted]);
-    first.hear_of_role(&wanted);
+    first.on_election_message(&wanted);
     settle().await;
     elsewhere.calls();
     enqueue_at(shop, &second, "m2", at(1_000.0)).await;
@@ -563,7 +563,7 @@ async fn d34_a_leader_that_is_hidden_hands_over(shop: &Shop) {
     assert_eq!(elsewhere.bodies(), ["m1", "m2"], "the second leads now");
     shop.hide(3, true);
     shop.hide(2, false);
-    second.hear_of_role(&wanted);
+    second.on_election_message(&wanted);
     settle().await;
     enqueue_at(shop, &first, "m3", at(1_000.0)).await;
     settle().await;

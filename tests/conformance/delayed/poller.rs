@@ -129,7 +129,7 @@ async fn p12_p13_p19_p20_one_look_at_a_time_and_one_for_all_that_was_told(shop: 
         tick().await;
     }
     for _ in 0..10 {
-        shop.broker.due_elsewhere(shop.clock().now());
+        shop.broker.on_due(shop.clock().now());
         shop.timer().fire();
         settle().await;
     }
@@ -170,7 +170,7 @@ async fn p15_what_is_not_stored_does_no_harm(shop: &Shop) {
     assert!(shop.notices().iter().all(|notice| notice.due.is_none()));
     assert_eq!((count(shop).await, shop.timer().sleeping()), (0, 0));
     // Somebody is told of what never came to be.
-    shop.broker.due_elsewhere(shop.clock().now());
+    shop.broker.on_due(shop.clock().now());
     until_sleeping(shop, &[10.0]).await;
     wake(shop, 10.0);
     settle().await;
@@ -218,7 +218,7 @@ async fn p69_close_waits_for_what_is_being_sent(shop: &Shop) {
     let tab = shop.another_tab().await;
     enqueue_later(shop, "kitchen", "m1", at(1_000.0)).await;
     enqueue_later(shop, "kitchen", "m2", at(1_000.0)).await;
-    tab.due_elsewhere(1_700_000_001_000.0);
+    tab.on_due(1_700_000_001_000.0);
     until_sleeping(shop, &[1_000.0, 1_000.0]).await;
     shop.broker.suspend();
     settle().await;

@@ -3,7 +3,7 @@
 use pocket_broker::definitions::{Definitions, QueueOptions, Status};
 use pocket_broker::error::ErrorCode;
 use pocket_broker::{
-    Broker, DelayedSettings, EnqueueOptions, Extent, FailedFilter, Failure, FailureKind, Message, Next, Notice,
+    Broker, DelayedSettings, EnqueueOptions, Extent, FailedFilter, Failure, FailureKind, Message, Next, Notification,
     Recoverability, RowFilter,
 };
 
@@ -73,7 +73,7 @@ async fn count(broker: &Broker) -> u64 {
     broker.stats().await.expect("it can be counted").gauges.failed
 }
 
-fn critical(notices: &[Notice]) -> Vec<String> {
+fn critical(notices: &[Notification]) -> Vec<String> {
     let told = notices.iter().flat_map(|notice| &notice.critical);
     told.map(|critical| format!("{} {}", critical.source, critical.error.code.as_deref().unwrap_or_default())).collect()
 }

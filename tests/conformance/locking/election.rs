@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use pocket_broker::{Broker, Locks, RoleKind, RoleNotice};
+use pocket_broker::{Broker, ElectionMessage, Locks, RoleKind};
 
 use super::super::custom_store::delivery::{arrived, enqueue_at, settings};
 use super::super::delayed::delivery::at;
@@ -74,9 +74,10 @@ impl Rivals {
             settle().await;
             for _ in 0..4 {
                 self.wait(shop, 2_000.0).await;
-                shop.broker.hear_of_role(&RoleNotice { role: "route:Elsewhere".into(), kind: RoleKind::Ping });
+                shop.broker
+                    .on_election_message(&ElectionMessage { role: "route:Elsewhere".into(), kind: RoleKind::Ping });
                 for answer in shop.notices().into_iter().filter_map(|notice| notice.role) {
-                    self.tab.hear_of_role(&answer);
+                    self.tab.on_election_message(&answer);
                 }
             }
             for ms in [1_000.0, 5_000.0] {
@@ -109,7 +110,7 @@ async fn d34_a_named_route_waits_for_the_wildcard(shop: &Shop) {
 async fn d34_the_wildcard_skips_what_a_named_route_transmits(shop: &Shop) {
     let rivals = rivals(shop, "Elsewhere", "*").await;
     shop.send(&far(shop, "Other").await, "Order", "other").await;
-    rivals.tab.transmission_elsewhere();
+    rivals.tab.on_outgoing();
     settle().await;
     assert_eq!(rivals.second.calls(), [["Order 0 other"]]);
     rivals.close_the_first(shop).await;

@@ -158,7 +158,7 @@ async fn a_waiting_reader_is_told_of_a_release(shop: &Shop) {
         transaction.rollback();
         until_given_back(shop).await;
         // What the other tab posts then.
-        shop.broker.released_elsewhere();
+        shop.broker.on_release();
     });
     assert_eq!(show_all(&found.await.expect("it waits")), ["0 Order 0 m1"]);
     until_given_back(shop).await;

@@ -9,7 +9,7 @@ use pocket_broker::body::Body;
 use pocket_broker::error::ErrorCode;
 use pocket_broker::store::{Fault, Operation};
 use pocket_broker::{
-    Broker, EndOptions, EnqueueOptions, FailureKind, Notice, ReceiveOptions, Recoverability, RowFilter,
+    Broker, EndOptions, EnqueueOptions, FailureKind, Notification, ReceiveOptions, Recoverability, RowFilter,
 };
 
 use super::super::failures::recoverability::failure;
@@ -305,7 +305,7 @@ async fn what_others_made_due_meanwhile_is_noticed(shop: &Shop) {
 }
 
 async fn everything_may_have_changed(shop: &Shop) {
-    let heard = Rc::<RefCell<Vec<Notice>>>::default();
+    let heard = Rc::<RefCell<Vec<Notification>>>::default();
     let listening = Rc::clone(&heard);
     shop.broker.listen(Rc::new(move |notice| listening.borrow_mut().push(notice.clone())));
     put_away(shop).await;

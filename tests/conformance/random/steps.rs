@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use pocket_broker::body::{Body, Value};
 use pocket_broker::definitions::{QueueOptions, Status};
 use pocket_broker::error::{Error, ErrorCode, Result};
-use pocket_broker::ids::{Decoded, Role, SideId};
+use pocket_broker::ids::{Decoded, EndpointId, Role};
 use pocket_broker::store::{Fault, Operation};
 use pocket_broker::{BeginDialog, Message, OutgoingMessage, ReceiveOptions, RowFilter, Rows};
 
@@ -130,7 +130,7 @@ impl Random {
                     lifetime.map(|lifetime| self.now + lifetime),
                 );
                 let handle = Decoded::parse(&begun.handle).expect("a handle");
-                let far = Decoded { side: SideId { role: Role::Target, ..handle.side }, ..handle };
+                let far = Decoded { side: EndpointId { role: Role::Target, ..handle.side }, ..handle };
                 self.handles.insert((begun.conversation_id, false), far.text());
                 self.handles.insert(end, begun.handle);
             }

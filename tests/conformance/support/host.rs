@@ -8,10 +8,10 @@ use std::rc::Rc;
 use futures_channel::oneshot;
 use futures_util::FutureExt;
 use futures_util::future::{Either, LocalBoxFuture, join, select};
-use pocket_broker::clock::{Clock, Pulse, Timer};
+use pocket_broker::clock::{Clock, RealTime, Timer};
 use pocket_broker::ids::Ids;
 use pocket_broker::store::Store;
-use pocket_broker::{Host, Notice, Sharing};
+use pocket_broker::{Host, Notification, Sharing};
 
 use super::chance::Chance;
 use super::locks::OriginLocks;
@@ -146,7 +146,7 @@ pub(crate) struct TestHost {
     /// For looks at what is due that nobody told of.
     pub(crate) looks: Rc<ManualTimer>,
     /// What was told to other contexts.
-    pub(crate) notices: Rc<RefCell<Vec<Notice>>>,
+    pub(crate) notices: Rc<RefCell<Vec<Notification>>>,
     /// The origin's.
     pub(crate) locks: OriginLocks,
 }
@@ -166,7 +166,7 @@ pub(crate) fn host(store: Rc<dyn Store>, seed: u64) -> TestHost {
         timer: Rc::<ManualTimer>::clone(&timer),
         ids: ids(seed),
         sharing: Sharing::Locks(Rc::new(locks.of_tab(seed))),
-        pulse: Pulse { clock: Rc::<ManualClock>::clone(&clock), timer: Rc::new(pulse_timer) },
+        pulse: RealTime { clock: Rc::<ManualClock>::clone(&clock), timer: Rc::new(pulse_timer) },
         delayed: pocket_broker::DelayedSettings::default(),
         delayed_store: None,
         is_hidden: Rc::new(|| false),

@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use pocket_broker::body::{Body, Value};
-use pocket_broker::clock::Pulse;
+use pocket_broker::clock::RealTime;
 use pocket_broker::conversation::State;
 use pocket_broker::definitions::{Definitions, QueueOptions, SentBy, ServiceOptions, Status, Validation};
 use pocket_broker::error::{Error, ErrorCode, Result};
@@ -12,8 +12,8 @@ use pocket_broker::message::system;
 use pocket_broker::store::{Faults, Mode, Range, Store, StoreName};
 use pocket_broker::{
     BeginDialog, Broker, ConversationInfo, DelayedSettings, EndOptions, EndResult, Endpoint, EndpointFilter,
-    EnqueueOptions, Extent, Message, Notice, OutgoingMessage, QueueInfo, ReceiveOptions, RowFilter, Rows, Sharing,
-    TimerOptions, Transaction, TransmissionRow,
+    EnqueueOptions, Extent, Message, Notification, OutgoingMessage, QueueInfo, ReceiveOptions, RowFilter, Rows,
+    Sharing, TimerOptions, Transaction, TransmissionRow,
 };
 
 use uuid::Uuid;
@@ -121,7 +121,8 @@ impl Shop {
         let number = self.tabs.get();
         let TestHost { host: mut other, .. } = host(Rc::clone(&self.store), number);
         (other.clock, other.timer) = (Rc::clone(&self.host.host.clock), Rc::clone(&self.host.host.timer));
-        other.pulse = Pulse { clock: Rc::clone(&self.host.host.clock), timer: Rc::clone(&self.host.host.pulse.timer) };
+        other.pulse =
+            RealTime { clock: Rc::clone(&self.host.host.clock), timer: Rc::clone(&self.host.host.pulse.timer) };
         other.wake = Rc::clone(&self.host.host.wake);
         other.sharing = match &self.host.host.sharing {
             Sharing::Locks(_) => Sharing::Locks(Rc::new(self.host.locks.of_tab(number))),
@@ -204,7 +205,7 @@ impl Shop {
     }
 
     /// What the commits have told since the last call.
-    pub(crate) fn notices(&self) -> Vec<Notice> {
+    pub(crate) fn notices(&self) -> Vec<Notification> {
         let mut notices = self.host.notices.take();
         notices.retain(|notice| !notice.released);
         notices

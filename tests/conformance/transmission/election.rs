@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use pocket_broker::error::ErrorCode;
 use pocket_broker::store::Operation;
-use pocket_broker::{DelayedSettings, RoleKind, RoleNotice, SendResult, Transmitted};
+use pocket_broker::{DelayedSettings, ElectionMessage, RoleKind, SendResult, Transmitted};
 
 use super::super::support::custom_store::settle;
 use super::super::support::shop::{Shop, refused};
@@ -46,7 +46,7 @@ async fn a_closed_broker_waits_for_no_answer(shop: &Shop) {
     tab.route("Elsewhere", Rc::new(wire.clone()), 50).expect("there is none yet");
     let handle = far(shop, "Elsewhere").await;
     shop.send(&handle, "Order", "m1").await;
-    tab.transmission_elsewhere();
+    tab.on_outgoing();
     settle().await;
     assert_eq!(wire.waiting(), 1);
     tab.close().await;
@@ -65,7 +65,7 @@ async fn a_reload_goes_on_where_it_was(shop: &Shop) {
     tab.route("Elsewhere", Rc::new(before.clone()), 2).expect("there is none yet");
     let handle = far(shop, "Elsewhere").await;
     shop.send_many(&handle, "Order", 0..6).await;
-    tab.transmission_elsewhere();
+    tab.on_outgoing();
     settle().await;
     assert_eq!(before.calls(), [vec!["Order 0 0"], vec!["Order 1 1", "Order 2 2"]]);
     tab.close().await;
@@ -117,13 +117,13 @@ async fn d34_what_is_under_way_is_not_handed_over(shop: &Shop) {
     let handle = far(shop, "Elsewhere").await;
     shop.send(&handle, "Order", "m1").await;
     shop.send(&handle, "Note", "m2").await;
-    tab.transmission_elsewhere();
+    tab.on_outgoing();
     settle().await;
     assert_eq!(theirs.calls(), [["Order 0 m1"]]);
     let ours = wire(shop, "Elsewhere");
     settle().await;
     shop.hide(2, true);
-    tab.hear_of_role(&RoleNotice { role: "route:Elsewhere".into(), kind: RoleKind::Wanted });
+    tab.on_election_message(&ElectionMessage { role: "route:Elsewhere".into(), kind: RoleKind::Wanted });
     settle().await;
     assert!(ours.calls().is_empty(), "its answer is waited for");
     theirs.answer();
@@ -142,7 +142,7 @@ async fn d34_one_context_transmits(shop: &Shop) {
     let handle = far(shop, "Elsewhere").await;
     shop.send(&handle, "Order", "m1").await;
     settle().await;
-    tab.transmission_elsewhere();
+    tab.on_outgoing();
     settle().await;
     assert_eq!((first.calls().len(), second.calls().len()), (1, 0));
     first.answer();

@@ -257,7 +257,7 @@ async fn no_more_waits_than_may(shop: &Shop) {
 }
 
 async fn only_so_many_are_begun_from_outside(shop: &Shop) {
-    let broker = shop.broker.another().with_most_from_outside(2);
+    let broker = shop.broker.another().with_max_inbound_conversations(2);
     let deliver = async |number| {
         let made = Far::begins(shop, number).message(0, "Order", "soup");
         deliver_to(&broker, &[made], DeliverContext::default()).await.remove(0)

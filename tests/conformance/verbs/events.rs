@@ -8,7 +8,7 @@ use pocket_broker::body::Value;
 use pocket_broker::conversation::State;
 use pocket_broker::definitions::{QueueOptions, ServiceChange, Status};
 use pocket_broker::error::ErrorCode;
-use pocket_broker::{Broker, EndOptions, Notice};
+use pocket_broker::{Broker, EndOptions, Notification};
 
 use super::super::support::shop::{Shop, archived, begin, dialog_of, receive, refused, send};
 
@@ -26,7 +26,7 @@ mount! {
 
 /// The notice of one commit.
 #[track_caller]
-fn only(shop: &Shop) -> Notice {
+fn only(shop: &Shop) -> Notification {
     let mut notices = shop.notices();
     assert_eq!(notices.len(), 1, "one commit, one notice: {notices:?}");
     notices.remove(0)
@@ -39,7 +39,7 @@ fn names(queues: &[Rc<str>]) -> Vec<&str> {
 }
 
 /// What a broker hears.
-fn heard_by(broker: &Broker) -> Rc<RefCell<Vec<Notice>>> {
+fn heard_by(broker: &Broker) -> Rc<RefCell<Vec<Notification>>> {
     let heard = Rc::new(RefCell::new(Vec::new()));
     let kept = Rc::clone(&heard);
     broker.listen(Rc::new(move |notice| kept.borrow_mut().push(notice.clone())));
@@ -47,7 +47,7 @@ fn heard_by(broker: &Broker) -> Rc<RefCell<Vec<Notice>>> {
 }
 
 /// Why, from whom, to which service, and the number of each message that went nowhere.
-fn dropped(notice: &Notice) -> Vec<(String, String, String, Option<f64>)> {
+fn dropped(notice: &Notification) -> Vec<(String, String, String, Option<f64>)> {
     let told = notice.dropped.iter().map(|dropped| {
         let column = |name: &str| {
             dropped
@@ -159,7 +159,7 @@ async fn d36_what_a_commit_touched(shop: &Shop) {
     assert_eq!(names(&notice.enqueued), ["house"], "what is ready came along");
 }
 
-fn only_last(shop: &Shop) -> Notice {
+fn only_last(shop: &Shop) -> Notification {
     shop.notices().pop().expect("a commit was told")
 }
 

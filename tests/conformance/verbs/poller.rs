@@ -144,7 +144,7 @@ async fn l07_an_earlier_one_elsewhere_wakes_the_poller(shop: &Shop) {
     other.close().await;
     settle().await;
     assert_eq!(shop.timer().sleeping(), 0, "a tab that is gone, and one that has heard of nothing");
-    shop.broker.due_elsewhere(1_700_000_002_000.0);
+    shop.broker.on_due(1_700_000_002_000.0);
     until_sleeping(shop, &[2_000.0]).await;
     wake(shop, 2_000.0);
     until_ready(shop, "counter", 1).await;

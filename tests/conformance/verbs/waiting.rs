@@ -82,7 +82,7 @@ async fn b34_it_is_enough_that_another_tab_sends(shop: &Shop) {
             .send(vec![Rc::clone(&dialog.initiator)], vec![shop.message("Note", "from there")], None)
             .await
             .expect("it can be sent");
-        shop.broker.hear(&["kitchen".into()]);
+        shop.broker.on_commit(&["kitchen".into()]);
     });
     assert_eq!(show_all(&rows.await.expect("it comes")), ["0 Note 1 from there"]);
 }
@@ -109,7 +109,7 @@ async fn b35_a_queue_that_another_tab_switches_off_ends_the_wait(shop: &Shop) {
     let off = QueueOptions { status: Some(Status::Off), ..QueueOptions::default() };
     let rows = shop.timer().wakes(shop.broker.receive("kitchen", for_ever(), None), async || {
         other.alter_queue("kitchen", off).await.expect("it can be altered");
-        shop.broker.hear(&["kitchen".into()]);
+        shop.broker.on_commit(&["kitchen".into()]);
     });
     refused(rows.await, ErrorCode::QueueDisabled);
 }

@@ -267,7 +267,7 @@ impl Actor {
         let world = &self.world;
         match world.below(4) {
             0 => _ = self.fate(&self.broker.transmit().await),
-            1 => _ = self.fate(&self.broker.hurry().await),
+            1 => _ = self.fate(&self.broker.reset_backoffs().await),
             2 => {
                 let routes = self.tab.routes.borrow().clone();
                 let Some((_, number)) = (!routes.is_empty()).then(|| world.pick(&routes)) else { return };

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use futures_util::FutureExt;
-use pocket_broker::clock::{Clock, Pulse};
+use pocket_broker::clock::{Clock, RealTime};
 use pocket_broker::definitions::{Definitions, PriorityRule, QueueOptions, SentBy, ServiceOptions, Validation};
 use pocket_broker::error::{Error, ErrorCode};
 use pocket_broker::store::{Fault, FaultStore, Faults, MemoryStore, Operation, Store};
@@ -206,7 +206,7 @@ impl Run {
             delayed: DelayedSettings { number_of_retries: u64::from(u32::MAX), ..DelayedSettings::default() },
             delayed_store: None,
             is_hidden: Rc::new(|| false),
-            pulse: Pulse { clock, timer },
+            pulse: RealTime { clock, timer },
             spawn: Rc::new(move |task| tasks.spawn(id, task)),
             wake: Rc::new(move |notice| _ = postman.upgrade().map(|world| world.post(place, id, notice))),
         }

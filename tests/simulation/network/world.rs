@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use pocket_broker::Broker;
-use pocket_broker::Notice;
+use pocket_broker::Notification;
 use pocket_broker::clock::Timer;
 use pocket_broker::ids::Ids;
 use pocket_broker::store::{Faults, MemoryStore};
@@ -50,7 +50,7 @@ pub(crate) struct World {
     is_told: bool,
     ids: Rc<dyn Ids>,
     /// Hints that have not arrived: of which place, from which tab.
-    mail: RefCell<Vec<(usize, TabId, Notice)>>,
+    mail: RefCell<Vec<(usize, TabId, Notification)>>,
 }
 
 /// A database, and the tabs over it.
@@ -164,7 +164,7 @@ impl World {
 
     // ── hints ──
 
-    pub(crate) fn post(&self, place: usize, from: TabId, notice: &Notice) {
+    pub(crate) fn post(&self, place: usize, from: TabId, notice: &Notification) {
         for dropped in notice.dropped.iter().filter(|dropped| dropped.envelope.is_some()) {
             let id = dropped.message.iter().find(|(name, _)| *name == "messageId");
             let id = id.and_then(|(_, id)| id.text());
@@ -184,13 +184,13 @@ impl World {
                 let broker = tab.broker.borrow().clone().filter(|_| self.is_calm.get() || !self.one_in(10));
                 let Some(broker) = broker else { continue };
                 if notice.released {
-                    broker.released_elsewhere();
+                    broker.on_release();
                 }
-                broker.hear(&notice.queues);
-                notice.due.into_iter().for_each(|at| broker.due_elsewhere(at));
-                notice.role.iter().for_each(|role| broker.hear_of_role(role));
+                broker.on_commit(&notice.queues);
+                notice.due.into_iter().for_each(|at| broker.on_due(at));
+                notice.role.iter().for_each(|role| broker.on_election_message(role));
                 if notice.transmission {
-                    broker.transmission_elsewhere();
+                    broker.on_outgoing();
                 }
             }
         }
