@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::base::{EndpointId, Error, Result};
+use crate::base::{EndpointId, Error};
 use crate::model::definitions::Status;
 use crate::model::{
     FIRST_QUEUE, HeldEntry, Queue, QueueDefinition, QueueOptions, ReadyEntry, ServiceChange, ServiceDefinition,
@@ -10,6 +10,7 @@ use crate::model::{
 use crate::rules::arrival;
 use crate::rules::definitions::define::{Defining, set_options};
 use crate::store::{Change, Key, StoreName};
+use crate::verbs::errors;
 use crate::work::{Outcome, UnitOfWork};
 
 /// `ALTER QUEUE`: only the options that are given change.
@@ -23,6 +24,7 @@ pub(crate) fn alter_queue(work: &mut UnitOfWork<'_>, name: &str, options: &Queue
     if let Some(status) = options.status {
         (after.receive_enabled, after.enqueue_enabled) = (status == Status::On, status == Status::On);
     }
+
     let mut defining = Defining::from(&work.catalog);
     defining.put_queue(&after, before != after);
     defining.finish(work)?;
@@ -49,7 +51,9 @@ pub(crate) fn alter_service(work: &mut UnitOfWork<'_>, name: &str, change: &Serv
     work.after_others()?;
     work.queue(FIRST_QUEUE)?;
     let before = work.look_up(|catalog| catalog.service(name))?;
-    refuse_own(work, &before, "altered")?;
+    if work.catalog.is_own(&before) {
+        return Err(errors::own_service(&before.name, "altered").into());
+    }
     let mut after = before.clone();
     after.contracts = contracts(work, &before, change)?;
     let from = work.queue_of(before.number)?;
@@ -62,6 +66,7 @@ pub(crate) fn alter_service(work: &mut UnitOfWork<'_>, name: &str, change: &Serv
         return Ok(());
     }
     let line = if from.number == to.number { MovedEntries::default() } else { MovedEntries::read(work, &before)? };
+
     let mut defining = Defining::from(&work.catalog);
     defining.put_service(after);
     defining.finish(work)?;
@@ -69,18 +74,6 @@ pub(crate) fn alter_service(work: &mut UnitOfWork<'_>, name: &str, change: &Serv
         line.go(work, before.number, &from, &to)?;
     }
     Ok(())
-}
-
-/// A queue's own service goes with its queue.
-pub(crate) fn refuse_own(work: &UnitOfWork<'_>, service: &ServiceDefinition, verb: &str) -> Result<()> {
-    if !work.catalog.is_own(service) {
-        return Ok(());
-    }
-    let problem = format!(
-        "is the queue's own service, \"{}\", which can't be {verb}: it is there as long as its queue. Define a service of another name",
-        service.name
-    );
-    Err(Error::invalid_argument("name", &problem))
 }
 
 /// The contracts that the service accepts afterwards. What it has already is not added twice, what it has not is not missed: an application

@@ -5,12 +5,12 @@ use std::rc::Rc;
 use serde::Deserialize;
 
 use crate::base::ids::is_id;
-use crate::base::{Bits, Decoded, EndpointId, Error, ErrorCode, Result, Role};
+use crate::base::{Bits, Decoded, EndpointId, Error, Result, Role};
 use crate::model::definitions::check_name;
 use crate::model::{Conversation, DEFAULT, Due, EndpointRecord, MAX_NAME, Number, State, due};
 use crate::rules::membership;
 use crate::rules::reuse::Reuse;
-use crate::verbs::Answer;
+use crate::verbs::{Answer, errors};
 use crate::work::{Outcome, Purpose, UnitOfWork};
 
 /// The longest lifetime, in milliseconds: 2^31 − 1 seconds.
@@ -88,33 +88,22 @@ impl BeginDialog {
         check_name("service", &self.to)?;
         check_name("contract", self.contract())?;
         if self.related_conversation.is_some() && self.related_group.is_some() {
-            return Err(Error::invalid_argument(
-                "relatedGroup",
-                "can't be given together with `relatedConversation`: one of the two names the group",
-            ));
+            let problem = "can't be given together with `relatedConversation`: one of the two names the group";
+            return Err(Error::invalid_argument("relatedGroup", problem));
         }
         if self.related_group.as_deref().is_some_and(|group| !is_id(group)) {
             return Err(Error::invalid_argument("relatedGroup", "is not a group id: group ids are UUIDs"));
         }
         if self.to_broker.as_deref().is_some_and(|broker| broker != "current" && !is_id(broker)) {
-            return Err(Error::invalid_argument(
-                "toBroker",
-                "is neither \"current\" nor a broker's instance id, which is a UUID",
-            ));
+            let problem = "is neither \"current\" nor a broker's instance id, which is a UUID";
+            return Err(Error::invalid_argument("toBroker", problem));
         }
-        if self
-            .reuse
-            .as_deref()
-            .is_some_and(|reuse| !(1..=MAX_NAME).contains(&reuse.chars().take(MAX_NAME + 1).count()))
-        {
+        let length = self.reuse.as_deref().map(|reuse| reuse.chars().take(MAX_NAME + 1).count());
+        if length.is_some_and(|length| !(1..=MAX_NAME).contains(&length)) {
             return Err(Error::invalid_argument("reuse", "is empty or longer than 128 characters"));
         }
         if self.lifetime.is_some_and(|lifetime| !(1.0..=MAX_LIFETIME).contains(&lifetime)) {
-            let error = Error::new(
-                ErrorCode::InvalidLifetime,
-                "`lifetime` is out of range. Give milliseconds from 1 to 2 147 483 647 000 (68 years), or leave it out for no limit.",
-            );
-            return Err(error.with("min", 1.0).with("max", MAX_LIFETIME));
+            return Err(errors::invalid_lifetime(MAX_LIFETIME));
         }
         Ok(())
     }
@@ -140,42 +129,13 @@ impl Begun {
         let options = &self.options;
         let from = work.look_up(|catalog| catalog.service(&options.from))?;
         work.look_up(|catalog| catalog.contract(options.contract()))?;
-        let before = match options.reused() {
-            Some(reuse) => reuse.find(work)?,
-            None => None,
-        };
+        let before = options.reused().map(|reuse| reuse.find(work)).transpose()?.flatten();
         if let Some(open) = before.as_ref().filter(|before| is_open(before)) {
             return self.reuse(work, open);
         }
         let group = self.group(work, from.number)?;
 
-        let lifetime = match options.lifetime {
-            Some(lifetime) => Some((work.now + lifetime, Some(work.claim(Number::Stamp, 1)?))),
-            None => None,
-        };
-        let priority = work.catalog.priority(options.contract(), &options.from, &options.to);
-        let conversation = Conversation {
-            number: self.number,
-            bits: self.bits,
-            id: Rc::clone(&self.id),
-            contract: options.contract().into(),
-            created_at: work.now,
-            lifetime,
-            initiator_service: options.from.as_str().into(),
-            target_service: options.to.as_str().into(),
-            to_broker: options.to_broker.as_deref().map(|broker| match broker.to_ascii_lowercase() {
-                // However it is said: this one.
-                own if *own == *work.context.instance_id => "current".into(),
-                other => other.into(),
-            }),
-            far_broker: None,
-            local: None,
-            initiator: Some(EndpointRecord::new(from.number, State::StartedOutbound, priority, group.clone())),
-            target: None,
-            reuse: options.reuse.as_deref().map(Rc::from),
-            lane: None,
-            closes: None,
-        };
+        let conversation = self.new_conversation(work, from.number, group.clone())?;
         work.move_state(&conversation, Role::Initiator, from.number, None, Some(State::StartedOutbound))?;
         if let Some(group) = &group {
             membership::join(work, group, conversation.id_of(Role::Initiator));
@@ -197,17 +157,47 @@ impl Begun {
         Ok(Answer::Conversation(info))
     }
 
+    fn new_conversation(
+        &self,
+        work: &mut UnitOfWork<'_>,
+        service: u32,
+        group: Option<Rc<str>>,
+    ) -> Outcome<Conversation> {
+        let options = &self.options;
+        let lifetime = match options.lifetime {
+            Some(lifetime) => Some((work.now + lifetime, Some(work.claim(Number::Stamp, 1)?))),
+            None => None,
+        };
+        let priority = work.catalog.priority(options.contract(), &options.from, &options.to);
+        Ok(Conversation {
+            number: self.number,
+            bits: self.bits,
+            id: Rc::clone(&self.id),
+            contract: options.contract().into(),
+            created_at: work.now,
+            lifetime,
+            initiator_service: options.from.as_str().into(),
+            target_service: options.to.as_str().into(),
+            to_broker: options.to_broker.as_deref().map(|broker| match broker.to_ascii_lowercase() {
+                // However it is said: this one.
+                own if *own == *work.context.instance_id => "current".into(),
+                other => other.into(),
+            }),
+            far_broker: None,
+            local: None,
+            initiator: Some(EndpointRecord::new(service, State::StartedOutbound, priority, group)),
+            target: None,
+            reuse: options.reuse.as_deref().map(Rc::from),
+            lane: None,
+            closes: None,
+        })
+    }
+
     /// Gives the one that is open already.
     fn reuse(&self, work: &UnitOfWork<'_>, open: &Conversation) -> Outcome<Answer> {
         if let Purpose::CommitOf(_) = work.purpose {
-            let error = Error::new(
-                ErrorCode::Conflict,
-                format!(
-                    "A dialog with `reuse` \"{}\" was begun elsewhere before the transaction committed. It was rolled back; run it again and it gets that one.",
-                    self.options.reuse.as_deref().unwrap_or_default()
-                ),
-            );
-            return Err(work.at_commit(error.with("handle", &*open.handle(Role::Initiator))).into());
+            let reuse = self.options.reuse.as_deref().unwrap_or_default();
+            return work.reject(errors::reuse_conflict(reuse, &open.handle(Role::Initiator)));
         }
         Ok(Answer::Reused(ConversationInfo::of(open, Role::Initiator)))
     }
@@ -271,15 +261,7 @@ impl Begun {
         service: u32,
     ) -> Outcome<()> {
         if conversation.side(role).is_some_and(|side| side.service != service) {
-            let error = Error::new(
-                ErrorCode::GroupInvalid,
-                format!(
-                    "The group {group} belongs to the service \"{}\", and this dialog begins at \"{}\". A group has conversations of one service only.",
-                    conversation.service(role),
-                    self.options.from
-                ),
-            );
-            return Err(work.at_commit(error.with("group", &**group)).into());
+            return work.reject(errors::begun_in_foreign_group(group, conversation.service(role), &self.options.from));
         }
         membership::open(work, group, conversation, role)
     }

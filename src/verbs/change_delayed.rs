@@ -5,7 +5,7 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use crate::base::ids::is_id;
-use crate::base::{Error, ErrorCode, Instant, Result};
+use crate::base::{Error, Instant, Result};
 use crate::model::{Delay, Delayed, Handoff, To};
 use crate::rules::dedupe::DedupeKey;
 use crate::rules::delayed::change::find;
@@ -13,6 +13,7 @@ use crate::rules::delayed::handoff;
 use crate::rules::delayed::schedule::check_lifetime;
 use crate::store::{Change, StoreName};
 use crate::verbs::custom_store::change;
+use crate::verbs::errors;
 use crate::work::{Outcome, Purpose, UnitOfWork};
 
 /// A delayed message is not to be delivered.
@@ -52,7 +53,7 @@ impl Cancel {
         let delayed = &found.delayed;
         work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(1))?;
         if let To::Conversation(handle) = &delayed.to
-            && let Some((mut conversation, role)) = work.find(&handle)?
+            && let Some((mut conversation, role)) = work.find(handle)?
         {
             if let Some(side) = conversation.side_mut(role) {
                 side.delayed = side.delayed.saturating_sub(1);
@@ -60,7 +61,7 @@ impl Cancel {
             work.save(conversation);
         }
         if let (To::Lane { queue, .. }, Some(id)) = (&delayed.to, &delayed.seen)
-            && let Ok(queue) = work.look_up(|catalog| catalog.queue(&queue))
+            && let Ok(queue) = work.look_up(|catalog| catalog.queue(queue))
             && !work.is_dry_run()
         {
             // What is never delivered keeps nobody from asking for it again.
@@ -99,9 +100,9 @@ impl Reschedule {
         };
         let at = Delay::At(self.to).due(work.now);
         if let To::Conversation(handle) = &found.delayed.to
-            && let Some((conversation, _)) = work.find(&handle)?
+            && let Some((conversation, _)) = work.find(handle)?
         {
-            check_lifetime(work, &conversation, &handle, at, "The message would be delivered")?;
+            check_lifetime(work, &conversation, handle, at, "The message would be delivered")?;
         }
         let moved = found.delayed_to(work, at)?;
         if moved.handoff.is_some() {
@@ -116,22 +117,12 @@ impl Reschedule {
 
 /// What is not there any more when a transaction commits was dispatched, or cancelled, since it was seen.
 pub(crate) fn is_gone(work: &UnitOfWork<'_>, id: &str) -> Outcome<bool> {
-    if !matches!(work.purpose, Purpose::CommitOf(_)) {
-        return Ok(false);
-    }
-    let text = format!(
-        "The delayed message {id} was delivered or cancelled before the transaction committed. Run the transaction again: it sees what is there now."
-    );
-    Err(work.at_commit(Error::new(ErrorCode::Conflict, text)).with("messageId", id).into())
+    let is_commit = matches!(work.purpose, Purpose::CommitOf(_));
+    if is_commit { Err(errors::delayed_is_gone(work, id).into()) } else { Ok(false) }
 }
 
 /// What lay here when it was seen, and is in a store of the application's own when the transaction commits, is asked for there.
 fn is_handed_over(work: &UnitOfWork<'_>, id: &str) -> Outcome<bool> {
-    if !matches!(work.purpose, Purpose::CommitOf(_)) {
-        return Ok(false);
-    }
-    let text = format!(
-        "The delayed message {id} was handed over to the delayed message store before the transaction committed. Run the transaction again: it is found there now."
-    );
-    Err(work.at_commit(Error::new(ErrorCode::Conflict, text)).with("messageId", id).into())
+    let is_commit = matches!(work.purpose, Purpose::CommitOf(_));
+    if is_commit { Err(errors::delayed_was_handed_over(work, id).into()) } else { Ok(false) }
 }

@@ -2,14 +2,13 @@
 
 use std::rc::Rc;
 
-use crate::base::{EndpointId, Error, ErrorCode, Map, Result};
+use crate::base::{EndpointId, Error, Map, Result};
 use crate::model::{Conversation, ERROR_QUEUE, FIRST_QUEUE, Queue, QueueDefinition, ServiceDefinition, State};
 use crate::rules::definitions::define::Defining;
 use crate::rules::dropped::drop_stored;
 use crate::rules::membership;
 use crate::rules::remote::closed;
-use crate::verbs::alter::refuse_own;
-use crate::verbs::end_conversation::{End, EndError, EndOptions};
+use crate::verbs::{End, EndError, EndOptions, errors};
 use crate::work::{Interrupt, Outcome, UnitOfWork};
 
 /// The code of the Error that the far sides get.
@@ -22,7 +21,9 @@ pub(crate) fn drop_service(work: &mut UnitOfWork<'_>, name: &str) -> Outcome<()>
     work.after_others()?;
     work.queue(FIRST_QUEUE)?;
     let service = work.look_up(|catalog| catalog.service(name))?;
-    refuse_own(work, &service, "dropped")?;
+    if work.catalog.is_own(&service) {
+        return Err(errors::own_service(&service.name, "dropped").into());
+    }
     refuse_rated(work, name)?;
     let queue = work.queue_of(service.number)?;
     let sides = sides_to_end(work, &service)?;
@@ -51,11 +52,7 @@ pub(crate) fn drop_queue(work: &mut UnitOfWork<'_>, name: &str) -> Outcome<()> {
         return Err(Error::invalid_argument("name", problem).into());
     }
     if let Some(service) = work.catalog.services_on(queue.number).find(|service| *service.name != *name) {
-        let text = format!(
-            "The service \"{}\" is on the queue \"{name}\". Move it to another queue with alterService, or drop it, first.",
-            service.name
-        );
-        return Err(in_use(text).with("queue", name).with("service", &*service.name).into());
+        return Err(errors::queue_has_service(name, &service.name).into());
     }
     refuse_rated(work, name)?;
     let closed = |states: &[u64]| states.get(State::Closed.index()).copied().unwrap_or(0);
@@ -63,14 +60,9 @@ pub(crate) fn drop_queue(work: &mut UnitOfWork<'_>, name: &str) -> Outcome<()> {
     let finished = work.queue(queue.number)?.total(|counters| closed(&counters.states));
     let endpoints = work.queue(queue.number)?.total(|counters| count(&counters.states)).saturating_sub(finished);
     if endpoints > 0 {
-        let text = format!(
-            "The queue \"{name}\" still has {endpoints} conversation endpoints, of its own service or left by one that was dropped. END them first; lanes with unread messages, and those that wait for their transmission, WITH CLEANUP."
-        );
-        return Err(in_use(text)
-            .with("queue", name)
-            .with("conversations", crate::model::record::float(endpoints))
-            .into());
+        return Err(errors::queue_has_endpoints(name, endpoints).into());
     }
+
     if finished > 0 {
         let own = work.look_up(|catalog| catalog.service(name))?.number;
         let sides = work.sides_of(own)?;
@@ -99,18 +91,12 @@ fn remove_closed(work: &mut UnitOfWork<'_>, sides: &[EndpointId]) -> Outcome<()>
     Ok(())
 }
 
-fn in_use(text: String) -> Error {
-    Error::new(ErrorCode::InUse, text)
-}
-
 /// A service that a priority rule names can't go.
 fn refuse_rated(work: &UnitOfWork<'_>, name: &str) -> Result<()> {
     let names = |service: &Option<Rc<str>>| service.as_deref() == Some(name);
     let rated =
         work.catalog.priorities.iter().find(|(_, rule)| names(&rule.local_service) || names(&rule.remote_service));
-    let Some((priority, _)) = rated else { return Ok(()) };
-    let text = format!("The priority \"{priority}\" names the service \"{name}\", so the service can't be dropped.");
-    Err(in_use(text).with("service", name).with("priority", &**priority))
+    rated.map_or(Ok(()), |(priority, _)| Err(errors::service_has_priority(name, priority)))
 }
 
 /// The endpoints of the service, once everything that ending them needs has been read and nobody else holds their groups: half of it can't

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::base::{Body, EndpointId, Error, ErrorCode, Result, Role};
+use crate::base::{Body, EndpointId, Error, Result, Role};
 use crate::model::message::{self, system};
 use crate::model::{Class, Conversation, Due, EndpointRecord, Row, State};
 use crate::rules::delayed::schedule;
@@ -13,7 +13,7 @@ use crate::rules::send::{append_last_word, change_state};
 use crate::rules::{archive, arrival, poison, recoverability, reuse, sweep};
 use crate::store::{Change, StoreName};
 use crate::verbs::end_lane::end_lane;
-use crate::verbs::send::wrong_state;
+use crate::verbs::errors;
 use crate::work::{Outcome, UnitOfWork};
 
 /// The longest description of an error, in code points.
@@ -60,15 +60,10 @@ impl EndOptions {
     pub(crate) fn check(&self) -> Result<()> {
         let Some(error) = &self.error else { return Ok(()) };
         if self.cleanup {
-            return Err(Error::invalid_argument(
-                "error",
-                "can't be given together with `cleanup`: with cleanup the far side is not told anything",
-            ));
+            let problem = "can't be given together with `cleanup`: with cleanup the far side is not told anything";
+            return Err(Error::invalid_argument("error", problem));
         }
-        let refuse = |argument: &str, number, problem: &str| {
-            let error = Error::new(ErrorCode::InvalidEndError, format!("END WITH ERROR needs {problem}."));
-            Err(error.numbered(number).with("argument", argument))
-        };
+        let refuse = |argument, number, problem| Err(errors::invalid_end_error(argument, number, problem));
         let length = error.description.chars().take(MAX_DESCRIPTION + 1).count();
         if error.code.is_nan() && length == 0 {
             return refuse("error", 8424, "a `code` and a `description`");
@@ -86,72 +81,31 @@ impl EndOptions {
 impl End {
     /// Every row of this side goes, read or not. The far side hears of it unless it has ended first, or WITH CLEANUP.
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<EndResult> {
+        let cleanup = self.options.cleanup;
         let (mut conversation, role) = work.endpoint(&self.handle)?;
         work.lock(&conversation.group(role))?;
         let Some(side) = conversation.side(role).cloned() else { return Err(work.not_found(&self.handle).into()) };
-        if !side.state.may_end() && !self.options.cleanup {
-            let error = wrong_state(
-                "END",
-                8427,
-                &conversation,
-                role,
-                side.state,
-                "It goes by itself once the far side has been told; END WITH CLEANUP removes it now.",
-            );
-            return Err(work.at_commit(error).into());
+        if !side.state.may_end() && !cleanup {
+            return work.reject(errors::may_not_end(&conversation, role, side.state));
         }
         let queue = work.queue_of(side.service)?;
 
-        let archived = if self.options.archive.unwrap_or(queue.archive) {
-            archive::copy(work, &conversation, role, &queue.name, conversation.lane.is_some() && !self.options.cleanup)?
-        } else {
-            0
-        };
+        let mut archived = 0;
+        if self.options.archive.unwrap_or(queue.archive) {
+            archived = archive::copy(work, &conversation, role, &queue.name, conversation.lane.is_some() && !cleanup)?;
+        }
         if conversation.lane.is_some() {
-            return end_lane(work, conversation, archived, self.options.cleanup);
+            return end_lane(work, conversation, archived, cleanup);
         }
-        let received = work.changes.taken.get(&conversation.id_of(role)).map_or(0, |taken| taken.rows);
-        let timers = message::count(side.timers.len());
-        let discarded =
-            (side.unread + side.parked + side.held_count() + timers + side.delayed).saturating_sub(received);
-        let is_told = side.state == State::Conversing && !self.options.cleanup;
-        side.timers.iter().for_each(|timer| work.drop_due(&Due::timer(conversation.id_of(role), timer)));
-        let id = conversation.id_of(role);
-        if let Some(side) = conversation.side_mut(role) {
-            poison::settle(work, side)?;
-            recoverability::forget(work, id, side);
-        }
-        schedule::forget_all(work, id, &side)?;
+        let discarded = discard_pending(work, &mut conversation, role, &side)?;
         remove_rows(work, &mut conversation, role, &side)?;
-        // The far side's turn is not where it was, or what it had sent is gone.
-        work.changes.notification.transmission |= side.held_count() > 0;
-        let far = role.other();
-        let reason = if conversation.side(far).is_some() { HAS_ENDED } else { IS_GONE };
-        // What the far side had sent and could not bring in is gone with our rows.
-        if conversation.side(far).is_some_and(|far| far.state == State::DisconnectedOutbound) {
-            drop_outgoing(work, &mut conversation, far, HAS_ENDED)?;
-            arrival::finish_outbound(work, &mut conversation, far)?;
-        }
-        if self.options.error.is_some() || self.options.cleanup {
-            drop_held(work, &mut conversation, far, self.why_dropped())?;
-        }
-        let has_last_word = side.has_last_word() && !self.options.cleanup;
-        let waits_outside = if has_last_word {
-            // The Error by which it has failed is still to go.
-            true
-        } else if conversation.transmits(role) {
-            // One that is here and gone is not told.
-            let is_told = is_told && (conversation.local == Some(false) || conversation.side(far).is_some());
-            self.notify_later(work, &mut conversation, role, is_told)?
-        } else {
-            self.notify_peer(work, &mut conversation, role, is_told, reason)?
-        };
+        let has_undelivered = self.notify_peer(work, &mut conversation, role, &side)?;
         if role == Role::Initiator {
             reuse::forget(work, &mut conversation);
         }
-        if waits_outside {
+        if has_undelivered {
             change_state(work, &mut conversation, role, State::DisconnectedOutbound)?;
-        } else if self.options.cleanup {
+        } else if cleanup {
             closed::remove(work, &mut conversation, role)?;
         } else {
             closed::finish(work, &mut conversation, role)?;
@@ -161,34 +115,55 @@ impl End {
         Ok(EndResult { discarded, archived })
     }
 
-    /// Both ends are here. Gives whether something of ours waits outside: the far queue is off.
+    /// Drops what can no longer arrive, and sends the EndDialog or Error. `side` is the endpoint as it was before END.
+    /// Returns whether any of its messages still wait, for transmission or because the peer's queue is off.
     fn notify_peer(
         &self,
         work: &mut UnitOfWork<'_>,
         conversation: &mut Conversation,
         role: Role,
-        is_told: bool,
-        reason: &str,
+        side: &EndpointRecord,
     ) -> Outcome<bool> {
-        let far = role.other();
-        if is_told {
-            let is_there = conversation.side(far).is_some();
-            let sequence = conversation.side(role).map_or(0, |side| side.next_send);
-            match &self.options.error {
-                Some(error) => {
-                    let row = arrival::error_row(work, error.code, &error.description);
-                    if is_there {
-                        arrival::arrive_error(work, conversation, far, row, sequence)?;
-                    } else {
-                        drop_rows(work, conversation, role, &[row], reason);
-                    }
-                }
-                None if is_there => arrival::arrive(work, conversation, far, vec![end_dialog(work)], true)?,
-                // Both have ended: that is all an EndDialog says.
-                None => {}
+        let (far, is_error, cleanup) = (role.other(), self.options.error.is_some(), self.options.cleanup);
+        let reason = if conversation.side(far).is_some() { HAS_ENDED } else { IS_GONE };
+        // The peer's held messages were removed with this endpoint's rows, so a peer in state DO has nothing to wait for.
+        work.changes.notification.transmission |= side.held_count() > 0;
+        if conversation.side(far).is_some_and(|far| far.state == State::DisconnectedOutbound) {
+            drop_outgoing(work, conversation, far, HAS_ENDED)?;
+            arrival::finish_outbound(work, conversation, far)?;
+        }
+        if is_error || cleanup {
+            drop_held(work, conversation, far, self.why_dropped())?;
+        }
+        if side.has_last_word() && !cleanup {
+            // The Error that failed this endpoint has yet to be transmitted.
+            return Ok(true);
+        }
+        let (notifies, peer_is_here) = (side.state == State::Conversing && !cleanup, conversation.side(far).is_some());
+        // The peer is remote, or its service is unknown or was defined late. A local peer that is gone is not notified.
+        if conversation.transmits(role) {
+            let notifies = notifies && (conversation.local == Some(false) || peer_is_here);
+            let row = notifies.then_some(self.last_row(work));
+            append_last_word(work, conversation, role, row, !notifies || is_error, self.why_dropped())?;
+            return Ok(notifies);
+        }
+        // An EndDialog for a peer that is gone is no loss, but an Error is reported as dropped.
+        if notifies && (peer_is_here || is_error) {
+            let (row, sequence) = (self.last_row(work), conversation.side(role).map_or(0, |side| side.next_send));
+            match (peer_is_here, is_error) {
+                (true, true) => arrival::arrive_error(work, conversation, far, row, sequence)?,
+                (true, false) => arrival::arrive(work, conversation, far, vec![row], true)?,
+                (false, _) => drop_rows(work, conversation, role, &[row], reason),
             }
         }
         Ok(conversation.side(far).is_some_and(|side| side.held_from_far() > 0))
+    }
+
+    fn last_row(&self, work: &UnitOfWork<'_>) -> Row {
+        match &self.options.error {
+            Some(error) => arrival::error_row(work, error.code, &error.description),
+            None => arrival::system_row(work, system::END_DIALOG, Body::none()),
+        }
     }
 
     /// Why what this side has sent, and has not arrived, never will.
@@ -199,28 +174,25 @@ impl End {
             (None, false) => "the sender ended the conversation before it had arrived",
         }
     }
-
-    /// What this side has sent waits for its transmission: the far end is in another broker, or its service is not known, or came late. Gives
-    /// whether something is to be transmitted.
-    fn notify_later(
-        &self,
-        work: &mut UnitOfWork<'_>,
-        conversation: &mut Conversation,
-        role: Role,
-        is_told: bool,
-    ) -> Outcome<bool> {
-        let row = match &self.options.error {
-            Some(error) => arrival::error_row(work, error.code, &error.description),
-            None => end_dialog(work),
-        };
-        let drops = !is_told || self.options.error.is_some();
-        append_last_word(work, conversation, role, is_told.then_some(row), drops, self.why_dropped())?;
-        Ok(is_told)
-    }
 }
 
-fn end_dialog(work: &UnitOfWork<'_>) -> Row {
-    arrival::system_row(work, system::END_DIALOG, Body::none())
+/// Cancels the endpoint's timers, retries and delayed messages. Returns how many messages END discards, unread rows included.
+fn discard_pending(
+    work: &mut UnitOfWork<'_>,
+    conversation: &mut Conversation,
+    role: Role,
+    side: &EndpointRecord,
+) -> Outcome<u64> {
+    let id = conversation.id_of(role);
+    let received = work.changes.taken.get(&id).map_or(0, |taken| taken.rows);
+    side.timers.iter().for_each(|timer| work.drop_due(&Due::timer(id, timer)));
+    if let Some(side) = conversation.side_mut(role) {
+        poison::settle(work, side)?;
+        recoverability::forget(work, id, side);
+    }
+    schedule::forget_all(work, id, side)?;
+    let timers = message::count(side.timers.len());
+    Ok((side.unread + side.parked + side.held_count() + timers + side.delayed).saturating_sub(received))
 }
 
 /// Takes this side's rows out of its queue: unread, retained received, retained sent. What is to be transmitted stays.

@@ -4,14 +4,16 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use crate::base::{Error, ErrorCode, Result};
+use crate::base::{Error, Result};
 use crate::context::Context;
 use crate::model::lane::{LOOSE, ROLE};
-use crate::model::{Catalog, DEFAULT, Delay, Lane, LaneKey, OutgoingMessage, Row, To};
+use crate::model::{Catalog, DEFAULT, Delay, Lane, LaneKey, OutgoingMessage, To};
 use crate::rules::dedupe::DedupeKey;
 use crate::rules::delayed::schedule::schedule;
 use crate::rules::{arrival, lane};
 use crate::store::StoreName;
+use crate::verbs::errors;
+use crate::verbs::send::row;
 use crate::work::{Outcome, ReadSet, UnitOfWork};
 
 /// How long an id is kept, in milliseconds, if nothing else is said.
@@ -96,12 +98,9 @@ impl Enqueue {
         work.queue(queue.number)?;
         let validated_by = self.validated_by.as_deref().map(|catalog| catalog.queue(&self.queue)).transpose()?;
         if validated_by.is_some_and(|then| then.number != queue.number || then.body != queue.body) {
-            let text = format!(
-                "What the queue \"{}\" takes was altered while this was on its way, so nobody has looked at it as that. Enqueue it again.",
-                self.queue
-            );
-            return Err(work.at_commit(Error::new(ErrorCode::Conflict, text).with("queue", &*self.queue)).into());
+            return work.reject(errors::altered_since_validation(&self.queue));
         }
+
         if let Some(delay) = self.options.delay {
             return self.later(work, queue.number, delay);
         }
@@ -120,7 +119,7 @@ impl Enqueue {
         }
         for (lane, messages) in shares {
             let mut conversation = lane::open(&lane, work, &service.name)?;
-            let rows = messages.into_iter().map(|message| row(work, message)).collect();
+            let rows = messages.into_iter().map(|message| row(work.now, DEFAULT.into(), message)).collect();
             arrival::arrive(work, &mut conversation, ROLE, rows, false)?;
             work.save(conversation);
         }
@@ -209,14 +208,4 @@ impl Enqueue {
 /// Where the broker's own choice of lanes begins.
 fn place_of(message: &OutgoingMessage) -> u32 {
     message.id.as_bytes().last().copied().map_or(0, u32::from)
-}
-
-fn row(work: &UnitOfWork<'_>, message: &OutgoingMessage) -> Row {
-    Row {
-        message_type: DEFAULT.into(),
-        id: message.id,
-        time: work.now,
-        headers: message.headers.clone(),
-        body: message.body.clone(),
-    }
 }

@@ -2,9 +2,10 @@
 
 use std::rc::Rc;
 
-use crate::base::{Body, Error, ErrorCode, Role};
+use crate::base::{Body, Role};
 use crate::model::Conversation;
 use crate::rules::membership;
+use crate::verbs::errors;
 use crate::work::{Outcome, UnitOfWork};
 
 /// A group, by its id or by the handle of a conversation in it.
@@ -24,11 +25,7 @@ impl StateRead {
         if membership::state_revision(work, &self.group)? == self.revision {
             return Ok(());
         }
-        let text = format!(
-            "The state of the group {} has changed since this transaction read it. The transaction was rolled back; run it again.",
-            self.group
-        );
-        Err(work.at_commit(Error::new(ErrorCode::TransactionClosed, text).with("group", &*self.group)).into())
+        work.reject(errors::group_state_changed(&self.group))
     }
 }
 
@@ -64,16 +61,7 @@ impl GroupState<'_> {
             Some(member) => Some(member),
             None => membership::any_member(work, &self.0.to_ascii_lowercase())?,
         };
-        let Some((conversation, role)) = member else {
-            let shown: String = self.0.chars().take(64).collect();
-            let error = Error::new(
-                ErrorCode::GroupNotFound,
-                format!(
-                    "No conversation here is in the group \"{shown}\": a group is gone with its last conversation."
-                ),
-            );
-            return Err(work.at_commit(error.with("group", shown.as_str())).into());
-        };
+        let Some((conversation, role)) = member else { return work.reject(errors::group_not_found(self.0)) };
         let group = conversation.group(role);
         work.lock(&group)?;
         Ok((group, conversation, role))

@@ -9,12 +9,14 @@ pub(crate) mod drop;
 pub(crate) mod end_conversation;
 pub(crate) mod end_lane;
 pub(crate) mod enqueue;
+mod errors;
 pub(crate) mod get_conversation_group;
 pub(crate) mod group_state;
 pub(crate) mod move_conversation;
 pub(crate) mod poll;
 mod prefetch;
 pub(crate) mod receive;
+mod receive_selection;
 pub(crate) mod redrive;
 pub(crate) mod send;
 pub(crate) mod timer;
@@ -24,7 +26,7 @@ pub(crate) use begin_dialog::{BeginDialog, Begun, ConversationInfo};
 pub(crate) use change_delayed::{Cancel, Reschedule};
 pub(crate) use deliver::Deliver;
 pub(crate) use deliver::delivery::{DeliverContext, Delivery};
-pub(crate) use end_conversation::{End, EndOptions, EndResult};
+pub(crate) use end_conversation::{End, EndError, EndOptions, EndResult};
 pub(crate) use enqueue::{Enqueue, EnqueueOptions};
 pub(crate) use group_state::StateRead;
 pub(crate) use move_conversation::{Destination, Move};
@@ -167,7 +169,7 @@ impl Verb {
             Self::All(verbs, closings) => {
                 if work.context.gate.closings() != *closings {
                     // Its groups were let go of before it could begin, and others may have had them since.
-                    return Err(work.at_commit(Loss::Suspended.error()).into());
+                    return work.reject(Loss::Suspended.error());
                 }
                 work.check_leases()?;
                 for verb in verbs {
@@ -193,16 +195,16 @@ impl Verb {
             Self::Receive(queue, options) => {
                 let Received { rows, consumes } = receive(work, queue, options)?;
                 if !work.is_dry_run() {
-                    for take in &consumes {
-                        take.run(work)?;
+                    for consume in &consumes {
+                        consume.run(work)?;
                     }
                 }
                 Ok(Answer::Received(rows, consumes))
             }
             Self::GetConversationGroup(queue, _) => get_conversation_group(work, queue).map(Answer::Group),
             Self::Consume(consumes) => {
-                for take in consumes {
-                    take.run(work)?;
+                for consume in consumes {
+                    consume.run(work)?;
                 }
                 Ok(Answer::Done)
             }

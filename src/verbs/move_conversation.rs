@@ -3,10 +3,10 @@
 use std::rc::Rc;
 
 use crate::base::ids::is_id;
-use crate::base::{Error, ErrorCode, Result, Role};
+use crate::base::{Error, Result, Role};
 use crate::model::Conversation;
 use crate::rules::membership;
-use crate::verbs::send::wrong_state;
+use crate::verbs::errors;
 use crate::work::{Outcome, UnitOfWork};
 
 /// Where a conversation is moved to.
@@ -52,8 +52,7 @@ impl Move {
         let from = conversation.group(role);
         work.lock_all(&[&from, &to])?;
         if !side.state.may_move() {
-            let advice = "An endpoint can be moved as long as its side has not ended it.";
-            return Err(work.at_commit(wrong_state("MOVE", 8438, &conversation, role, side.state, advice)).into());
+            return work.reject(errors::may_not_move(&conversation, role, side.state));
         }
         if from == to {
             return Ok(understood);
@@ -99,7 +98,7 @@ impl Move {
 fn check_service(
     work: &mut UnitOfWork<'_>,
     service: u32,
-    group: &Rc<str>,
+    group: &str,
     member: &Conversation,
     role: Role,
 ) -> Outcome<()> {
@@ -107,15 +106,5 @@ fn check_service(
         return Ok(());
     };
     let (own_queue, other_queue) = (work.queue_of(service)?, work.queue_of(other)?);
-    let error = Error::new(
-        ErrorCode::GroupInvalid,
-        format!(
-            "The group {group} belongs to the service \"{}\" on the queue \"{}\", and the conversation to another one, on \"{}\". A group has conversations of one service only.",
-            member.service(role),
-            other_queue.name,
-            own_queue.name
-        ),
-    );
-    let number = if own_queue.number == other_queue.number { 9610 } else { 8439 };
-    Err(work.at_commit(error.numbered(number).with("group", &**group)).into())
+    work.reject(errors::moved_to_foreign_group(group, member.service(role), &own_queue, &other_queue))
 }

@@ -128,9 +128,7 @@ impl Poll {
         }
         Ok(Polled { moved, next, ..Polled::default() })
     }
-}
 
-impl Poll {
     /// What lies behind a page of keys that is full, and from when on.
     fn behind(&self, keys: &[Value]) -> Option<(Range, Instant)> {
         let last = keys.last().filter(|_| keys.len() > self.rows)?;

@@ -6,7 +6,7 @@ use crate::base::{Body, Error, Instant, Result};
 use crate::context::host::Host;
 use crate::model::{Due, MAX_NAME, Number, Timer, due};
 use crate::rules::delayed::schedule::check_lifetime;
-use crate::verbs::send::wrong_state;
+use crate::verbs::errors;
 use crate::work::{Outcome, UnitOfWork};
 
 /// The last instant that a JavaScript Date has.
@@ -46,10 +46,8 @@ impl BeginTimer {
     /// What can be seen without looking anything up.
     pub(crate) fn check(&self) -> Result<()> {
         if !(self.timeout >= 0.0 && self.timeout.is_finite()) {
-            return Err(Error::invalid_argument(
-                "timeout",
-                "is neither a number of milliseconds from 0 on nor null, which cancels the timer",
-            ));
+            let problem = "is neither a number of milliseconds from 0 on nor null, which cancels the timer";
+            return Err(Error::invalid_argument("timeout", problem));
         }
         if self.at.is_some_and(|at| at > LATEST) {
             return Err(Error::invalid_argument("timeout", "leads beyond the last instant that a Date has"));
@@ -77,8 +75,7 @@ impl BeginTimer {
             return Err(work.not_found(&self.handle).into());
         };
         if !state.may_have_timer() {
-            let error = wrong_state("TIMER", 8458, &conversation, role, state, "This side has ended.");
-            return Err(work.at_commit(error).into());
+            return work.reject(errors::may_not_have_timer(&conversation, role, state));
         }
         if let Some(at) = self.at {
             check_lifetime(work, &conversation, &self.handle, at, "The timer would fire")?;

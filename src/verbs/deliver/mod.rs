@@ -43,7 +43,7 @@ impl Deliver {
             Envelope::TooLarge(message, refusal) => {
                 Ok(match self.check_peer(work, &message.from_broker, message.to_broker.as_ref()) {
                     Ok(()) => self.refuse_and_reply(work, message, refusal, -9615, &refusal.0),
-                    Err(refusal) => self.refuse(work, &refusal, None),
+                    Err(refusal) => self.refuse(work, &refusal),
                 })
             }
             Envelope::Acknowledgement(acknowledgement) => self.acknowledgement(work, acknowledgement),
@@ -78,7 +78,7 @@ impl Deliver {
 
     fn message(&self, work: &mut UnitOfWork<'_>, message: &MessageEnvelope, verdict: &Verdict) -> Outcome<Delivery> {
         if let Err(refusal) = self.check_peer(work, &message.from_broker, message.to_broker.as_ref()) {
-            return Ok(self.refuse(work, &refusal, None));
+            return Ok(self.refuse(work, &refusal));
         }
         match find(work, &message.conversation_id, receiver(message))? {
             Some(conversation) => self.known(work, conversation, message, verdict),
@@ -102,29 +102,20 @@ impl Deliver {
     fn known(
         &self,
         work: &mut UnitOfWork<'_>,
-        mut conversation: Box<Conversation>,
+        conversation: Box<Conversation>,
         message: &MessageEnvelope,
         verdict: &Verdict,
     ) -> Outcome<Delivery> {
         let role = receiver(message);
         let Some(side) = conversation.side(role).cloned() else { return Ok(later(None, "the endpoint is gone")) };
-        if let Err(refusal) = self
-            .check_partner(work, &conversation, role, &message.from_broker)
-            .and_then(|()| check_names(&conversation, role, message))
-        {
-            return Ok(self.refuse(work, &refusal, None));
+        let partner = self.check_partner(work, &conversation, role, &message.from_broker);
+        if let Err(refusal) = partner.and_then(|()| check_names(&conversation, role, message)) {
+            return Ok(self.refuse(work, &refusal));
         }
-        let number = message.sequence;
-        let is_error = *message.message_type == *system::ERROR;
+        let (number, is_error) = (message.sequence, is_error(message));
         if number == failing::UNNUMBERED && is_error {
-            if side.outgoing.as_ref().is_none_or(|sent| sent.is_last_word || sent.entry.is_none()) {
-                return Ok(Delivery::Repeated(None));
-            }
-            let body = message.body.value.value();
-            let (code, text) = (body.field("code").number(), body.field("description").text());
-            failing::end(work, &mut conversation, role, code.unwrap_or_default(), &text.unwrap_or_default())?;
-            work.save(conversation);
-            return Ok(Delivery::Stored(None));
+            let is_over = side.outgoing.as_ref().is_none_or(|sent| sent.is_last_word || sent.entry.is_none());
+            return if is_over { Ok(Delivery::Repeated(None)) } else { fail(work, conversation, message) };
         }
         match side.state {
             State::Closed => return Ok(self.discard(work, message, Some(&conversation), HAS_ENDED)),
@@ -137,7 +128,7 @@ impl Deliver {
         let has_ended = side.state == State::DisconnectedInbound;
         // An Error may follow the sender's last message: it replaces whatever was not acknowledged.
         if !is_error && (has_ended || side.ahead.last.is_some_and(|last| number > last)) {
-            return Ok(self.refuse(work, &behind_the_last(number), None));
+            return Ok(self.refuse(work, &behind_the_last(number)));
         }
         if has_ended {
             return Ok(self.discard(work, message, Some(&conversation), "its sender has already ended"));
@@ -148,42 +139,43 @@ impl Deliver {
         if let Some(later) = is_off(work, side.service)? {
             return Ok(later);
         }
-        let is_last = system::is_system(&message.message_type);
-        if is_last && side.ahead.has_behind(number) {
-            return Ok(self.refuse(work, &behind_the_last(number), None));
+        if system::is_system(&message.message_type) && side.ahead.has_behind(number) {
+            return Ok(self.refuse(work, &behind_the_last(number)));
         }
-        if is_error {
-            self.pin(&mut conversation, &message.from_broker);
-            arriving::error(work, &mut conversation, role, row(work, message), number)?;
-            work.save(conversation);
-            return Ok(Delivery::Stored(acknowledgement(work, message, Some(number))));
-        }
-        if !is_last && let Some(fault) = fault(work, &conversation.contract, message, verdict)? {
-            let fault = match fault {
-                Ok(fault) => fault,
-                Err(later) => return Ok(later),
-            };
-            self.pin(&mut conversation, &message.from_broker);
-            failing::fail(work, &mut conversation, role, &fault)?;
-            self.report(work, message, Some(&conversation), &fault.text);
-            work.save(conversation);
-            return Ok(Delivery::Stored(acknowledgement(work, message, Some(number))));
-        }
-        let place = match arriving::place(work, &conversation, role, Number { number, size: message.body.size })? {
-            Ok(place) => place,
-            Err(reason) => return Ok(later(Some(WAIT), reason)),
-        };
-        self.pin(&mut conversation, &message.from_broker);
-        match place {
-            Place::Ahead => arriving::park(work, &mut conversation, role, row(work, message), number)?,
-            Place::Next(following) => {
-                let row = row(work, message);
-                arriving::next(work, &mut conversation, role, row, following)?;
+        self.store(work, conversation, message, verdict)
+    }
+
+    /// Stores a new message in its endpoint. One that breaks the contract or is invalid fails the conversation instead.
+    fn store(
+        &self,
+        work: &mut UnitOfWork<'_>,
+        mut conversation: Box<Conversation>,
+        message: &MessageEnvelope,
+        verdict: &Verdict,
+    ) -> Outcome<Delivery> {
+        let (role, number) = (receiver(message), message.sequence);
+        let is_system = system::is_system(&message.message_type);
+        let fault = if is_system { None } else { fault(work, &conversation.contract, message, verdict)? };
+        let mut up_to = Some(number);
+        pin(&mut conversation, &message.from_broker);
+        match fault {
+            Some(Err(later)) => return Ok(later),
+            Some(Ok(fault)) => {
+                failing::fail(work, &mut conversation, role, &fault)?;
+                self.report(work, message, Some(&conversation), &fault.text);
+            }
+            None if is_error(message) => arriving::error(work, &mut conversation, role, row(work, message), number)?,
+            None => {
+                match arriving::place(work, &conversation, role, Number { number, size: message.body.size })? {
+                    Ok(Place::Ahead) => arriving::park(work, &mut conversation, role, row(work, message), number)?,
+                    Ok(Place::Next(rest)) => arriving::next(work, &mut conversation, role, row(work, message), rest)?,
+                    Err(reason) => return Ok(later(Some(WAIT), reason)),
+                }
+                up_to = conversation.side(role).and_then(EndpointRecord::arrived);
             }
         }
-        let arrived = conversation.side(role).and_then(EndpointRecord::arrived);
         work.save(conversation);
-        Ok(Delivery::Stored(acknowledgement(work, message, arrived)))
+        Ok(Delivery::Stored(acknowledgement(work, message, up_to)))
     }
 
     /// The receiving end has ended: of what still comes it wants to know only that the sender has ended, too.
@@ -193,8 +185,7 @@ impl Deliver {
         mut conversation: Box<Conversation>,
         message: &MessageEnvelope,
     ) -> Outcome<Delivery> {
-        let role = receiver(message);
-        let is_error = *message.message_type == *system::ERROR;
+        let (role, is_error) = (receiver(message), is_error(message));
         if !is_error && *message.message_type != *system::END_DIALOG {
             return Ok(self.discard(work, message, Some(&conversation), HAS_ENDED));
         }
@@ -210,11 +201,8 @@ impl Deliver {
             closed::finish(work, &mut conversation, role)?;
         }
         work.save(conversation);
-        Ok(if is_error {
-            Delivery::Repeated(acknowledgement(work, message, Some(message.sequence)))
-        } else {
-            Delivery::Stored(acknowledgement(work, message, Some(message.sequence)))
-        })
+        let acknowledgement = acknowledgement(work, message, Some(message.sequence));
+        Ok(if is_error { Delivery::Repeated(acknowledgement) } else { Delivery::Stored(acknowledgement) })
     }
 
     /// Nobody speaks in a conversation that is not his. A route that is not given here under its old name any more says nothing: then it is the partner
@@ -240,24 +228,19 @@ impl Deliver {
         Ok(())
     }
 
-    /// From the first thing that comes back it is known who the far broker is.
-    fn pin(&self, conversation: &mut Conversation, from: &Rc<str>) {
-        conversation.far_broker.get_or_insert_with(|| Rc::clone(from));
-    }
-
     // ── acknowledgements ──
 
     fn acknowledgement(&self, work: &mut UnitOfWork<'_>, given: &Acknowledgement) -> Outcome<Delivery> {
         if let Err(refusal) = self.check_peer(work, &given.from_broker, Some(&given.to_broker)) {
-            return Ok(self.refuse(work, &refusal, None));
+            return Ok(self.refuse(work, &refusal));
         }
         let role = if given.from_initiator { Role::Initiator } else { Role::Target };
         let Some(mut conversation) = find(work, &given.conversation_id, role)? else {
             let problem = refusal("no such conversation", "nothing that was handed over waits to be acknowledged");
-            return Ok(self.refuse(work, &problem, None));
+            return Ok(self.refuse(work, &problem));
         };
         if let Err(refusal) = self.check_partner(work, &conversation, role, &given.from_broker) {
-            return Ok(self.refuse(work, &refusal, None));
+            return Ok(self.refuse(work, &refusal));
         }
         let is_pinned = conversation.far_broker.is_some();
         let Some(side) = conversation.side_mut(role).as_mut() else { return Ok(Delivery::Repeated(None)) };
@@ -267,13 +250,13 @@ impl Deliver {
         let outgoing = side.outgoing.get_or_insert_with(Outgoing::default);
         if given.sequence >= outgoing.handed {
             let problem = refusal("not sent yet", format_args!("number {} was not handed over yet", given.sequence));
-            return Ok(self.refuse(work, &problem, None));
+            return Ok(self.refuse(work, &problem));
         }
         let is_new = given.sequence >= outgoing.acknowledged;
         if !is_new && is_pinned && outgoing.is_confirmed {
             return Ok(Delivery::Repeated(None));
         }
-        self.pin(&mut conversation, &given.from_broker);
+        pin(&mut conversation, &given.from_broker);
         acknowledge(work, &mut conversation, role, given.sequence + 1)?;
         work.save(conversation);
         Ok(if is_new { Delivery::Stored(None) } else { Delivery::Repeated(None) })
@@ -281,19 +264,13 @@ impl Deliver {
 
     // ── what becomes of it ──
 
-    pub(crate) fn refuse(
-        &self,
-        work: &mut UnitOfWork<'_>,
-        refusal: &Refusal,
-        reply: Option<Box<MessageEnvelope>>,
-    ) -> Delivery {
-        let reason = Rc::clone(&refusal.0);
-        self.drop(work, Rc::clone(&reason), Vec::new());
-        Delivery::Refused { reason, reply }
+    fn refuse(&self, work: &mut UnitOfWork<'_>, refusal: &Refusal) -> Delivery {
+        self.drop(work, Rc::clone(&refusal.0), Vec::new());
+        Delivery::Refused { reason: Rc::clone(&refusal.0), reply: None }
     }
 
     /// Acknowledged, so that it does not come again, and it goes nowhere.
-    pub(crate) fn discard(
+    fn discard(
         &self,
         work: &mut UnitOfWork<'_>,
         message: &MessageEnvelope,
@@ -336,11 +313,29 @@ impl Deliver {
 /// So long who is too far ahead is asked to wait, in milliseconds.
 const WAIT: f64 = 1_000.0;
 
+/// Fails the endpoint with an unnumbered Error, by which the remote broker refuses a message.
+fn fail(work: &mut UnitOfWork<'_>, mut conversation: Box<Conversation>, error: &MessageEnvelope) -> Outcome<Delivery> {
+    let body = error.body.value.value();
+    let (code, text) = (body.field("code").number(), body.field("description").text());
+    failing::end(work, &mut conversation, receiver(error), code.unwrap_or_default(), &text.unwrap_or_default())?;
+    work.save(conversation);
+    Ok(Delivery::Stored(None))
+}
+
+/// The first envelope from the peer fixes which remote broker the conversation is with.
+fn pin(conversation: &mut Conversation, from: &Rc<str>) {
+    conversation.far_broker.get_or_insert_with(|| Rc::clone(from));
+}
+
+fn is_error(message: &MessageEnvelope) -> bool {
+    *message.message_type == *system::ERROR
+}
+
 fn receiver(message: &MessageEnvelope) -> Role {
     if message.from_initiator { Role::Target } else { Role::Initiator }
 }
 
-pub(crate) fn row(work: &UnitOfWork<'_>, message: &MessageEnvelope) -> Row {
+fn row(work: &UnitOfWork<'_>, message: &MessageEnvelope) -> Row {
     Row {
         message_type: Rc::clone(&message.message_type),
         id: message.message_id,
@@ -351,11 +346,7 @@ pub(crate) fn row(work: &UnitOfWork<'_>, message: &MessageEnvelope) -> Row {
 }
 
 /// What says that everything up to a number is here; `None`: nothing is.
-pub(crate) fn acknowledgement(
-    work: &UnitOfWork<'_>,
-    message: &MessageEnvelope,
-    up_to: Option<u64>,
-) -> Option<Acknowledgement> {
+fn acknowledgement(work: &UnitOfWork<'_>, message: &MessageEnvelope, up_to: Option<u64>) -> Option<Acknowledgement> {
     Some(Acknowledgement {
         conversation_id: Rc::clone(&message.conversation_id),
         from_initiator: message.from_initiator,
@@ -370,7 +361,7 @@ fn behind_the_last(number: u64) -> Refusal {
 }
 
 /// While the queue is off nothing comes in.
-pub(crate) fn is_off(work: &mut UnitOfWork<'_>, service: u32) -> Outcome<Option<Delivery>> {
+fn is_off(work: &mut UnitOfWork<'_>, service: u32) -> Outcome<Option<Delivery>> {
     let queue = work.queue_of(service)?;
     let reason = || format!("the queue \"{}\" is off", queue.name);
     Ok((!queue.enqueue_enabled).then(|| later(None, reason())))

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use super::delivery::{Delivery, later};
 use super::fault::fault;
-use super::{Deliver, acknowledgement, is_off, row};
+use super::{Deliver, acknowledgement, is_error, is_off, row};
 use crate::base::{Body, ErrorCode, Role, Value};
 use crate::model::message::system;
 use crate::model::transmission::inbound::{Refusal, refusal};
@@ -21,7 +21,7 @@ const WAIT: f64 = 60_000.0;
 
 impl Deliver {
     /// A conversation that is not here.
-    pub(crate) fn unknown(
+    pub(super) fn unknown(
         &self,
         work: &mut UnitOfWork<'_>,
         message: &MessageEnvelope,
@@ -29,7 +29,7 @@ impl Deliver {
     ) -> Outcome<Delivery> {
         let is_first = message.from_initiator && message.sequence == 0;
         if !is_first {
-            if message.from_initiator && *message.message_type == *system::ERROR {
+            if message.from_initiator && is_error(message) {
                 // Its first message may still be on its way, and would begin what nobody ends.
                 closed::remember(work, &message.conversation_id)?;
             }
@@ -40,7 +40,7 @@ impl Deliver {
         }
         if system::is_system(&message.message_type) {
             let problem = refusal("malformed", "a conversation does not begin with an EndDialog or an Error");
-            return Ok(self.refuse(work, &problem, None));
+            return Ok(self.refuse(work, &problem));
         }
         let service = match self.accepting(work, message)? {
             Ok(service) => service,
@@ -59,6 +59,7 @@ impl Deliver {
             let reason = format!("{} conversations that were begun from outside are open", self.max);
             return Ok(later(Some(WAIT), reason));
         }
+
         self.open(work, &service, message)?;
         Ok(Delivery::Stored(acknowledgement(work, message, Some(0))))
     }
@@ -145,7 +146,7 @@ impl Deliver {
     }
 
     /// Refuses a message, with an Error for its sender. Nothing is stored.
-    pub(crate) fn refuse_and_reply(
+    pub(super) fn refuse_and_reply(
         &self,
         work: &mut UnitOfWork<'_>,
         message: &MessageEnvelope,
@@ -172,6 +173,7 @@ impl Deliver {
                 ("description", Value::from(text)),
             ])),
         };
-        self.refuse(work, refusal, Some(Box::new(reply)))
+        self.refuse(work, refusal);
+        Delivery::Refused { reason: Rc::clone(&refusal.0), reply: Some(Box::new(reply)) }
     }
 }

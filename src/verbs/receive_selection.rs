@@ -1,0 +1,120 @@
+//! Chooses what RECEIVE reads: the conversation or group that the caller names, or else the first free group in receive order.
+
+use num_traits::ToPrimitive;
+
+use crate::base::{Error, Role};
+use crate::model::{Conversation, Owner, QueueDefinition};
+use crate::rules::membership;
+use crate::rules::message_reader::{Allowance, read_rows};
+use crate::rules::receive_order::{ReceiveOrder, Sides, ready_members};
+use crate::verbs::errors;
+use crate::verbs::receive::{ReceiveOptions, Received};
+use crate::work::{Outcome, UnitOfWork, pass_over};
+
+/// Locks the chosen group and reads its ready rows. The result is empty if another reader holds the named group.
+pub(super) fn select(
+    work: &mut UnitOfWork<'_>,
+    queue: &QueueDefinition,
+    options: &ReceiveOptions,
+) -> Outcome<Received> {
+    let top = options.top.and_then(|top| top.to_u64());
+    let sides = match (&options.conversation, &options.group) {
+        (Some(handle), _) => one_conversation(work, queue, handle)?,
+        (None, Some(group)) => one_group(work, queue, group)?,
+        (None, None) => return first_ready(work, queue, top),
+    };
+    read_sides(work, sides, top)
+}
+
+fn one_conversation(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, handle: &str) -> Outcome<Sides> {
+    let (conversation, role) = work.endpoint(handle)?;
+    if !is_on(work, queue, &conversation, role) {
+        return Err(work.not_found(handle).into());
+    }
+    let is_free = work.try_lock(&conversation.group(role))?;
+    Ok(if is_free { conversation.id_of(role).into() } else { Sides::default() })
+}
+
+fn one_group(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, id: &str) -> Outcome<Sides> {
+    let id = id.to_ascii_lowercase();
+    let member = membership::any_member(work, &id)?;
+    let Some((conversation, role)) = member.filter(|(conversation, role)| is_on(work, queue, conversation, *role))
+    else {
+        return Err(errors::group_not_in_queue(&id, &queue.name).into());
+    };
+    let group = conversation.group(role);
+    if !work.try_lock(&group)? {
+        return Ok(Sides::default());
+    }
+    match membership::stored_alone(work, &group)? {
+        // A group names no conversation: one that waits is passed over here, too.
+        Some((_, true)) => Ok(Sides::default()),
+        Some((side, false)) => Ok(side.into()),
+        None => ready_members(work, queue.number, &group),
+    }
+}
+
+/// Whose turn it is, and can be read. A transaction holds the group from here on.
+fn first_ready(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, top: Option<u64>) -> Outcome<Received> {
+    let mut line = ReceiveOrder::of(queue.number);
+    while let Some(entry) = line.next(work)? {
+        let sides = if entry.is_shared { ready_members(work, queue.number, &entry.group)? } else { entry.side.into() };
+        let received = pass_over(read_sides(work, sides, top), &mut line.problem)?.unwrap_or_default();
+        if received.consumes.is_empty() {
+            continue;
+        }
+        match work.try_lock(&entry.group) {
+            Ok(true) => {
+                note_passed_over(work, line.problem.take());
+                let left = received.consumes.iter().find(|take| take.side == entry.side).and_then(|take| take.left);
+                work.context.heads.expect(queue.number, line.after(entry, left));
+                return Ok(received);
+            }
+            Ok(false) => {}
+            Err(wanted) => {
+                work.context.heads.expect(queue.number, line.before(entry));
+                return Err(wanted);
+            }
+        }
+    }
+    let (expected, problem) = line.after_all();
+    work.context.heads.expect(queue.number, expected);
+    problem.map_or_else(|| Ok(Received::default()), |problem| Err(problem.into()))
+}
+
+/// Reads side by side, as far as an allowance goes. One that can't be read is passed over, unless there is no other.
+fn read_sides(work: &mut UnitOfWork<'_>, Sides { sides, mut problem }: Sides, top: Option<u64>) -> Outcome<Received> {
+    let mut allowance = Allowance::new(top);
+    let mut received = Received::default();
+    for side in sides {
+        if allowance.is_used_up() {
+            break;
+        }
+        let conversation = pass_over(work.stored(side.conversation), &mut problem)?.flatten();
+        let Some(conversation) = conversation else { continue };
+        let owner = Owner::of(&conversation, side.role);
+        let take = read_rows(work, &conversation, side, &owner, &mut allowance, &mut received.rows);
+        received.consumes.extend(pass_over(take, &mut problem)?.flatten());
+    }
+    match problem {
+        Some(problem) if received.consumes.is_empty() => Err(problem.into()),
+        problem => {
+            note_passed_over(work, problem);
+            Ok(received)
+        }
+    }
+}
+
+/// It is mended beside: the others do not wait for it.
+fn note_passed_over(work: &UnitOfWork<'_>, problem: Option<Error>) {
+    if problem.is_some() {
+        work.context.passed_over.replace(problem);
+    }
+}
+
+fn is_on(work: &UnitOfWork<'_>, queue: &QueueDefinition, conversation: &Conversation, role: Role) -> bool {
+    conversation
+        .side(role)
+        .and_then(|side| work.catalog.service_by_number(side.service))
+        .is_some_and(|service| service.queue == queue.number)
+}
