@@ -15,7 +15,7 @@ use crate::work::{Outcome, UnitOfWork};
 
 /// `ALTER QUEUE`: only the options that are given change.
 pub(crate) fn alter_queue(work: &mut UnitOfWork<'_>, name: &str, options: &QueueOptions) -> Outcome<()> {
-    // What the verbs before this one did is to be seen, and no run is half in the queue and half outside.
+    // Flush earlier verbs first, so that no run is half in the queue and half held.
     work.after_others()?;
     work.queue(FIRST_QUEUE)?;
     let before = work.look_up(|catalog| catalog.queue(name))?;
@@ -33,21 +33,20 @@ pub(crate) fn alter_queue(work: &mut UnitOfWork<'_>, name: &str, options: &Queue
         work.queue(before.number)?;
         work.change_queue(before.number, Queue::forget_trials);
         let waiting = held_entries(work, before.number)?.iter().map(|entry| entry.side).collect();
-        come_in(work, waiting)?;
+        release_held(work, waiting)?;
     }
     if before.receive_enabled && !after.receive_enabled {
         work.changes.notification.disabled.push((Rc::clone(&before.name), "altered"));
     }
-    // One that says what is so already is not heard of.
+    // An alter that changes nothing is not published, unless it switches the queue on.
     if before != after || options.status == Some(Status::On) {
         work.changes.notification.touch(&before.name);
     }
     Ok(())
 }
 
-/// `ALTER SERVICE`: other contracts, another queue. Conversations that are under way go on under the contract that they have.
+/// `ALTER SERVICE`: changes the contracts or the queue. Open conversations keep their contract.
 pub(crate) fn alter_service(work: &mut UnitOfWork<'_>, name: &str, change: &ServiceChange) -> Outcome<()> {
-    // What the verbs before this one did is to be seen.
     work.after_others()?;
     work.queue(FIRST_QUEUE)?;
     let before = work.look_up(|catalog| catalog.service(name))?;
@@ -65,19 +64,19 @@ pub(crate) fn alter_service(work: &mut UnitOfWork<'_>, name: &str, change: &Serv
     if after == before {
         return Ok(());
     }
-    let line = if from.number == to.number { MovedEntries::default() } else { MovedEntries::read(work, &before)? };
+    let entries = if from.number == to.number { MovedEntries::default() } else { MovedEntries::read(work, &before)? };
 
     let mut defining = Defining::from(&work.catalog);
     defining.put_service(after);
     defining.finish(work)?;
     if from.number != to.number {
-        line.go(work, before.number, &from, &to)?;
+        entries.move_to(work, before.number, &from, &to)?;
     }
     Ok(())
 }
 
-/// The contracts that the service accepts afterwards. What it has already is not added twice, what it has not is not missed: an application
-/// that alters its services whenever it starts finds them altered the second time.
+/// The contracts that the service accepts afterwards. Adding one it has, or dropping one it lacks, does nothing, so an
+/// application can repeat the same alter at every start.
 fn contracts(work: &mut UnitOfWork<'_>, service: &ServiceDefinition, change: &ServiceChange) -> Outcome<Vec<Rc<str>>> {
     for contract in change.add_contracts.iter().chain(&change.drop_contracts) {
         work.look_up(|catalog| catalog.contract(contract))?;
@@ -96,7 +95,7 @@ fn contracts(work: &mut UnitOfWork<'_>, service: &ServiceDefinition, change: &Se
     Ok(contracts)
 }
 
-/// Who of a service is in line, to be received from and to come in.
+/// A service's index entries: endpoints with ready rows, and endpoints with held rows.
 #[derive(Default)]
 struct MovedEntries {
     entries: Vec<ReadyEntry>,
@@ -119,11 +118,18 @@ impl MovedEntries {
         Ok(Self { entries, held })
     }
 
-    /// A service goes to another queue. Its rows name the service, so they are in the new queue by that; what names the queue is re-keyed.
+    /// Moves a service's entries and counters to another queue. Rows name their service, not their queue, so none is touched.
+    /// They keep their order numbers, so they sort among the new queue's rows by the queues' blocks of numbers, not by time.
     ///
-    /// A queue that is on lets in what waited outside, as if it were switched on. One that is off takes what was in the old queue as it is,
-    /// as a queue that is switched off keeps what it has: only what waited outside, and what comes later, waits (D12).
-    fn go(self, work: &mut UnitOfWork<'_>, service: u32, from: &QueueDefinition, to: &QueueDefinition) -> Outcome<()> {
+    /// If the new queue is on, held rows are released. If it is off, ready rows stay ready, as in a queue that is
+    /// switched off: only held rows and later arrivals wait (D12 in docs/behaviours.md).
+    fn move_to(
+        self,
+        work: &mut UnitOfWork<'_>,
+        service: u32,
+        from: &QueueDefinition,
+        to: &QueueDefinition,
+    ) -> Outcome<()> {
         for entry in &self.entries {
             let moved = ReadyEntry { queue: to.number, ..entry.clone() };
             rekey(work, entry.key(), moved.key(), &moved);
@@ -144,16 +150,16 @@ impl MovedEntries {
         work.change_queue(to.number, |queue| {
             queue.services.insert(service, counters.unwrap_or_default());
             queue.index_version += 1;
-            // Its next numbers are to be above those that the service brings along: they come from a block that is yet to be claimed.
+            // Forces a new block of order numbers, so that later rows sort after those that the service brings along.
             queue.next_order = queue.end_of_orders;
         });
         if to.receive_enabled && !self.entries.is_empty() {
             work.changes.notification.enqueue(&to.name);
         }
-        // What waits outside has another reason, or comes in.
+        // Held rows are now released, or held for another reason.
         work.changes.notification.transmission |= !self.held.is_empty();
         if to.enqueue_enabled {
-            come_in(work, self.held.iter().map(|entry| entry.side).collect())?;
+            release_held(work, self.held.iter().map(|entry| entry.side).collect())?;
         }
         Ok(())
     }
@@ -168,8 +174,8 @@ fn held_entries(work: &mut UnitOfWork<'_>, queue: u32) -> Outcome<Vec<HeldEntry>
     work.read_range(StoreName::Turns, HeldEntry::of_queue(queue), None, HeldEntry::read)
 }
 
-/// What waited outside comes in. No body is touched.
-fn come_in(work: &mut UnitOfWork<'_>, sides: Vec<EndpointId>) -> Outcome<()> {
+/// Releases the endpoints' held rows into their queue. No body is touched.
+fn release_held(work: &mut UnitOfWork<'_>, sides: Vec<EndpointId>) -> Outcome<()> {
     work.need(sides.iter().map(|side| side.conversation), [])?;
     for side in sides {
         if let Some(mut conversation) = work.conversation(side.conversation)? {

@@ -16,13 +16,13 @@ use crate::work::{Outcome, Purpose, UnitOfWork};
 /// The longest lifetime, in milliseconds: 2^31 − 1 seconds.
 const MAX_LIFETIME: f64 = 2_147_483_647_000.0;
 
-/// What BEGIN DIALOG takes.
+/// The options of BEGIN DIALOG.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct BeginDialog {
     /// `FROM SERVICE`: a service here.
     pub from: String,
-    /// `TO SERVICE`: a service here or elsewhere. It is not looked for yet.
+    /// `TO SERVICE`: a local or remote service. It is not looked up before the first SEND.
     pub to: String,
     /// `ON CONTRACT`. Default "DEFAULT".
     pub contract: Option<String>,
@@ -34,8 +34,8 @@ pub struct BeginDialog {
     pub related_group: Option<String>,
     /// `LIFETIME`, in milliseconds. Default: no limit.
     pub lifetime: Option<f64>,
-    /// Gives the open conversation that was begun with the same services, contract and `reuse`, if there is one; the other options are for the one
-    /// that is begun if there is none.
+    /// Returns the open conversation that was begun with the same services, contract and `reuse`, if there is one. The
+    /// other options apply only when a new one is begun.
     pub reuse: Option<String>,
 }
 
@@ -72,7 +72,7 @@ impl ConversationInfo {
     }
 }
 
-/// BEGIN DIALOG with the numbers that the new conversation gets, so that it can be run again.
+/// BEGIN DIALOG with the new conversation's number and ids. They are made beforehand, so every run returns the same handle.
 #[derive(Debug)]
 pub(crate) struct Begun {
     pub(crate) options: BeginDialog,
@@ -82,7 +82,6 @@ pub(crate) struct Begun {
 }
 
 impl BeginDialog {
-    /// What can be seen without looking anything up.
     pub(crate) fn check(&self) -> Result<()> {
         check_name("service", &self.from)?;
         check_name("service", &self.to)?;
@@ -118,13 +117,13 @@ impl BeginDialog {
     }
 }
 
-/// Whether the initiator may go on with it.
+/// Whether the initiator may still send on it.
 fn is_open(conversation: &Conversation) -> bool {
     conversation.side(Role::Initiator).is_some_and(|side| side.state.may_send())
 }
 
 impl Begun {
-    /// Makes an initiator endpoint in state SO. Nobody is contacted: the target is not looked for before the first SEND.
+    /// Creates an initiator endpoint in state SO. The target is not looked up before the first SEND.
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Answer> {
         let options = &self.options;
         let from = work.look_up(|catalog| catalog.service(&options.from))?;
@@ -144,7 +143,7 @@ impl Begun {
             work.put_due(&due, due::lifetime_record(self.number));
         }
         if let Some(reuse) = options.reused() {
-            // Read anew: the one before may be the one whose group this one has joined.
+            // Read again: joining a group may have changed the previous conversation.
             let before = before.map(|before| work.conversation(before.number)).transpose()?.flatten();
             if let Some(mut before) = before {
                 before.reuse = None;
@@ -179,7 +178,7 @@ impl Begun {
             initiator_service: options.from.as_str().into(),
             target_service: options.to.as_str().into(),
             to_broker: options.to_broker.as_deref().map(|broker| match broker.to_ascii_lowercase() {
-                // However it is said: this one.
+                // This broker's own id is stored as "current".
                 own if *own == *work.context.instance_id => "current".into(),
                 other => other.into(),
             }),
@@ -193,7 +192,7 @@ impl Begun {
         })
     }
 
-    /// Gives the one that is open already.
+    /// Returns the open dialog. In a transaction's commit that is a conflict: the caller was already given another handle.
     fn reuse(&self, work: &UnitOfWork<'_>, open: &Conversation) -> Outcome<Answer> {
         if let Purpose::CommitOf(_) = work.purpose {
             let reuse = self.options.reuse.as_deref().unwrap_or_default();
@@ -202,7 +201,7 @@ impl Begun {
         Ok(Answer::Reused(ConversationInfo::of(open, Role::Initiator)))
     }
 
-    /// The explicit group that the conversation goes into, if any.
+    /// The explicit group that the conversation joins, if any.
     fn group(&self, work: &mut UnitOfWork<'_>, service: u32) -> Outcome<Option<Rc<str>>> {
         let group: Rc<str> = if let Some(related) = &self.options.related_conversation {
             let (conversation, role) = work.endpoint(related)?;
@@ -212,7 +211,7 @@ impl Begun {
         } else {
             return self.own_group(work, service);
         };
-        // The side whose own group it is, or any member of a group that sides were put into.
+        // The member is the endpoint whose implicit group this is, or any endpoint of an explicit group.
         match membership::any_member(work, &group)? {
             Some(member) => self.join(work, &group, member, service)?,
             None => membership::check_new(work, &group)?,
@@ -221,8 +220,8 @@ impl Begun {
         Ok(Some(group))
     }
 
-    /// Its own group is explicit if it is there already: whoever was told of it within the transaction may have begun another dialog in it before
-    /// the commit.
+    /// The conversation's own group becomes explicit if it has a member already. That happens when the transaction
+    /// revealed the group's id and another dialog was begun in it before the commit.
     fn own_group(&self, work: &mut UnitOfWork<'_>, service: u32) -> Outcome<Option<Rc<str>>> {
         if !matches!(work.purpose, Purpose::CommitOf(_)) {
             return Ok(None);
@@ -236,7 +235,7 @@ impl Begun {
         Ok(Some(group))
     }
 
-    /// Refuses when somebody has made a group of the id that is kept for the target's.
+    /// Fails if a group was created with the id that is reserved for the target's group.
     fn target_group(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         if !matches!(work.purpose, Purpose::CommitOf(_)) {
             return Ok(());
@@ -252,7 +251,7 @@ impl Begun {
         Decoded { side: EndpointId { conversation: self.number, role }, is_group: true, bits: self.bits }.text()
     }
 
-    /// Puts the conversation beside a member of a group.
+    /// Prepares a member's group for the new conversation, which must be of the same service.
     fn join(
         &self,
         work: &mut UnitOfWork<'_>,

@@ -1,4 +1,4 @@
-//! Cancelling and rescheduling. Whoever takes the message out of its run has won: exactly one of these and the dispatch.
+//! Cancels and reschedules delayed messages. Both remove the message from its run, as dispatch does, so only one can win.
 
 use std::rc::Rc;
 
@@ -16,13 +16,13 @@ use crate::verbs::custom_store::change;
 use crate::verbs::errors;
 use crate::work::{Outcome, Purpose, UnitOfWork};
 
-/// A delayed message is not to be delivered.
+/// Cancels a delayed message.
 #[derive(Debug)]
 pub(crate) struct Cancel {
     pub(crate) id: Rc<str>,
 }
 
-/// It is to be delivered at another time.
+/// Moves a delayed message to another time.
 #[derive(Debug)]
 pub(crate) struct Reschedule {
     pub(crate) id: Rc<str>,
@@ -42,7 +42,7 @@ impl Cancel {
         check_id(&self.id)
     }
 
-    /// Gives whether it was there.
+    /// Returns whether the message was found.
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<bool> {
         let Some(found) = find(work, &self.id)? else {
             return match Uuid::try_parse(&self.id) {
@@ -64,7 +64,7 @@ impl Cancel {
             && let Ok(queue) = work.look_up(|catalog| catalog.queue(queue))
             && !work.is_dry_run()
         {
-            // What is never delivered keeps nobody from asking for it again.
+            // A cancelled message frees its dedupe key, so that it can be enqueued again.
             DedupeKey { queue: queue.number, id: Rc::clone(id) }.forget(work, delayed.id)?;
         }
         if delayed.handoff.is_some() {
@@ -89,7 +89,7 @@ impl Reschedule {
         }
     }
 
-    /// Gives whether it was there.
+    /// Returns whether the message was found.
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<bool> {
         let Some(found) = find(work, &self.id)? else {
             return if handoff::is_in_store(work, &self.id)? {
@@ -108,20 +108,20 @@ impl Reschedule {
         if moved.handoff.is_some() {
             handoff::withdraw(work, &found.delayed, false);
         }
-        // The store may have been offered it under its old time.
+        // The custom store may already have the message under its old time.
         let handoff = moved.handoff.map(Handoff::moved);
         work.shift(moved.id, found.in_run(), Some(Delayed { time: at, waits: 0, handoff, ..moved }));
         Ok(true)
     }
 }
 
-/// What is not there any more when a transaction commits was dispatched, or cancelled, since it was seen.
+/// The result for a missing message: false, or a conflict in the commit of a transaction that had found it.
 pub(crate) fn is_gone(work: &UnitOfWork<'_>, id: &str) -> Outcome<bool> {
     let is_commit = matches!(work.purpose, Purpose::CommitOf(_));
     if is_commit { Err(errors::delayed_is_gone(work, id).into()) } else { Ok(false) }
 }
 
-/// What lay here when it was seen, and is in a store of the application's own when the transaction commits, is asked for there.
+/// The same for a message that has moved from the handoff into the custom store.
 fn is_handed_over(work: &UnitOfWork<'_>, id: &str) -> Outcome<bool> {
     let is_commit = matches!(work.purpose, Purpose::CommitOf(_));
     if is_commit { Err(errors::delayed_was_handed_over(work, id).into()) } else { Ok(false) }

@@ -11,20 +11,19 @@ use crate::rules::remote::closed;
 use crate::verbs::{End, EndError, EndOptions, errors};
 use crate::work::{Interrupt, Outcome, UnitOfWork};
 
-/// The code of the Error that the far sides get.
+/// The code of the Error that the peers get.
 const SERVICE_DROPPED: f64 = -8_470.0;
 
-/// `DROP SERVICE`: its endpoints are ENDed with an error, whatever they have left, and it is gone. Nothing is copied to the archive: who
-/// wants that ENDs first.
+/// `DROP SERVICE`: ENDs the service's endpoints with an error, discarding their rows, and removes it. Nothing is
+/// archived: to archive, END the conversations first.
 pub(crate) fn drop_service(work: &mut UnitOfWork<'_>, name: &str) -> Outcome<()> {
-    // What the verbs before this one did is to be seen.
     work.after_others()?;
     work.queue(FIRST_QUEUE)?;
     let service = work.look_up(|catalog| catalog.service(name))?;
     if work.catalog.is_own(&service) {
         return Err(errors::own_service(&service.name, "dropped").into());
     }
-    refuse_rated(work, name)?;
+    check_no_priority(work, name)?;
     let queue = work.queue_of(service.number)?;
     let sides = sides_to_end(work, &service)?;
 
@@ -40,7 +39,6 @@ pub(crate) fn drop_service(work: &mut UnitOfWork<'_>, name: &str) -> Outcome<()>
 
 /// `DROP QUEUE`, and its own service with it.
 pub(crate) fn drop_queue(work: &mut UnitOfWork<'_>, name: &str) -> Outcome<()> {
-    // What the verbs before this one did is to be seen.
     work.after_others()?;
     work.queue(FIRST_QUEUE)?;
     let queue = work.look_up(|catalog| catalog.queue(name))?;
@@ -54,7 +52,7 @@ pub(crate) fn drop_queue(work: &mut UnitOfWork<'_>, name: &str) -> Outcome<()> {
     if let Some(service) = work.catalog.services_on(queue.number).find(|service| *service.name != *name) {
         return Err(errors::queue_has_service(name, &service.name).into());
     }
-    refuse_rated(work, name)?;
+    check_no_priority(work, name)?;
     let closed = |states: &[u64]| states.get(State::Closed.index()).copied().unwrap_or(0);
     let count = |states: &[u64]| states.iter().sum::<u64>();
     let finished = work.queue(queue.number)?.total(|counters| closed(&counters.states));
@@ -78,7 +76,7 @@ pub(crate) fn drop_queue(work: &mut UnitOfWork<'_>, name: &str) -> Outcome<()> {
     defining.finish(work)
 }
 
-/// Endpoints that are shown although they are finished go at once: they are remembered without it.
+/// Removes endpoints in state CD now. Their conversation ids are remembered separately.
 fn remove_closed(work: &mut UnitOfWork<'_>, sides: &[EndpointId]) -> Outcome<()> {
     for id in sides {
         let conversation = work.conversation(id.conversation)?;
@@ -91,16 +89,15 @@ fn remove_closed(work: &mut UnitOfWork<'_>, sides: &[EndpointId]) -> Outcome<()>
     Ok(())
 }
 
-/// A service that a priority rule names can't go.
-fn refuse_rated(work: &UnitOfWork<'_>, name: &str) -> Result<()> {
+/// A service that a priority rule names can't be dropped.
+fn check_no_priority(work: &UnitOfWork<'_>, name: &str) -> Result<()> {
     let names = |service: &Option<Rc<str>>| service.as_deref() == Some(name);
-    let rated =
+    let rule =
         work.catalog.priorities.iter().find(|(_, rule)| names(&rule.local_service) || names(&rule.remote_service));
-    rated.map_or(Ok(()), |(priority, _)| Err(errors::service_has_priority(name, priority)))
+    rule.map_or(Ok(()), |(priority, _)| Err(errors::service_has_priority(name, priority)))
 }
 
-/// The endpoints of the service, once everything that ending them needs has been read and nobody else holds their groups: half of it can't
-/// be done.
+/// Returns the service's endpoints once all their groups are locked and all that END needs is read: the drop is all or nothing.
 fn sides_to_end(work: &mut UnitOfWork<'_>, service: &ServiceDefinition) -> Outcome<Vec<EndpointId>> {
     let sides = work.sides_of(service.number)?;
     let queues: Vec<u32> = work.catalog.queues.values().map(|queue| queue.number).collect();
@@ -115,7 +112,7 @@ fn sides_to_end(work: &mut UnitOfWork<'_>, service: &ServiceDefinition) -> Outco
     let mut is_missing = false;
     for group in groups.keys() {
         match membership::read_ahead(work, group) {
-            // Those that are missing are read together.
+            // Keep going, so that all missing records are read in one phase.
             Err(Interrupt::NeedsRead) => is_missing = true,
             read => read?,
         }
@@ -123,7 +120,7 @@ fn sides_to_end(work: &mut UnitOfWork<'_>, service: &ServiceDefinition) -> Outco
     if is_missing { Err(Interrupt::NeedsRead) } else { Ok(sides) }
 }
 
-/// END WITH ERROR. One that has ended already goes on telling the far side so.
+/// END WITH ERROR. An endpoint that has already ended is left to finish notifying its peer.
 fn end(work: &mut UnitOfWork<'_>, side: EndpointId, service: &str) -> Outcome<()> {
     let conversation = work.conversation(side.conversation)?;
     let Some(conversation) =
@@ -142,7 +139,7 @@ fn end(work: &mut UnitOfWork<'_>, side: EndpointId, service: &str) -> Outcome<()
     End { handle, options }.run(work).map(drop)
 }
 
-/// What waits to be told to far sides keeps its endpoint, in state DO, and has no row in any queue. The queue's own service takes it over.
+/// An endpoint whose last messages are undelivered outlives its service in state DO. The queue's own service takes it over.
 fn leave_to_queue(
     work: &mut UnitOfWork<'_>,
     service: &ServiceDefinition,

@@ -19,30 +19,30 @@ use crate::work::{Outcome, UnitOfWork};
 /// The longest description of an error, in code points.
 const MAX_DESCRIPTION: usize = 3_000;
 
-/// What END takes.
+/// The options of END.
 #[derive(Clone, Debug, Default)]
 pub struct EndOptions {
     /// `WITH ERROR`.
     pub error: Option<EndError>,
-    /// `WITH CLEANUP`: the far side is not told.
+    /// `WITH CLEANUP`: the peer is not notified.
     pub cleanup: bool,
-    /// Copies every row of this side to the archive before they go. Default: as the queue says.
+    /// Copies every row of this endpoint to the archive before deleting it. Default: the queue's setting.
     pub archive: Option<bool>,
 }
 
 /// `WITH ERROR = code DESCRIPTION = description`.
 #[derive(Clone, Debug)]
 pub struct EndError {
-    /// A whole number above 0; NaN: it is missing.
+    /// A whole number above 0. NaN means that it is missing.
     pub code: f64,
     /// 1 to 3 000 characters.
     pub description: String,
 }
 
-/// What END threw away unread, and what it archived.
+/// What END discarded unread, and what it archived.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct EndResult {
-    /// Rows that nobody had received.
+    /// Rows that had not been received.
     pub discarded: u64,
     /// Rows that were copied to the archive.
     pub archived: u64,
@@ -56,7 +56,6 @@ pub(crate) struct End {
 }
 
 impl EndOptions {
-    /// What can be seen without looking anything up.
     pub(crate) fn check(&self) -> Result<()> {
         let Some(error) = &self.error else { return Ok(()) };
         if self.cleanup {
@@ -79,7 +78,7 @@ impl EndOptions {
 }
 
 impl End {
-    /// Every row of this side goes, read or not. The far side hears of it unless it has ended first, or WITH CLEANUP.
+    /// Deletes every row of the endpoint, read or not. The peer is notified, unless it has ended first or this is WITH CLEANUP.
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<EndResult> {
         let cleanup = self.options.cleanup;
         let (mut conversation, role) = work.endpoint(&self.handle)?;
@@ -124,22 +123,22 @@ impl End {
         role: Role,
         side: &EndpointRecord,
     ) -> Outcome<bool> {
-        let (far, is_error, cleanup) = (role.other(), self.options.error.is_some(), self.options.cleanup);
-        let reason = if conversation.side(far).is_some() { HAS_ENDED } else { IS_GONE };
+        let (peer, is_error, cleanup) = (role.other(), self.options.error.is_some(), self.options.cleanup);
+        let reason = if conversation.side(peer).is_some() { HAS_ENDED } else { IS_GONE };
         // The peer's held messages were removed with this endpoint's rows, so a peer in state DO has nothing to wait for.
         work.changes.notification.transmission |= side.held_count() > 0;
-        if conversation.side(far).is_some_and(|far| far.state == State::DisconnectedOutbound) {
-            drop_outgoing(work, conversation, far, HAS_ENDED)?;
-            arrival::finish_outbound(work, conversation, far)?;
+        if conversation.side(peer).is_some_and(|side| side.state == State::DisconnectedOutbound) {
+            drop_outgoing(work, conversation, peer, HAS_ENDED)?;
+            arrival::finish_outbound(work, conversation, peer)?;
         }
         if is_error || cleanup {
-            drop_held(work, conversation, far, self.why_dropped())?;
+            drop_held(work, conversation, peer, self.why_dropped())?;
         }
         if side.has_last_word() && !cleanup {
-            // The Error that failed this endpoint has yet to be transmitted.
+            // The Error that failed this endpoint, for example over an invalid body, must still be transmitted.
             return Ok(true);
         }
-        let (notifies, peer_is_here) = (side.state == State::Conversing && !cleanup, conversation.side(far).is_some());
+        let (notifies, peer_is_here) = (side.state == State::Conversing && !cleanup, conversation.side(peer).is_some());
         // The peer is remote, or its service is unknown or was defined late. A local peer that is gone is not notified.
         if conversation.transmits(role) {
             let notifies = notifies && (conversation.local == Some(false) || peer_is_here);
@@ -151,12 +150,12 @@ impl End {
         if notifies && (peer_is_here || is_error) {
             let (row, sequence) = (self.last_row(work), conversation.side(role).map_or(0, |side| side.next_send));
             match (peer_is_here, is_error) {
-                (true, true) => arrival::arrive_error(work, conversation, far, row, sequence)?,
-                (true, false) => arrival::arrive(work, conversation, far, vec![row], true)?,
+                (true, true) => arrival::arrive_error(work, conversation, peer, row, sequence)?,
+                (true, false) => arrival::arrive(work, conversation, peer, vec![row], true)?,
                 (false, _) => drop_rows(work, conversation, role, &[row], reason),
             }
         }
-        Ok(conversation.side(far).is_some_and(|side| side.held_from_far() > 0))
+        Ok(conversation.side(peer).is_some_and(|side| side.held_from_far() > 0))
     }
 
     fn last_row(&self, work: &UnitOfWork<'_>) -> Row {
@@ -166,7 +165,7 @@ impl End {
         }
     }
 
-    /// Why what this side has sent, and has not arrived, never will.
+    /// The reason reported for this endpoint's messages that will now never arrive.
     fn why_dropped(&self) -> &'static str {
         match (&self.options.error, self.options.cleanup) {
             (Some(_), _) => "the sender ended the conversation with an error before it had arrived",
@@ -195,7 +194,7 @@ fn discard_pending(
     Ok((side.unread + side.parked + side.held_count() + timers + side.delayed).saturating_sub(received))
 }
 
-/// Takes this side's rows out of its queue: unread, retained received, retained sent. What is to be transmitted stays.
+/// Removes the endpoint's unread and retained rows from its queue. Rows that await transmission stay.
 fn remove_rows(
     work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
@@ -215,7 +214,7 @@ fn remove_rows(
     work.changes.drop_rows(|pending| pending.side == id && !(transmits && pending.class == Class::Sent));
     remove_runs(work, id, side, transmits);
     if let Some(left) = conversation.side_mut(role) {
-        // What stays of it has no rows: a fresh side in the same group, with the numbers that must not be given again.
+        // Keep an empty endpoint in the same group, with the sequence numbers that must not be reused.
         let mut bare = EndpointRecord::new(side.service, side.state, side.priority, side.group.clone());
         bare.has_group_state = side.has_group_state;
         (bare.next_send, bare.next_expected, bare.cursor, bare.next_system) =
@@ -230,7 +229,7 @@ fn remove_runs(work: &mut UnitOfWork<'_>, id: EndpointId, side: &EndpointRecord,
     if transmits {
         let others = [Class::System, Class::Received].map(|class| (class, side.next_expected.max(side.next_system)));
         let parked = side.ahead.parked.last().map(|last| (Class::Parked, last.to));
-        // Of what has arrived there may be copies.
+        // Acknowledged messages may have retained copies.
         let arrived = side.outgoing.as_ref().and_then(|outgoing| outgoing.acknowledged.checked_sub(1));
         for (class, last) in others.into_iter().chain(parked).chain(arrived.map(|last| (Class::Sent, last))) {
             let range = message::keys_between(id, class, 0, last);
@@ -242,10 +241,11 @@ fn remove_runs(work: &mut UnitOfWork<'_>, id: EndpointId, side: &EndpointRecord,
     }
 }
 
-/// What this side has sent and waits outside the far queue is not to come in any more.
-fn drop_held(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, far: Role, reason: &str) -> Outcome<()> {
-    let id = conversation.id_of(far);
-    let Some(side) = conversation.side_mut(far).as_mut() else { return Ok(()) };
+/// Drops this endpoint's messages that are held because the peer's queue is off. Rows that the broker made for the peer
+/// itself (`own`: a DialogTimer, the Error of a lifetime) stay.
+fn drop_held(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, peer: Role, reason: &str) -> Outcome<()> {
+    let id = conversation.id_of(peer);
+    let Some(side) = conversation.side_mut(peer).as_mut() else { return Ok(()) };
     let dropped = side.held_from_far();
     if dropped == 0 {
         return Ok(());
@@ -253,7 +253,7 @@ fn drop_held(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, far: Ro
     work.changes.notification.transmission = true;
     let mut messages = (0, 0);
     if let Some(held) = side.held.take() {
-        // An EndDialog is no loss: who ends with an error says more, and who cleans up wants nothing said.
+        // A held EndDialog is not reported as dropped: an Error replaces it, and a cleanup sends nothing.
         messages = (held.from, side.next_expected.saturating_sub(held.from + u64::from(held.ends)));
         let range = message::keys_between(id, Class::Received, held.from, side.next_expected);
         side.next_expected = held.from;
@@ -270,6 +270,6 @@ fn drop_held(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, far: Ro
     side.system.retain(|row| !row.held || row.own);
     let service = side.service;
     work.count(service, |counters| counters.held = counters.held.saturating_sub(dropped))?;
-    drop_stored(work, conversation, far.other(), messages, reason);
+    drop_stored(work, conversation, peer.other(), messages, reason);
     Ok(())
 }

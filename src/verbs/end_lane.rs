@@ -1,4 +1,7 @@
-//! END CONVERSATION of a lane (D24).
+//! END CONVERSATION of a lane (D24 in docs/behaviours.md). A lane has no peer to notify.
+//!
+//! Unread messages begin the next lane. It is stored under the same number with new random bits, so no row is touched, but its
+//! handle, conversation id and group are new and a reader of the old lane can't commit. Its rows are shown numbered from 0.
 
 use crate::base::ids::text;
 use crate::model::lane::{Place, ROLE};
@@ -9,8 +12,7 @@ use crate::store::{Change, StoreName};
 use crate::verbs::end_conversation::EndResult;
 use crate::work::{Outcome, UnitOfWork};
 
-/// What was received goes, and with it the timers. What is unread begins the next lane, under another handle and in a group of its own; `all`
-/// (WITH CLEANUP) takes it as well. Nobody is at the other end to be told.
+/// Deletes the received rows and the timers. With `all` (WITH CLEANUP) it deletes the unread rows too.
 pub(crate) fn end_lane(
     work: &mut UnitOfWork<'_>,
     mut conversation: Box<Conversation>,
@@ -25,7 +27,7 @@ pub(crate) fn end_lane(
     }
     side.timers.iter().for_each(|timer| work.drop_due(&Due::timer(id, timer)));
     let taken = work.changes.taken.get(&id).cloned().unwrap_or_default();
-    // DialogTimers are of the conversation that ends. What came back from the error queue is unread.
+    // DialogTimers end with this conversation. Rows redriven from the error queue count as unread.
     let (returned, timers): (Vec<_>, Vec<_>) =
         side.system.iter().copied().partition(|row| row.kind == System::Returned);
     let is_left = |row: &&SystemRow| !taken.system.contains(&(row.kind, row.number));
@@ -49,7 +51,7 @@ pub(crate) fn end_lane(
         work.changes.notification.transmission = true;
     }
     if work.is_dry_run() {
-        // What it gets after the commit is not this transaction's.
+        // The transaction must not see the next lane, which begins only at its commit.
         work.changes.ended.push(id);
     }
     if is_over {
@@ -57,7 +59,7 @@ pub(crate) fn end_lane(
         return Ok(EndResult { discarded, archived });
     }
 
-    // What failed was of the conversation that ends, or is unread and stays.
+    // A retry is dropped if its row is a DialogTimer. Any other row that failed is unread and keeps its retry.
     let is_gone = |retry: &Retry| {
         let (class, number) = retry.row;
         class == Class::System && !returned.iter().any(|row| row.number == number)
@@ -73,7 +75,7 @@ pub(crate) fn end_lane(
         unread: left,
         kept: 0,
         kept_intervals: Vec::new(),
-        // At most: each of those that stay has an unread row.
+        // An upper bound: each remaining run has an unread row.
         runs: side.runs.min(waiting + count(returned.len())),
         system: returned,
         timers: Vec::new(),
@@ -92,7 +94,7 @@ pub(crate) fn end_lane(
     Ok(EndResult { discarded, archived })
 }
 
-/// The runs below the cursor, and every DialogTimer. The run that the cursor points into has unread rows, too: it goes when they are received.
+/// Deletes the runs below the cursor, and every DialogTimer. The run that contains the cursor stays until it is fully received.
 fn delete_received(
     work: &mut UnitOfWork<'_>,
     conversation: &Conversation,

@@ -1,4 +1,4 @@
-//! `enqueue`: the short way in, without service, contract and dialog.
+//! `enqueue`: puts messages into a queue's lanes (its partitions by key), with no service, contract or dialog to set up.
 
 use std::rc::Rc;
 
@@ -16,27 +16,27 @@ use crate::verbs::errors;
 use crate::verbs::send::row;
 use crate::work::{Outcome, ReadSet, UnitOfWork};
 
-/// How long an id is kept, in milliseconds, if nothing else is said.
+/// The default time for which a `dedupe_id` is remembered, in milliseconds.
 pub const DEDUPE_WINDOW: f64 = 300_000.0;
 /// The longest key and id, in code points.
 const MAX_TEXT: usize = 1_024;
 /// The longest window: a hundred years.
 const MAX_WINDOW: f64 = 3_155_760_000_000.0;
 
-/// What `enqueue` takes besides messages.
+/// The options of `enqueue`.
 #[derive(Clone, Debug)]
 pub struct EnqueueOptions {
-    /// Messages of one key come in their order, one reader at a time. Default: the whole queue is one lane.
+    /// Messages with the same key are received in order, by one reader at a time. Default: the whole queue is one lane.
     pub key: Option<Rc<str>>,
     /// False: the order does not matter. Not together with `key`.
     pub ordered: bool,
     /// 1 to 10, higher first; each is a lane of its own. Default 5.
     pub priority: f64,
-    /// A second message with this id is not taken. For one message only.
+    /// A second message with this id is ignored. Only for a single message.
     pub dedupe_id: Option<Rc<str>>,
-    /// For how many milliseconds from the commit.
+    /// How long `dedupe_id` is remembered, in milliseconds from the commit.
     pub dedupe_window: f64,
-    /// When they are to come into the queue; `None`: now.
+    /// When the messages enter the queue; `None` is now.
     pub delay: Option<Delay>,
 }
 
@@ -46,13 +46,13 @@ impl Default for EnqueueOptions {
     }
 }
 
-/// What became of messages.
+/// The result of `enqueue`.
 pub(crate) enum Enqueued {
     /// They are in the queue.
     Now,
-    /// They wait, under these ids.
+    /// They are delayed, under these ids.
     Later(Vec<Uuid>),
-    /// This one was there already with the same `dedupeId`: nothing was taken.
+    /// The id of an earlier message with the same `dedupeId`. Nothing was enqueued.
     Before(Uuid),
 }
 
@@ -62,12 +62,11 @@ pub(crate) struct Enqueue {
     pub(crate) queue: Rc<str>,
     pub(crate) messages: Vec<OutgoingMessage>,
     pub(crate) options: EnqueueOptions,
-    /// The definitions that the bodies were validated by, if they were.
+    /// The catalog that the bodies were validated against, if they were validated.
     pub(crate) validated_by: Option<Rc<Catalog>>,
 }
 
 impl Enqueue {
-    /// What can be seen without looking anything up.
     pub(crate) fn check(&self) -> Result<()> {
         let options = &self.options;
         if !options.ordered && options.key.is_some() {
@@ -92,7 +91,7 @@ impl Enqueue {
         options.delay.map_or(Ok(()), |delay| delay.check(0.0))
     }
 
-    /// Puts the messages behind those that their lanes have.
+    /// Appends the messages to their lanes.
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Enqueued> {
         let queue = work.look_up(|catalog| catalog.queue(&self.queue))?;
         work.queue(queue.number)?;
@@ -104,13 +103,13 @@ impl Enqueue {
         if let Some(delay) = self.options.delay {
             return self.later(work, queue.number, delay);
         }
-        // Nobody sees it before the commit, the transaction itself included.
+        // The messages are invisible until the commit, even to their own transaction.
         if work.is_dry_run() {
             return Ok(Enqueued::Now);
         }
         let service = work.look_up(|catalog| catalog.service(&self.queue))?;
         let shares = self.shares(service.number);
-        // A lane that can't be read is refused before there is an effect.
+        // An unreadable lane fails the verb here, before any effect.
         lane::read_ahead(work, shares.iter().map(|(lane, _)| lane))?;
         if let (Some(id), Some(message)) = (self.dedupe_key(queue.number), self.messages.first())
             && let Some(first) = id.take(work, message.id, self.options.dedupe_window)?
@@ -126,11 +125,11 @@ impl Enqueue {
         Ok(Enqueued::Now)
     }
 
-    /// They wait in the delayed store. What has an id that is not to be taken twice is noted at once.
+    /// Schedules the messages. The dedupe key is recorded now, not when they are due.
     fn later(&self, work: &mut UnitOfWork<'_>, queue: u32, delay: Delay) -> Outcome<Enqueued> {
         delay.check(work.now)?;
-        let seen = self.dedupe_key(queue).filter(|_| !work.is_dry_run());
-        if let Some(first) = seen.as_ref().map(|id| id.find(work)).transpose()?.flatten() {
+        let dedupe = self.dedupe_key(queue).filter(|_| !work.is_dry_run());
+        if let Some(first) = dedupe.as_ref().map(|id| id.find(work)).transpose()?.flatten() {
             return Ok(Enqueued::Before(first));
         }
         let (priority, message_type) = (self.priority(), Rc::from(DEFAULT));
@@ -138,24 +137,23 @@ impl Enqueue {
             let key = if self.options.ordered { self.key() } else { LaneKey::Number(place_of(message) % LOOSE) };
             To::Lane { queue: Rc::clone(&self.queue), key, priority }
         };
-        // Of those without an order, what goes into one lane is stored together.
+        // Unordered messages are grouped by lane, so that each lane's are stored together.
         let all = || self.messages.iter().enumerate();
         let of_place = |place| all().filter(move |(_, message)| place_of(message) % LOOSE == place);
         let messages: Vec<(usize, &OutgoingMessage)> =
             if self.options.ordered { all().collect() } else { (0..LOOSE).flat_map(of_place).collect() };
         let lanes = messages.iter().map(|(_, message)| (lane(message), Rc::clone(&message_type), *message)).collect();
-        let stored = schedule(work, delay, seen.as_ref().map(|seen| &seen.id), lanes)?;
+        let stored = schedule(work, delay, dedupe.as_ref().map(|key| &key.id), lanes)?;
         let mut ids = stored.clone();
         for ((index, _), id) in messages.into_iter().zip(stored) {
             ids.get_mut(index).into_iter().for_each(|place| *place = id);
         }
-        if let (Some(id), Some(first)) = (seen, ids.first()) {
+        if let (Some(id), Some(first)) = (dedupe, ids.first()) {
             id.take(work, *first, self.options.dedupe_window)?;
         }
         Ok(Enqueued::Later(ids))
     }
 
-    /// Asks for what it will probably need.
     pub(super) fn prefetch(&self, context: &Context, reads: &mut ReadSet) {
         let catalog = context.catalog();
         let (Ok(queue), Ok(service)) = (catalog.queue(&self.queue), catalog.service(&self.queue)) else { return };
@@ -178,12 +176,12 @@ impl Enqueue {
         num_traits::ToPrimitive::to_u32(&self.options.priority).unwrap_or(5)
     }
 
-    /// Of messages whose order matters.
+    /// The lane key of ordered messages.
     fn key(&self) -> LaneKey {
         self.options.key.as_ref().map_or(LaneKey::Number(LOOSE), |key| LaneKey::Text(Rc::clone(key)))
     }
 
-    /// Which messages go into which lane. The broker's own choice goes round, from a place that the first message's id says.
+    /// Assigns the messages to lanes. Unordered ones go round-robin, starting at a lane that the first message's id selects.
     fn shares(&self, service: u32) -> Vec<(Lane, Vec<&OutgoingMessage>)> {
         let priority = self.priority();
         let lane = |key| Lane { service, priority, key };
@@ -205,7 +203,7 @@ impl Enqueue {
     }
 }
 
-/// Where the broker's own choice of lanes begins.
+/// A random number from the message's id, which selects an unordered lane.
 fn place_of(message: &OutgoingMessage) -> u32 {
     message.id.as_bytes().last().copied().map_or(0, u32::from)
 }

@@ -1,4 +1,4 @@
-//! The state of a conversation group: what the application knows about it, such as where a saga stands.
+//! The state of a conversation group: a value that the application stores with it, such as a saga's progress.
 
 use std::rc::Rc;
 
@@ -11,7 +11,7 @@ use crate::work::{Outcome, UnitOfWork};
 /// A group, by its id or by the handle of a conversation in it.
 pub(crate) struct GroupState<'a>(pub(crate) &'a Rc<str>);
 
-/// Which state of a group was read from the store.
+/// The revision of a group's state that a transaction read.
 #[derive(Clone, Debug)]
 pub(crate) struct StateRead {
     pub(crate) group: Rc<str>,
@@ -19,8 +19,8 @@ pub(crate) struct StateRead {
 }
 
 impl StateRead {
-    /// Refuses a commit that rests on a state that is no more: the browser failed to give the group's lock, or the group has gone with an
-    /// acknowledgement, which takes none.
+    /// Fails the commit if the state has changed since it was read. The group's lock does not rule that out: it may
+    /// have been lost or never granted, and an acknowledgement removes a group without taking it.
     pub(crate) fn check(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         if membership::state_revision(work, &self.group)? == self.revision {
             return Ok(());
@@ -30,7 +30,7 @@ impl StateRead {
 }
 
 impl GroupState<'_> {
-    /// What was set last (`None` when nothing ever was), and which state that is, unless this unit of work has set it.
+    /// Returns the state (`None` if it was never set), and its revision unless this unit of work has set it.
     pub(crate) fn get(&self, work: &mut UnitOfWork<'_>) -> Outcome<(Option<Body>, Option<StateRead>)> {
         let (group, ..) = self.locked(work)?;
         let state = membership::state(work, &group)?;
@@ -41,10 +41,10 @@ impl GroupState<'_> {
         Ok((state, Some(StateRead { group, revision })))
     }
 
-    /// Sets it. It goes with the group's last conversation.
+    /// Sets the state. It is deleted with the group's last conversation.
     pub(crate) fn set(&self, work: &mut UnitOfWork<'_>, state: &Body) -> Outcome<()> {
         let (group, mut conversation, role) = self.locked(work)?;
-        // Nothing of a view is stored.
+        // A dry run stores nothing, so it needs no revision.
         let revision = if work.is_dry_run() { 0 } else { membership::state_revision(work, &group)? };
         if let Some(side) =
             conversation.side_mut(role).as_mut().filter(|side| side.group.is_none() && !side.has_group_state)

@@ -1,4 +1,10 @@
-//! The verbs, one file each. A verb reads like its specification: the preconditions in order, each with its error; then the effects.
+//! The verbs: the broker's operations, one file each. A verb reads like its specification: the preconditions in order,
+//! each with its error from `errors.rs`, then the effects. Its `check` validates the arguments without reading anything.
+//!
+//! A verb is a synchronous function over a [`UnitOfWork`]. When it lacks a record or a lock it is interrupted, undone and
+//! run again from its first line. So it changes stored state only through the unit of work, and ids that a transaction has
+//! shown to its caller are made beforehand. A verb that scans the store starts with [`UnitOfWork::after_others`], so that
+//! it sees the earlier verbs of its batch. This folder must not await, and must not use `runtime` or any layer above it.
 
 pub(crate) mod alter;
 pub(crate) mod begin_dialog;
@@ -57,7 +63,7 @@ use crate::verbs::receive::{Received, check_timeout, receive};
 use crate::verbs::redrive::Redriven;
 use crate::work::{Outcome, UnitOfWork};
 
-/// A verb with its arguments. It can be run again from the start.
+/// A verb with its arguments. All verbs share this one type, and so one call path, which keeps the wasm small.
 #[derive(Debug)]
 pub(crate) enum Verb {
     BeginDialog(Begun),
@@ -66,14 +72,14 @@ pub(crate) enum Verb {
     Receive(Rc<str>, ReceiveOptions),
     /// The next group of a queue, and how long to wait for one.
     GetConversationGroup(Rc<str>, Option<f64>),
-    /// The rows that a transaction received are taken out.
+    /// Removes the rows that a transaction received.
     Consume(Vec<Consume>),
     BeginTimer(BeginTimer),
     End(End),
     Move(Move),
     GetGroupState(Rc<str>),
     SetGroupState(Rc<str>, Body),
-    /// The state that a transaction has read is still the group's.
+    /// Checks that a group state that a transaction read is unchanged.
     CheckGroupState(StateRead),
     Define(Definitions),
     AlterQueue(Rc<str>, QueueOptions),
@@ -81,48 +87,45 @@ pub(crate) enum Verb {
     DropService(Rc<str>),
     DropQueue(Rc<str>),
     PurgeArchive(f64),
-    /// A delayed message is not to be delivered, or at another time.
     Cancel(Cancel),
     Reschedule(Reschedule),
-    /// What is due is done.
     Poll(Poll),
-    /// What becomes of messages that a store of the application's own has, or is to have.
+    /// A step for a custom delayed message store.
     Custom(Step),
-    /// What becomes of messages for far brokers.
+    /// A step of transmission to remote brokers.
     Transmit(transmit::Step),
-    /// What became of the attempts of a transaction is counted.
+    /// Counts a transaction's attempt on these endpoints, for poison detection.
     Attempts(Vec<EndpointId>, Attempt),
-    /// A handler has failed.
+    /// Applies the retry policy after a handler has failed.
     Recover(Recover),
-    /// Conversations that wait after a failure wait no longer.
+    /// Ends the retry delay of conversations.
     Resume(Resume),
-    /// Messages leave the error queue.
     Redrive(Redrive),
-    /// An envelope that came from another broker.
+    /// Takes in an envelope from a remote broker.
     Deliver(Deliver),
-    /// A record that can't be read is set aside.
+    /// Quarantines or rebuilds an unreadable record.
     Repair(Place),
-    /// What a transaction did, all or nothing; and how often the page had slept when its commit was asked for.
+    /// A transaction's verbs, all or nothing, and how often the page had been suspended when its commit was requested.
     All(Vec<Rc<Verb>>, u64),
 }
 
-/// What a verb answers.
+/// A verb's result.
 #[derive(Debug)]
 pub(crate) enum Answer {
     Done,
-    /// The id of the message that was there already.
+    /// The id of the earlier message with the same dedupe key.
     Duplicate(Uuid),
     /// The ids of messages that are delayed.
     Delayed(Vec<Uuid>),
-    /// Whether a delayed message was there.
+    /// Whether the delayed message was found.
     Was(bool),
     Conversation(ConversationInfo),
-    /// One that was there: nothing has changed.
+    /// An open dialog that `reuse` found. Nothing has changed.
     Reused(ConversationInfo),
-    /// Rows, and what it takes to take them out.
+    /// Rows, and the steps that consume them.
     Received(Vec<Rows>, Vec<Consume>),
     Ended(EndResult),
-    /// The move as it was understood.
+    /// The move with its destination resolved.
     Moved(Move),
     GroupState(Option<Body>, Option<StateRead>),
     Group(Option<Rc<str>>),
@@ -147,7 +150,7 @@ impl MaybeNothing for Answer {
 }
 
 impl Verb {
-    /// What can be seen without looking anything up.
+    /// Validates the arguments, without reading anything.
     pub(crate) fn check(&self) -> Result<()> {
         match self {
             Self::Receive(_, options) => options.check(),
@@ -163,12 +166,11 @@ impl Verb {
         }
     }
 
-    /// Runs it.
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Answer> {
         match self {
             Self::All(verbs, closings) => {
                 if work.context.gate.closings() != *closings {
-                    // Its groups were let go of before it could begin, and others may have had them since.
+                    // The page was suspended and released the groups, so other readers may have held them since.
                     return work.reject(Loss::Suspended.error());
                 }
                 work.check_leases()?;
@@ -236,12 +238,12 @@ impl Verb {
             Self::Redrive(redrive) => redrive.run(work).map(Answer::Redriven),
             Self::Deliver(deliver) => deliver.run(work).map(Answer::Delivered),
             Self::Repair(place) => repair(work, place).map(Answer::RepairOutcome),
-            // A transaction holds no transaction.
+            // Transactions do not nest.
             Self::All(..) => Ok(Answer::Done),
         }
     }
 
-    /// How long it waits for something to come, if it is one that may.
+    /// The queue and timeout of a verb that can wait for messages.
     pub(crate) fn wait(&self) -> Option<Wait> {
         let (queue, timeout) = match self {
             Self::Receive(queue, options) => (queue, options.timeout),
@@ -251,19 +253,19 @@ impl Verb {
         Some(Wait { queue: Rc::clone(queue), timeout: timeout.unwrap_or(0.0) })
     }
 
-    /// Whether it wants one certain group.
+    /// Whether it is a RECEIVE from one given conversation or group.
     pub(crate) fn names_a_group(&self) -> bool {
         matches!(self, Self::Receive(_, options) if options.conversation.is_some() || options.group.is_some())
     }
 
-    /// Whether the stores that messages go through are all it needs.
+    /// Whether it needs only the object stores of ordinary sends and receives, which allows a narrower storage transaction.
     pub(crate) fn is_plain(&self) -> bool {
         match self {
             Self::All(verbs, _) => verbs.iter().all(|verb| verb.is_plain()),
             Self::End(_) | Self::PurgeArchive(_) => false,
-            // These concern the delayed store.
+            // These use the object store `delayed`.
             Self::Poll(_) | Self::Custom(_) | Self::Cancel(_) | Self::Reschedule(_) => false,
-            // What names a delayed message is looked for there.
+            // Records of `members` may point to a delayed message, which the repair then looks up.
             Self::Repair((store, _)) => !matches!(store, StoreName::Delayed | StoreName::Members | StoreName::Archive),
             Self::Send(send) => send.delay.is_none(),
             Self::Enqueue(enqueue) => enqueue.options.delay.is_none(),
@@ -275,7 +277,7 @@ impl Verb {
         }
     }
 
-    /// About how many bytes it stores.
+    /// Roughly how many bytes it stores.
     pub(crate) fn size(&self) -> f64 {
         match self {
             Self::Send(Send { messages, .. }) | Self::Enqueue(Enqueue { messages, .. }) => {
@@ -292,7 +294,7 @@ impl Verb {
     }
 }
 
-/// How long to wait for what.
+/// A long poll on a queue.
 #[derive(Clone, Debug)]
 pub(crate) struct Wait {
     pub(crate) queue: Rc<str>,
@@ -300,7 +302,7 @@ pub(crate) struct Wait {
     pub(crate) timeout: f64,
 }
 
-/// Something that may be there or not.
+/// A result that may be empty, in which case a long poll keeps waiting.
 pub(crate) trait MaybeNothing {
     fn is_nothing(&self) -> bool;
 }

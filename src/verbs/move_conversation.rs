@@ -14,7 +14,7 @@ use crate::work::{Outcome, UnitOfWork};
 pub enum Destination {
     /// The group of the conversation with this handle.
     Conversation(Rc<str>),
-    /// A text that is looked up as a handle first, then as the id of a group. A group that nobody knows is made.
+    /// A text that is looked up as a handle first, then as a group id. An unknown group is created.
     Named(Rc<str>),
 }
 
@@ -25,11 +25,10 @@ pub(crate) struct Move {
     pub(crate) to: Destination,
 }
 
-/// A group, and some conversation in it; `None`: there is no such group yet.
+/// A group and one of its members, or `None` if the group does not exist yet.
 type Found = (Rc<str>, Option<(Box<Conversation>, Role)>);
 
 impl Move {
-    /// What can be seen without looking anything up.
     pub(crate) fn check(&self) -> Result<()> {
         match &self.to {
             Destination::Named(name) if !is_id(name) => {
@@ -39,8 +38,8 @@ impl Move {
         }
     }
 
-    /// Puts the endpoint into the group: what it has unread is received there from now on. The far side does not hear of it. Gives the move
-    /// as it was understood: what was found as a conversation is to be one at the commit, too.
+    /// Moves the endpoint, with its unread rows, into the group. The peer is not notified. Returns the move with its
+    /// destination resolved: a name that was a conversation's handle must still be one at the commit.
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Self> {
         let (conversation, role) = work.endpoint(&self.handle)?;
         let Some(side) = conversation.side(role) else { return Err(work.not_found(&self.handle).into()) };
@@ -58,13 +57,13 @@ impl Move {
             return Ok(understood);
         }
 
-        // The queue is changed even where no counter is: its turns get another group.
+        // Marks the queue as changed although no counter is, because its ready-index entries get another group.
         work.count(side.service, |_| {})?;
         membership::leave(work, &conversation, role)?;
         if let Some((other, other_role)) = member {
             membership::open(work, &to, other, other_role)?;
         }
-        // Read anew: both ends of it may be concerned.
+        // Read again: the steps above may have changed either end of this conversation.
         if let Some(mut conversation) = work.conversation(conversation.number)? {
             membership::join(work, &to, conversation.id_of(role));
             if let Some(side) = conversation.side_mut(role) {

@@ -1,4 +1,4 @@
-//! What is due: timers that fire, lifetimes and waits that end, ids that expire, and retained rows that are too old.
+//! Does what is due: dispatches delayed messages, fires timers, and ends lifetimes, retry delays, dedupe windows and retention.
 
 use num_traits::ToPrimitive;
 
@@ -12,43 +12,42 @@ use crate::rules::{arrival, clock_skew, dedupe, local_delivery, resume};
 use crate::store::{Bound, Key, Range, StoreName};
 use crate::work::{Interrupt, Outcome, UnitOfWork};
 
-/// Some of what is due.
+/// One batch of due work.
 #[derive(Debug)]
 pub(crate) struct Poll {
     pub(crate) which: Which,
-    /// At most so many of each.
+    /// The limit on due rows, and separately on delayed messages.
     pub(crate) rows: usize,
 }
 
-/// What of all that is due.
+/// Which due work a poll does.
 #[derive(Clone, Debug)]
 pub(crate) enum Which {
     All,
-    /// No delayed messages; the due rows of a range.
+    /// Only the due rows in this range.
     Due(Range),
-    /// Delayed messages alone. `Some`: they can't be sent, for this reason.
+    /// Only delayed messages. With `Some` they go to the error queue, with this error.
     Delayed(Option<Error>),
-    /// Nothing that is due: the waits of a range that the clock was set back over.
+    /// Only expires the back-offs in this range, after the clock was set back.
     Waits(Range),
 }
 
-/// What was due.
+/// The result of a poll.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Polled {
-    /// How many messages came of it.
+    /// How many messages it produced.
     pub(crate) moved: u64,
-    /// When the next row is due, maybe now.
+    /// When the next row is due, which may be now.
     pub(crate) next: Option<Instant>,
-    /// The clock was set back, and the waits of this range are still to be ended.
+    /// After the clock was set back: the range whose back-offs have yet to be expired.
     pub(crate) waits: Option<Range>,
-    /// Why a row had to be left.
+    /// Why a due row was skipped.
     pub(crate) problem: Option<Error>,
 }
 
 impl Poll {
-    /// Does what is due, the earliest first. Whoever deletes the row does it, so it is done once, however many contexts try.
+    /// Earliest first. The commit that deletes a due row also does its work, so it happens once, however many contexts poll.
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Polled> {
-        // What the verbs before this one did is to be seen.
         work.after_others()?;
         let now = work.now;
         let max = self.rows.to_u32().unwrap_or(u32::MAX);
@@ -57,12 +56,12 @@ impl Poll {
             Which::Due(range) => Some(range.clone()),
             Which::Delayed(_) => None,
             Which::Waits(range) => {
-                // What is due by that is read in a storage transaction of its own.
+                // Work that this makes due is left to the next poll.
                 let waits = clock_skew::expire_backoffs(work, range.clone())?;
                 return Ok(Polled { waits, next: Some(f64::NEG_INFINITY), ..Polled::default() });
             }
         };
-        // Both stores at once.
+        // Request all reads before the first `?`, so that they share one read phase.
         let keys = range.map(|range| work.get_keys(StoreName::Due, range, Some(max + 1)).map(<[Value]>::to_vec));
         let delayed = (!matches!(self.which, Which::Due(_))).then(|| read_due(work, max));
         let was_set_back = if matches!(self.which, Which::All) { clock_skew::are_too_long(work) } else { Ok(false) };
@@ -71,14 +70,14 @@ impl Poll {
             return Ok(Polled { waits: Some(clock_skew::ahead(now)), ..Polled::default() });
         }
         let mut rows: Vec<Due> = keys.iter().filter_map(Due::read).collect();
-        // Behind a page of which a newer build knows more, there is another one.
+        // Rows of kinds that only a newer build knows are skipped, so more pages may be needed.
         let mut later = self.behind(&keys);
         while let Some((range, _)) = later.take_if(|(_, at)| rows.len() <= self.rows && *at <= now) {
             keys = work.get_keys(StoreName::Due, range, Some(max + 1))?.to_vec();
             rows.extend(keys.iter().filter_map(Due::read));
             later = self.behind(&keys);
         }
-        // A message that is due before the end of its conversation's lifetime goes before that.
+        // Due rows wait for earlier delayed messages, so that a message is sent before its conversation's lifetime ends.
         let left = delayed.as_ref().and_then(|delayed| delayed.next).filter(|next| *next <= now);
         let is_due = |due: &&Due| due.at <= now && left.is_none_or(|left| due.at < left);
         let count = rows.iter().take(self.rows).take_while(is_due).count();
@@ -129,7 +128,7 @@ impl Poll {
         Ok(Polled { moved, next, ..Polled::default() })
     }
 
-    /// What lies behind a page of keys that is full, and from when on.
+    /// After a full page of keys: the range that follows it, and the time of its last key.
     fn behind(&self, keys: &[Value]) -> Option<(Range, Instant)> {
         let last = keys.last().filter(|_| keys.len() > self.rows)?;
         let range = Range { lower: Bound::Excluding(Key::from_value(last)?), ..Range::all() };
@@ -148,7 +147,7 @@ fn read_bodies(work: &mut UnitOfWork<'_>, rows: &[Due]) -> Outcome<Vec<Option<Bo
                     let body = timer_body(&record.unwrap_or_default());
                     Some(body.map_err(|problem| problem.at(StoreName::Due, &due.key()))?)
                 }
-                // Those that are missing are read together.
+                // Keep going, so that all missing records are read in one phase.
                 Err(Interrupt::NeedsRead) => {
                     is_missing = true;
                     None
@@ -161,7 +160,7 @@ fn read_bodies(work: &mut UnitOfWork<'_>, rows: &[Due]) -> Outcome<Vec<Option<Bo
     if is_missing { Err(Interrupt::NeedsRead) } else { Ok(bodies) }
 }
 
-/// A timer fires: a DialogTimer for its own side.
+/// Fires a timer: enqueues a DialogTimer for its endpoint.
 fn fire(work: &mut UnitOfWork<'_>, due: &Due, body: Body) -> Outcome<u64> {
     let id = EndpointId::from_number(due.number);
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(0) };
@@ -176,10 +175,10 @@ fn fire(work: &mut UnitOfWork<'_>, due: &Due, body: Body) -> Outcome<u64> {
     Ok(1)
 }
 
-/// What a queue retains has become too old: whoever touches the queue drops it.
+/// Marks the queue as changed, so that the flush drops its retained rows that are too old.
 fn age(work: &mut UnitOfWork<'_>, due: &Due) -> Outcome<u64> {
     let queue = work.catalog.queues.values().find(|queue| u64::from(queue.number) == due.number).cloned();
-    // One that is not known here may be new.
+    // An unknown queue may be new. Reading any queue record detects a stale catalog.
     let number = queue.map_or(FIRST_QUEUE, |queue| queue.number);
     work.queue(number)?;
     if u64::from(number) == due.number {
@@ -188,7 +187,7 @@ fn age(work: &mut UnitOfWork<'_>, due: &Due) -> Outcome<u64> {
     Ok(0)
 }
 
-/// A lifetime ends: an Error for both sides. Nothing is sent any more, and both still have to END.
+/// Ends a lifetime: both endpoints get an Error, can't send any more, and still have to END.
 fn expire(work: &mut UnitOfWork<'_>, due: &Due) -> Outcome<u64> {
     let Some(mut conversation) = work.conversation(due.number)? else { return Ok(0) };
     if conversation.lifetime != Some((due.at, Some(due.stamp))) {
@@ -199,7 +198,7 @@ fn expire(work: &mut UnitOfWork<'_>, due: &Due) -> Outcome<u64> {
     for role in [Role::Initiator, Role::Target] {
         let state = conversation.side(role).map(|side| side.state);
         if state == Some(State::DisconnectedOutbound) && conversation.local == Some(false) {
-            // Nobody takes it from then on.
+            // The remote broker no longer accepts these messages.
             local_delivery::drop_outgoing(
                 work,
                 &mut conversation,
@@ -209,12 +208,12 @@ fn expire(work: &mut UnitOfWork<'_>, due: &Due) -> Outcome<u64> {
             arrival::finish_outbound(work, &mut conversation, role)?;
             continue;
         }
-        // One that has ended hears nothing any more; one that has failed knows.
+        // An endpoint that has already ended or failed gets no Error.
         if state.is_none_or(|state| matches!(state, State::DisconnectedOutbound | State::Error | State::Closed)) {
             continue;
         }
         arrival::fail_anew(work, &mut conversation, role, -8489, "The lifetime of the conversation is over.")?;
-        // At once, even if the Error has to wait outside: nothing is to be sent after the end.
+        // ER at once, even if the Error is held because the queue is off: nothing may be sent after the lifetime.
         change_state(work, &mut conversation, role, State::Error)?;
         moved += 1;
     }

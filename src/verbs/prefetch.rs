@@ -12,19 +12,19 @@ use crate::verbs::move_conversation::{Destination, Move};
 use crate::work::ReadSet;
 
 impl Verb {
-    /// Asks for what it will probably need: read together, in one phase.
+    /// Requests the records that it will probably need, so that they are read in one phase.
     pub(crate) fn prefetch(&self, context: &Context, reads: &mut ReadSet) {
         let named = |handle: &str| Decoded::parse(handle).map(|decoded| decoded.side);
         match self {
             Self::Send(send) => {
                 for side in send.to.iter().filter_map(|handle| named(handle)) {
                     reads.want_conversation(side.conversation);
-                    let (own, far) = (context.routes.get(side), context.routes.get(side.peer()));
-                    // Its own queue counts what is kept, or what goes elsewhere.
+                    let (own, peer) = (context.routes.get(side), context.routes.get(side.peer()));
+                    // The sender's queue counts retained copies, and messages that await transmission.
                     let retains =
                         |queue: &u32| context.catalog().queue_by_number(*queue).is_some_and(|own| own.retention);
-                    let own = own.filter(|queue| far.is_none() || retains(queue));
-                    own.into_iter().chain(far).for_each(|queue| reads.want_queue(queue));
+                    let own = own.filter(|queue| peer.is_none() || retains(queue));
+                    own.into_iter().chain(peer).for_each(|queue| reads.want_queue(queue));
                 }
             }
             Self::Enqueue(enqueue) => enqueue.prefetch(context, reads),
@@ -55,7 +55,9 @@ impl Verb {
                 side.into_iter().for_each(|side| reads.want_conversation(side.conversation));
             }
             Self::CheckGroupState(read) => reads.want(StoreName::Members, membership::state_key(&read.group)),
-            Self::Consume(consumes) => consumes.iter().for_each(|take| prefetch_endpoint(context, reads, take.side)),
+            Self::Consume(consumes) => {
+                consumes.iter().for_each(|consume| prefetch_endpoint(context, reads, consume.side))
+            }
             Self::Attempts(sides, _) => sides.iter().for_each(|side| prefetch_endpoint(context, reads, *side)),
             Self::Deliver(deliver) => deliver.prefetch(&context.catalog(), reads),
             Self::All(verbs, _) => verbs.iter().for_each(|verb| verb.prefetch(context, reads)),
@@ -79,7 +81,7 @@ impl Verb {
             },
             Self::End(end) => own(&end.handle),
             Self::BeginTimer(timer) => own(timer.handle()),
-            // The other one is asked for when it is known: a handle does not say which group its conversation is in now.
+            // The destination is locked once it has been read: a handle does not say which group its conversation is in now.
             Self::Move(moved) => own(&moved.handle),
             Self::GetGroupState(group) | Self::SetGroupState(group, _) => own(group),
             _ => None,
@@ -87,7 +89,7 @@ impl Verb {
         one.into_iter().collect()
     }
 
-    /// The queue from which it receives whatever is first in line, if it does.
+    /// The queue of a RECEIVE that names no conversation and no group.
     pub(crate) fn unfiltered_queue(&self, context: &Context) -> Option<u32> {
         let Self::Receive(name, _) = self else { return None };
         context.catalog().queues.get(name).map(|queue| queue.number).filter(|_| !self.names_a_group())

@@ -1,4 +1,4 @@
-//! RECEIVE.
+//! RECEIVE: its options and checks. `receive_selection.rs` chooses the rows, and [`Consume`] removes them.
 
 use std::rc::Rc;
 
@@ -10,23 +10,23 @@ use crate::verbs::errors;
 use crate::verbs::receive_selection::select;
 use crate::work::{Outcome, UnitOfWork};
 
-/// What RECEIVE takes.
+/// The options of RECEIVE.
 #[derive(Clone, Debug, Default)]
 pub struct ReceiveOptions {
-    /// `TOP`: at most this many, whatever their size; a whole number from 1. Default: all that the group has ready, up to 10 000 rows and 64 MiB.
+    /// `TOP`: the most rows to return, whatever their size; a whole number from 1.
+    /// Default: all that the group has ready, up to 10 000 rows and 64 MiB.
     pub top: Option<f64>,
     /// `WHERE conversation_handle`: only this conversation.
     pub conversation: Option<Rc<str>>,
     /// `WHERE conversation_group_id`: only this group. Conversations in delayed retry are passed over, as without a filter.
     pub group: Option<Rc<str>>,
-    /// `WAITFOR … TIMEOUT`: how many milliseconds to wait for something; infinite: until it comes. Default: not at all.
+    /// `WAITFOR … TIMEOUT`: how many milliseconds to wait for a message; infinity waits for ever. Default: no wait.
     pub timeout: Option<f64>,
     /// For activation: refused while the queue's activation is off. Default false.
     pub activated: bool,
 }
 
 impl ReceiveOptions {
-    /// What can be seen without looking anything up.
     pub(crate) fn check(&self) -> Result<()> {
         if self.top.is_some_and(|top| !(top >= 1.0 && top.fract() == 0.0 && top.is_finite())) {
             let problem = "is not a whole number from 1. Leave it out to receive all that one group has ready";
@@ -41,7 +41,6 @@ impl ReceiveOptions {
     }
 }
 
-/// A time to wait.
 pub(crate) fn check_timeout(timeout: Option<f64>) -> Result<()> {
     if timeout.is_some_and(|timeout| timeout.is_nan() || timeout < 0.0) {
         return Err(Error::invalid_argument("timeout", "is not a number of milliseconds from 0, or infinity"));
@@ -49,18 +48,16 @@ pub(crate) fn check_timeout(timeout: Option<f64>) -> Result<()> {
     Ok(())
 }
 
-/// Rows, and what it takes to take them out.
+/// Rows, and the steps that consume them.
 #[derive(Debug, Default)]
 pub(crate) struct Received {
     pub(crate) rows: Vec<Rows>,
     pub(crate) consumes: Vec<Consume>,
 }
 
-/// Reads the ready rows of one conversation group of a queue (`name`; "": that of `options.conversation`): the first in line that nobody else
-/// holds, or the one that is asked for. Conversation by conversation, the higher priority first; in each DialogTimer, Error, then by sequence
-/// number.
+/// Reads the ready rows of one conversation group. An empty `name` means the queue of `options.conversation`. Conversations
+/// come by descending priority; in each, DialogTimers come first, then the Error, then the rest by sequence number.
 pub(crate) fn receive(work: &mut UnitOfWork<'_>, name: &str, options: &ReceiveOptions) -> Outcome<Received> {
-    // What the verbs before this one did is to be seen.
     work.after_others()?;
     let queue = match (name, &options.conversation) {
         ("", Some(handle)) => own_queue(work, handle)?,
@@ -76,7 +73,7 @@ pub(crate) fn receive(work: &mut UnitOfWork<'_>, name: &str, options: &ReceiveOp
         add_history(work, &queue, &mut received)?;
     }
     if work.is_dry_run() {
-        received.consumes.iter().for_each(|take| note(work, take));
+        received.consumes.iter().for_each(|consume| note_received(work, consume));
     }
     Ok(received)
 }
@@ -87,15 +84,15 @@ pub(crate) fn receivable(work: &mut UnitOfWork<'_>, queue: &QueueDefinition) -> 
     if queue.receive_enabled { Ok(()) } else { Err(errors::queue_is_off(&queue.name).into()) }
 }
 
-/// Tells a handler about earlier attempts. The records have been read already.
+/// Adds the history of earlier attempts, for a handler. The records have been read already.
 fn add_history(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, received: &mut Received) -> Outcome<()> {
-    let (Some(rows), Some(take)) = (received.rows.first_mut(), received.consumes.first()) else { return Ok(()) };
-    let conversation = work.stored(take.side.conversation)?;
+    let (Some(rows), Some(consume)) = (received.rows.first_mut(), received.consumes.first()) else { return Ok(()) };
+    let conversation = work.stored(consume.side.conversation)?;
     let was_begun = conversation
-        .is_some_and(|stored| stored.side(take.side.role).is_some_and(|side| side.attempt_counts.was_begun));
+        .is_some_and(|stored| stored.side(consume.side.role).is_some_and(|side| side.attempt_counts.was_begun));
     let retry = rows.retry.as_deref();
     let history = History {
-        sent: if was_begun { take.count() } else { u64::from(retry.is_some_and(|retry| !retry.is_unsent)) },
+        sent: if was_begun { consume.count() } else { u64::from(retry.is_some_and(|retry| !retry.is_unsent)) },
         refused_since: retry.and_then(|retry| retry.refused_since),
         pauses: recoverability::pauses(work, queue.number)?,
     };
@@ -103,16 +100,15 @@ fn add_history(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, received: &mu
     Ok(())
 }
 
-/// What a transaction has received is not given to it again.
-fn note(work: &mut UnitOfWork<'_>, take: &Consume) {
-    work.changes.taken.update(take.side, |taken| {
-        taken.cursor = take.to;
-        taken.rows += take.count();
-        taken.system.extend(take.system.iter().copied());
+/// Records what a transaction has received, so that its later calls do not get the same rows.
+fn note_received(work: &mut UnitOfWork<'_>, consume: &Consume) {
+    work.changes.taken.update(consume.side, |taken| {
+        taken.cursor = consume.to;
+        taken.rows += consume.count();
+        taken.system.extend(consume.system.iter().copied());
     });
 }
 
-/// Without a name: the queue of the conversation that is asked for.
 fn own_queue(work: &mut UnitOfWork<'_>, handle: &str) -> Outcome<QueueDefinition> {
     let (conversation, role) = work.endpoint(handle)?;
     match conversation.side(role).map(|side| side.service) {

@@ -47,42 +47,47 @@ fn one_group(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, id: &str) -> Ou
         return Ok(Sides::default());
     }
     match membership::stored_alone(work, &group)? {
-        // A group names no conversation: one that waits is passed over here, too.
+        // A conversation in delayed retry is skipped here too: only naming its handle receives from it.
         Some((_, true)) => Ok(Sides::default()),
         Some((side, false)) => Ok(side.into()),
         None => ready_members(work, queue.number, &group),
     }
 }
 
-/// Whose turn it is, and can be read. A transaction holds the group from here on.
+/// Reads the first group in receive order that is free and readable. A transaction holds the group from here on. Also
+/// records which entry comes next and which groups were held, so that the next RECEIVE can prefetch its records and lock.
 fn first_ready(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, top: Option<u64>) -> Outcome<Received> {
-    let mut line = ReceiveOrder::of(queue.number);
-    while let Some(entry) = line.next(work)? {
+    let mut order = ReceiveOrder::of(queue.number);
+    while let Some(entry) = order.next(work)? {
         let sides = if entry.is_shared { ready_members(work, queue.number, &entry.group)? } else { entry.side.into() };
-        let received = pass_over(read_sides(work, sides, top), &mut line.problem)?.unwrap_or_default();
+        let received = pass_over(read_sides(work, sides, top), &mut order.problem)?.unwrap_or_default();
         if received.consumes.is_empty() {
             continue;
         }
         match work.try_lock(&entry.group) {
             Ok(true) => {
-                note_passed_over(work, line.problem.take());
-                let left = received.consumes.iter().find(|take| take.side == entry.side).and_then(|take| take.left);
-                work.context.heads.expect(queue.number, line.after(entry, left));
+                note_passed_over(work, order.problem.take());
+                let left = received
+                    .consumes
+                    .iter()
+                    .find(|consume| consume.side == entry.side)
+                    .and_then(|consume| consume.left);
+                work.context.heads.expect(queue.number, order.after(entry, left));
                 return Ok(received);
             }
             Ok(false) => {}
             Err(wanted) => {
-                work.context.heads.expect(queue.number, line.before(entry));
+                work.context.heads.expect(queue.number, order.before(entry));
                 return Err(wanted);
             }
         }
     }
-    let (expected, problem) = line.after_all();
+    let (expected, problem) = order.after_all();
     work.context.heads.expect(queue.number, expected);
     problem.map_or_else(|| Ok(Received::default()), |problem| Err(problem.into()))
 }
 
-/// Reads side by side, as far as an allowance goes. One that can't be read is passed over, unless there is no other.
+/// Reads one endpoint after another, up to the allowance. An unreadable one is skipped, unless nothing else was received.
 fn read_sides(work: &mut UnitOfWork<'_>, Sides { sides, mut problem }: Sides, top: Option<u64>) -> Outcome<Received> {
     let mut allowance = Allowance::new(top);
     let mut received = Received::default();
@@ -93,8 +98,8 @@ fn read_sides(work: &mut UnitOfWork<'_>, Sides { sides, mut problem }: Sides, to
         let conversation = pass_over(work.stored(side.conversation), &mut problem)?.flatten();
         let Some(conversation) = conversation else { continue };
         let owner = Owner::of(&conversation, side.role);
-        let take = read_rows(work, &conversation, side, &owner, &mut allowance, &mut received.rows);
-        received.consumes.extend(pass_over(take, &mut problem)?.flatten());
+        let consume = read_rows(work, &conversation, side, &owner, &mut allowance, &mut received.rows);
+        received.consumes.extend(pass_over(consume, &mut problem)?.flatten());
     }
     match problem {
         Some(problem) if received.consumes.is_empty() => Err(problem.into()),
@@ -105,7 +110,7 @@ fn read_sides(work: &mut UnitOfWork<'_>, Sides { sides, mut problem }: Sides, to
     }
 }
 
-/// It is mended beside: the others do not wait for it.
+/// Leaves an unreadable record for a background repair, so that it does not delay this RECEIVE.
 fn note_passed_over(work: &UnitOfWork<'_>, problem: Option<Error>) {
     if problem.is_some() {
         work.context.passed_over.replace(problem);

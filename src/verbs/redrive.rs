@@ -1,4 +1,4 @@
-//! The way back: messages of the error queue go where they failed, or are deleted.
+//! Redrive: returns failed messages to where they failed, or deletes them. It searches every queue that holds any.
 
 use std::rc::Rc;
 
@@ -15,22 +15,22 @@ use crate::store::{Key, StoreName};
 use crate::verbs::end_lane::end_lane;
 use crate::work::{Interrupt, Outcome, UnitOfWork, pass_over};
 
-/// So many messages are looked at in one storage transaction.
+/// The most messages examined in one storage transaction.
 const PAGE: u32 = 256;
 
-/// Where a page begins: in which service's lanes, and behind which of them.
+/// Where a page begins: a service, and the key of the last lane examined in it.
 pub(crate) type From = (u32, Option<Key>);
 
-/// Which messages of the error queue.
+/// Selects messages of the error queue.
 #[derive(Clone, Debug, Default)]
 pub struct FailedFilter {
-    /// This one.
+    /// The message with this id.
     pub message_id: Option<Rc<str>>,
     /// Those that failed in this queue.
     pub failed_queue: Option<Rc<str>>,
     /// Those that failed before this instant.
     pub failed_before: Option<f64>,
-    /// At most so many.
+    /// The most messages to select.
     pub limit: Option<f64>,
 }
 
@@ -45,18 +45,16 @@ impl FailedFilter {
     }
 }
 
-/// Moves messages of the error queue back to where they failed, or deletes them: a page of them.
+/// Redrives or deletes one page of failed messages.
 #[derive(Debug)]
 pub(crate) struct Redrive {
     pub(crate) filter: FailedFilter,
     pub(crate) discard: bool,
-    /// From here on; `None`: all.
+    /// `None` for the first page.
     pub(crate) from: Option<From>,
-    /// At most so many.
     pub(crate) limit: u64,
 }
 
-/// What became of a page.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Redriven {
     pub(crate) count: u64,
@@ -96,7 +94,7 @@ impl Redrive {
         Ok(redriven)
     }
 
-    /// Those that are meant and can be read. What they need is read together.
+    /// The readable messages that match the filter. Their records are read together.
     fn candidates(&self, work: &mut UnitOfWork<'_>, numbers: &[u64]) -> Outcome<Vec<Candidate>> {
         work.need(numbers.iter().copied(), [])?;
         let (mut candidates, mut problem, mut is_missing) = (Vec::new(), None, false);
@@ -113,7 +111,7 @@ impl Redrive {
         let Some(conversation) = work.conversation(number)? else { return Ok(None) };
         let failed = conversation.lane.as_ref().and_then(|lane| lane.failed.clone());
         let unread = conversation.side(ROLE).filter(|side| side.cursor < side.visible_end()).map(|side| side.cursor);
-        // What was never tried is there because it could not be read: it is no message any more.
+        // A row with no attempts is a quarantined record, not a message: it can only be deleted.
         let may_go = |failed: &Rc<FailedAt>| self.discard || failed.attempts > 0;
         let failed = failed.filter(|failed| self.filter.has(failed) && may_go(failed));
         let (Some(failed), Some(first)) = (failed, unread) else {
@@ -126,7 +124,7 @@ impl Redrive {
 
     fn one(&self, work: &mut UnitOfWork<'_>, Candidate { number, failed, row }: Candidate) -> Outcome<bool> {
         let Some(conversation) = work.conversation(number)? else { return Ok(false) };
-        // Somebody may be at work on it.
+        // A reader may hold it.
         if !work.try_lock(&conversation.group(ROLE))? {
             return Ok(false);
         }
@@ -140,7 +138,7 @@ impl Redrive {
         };
         end_lane(work, conversation, 0, true)?;
         match (failed.was_delayed, &failed.lane) {
-            // What was never there goes as it would have gone.
+            // A message that never arrived is sent again.
             (true, None) => send(work, target, role, vec![Row { time: work.now, ..row }])?,
             (true, Some(_)) => {
                 arrival::arrive(work, &mut target, role, vec![Row { time: work.now, ..row }], false)?;
@@ -155,15 +153,15 @@ impl Redrive {
     }
 }
 
-/// A message of the error queue that may leave it.
+/// A failed message that matches the filter.
 struct Candidate {
-    /// Of its conversation there.
+    /// The number of its lane in the error queue.
     number: u64,
     failed: Rc<FailedAt>,
     row: Row,
 }
 
-/// Reads where they go, all at once.
+/// Reads all the messages' destinations in one phase.
 fn read_targets_ahead(work: &mut UnitOfWork<'_>, candidates: &[Candidate]) -> Outcome<()> {
     let handles = candidates.iter().filter(|candidate| candidate.failed.lane.is_none());
     let sides = handles.filter_map(|candidate| Decoded::parse(&candidate.failed.handle));
@@ -173,7 +171,7 @@ fn read_targets_ahead(work: &mut UnitOfWork<'_>, candidates: &[Candidate]) -> Ou
     lane::read_ahead(work, lanes.iter())
 }
 
-/// The lane that a message failed in, and the name of its service; `None`: it was none, or its queue is gone.
+/// The lane that a message failed in, and its service's name. `None` if it failed in a dialog, or its queue is gone.
 fn lane_of(work: &UnitOfWork<'_>, failed: &FailedAt) -> Option<(Lane, Rc<str>)> {
     let (key, priority) = failed.lane.as_ref()?;
     let service = work.catalog.service(&failed.queue).ok()?;
@@ -181,7 +179,7 @@ fn lane_of(work: &UnitOfWork<'_>, failed: &FailedAt) -> Option<(Lane, Rc<str>)> 
     Some((lane, Rc::clone(&service.name)))
 }
 
-/// Where a message failed; `None`: that is gone. The definitions are the present ones: the queues' records have been read.
+/// The endpoint where a message failed, if it can take it back. The catalog is current: the queue records have been read.
 fn source(work: &mut UnitOfWork<'_>, failed: &FailedAt) -> Outcome<Option<(Box<Conversation>, Role)>> {
     if failed.lane.is_some() {
         let Some((lane, name)) = lane_of(work, failed) else { return Ok(None) };
@@ -199,7 +197,7 @@ fn source(work: &mut UnitOfWork<'_>, failed: &FailedAt) -> Outcome<Option<(Box<C
     if failed.was_delayed
         && let Some(service) = found.as_ref().and_then(|(conversation, role)| Some(conversation.side(*role)?.service))
     {
-        // As SEND: what is sent can't be kept while the sender's queue is off.
+        // As in SEND: a queue that is off can't retain the copy.
         let own = work.queue_of(service)?;
         return Ok(found.filter(|_| own.enqueue_enabled || !own.retention));
     }

@@ -1,4 +1,4 @@
-//! SEND ON CONVERSATION.
+//! SEND ON CONVERSATION. It takes no group lock, so it never waits for a reader.
 
 use std::rc::Rc;
 
@@ -19,9 +19,9 @@ pub struct Send {
     pub to: Vec<Rc<str>>,
     /// As many as handles, or any number for one handle.
     pub messages: Vec<OutgoingMessage>,
-    /// When they are to be sent; `None`: now.
+    /// When to send them; `None` is now.
     pub delay: Option<Delay>,
-    /// The definitions that the bodies were validated by, if they were.
+    /// The catalog that the bodies were validated against, if they were validated.
     pub(crate) validated_by: Option<Rc<Catalog>>,
 }
 

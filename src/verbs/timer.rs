@@ -9,15 +9,15 @@ use crate::rules::delayed::schedule::check_lifetime;
 use crate::verbs::errors;
 use crate::work::{Outcome, UnitOfWork};
 
-/// The last instant that a JavaScript Date has.
+/// The latest instant that a JavaScript Date can hold.
 const LATEST: Instant = 8.64e15;
 
-/// What a timer may have besides its time.
+/// The options of a timer.
 #[derive(Clone, Debug)]
 pub struct TimerOptions {
     /// An endpoint has one timer of each name. Default "".
     pub name: Rc<str>,
-    /// The body of the DialogTimer. The npm package makes `{ name, body }` of what the application gives, before that is cloned and packed.
+    /// The body of the DialogTimer. The npm package wraps the application's value as `{ name, body }` before cloning it.
     pub body: Body,
 }
 
@@ -43,7 +43,6 @@ impl BeginTimer {
         Self { handle: handle.into(), at, timeout: timeout.unwrap_or(0.0), options }
     }
 
-    /// What can be seen without looking anything up.
     pub(crate) fn check(&self) -> Result<()> {
         if !(self.timeout >= 0.0 && self.timeout.is_finite()) {
             let problem = "is neither a number of milliseconds from 0 on nor null, which cancels the timer";

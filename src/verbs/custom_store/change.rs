@@ -1,4 +1,4 @@
-//! Cancelling and moving what a store of the application's own has. Only the broker's database says who was first; the store is told afterwards.
+//! Cancels and reschedules messages in a custom store. The broker's database decides any race; the store is updated afterwards.
 
 use std::rc::Rc;
 
@@ -15,22 +15,21 @@ use crate::rules::delayed::tombstones::{self, Known, Removal, recall, remember};
 use crate::verbs::change_delayed::{Reschedule, is_gone};
 use crate::work::{Outcome, UnitOfWork};
 
-/// A message that neither the built-in store nor the hop has is not to be delivered.
+/// Cancels a message that is in neither the built-in store nor the handoff, by writing a tombstone.
 #[derive(Debug)]
 pub(crate) struct Withdraw {
     pub(crate) id: Uuid,
-    /// Whoever withdraws it asks the store whether it was there.
+    /// Whether the caller will ask the store to remove it, and so learn whether it was there.
     pub(crate) asks: bool,
 }
 
-/// What came of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Withdrawn {
     /// It will not be delivered.
     Yes,
     /// It was delivered, or cancelled, before.
     No,
-    /// It is marked: whether it was there, the store says when it is asked to remove it.
+    /// It has a tombstone. The store's `remove` will say whether it was there.
     AskTheStore,
 }
 
@@ -52,7 +51,7 @@ impl Withdraw {
             None => {}
         }
         if name.is_some() {
-            // It has come back into sight since it was looked for.
+            // It has got a location record since the caller looked for it.
             return Ok(if cancel(work, id)? { Withdrawn::Yes } else { Withdrawn::No });
         }
         remember(work, id, if self.asks { Removal::Asking } else { Removal::Cancelled }, work.now);
@@ -63,12 +62,12 @@ impl Withdraw {
     }
 }
 
-/// Whether this unit of work has cancelled a message: what was read does not say so.
+/// Whether this unit of work has cancelled the message, which the records that it read do not show.
 fn is_withdrawn(work: &UnitOfWork<'_>, id: Uuid) -> bool {
     work.changes.delayed.get(&id).is_some_and(|shift| shift.is_gone())
 }
 
-/// Cancels a message that came through the hop, wherever it is now. Gives whether it is still under way.
+/// Cancels a message that went through the handoff, wherever it is now. Returns whether it was still pending.
 pub(crate) fn cancel(work: &mut UnitOfWork<'_>, id: Uuid) -> Outcome<bool> {
     if work.changes.delayed.contains_key(&id) {
         return Ok(false);
@@ -76,7 +75,7 @@ pub(crate) fn cancel(work: &mut UnitOfWork<'_>, id: Uuid) -> Outcome<bool> {
     let Some(name) = handoff::find_name(work, id)? else { return Ok(false) };
     if let Some(side) = name.side {
         let conversation = work.conversation(side.conversation)?;
-        // Not one whose endpoint has ended in this unit of work, and took it along.
+        // If its endpoint has ended in this unit of work, END has already cancelled it.
         let Some(mut conversation) = conversation else { return Ok(false) };
         let Some(side) = conversation.side_mut(side.role) else { return Ok(false) };
         if side.delayed == 0 {
@@ -93,17 +92,17 @@ pub(crate) fn cancel(work: &mut UnitOfWork<'_>, id: Uuid) -> Outcome<bool> {
         handoff::withdraw(work, &delayed, true);
         work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(1))?;
     }
-    if let Some((queue, seen)) = name.seen
+    if let Some((queue, dedupe_id)) = name.seen
         && let Ok(queue) = work.look_up(|catalog| catalog.queue(&queue))
         && !work.is_dry_run()
     {
-        DedupeKey { queue: queue.number, id: seen }.forget(work, id)?;
+        DedupeKey { queue: queue.number, id: dedupe_id }.forget(work, id)?;
     }
     work.shift(id, None, None);
     Ok(true)
 }
 
-/// A message that the store has shown is to be delivered at another time: it goes through the hop again.
+/// Reschedules a message that was found in the store. It goes through the handoff again.
 #[derive(Debug)]
 pub(crate) struct Recall {
     pub(crate) message: Rc<Delayed>,
@@ -111,14 +110,14 @@ pub(crate) struct Recall {
 }
 
 impl Recall {
-    /// Gives whether it was not dispatched, or cancelled, meanwhile.
+    /// Returns false if it was dispatched or cancelled meanwhile.
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<bool> {
         work.after_others()?;
         let id = self.message.id;
         let (known, name) = (recall(work, id), handoff::find_name(work, id));
         let (known, name) = (known?, name?);
         if work.changes.delayed.contains_key(&id) || name.as_ref().is_some_and(|name| !name.is_in_store) {
-            // Somebody has moved it since it was shown.
+            // It was changed since it was found in the store.
             return Reschedule { id: text(id), to: self.to }.run(work);
         }
         if known.is_some() || (name.is_none() && self.message.handle().is_some()) {
@@ -145,16 +144,16 @@ impl Recall {
     }
 }
 
-/// The store has been asked to remove a message that was withdrawn.
+/// Records the result of asking the store to remove a withdrawn message.
 #[derive(Debug)]
 pub(crate) struct Settle {
     pub(crate) id: Uuid,
-    /// `None`: it did not answer.
+    /// `None` if the store did not answer.
     pub(crate) was_there: Option<bool>,
 }
 
 impl Settle {
-    /// Gives whether it was there. One that somebody was about to deliver, and did not, was.
+    /// Returns whether the message was there. It was if a dispatch met its tombstone, whatever the store says.
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<bool> {
         work.after_others()?;
         match (recall(work, self.id)?, self.was_there) {
@@ -167,7 +166,7 @@ impl Settle {
                 tombstones::forget(work, self.id);
                 Ok(false)
             }
-            // Whoever cancels it again asks again; after a while the leader does.
+            // Without an answer the tombstone stays: the next cancel asks again, and after a while the leader does.
             (Some(Known::Removed { is_spared }), _) => Ok(is_spared),
             (_, was_there) => Ok(was_there.unwrap_or_default()),
         }

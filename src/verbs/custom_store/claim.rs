@@ -1,4 +1,5 @@
-//! Who is about to have the store remove what a row of the hop takes the place of: one at a time.
+//! Claims on handoff rows. To replace a rescheduled message, the forwarder first removes the old one from the custom
+//! store. It claims the row before that, so that a second leader does not remove the new one.
 
 use uuid::Uuid;
 
@@ -8,12 +9,12 @@ use crate::rules::delayed::handoff::{find, find_by_id, key, row};
 use crate::store::{Change, StoreName};
 use crate::work::{Outcome, UnitOfWork};
 
-/// Somebody is about to have the store remove what a row takes the place of.
+/// Claims the handoff row with this stamp.
 #[derive(Debug)]
 pub(crate) struct Claim(pub(crate) u64);
 
 impl Claim {
-    /// Gives the claim if that is to be done, and by nobody else.
+    /// Returns the claim, or `None` if the row is gone or already claimed.
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Option<Claimed>> {
         work.after_others()?;
         let Some(delayed) = find(work, self.0)? else { return Ok(None) };
@@ -27,14 +28,14 @@ impl Claim {
     }
 }
 
-/// Who is at a message. While that lasts nobody else makes such a claim, so the instant tells this one from another.
+/// A claim on a message. Claims never overlap, so `until` identifies it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Claimed {
     id: Uuid,
     until: Instant,
 }
 
-/// The store has answered. A message that was moved meanwhile took the claim along, and would wait for its end.
+/// Releases a claim once the store has answered. A message that was rescheduled meanwhile inherited it, and would wait for it.
 pub(crate) fn give_back(work: &mut UnitOfWork<'_>, claimed: Option<&Claimed>) -> Outcome<()> {
     let Some(Claimed { id, until }) = claimed else { return Ok(()) };
     let Some(delayed) = find_by_id(work, *id)? else { return Ok(()) };

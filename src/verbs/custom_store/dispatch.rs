@@ -1,4 +1,4 @@
-//! What the store gives is sent, or put into its queue, unless that was done already, or is not to be.
+//! Dispatches a message that was fetched from the custom store, unless it was already dispatched, cancelled or rescheduled.
 
 use std::rc::Rc;
 
@@ -12,7 +12,6 @@ use crate::rules::delayed::tombstones::{self, Known, Removal, Removed, recall, r
 use crate::rules::lane;
 use crate::work::{Outcome, UnitOfWork};
 
-/// What was fetched.
 #[derive(Clone, Debug)]
 pub(crate) enum Incoming {
     Message(Rc<Delayed>),
@@ -24,30 +23,29 @@ pub(crate) enum Incoming {
     },
 }
 
-/// A message comes out of the store.
+/// Dispatches one fetched message.
 #[derive(Debug)]
 pub(crate) struct Arrive {
     pub(crate) incoming: Incoming,
-    /// Why it is to go to the error queue, if it is, and after how many attempts.
+    /// If it is to be dead-lettered: the error, and the number of attempts.
     pub(crate) refused: Option<(Error, u64)>,
     pub(crate) mode: TransactionMode,
-    /// What the store has removed since the last one.
+    /// The messages that the store has removed since the previous dispatch.
     pub(crate) removed: Removed,
-    /// When it was fetched, by real time, and how often the page had slept by then.
+    /// When it was fetched, in real time, and how often the page had been suspended by then.
     pub(crate) fetched: (Instant, u64),
 }
 
-/// So long after it was fetched, in milliseconds of real time, a message is surely still held. Another instance may have it a little later.
+/// For this many milliseconds of real time after a fetch, the store surely gives the message to no other instance.
 const SURELY_HELD: f64 = 50_000.0;
 
-/// What became of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Arrived {
-    /// The store is to remove it. So many messages came of it.
+    /// The store is to remove it. The number is how many messages it produced.
     Done(u64),
-    /// It is to be delivered at another time, and the pump will tell the store.
+    /// It is due at another time. If it was rescheduled, the forwarder updates the store.
     Moved,
-    /// It was fetched too long ago: another instance may have it by now.
+    /// It was fetched too long ago, or before the page was suspended: another instance may have it by now.
     Stale,
 }
 
@@ -64,7 +62,7 @@ impl Arrive {
             Incoming::Unreadable { raw, id, problem } => return self.quarantine(work, raw, *id, problem),
         };
         let id = delayed.id;
-        // Both at once.
+        // Both are requested before the first `?`, so that they share one read phase.
         let (known, name) = (recall(work, id), handoff::find_name(work, id));
         let (known, name) = (known?, name?);
         self.removed.run(work)?;
@@ -77,11 +75,11 @@ impl Arrive {
             None => {}
         }
         if delayed.time > work.now || name.as_ref().is_some_and(|name| name.is_in_store && name.place.at > work.now) {
-            // The clock was set back, or it was moved, after this was fetched.
+            // The clock was set back, or the message was rescheduled, after the fetch.
             return Ok(Arrived::Moved);
         }
         if let Some(name) = name.as_ref().filter(|name| !name.is_in_store) {
-            // It lies in the hop, too: the pump has not noted yet that the store has it, or it was moved.
+            // It is also in the handoff: the forwarder has not yet recorded that the store has it, or it was rescheduled.
             let Some(row) = handoff::find(work, name.place.stamp)? else { return Ok(Arrived::Done(0)) };
             if row.handoff.is_some_and(|handoff| handoff.replaces) {
                 return Ok(Arrived::Moved);
@@ -92,7 +90,7 @@ impl Arrive {
             && name.is_none()
             && work.find(handle)?.is_some()
         {
-            // Its endpoint has nothing of it under way: it was dispatched before.
+            // A pending message of a conversation always has a location record, so this one was already dispatched or cancelled.
             return Ok(Arrived::Done(0));
         }
         let stamp = name.as_ref().map(|name| name.place.stamp);
@@ -136,7 +134,7 @@ impl Arrive {
     }
 }
 
-/// A side has one less under way.
+/// Decrements an endpoint's count of delayed messages.
 pub(crate) fn leave_side(work: &mut UnitOfWork<'_>, side: EndpointId) -> Outcome<()> {
     let Some(mut conversation) = work.conversation(side.conversation)? else { return Ok(()) };
     if let Some(side) = conversation.side_mut(side.role) {
@@ -146,7 +144,7 @@ pub(crate) fn leave_side(work: &mut UnitOfWork<'_>, side: EndpointId) -> Outcome
     Ok(())
 }
 
-/// Its endpoint has one less under way.
+/// Decrements that count for the endpoint that sends this message, if there is one.
 pub(crate) fn leave_all(work: &mut UnitOfWork<'_>, delayed: &Delayed) -> Outcome<()> {
     delayed
         .handle()

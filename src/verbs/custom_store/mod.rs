@@ -1,4 +1,5 @@
-//! What is done in the broker's database for a store of the application's own: a verb each.
+//! The database steps for a custom delayed message store. That store takes no part in the broker's storage transactions, so
+//! each step is one commit before or after a call to it, and either may be lost. This folder must not await or call the store.
 
 pub(crate) mod change;
 pub(crate) mod claim;
@@ -12,7 +13,7 @@ use crate::verbs::custom_store::dispatch::{Arrive, Arrived, Incoming};
 use crate::verbs::custom_store::stored::{NotStored, Stored};
 use crate::work::{Outcome, UnitOfWork};
 
-/// What is done in the broker's database for a store of the application's own.
+/// One database step for a custom store.
 #[derive(Debug)]
 pub(crate) enum Step {
     Claim(Claim),
@@ -25,7 +26,6 @@ pub(crate) enum Step {
     Recall(Recall),
 }
 
-/// What came of it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum StepResult {
     Nothing,
@@ -36,7 +36,7 @@ pub(crate) enum StepResult {
 }
 
 impl Step {
-    /// About how many bytes it stores.
+    /// Roughly how many bytes it stores.
     pub(crate) fn size(&self) -> f64 {
         match self {
             Self::Arrive(Arrive { incoming: Incoming::Message(delayed), .. }) => delayed.body.size,

@@ -1,4 +1,4 @@
-//! TODO
+//! Records whether the custom store took the messages that the forwarder gave it from the handoff.
 
 use super::claim::{Claimed, give_back};
 use crate::base::{Error, Instant};
@@ -8,12 +8,12 @@ use crate::rules::delayed::handoff::{find, key, name, name_record, row, withdraw
 use crate::store::{Change, StoreName};
 use crate::work::{Outcome, UnitOfWork};
 
-/// The store has taken messages of the hop, by their stamps, and somebody had claimed them for that.
+/// The store has taken these handoff rows. Each is a stamp, and the forwarder's claim if it made one.
 #[derive(Debug)]
 pub(crate) struct Stored(pub(crate) Vec<(u64, Option<Claimed>)>);
 
 impl Stored {
-    /// Those that were withdrawn meanwhile are remembered as that already.
+    /// Deletes the rows. A message that was cancelled meanwhile has no row, and already has its tombstone.
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         work.after_others()?;
         self.0.iter().for_each(|(stamp, _)| work.reads.want(StoreName::Delayed, key(*stamp)));
@@ -36,22 +36,22 @@ impl Stored {
     }
 }
 
-/// The store has failed to take one.
+/// The store has failed to take a message.
 #[derive(Debug)]
 pub(crate) struct NotStored {
     pub(crate) stamp: u64,
     pub(crate) claimed: Option<Claimed>,
     pub(crate) error: Error,
-    /// `None`: it never will.
+    /// When to retry. `None` dead-letters the message.
     pub(crate) again_at: Option<Instant>,
 }
 
 impl NotStored {
-    /// It waits, and holds up nobody; or it goes to the error queue.
+    /// Schedules a retry for this row alone, or dead-letters the message.
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         work.after_others()?;
         let Some(mut delayed) = find(work, self.stamp)? else {
-            // What was not answered may still be done.
+            // After a timeout the call may still take effect, so the claim stays.
             return give_back(work, self.claimed.as_ref().filter(|_| !self.error.is_timeout()));
         };
         let handoff = delayed.handoff.unwrap_or_default();

@@ -1,43 +1,43 @@
-//! What becomes of an envelope.
+//! The context and the result of delivering an envelope.
 
 use std::rc::Rc;
 
 use crate::model::transmission::inbound::Refusal;
 use crate::model::{Acknowledgement, Dropped, GivenEnvelope, MessageEnvelope, Notification};
 
-/// What became of an envelope, after the commit.
+/// The result of delivering an envelope, after the commit.
 #[derive(Clone, Debug)]
 pub enum Delivery {
-    /// It is here for good. The acknowledgement is to be sent back; `None` while number 0 is missing, and for what is an acknowledgement itself.
+    /// It is stored. Send the acknowledgement back. There is none while number 0 is missing, or for an acknowledgement.
     Stored(Option<Acknowledgement>),
-    /// It was here before, or nobody wants it any more.
+    /// It is a duplicate, or its conversation no longer takes it.
     Repeated(Option<Acknowledgement>),
     /// It is to be delivered again.
     Later {
-        /// Not before so many milliseconds.
+        /// The least wait, in milliseconds.
         after: Option<f64>,
-        /// Why.
+        /// Why it was not stored now.
         reason: Rc<str>,
     },
-    /// It is never to be delivered again.
+    /// It must not be delivered again.
     Refused {
-        /// Why: a name, and what is wrong with this one.
+        /// The name of the refusal, followed by the details.
         reason: Rc<str>,
-        /// The Error that is to be sent back.
+        /// The Error to send back.
         reply: Option<Box<MessageEnvelope>>,
     },
 }
 
-/// Who delivers.
+/// Where an envelope comes from.
 #[derive(Clone, Debug, Default)]
 pub struct DeliverContext {
-    /// The peer's broker, where the transport has proved it.
+    /// The sending broker, if the transport has authenticated it.
     pub from: Option<Rc<str>>,
-    /// The names of the transport's routes; `None`: the application delivers.
+    /// The names of the transport's routes. `None` if the application delivers the envelope itself.
     pub via: Option<Vec<Rc<str>>>,
 }
 
-/// An envelope that is refused before anything is looked up: every broker hears of it.
+/// Refuses an envelope before anything is read, and adds it to the notification as dropped.
 pub(crate) fn refuse_given(given: &GivenEnvelope, refusal: &Refusal, notification: &mut Notification) -> Delivery {
     let reason = Rc::clone(&refusal.0);
     notification.dropped.push(Dropped {
@@ -48,7 +48,6 @@ pub(crate) fn refuse_given(given: &GivenEnvelope, refusal: &Refusal, notificatio
     Delivery::Refused { reason, reply: None }
 }
 
-/// It is to be delivered again.
 pub(crate) fn later(after: Option<f64>, reason: impl Into<Rc<str>>) -> Delivery {
     Delivery::Later { after, reason: reason.into() }
 }

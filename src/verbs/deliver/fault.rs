@@ -1,4 +1,4 @@
-//! What is wrong with a message that is none of its contract.
+//! Checks an incoming message against its contract and the result of its validation.
 
 use std::rc::Rc;
 
@@ -9,7 +9,7 @@ use crate::model::{FIRST_QUEUE, MessageEnvelope, Verdict};
 use crate::rules::remote::failing::Fault;
 use crate::work::{Interrupt, Outcome, UnitOfWork};
 
-/// Why a message is none of its contract; `Err`: nobody can tell for now.
+/// `None` if the message is valid. `Some(Err(_))` if that can't be decided yet, so the sender must retry.
 pub(crate) fn fault(
     work: &mut UnitOfWork<'_>,
     contract: &str,
@@ -25,7 +25,7 @@ pub(crate) fn fault(
     };
     let entry = definition.entries.iter().find(|(name, _)| *name == message.message_type);
     let Some((_, sent_by)) = entry else {
-        // It may have grown meanwhile.
+        // Another context may have extended the contract. Reading a queue record detects a stale catalog.
         work.queue(FIRST_QUEUE)?;
         let text = format!("The contract \"{contract}\" does not have the message type \"{}\".", message.message_type);
         return Ok(Some(Ok(Fault { code: -8431, text })));

@@ -1,4 +1,6 @@
-//! What comes from other brokers. One envelope is one verb; it reads like the table of docs/wire.md, row by row.
+//! Takes in envelopes from remote brokers, following the table under "Receiving" in docs/wire.md row by row. Each envelope is
+//! one verb, and those that arrive together share a storage transaction. This file handles acknowledgements and known
+//! conversations; `opening.rs` handles unknown ones. Envelopes are untrusted. This folder must not await or call a transport.
 
 pub(crate) mod delivery;
 pub(crate) mod fault;
@@ -25,14 +27,14 @@ use crate::verbs::deliver::delivery::{DeliverContext, Delivery, later};
 use crate::verbs::deliver::fault::fault;
 use crate::work::{Outcome, ReadSet, UnitOfWork};
 
-/// An envelope that is to be taken in.
+/// Takes in one envelope.
 #[derive(Debug)]
 pub(crate) struct Deliver {
     pub(crate) envelope: Envelope,
-    /// What of it can be shown.
+    /// The envelope as it is reported if it is dropped.
     pub(crate) shown: Value,
     pub(crate) context: Rc<DeliverContext>,
-    /// The most endpoints of a queue that are begun from outside.
+    /// The most endpoints per queue that remote brokers may have open.
     pub(crate) max: u64,
 }
 
@@ -57,7 +59,6 @@ impl Deliver {
         }
     }
 
-    /// Asks for what it will probably need.
     pub(crate) fn prefetch(&self, catalog: &Catalog, reads: &mut ReadSet) {
         match &self.envelope {
             Envelope::Message(message, _) => {
@@ -86,7 +87,7 @@ impl Deliver {
         }
     }
 
-    /// Nobody speaks for another broker, or to another one.
+    /// Refuses an envelope whose sender is not the authenticated peer, or that is addressed to another broker.
     fn check_peer(&self, work: &UnitOfWork<'_>, from: &Rc<str>, to: Option<&Rc<str>>) -> Result<(), Refusal> {
         if self.context.from.as_ref().is_some_and(|proved| !proved.eq_ignore_ascii_case(from)) {
             return Err(refusal("wrong sender", "`fromBroker` is not the peer that the transport has proved"));
@@ -97,7 +98,7 @@ impl Deliver {
         Ok(())
     }
 
-    // ── a conversation that is here ──
+    // ── known conversations ──
 
     fn known(
         &self,
@@ -178,7 +179,7 @@ impl Deliver {
         Ok(Delivery::Stored(acknowledgement(work, message, up_to)))
     }
 
-    /// The receiving end has ended: of what still comes it wants to know only that the sender has ended, too.
+    /// The receiving endpoint has ended (DO). Only the sender's EndDialog or Error still has an effect.
     fn to_ended(
         &self,
         work: &mut UnitOfWork<'_>,
@@ -192,7 +193,7 @@ impl Deliver {
         if is_error {
             self.report(work, message, Some(&conversation), HAS_ENDED);
         }
-        // Whatever it has still to say nobody hears any more.
+        // The peer has ended too, so it would discard whatever is still to be transmitted.
         drop_outgoing(work, &mut conversation, role, HAS_ENDED)?;
         work.changes.notification.transmission = true;
         if is_error {
@@ -205,8 +206,8 @@ impl Deliver {
         Ok(if is_error { Delivery::Repeated(acknowledgement) } else { Delivery::Stored(acknowledgement) })
     }
 
-    /// Nobody speaks in a conversation that is not his. A route that is not given here under its old name any more says nothing: then it is the partner
-    /// that counts.
+    /// Refuses an envelope from another broker than the conversation's, or by another transport. The transport is not
+    /// checked if the conversation's route no longer exists in this context.
     fn check_partner(
         &self,
         work: &UnitOfWork<'_>,
@@ -262,14 +263,14 @@ impl Deliver {
         Ok(if is_new { Delivery::Stored(None) } else { Delivery::Repeated(None) })
     }
 
-    // ── what becomes of it ──
+    // ── dropping ──
 
     fn refuse(&self, work: &mut UnitOfWork<'_>, refusal: &Refusal) -> Delivery {
         self.drop(work, Rc::clone(&refusal.0), Vec::new());
         Delivery::Refused { reason: Rc::clone(&refusal.0), reply: None }
     }
 
-    /// Acknowledged, so that it does not come again, and it goes nowhere.
+    /// Drops a message but acknowledges it, so that it is not sent again.
     fn discard(
         &self,
         work: &mut UnitOfWork<'_>,
@@ -281,7 +282,7 @@ impl Deliver {
         Delivery::Repeated(acknowledgement(work, message, Some(message.sequence)))
     }
 
-    /// A message goes nowhere.
+    /// Reports a message as dropped.
     fn report(
         &self,
         work: &mut UnitOfWork<'_>,
@@ -289,7 +290,7 @@ impl Deliver {
         conversation: Option<&Conversation>,
         reason: &str,
     ) {
-        // Who has sent it has no handle here: it shows the receiver's.
+        // The sender has no handle here, so the report shows the receiver's.
         let mut columns = conversation.map_or_else(Vec::new, |conversation| {
             let mut columns = shared_columns(conversation, receiver(message).other());
             columns.retain(|(name, _)| *name != "conversationHandle");
@@ -310,7 +311,7 @@ impl Deliver {
     }
 }
 
-/// So long who is too far ahead is asked to wait, in milliseconds.
+/// The retry delay, in milliseconds, for a sender with too many out-of-order messages parked here.
 const WAIT: f64 = 1_000.0;
 
 /// Fails the endpoint with an unnumbered Error, by which the remote broker refuses a message.
@@ -345,7 +346,7 @@ fn row(work: &UnitOfWork<'_>, message: &MessageEnvelope) -> Row {
     }
 }
 
-/// What says that everything up to a number is here; `None`: nothing is.
+/// Acknowledges every sequence number through `up_to`. `None` if nothing has arrived in order.
 fn acknowledgement(work: &UnitOfWork<'_>, message: &MessageEnvelope, up_to: Option<u64>) -> Option<Acknowledgement> {
     Some(Acknowledgement {
         conversation_id: Rc::clone(&message.conversation_id),
@@ -360,7 +361,7 @@ fn behind_the_last(number: u64) -> Refusal {
     refusal("behind the end", format_args!("nothing comes behind an EndDialog or an Error, and number {number} would"))
 }
 
-/// While the queue is off nothing comes in.
+/// Asks the sender to retry later if the service's queue is off.
 fn is_off(work: &mut UnitOfWork<'_>, service: u32) -> Outcome<Option<Delivery>> {
     let queue = work.queue_of(service)?;
     let reason = || format!("the queue \"{}\" is off", queue.name);

@@ -1,4 +1,4 @@
-//! A conversation that is begun from outside.
+//! Messages of unknown conversations: a valid first message creates the target endpoint, and the rest are dropped or refused.
 
 use std::rc::Rc;
 
@@ -16,11 +16,10 @@ use crate::rules::remote::failing::{self, Fault};
 use crate::rules::remote::{arriving, closed};
 use crate::work::{Interrupt, Outcome, UnitOfWork};
 
-/// So long who begins too many conversations is asked to wait, in milliseconds.
+/// The retry delay, in milliseconds, when remote brokers have too many conversations open.
 const WAIT: f64 = 60_000.0;
 
 impl Deliver {
-    /// A conversation that is not here.
     pub(super) fn unknown(
         &self,
         work: &mut UnitOfWork<'_>,
@@ -30,7 +29,7 @@ impl Deliver {
         let is_first = message.from_initiator && message.sequence == 0;
         if !is_first {
             if message.from_initiator && is_error(message) {
-                // Its first message may still be on its way, and would begin what nobody ends.
+                // The first message may still be in transit, and would begin a conversation that is never ended.
                 closed::remember(work, &message.conversation_id)?;
             }
             return Ok(self.discard(work, message, None, "no such conversation is here any more"));
@@ -64,7 +63,7 @@ impl Deliver {
         Ok(Delivery::Stored(acknowledgement(work, message, Some(0))))
     }
 
-    /// The service that a first message is for, if it takes the contract.
+    /// The service that a first message is for, if it accepts the contract.
     fn accepting(
         &self,
         work: &mut UnitOfWork<'_>,
@@ -72,9 +71,9 @@ impl Deliver {
     ) -> Outcome<Result<Rc<ServiceDefinition>, Fault>> {
         let unknown = || Fault { code: -8490, text: format!("There is no service \"{}\" here.", message.to_service) };
         let service = match work.look_up(|catalog| catalog.service(&message.to_service)) {
-            // That of a queue is for `enqueue` alone.
+            // A queue's own service is only for `enqueue`.
             Ok(service) if service.implicit => {
-                // It may have been made one of its own meanwhile.
+                // Another context may have defined it explicitly. Reading the queue record detects a stale catalog.
                 work.queue_of(service.number)?;
                 return Ok(Err(unknown()));
             }
@@ -82,7 +81,7 @@ impl Deliver {
             Err(Interrupt::Failed(error)) if error.code() == ErrorCode::ServiceNotFound => return Ok(Err(unknown())),
             Err(interrupt) => return Err(interrupt),
         };
-        // Whoever reads the queue's record sees whether the service has changed.
+        // Detects a stale catalog, in case the service's contracts have changed.
         work.queue_of(service.number)?;
         if !service.contracts.contains(&message.contract) {
             let text = format!(
@@ -134,7 +133,7 @@ impl Deliver {
         Ok(())
     }
 
-    /// Refused, and an Error goes back.
+    /// Refuses a first message, and replies with the fault as an Error.
     fn refuse_with(&self, work: &mut UnitOfWork<'_>, message: &MessageEnvelope, fault: &Fault) -> Delivery {
         let name = match fault.code {
             -8490 => "no such service",

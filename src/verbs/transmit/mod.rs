@@ -1,4 +1,5 @@
-//! What is done in the database for transmission, a verb each.
+//! The database steps of transmission: `pick` chooses the messages for a transport, `settle` stores its results, and
+//! `reset_backoff` ends the waits that `backoff` computes. This folder must not await or call a transport.
 
 pub(crate) mod backoff;
 pub(crate) mod pick;
@@ -11,7 +12,7 @@ use crate::verbs::transmit::reset_backoff::ResetBackoff;
 use crate::verbs::transmit::settle::Settle;
 use crate::work::{Outcome, UnitOfWork};
 
-/// What is done in the database for transmission.
+/// One database step of transmission.
 #[derive(Debug)]
 pub(crate) enum Step {
     Pick(Pick),
@@ -19,18 +20,17 @@ pub(crate) enum Step {
     ResetBackoff(ResetBackoff),
 }
 
-/// What came of it.
 #[derive(Clone, Debug)]
 pub(crate) enum StepResult {
     Picked(Picked),
-    /// So many messages have left, or were accepted.
+    /// How many messages were acknowledged or accepted.
     Sent(u64),
     /// Where the next page begins.
     BackoffReset(Option<Key>),
 }
 
 impl Step {
-    /// About how many bytes it stores.
+    /// Roughly how many bytes it stores.
     pub(crate) fn size(&self) -> f64 {
         match self {
             Self::Settle(settle) => settle.size(),

@@ -1,7 +1,7 @@
-//! What is handed over next: the rows of some conversations, by priority, then by how long they have waited.
+//! Picks the messages to hand to a transport next: by priority, then by age.
 //!
-//! A row that waits gains one level of priority every 30 s, so nothing waits for ever behind others. Of one conversation rows go in their order, and
-//! never two batches at a time; until its far broker has acknowledged something, one row alone: the first message decides which broker it is.
+//! A waiting row gains one level of priority every 30 s, so none starves. A conversation's rows go in order, one batch at a
+//! time. Until the remote broker has acknowledged something, only one row goes: the first message decides which broker it is.
 
 use std::rc::Rc;
 
@@ -15,37 +15,36 @@ use crate::rules::recoverability;
 use crate::store::{Bound, Key, StoreName};
 use crate::work::{Interrupt, Outcome, UnitOfWork};
 
-/// A row gains one level of priority in so many milliseconds.
+/// The milliseconds of waiting in which a row gains one level of priority.
 const LEVEL: f64 = 30_000.0;
-/// At most so many bytes of bodies are handed over at once; one larger message goes alone.
+/// The most bytes of bodies in one batch. A larger message goes alone.
 const BYTES: f64 = 4_194_304.0;
-/// So many services are looked at in one storage transaction, and so many conversations of each that wait for a time.
+/// The most services examined in one storage transaction, and how many extra entries with a retry time are read for each.
 const SERVICES: usize = 16;
 const WAITING: u32 = 64;
 
-/// What a route asks for.
+/// A route's request for messages.
 #[derive(Debug)]
 pub(crate) struct Pick {
     pub(crate) services: Services,
-    /// The service looked at last: the others come before it.
+    /// The service examined last time. The search starts after it and wraps around.
     pub(crate) after: Option<Rc<str>>,
     /// The name of the route.
     pub(crate) via: Rc<str>,
-    /// The services whose roles the route holds; `None`: it needs none besides its own.
+    /// The services for which the route holds the leader role. `None` if it needs only its own role.
     pub(crate) claimed: Option<Vec<Rc<str>>>,
-    /// Conversations that a call of the transport is under way for, or that can't be read.
+    /// Endpoints to skip: a transport call is in progress for them, or they are unreadable.
     pub(crate) except: Vec<EndpointId>,
-    /// At most so many conversations, and messages of each.
+    /// The most conversations, and the most messages of each.
     pub(crate) sides: usize,
     pub(crate) batch: u64,
     pub(crate) wants_pauses: bool,
 }
 
-/// What it gets.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Picked {
     pub(crate) handed: Vec<Handed>,
-    /// The service looked at last.
+    /// The service examined last.
     pub(crate) after: Option<Rc<str>>,
     /// There may be services that were not looked at.
     pub(crate) is_partial: bool,
@@ -53,7 +52,7 @@ pub(crate) struct Picked {
     pub(crate) has_wrapped: bool,
     /// Nothing was picked, because these services have to be claimed first.
     pub(crate) unclaimed: Vec<Rc<str>>,
-    /// Why a conversation was passed over, and which.
+    /// An endpoint that was skipped, and why.
     pub(crate) problem: Option<(EndpointId, Error)>,
 }
 
@@ -61,7 +60,7 @@ pub(crate) struct Picked {
 #[derive(Clone, Debug)]
 pub(crate) struct Handed {
     pub(crate) side: EndpointId,
-    /// The number of the first.
+    /// The sequence number of the first envelope.
     pub(crate) first: u64,
     pub(crate) envelopes: Vec<MessageEnvelope>,
     pub(crate) history: History,
@@ -69,7 +68,6 @@ pub(crate) struct Handed {
 
 impl Pick {
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Picked> {
-        // What the verbs before this one did is to be seen.
         work.after_others()?;
         let mut picked = Picked::default();
         let services = self.services(work, &mut picked)?;
@@ -98,7 +96,7 @@ impl Pick {
         if is_missing { Err(Interrupt::NeedsRead) } else { Ok(picked) }
     }
 
-    /// The services that something waits for, from the one behind that of the last time on.
+    /// The services with messages to transmit, starting after `self.after`.
     fn services(&self, work: &mut UnitOfWork<'_>, picked: &mut Picked) -> Outcome<Vec<Rc<str>>> {
         if let Services::One(service) = &self.services {
             return Ok(vec![Rc::clone(service)]);
@@ -109,7 +107,7 @@ impl Pick {
             range.lower = Bound::Including(OutgoingEntry::after_service(after));
         }
         let mut is_second_round = self.after.is_none();
-        // One read for each, those that have a route of their own included: there are no more of them than routes.
+        // One read per service. That includes services with a route of their own, but there are no more of those than routes.
         while services.len() < SERVICES {
             let key = work.get_keys(StoreName::Turns, range.clone(), Some(1))?.first().and_then(Key::from_value);
             let Some((service, _)) = key.as_ref().and_then(OutgoingEntry::place) else {
@@ -134,7 +132,7 @@ impl Pick {
         Ok(services)
     }
 
-    /// Who may hand something over, now or later, in their order.
+    /// The entries of the endpoints that can transmit now or later, in the order of transmission.
     fn entries(&self, work: &mut UnitOfWork<'_>, services: &[Rc<str>]) -> Outcome<Vec<OutgoingEntry>> {
         let limit = (self.sides + self.except.len()).to_u32().unwrap_or(u32::MAX).saturating_add(1);
         let (mut found, mut is_missing) = (Vec::new(), false);
@@ -149,14 +147,14 @@ impl Pick {
                 found.extend(entries);
                 Ok(read)
             }
-            // Those that are missing are read together.
+            // Keep going, so that all missing records are read in one phase.
             Err(Interrupt::NeedsRead) => {
                 is_missing = true;
                 Ok(0)
             }
             Err(interrupt) => Err(interrupt),
         };
-        // Mostly that is all of them; else those of the lower levels may have waited for long enough to come first.
+        // Usually one read gets all entries. If not, each priority is read too: low ones may have waited long enough to come first.
         let mut is_full = Vec::new();
         for service in services {
             is_full.push(read(work, OutgoingEntry::ready(service), limit)? >= limit);
@@ -179,14 +177,15 @@ impl Pick {
         Ok(found)
     }
 
-    /// The next messages of a conversation. That they are handed over is noted before it happens: what acknowledges them is believed.
+    /// A conversation's next messages. The handover is committed before it happens, so that an acknowledgement of a
+    /// message that was never handed over can be refused.
     fn hand_over(&self, work: &mut UnitOfWork<'_>, id: EndpointId) -> Outcome<Option<Handed>> {
         let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(None) };
         let Some(side) = conversation.side(id.role) else { return Ok(None) };
         let Some(outgoing) = side.outgoing.as_ref().filter(|outgoing| outgoing.entry.is_some()) else {
             return Ok(None);
         };
-        // Its time has come: what was accepted is offered again, unless there is something else, or that has failed.
+        // Accepted messages are offered again when their time has come, or when nothing new may be sent.
         let is_over = outgoing.offer_again_at.is_some_and(|at| at <= work.now);
         let window_end = outgoing.window_end(side.next_send);
         let offers_again = is_over || outgoing.next() >= window_end;
@@ -195,7 +194,7 @@ impl Pick {
         if first >= end {
             return Ok(None);
         }
-        // Both are asked for before either stops the verb, so that they are read together.
+        // Both reads are requested before either interrupts the verb, so that they share one read phase.
         let pauses = if self.wants_pauses {
             work.queue_of(side.service).and_then(|queue| recoverability::pauses(work, queue.number))
         } else {
@@ -235,7 +234,7 @@ impl Pick {
         let runs = read_sent(work, id, first, end - first)?;
         let (mut envelopes, mut bytes, mut is_missing, mut next) = (Vec::new(), 0.0, false, first);
         'runs: for run in runs {
-            // One that is missing in between ends it.
+            // A missing run ends the batch.
             let Some(from) = next.checked_sub(run.first()).and_then(|from| from.to_usize()) else { break };
             for index in from..run.count {
                 if next >= end || (bytes > 0.0 && bytes + run.size_of(index) > BYTES) {
@@ -244,9 +243,9 @@ impl Pick {
                 bytes += run.size_of(index).max(1.0);
                 match copy_row(&run, work, index) {
                     Ok(row) => envelopes.push(envelope(work, conversation, id.role, next, row)),
-                    // Those that are missing are read together.
+                    // Keep going, so that all missing records are read in one phase.
                     Err(Interrupt::NeedsRead) => is_missing = true,
-                    // What comes before it can be had.
+                    // The rows before an unreadable one can still go.
                     Err(Interrupt::Failed(error)) if error.is_corrupt() && next > first => break 'runs,
                     Err(interrupt) => return Err(interrupt),
                 }
@@ -263,7 +262,7 @@ impl Pick {
     }
 }
 
-/// The priority of what has waited since a time.
+/// An entry's priority, raised by the time that it has waited.
 fn level(entry: &OutgoingEntry, now: Instant) -> f64 {
     (f64::from(entry.priority) + ((now - entry.time).max(0.0) / LEVEL).floor()).min(10.0)
 }

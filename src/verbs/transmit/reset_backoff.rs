@@ -1,4 +1,4 @@
-//! What has failed is not waited for any more: the network is back, or somebody asks for an attempt.
+//! Resets the back-off of failed transmissions, when the network is back or the application asks for an attempt.
 
 use crate::base::EndpointId;
 use crate::model::ready_index::side_of;
@@ -6,20 +6,20 @@ use crate::model::{OutgoingEntry, Services};
 use crate::store::{Bound, Key, StoreName};
 use crate::work::{Outcome, UnitOfWork};
 
-/// So many conversations are looked at in one storage transaction.
+/// The most conversations examined in one storage transaction.
 const PAGE: u32 = 256;
 
-/// A page of the conversations that wait, whoever has waited longest first.
+/// Resets one page of the conversations that await transmission, oldest first.
 #[derive(Debug)]
 pub(crate) struct ResetBackoff {
-    /// `Some`: instead, what a transport has accepted for these services is offered again.
+    /// With `Some`, it instead offers again what a transport has accepted for these services.
     pub(crate) accepted: Option<Services>,
-    /// Behind this key.
+    /// The page begins after this key.
     pub(crate) after: Option<Key>,
 }
 
 impl ResetBackoff {
-    /// Gives the key behind which the next page begins, if there is one.
+    /// Returns `after` for the next page, if there is one.
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Option<Key>> {
         work.after_others()?;
         let mut range = OutgoingEntry::all();
@@ -41,7 +41,7 @@ impl ResetBackoff {
     }
 }
 
-/// Nobody has acknowledged what was handed over, and it may be lost.
+/// Offers accepted but unacknowledged messages again: they may have been lost.
 fn offer_again(work: &mut UnitOfWork<'_>, id: EndpointId, services: &Services) -> Outcome<()> {
     let conversation = crate::work::pass_over(work.conversation(id.conversation), &mut None)?.flatten();
     let Some(mut conversation) = conversation else { return Ok(()) };
@@ -56,7 +56,7 @@ fn offer_again(work: &mut UnitOfWork<'_>, id: EndpointId, services: &Services) -
     Ok(())
 }
 
-/// A conversation whose last attempt failed may be tried again. One that can't be read is the trouble of who transmits it.
+/// Clears a conversation's retry time. An unreadable conversation is skipped here, and reported when it is picked.
 fn resume(work: &mut UnitOfWork<'_>, id: EndpointId) -> Outcome<()> {
     let conversation = crate::work::pass_over(work.conversation(id.conversation), &mut None)?.flatten();
     let Some(mut conversation) = conversation else { return Ok(()) };

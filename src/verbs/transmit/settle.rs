@@ -1,4 +1,4 @@
-//! What becomes of messages that a transport was handed.
+//! Stores a transport's result for each message: acknowledged, accepted, to be retried, or refused.
 
 use std::rc::Rc;
 
@@ -16,7 +16,7 @@ use crate::rules::remote::failing;
 use crate::rules::{arrival, clock_skew, error_queue, recoverability};
 use crate::work::{Outcome, UnitOfWork};
 
-/// When what was accepted is offered again, unless the transport says otherwise: in milliseconds, and between these.
+/// The default, minimum and maximum delay before an accepted message is offered again, in milliseconds.
 const OFFER_AGAIN: f64 = 60_000.0;
 const SOONEST: f64 = 10.0;
 const LATEST: f64 = 2_592_000_000.0;
@@ -25,18 +25,18 @@ const LATEST: f64 = 2_592_000_000.0;
 #[derive(Debug)]
 pub(crate) struct Settle {
     pub(crate) side: EndpointId,
-    /// The number of the first envelope.
+    /// The sequence number of the first envelope.
     pub(crate) first: u64,
     /// In the order of the envelopes.
     pub(crate) results: Vec<SendResult>,
-    /// What the transport has answered could not be stored.
+    /// These results replace the transport's own, which could not be stored.
     pub(crate) is_failure: bool,
     /// What the transport says about the first result that is a retry.
     pub(crate) report: Report,
 }
 
 impl Settle {
-    /// About how many bytes it stores.
+    /// Roughly how many bytes it stores.
     pub(crate) fn size(&self) -> f64 {
         let reply = |result: &SendResult| match result {
             SendResult::Acknowledged { reply: Some(reply), .. } => reply.body.size,
@@ -45,7 +45,7 @@ impl Settle {
         self.results.iter().map(reply).sum()
     }
 
-    /// In their order, up to the first that is to be tried again. Gives how many left, or were accepted.
+    /// Applies the results in order, up to the first retry. Returns how many messages were acknowledged or accepted.
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<u64> {
         let mut sent = 0;
         let mut settled_before = None;
@@ -54,23 +54,23 @@ impl Settle {
             if results.peek().is_some_and(|(_, next)| covers(next, result)) {
                 continue;
             }
-            // Read anew each time: the endpoint may be gone.
+            // Read again each time: the endpoint may be gone.
             let Some(mut conversation) = work.conversation(self.side.conversation)? else { return Ok(sent) };
             let Some(side) = conversation.side(self.side.role) else { return Ok(sent) };
             let Some(outgoing) = side.outgoing.as_ref() else { return Ok(sent) };
             let (handed, is_known) = (outgoing.handed, number < outgoing.acknowledged);
-            // What is settled by results of this call is so with what came along.
+            // A message that an earlier result of this call acknowledged still counts as new, so that its reply is taken.
             let is_new = number >= *settled_before.get_or_insert(outgoing.acknowledged);
             let role = self.side.role;
             let goes_on = match result {
                 SendResult::Acknowledged { up_to, from_broker, reply } => {
                     let end = up_to.unwrap_or(number).saturating_add(1).min(handed);
-                    // What comes before it has arrived, and it is on its way.
+                    // The acknowledgement covers only earlier messages, so this one counts as accepted.
                     let is_behind = end <= number && !is_known;
                     match pin(work, &mut conversation, from_broker.as_ref()) {
                         Ok(()) => {
                             sent += acknowledge(work, &mut conversation, role, end)?;
-                            // The message has left once, and takes its answer along once: another context may have been told the same.
+                            // Only the first acknowledgement delivers the reply: another context may have got the same result.
                             if let Some(reply) = reply.as_ref().filter(|_| is_new && !is_behind) {
                                 take_reply(work, &mut conversation, role, reply)?;
                             }
@@ -98,7 +98,7 @@ impl Settle {
             };
             work.save(conversation);
             if !goes_on {
-                // What waits since then waits no longer when the clock is set back.
+                // Records that a back-off has begun, so that it expires if the clock is set back.
                 clock_skew::begin(work)?;
                 break;
             }
@@ -127,7 +127,7 @@ fn covers(next: &SendResult, result: &SendResult) -> bool {
     )
 }
 
-/// The broker that has answered is the one that the conversation is with from now on.
+/// Binds the conversation to the broker that answered. `Err` says why that broker is not acceptable.
 fn pin(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, from: Option<&Rc<str>>) -> Result<(), Rc<str>> {
     let Some(from) = from else { return Ok(()) };
     let from: Rc<str> = from.to_ascii_lowercase().into();
@@ -151,7 +151,7 @@ fn pin(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, from: Option<
     }
 }
 
-/// It is in the hands of the transport: it is offered again, if nothing acknowledges it by then.
+/// The transport has accepted the message. It is offered again unless it is acknowledged within `again` milliseconds.
 fn accept(work: &UnitOfWork<'_>, conversation: &mut Conversation, role: Role, number: u64, again: f64) {
     let Some(outgoing) = conversation.side_mut(role).as_mut().and_then(|side| side.outgoing.as_mut()) else { return };
     let at = work.now + if again.is_nan() { OFFER_AGAIN } else { again.clamp(SOONEST, LATEST) };
@@ -160,7 +160,7 @@ fn accept(work: &UnitOfWork<'_>, conversation: &mut Conversation, role: Role, nu
     (outgoing.attempts, outgoing.retry_at, outgoing.reason) = (0, None, "".into());
 }
 
-/// Not now: nothing behind it goes before it. Gives false.
+/// Starts a back-off, which also holds up the conversation's later messages. Returns false: the remaining results are ignored.
 fn put_off(
     work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
@@ -187,7 +187,7 @@ fn put_off(
     false
 }
 
-/// Never: it goes to the error queue and the conversation goes on, or the conversation gets an Error.
+/// Dead-letters a refused message, fails the conversation, or both. Returns whether the remaining results still apply.
 fn refuse(
     work: &mut UnitOfWork<'_>,
     conversation: &mut Conversation,
@@ -197,7 +197,7 @@ fn refuse(
 ) -> Outcome<bool> {
     let Some(side) = conversation.side(role) else { return Ok(false) };
     if side.outgoing.as_ref().is_some_and(|outgoing| outgoing.acknowledged != number) {
-        // What comes before it is not known to have arrived, and an endpoint says only up to where everything has.
+        // Earlier messages are unacknowledged, and an endpoint stores only one number up to which all are settled.
         let reason = format!("{} What was handed over before it is not acknowledged yet.", refusal.description);
         return Ok(put_off(work, conversation, role, None, &reason.into()));
     }
@@ -211,14 +211,14 @@ fn refuse(
     let row = copy_row(run, work, index)?;
     let refused = format!("the far side refused it: {}", refusal.description);
     if system::is_system(&row.message_type) {
-        // Nobody could do anything with it in the error queue.
+        // A system message would be of no use in the error queue.
         drop_rows(work, conversation, role, &[row], &refused);
         release(work, conversation, role, number + 1)?;
         return Ok(true);
     }
     if refusal.ends {
         drop_rows(work, conversation, role, &[row], &refused);
-        // The last word takes the place of all that waits, this message included.
+        // The Error replaces everything that awaits transmission, this message included.
         failing::end(work, conversation, role, refusal.code, &refusal.description)?;
         return Ok(false);
     }
@@ -242,16 +242,16 @@ fn refuse(
     error_queue::put(work, failed, row.with_headers(&refusal.headers))?;
     release(work, conversation, role, number + 1)?;
     if conversation.far_broker.is_some() {
-        // A broker would wait for this number forever.
+        // A remote broker would wait for this sequence number for ever, so the conversation fails on both sides.
         failing::end(work, conversation, role, refusal.code, &refusal.description)?;
         return Ok(false);
     }
     Ok(true)
 }
 
-/// A message that came with an answer arrives as if the far side had sent it.
+/// Enqueues the reply that came with an acknowledgement, as if the peer had sent it.
 fn take_reply(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: Role, reply: &Reply) -> Outcome<()> {
-    let far = role.other();
+    let peer = role.other();
     let state = conversation.side(role).map(|side| side.state);
     let is_numbered = conversation.side(role).is_some_and(|side| side.parked > 0);
     let row = Row {
@@ -268,12 +268,12 @@ fn take_reply(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: 
         _ if is_numbered => Some("the far side numbers what it sends itself".into()),
         Some(State::Conversing | State::DisconnectedInbound | State::Error) => match &reply.problem {
             Some(problem) => Some(Rc::clone(problem)),
-            None => why_not(work, conversation, far, &reply.message_type)?,
+            None => why_not(work, conversation, peer, &reply.message_type)?,
         },
         _ => Some("the conversation has ended here".into()),
     };
     if let Some(reason) = refused {
-        drop_rows(work, conversation, far, &[row], &format!("the answer to a message could not be taken: {reason}"));
+        drop_rows(work, conversation, peer, &[row], &format!("the answer to a message could not be taken: {reason}"));
         return Ok(());
     }
     let ends = *reply.message_type == *system::END_DIALOG;
@@ -283,14 +283,14 @@ fn take_reply(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: 
     arrival::arrive(work, conversation, role, vec![row], ends)
 }
 
-/// Why the far side may not send this type; `None`: it may.
+/// Why the peer may not send this type, or `None` if it may.
 fn why_not(
     work: &mut UnitOfWork<'_>,
     conversation: &Conversation,
-    far: Role,
+    peer: Role,
     message_type: &str,
 ) -> Outcome<Option<Rc<str>>> {
-    if conversation.side(far.other()).is_none_or(|side| side.state != State::Conversing) {
+    if conversation.side(peer.other()).is_none_or(|side| side.state != State::Conversing) {
         return Ok(Some("the far side has ended the conversation before".into()));
     }
     if matches!(message_type, system::END_DIALOG | system::ERROR) {
@@ -298,11 +298,11 @@ fn why_not(
     }
     let contract = work.look_up(|catalog| catalog.contract(&conversation.contract))?;
     let entry = contract.entries.iter().find(|(name, _)| **name == *message_type);
-    if entry.is_some_and(|(_, sent_by)| sent_by.lets(far)) {
+    if entry.is_some_and(|(_, sent_by)| sent_by.lets(peer)) {
         return Ok(None);
     }
     if entry.is_none() {
-        // It may have grown meanwhile.
+        // Another context may have extended the contract. Reading a queue record detects a stale catalog.
         work.queue(FIRST_QUEUE)?;
     }
     Ok(Some(
