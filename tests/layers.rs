@@ -142,3 +142,14 @@ fn the_checks_find_each_way_up() {
     let all = [source("model/lane.rs", "struct Lane;\nimpl Lane {"), source("rules/lane.rs", "impl<'a> Lane {")];
     assert_eq!(all.each_ref().map(|source| foreign_impls(source, &all).len()), [0, 1]);
 }
+
+#[test]
+fn every_path_in_architecture_md_exists() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let page = fs::read_to_string(root.join("ARCHITECTURE.md")).unwrap();
+    let paths: Vec<_> = page.split('`').skip(1).step_by(2).filter(|it| it.contains('/') && !it.contains(' ')).collect();
+    assert!(paths.len() > 50, "the code map was not found");
+    let exists = |path: &str| root.join(path).exists() || root.join("src").join(path).exists();
+    let missing: Vec<_> = paths.iter().filter(|path| !exists(path)).collect();
+    assert!(missing.is_empty(), "ARCHITECTURE.md names {missing:?}");
+}

@@ -7,7 +7,7 @@
 //! - Methods take `&self` and return promises that own what they need, so calls may overlap and an object may be freed
 //!   at any time. No `RefCell` borrow lives across an await.
 //! - The package validates and clones bodies. They cross as `JsValue` and are never converted to Rust values.
-//! - The garbage collector can't see a cycle through wasm memory, so `pkg/src/release.ts` frees a `RawBroker` when it
+//! - The garbage collector can't see a cycle through wasm memory, so `pkg/src/wasm/release.ts` frees a `RawBroker` when it
 //!   has closed and a `RawTransaction` when it has ended.
 
 mod broker;
