@@ -98,6 +98,7 @@ mod rules;
 mod runtime;
 pub mod store;
 mod verbs;
+// Code depends on the target only here and in the `mod.rs` of `base`, `base::body` and `store`.
 #[cfg(target_arch = "wasm32")]
 pub mod wasm;
 #[cfg(target_arch = "wasm32")]

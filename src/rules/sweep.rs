@@ -8,6 +8,7 @@ use crate::model::{EndpointRecord, message};
 use crate::store::{Change, Key, StoreName};
 use crate::work::UnitOfWork;
 
+/// The most runs that END deletes in its own commit.
 const MANY: u64 = 512;
 
 pub(crate) fn key(side: EndpointId) -> Key {

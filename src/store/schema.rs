@@ -9,7 +9,7 @@ pub const VERSION: u32 = 1;
 /// An object store of the broker's database. `docs/storage-format.md` lists the keys and values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum StoreName {
-    /// Reserved and empty.
+    /// Reserved and empty. A journal of commits was not fast enough to keep: `docs/performance.md` has the figures.
     Journal,
     /// The instance id, sequences, pending sweeps and leases.
     Meta,

@@ -51,7 +51,8 @@ impl UnitOfWork<'_> {
         Ok(first)
     }
 
-    /// The number of a new conversation.
+    /// The number of a new lane, or of a conversation that a remote broker begins. If no number is left, this commit
+    /// claims a new block. BEGIN DIALOG gets its number before it runs instead, because its handle must not change.
     pub(crate) fn conversation_number(&mut self) -> Outcome<u64> {
         let (next, end) = self.changes.block;
         if next < end {

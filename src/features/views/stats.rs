@@ -33,7 +33,8 @@ pub struct Gauges {
     pub transmission_queued: u64,
     /// Messages in the delayed store.
     pub delayed: u64,
-    /// Failed messages that have not been received from an error queue.
+    /// Failed messages that have not been received from an error queue, over all error queues. It counts their lanes,
+    /// up to each queue's ready rows, and not the messages that the application itself has sent to such a queue.
     pub failed: u64,
     /// When the ready message that has waited longest was sent.
     pub oldest_ready: Option<Instant>,

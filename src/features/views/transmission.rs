@@ -36,9 +36,9 @@ pub struct TransmissionRow {
     pub message_type: Rc<str>,
     /// Of the sending endpoint, 1 to 10.
     pub priority: u32,
-    /// How often it was tried.
+    /// Consecutive failed attempts of the sending endpoint. All of its rows show the same count.
     pub attempts: u64,
-    /// When it is tried next.
+    /// When the sending endpoint's back-off ends.
     pub next_attempt: Option<Instant>,
     /// Why it is still here. Empty if it was not tried.
     pub transmission_status: Rc<str>,

@@ -11,6 +11,7 @@ use crate::rules::dedupe::DedupeKey;
 use crate::rules::membership;
 use crate::work::{Outcome, UnitOfWork};
 
+/// How long a target stays in state CD, and how long its conversation id is remembered, in milliseconds.
 const SHOWN: f64 = 1_800_000.0;
 const REMEMBERED: f64 = 2_592_000_000.0;
 

@@ -2,9 +2,9 @@
 //!
 //! A transaction holds group locks and a list of verbs, never an open storage transaction, so the application may await
 //! anything between two calls. Each call is a dry run in a read-only storage transaction, against the committed state
-//! plus the transaction's own changes. Only the first receive from a queue writes: it stores the attempt's mark. The
-//! commit runs all verbs again in one read-write storage transaction, which rechecks every precondition. A group is
-//! held from the first call that needs it until the transaction ends.
+//! plus the transaction's own changes. The exception is the first receive from a queue: it stores the attempt's mark,
+//! in a read-write one with relaxed durability. The commit runs all verbs again in one read-write storage transaction,
+//! which rechecks every precondition. A group is held from the first call that needs it until the transaction ends.
 //!
 //! The public verb methods are in `broker/verbs.rs`. This module must not use `features` or any later layer.
 
@@ -209,7 +209,7 @@ impl Transaction {
     async fn dry_run(&self, verb: &Rc<Verb>, call: u64, changes: &mut ChangeSet, is_first: bool) -> Outcome<Answer> {
         // What was read for an earlier call may have changed since.
         changes.forget_unchanged();
-        // The mark detects tabs that crash. It may be lost in a power failure, so it need not be flushed.
+        // The mark detects tabs that crash. It may be lost in a power failure, so relaxed durability is enough.
         let mode = if is_first { Mode::Relaxed } else { Mode::ReadOnly };
         let mut begun = None;
         let is_of_delayed = matches!(**verb, Verb::Cancel(_) | Verb::Reschedule(_) | Verb::Custom(_));

@@ -37,6 +37,7 @@ pub(crate) struct Arrive {
 }
 
 /// For this many milliseconds of real time after a fetch, the store surely gives the message to no other instance.
+/// A message that was fetched longer ago is not dispatched.
 const SURELY_HELD: f64 = 50_000.0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
