@@ -22,7 +22,7 @@ impl Broker {
         core.locks.release_all();
         core.host.store.let_go();
         core.poller.wake.notify();
-        core.stored.close();
+        core.store_poller.close();
         core.transmission.close();
     }
 

@@ -249,7 +249,7 @@ impl Broker {
         }
         self.remove_routes();
         if !self.core.is_open() {
-            self.core.stored.close();
+            self.core.store_poller.close();
             self.core.locks.takeovers.clear();
         }
         for number in self.listeners.take() {
@@ -265,7 +265,7 @@ impl Broker {
         self.core.wake.notify_all();
         self.core.idle().await;
         if !self.core.is_open() {
-            self.core.stored.calls.ended(&self.core.host).await;
+            self.core.store_poller.calls.ended(&self.core.host).await;
         }
         self.core.leases_given_back().await;
     }

@@ -28,7 +28,7 @@ impl Broker {
         self.core.gate.unlock();
         self.core.locks.takeovers.clear();
         self.core.poller.wake.notify();
-        self.core.stored.close();
+        self.core.store_poller.close();
         self.core.transmission.close();
     }
 

@@ -175,7 +175,7 @@ impl Broker {
         };
         if let QueryResult::Stats(stats) = &mut result {
             stats.counts = self.tally.counts();
-            let (poller, stored) = (&self.core.poller, &self.core.stored);
+            let (poller, stored) = (&self.core.poller, &self.core.store_poller);
             let fetch = poller.breaker.state().max(stored.fetch.state());
             stats.breakers = [stored.store.state(), fetch, stored.dispatch.state()];
         }

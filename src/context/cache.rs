@@ -117,22 +117,22 @@ impl Heads {
 
 /// The queue of each endpoint, so that it can be prefetched together with the conversation.
 #[derive(Debug, Default)]
-pub(crate) struct Routes(RefCell<Map<EndpointId, u32>>);
+pub(crate) struct EndpointQueues(RefCell<Map<EndpointId, u32>>);
 
 /// The most entries kept.
-const ROUTES: usize = 2_048;
+const ENDPOINTS: usize = 2_048;
 
-impl Routes {
+impl EndpointQueues {
     pub(crate) fn get(&self, side: EndpointId) -> Option<u32> {
         self.0.borrow().get(&side).copied()
     }
 
     pub(crate) fn put(&self, side: EndpointId, queue: u32) {
-        let mut routes = self.0.borrow_mut();
-        if routes.len() >= ROUTES && !routes.contains_key(&side) {
-            routes.pop_first();
+        let mut queues = self.0.borrow_mut();
+        if queues.len() >= ENDPOINTS && !queues.contains_key(&side) {
+            queues.pop_first();
         }
-        routes.insert(side, queue);
+        queues.insert(side, queue);
     }
 }
 

@@ -15,7 +15,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use crate::base::{Error, ids};
-use crate::context::cache::{DeadEntries, Heads, Lanes, Routes, Runs};
+use crate::context::cache::{DeadEntries, EndpointQueues, Heads, Lanes, Runs};
 use crate::context::gate::Gate;
 use crate::context::group_locks::{GroupLocks, Locking};
 use crate::context::host::Host;
@@ -35,7 +35,7 @@ pub(crate) struct Context {
     pub(crate) leases: Option<Rc<Leases>>,
     pub(crate) runs: Runs,
     pub(crate) heads: Heads,
-    pub(crate) routes: Routes,
+    pub(crate) endpoint_queues: EndpointQueues,
     pub(crate) lanes: Lanes,
     pub(crate) dead: DeadEntries,
     pub(crate) transmission: Transmission,
@@ -59,7 +59,7 @@ impl Context {
             leases,
             runs: Runs::default(),
             heads: Heads::default(),
-            routes: Routes::default(),
+            endpoint_queues: EndpointQueues::default(),
             lanes: Lanes::default(),
             dead: DeadEntries::default(),
             transmission: Transmission::default(),

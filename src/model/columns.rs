@@ -55,7 +55,8 @@ impl<T: Clone + PartialEq> Column<T> {
     }
 }
 
-/// The columns that runs of queued and of delayed messages have in common.
+/// The columns that runs of queued and of delayed messages have in common. A delayed run stores them by position in
+/// the middle of its record, so a new column has to be stored at the end of that record instead.
 #[derive(Clone, Debug)]
 pub(crate) struct Columns {
     pub(crate) types: Column<Rc<str>>,

@@ -15,7 +15,7 @@ use crate::model::record::{self, Fields, Read, Unreadable};
 use crate::store::{Key, Range};
 
 /// The number of lanes that unordered messages are spread over.
-pub(crate) const LOOSE: u32 = 16;
+pub(crate) const UNORDERED_LANES: u32 = 16;
 
 /// The role of a lane's only endpoint.
 pub(crate) const ROLE: Role = Role::Target;
@@ -23,7 +23,7 @@ pub(crate) const ROLE: Role = Role::Target;
 /// Distinguishes the lanes of one queue and priority.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum LaneKey {
-    /// Chosen by the broker: below [`LOOSE`] for unordered messages, [`LOOSE`] for ordered ones without a key.
+    /// Chosen by the broker: below [`UNORDERED_LANES`] for unordered messages, or [`LaneKey::DEFAULT`].
     Number(u32),
     /// The application's key.
     Text(Rc<str>),
@@ -32,6 +32,9 @@ pub(crate) enum LaneKey {
 }
 
 impl LaneKey {
+    /// The lane of ordered messages without a key.
+    pub(crate) const DEFAULT: Self = Self::Number(UNORDERED_LANES);
+
     /// The application's key, if it has one.
     pub(crate) fn text(&self) -> Option<&Rc<str>> {
         match self {
@@ -41,8 +44,8 @@ impl LaneKey {
     }
 
     /// Whether the order of its messages does not matter.
-    pub(crate) fn is_loose(&self) -> bool {
-        matches!(self, Self::Number(number) if *number < LOOSE)
+    pub(crate) fn is_unordered(&self) -> bool {
+        matches!(self, Self::Number(number) if *number < UNORDERED_LANES)
     }
 
     pub(crate) fn record(&self) -> Value {
@@ -86,7 +89,7 @@ impl Lane {
             LaneKey::Number(number) => Key::from(*number),
             LaneKey::Text(text) => Key::Text(Rc::clone(text)),
             // Offset so that it cannot collide with a `LaneKey::Number`.
-            LaneKey::Own(number) => Key::from(record::float(*number + u64::from(LOOSE))),
+            LaneKey::Own(number) => Key::from(record::float(*number + u64::from(UNORDERED_LANES))),
         };
         Key::list(["l".into(), self.service.into(), key, self.priority.into()])
     }
@@ -94,7 +97,7 @@ impl Lane {
 
 /// The lane's part of a conversation record.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Place {
+pub(crate) struct LaneRecord {
     pub(crate) key: LaneKey,
     /// The row number that is shown as 0. After an END the next lane reuses the conversation number and counts on.
     pub(crate) base: u64,

@@ -3,7 +3,7 @@
 //!
 //! | kind | key | exists exactly while |
 //! |---|---|---|
-//! | to receive | [queue, 0, 10 − priority, order, side] | the side has unread rows |
+//! | to receive | [queue, 0, 10 − priority, order, side] | the side has unread rows and no retry wait |
 //! | to receive in a group | [queue, 1, group, 10 − priority, order, side] | the same, and the side was put into a group |
 //! | held | [queue, 2, order, side] | messages are held back because the queue is off |
 //! | to transmit | [0, 3, remote service, when, 10 − priority, time, side] and [0, 4, time, side] | rows await transmission |

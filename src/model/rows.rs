@@ -9,7 +9,7 @@ use crate::model::definitions::DEFAULT;
 use crate::model::definitions::catalog::Catalog;
 use crate::model::failure::{FailedAt, Retry};
 use crate::model::history::History;
-use crate::model::lane::Place;
+use crate::model::lane::LaneRecord;
 use crate::model::message::{Class, Run, Status, count, system};
 
 /// Consecutive rows of a queue with the same conversation and status. Orders and sequence numbers rise by one.
@@ -189,7 +189,7 @@ pub(crate) struct Owner {
     pub(crate) far_service: Rc<str>,
     pub(crate) contract: Rc<str>,
     /// Set if the conversation is a lane.
-    pub(crate) lane: Option<Place>,
+    pub(crate) lane: Option<LaneRecord>,
     pub(crate) retry: Option<Box<Retry>>,
 }
 

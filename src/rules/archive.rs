@@ -5,7 +5,7 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 
 use crate::base::{Instant, Role, Value, sort_by_key};
-use crate::model::lane::Place;
+use crate::model::lane::LaneRecord;
 use crate::model::message::{self, count};
 use crate::model::record::float;
 use crate::model::visibility::segments;
@@ -194,7 +194,7 @@ impl Archived {
         };
         let (run, lane) = (Run::read(&fields.any())?, fields.any());
         if !lane.is_null() && !lane.is_undefined() {
-            owner.lane = Some(Place { key: LaneKey::read(&lane)?, base: 0, failed: None });
+            owner.lane = Some(LaneRecord { key: LaneKey::read(&lane)?, base: 0, failed: None });
         }
         Ok(Self { at, key, queue, status, owner, run })
     }

@@ -20,7 +20,7 @@ pub(crate) fn flush(work: &mut UnitOfWork<'_>) -> Outcome<()> {
         for role in [Role::Initiator, Role::Target] {
             let id = EndpointId { conversation: number, role };
             reconcile(work, id, &arrivals);
-            remember_route(work, id);
+            remember_queue(work, id);
         }
         flush_names(work, number);
         let Some(cached) = work.changes.conversations.get(&number) else { continue };
@@ -94,11 +94,11 @@ fn put_runs(work: &mut UnitOfWork<'_>, pending: &Pending, first_order: u64) {
 }
 
 /// Caches an endpoint's queue, so that later verbs on the conversation can prefetch the queue's record.
-fn remember_route(work: &UnitOfWork<'_>, id: EndpointId) {
+fn remember_queue(work: &UnitOfWork<'_>, id: EndpointId) {
     let conversation = work.changes.conversations.get(&id.conversation).and_then(|cached| cached.current.as_ref());
     let side = conversation.and_then(|conversation| conversation.side(id.role));
     if let Some(queue) = side.and_then(|side| work.catalog.queue_of(side.service)) {
-        work.context.routes.put(id, queue.number);
+        work.context.endpoint_queues.put(id, queue.number);
     }
 }
 

@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use crate::base::Value;
 use crate::base::ids::text;
-use crate::model::lane::{Place, ROLE, named};
+use crate::model::lane::{LaneRecord, ROLE, named};
 use crate::model::{Conversation, DEFAULT, EndpointRecord, FailedAt, Lane, LaneKey, State, record};
 use crate::rules::{membership, poison, recoverability, sweep};
 use crate::store::{Change, StoreName};
@@ -86,7 +86,7 @@ fn begin(
         initiator: None,
         target: Some(EndpointRecord::new(lane.service, State::Conversing, lane.priority, None)),
         reuse: None,
-        lane: Some(Place { key: lane.key.clone(), base: 0, failed: failed.map(Rc::new) }),
+        lane: Some(LaneRecord { key: lane.key.clone(), base: 0, failed: failed.map(Rc::new) }),
         closes: None,
     });
     work.move_state(&conversation, ROLE, lane.service, None, Some(State::Conversing))?;

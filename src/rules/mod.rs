@@ -1,7 +1,7 @@
 //! Synchronous steps on a unit of work that several verbs share: sending, arrival, receive order, retries, retention,
 //! repair and the final flush. Ids such as D13 or L19 refer to docs/behaviours.md.
 //!
-//! Rules must not use `verbs` or any later layer, and must not await. The only async functions read a storage transaction
+//! Rules must not use `verbs` or any later layer, and must not await, except to read a storage transaction
 //! outside a unit of work: in `definitions::load`, `clock_skew::next` and `message_reader::with_large_bodies`.
 
 pub(crate) mod archive;

@@ -62,11 +62,11 @@ impl Recover {
         store_pause(work, side.service, report)?;
         retry.error = Some(Rc::clone(&self.failure.error.message));
         let (mut next, mut wait) = self.decide(&mut retry);
-        let is_loose =
-            self.row.0 == Class::Received && conversation.lane.as_ref().is_some_and(|lane| lane.key.is_loose());
+        let is_unordered =
+            self.row.0 == Class::Received && conversation.lane.as_ref().is_some_and(|lane| lane.key.is_unordered());
         work.save(conversation);
         let mut moved = None;
-        if next == Next::ErrorQueue || (is_loose && wait.is_some()) {
+        if next == Next::ErrorQueue || (is_unordered && wait.is_some()) {
             let unread = error_queue::Unread::read(work, self.id, self.row)?;
             if next == Next::ErrorQueue && !unread.may_be_moved(work, &self.failure.queue)? {
                 (next, wait) = (Next::Delayed, Some(LONGEST));

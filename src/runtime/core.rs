@@ -38,7 +38,7 @@ pub(crate) struct Core {
     pub(crate) commits: GroupCommit,
     pub(crate) poller: Poller,
     /// The poller of a custom delayed message store.
-    pub(crate) stored: StorePoller,
+    pub(crate) store_poller: StorePoller,
     /// How many brokers are open.
     pub(crate) brokers: Cell<u32>,
     pub(crate) closed: Cell<bool>,
@@ -80,7 +80,7 @@ impl Core {
             wake: QueueNotifier::default(),
             commits: GroupCommit::default(),
             poller: Poller::default(),
-            stored: StorePoller::default(),
+            store_poller: StorePoller::default(),
             brokers: Cell::new(0),
             closed: Cell::new(false),
             transactions: RefCell::default(),

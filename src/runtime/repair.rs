@@ -6,7 +6,7 @@ use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 
 use crate::base::{Error, Result};
-use crate::rules::repair::{Place, RepairOutcome, place_of};
+use crate::rules::repair::{RecordAddress, RepairOutcome, place_of};
 use crate::runtime::core::Core;
 use crate::verbs::{Answer, Verb};
 use crate::work::Purpose;
@@ -17,7 +17,7 @@ impl Core {
     pub(crate) fn repair<'a>(
         self: &'a Rc<Self>,
         error: &Error,
-        last: &'a mut Option<Place>,
+        last: &'a mut Option<RecordAddress>,
     ) -> LocalBoxFuture<'a, Result<bool>> {
         let place = place_of(error).filter(|place| last.as_ref() != Some(place));
         // Boxed, so that the many futures that may await it stay small.

@@ -142,10 +142,10 @@ impl Core {
             return;
         }
         for job in Job::ALL {
-            let state = self.stored.state(job);
+            let state = self.store_poller.state(job);
             state.want(eager);
             // A context that waits for the role is not woken, so it keeps its place in the lock's queue.
-            if self.stored.role.is_held() {
+            if self.store_poller.role.is_held() {
                 state.wake.notify();
             }
         }
@@ -167,7 +167,7 @@ impl Waiting {
     }
 
     pub(crate) fn keeps(&self, other: &Self) -> bool {
-        let has_order = !matches!(&self.to, To::Lane { key, .. } if key.is_loose());
+        let has_order = !matches!(&self.to, To::Lane { key, .. } if key.is_unordered());
         has_order && self.stamp < other.stamp && self.at.total_cmp(&other.at).is_eq() && self.to == other.to
     }
 }

@@ -4,7 +4,7 @@
 //! handle, conversation id and group are new and a reader of the old lane can't commit. Its rows are shown numbered from 0.
 
 use crate::base::ids::text;
-use crate::model::lane::{Place, ROLE};
+use crate::model::lane::{LaneRecord, ROLE};
 use crate::model::message::{self, count};
 use crate::model::{AttemptCounts, Class, Conversation, Due, EndpointRecord, Retry, System, SystemRow};
 use crate::rules::{lane, membership, poison, recoverability, sweep};
@@ -30,20 +30,21 @@ pub(crate) fn end_lane(
     // DialogTimers end with this conversation. Rows redriven from the error queue count as unread.
     let (returned, timers): (Vec<_>, Vec<_>) =
         side.system.iter().copied().partition(|row| row.kind == System::Returned);
-    let is_left = |row: &&SystemRow| !taken.system.contains(&(row.kind, row.number));
-    let notes = count(side.timers.len() + timers.iter().filter(is_left).count());
-    let came_back = count(returned.iter().filter(is_left).count());
+    let is_unread = |row: &&SystemRow| !taken.system.contains(&(row.kind, row.number));
+    let discarded_timers = count(side.timers.len() + timers.iter().filter(is_unread).count());
+    let redriven = count(returned.iter().filter(is_unread).count());
     let waiting = side.next_expected.saturating_sub(side.cursor);
     let unread = side.next_expected.saturating_sub(side.cursor.max(taken.cursor));
-    let discarded = notes + if all { unread + came_back } else { 0 };
+    let discarded = discarded_timers + if all { unread + redriven } else { 0 };
 
     let held_system = count(side.system.iter().filter(|row| row.held).count());
     let is_over = all || (waiting == 0 && returned.is_empty());
-    let outside = count(returned.iter().filter(|row| row.held).count());
-    let inside = side.unread_in_sequence() + count(returned.len()) - outside;
-    let (left, held) = if is_over { (0, 0) } else { (inside, waiting - side.unread_in_sequence() + outside) };
+    let held_redriven = count(returned.iter().filter(|row| row.held).count());
+    let visible_unread = side.unread_in_sequence() + count(returned.len()) - held_redriven;
+    let (still_ready, held) =
+        if is_over { (0, 0) } else { (visible_unread, waiting - side.unread_in_sequence() + held_redriven) };
     work.count(side.service, |counters| {
-        counters.ready = counters.ready.saturating_sub(side.unread.saturating_sub(left));
+        counters.ready = counters.ready.saturating_sub(side.unread.saturating_sub(still_ready));
         counters.kept = counters.kept.saturating_sub(side.kept);
         counters.held = counters.held.saturating_sub(side.held_count().saturating_sub(held));
     })?;
@@ -72,7 +73,7 @@ pub(crate) fn end_lane(
     work.changes.notification.states.push((handle, "CD"));
     let next = EndpointRecord {
         group: None,
-        unread: left,
+        unread: still_ready,
         kept: 0,
         kept_intervals: Vec::new(),
         // An upper bound: each remaining run has an unread row.
@@ -87,7 +88,7 @@ pub(crate) fn end_lane(
     conversation.bits = work.context.host.ids.bits();
     conversation.id = text(work.context.host.ids.uuid());
     conversation.created_at = work.now;
-    if let Some(Place { base, .. }) = &mut conversation.lane {
+    if let Some(LaneRecord { base, .. }) = &mut conversation.lane {
         *base = conversation.target.as_ref().map_or(0, |side| side.cursor);
     }
     work.save(conversation);

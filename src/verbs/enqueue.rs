@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 use crate::base::{Error, Result};
 use crate::context::Context;
-use crate::model::lane::{LOOSE, ROLE};
+use crate::model::lane::{ROLE, UNORDERED_LANES};
 use crate::model::{Catalog, DEFAULT, Delay, Lane, LaneKey, OutgoingMessage, To};
 use crate::rules::dedupe::DedupeKey;
 use crate::rules::delayed::schedule::schedule;
@@ -134,14 +134,15 @@ impl Enqueue {
         }
         let (priority, message_type) = (self.priority(), Rc::from(DEFAULT));
         let lane = |message: &OutgoingMessage| {
-            let key = if self.options.ordered { self.key() } else { LaneKey::Number(place_of(message) % LOOSE) };
+            let key =
+                if self.options.ordered { self.key() } else { LaneKey::Number(slot_of(message) % UNORDERED_LANES) };
             To::Lane { queue: Rc::clone(&self.queue), key, priority }
         };
         // Unordered messages are grouped by lane, so that each lane's are stored together.
         let all = || self.messages.iter().enumerate();
-        let of_place = |place| all().filter(move |(_, message)| place_of(message) % LOOSE == place);
+        let of_slot = |slot| all().filter(move |(_, message)| slot_of(message) % UNORDERED_LANES == slot);
         let messages: Vec<(usize, &OutgoingMessage)> =
-            if self.options.ordered { all().collect() } else { (0..LOOSE).flat_map(of_place).collect() };
+            if self.options.ordered { all().collect() } else { (0..UNORDERED_LANES).flat_map(of_slot).collect() };
         let lanes = messages.iter().map(|(_, message)| (lane(message), Rc::clone(&message_type), *message)).collect();
         let stored = schedule(work, delay, dedupe.as_ref().map(|key| &key.id), lanes)?;
         let mut ids = stored.clone();
@@ -178,7 +179,7 @@ impl Enqueue {
 
     /// The lane key of ordered messages.
     fn key(&self) -> LaneKey {
-        self.options.key.as_ref().map_or(LaneKey::Number(LOOSE), |key| LaneKey::Text(Rc::clone(key)))
+        self.options.key.as_ref().map_or(LaneKey::DEFAULT, |key| LaneKey::Text(Rc::clone(key)))
     }
 
     /// Assigns the messages to lanes. Unordered ones go round-robin, starting at a lane that the first message's id selects.
@@ -189,11 +190,11 @@ impl Enqueue {
         if self.options.ordered {
             return vec![(lane(self.key()), self.messages.iter().collect())];
         }
-        let start = place_of(first);
+        let start = slot_of(first);
         let mut shares: Vec<(Lane, Vec<&OutgoingMessage>)> = Vec::new();
-        let mut places = (start..start + LOOSE).map(|place| place % LOOSE).cycle();
+        let mut slots = (start..start + UNORDERED_LANES).map(|slot| slot % UNORDERED_LANES).cycle();
         for message in &self.messages {
-            let key = LaneKey::Number(places.next().unwrap_or_default());
+            let key = LaneKey::Number(slots.next().unwrap_or_default());
             match shares.iter_mut().find(|(lane, _)| lane.key == key) {
                 Some((_, messages)) => messages.push(message),
                 None => shares.push((lane(key), vec![message])),
@@ -204,6 +205,6 @@ impl Enqueue {
 }
 
 /// A random number from the message's id, which selects an unordered lane.
-fn place_of(message: &OutgoingMessage) -> u32 {
+fn slot_of(message: &OutgoingMessage) -> u32 {
     message.id.as_bytes().last().copied().map_or(0, u32::from)
 }

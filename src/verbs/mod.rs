@@ -1,5 +1,6 @@
-//! The verbs: the broker's operations, one file each. A verb reads like its specification: the preconditions in order,
-//! each with its error from `errors.rs`, then the effects. Its `check` validates the arguments without reading anything.
+//! The verbs: the broker's operations. Each has a file here, unless it is just one step of `rules`, such as `Consume`.
+//! A verb reads like its specification: the preconditions in order, each with its error from `errors.rs`, then the
+//! effects. Its `check` validates the arguments without reading anything.
 //!
 //! A verb is a synchronous function over a [`UnitOfWork`]. When it lacks a record or a lock it is interrupted, undone and
 //! run again from its first line. So it changes stored state only through the unit of work, and ids that a transaction has
@@ -52,7 +53,7 @@ use crate::rules::consume::Consume;
 use crate::rules::definitions::define;
 use crate::rules::poison::{self, Attempt};
 use crate::rules::recoverability::Recover;
-use crate::rules::repair::{Place, RepairOutcome, repair};
+use crate::rules::repair::{RecordAddress, RepairOutcome, repair};
 use crate::rules::resume::Resume;
 use crate::store::StoreName;
 use crate::verbs::custom_store::{Step, StepResult};
@@ -104,7 +105,7 @@ pub(crate) enum Verb {
     /// Takes in an envelope from a remote broker.
     Deliver(Deliver),
     /// Quarantines or rebuilds an unreadable record.
-    Repair(Place),
+    Repair(RecordAddress),
     /// A transaction's verbs, all or nothing, and how often the page had been suspended when its commit was requested.
     All(Vec<Rc<Verb>>, u64),
 }

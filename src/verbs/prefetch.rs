@@ -19,7 +19,7 @@ impl Verb {
             Self::Send(send) => {
                 for side in send.to.iter().filter_map(|handle| named(handle)) {
                     reads.want_conversation(side.conversation);
-                    let (own, peer) = (context.routes.get(side), context.routes.get(side.peer()));
+                    let (own, peer) = (context.endpoint_queues.get(side), context.endpoint_queues.get(side.peer()));
                     // The sender's queue counts retained copies, and messages that await transmission.
                     let retains =
                         |queue: &u32| context.catalog().queue_by_number(*queue).is_some_and(|own| own.retention);
@@ -31,7 +31,7 @@ impl Verb {
             Self::Move(Move { handle, to: Destination::Conversation(to) | Destination::Named(to) }) => {
                 for side in [handle, to].into_iter().filter_map(|handle| named(handle)) {
                     reads.want_conversation(side.conversation);
-                    context.routes.get(side).into_iter().for_each(|queue| reads.want_queue(queue));
+                    context.endpoint_queues.get(side).into_iter().for_each(|queue| reads.want_queue(queue));
                 }
             }
             Self::BeginTimer(timer) => {
@@ -40,7 +40,7 @@ impl Verb {
             Self::End(end) => {
                 if let Some(side) = named(&end.handle) {
                     reads.want_conversation(side.conversation);
-                    let queues = [side, side.peer()].map(|side| context.routes.get(side));
+                    let queues = [side, side.peer()].map(|side| context.endpoint_queues.get(side));
                     queues.into_iter().flatten().for_each(|queue| reads.want_queue(queue));
                 }
             }
@@ -50,7 +50,7 @@ impl Verb {
                     Some(handle) => named(handle),
                     None => queue.and_then(|queue| context.heads.predict(queue)).map(|entry| entry.side),
                 };
-                let own = side.and_then(|side| context.routes.get(side));
+                let own = side.and_then(|side| context.endpoint_queues.get(side));
                 queue.or(own).into_iter().for_each(|queue| reads.want_queue(queue));
                 side.into_iter().for_each(|side| reads.want_conversation(side.conversation));
             }
@@ -98,5 +98,5 @@ impl Verb {
 
 fn prefetch_endpoint(context: &Context, reads: &mut ReadSet, side: EndpointId) {
     reads.want_conversation(side.conversation);
-    context.routes.get(side).into_iter().for_each(|queue| reads.want_queue(queue));
+    context.endpoint_queues.get(side).into_iter().for_each(|queue| reads.want_queue(queue));
 }

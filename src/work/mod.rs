@@ -3,8 +3,8 @@
 //!
 //! A verb is a synchronous function, so it cannot close an IndexedDB transaction by awaiting something else. When it
 //! asks for a record that is not read yet, it returns [`Interrupt::NeedsRead`]. The driver reads everything missing at
-//! once, undoes the verb's effects and runs it again. A verb must therefore be repeatable: ids are made before it runs,
-//! and every change goes through [`UnitOfWork`], which can undo it.
+//! once, undoes the verb's effects and runs it again. A verb must therefore be safe to repeat: every change to stored
+//! state goes through [`UnitOfWork`], which can undo it.
 //!
 //! Effects stay in memory until `rules::flush`. Verbs that share a storage transaction see each other's effects there.
 

@@ -43,7 +43,7 @@ pub(crate) async fn initialize_store(core: &Rc<Core>) -> Result<()> {
 /// tombstone is committed before the store is asked, so that a concurrent dispatch skips the message.
 pub(crate) async fn cancel_in_store(core: &Rc<Core>, id: &str) -> Result<bool> {
     let (Some(store), Ok(id)) = (core.host.delayed_store.clone(), Uuid::try_parse(id)) else { return Ok(false) };
-    if core.stored.lingering.borrow().contains(&id) {
+    if core.store_poller.lingering.borrow().contains(&id) {
         // It was delivered, and only its removal failed.
         return Ok(false);
     }
@@ -74,7 +74,7 @@ pub(crate) async fn withdraw(core: &Rc<Core>, id: &str) -> Result<Option<Call>> 
 /// The call that reschedules a message of the custom store. `None`: the store does not have it.
 pub(crate) async fn recall(core: &Rc<Core>, id: &str, to: Instant) -> Result<Option<Call>> {
     let Some(store) = core.host.delayed_store.clone() else { return Ok(None) };
-    let is_lingering = |id: Uuid| core.stored.lingering.borrow().contains(&id);
+    let is_lingering = |id: Uuid| core.store_poller.lingering.borrow().contains(&id);
     if Uuid::try_parse(id).is_ok_and(is_lingering) {
         return Ok(None);
     }

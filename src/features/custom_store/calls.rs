@@ -16,10 +16,10 @@ const LIMIT: f64 = 60_000.0;
 
 /// Awaits a call. Abandons it when the last broker closes or the page is suspended.
 pub(crate) async fn ask<T>(core: &Rc<Core>, method: &str, call: LocalBoxFuture<'static, Result<T>>) -> Result<T> {
-    if core.stored.calls.is_closed.get() {
+    if core.store_poller.calls.is_closed.get() {
         return Err(Error::closed());
     }
-    let closed = core.stored.calls.closing.listen();
+    let closed = core.store_poller.calls.closing.listen();
     match select(closed, Box::pin(limited(core, method, call))).await {
         Either::Left(_) => Err(Error::closed()),
         Either::Right((answer, _)) => answer,
@@ -35,7 +35,7 @@ pub(crate) async fn ask_to_the_end<T>(
     if core.gate.is_closed() {
         return Err(Error::closed());
     }
-    let lasting = Lasting::new(&core.stored.calls);
+    let lasting = Lasting::new(&core.store_poller.calls);
     let answer = limited(core, method, call).await;
     drop(lasting);
     answer

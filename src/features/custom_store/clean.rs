@@ -44,7 +44,7 @@ pub(crate) async fn clean(core: &Rc<Core>, store: &Rc<dyn DelayedMessageStore>) 
             }
             let Some(id) = id_of(&key.to_value()) else { continue };
             let uuid = Uuid::try_parse(&id).ok();
-            if uuid.is_some_and(|id| core.stored.dispatching.borrow().contains(&id)) {
+            if uuid.is_some_and(|id| core.store_poller.dispatching.borrow().contains(&id)) {
                 continue;
             }
             match ask(core, "remove", store.remove(DelayedMessage::with_id(Rc::clone(&id)))).await {
@@ -56,7 +56,7 @@ pub(crate) async fn clean(core: &Rc<Core>, store: &Rc<dyn DelayedMessageStore>) 
                 Ok(_) => {
                     // This completes a dispatch whose own `remove` failed, and nothing is left to fetch that could say so.
                     if removal == Removal::Dispatched {
-                        core.stored.dispatch.success();
+                        core.store_poller.dispatch.success();
                     }
                     removed.extend(uuid);
                 }

@@ -49,7 +49,7 @@ pub(crate) async fn fetch_all(
             break Err(error);
         }
         if let Incoming::Unreadable { id: None, problem, .. } = &incoming
-            && core.stored.unidentified.replace(Some(Rc::clone(problem))).as_ref() == Some(problem)
+            && core.store_poller.unidentified.replace(Some(Rc::clone(problem))).as_ref() == Some(problem)
         {
             // One like it is in the error queue already, and they cannot be told apart. Go on to the messages behind it.
             passed.push(unidentified(problem));
@@ -74,7 +74,7 @@ pub(crate) async fn fetch_all(
     };
     let noted =
         if removed.0.is_empty() { Ok(StepResult::Nothing) } else { commit_step(core, Step::Removed(removed)).await };
-    core.stored.dispatching.take();
+    core.store_poller.dispatching.take();
     noted?;
     match passed.pop() {
         Some(error) if outcome.is_ok() => Err(error),
@@ -143,10 +143,10 @@ async fn dispatch(
         removed: Removed(Vec::new()),
         fetched,
     };
-    if id.is_some_and(|id| core.stored.lingering.borrow().contains(&id)) {
+    if id.is_some_and(|id| core.store_poller.lingering.borrow().contains(&id)) {
         return remove(core, store, id, message, removed).await;
     }
-    core.stored.dispatching.borrow_mut().extend(id);
+    core.store_poller.dispatching.borrow_mut().extend(id);
     let first = Arrive { removed: Removed(std::mem::take(&mut removed.0)), ..arrive(None) };
     let noted = first.removed.clone();
     let arrived = match commit_step(core, Step::Arrive(first)).await {
@@ -158,7 +158,7 @@ async fn dispatch(
                 let _ = ask_to_the_end(core, "release", store.release(message)).await;
                 return Err(Left::Closed);
             }
-            let wait = pause(core, &core.stored.dispatch, settings.dispatch_breaker, "dispatch", &error);
+            let wait = pause(core, &core.store_poller.dispatch, settings.dispatch_breaker, "dispatch", &error);
             let attempts = attempt(core, id, message.number_of_retries);
             if attempts <= settings.number_of_retries {
                 return Err(postpone(core, store, message, wait.max(back_off(core, attempts - 1)), error).await);
@@ -176,7 +176,7 @@ async fn dispatch(
         StepResult::Arrived(Arrived::Done(moved)) => moved,
         // Keep it held, so that it is not fetched again. The forwarder replaces it in the store, then releases it.
         StepResult::Arrived(Arrived::Moved) => {
-            let mut moved = core.stored.moved.borrow_mut();
+            let mut moved = core.store_poller.moved.borrow_mut();
             moved.retain(|other| other.message_id != message.message_id);
             moved.push(message);
             drop(moved);
@@ -203,13 +203,13 @@ async fn remove(
     note_lingering(core, id, answer.is_err() && !settings.mode.remembers());
     match answer {
         Ok(_) => {
-            core.stored.dispatch.success();
+            core.store_poller.dispatch.success();
             removed.0.extend(id);
-            id.into_iter().for_each(|id| _ = core.stored.attempts.borrow_mut().remove(&id));
+            id.into_iter().for_each(|id| _ = core.store_poller.attempts.borrow_mut().remove(&id));
             Ok(())
         }
         Err(error) => {
-            let wait = pause(core, &core.stored.dispatch, settings.dispatch_breaker, "dispatch", &error);
+            let wait = pause(core, &core.store_poller.dispatch, settings.dispatch_breaker, "dispatch", &error);
             let attempts = attempt(core, id, message.number_of_retries);
             Err(postpone(core, store, message, wait.max(back_off(core, attempts - 1)), error).await)
         }
@@ -218,7 +218,7 @@ async fn remove(
 
 /// Records whether a dispatched message is still in the store without a tombstone.
 fn note_lingering(core: &Core, id: Option<Uuid>, lingers: bool) {
-    let mut lingering = core.stored.lingering.borrow_mut();
+    let mut lingering = core.store_poller.lingering.borrow_mut();
     lingering.retain(|other| Some(*other) != id);
     if lingers {
         lingering.extend(id);
@@ -229,7 +229,7 @@ fn note_lingering(core: &Core, id: Option<Uuid>, lingers: bool) {
 
 /// Counts an attempt and returns the total: one more than the store's count or this context's, whichever is higher.
 fn attempt(core: &Core, id: Option<Uuid>, counted: u64) -> u64 {
-    let mut attempts = core.stored.attempts.borrow_mut();
+    let mut attempts = core.store_poller.attempts.borrow_mut();
     let Some(id) = id else { return counted + 1 };
     if attempts.len() >= COUNTED {
         *attempts = Map::default();
@@ -253,7 +253,7 @@ async fn postpone(
     match ask_to_the_end(core, "incrementFailureCount", counting).await {
         Ok(_) => Left::Waits(error),
         Err(failure) => {
-            if core.stored.rate.failure(core.host.clock.now(), core.host.delayed.recovery_failures) {
+            if core.store_poller.rate.failure(core.host.clock.now(), core.host.delayed.recovery_failures) {
                 core.warn("recovery", (&failure).into());
             }
             Left::Stuck(error)

@@ -73,7 +73,7 @@ pub(crate) async fn forward(
     given: &mut u64,
 ) -> Result<Option<Instant>, Pause> {
     // Starts after the row that failed last and reaches it at the end, so a row that always fails does not block the others.
-    let resumed = core.stored.resume.take();
+    let resumed = core.store_poller.resume.take();
     let mut range = resumed.as_ref().map_or_else(rows, |(stamp, _)| behind(*stamp));
     let mut is_whole = resumed.is_none();
     let mut again: Option<Instant> = None;
@@ -108,7 +108,7 @@ pub(crate) async fn forward(
             let mut claimed = None;
             match give(core, store, delayed, handoff, &mut claimed).await {
                 Ok(true) => {
-                    core.stored.store.success();
+                    core.store_poller.store.success();
                     stored.push((delayed.place.stamp, claimed));
                 }
                 Ok(false) => waiting.push(own),
@@ -122,14 +122,14 @@ pub(crate) async fn forward(
             *given += count(stored.len());
             let stored = Step::Stored(Stored(stored));
             commit_step(core, stored).await.map_err(|error| Pause::of(core, &error))?;
-            core.stored.fetch_again();
+            core.store_poller.fetch_again();
         }
         match failure {
             Some((.., error)) if error.code() == ErrorCode::Closed => return Err(Pause::closed()),
             Some((delayed, handoff, claimed, error)) => {
                 let stamp = delayed.place.stamp;
                 if is_unrecoverable(&error) {
-                    core.stored.store.success();
+                    core.store_poller.store.success();
                     let refused = Step::NotStored(NotStored { stamp, claimed, error, again_at: None });
                     commit_step(core, refused).await.map_err(|error| Pause::of(core, &error))?;
                     // The rows after it have not been offered yet.
@@ -142,7 +142,7 @@ pub(crate) async fn forward(
                 // If this commit fails, the row is retried without a back-off of its own.
                 let _ = commit_step(core, Step::NotStored(NotStored { stamp, claimed, error, again_at })).await;
                 waiting.push(Waiting::of(delayed));
-                core.stored.resume.replace(Some((stamp, waiting)));
+                core.store_poller.resume.replace(Some((stamp, waiting)));
                 return Err(pause);
             }
             None => {}
@@ -157,9 +157,9 @@ pub(crate) async fn forward(
         }
     }
     // Releases the messages fetched under their old time. Those not replaced yet stay held, or they would be fetched again.
-    let mut moved = core.stored.moved.take();
+    let mut moved = core.store_poller.moved.take();
     let is_waiting = |message: &DelayedMessage| waiting.iter().any(|other| *other.id == *message.message_id);
-    core.stored.moved.borrow_mut().extend(moved.extract_if(.., |message| is_waiting(message)));
+    core.store_poller.moved.borrow_mut().extend(moved.extract_if(.., |message| is_waiting(message)));
     for message in moved {
         let _ = ask(core, "release", store.release(message)).await;
     }
@@ -226,6 +226,6 @@ impl Pause {
             return Self::closed();
         }
         let length = core.host.delayed.store_breaker;
-        Self { wait: pause(core, &core.stored.store, length, "store", error), error: Some(error.clone()) }
+        Self { wait: pause(core, &core.store_poller.store, length, "store", error), error: Some(error.clone()) }
     }
 }

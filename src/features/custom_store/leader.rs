@@ -20,12 +20,12 @@ pub(crate) async fn run(core: Weak<Core>) {
     loop {
         let Some(this) = core.upgrade() else { return };
         if !this.is_open() {
-            this.stored.is_running.set(false);
+            this.store_poller.is_running.set(false);
             return;
         }
-        if !this.stored.role.is_held() {
-            let woken = this.stored.wake.listen();
-            let role = Rc::clone(&this.stored.role);
+        if !this.store_poller.role.is_held() {
+            let woken = this.store_poller.wake.listen();
+            let role = Rc::clone(&this.store_poller.role);
             lead(this, role, woken).await;
             continue;
         }
@@ -38,11 +38,13 @@ pub(crate) async fn run(core: Weak<Core>) {
 /// Runs rounds of a job while this context leads.
 async fn run_job(core: &Weak<Core>, job: Job) {
     loop {
-        let Some(this) = core.upgrade().filter(|this| this.is_open() && this.stored.role.is_held()) else { return };
-        let state = this.stored.state(job);
+        let Some(this) = core.upgrade().filter(|this| this.is_open() && this.store_poller.role.is_held()) else {
+            return;
+        };
+        let state = this.store_poller.state(job);
         let woken = state.wake.listen();
         let round = run_round(&this, job, state.is_eager.take()).await;
-        if !this.is_open() || !this.stored.role.is_held() || state.is_wanted.get() {
+        if !this.is_open() || !this.store_poller.role.is_held() || state.is_wanted.get() {
             // After a close, the check at the top ends the loop.
             continue;
         }
@@ -56,8 +58,10 @@ async fn run_job(core: &Weak<Core>, job: Job) {
 /// Trips each breaker when its time is up, even if nothing is being tried.
 async fn watch_breakers(core: &Weak<Core>) {
     loop {
-        let Some(this) = core.upgrade().filter(|this| this.is_open() && this.stored.role.is_held()) else { return };
-        let woken = this.stored.wake.listen();
+        let Some(this) = core.upgrade().filter(|this| this.is_open() && this.store_poller.role.is_held()) else {
+            return;
+        };
+        let woken = this.store_poller.wake.listen();
         let sleep = match trip(&this) {
             Some(at) => this.host.timer.sleep((at - this.host.clock.now()).clamp(SHORTEST, LONGEST)),
             None => std::future::pending().boxed_local(),
@@ -69,7 +73,7 @@ async fn watch_breakers(core: &Weak<Core>) {
 
 /// Reports the breakers that have failed for long enough. Returns when the next one would trip.
 fn trip(core: &Rc<Core>) -> Option<Instant> {
-    let (now, settings, poller) = (core.host.clock.now(), &core.host.delayed, &core.stored);
+    let (now, settings, poller) = (core.host.clock.now(), &core.host.delayed, &core.store_poller);
     let breakers = [
         ("store", &poller.store, settings.store_breaker),
         ("fetch", &poller.fetch, settings.fetch_breaker),

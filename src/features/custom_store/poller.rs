@@ -50,7 +50,7 @@ pub(crate) fn pause(core: &Rc<Core>, breaker: &CircuitBreaker, length: f64, sour
     let failing = breaker.failure(core.host.clock.now(), length);
     breaker.keep(error.clone());
     // `watch_breakers` has a new deadline.
-    core.stored.wake.notify();
+    core.store_poller.wake.notify();
     if failing.should_report && core.is_open() {
         core.warn(source, error.into());
     }
@@ -60,8 +60,8 @@ pub(crate) fn pause(core: &Rc<Core>, breaker: &CircuitBreaker, length: f64, sour
 /// Starts the background task if there is a custom store and it is not running.
 pub(crate) fn keep_polling_store(core: &Rc<Core>) {
     if core.is_open() && core.host.delayed_store.is_some() {
-        core.stored.calls.open();
-        if !core.stored.is_running.replace(true) {
+        core.store_poller.calls.open();
+        if !core.store_poller.is_running.replace(true) {
             (core.host.spawn)(run(Rc::downgrade(core)).boxed_local());
         }
     }
@@ -99,7 +99,7 @@ async fn run_detached(core: &Rc<Core>, job: Job, eager: bool) -> Round {
 /// Runs one round of a job, after any round that is already running.
 pub(crate) async fn run_round(core: &Rc<Core>, job: Job, eager: bool) -> Round {
     let Some(store) = core.host.delayed_store.clone() else { return Round::default() };
-    let state = core.stored.state(job);
+    let state = core.store_poller.state(job);
     loop {
         let running = state.waiters.borrow_mut().as_mut().map(|waiting| {
             let (sender, receiver) = oneshot::channel();
@@ -167,8 +167,8 @@ pub(crate) async fn run_round(core: &Rc<Core>, job: Job, eager: bool) -> Round {
 async fn fetch_due(core: &Rc<Core>, store: &Rc<dyn DelayedMessageStore>, round: &mut Round) -> Option<f64> {
     let failed = |round: &mut Round, error: Error| {
         let is_closed = error.code() == ErrorCode::Closed;
-        let wait =
-            (!is_closed).then(|| pause(core, &core.stored.fetch, core.host.delayed.fetch_breaker, "fetch", &error));
+        let wait = (!is_closed)
+            .then(|| pause(core, &core.store_poller.fetch, core.host.delayed.fetch_breaker, "fetch", &error));
         round.problem = round.problem.take().or(Some(error));
         wait
     };
@@ -179,7 +179,7 @@ async fn fetch_due(core: &Rc<Core>, store: &Rc<dyn DelayedMessageStore>, round: 
     }
     match ask(core, "next", store.next()).await {
         Ok(next) => {
-            core.stored.fetch.success();
+            core.store_poller.fetch.success();
             next.into_iter().for_each(|next| again_at(&mut round.again, look_again(core, next)));
             None
         }
@@ -201,10 +201,10 @@ impl Drop for RunningRound<'_> {
 fn look_again(core: &Core, next: Instant) -> Instant {
     let now = core.host.clock.now();
     if next > now {
-        core.stored.passed.set(0);
+        core.store_poller.passed.set(0);
         return next;
     }
-    let passed = core.stored.passed.get();
-    core.stored.passed.set(passed + 1);
+    let passed = core.store_poller.passed.get();
+    core.store_poller.passed.set(passed + 1);
     now + (SHORTEST * crate::model::record::float(1 << passed.min(7))).min(FIRST)
 }

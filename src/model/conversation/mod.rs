@@ -29,7 +29,7 @@ use std::rc::Rc;
 
 use crate::base::{Bits, Decoded, EndpointId, Instant, Role};
 use crate::model::conversation::endpoint::EndpointRecord;
-use crate::model::lane::Place;
+use crate::model::lane::LaneRecord;
 
 /// The sequence numbers `from..to`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -156,7 +156,7 @@ pub(crate) struct Conversation {
     /// The `reuse` key that `beginDialog` was given, while the dialog can still be reused.
     pub(crate) reuse: Option<Rc<str>>,
     /// Set if this is a lane, which has only a target.
-    pub(crate) lane: Option<Place>,
+    pub(crate) lane: Option<LaneRecord>,
     /// For a target in state CD: when it is removed, and the stamp of the due row.
     pub(crate) closes: Option<(Instant, u64)>,
 }

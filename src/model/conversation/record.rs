@@ -7,7 +7,7 @@ use super::reorder::Ahead;
 use super::{Conversation, Held, Interval, Outgoing, State, System, SystemRow, Timer};
 use crate::base::{Bits, Instant, Result, Value};
 use crate::model::failure::{AttemptCounts, FailedAt, Retry};
-use crate::model::lane::{LaneKey, Place};
+use crate::model::lane::{LaneKey, LaneRecord};
 use crate::model::message::Class;
 use crate::model::record::{self, Fields, Read, Unreadable};
 use crate::store::{Key, StoreName};
@@ -122,12 +122,12 @@ impl Conversation {
     }
 }
 
-fn read_lane(value: &Value) -> Read<Option<Place>> {
+fn read_lane(value: &Value) -> Read<Option<LaneRecord>> {
     if !value.is_list() {
         return Ok(None);
     }
     let mut fields = Fields::part(value)?;
-    Ok(Some(Place {
+    Ok(Some(LaneRecord {
         key: LaneKey::read(&fields.any())?,
         base: fields.number()?,
         failed: FailedAt::read(&fields.any())?.map(Rc::new),

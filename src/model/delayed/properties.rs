@@ -8,7 +8,7 @@ use super::store::DelayedMessage;
 use super::{Delayed, Place, To};
 use crate::base::Decoded;
 use crate::base::ids::text;
-use crate::model::lane::{LOOSE, LaneKey};
+use crate::model::lane::{LaneKey, UNORDERED_LANES};
 
 const MESSAGE_TYPE: &str = "messageType";
 const KEY: &str = "key";
@@ -25,7 +25,7 @@ impl From<Delayed> for DelayedMessage {
             To::Lane { queue, key, priority } => {
                 properties.push((PRIORITY, priority.to_string().into()));
                 properties.extend(key.text().map(|key| (KEY, Rc::clone(key))));
-                properties.extend(key.is_loose().then(|| (ORDERED, "false".into())));
+                properties.extend(key.is_unordered().then(|| (ORDERED, "false".into())));
                 Rc::clone(queue)
             }
         };
@@ -65,8 +65,10 @@ impl DelayedMessage {
             Some(Ok(priority @ 1..=10)) => {
                 let key = match (self.property(KEY), self.property(ORDERED)) {
                     (Some(key), _) => LaneKey::Text(Rc::clone(key)),
-                    (None, Some(_)) => LaneKey::Number(id.as_bytes().last().copied().map_or(0, u32::from) % LOOSE),
-                    (None, None) => LaneKey::Number(LOOSE),
+                    (None, Some(_)) => {
+                        LaneKey::Number(id.as_bytes().last().copied().map_or(0, u32::from) % UNORDERED_LANES)
+                    }
+                    (None, None) => LaneKey::DEFAULT,
                 };
                 To::Lane { queue: Rc::clone(&self.destination), key, priority }
             }

@@ -179,7 +179,7 @@ impl Due {
         // Prefetch the queues of the lanes, and the cached queues of each sender and its peer.
         let of_lanes = lanes.iter().filter_map(|lane| work.catalog.queue_of(lane.service)).map(|queue| queue.number);
         let of_sides = self.sides.keys().flat_map(|side| [*side, side.peer()]);
-        let of_sides = of_sides.filter_map(|side| work.context.routes.get(side));
+        let of_sides = of_sides.filter_map(|side| work.context.endpoint_queues.get(side));
         let queues: Vec<u32> = of_lanes.chain(of_sides).collect();
         let lanes = lane::read_ahead(work, lanes.iter());
         self.need_conversations(work, queues)?;

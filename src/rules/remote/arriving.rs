@@ -23,7 +23,7 @@ pub(crate) struct Number {
     pub(crate) size: f64,
 }
 
-pub(crate) enum Place {
+pub(crate) enum SequencePosition {
     /// It is next in sequence, and these parked runs follow it.
     Next(Vec<Following>),
     /// Earlier rows are missing, so it is parked.
@@ -42,19 +42,19 @@ pub(crate) fn place(
     conversation: &Conversation,
     role: Role,
     Number { number, size }: Number,
-) -> Outcome<Result<Place, String>> {
-    let Some(side) = conversation.side(role) else { return Ok(Ok(Place::Ahead)) };
+) -> Outcome<Result<SequencePosition, String>> {
+    let Some(side) = conversation.side(role) else { return Ok(Ok(SequencePosition::Ahead)) };
     let id = conversation.id_of(role);
     if number > side.next_expected {
         let wait = side.ahead.count();
         if wait >= MAX_ROWS || side.ahead.bytes + size > MAX_BYTES {
             return Ok(Err(format!("{wait} messages wait for number {} already", side.next_expected)));
         }
-        return Ok(Ok(Place::Ahead));
+        return Ok(Ok(SequencePosition::Ahead));
     }
     let end = side.ahead.end_of(number + 1);
     if end == number + 1 {
-        return Ok(Ok(Place::Next(Vec::new())));
+        return Ok(Ok(SequencePosition::Next(Vec::new())));
     }
     // Rows parked by this unit of work must be written before they can be read.
     let is_its = |pending: &Pending| pending.side == id && pending.class == Class::Parked && !pending.rows.is_empty();
@@ -63,7 +63,7 @@ pub(crate) fn place(
     }
     let following = read_following(work, id, number + 1, end);
     following
-        .map(|following| Ok(Place::Next(following)))
+        .map(|following| Ok(SequencePosition::Next(following)))
         .map_err(|interrupt| interrupt.about(&conversation.handle(role)))
 }
 

@@ -28,10 +28,10 @@ use crate::rules::{arrival, error_queue};
 use crate::store::{Change, Key, StoreName};
 use crate::work::{Outcome, UnitOfWork};
 
-pub(crate) type Place = (StoreName, Key);
+pub(crate) type RecordAddress = (StoreName, Key);
 
 /// The location of the unreadable record that an error names.
-pub(crate) fn place_of(error: &Error) -> Option<Place> {
+pub(crate) fn place_of(error: &Error) -> Option<RecordAddress> {
     let detail = |wanted: &str| error.details().iter().find(|(name, _)| *name == wanted).map(|(_, value)| value);
     let store = detail("store")?.text().filter(|_| error.is_corrupt())?;
     let store = StoreName::ALL.into_iter().find(|known| known.name() == store)?;
@@ -54,7 +54,7 @@ impl From<bool> for RepairOutcome {
 }
 
 /// Quarantines or rebuilds a record. Runs as a verb of its own.
-pub(crate) fn repair(work: &mut UnitOfWork<'_>, place: &Place) -> Outcome<RepairOutcome> {
+pub(crate) fn repair(work: &mut UnitOfWork<'_>, place: &RecordAddress) -> Outcome<RepairOutcome> {
     // Earlier verbs of this storage transaction may have changed the record.
     work.after_others()?;
     match place {
@@ -68,7 +68,7 @@ pub(crate) fn quarantine(work: &mut UnitOfWork<'_>, error: &Error) -> Outcome<bo
     place_of(error).map_or(Ok(false), |place| quarantine_at(work, &place))
 }
 
-fn quarantine_at(work: &mut UnitOfWork<'_>, (store, key): &Place) -> Outcome<bool> {
+fn quarantine_at(work: &mut UnitOfWork<'_>, (store, key): &RecordAddress) -> Outcome<bool> {
     match store {
         StoreName::Messages => rows::repair_run(work, key),
         StoreName::Bodies => rows::repair_body(work, key),

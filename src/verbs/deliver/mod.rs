@@ -19,7 +19,7 @@ use crate::model::{
 use crate::rules::dropped::{HAS_ENDED, shared_columns};
 use crate::rules::local_delivery::drop_outgoing;
 use crate::rules::remote::acknowledge::acknowledge;
-use crate::rules::remote::arriving::{self, Number, Place};
+use crate::rules::remote::arriving::{self, Number, SequencePosition};
 use crate::rules::remote::name::{find, key};
 use crate::rules::remote::{closed, failing};
 use crate::store::StoreName;
@@ -168,8 +168,12 @@ impl Deliver {
             None if is_error(message) => arriving::error(work, &mut conversation, role, row(work, message), number)?,
             None => {
                 match arriving::place(work, &conversation, role, Number { number, size: message.body.size })? {
-                    Ok(Place::Ahead) => arriving::park(work, &mut conversation, role, row(work, message), number)?,
-                    Ok(Place::Next(rest)) => arriving::next(work, &mut conversation, role, row(work, message), rest)?,
+                    Ok(SequencePosition::Ahead) => {
+                        arriving::park(work, &mut conversation, role, row(work, message), number)?
+                    }
+                    Ok(SequencePosition::Next(rest)) => {
+                        arriving::next(work, &mut conversation, role, row(work, message), rest)?
+                    }
                     Err(reason) => return Ok(later(Some(WAIT), reason)),
                 }
                 up_to = conversation.side(role).and_then(EndpointRecord::arrived);
