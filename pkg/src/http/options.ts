@@ -58,6 +58,7 @@ export function transportOptions(given: HttpTransportOptions): TransportSettings
 
 export function replayOptions(given: ReplayOptions | undefined): ReplaySettings {
   return checked(() => {
+    if (Array.isArray(given)) throw invalid("options", "must be an object, not an array. To use the handler, pass `replay()` to `activate`, not `replay`");
     const read = options(given, "options", { ...READERS, request: readFunction<NonNullable<ReplayOptions["request"]>>, onResponse: readFunction<NonNullable<ReplayOptions["onResponse"]>> });
     return { request: read.request, onResponse: read.onResponse, ...requestSettings(read) };
   });

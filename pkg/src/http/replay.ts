@@ -1,8 +1,6 @@
 // An outbox without services: the handler that sends stored requests.
 import { attemptHookOf, ONE_AT_A_TIME, type AttemptHook, type AttemptResult } from "../util/attempt-hook.js";
 import { describe } from "../util/check.js";
-import { checked } from "../checked.js";
-import { invalid } from "../util/errors.js";
 import { attempt, standaloneHook, unprepared, type Outcome } from "./attempt.js";
 import { limited, type Call } from "./call.js";
 import { KEY_HEADER, newKey, setKey } from "./key.js";
@@ -30,7 +28,6 @@ interface Sent {
  * Errors: InvalidArgument.
  */
 export function replay(options?: ReplayOptions): Handler<StoredRequest> {
-  if (Array.isArray(options)) checked(() => { throw invalid("options", "must be an object, not an array. To use the handler, pass `replay()` to `activate`, not `replay`"); });
   const settings = replayOptions(options);
   const standalone = standaloneHook();
   const handler = async (messages: Message<StoredRequest>[], tx: Transaction): Promise<void> => {

@@ -38,9 +38,10 @@ const serve = async (h, pb, { name, doomed }) => {
 test("l03, l07: twenty thousand messages that are due at once are sent once and in order, however many tabs die or reload over them", { timeout: 120_000 }, async () => {
   const name = `delayed-crash-${crypto.randomUUID()}`;
   const home = await newPage();
-  // This one does nothing by itself: it never wakes.
+  // This one does nothing by itself: its clock stands still, and it never wakes.
   await home.step(async (h, _, { name, total }) => {
-    h.state.broker = await h.open({ definitions: h.shop(), clock: { now: () => Date.now(), sleep: () => new Promise(() => {}) } }, name);
+    const now = Date.now();
+    h.state.broker = await h.open({ definitions: h.shop(), clock: { now: () => now, sleep: () => new Promise(() => {}) } }, name);
     h.state.ids = await h.state.broker.enqueueMany("kitchen", Array.from({ length: total }, (_, n) => n), { delay: 0 });
   }, { name, total: MESSAGES });
   const sent = () => home.step((h) => h.state.broker.count("kitchen", { status: 1 }));

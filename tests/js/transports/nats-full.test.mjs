@@ -136,6 +136,9 @@ inPage("streams without limits drain when the account's storage is full, althoug
   const js = n.jetstream(connection);
   while (await js.publish(`${names.subjectPrefix}.to.x`, "").then(() => true, () => false));
   shop.listen("Kitchen");
-  await h.until(() => customer.acknowledgements.length >= accepted.length, "all acknowledgements", 30_000);
-  h.equal(shop.messages.map(({ conversationId }) => conversationId).sort(), accepted.sort());
+  // The transport delivers at least once, and a Peer, unlike a broker, does not drop duplicates.
+  const conversations = (envelopes) => [...new Set(envelopes.map(({ conversationId }) => conversationId))].sort();
+  const acknowledged = () => conversations(customer.acknowledgements.map(({ envelope }) => envelope));
+  await h.until(() => acknowledged().length >= accepted.length, "all acknowledgements", 30_000);
+  h.equal([conversations(shop.messages), acknowledged()], [accepted.sort(), accepted]);
 });
