@@ -222,7 +222,8 @@ fn pick(core: &Core, route: &Route, under_way: &[EndpointId], sides: usize) -> P
     let (mut services, mut claimed) = (core.transmission.services(route), None);
     if let Services::AllBut(others) = &mut services {
         others.append(&mut route.claims.denied(core.host.pulse.clock.now()));
-        claimed = Some(route.claims.services());
+        // A service called "*" has the role that this route already holds.
+        claimed = Some([route.claims.services(), vec![Rc::clone(&route.name)]].concat());
     }
     Pick {
         services,

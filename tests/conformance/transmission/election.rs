@@ -21,6 +21,7 @@ mount! {
 }
 mount_with_locks! {
     d34_one_context_transmits,
+    the_route_for_all_transmits_for_a_service_of_its_own_name,
     d34_what_is_under_way_is_not_handed_over,
     d26_transmit_takes_over_from_who_does_not_answer,
 }
@@ -208,4 +209,12 @@ async fn what_could_go_has_a_route_and_was_not_accepted(shop: &Shop) {
     assert_eq!(shop.outside().await, [""; 0]);
     assert!(!could_go().await, "nothing waits");
     shop.broker.remove_route(number);
+}
+
+async fn the_route_for_all_transmits_for_a_service_of_its_own_name(shop: &Shop) {
+    let handle = far(shop, "*").await;
+    shop.send(&handle, "Order", "m1").await;
+    let wire = wire(shop, "*");
+    settle().await;
+    assert_eq!(wire.calls(), [["Order 0 m1"]]);
 }
