@@ -129,6 +129,7 @@ pub use model::failure::{Failure, FailureKind, Finally, Next, Recoverability, Re
 pub use model::history::{History, Pause, Report};
 pub use model::message::OutgoingMessage;
 pub use model::notification::{Critical, Dropped, ElectionMessage, Failed, Notification, RoleKind};
+pub use model::pending::{PendingFilter, PendingMessage, PendingState};
 pub use model::row_filter::RowFilter;
 pub use model::rows::{Message, Rows};
 pub use model::stats::Counts;

@@ -109,6 +109,9 @@ codes! {
     /// The queue is off.
     /// Fix any poison message, then switch the queue on.
     QueueDisabled, true, Some(9617);
+    /// The queue has reached its `maxLength`.
+    /// Enqueue again once messages were handled or cancelled, or raise the limit.
+    QueueFull, true, None;
     /// The lifetime is out of range.
     /// Pass a positive number of milliseconds, or omit it.
     InvalidLifetime, false, Some(8411);

@@ -17,6 +17,7 @@ mod codec;
 pub(crate) mod deliver;
 pub(crate) mod deprecated;
 mod lifecycle;
+mod pending;
 mod signals;
 pub(crate) mod transmit;
 mod verbs;

@@ -159,7 +159,8 @@ impl Broker {
     /// the same `dedupe_id`, drops the new one and returns the id of the earlier one.
     ///
     /// # Errors
-    /// `QueueNotFound`, `InvalidArgument`, `Conflict` (the queue's body validation was altered meanwhile),
+    /// `QueueNotFound`, `QueueFull`, `NotSupported` (`replace` with a custom store that can't list its messages),
+    /// `InvalidArgument`, `Conflict` (the queue's body validation was altered meanwhile),
     /// `NotCloneable`, `MessageTooLarge`, `QuotaExceeded`.
     pub async fn enqueue(
         &self,

@@ -164,13 +164,34 @@ impl Lanes {
 /// The number of deleted runs that starts a sweep.
 pub(crate) const DEAD: u64 = 64;
 
-/// Index entries of deleted runs: the span of their order numbers per service, and their total.
+/// Index entries of deleted runs: spans of their order numbers, and their total.
 ///
 /// Chromium keeps the index entries of deleted records until a read-write walk meets them. Until then, every read from
 /// the front of the index pays for all of them.
 #[derive(Debug, Default)]
 pub(crate) struct DeadEntries {
-    pub(crate) spans: std::cell::RefCell<Map<u32, (u64, u64)>>,
+    /// Service, first order and last order.
+    pub(crate) spans: RefCell<Vec<(u32, u64, u64)>>,
     pub(crate) count: Cell<u64>,
     pub(crate) sweeping: Cell<bool>,
+}
+
+/// Spans that are further apart than this stay separate, up to `SPANS` of them. A walk costs as much as the live entries
+/// that it passes, and cancelled keys may be anywhere in a long queue.
+const NEAR: u64 = 256;
+const SPANS: usize = 256;
+
+impl DeadEntries {
+    pub(crate) fn add(&self, service: u32, first: u64, last: u64, runs: u64) {
+        self.count.set(self.count.get().saturating_add(runs));
+        let mut spans = self.spans.borrow_mut();
+        let is_full = spans.len() >= SPANS;
+        let is_near = |(other, from, to): &&mut (u32, u64, u64)| {
+            *other == service && (is_full || (first <= to + NEAR && *from <= last + NEAR))
+        };
+        match spans.iter_mut().rfind(is_near) {
+            Some((_, from, to)) => (*from, *to) = (first.min(*from), last.max(*to)),
+            None => spans.push((service, first, last)),
+        }
+    }
 }

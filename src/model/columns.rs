@@ -6,6 +6,7 @@ use num_traits::ToPrimitive;
 use uuid::Uuid;
 
 use crate::base::{Body, Part, Value};
+use crate::model::expiry::NEVER;
 use crate::model::message::{RUN_BYTES, RUN_ROWS, Row, count};
 use crate::model::record::{self, Fields, Read, Unreadable};
 
@@ -162,6 +163,7 @@ impl Columns {
             message_type: self.types.get(index).cloned().unwrap_or_else(|| "".into()),
             id: Uuid::from_slice(id).unwrap_or_default(),
             time,
+            expires: NEVER,
             headers: has_headers.then(|| Part::item(&headers, index)),
             body: Body {
                 value: Part::item(&bodies, index),

@@ -7,10 +7,11 @@
 //! | dedupe key expires (the id is a fifth part of the key) | of the queue | |
 //! | oldest retained row expires | of the queue | |
 //! | delivery to services that were defined late | 0 | the last outgoing entry that was handled |
-//! | back-off after a failure ends | of the side | side, start of the wait |
+//! | back-off after a failure ends; for a hold, the time is infinity | of the side | side, start of the wait |
 //! | back-off of a delayed message ends | 0 | start of the wait |
 //! | endpoint in state CD is removed | of the conversation | conversation |
 //! | transmission may be retried | of the side | |
+//! | a message of a lane may have expired | of the side | |
 //!
 //! Exactly one record of `conversations`, `seen` or `queues` refers to each row by its time and stamp. Two kinds have
 //! no such record: late delivery, and the back-off of a delayed message. The latter has the message's time and stamp in
@@ -19,6 +20,7 @@
 use std::rc::Rc;
 
 use crate::base::{Body, EndpointId, Instant, Value};
+use crate::model::conversation::endpoint::EndpointRecord;
 use crate::model::conversation::{Conversation, Timer};
 use crate::model::ready_index::OutgoingEntry;
 use crate::model::record::{self, Fields, Read, Unreadable, float};
@@ -44,13 +46,15 @@ pub(crate) enum DueKind {
     Closed,
     /// An endpoint may transmit again. Its outgoing entry stays until a context with the route transmits.
     Transmit,
+    /// A message of a lane may have expired.
+    Expiry,
 }
 
 /// The key of a due row.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Due {
     pub(crate) at: Instant,
-    /// Orders the rows of one time. 0 for `Retention` and `Transmit`, where kind and number are unique.
+    /// Orders the rows of one time. 0 for `Retention`, `Transmit` and `Expiry`, where kind and number are unique.
     pub(crate) stamp: u64,
     pub(crate) kind: DueKind,
     pub(crate) number: u64,
@@ -78,6 +82,11 @@ impl Due {
         waits.then(|| Self { at: entry.at, stamp: 0, kind: DueKind::Transmit, number: entry.side.number() })
     }
 
+    /// The row at which a lane is checked for expired messages, if any may expire.
+    pub(crate) fn expiry(id: EndpointId, side: &EndpointRecord) -> Option<Self> {
+        Some(Self { at: side.expiry?.at, stamp: 0, kind: DueKind::Expiry, number: id.number() })
+    }
+
     pub(crate) fn key(&self) -> Key {
         let kind: u32 = match self.kind {
             DueKind::Timer => 0,
@@ -89,6 +98,7 @@ impl Due {
             DueKind::PutBack => 6,
             DueKind::Closed => 7,
             DueKind::Transmit => 8,
+            DueKind::Expiry => 9,
         };
         let mut parts = vec![self.at.into(), float(self.stamp).into(), kind.into(), float(self.number).into()];
         if let DueKind::Dedupe(id) = &self.kind {
@@ -113,6 +123,7 @@ impl Due {
                 6 => DueKind::PutBack,
                 7 => DueKind::Closed,
                 8 => DueKind::Transmit,
+                9 => DueKind::Expiry,
                 other => return Err(Unreadable::Format(other)),
             };
             Ok(Self { at, stamp, kind, number })
@@ -120,10 +131,15 @@ impl Due {
         read().ok()
     }
 
+    /// The endpoint that is in a back-off or on hold, if the key is that of its row.
+    pub(crate) fn waiting(key: &Value) -> Option<EndpointId> {
+        Self::read(key).filter(|due| due.kind == DueKind::Retry).map(|due| EndpointId::from_number(due.number))
+    }
+
     /// The conversation that it is about.
     pub(crate) fn conversation(&self) -> Option<u64> {
         match self.kind {
-            DueKind::Timer | DueKind::Retry | DueKind::Transmit => {
+            DueKind::Timer | DueKind::Retry | DueKind::Transmit | DueKind::Expiry => {
                 Some(EndpointId::from_number(self.number).conversation)
             }
             DueKind::Lifetime | DueKind::Closed => Some(self.number),

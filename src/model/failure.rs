@@ -1,12 +1,12 @@
-//! Failed processing: the retry policy, the attempts that are counted for an endpoint, and the origin of a dead letter.
+//! Failed processing: the retry policy, its outcomes, and the origin of a dead letter.
 
 use std::rc::Rc;
 
 use crate::base::{Error, ErrorCode, Instant, Value};
 use crate::model::lane::LaneKey;
-use crate::model::message::Class;
 use crate::model::notification::Failed;
 use crate::model::record::{self, Fields, Read};
+use crate::store::Key;
 
 /// Where and how a message failed.
 #[derive(Clone, Debug, PartialEq)]
@@ -29,6 +29,22 @@ pub(crate) struct FailedAt {
 }
 
 impl FailedAt {
+    /// The key that the message was enqueued with.
+    pub(crate) fn key(&self) -> Option<&Rc<str>> {
+        self.lane.as_ref()?.0.text()
+    }
+
+    /// The key of its lookup in `members`. `number` is that of its lane in the error queue.
+    pub(crate) fn lookup(&self, number: u64) -> Key {
+        let key = self.key().cloned().map_or(Key::Number(0.0), Key::Text);
+        Key::list(["f".into(), key, Key::Text(Rc::clone(&self.queue)), record::float(number).into()])
+    }
+
+    /// Whether the row holds an unreadable record instead of a message. It can be deleted, but not redriven.
+    pub(crate) fn is_quarantined(&self) -> bool {
+        self.attempts == 0 && self.error.code.is_some()
+    }
+
     /// The `failed` entry of the commit's notification.
     pub(crate) fn notification(&self, message_id: Rc<str>) -> Failed {
         let handle = Rc::clone(&self.handle);
@@ -89,26 +105,6 @@ impl FailedAt {
     }
 }
 
-/// The transactions that received an endpoint's rows without committing, for poison detection.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct AttemptCounts {
-    /// The epoch of the service's counters that these counts belong to. In any other epoch they read as 0.
-    pub(crate) epoch: u64,
-    /// Rollbacks in a row.
-    pub(crate) rollbacks: u64,
-    /// Attempts that began and whose end was never recorded, for example because the tab died.
-    pub(crate) unfinished: u64,
-    /// An attempt began and made no report, so it may have sent the rows to a server.
-    pub(crate) was_begun: bool,
-}
-
-impl AttemptCounts {
-    /// The counts that are valid in `epoch`.
-    pub(crate) fn of(self, epoch: u64) -> Self {
-        if self.epoch == epoch { self } else { Self { epoch, was_begun: self.was_begun, ..Self::default() } }
-    }
-}
-
 /// The retry policy for a message whose handler fails.
 #[derive(Clone, Debug)]
 pub struct Recoverability {
@@ -138,6 +134,9 @@ pub enum Finally {
     RetryForever,
     /// No rounds. Each failure is a rollback, and five in a row switch the queue off.
     Rollback,
+    /// The message stays first in its conversation, which waits until
+    /// [`Broker::retry_now`](crate::broker::Broker::retry_now) or until the message is cancelled or expires.
+    Hold,
 }
 
 /// How a handler failed.
@@ -196,6 +195,8 @@ pub enum Next {
     ErrorQueue,
     /// The transaction is rolled back, and the message stays ready.
     Rollback,
+    /// The message is on hold: see [`Finally::Hold`].
+    Hold,
 }
 
 impl Next {
@@ -206,6 +207,7 @@ impl Next {
             Self::Delayed => "delayed",
             Self::ErrorQueue => "error-queue",
             Self::Rollback => "rollback",
+            Self::Hold => "hold",
         }
     }
 }
@@ -221,43 +223,6 @@ pub struct Recovered {
     pub retry_at: Option<Instant>,
     /// The endpoint that has the message now. An unordered message moves to a lane of its own to wait.
     pub handle: Rc<str>,
-}
-
-/// The retry state of an endpoint's first unread row.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Retry {
-    /// The row that this state belongs to. It does not apply to any other row.
-    pub(crate) row: (Class, u64),
-    /// Attempts that have failed.
-    pub(crate) attempts: u64,
-    /// How often in a row the handler asked for a later retry.
-    pub(crate) postponed: u64,
-    /// The end of the endpoint's back-off, and the stamp of its due row.
-    pub(crate) until: Option<(Instant, u64)>,
-    /// The error of the last attempt.
-    pub(crate) error: Option<Rc<str>>,
-    /// None of the attempts can have reached a server.
-    pub(crate) is_unsent: bool,
-    /// See [`History::refused_since`](crate::model::history::History::refused_since).
-    pub(crate) refused_since: Option<Instant>,
-    /// A server asked for the wait, so it does not end early.
-    pub(crate) is_firm: bool,
-}
-
-impl Retry {
-    /// Before the first attempt.
-    pub(crate) fn new(row: (Class, u64)) -> Self {
-        Self {
-            row,
-            attempts: 0,
-            postponed: 0,
-            until: None,
-            error: None,
-            is_unsent: true,
-            refused_since: None,
-            is_firm: false,
-        }
-    }
 }
 
 /// Why a transaction can no longer commit, although the application has not ended it.

@@ -105,9 +105,21 @@ pub(crate) struct LaneRecord {
     pub(crate) failed: Option<Rc<FailedAt>>,
 }
 
+impl LaneRecord {
+    /// The key that its messages were enqueued with.
+    pub(crate) fn enqueue_key(&self) -> Option<&Rc<str>> {
+        self.failed.as_ref().map_or(self.key.text(), |failed| failed.key())
+    }
+}
+
 /// The `members` keys of all lanes of a service.
 pub(crate) fn names_of(service: u32) -> Range {
     Range::prefix(vec!["l".into(), service.into()])
+}
+
+/// The `members` keys of a key's lanes, one for each priority in use.
+pub(crate) fn names_of_key(service: u32, key: &Rc<str>) -> Range {
+    Range::prefix(vec!["l".into(), service.into(), Key::Text(Rc::clone(key))])
 }
 
 /// Reads the conversation number from a lane's `members` record.
@@ -116,9 +128,13 @@ pub(crate) fn named(record: &Value) -> Read<u64> {
 }
 
 impl Conversation {
-    /// Whether this is the lane of a dead-lettered message.
+    /// Where its message failed, if this is the lane of a dead-lettered message.
+    pub(crate) fn failed(&self) -> Option<&Rc<FailedAt>> {
+        self.lane.as_ref()?.failed.as_ref()
+    }
+
     pub(crate) fn has_failed(&self) -> bool {
-        self.lane.as_ref().is_some_and(|lane| lane.failed.is_some())
+        self.failed().is_some()
     }
 
     /// Whether it is a lane with nothing in it.

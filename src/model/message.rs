@@ -14,6 +14,7 @@ use uuid::Uuid;
 
 use crate::base::{Body, EndpointId, Instant, Part, Value};
 use crate::model::columns::{Column, Columns};
+use crate::model::expiry::NEVER;
 use crate::model::record::{self, Fields, Read, Unreadable};
 use crate::store::{Key, Range};
 
@@ -78,6 +79,8 @@ pub(crate) struct Row {
     pub(crate) message_type: Rc<str>,
     pub(crate) id: Uuid,
     pub(crate) time: Instant,
+    /// [`NEVER`], unless it was enqueued with a time to live.
+    pub(crate) expires: Instant,
     /// A plain object.
     pub(crate) headers: Option<Part>,
     pub(crate) body: Body,
@@ -85,14 +88,18 @@ pub(crate) struct Row {
 
 impl Row {
     /// The same message with more headers.
-    pub(crate) fn with_headers(mut self, more: &[(&'static str, Rc<str>)]) -> Self {
-        if !more.is_empty() {
-            let own = self.headers.as_ref().map(Part::value).unwrap_or_default();
-            let more = more.iter().map(|(name, value)| (*name, Value::from(&**value))).collect();
-            self.headers = Some(own.with_fields(more).into());
+    pub(crate) fn with_headers(mut self, more: &Value) -> Self {
+        if !more.is_undefined() {
+            self.headers = Some(self.headers.as_ref().map(Part::value).unwrap_or_default().merged(more).into());
         }
         self
     }
+}
+
+/// Headers as a plain object; undefined if there are none.
+pub(crate) fn header_object(headers: &[(&'static str, Rc<str>)]) -> Value {
+    let fields = headers.iter().map(|(name, value)| (*name, Value::from(&**value)));
+    if headers.is_empty() { Value::undefined() } else { Value::object(fields.collect()) }
 }
 
 /// A record of the store `messages`.
@@ -110,6 +117,7 @@ pub(crate) struct Run {
     /// The sequence number of the first row.
     pub(crate) sequence: u64,
     pub(crate) times: Column<Instant>,
+    pub(crate) expires: Column<Instant>,
     pub(crate) columns: Columns,
 }
 
@@ -143,6 +151,7 @@ impl Run {
             count: rows.len(),
             sequence,
             times: Column::of(rows.iter().map(|row| row.time).collect()),
+            expires: Column::of(rows.iter().map(|row| row.expires).collect()),
             columns: Columns::of(rows),
         };
         (run, large)
@@ -181,6 +190,9 @@ impl Run {
             ("x", columns.large_record()),
             ("z", Value::from(columns.size)),
         ];
+        if self.expires != Column::Same(NEVER) {
+            run.push(("y", self.expires.record(|time| Value::from(*time))));
+        }
         // Without this field the run is not in the index, and so in no queue.
         if let Some(service) = self.service {
             run.push(("s", Value::from(service)));
@@ -206,6 +218,10 @@ impl Run {
             sequence: head.number()?,
             first_order: head.number()?,
             times: Column::read(&record.field("e"), Value::number, "a time is missing")?,
+            expires: match record.field("y") {
+                absent if absent.is_undefined() => Column::Same(NEVER),
+                times => Column::read(&times, Value::number, "an expiry time is missing")?,
+            },
             columns: Columns::read(["t", "i", "h", "b", "p", "x", "z"].map(|name| record.field(name)))?,
         };
         run.columns.check(run.count)?;
@@ -235,9 +251,14 @@ impl Run {
             message_type: self.columns.types.get(index).cloned().unwrap_or_else(|| "".into()),
             id: id.and_then(|bytes| uuid::Uuid::from_slice(&bytes).ok()).unwrap_or_default(),
             time: self.times.get(index).copied().unwrap_or_default(),
+            expires: self.expires_at(index),
             headers: (!headers.is_null() && !headers.is_undefined()).then(|| Part::from(headers)),
             body,
         }
+    }
+
+    pub(crate) fn expires_at(&self, index: usize) -> Instant {
+        self.expires.get(index).copied().unwrap_or(NEVER)
     }
 
     /// The size of one row's body: its own if it is large, else the average.

@@ -6,16 +6,19 @@
 //! one record ([`conversation`]). Commits maintain an index of pending work ([`ready_index`]) and all counters
 //! ([`queue`]), so that reads need not scan.
 
+pub(crate) mod attempts;
 pub(crate) mod columns;
 pub mod conversation;
 pub mod definitions;
 pub(crate) mod delayed;
 pub(crate) mod due;
+pub(crate) mod expiry;
 pub(crate) mod failure;
 pub(crate) mod history;
 pub(crate) mod lane;
 pub mod message;
 pub(crate) mod notification;
+pub(crate) mod pending;
 pub(crate) mod queue;
 pub(crate) mod ready_index;
 pub(crate) mod record;
@@ -26,6 +29,7 @@ pub(crate) mod stats;
 pub(crate) mod transmission;
 pub(crate) mod visibility;
 
+pub(crate) use attempts::{AttemptCounts, InFlight, Retry};
 pub(crate) use columns::Columns;
 pub(crate) use conversation::endpoint::EndpointRecord;
 pub(crate) use conversation::reorder::Ahead;
@@ -40,13 +44,13 @@ pub(crate) use delayed::settings::DelayedSettings;
 pub(crate) use delayed::store::{DelayedFilter, DelayedMessage, DelayedMessageStore, Fetched, TransactionMode};
 pub(crate) use delayed::{CLAIM, Delay, Delayed, Handoff, Shift, To};
 pub(crate) use due::{Due, DueKind};
-pub(crate) use failure::{
-    AttemptCounts, FailedAt, Failure, FailureKind, Finally, Loss, Next, Recoverability, Recovered, Retry, Thrown,
-};
+pub(crate) use expiry::{Expiry, NEVER};
+pub(crate) use failure::{FailedAt, Failure, FailureKind, Finally, Loss, Next, Recoverability, Recovered, Thrown};
 pub(crate) use history::{History, Pause, Report};
 pub(crate) use lane::{Lane, LaneKey};
 pub(crate) use message::{Class, OutgoingMessage, RUN_ROWS, Row, Run, Status};
 pub(crate) use notification::{Checkpoint, Critical, Dropped, ElectionMessage, Failed, Notification, RoleKind};
+pub(crate) use pending::{PendingFilter, PendingMessage, RowAddress};
 pub(crate) use queue::{Counters, Queue};
 pub(crate) use ready_index::{HeldEntry, OutgoingEntry, ReadyEntry};
 pub(crate) use record::{Fields, Read, Unreadable};

@@ -17,6 +17,11 @@ pub(crate) fn value(number: u64) -> Value {
     Value::from(float(number))
 }
 
+/// The value of a record whose key says everything.
+pub(crate) fn empty() -> Value {
+    Value::list(vec![Value::from(1u32)])
+}
+
 /// A text, or null.
 pub(crate) fn optional(text: Option<&str>) -> Value {
     text.map_or_else(Value::null, Value::from)

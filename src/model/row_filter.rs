@@ -5,6 +5,7 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 
 use crate::base::{Error, Result};
+use crate::model::lane::LaneRecord;
 use crate::model::message::{Run, Status, count};
 use crate::model::record::float;
 use crate::store::Direction;
@@ -18,6 +19,8 @@ pub struct RowFilter {
     pub conversation: Option<Rc<str>>,
     /// Of this group.
     pub group: Option<Rc<str>>,
+    /// Enqueued with this key.
+    pub key: Option<Rc<str>>,
     /// Of this type.
     pub message_type: Option<Rc<str>>,
     /// With a greater queuing order.
@@ -49,6 +52,11 @@ impl RowFilter {
 
     pub(crate) fn has_status(&self, status: f64) -> bool {
         self.status.as_ref().is_none_or(|wanted| wanted.contains(&status))
+    }
+
+    /// Whether rows of this lane or dialog have the wanted key.
+    pub(crate) fn has_key(&self, lane: Option<&LaneRecord>) -> bool {
+        self.key.is_none() || self.key.as_ref() == lane.and_then(LaneRecord::enqueue_key)
     }
 
     pub(crate) fn limit(&self) -> Option<u64> {

@@ -3,11 +3,12 @@
 use std::rc::Rc;
 
 use crate::base::{Instant, Role, Value};
+use crate::model::attempts::Retry;
 use crate::model::columns::Column;
 use crate::model::conversation::Conversation;
 use crate::model::definitions::DEFAULT;
 use crate::model::definitions::catalog::Catalog;
-use crate::model::failure::{FailedAt, Retry};
+use crate::model::failure::FailedAt;
 use crate::model::history::History;
 use crate::model::lane::LaneRecord;
 use crate::model::message::{Class, Run, Status, count, system};
@@ -35,7 +36,7 @@ pub struct Rows {
     pub service_name: Rc<str>,
     /// The conversation's contract.
     pub contract: Rc<str>,
-    /// The key of their lane, if it has one.
+    /// The key that they were enqueued with.
     pub key: Option<Rc<str>>,
     /// 16 bytes a row.
     pub ids: Value,
@@ -49,6 +50,8 @@ pub struct Rows {
     pub is_reversed: bool,
     /// Of archived rows: when, and from which queue.
     pub archived: Option<(Instant, Rc<str>)>,
+    /// The class and number of the first row.
+    pub(crate) first: (Class, u64),
     /// The retry state of the first row. Only an endpoint's first unread row has one.
     pub(crate) retry: Option<Box<Retry>>,
     /// Of rows that activation receives: what is known about earlier attempts.
@@ -81,6 +84,13 @@ impl Rows {
         // A run that is used whole needs no copy of its columns.
         let whole = from == 0 && to == run.count;
         let cut = |column: &Value| if whole || column.is_null() { column.clone() } else { column.slice(from, to) };
+        let first = (run.class, run.first() + count(from));
+        let retry = owner.retry.clone().filter(|retry| retry.row == first);
+        let mut headers = cut(&run.columns.headers);
+        if let Some(retry) = retry.as_ref().filter(|retry| !retry.headers.is_undefined()) {
+            let own = Value::list((0..to.saturating_sub(from)).map(|index| headers.item(index)).collect());
+            headers = own.with_item(0, headers.item(0).merged(&retry.headers));
+        }
         Self {
             count: to.saturating_sub(from),
             status,
@@ -93,16 +103,17 @@ impl Rows {
             conversation_id: Rc::clone(&owner.conversation_id),
             service_name: Rc::clone(if status == Status::RetainedSent { &owner.far_service } else { &owner.service }),
             contract: Rc::clone(&owner.contract),
-            key: owner.lane.as_ref().and_then(|lane| lane.key.text()).cloned(),
+            key: owner.lane.as_ref().and_then(LaneRecord::enqueue_key).cloned(),
             ids: if whole { run.columns.ids.clone() } else { run.columns.ids.byte_slice(from * 16, to * 16) },
-            headers: cut(&run.columns.headers),
+            headers,
             bodies: cut(&run.columns.bodies),
             packings: cut(&run.columns.packings),
             is_reversed: false,
             archived: None,
             history: None,
             failed: owner.lane.as_ref().and_then(|lane| lane.failed.clone()),
-            retry: owner.retry.clone().filter(|retry| retry.row == (run.class, run.first() + count(from))),
+            first,
+            retry,
             types,
             validations,
             times: run.times.slice(from, to),
@@ -122,7 +133,12 @@ impl Rows {
 
     /// Of the first row: when it will be tried again.
     pub fn retry_at(&self) -> Option<Instant> {
-        self.retry.as_ref().and_then(|retry| retry.until).map(|(at, _)| at)
+        self.retry.as_ref().filter(|retry| !retry.is_on_hold()).and_then(|retry| retry.until).map(|(at, _)| at)
+    }
+
+    /// Whether the first row is on hold: see [`Finally::Hold`](crate::model::Finally::Hold).
+    pub fn is_on_hold(&self) -> bool {
+        self.retry.as_ref().is_some_and(|retry| retry.is_on_hold())
     }
 
     /// Of the first row: what the last attempt failed with.
@@ -145,7 +161,7 @@ impl Rows {
         messages
     }
 
-    fn message(&self, index: usize) -> Message {
+    pub(crate) fn message(&self, index: usize) -> Message {
         let id = self
             .ids
             .byte_slice(index * 16, index * 16 + 16)
@@ -239,7 +255,7 @@ pub struct Message {
     pub service_name: Rc<str>,
     /// The conversation's contract.
     pub service_contract_name: Rc<str>,
-    /// The key of its lane, if it has one.
+    /// The key that it was enqueued with.
     pub key: Option<Rc<str>>,
     /// Its message type.
     pub message_type_name: Rc<str>,

@@ -3,7 +3,7 @@
 //! | class | number | status |
 //! |---|---|---|
 //! | system | unread and not held | 1; received and still stored: 0 |
-//! | received | ≥ cursor, and not held | 1 |
+//! | received | ≥ cursor, not held and not in a gap | 1 |
 //! | | < cursor, inside a retained interval | 0 |
 //! | parked | any | 2 |
 //! | sent | inside a copied interval | 3 |
@@ -32,7 +32,8 @@ pub(crate) fn segments(side: &EndpointRecord, run: &Run) -> Vec<(usize, usize, S
                 .iter()
                 .filter_map(|interval| overlap(run, *interval, Status::RetainedReceived))
                 .collect();
-            found.extend(overlap(run, Interval { from: side.cursor, to: side.visible_end() }, Status::Ready));
+            let unread = side.stretches(side.cursor, side.visible_end());
+            found.extend(unread.into_iter().filter_map(|stretch| overlap(run, stretch, Status::Ready)));
             found
         }
         Class::Parked => whole(Status::NotYetComplete),

@@ -5,11 +5,12 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 
 use crate::base::{Instant, Role, Value, sort_by_key};
+use crate::model::columns::Column;
 use crate::model::lane::LaneRecord;
 use crate::model::message::{self, count};
 use crate::model::record::float;
 use crate::model::visibility::segments;
-use crate::model::{Class, Columns, Conversation, Fields, LaneKey, Number, Owner, Read, Rows, Run, Status};
+use crate::model::{Class, Columns, Conversation, Fields, LaneKey, NEVER, Number, Owner, Read, Rows, Run, Status};
 use crate::rules::repair::rows::read_or_quarantine;
 use crate::store::{Bound, Change, Key, Range, StoreName};
 use crate::work::{Interrupt, Outcome, UnitOfWork};
@@ -138,6 +139,7 @@ fn archived(owner: &Owner, queue: &str, key: [f64; 4], run: &Run, from: usize, r
             large: Vec::new(),
             size: run.columns.size,
         },
+        expires: Column::Same(NEVER),
         ..run.clone()
     };
     let mut record = vec![Value::from(1u32)];
@@ -154,7 +156,9 @@ fn archived(owner: &Owner, queue: &str, key: [f64; 4], run: &Run, from: usize, r
     ];
     record.extend(texts.map(Value::from));
     record.push(copy.record());
-    record.push(owner.lane.as_ref().map_or_else(Value::null, |lane| lane.key.record()));
+    record.push(owner.lane.as_ref().map_or_else(Value::null, |lane| {
+        lane.enqueue_key().map_or_else(|| lane.key.record(), |key| Value::from(&**key))
+    }));
     Value::list(record)
 }
 

@@ -5,7 +5,7 @@
 
 use crate::base::{Body, Role, Value};
 use crate::model::message::{count, system};
-use crate::model::{Class, Conversation, Held, Row, State, System, SystemRow};
+use crate::model::{Class, Conversation, Expiry, Held, NEVER, Row, State, System, SystemRow};
 use crate::rules::remote::closed;
 use crate::rules::send::change_state;
 use crate::work::{Outcome, Pending, UnitOfWork};
@@ -25,6 +25,7 @@ pub(crate) fn arrive(
     let added = count(rows.len());
     let first = side.next_expected;
     side.next_expected += added;
+    (first..).zip(&rows).for_each(|(number, row)| Expiry::add(&mut side.expiry, number, row.expires));
     if queue.enqueue_enabled {
         side.unread += added;
         work.changes.counts.enqueued += added;
@@ -90,7 +91,14 @@ pub(crate) fn error_row(work: &UnitOfWork<'_>, code: f64, description: &str) -> 
 
 /// A row made by the broker, with a new id.
 pub(crate) fn system_row(work: &UnitOfWork<'_>, message_type: &str, body: Body) -> Row {
-    Row { message_type: message_type.into(), id: work.context.host.ids.uuid(), time: work.now, headers: None, body }
+    Row {
+        message_type: message_type.into(),
+        id: work.context.host.ids.uuid(),
+        time: work.now,
+        expires: NEVER,
+        headers: None,
+        body,
+    }
 }
 
 /// Adds a row made by the broker. It shows the sequence number that the endpoint expects next.

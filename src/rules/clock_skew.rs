@@ -7,7 +7,7 @@
 
 use crate::base::{BLUR, Instant, Result, Value};
 use crate::model::delayed::Place;
-use crate::model::{Due, DueKind, Number, Numbers};
+use crate::model::{Due, DueKind, NEVER, Number, Numbers};
 use crate::rules::delayed::{change, runs};
 use crate::rules::resume;
 use crate::store::{Bound, Key, Range, StoreName, Tx};
@@ -55,7 +55,7 @@ pub(crate) fn expire_backoffs(work: &mut UnitOfWork<'_>, range: Range) -> Outcom
     let keys = work.get_keys(StoreName::Due, range, Some(PAGE))?;
     let last = keys.last().filter(|_| u32::try_from(keys.len()) == Ok(PAGE)).and_then(Key::from_value);
     let rest = last.map(|last| Range { lower: Bound::Excluding(last), ..Range::all() });
-    let waits = keys.iter().filter_map(Due::read);
+    let waits = keys.iter().filter_map(Due::read).filter(|due| due.at < NEVER);
     let waits: Vec<Due> =
         waits.filter(|due| matches!(due.kind, DueKind::Retry | DueKind::PutBack | DueKind::Delivery)).collect();
     let mut too_long = Vec::new();

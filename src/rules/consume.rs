@@ -12,7 +12,7 @@ use crate::rules::{poison, recoverability, sweep};
 use crate::store::{Change, StoreName};
 use crate::work::{Outcome, UnitOfWork};
 
-/// The rows received from one endpoint.
+/// The rows received from one endpoint, up to its next gap.
 #[derive(Clone, Debug)]
 pub(crate) struct Consume {
     pub(crate) side: EndpointId,
@@ -28,6 +28,8 @@ pub(crate) struct Consume {
     pub(crate) runs: Vec<ConsumedRun>,
     /// A lower bound for the order of the remaining rows in sequence; `None` if none remain.
     pub(crate) left: Option<u64>,
+    /// The rows are in a lane, so they can be cancelled unless they are marked as in flight.
+    pub(crate) is_lane: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -75,8 +77,10 @@ impl Consume {
         };
         let (handle, group) = (conversation.handle(self.side.role), conversation.group(self.side.role));
         let Some(side) = conversation.side_mut(self.side.role).as_mut() else { return Ok(()) };
+        // Rows behind a system row may be cancelled while it is handled, which moves the cursor.
         let is_unchanged = group == self.group
-            && side.cursor == self.from
+            && (side.cursor == self.from || self.from == self.to)
+            && side.count_between(self.from, self.to) == self.to - self.from
             && side.fence == self.fence
             && self
                 .system
@@ -86,7 +90,7 @@ impl Consume {
             let error = Error::new(
                 ErrorCode::TransactionClosed,
                 format!(
-                    "Another reader has received from the conversation {handle} meanwhile, or moved it to another group. The transaction was rolled back; run it again and it gets what is there now."
+                    "Another reader has received from the conversation {handle} meanwhile or moved it to another group, or the messages were cancelled. The transaction was rolled back; run it again and it gets what is there now."
                 ),
             );
             return Err(work.at_commit(error.with("handle", &*handle)).into());
@@ -98,7 +102,7 @@ impl Consume {
         if side.retry.as_ref().is_some_and(|retry| self.has(retry.row)) {
             recoverability::forget(work, self.side, side);
         }
-        side.cursor = self.to;
+        side.advance(self.to.max(side.cursor));
         side.system.retain(|row| !self.system.contains(&(row.kind, row.number)));
         side.unread = side.unread.saturating_sub(consumed);
         let retains = work.queue_of(service)?.retention;
@@ -128,7 +132,7 @@ impl Consume {
         let is_kept = |run: &ConsumedRun| {
             side.kept_intervals.iter().any(|Interval { from, to }| *from <= run.last && run.first < *to)
         };
-        let gone: Vec<&ConsumedRun> = self.runs.iter().filter(|run| run.last < self.to && !is_kept(run)).collect();
+        let gone: Vec<&ConsumedRun> = self.runs.iter().filter(|run| run.last < side.cursor && !is_kept(run)).collect();
         let (Some(first), Some(last)) = (gone.first(), gone.last()) else { return };
         // One range covers them, unless a retained run lies between them.
         let ranges = if gone.len() == self.runs.len() || side.kept_intervals.is_empty() {

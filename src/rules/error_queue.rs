@@ -12,7 +12,8 @@ use crate::base::{EndpointId, Instant, sort_by_key};
 use crate::model::lane::ROLE;
 use crate::model::message::system;
 use crate::model::{
-    Class, Critical, ERROR_QUEUE, FIRST_QUEUE, FailedAt, Failure, Lane, Retry, Row, Run, ServiceDefinition, Thrown,
+    Class, Critical, ERROR_QUEUE, FIRST_QUEUE, FailedAt, Failure, Lane, NEVER, Retry, Row, Run, ServiceDefinition,
+    Thrown,
 };
 use crate::rules::consume::{Consume, ConsumedRun};
 use crate::rules::message_reader::read_row;
@@ -68,26 +69,21 @@ impl Unread {
                 .into_iter()
                 .collect(),
             left: None,
+            is_lane: conversation.lane.is_some(),
         };
         consume.run(work)
     }
 }
 
 /// Moves a message to the error queue. Its conversation continues with the next one.
-pub(crate) fn dead_letter(
-    work: &mut UnitOfWork<'_>,
-    unread: Unread,
-    attempts: u64,
-    failure: &Failure,
-    headers: &[(&'static str, Rc<str>)],
-) -> Outcome<()> {
+pub(crate) fn dead_letter(work: &mut UnitOfWork<'_>, unread: Unread, retry: &Retry, failure: &Failure) -> Outcome<()> {
     let Some(conversation) = work.conversation(unread.id.conversation)? else { return Ok(()) };
     let failed = FailedAt {
         queue: Rc::clone(&failure.queue),
         handle: conversation.handle(unread.id.role),
         lane: Lane::of(&conversation).map(|lane| (lane.key, lane.priority)),
         sequence: unread.sequence,
-        attempts,
+        attempts: retry.attempts,
         error: failure.error.clone(),
         stack: Rc::clone(&failure.stack),
         endpoint: Rc::clone(&failure.endpoint),
@@ -95,15 +91,15 @@ pub(crate) fn dead_letter(
         was_delayed: false,
     };
     unread.consume(work)?;
-    put(work, failed, unread.row.with_headers(headers))
+    put(work, failed, unread.row.with_headers(&retry.headers))
 }
 
-/// Adds a row to the error queue, in a new lane.
+/// Adds a row to the error queue, in a new lane. It does not expire there, or after a redrive.
 pub(crate) fn put(work: &mut UnitOfWork<'_>, failed: FailedAt, row: Row) -> Outcome<()> {
     let (service, missing) = service(work)?;
     work.changes.notification.critical.extend(missing);
     let mut lane = lane::of_one(work, (service.number, &service.name), 5, Some(failed))?;
-    arrival::arrive(work, &mut lane, ROLE, vec![row], false)?;
+    arrival::arrive(work, &mut lane, ROLE, vec![Row { expires: NEVER, ..row }], false)?;
     work.save(lane);
     Ok(())
 }

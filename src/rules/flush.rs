@@ -1,7 +1,7 @@
 //! Turns a unit of work's changes into writes: runs, ready-index entries, conversations and queue records.
 
-use crate::base::{EndpointId, Map, Role, Value};
-use crate::model::record::float;
+use crate::base::{EndpointId, Map, Role};
+use crate::model::record::{self, float};
 use crate::model::{Class, Conversation, Due, EndpointRecord, HeldEntry, Lane, OutgoingEntry, ReadyEntry, message};
 use crate::rules::delayed::pending::flush_delayed;
 use crate::rules::lane;
@@ -103,7 +103,7 @@ fn remember_queue(work: &UnitOfWork<'_>, id: EndpointId) {
 }
 
 /// Makes an endpoint's ready-index entries match its record: a ready entry while it has unread rows and no retry wait,
-/// a held entry while rows are held, and an outgoing entry while rows await transmission.
+/// a held entry while rows are held, and an outgoing entry while rows await transmission. Likewise its due rows.
 fn reconcile(work: &mut UnitOfWork<'_>, id: EndpointId, arrivals: &Map<EndpointId, u64>) {
     let Some(cached) = work.changes.conversations.get_mut(&id.conversation) else { return };
     let before = cached.stored.as_ref().and_then(|stored| stored.side(id.role));
@@ -114,6 +114,7 @@ fn reconcile(work: &mut UnitOfWork<'_>, id: EndpointId, arrivals: &Map<EndpointI
         let entry = if has_waited { side.first_order } else { side.entry.unwrap_or(arrived) };
         side.entry = (side.unread > 0 && !side.waits()).then_some(entry);
         side.held_entry = (side.held_count() > 0).then(|| side.held_entry.unwrap_or(arrived));
+        side.expiry = side.expiry.filter(|_| side.cursor < side.next_expected);
     }
     let queue = |side: &EndpointRecord| work.catalog.queue_of(side.service).map_or(0, |queue| queue.number);
     let entry = |conversation: &Option<Box<Conversation>>| {
@@ -158,11 +159,12 @@ fn reconcile(work: &mut UnitOfWork<'_>, id: EndpointId, arrivals: &Map<EndpointI
         writes.extend(old.map(|entry| Change::Delete(StoreName::Turns, entry.key())));
         writes.extend(new.map(|entry| Change::Put(StoreName::Turns, entry.key(), entry.record())));
     }
+    let expiry = [before, after].map(|side| Due::expiry(id, side?));
     work.changes.writes.extend(writes);
-    let [old, new] = [&outgoing.0, &outgoing.1].map(|entry| entry.as_ref().and_then(Due::transmit));
-    if old != new {
+    let transmit = [&outgoing.0, &outgoing.1].map(|entry| entry.as_ref().and_then(Due::transmit));
+    for [old, new] in [transmit, expiry].into_iter().filter(|[old, new]| old != new) {
         old.iter().for_each(|due| work.drop_due(due));
-        new.iter().for_each(|due| work.put_due(due, Value::list(vec![Value::from(1u32)])));
+        new.iter().for_each(|due| work.put_due(due, record::empty()));
     }
     if entries.0 != entries.1 {
         for entry in [entries.0, entries.1].into_iter().flatten() {

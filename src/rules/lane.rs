@@ -12,7 +12,7 @@ use crate::model::lane::{LaneRecord, ROLE, named};
 use crate::model::{Conversation, DEFAULT, EndpointRecord, FailedAt, Lane, LaneKey, State, record};
 use crate::rules::{membership, poison, recoverability, sweep};
 use crate::store::{Change, StoreName};
-use crate::work::{Interrupt, Outcome, UnitOfWork};
+use crate::work::{Outcome, UnitOfWork, for_all};
 
 /// The number of the lane's conversation, if it has one.
 pub(crate) fn number(lane: &Lane, work: &mut UnitOfWork<'_>) -> Outcome<Option<u64>> {
@@ -34,14 +34,7 @@ fn find(lane: &Lane, work: &mut UnitOfWork<'_>) -> Outcome<Option<Box<Conversati
 
 /// Reads the conversations of several lanes together.
 pub(crate) fn read_ahead<'a>(work: &mut UnitOfWork<'_>, lanes: impl Iterator<Item = &'a Lane>) -> Outcome<()> {
-    let mut is_missing = false;
-    for lane in lanes {
-        match find(lane, work) {
-            Err(Interrupt::NeedsRead) => is_missing = true,
-            found => _ = found?,
-        }
-    }
-    if is_missing { Err(Interrupt::NeedsRead) } else { Ok(()) }
+    for_all(lanes, &mut |lane| find(lane, work).map(drop))
 }
 
 /// Returns the lane's conversation, creating it if needed.
@@ -90,7 +83,8 @@ fn begin(
         closes: None,
     });
     work.move_state(&conversation, ROLE, lane.service, None, Some(State::Conversing))?;
-    if conversation.has_failed() {
+    if let Some(failed) = conversation.failed() {
+        work.write(Change::Put(StoreName::Members, failed.lookup(number), record::empty()));
         work.count(lane.service, |counters| counters.failed += 1)?;
     }
     work.changes.name_lane(lane.clone(), number);
@@ -109,7 +103,8 @@ pub(crate) fn remove(work: &mut UnitOfWork<'_>, mut conversation: Box<Conversati
     }
     membership::leave(work, &conversation, ROLE)?;
     work.move_state(&conversation, ROLE, side.service, Some(side.state), None)?;
-    if conversation.has_failed() {
+    if let Some(failed) = conversation.failed() {
+        work.write(Change::Delete(StoreName::Members, failed.lookup(conversation.number)));
         work.count(side.service, |counters| counters.failed = counters.failed.saturating_sub(1))?;
     }
     work.changes.drop_rows(|pending| pending.side == id);

@@ -10,7 +10,7 @@ use crate::model::message::{self, count};
 use crate::model::{Class, Conversation, Owner, Row, Rows, Run, Status, System};
 use crate::rules::consume::{Consume, ConsumedRun};
 use crate::store::{Key, StoreName, Tx};
-use crate::work::{Interrupt, Outcome, UnitOfWork};
+use crate::work::{Expired, Interrupt, Outcome, UnitOfWork};
 
 /// The most rows and body bytes that RECEIVE returns without `top`. A single larger row is returned alone.
 const ROWS: u64 = 10_000;
@@ -60,18 +60,20 @@ pub(crate) struct Readable {
     system: Vec<(System, u64)>,
 }
 
-/// The rows an endpoint can receive, if any. Excludes rows the transaction has received and endpoints it has ENDed.
+/// The rows an endpoint can receive, if any. Excludes rows the transaction has received, endpoints it has ENDed, and
+/// endpoints on hold.
 pub(crate) fn readable(work: &UnitOfWork<'_>, conversation: &Conversation, id: EndpointId) -> Option<Readable> {
     if work.changes.ended.contains(&id) {
         return None;
     }
-    let side = conversation.side(id.role)?;
+    let side =
+        conversation.side(id.role).filter(|side| !side.retry.as_ref().is_some_and(|retry| retry.is_on_hold()))?;
     let taken = work.changes.taken.get(&id);
     let is_new = |row: &(System, u64)| taken.is_none_or(|taken| !taken.system.contains(row));
     let mut system: Vec<_> =
         side.system.iter().filter(|row| !row.held).map(|row| (row.kind, row.number)).filter(is_new).collect();
     sort_by_key(&mut system, Clone::clone);
-    let from = taken.map_or(side.cursor, |taken| taken.cursor.max(side.cursor));
+    let from = taken.map_or(side.cursor, |taken| side.skip_gap(taken.cursor.max(side.cursor)));
     let to = side.visible_end().max(from);
     (from < to || !system.is_empty()).then_some(Readable { from, to, system })
 }
@@ -107,27 +109,40 @@ pub(crate) fn read_rows(
     owner: &Owner,
     allowance: &mut Allowance,
     rows: &mut Vec<Rows>,
-) -> Outcome<Option<Consume>> {
-    let Some(readable) = readable(work, conversation, id) else { return Ok(None) };
-    let fence = conversation.side(id.role).map_or(0, |side| side.fence);
-    let mut consume = Consume {
-        side: id,
-        group: Rc::clone(&owner.group_id),
-        fence,
-        from: readable.from,
-        to: readable.from,
-        system: Vec::new(),
-        runs: Vec::new(),
-        left: None,
+) -> Outcome<Vec<Consume>> {
+    let mut consumes = Vec::new();
+    let (Some(Readable { mut from, to: end, mut system }), Some(side)) =
+        (readable(work, conversation, id), conversation.side(id.role))
+    else {
+        return Ok(consumes);
     };
-    let is_behind = conversation.side(id.role).is_some_and(|side| side.cursor < readable.from);
-    match fill(work, conversation, &readable, owner, allowance, &mut consume, rows) {
-        // If earlier rows were read, now or before in this transaction, succeed. The next reader meets the bad record.
-        Err(Interrupt::Failed(error)) if (consume.count() > 0 || is_behind) && error.is_corrupt() => {}
-        outcome => outcome.map_err(|interrupt| interrupt.about(&owner.handle))?,
+    loop {
+        let to = side.gaps.iter().find(|gap| gap.from >= from).map_or(end, |gap| gap.from.min(end));
+        let stretch = Readable { from, to, system: std::mem::take(&mut system) };
+        let mut consume = Consume {
+            side: id,
+            group: Rc::clone(&owner.group_id),
+            fence: side.fence,
+            from,
+            to: from,
+            system: Vec::new(),
+            runs: Vec::new(),
+            left: None,
+            is_lane: conversation.lane.is_some(),
+        };
+        match fill(work, conversation, &stretch, owner, allowance, &mut consume, rows) {
+            // If earlier rows were read, now or before in this transaction, succeed. The next reader meets the bad record.
+            Err(Interrupt::Failed(error)) if (consume.count() > 0 || side.cursor < from) && error.is_corrupt() => {}
+            outcome => outcome.map_err(|interrupt| interrupt.about(&owner.handle))?,
+        }
+        from = side.skip_gap(consume.to);
+        consume.left = (from < end).then(|| consume.next_order());
+        let is_last = consume.to < to || from >= end;
+        consumes.extend(Some(consume).filter(|consume| consume.count() > 0));
+        if is_last {
+            return Ok(consumes);
+        }
     }
-    consume.left = (consume.to < readable.to).then(|| consume.next_order());
-    Ok(Some(consume).filter(|consume| consume.count() > 0))
 }
 
 fn fill(
@@ -171,6 +186,10 @@ fn fill(
         let from = usize::try_from(consume.to - first).unwrap_or(usize::MAX);
         let mut to = from;
         while to < run.count && first + count(to) < readable.to && allowance.take(run.size_of(to)) {
+            if run.expires_at(to) <= work.now {
+                let (number, is_locked) = (first + count(to), work.holds(&owner.group_id));
+                return Err(Interrupt::Expired(Expired { side: id, number, is_locked }));
+            }
             to += 1;
         }
         if to == from {

@@ -2,10 +2,11 @@
 //! repair and the final flush. Ids such as D13 or L19 refer to docs/behaviours.md.
 //!
 //! Rules must not use `verbs` or any later layer, and must not await, except to read a storage transaction
-//! outside a unit of work: in `definitions::load`, `clock_skew::next` and `message_reader::with_large_bodies`.
+//! outside a unit of work: in `definitions::load`, `upgrade`, `clock_skew::next` and `message_reader::with_large_bodies`.
 
 pub(crate) mod archive;
 pub(crate) mod arrival;
+pub(crate) mod by_key;
 pub(crate) mod clock_skew;
 pub(crate) mod consume;
 pub(crate) mod dedupe;
@@ -13,6 +14,7 @@ pub(crate) mod definitions;
 pub(crate) mod delayed;
 pub(crate) mod dropped;
 pub(crate) mod error_queue;
+pub(crate) mod expiry;
 pub(crate) mod flush;
 pub(crate) mod lane;
 pub(crate) mod local_delivery;
@@ -22,9 +24,11 @@ pub(crate) mod poison;
 pub(crate) mod receive_order;
 pub(crate) mod recoverability;
 pub(crate) mod remote;
+pub(crate) mod removal;
 pub(crate) mod repair;
 pub(crate) mod resume;
 pub(crate) mod retention;
 pub(crate) mod reuse;
 pub(crate) mod send;
 pub(crate) mod sweep;
+pub(crate) mod upgrade;

@@ -1,8 +1,8 @@
 //! Decides what follows a handler's failure (D35), in the storage transaction that counts it.
 //!
 //! The failed message stays first in its conversation and is retried at once a few times. Then the endpoint waits while
-//! others proceed. After the last round, the policy dead-letters the message or lets it wait again; a rollback policy
-//! leaves it to the poison rule instead. A message of an unordered lane waits in a new lane of its own.
+//! others proceed. After the last round, the policy dead-letters the message, holds it or lets it wait again; a
+//! rollback policy leaves it to the poison rule instead. A message of an unordered lane waits in a new lane of its own.
 //!
 //! The attempts and the wait are stored on the endpoint, so they hold across reloads and tabs, and apply to its first
 //! row only. A waiting endpoint has a due row and no ready-index entry, so readers do not see it.
@@ -10,9 +10,10 @@
 use std::rc::Rc;
 
 use crate::base::{EndpointId, Instant};
+use crate::model::message::header_object;
 use crate::model::{
-    Class, Due, EndpointRecord, Failed, Failure, FailureKind, Finally, Next, Pause, Recoverability, Recovered, Report,
-    Retry, due,
+    Class, Due, EndpointRecord, Failed, Failure, FailureKind, Finally, NEVER, Next, Pause, Recoverability, Recovered,
+    Report, Retry, due,
 };
 use crate::rules::poison::{self, Attempt};
 use crate::rules::{clock_skew, error_queue};
@@ -74,20 +75,24 @@ impl Recover {
                 moved = Some(unread);
             }
         }
+        if matches!(next, Next::Hold | Next::ErrorQueue) && !report.headers.is_empty() {
+            retry.headers = retry.headers.merged(&header_object(&report.headers));
+        }
+        let until = wait.map(|wait| work.now + wait);
         let mut recovered = Recovered {
             attempts: retry.attempts,
             next,
-            retry_at: wait.map(|wait| work.now + wait),
+            retry_at: until.filter(|at| *at < NEVER),
             handle: Rc::clone(&handle),
         };
         match (moved, next) {
             (Some(unread), Next::ErrorQueue) => {
-                error_queue::dead_letter(work, unread, retry.attempts, &self.failure, &report.headers)?;
+                error_queue::dead_letter(work, unread, &retry, &self.failure)?;
             }
             (Some(unread), _) => {
-                recovered.handle = error_queue::step_aside(work, unread, retry, recovered.retry_at)?;
+                recovered.handle = error_queue::step_aside(work, unread, retry, until)?;
             }
-            (None, _) => keep(work, self.id, retry, recovered.retry_at)?,
+            (None, _) => keep(work, self.id, retry, until)?,
         }
         work.changes.notification.failed.push(Failed {
             message_id: Rc::clone(&self.failure.message_id),
@@ -123,6 +128,9 @@ impl Recover {
         let wait = policy.time_increase * rounds;
         if is_last && policy.finally == Finally::ErrorQueue {
             return (Next::ErrorQueue, None);
+        }
+        if is_last && policy.finally == Finally::Hold {
+            return (Next::Hold, Some(NEVER));
         }
         if is_last {
             return (Next::Delayed, Some(wait.clamp(FIRST, LONGEST)));

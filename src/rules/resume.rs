@@ -4,8 +4,8 @@
 use std::rc::Rc;
 
 use crate::base::{Decoded, EndpointId, Instant};
-use crate::model::{Due, DueKind, Retry};
-use crate::store::{Range, StoreName};
+use crate::model::{Due, NEVER, Retry};
+use crate::store::{Bound, Key, Range, StoreName};
 use crate::work::{Outcome, UnitOfWork};
 
 /// Which waits end early. A wait that a server asked for never does.
@@ -23,24 +23,35 @@ impl Resume {
         work.after_others()?;
         let (sides, failed_in): (Vec<EndpointId>, &[Rc<str>]) = match self {
             Self::All { failed_in } => {
-                let due = work.get_keys(StoreName::Due, Range::all(), None)?.iter().filter_map(Due::read);
-                let waits = due.filter(|due| due.kind == DueKind::Retry);
-                (waits.map(|due| EndpointId::from_number(due.number)).collect(), failed_in)
+                // Holds are last, and are left out.
+                let range = Range { upper: Bound::Excluding(Key::list([NEVER.into()])), ..Range::all() };
+                (work.get_keys(StoreName::Due, range, None)?.iter().filter_map(Due::waiting).collect(), failed_in)
             }
             Self::Conversations(handles) => {
                 (handles.iter().filter_map(|handle| Some(Decoded::parse(handle)?.side)).collect(), &[])
             }
         };
-        work.need(sides.iter().map(|side| side.conversation), [])?;
-        let is_meant =
-            |retry: &Retry, queue: &Rc<str>| !retry.is_firm && (retry.postponed > 0 || failed_in.contains(queue));
-        for side in sides {
-            if let Some(until) = end_wait(work, side, &is_meant)? {
-                work.drop_due(&Due::retry(side, until));
-            }
-        }
-        Ok(())
+        let is_meant = |retry: &Retry, queue: &Rc<str>| {
+            !retry.is_firm && !retry.is_on_hold() && (retry.postponed > 0 || failed_in.contains(queue))
+        };
+        retry_now(work, &sides, &is_meant).map(drop)
     }
+}
+
+/// Whether to end a wait, given the name of the endpoint's queue.
+type IsMeant<'a> = &'a dyn Fn(&Retry, &Rc<str>) -> bool;
+
+/// Ends the waits of some of these endpoints, and returns how many.
+pub(crate) fn retry_now(work: &mut UnitOfWork<'_>, sides: &[EndpointId], is_meant: IsMeant<'_>) -> Outcome<u64> {
+    work.need(sides.iter().map(|side| side.conversation), [])?;
+    let mut count = 0;
+    for side in sides {
+        if let Some(until) = end_wait(work, *side, is_meant)? {
+            work.drop_due(&Due::retry(*side, until));
+            count += 1;
+        }
+    }
+    Ok(count)
 }
 
 /// Ends the wait that a due row stands for. The caller deletes the row.
@@ -49,17 +60,18 @@ pub(crate) fn when_due(work: &mut UnitOfWork<'_>, due: &Due) -> Outcome<()> {
     end_wait(work, EndpointId::from_number(due.number), &is_meant).map(drop)
 }
 
-/// Makes a waiting side receivable again, and keeps its count of attempts. Returns the time and stamp of the wait that ended.
-fn end_wait(
-    work: &mut UnitOfWork<'_>,
-    id: EndpointId,
-    is_meant: &dyn Fn(&Retry, &Rc<str>) -> bool,
-) -> Outcome<Option<(Instant, u64)>> {
+/// Makes a waiting side receivable again. It keeps its attempts, unless it was on hold. Returns the time and stamp of the wait that ended.
+fn end_wait(work: &mut UnitOfWork<'_>, id: EndpointId, is_meant: IsMeant<'_>) -> Outcome<Option<(Instant, u64)>> {
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(None) };
     let Some(side) = conversation.side_mut(id.role).as_mut().filter(|side| side.waits()) else { return Ok(None) };
     let queue = work.queue_of(side.service)?;
     let Some(retry) = side.retry.as_mut().filter(|retry| is_meant(retry, &queue.name)) else { return Ok(None) };
-    let until = retry.until.take();
+    let until = retry.until;
+    if retry.is_on_hold() {
+        // Like a redriven message, it starts over and keeps the headers of its failure.
+        **retry = Retry { headers: retry.headers.clone(), ..Retry::new(retry.row) };
+    }
+    retry.until = None;
     work.changes.notification.enqueue(&queue.name);
     work.changes.notification.touch(&queue.name);
     work.save(conversation);

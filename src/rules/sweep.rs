@@ -46,9 +46,5 @@ pub(crate) fn note(work: &UnitOfWork<'_>, service: u32, first_order: u64, last_o
     if work.is_dry_run() {
         return;
     }
-    let dead = &work.context.dead;
-    dead.count.set(dead.count.get().saturating_add(runs));
-    let mut spans = dead.spans.borrow_mut();
-    let (first, last) = spans.get(&service).copied().unwrap_or((first_order, last_order));
-    spans.insert(service, (first.min(first_order), last.max(last_order)));
+    work.context.dead.add(service, first_order, last_order, runs);
 }

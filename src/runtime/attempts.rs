@@ -6,8 +6,9 @@ use std::rc::Rc;
 use crate::base::{EndpointId, Error, ErrorCode, Map, Result};
 use crate::context::group_locks::Caller;
 use crate::model::{Catalog, Notification};
+use crate::rules::consume::Consume;
 use crate::rules::poison::{Attempt, ROLLBACKS, UNFINISHED, count};
-use crate::rules::receive_order;
+use crate::rules::{receive_order, removal};
 use crate::runtime::core::Core;
 use crate::runtime::driver::Driver;
 use crate::verbs::Verb;
@@ -50,12 +51,14 @@ impl Attempts {
         number.is_none_or(|number| !self.0.borrow().contains_key(&number))
     }
 
-    /// Counts the start of an attempt in the storage transaction that reads the rows, and corrects the ready-index
-    /// entries that were found to sort too early. Reuses what `reader` has read.
-    pub(crate) async fn begin(&self, reader: &Driver<'_>, side: EndpointId) -> Outcome<Option<Begun>> {
+    /// In the storage transaction that reads the rows: marks those of lanes as in flight, counts the start of an attempt
+    /// if it is one, and corrects the ready-index entries that were found to sort too early. Reuses what `reader` has read.
+    pub(crate) async fn begin(&self, reader: &Driver<'_>, consumes: &[Consume]) -> Outcome<Option<Begun>> {
+        let Some(side) = consumes.first().map(|first| first.side) else { return Ok(None) };
         let (mut reads, mut changes) = (ReadSet::default(), ChangeSet::default());
         let late = &reader.changes.late;
-        for number in late.iter().map(|(late, _)| late.conversation).chain([side.conversation]) {
+        let lanes = || consumes.iter().filter(|consume| consume.is_lane).map(|consume| consume.side);
+        for number in late.iter().map(|(late, _)| *late).chain(lanes()).chain([side]).map(|id| id.conversation) {
             if let Some(record) = reader.reads.stored(number) {
                 changes.read_conversation(number, Some(record));
             }
@@ -68,11 +71,16 @@ impl Attempts {
         let begin = |work: &mut UnitOfWork<'_>| {
             work.need(late.iter().map(|(late, _)| late.conversation), [])?;
             late.iter().try_for_each(|(late, order)| receive_order::correct(work, *late, *order))?;
-            self.count_begin(work, side)
+            let counted = self.count_begin(work, side)?;
+            if counted.is_none_or(|(_, is_poison)| !is_poison) {
+                let mut taken = lanes().filter_map(|id| Some((id, reader.changes.taken.get(&id)?)));
+                taken.try_for_each(|(id, taken)| removal::mark(work, id, taken))?;
+            }
+            Ok(counted)
         };
         let counted = driver.run(Purpose::Commit, begin).await?;
-        let Some((queue, is_poison)) = counted else { return Ok(None) };
         driver.hand_over().await?;
+        let Some((queue, is_poison)) = counted else { return Ok(None) };
         let catalog = driver.catalog;
         Ok(Some(Begun { queue, side, is_poison, notification: changes.notification, catalog }))
     }

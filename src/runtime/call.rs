@@ -6,9 +6,10 @@ use futures_util::FutureExt;
 
 use crate::base::ids::text;
 use crate::base::{Error, ErrorCode, Result, first_of};
+use crate::rules::expiry::Expire;
 use crate::runtime::core::Core;
 use crate::verbs::{BeginDialog, Begun, Verb};
-use crate::work::{Interrupt, Outcome};
+use crate::work::{Interrupt, Outcome, Purpose};
 
 #[derive(Debug)]
 pub(crate) enum Call {
@@ -37,7 +38,7 @@ impl Call {
 }
 
 /// Requests the locks of the `predicted` groups, then runs `attempt`. Runs it again after requesting a lock that it
-/// needs, after a repair, or after a held group is released. Waits for releases for at most `timeout`.
+/// needs, after a repair or an expiry, or after a held group is released. Waits for releases for at most `timeout`.
 pub(crate) async fn with_groups<T>(
     core: &Rc<Core>,
     timeout: f64,
@@ -59,6 +60,15 @@ pub(crate) async fn with_groups<T>(
         match &interrupt {
             Interrupt::NeedsLock(group) => {
                 core.locks.ask(group, call).await;
+                continue;
+            }
+            Interrupt::Expired(row) => {
+                let expire = Rc::new(Verb::Expire(Expire(*row)));
+                match core.commit(expire, Purpose::Commit, call, None, None).await {
+                    Err(Interrupt::NeedsLock(group)) => core.locks.ask(&group, call).await,
+                    Err(Interrupt::Failed(error)) if core.repair(&error, &mut repaired).await? => {}
+                    outcome => drop(outcome?),
+                }
                 continue;
             }
             Interrupt::Failed(error) if core.repair(error, &mut repaired).await? => continue,

@@ -236,6 +236,13 @@ impl Core {
                 effects = driver.changes.effects;
                 outcome = driver.run(command.purpose, |work| command.verb.run(work)).await;
             }
+            while let Ok(Answer::More(next)) = &outcome {
+                let next = Rc::clone(next);
+                driver.hand_over().await?;
+                driver.changes.forget_flushed();
+                // Earlier pages are written, so a failure must roll back the storage transaction.
+                outcome = Ok(driver.run(command.purpose, |work| next.run(work)).await?);
+            }
             match outcome {
                 Err(Interrupt::StaleCatalog) => return Err(Interrupt::StaleCatalog),
                 // The verb failed after it had effects. Only rolling back the storage transaction undoes them.

@@ -11,6 +11,7 @@ use crate::context::host::Host;
 use crate::context::locks::Sharing;
 use crate::model::{CONVERSATIONS, Counts, Critical, Loss, Notification, Number, Numbers, Tally, Thrown};
 use crate::rules::definitions::load;
+use crate::rules::upgrade;
 use crate::runtime::commit::GroupCommit;
 use crate::runtime::poller::{Poller, first_due};
 use crate::runtime::store_poller::StorePoller;
@@ -61,20 +62,23 @@ impl Deref for Core {
 
 impl Core {
     /// Opens the database, writes its birth record if it has none, and reads the definitions. The cost does not depend
-    /// on the number of rows. Also returns the earliest due time.
+    /// on the number of rows, except once for an upgrade. Also returns the earliest due time.
     pub(crate) async fn open(host: Host, codec: Value) -> Result<(Rc<Self>, Option<Instant>)> {
         let gate = Rc::<Gate>::default();
         let host = gated(host, &gate);
         let scope = [StoreName::Meta, StoreName::Definitions, StoreName::Queues, StoreName::Due, StoreName::Delayed];
         let ids = Rc::clone(&host.ids);
-        let ((instance_id, codec, catalog), due) = transact(&*host.store, &scope, Mode::ReadWrite, async |tx| {
+        let ((instance_id, birth, catalog), due) = transact(&*host.store, &scope, Mode::ReadWrite, async |tx| {
             let birth = load::birth(tx, &*ids, &codec).await?;
             Ok::<_, Error>((birth, first_due(tx, host.clock.now()).await?))
         })
         .await?;
+        if upgrade::is_needed(&birth) {
+            transact(&*host.store, &upgrade::SCOPE, Mode::ReadWrite, upgrade::upgrade).await?;
+        }
         let core = Self {
             context: Context::new(host, gate, instance_id, catalog),
-            codec,
+            codec: birth.item(2),
             has_heartbeat: Cell::new(false),
             next_heartbeat: Cell::new(None),
             wake: QueueNotifier::default(),

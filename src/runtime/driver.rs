@@ -94,7 +94,7 @@ impl<'a> Driver<'a> {
                     self.changes.back_to(&mark);
                     self.reads.fetch(self.tx, self.changes).await?;
                 }
-                Err(interrupt @ (Interrupt::NeedsFlush | Interrupt::StaleCatalog | Interrupt::NeedsLock(_))) => {
+                Err(interrupt) if interrupt.is_undone() => {
                     self.changes.back_to(&mark);
                     return Err(interrupt);
                 }

@@ -11,6 +11,7 @@ use futures_util::FutureExt;
 use futures_util::future::{Either, select};
 
 use crate::base::{BLUR, CircuitBreaker, Error, ErrorCode, Instant, Notifier, Result};
+use crate::model::NEVER;
 use crate::model::Services;
 use crate::model::delayed::all_messages;
 use crate::rules::clock_skew;
@@ -43,7 +44,8 @@ impl Core {
     /// Makes the poller run at `at` or earlier.
     pub(crate) fn poll_by(self: &Rc<Self>, at: Instant) {
         let poller = &self.poller;
-        if poller.next.get().is_some_and(|next| next <= at) {
+        // The due row of a hold never fires.
+        if poller.next.get().unwrap_or(NEVER) <= at {
             return;
         }
         poller.next.set(Some(at));
@@ -161,7 +163,9 @@ impl Core {
 
     async fn poll_some(self: &Rc<Self>, which: Which, rows: usize) -> Result<Polled> {
         let poll = Rc::new(Verb::Poll(Poll { which, rows }));
-        match self.commit(poll, Purpose::Commit, 0, None, None).await? {
+        // Expiry may ask for the lock of a group, to learn whether a handler is running.
+        let locking = self.locking();
+        match self.commit(poll, Purpose::Commit, locking.call, None, None).await? {
             Answer::Polled(polled) => Ok(polled),
             _ => Err(crate::runtime::call::unexpected()),
         }

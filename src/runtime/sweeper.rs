@@ -51,7 +51,7 @@ async fn sweep(core: &Core) -> Result<()> {
         return Ok(());
     }
     core.transact(&[StoreName::Messages], Mode::ReadWrite, async |tx| {
-        for (service, (first, last)) in spans.iter() {
+        for (service, first, last) in &spans {
             walk(tx, *service, *first, *last).await?;
         }
         Ok(())

@@ -4,7 +4,9 @@
 //! need a step.
 
 /// The version that this build writes. IndexedDB's version number is the number of the last step.
-pub const VERSION: u32 = 1;
+///
+/// Step 1 creates the object stores. Step 2 changes only records, in `rules::upgrade`; its number keeps older builds out.
+pub const VERSION: u32 = 2;
 
 /// An object store of the broker's database. `docs/storage-format.md` lists the keys and values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -19,7 +21,7 @@ pub enum StoreName {
     Queues,
     /// Both sides of each conversation.
     Conversations,
-    /// Lookups: group members and state, lanes, reusable dialogs, delayed messages and remote conversations.
+    /// Lookups: group members and state, lanes, reusable dialogs, delayed and failed messages, and remote conversations.
     Members,
     /// Runs of messages.
     Messages,

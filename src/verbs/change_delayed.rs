@@ -110,7 +110,7 @@ impl Reschedule {
         }
         // The custom store may already have the message under its old time.
         let handoff = moved.handoff.map(Handoff::moved);
-        work.shift(moved.id, found.in_run(), Some(Delayed { time: at, waits: 0, handoff, ..moved }));
+        work.shift(moved.id, found.in_run(), Some(Delayed { handoff, ..moved.rescheduled(at, work.now) }));
         Ok(true)
     }
 }

@@ -33,8 +33,8 @@ pub(crate) fn end_lane(
     let is_unread = |row: &&SystemRow| !taken.system.contains(&(row.kind, row.number));
     let discarded_timers = count(side.timers.len() + timers.iter().filter(is_unread).count());
     let redriven = count(returned.iter().filter(is_unread).count());
-    let waiting = side.next_expected.saturating_sub(side.cursor);
-    let unread = side.next_expected.saturating_sub(side.cursor.max(taken.cursor));
+    let waiting = side.count_between(side.cursor, side.next_expected);
+    let unread = side.count_between(side.cursor.max(taken.cursor), side.next_expected);
     let discarded = discarded_timers + if all { unread + redriven } else { 0 };
 
     let held_system = count(side.system.iter().filter(|row| row.held).count());

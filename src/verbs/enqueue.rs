@@ -6,13 +6,17 @@ use uuid::Uuid;
 
 use crate::base::{Error, Result};
 use crate::context::Context;
+use crate::model::expiry::check_time_to_live;
 use crate::model::lane::{ROLE, UNORDERED_LANES};
-use crate::model::{Catalog, DEFAULT, Delay, Lane, LaneKey, OutgoingMessage, To};
+use crate::model::message::count;
+use crate::model::record::float;
+use crate::model::{Catalog, DEFAULT, Delay, Lane, LaneKey, OutgoingMessage, QueueDefinition, Row, To};
 use crate::rules::dedupe::DedupeKey;
 use crate::rules::delayed::schedule::schedule;
 use crate::rules::{arrival, lane};
 use crate::store::StoreName;
 use crate::verbs::errors;
+use crate::verbs::pending::{Scope, cancel};
 use crate::verbs::send::row;
 use crate::work::{Outcome, ReadSet, UnitOfWork};
 
@@ -38,11 +42,26 @@ pub struct EnqueueOptions {
     pub dedupe_window: f64,
     /// When the messages enter the queue; `None` is now.
     pub delay: Option<Delay>,
+    /// In the same commit, first removes what [`Broker::cancel_pending`](crate::broker::Broker::cancel_pending) would
+    /// for `key`, which it needs. With `delay` this is a debounce. A duplicate removes nothing.
+    pub replace: bool,
+    /// Milliseconds from the commit, or from the end of `delay`. After that the message reaches no reader, and moves to
+    /// the error queue with the error name "Expired". Infinity: never. Default: that of the queue.
+    pub time_to_live: Option<f64>,
 }
 
 impl Default for EnqueueOptions {
     fn default() -> Self {
-        Self { key: None, ordered: true, priority: 5.0, dedupe_id: None, dedupe_window: DEDUPE_WINDOW, delay: None }
+        Self {
+            key: None,
+            ordered: true,
+            priority: 5.0,
+            dedupe_id: None,
+            dedupe_window: DEDUPE_WINDOW,
+            delay: None,
+            replace: false,
+            time_to_live: None,
+        }
     }
 }
 
@@ -73,6 +92,10 @@ impl Enqueue {
             let problem = "can't be given together with `ordered: false`: a key is there to keep an order";
             return Err(Error::invalid_argument("key", problem));
         }
+        if options.replace && options.key.is_none() {
+            return Err(Error::invalid_argument("replace", "needs `key`, which says what to replace"));
+        }
+        check_time_to_live(options.time_to_live)?;
         if !((1.0..=10.0).contains(&options.priority) && options.priority.fract() == 0.0) {
             return Err(Error::invalid_argument("priority", "is not a whole number from 1 to 10"));
         }
@@ -100,8 +123,13 @@ impl Enqueue {
             return work.reject(errors::altered_since_validation(&self.queue));
         }
 
+        self.options.delay.iter().try_for_each(|delay| delay.check(work.now))?;
+        if self.options.replace || queue.max_length < f64::INFINITY {
+            self.make_room(work, &queue)?;
+        }
+        let time_to_live = self.options.time_to_live.unwrap_or(queue.time_to_live).ceil();
         if let Some(delay) = self.options.delay {
-            return self.later(work, queue.number, delay);
+            return self.later(work, queue.number, (delay, time_to_live));
         }
         // The messages are invisible until the commit, even to their own transaction.
         if work.is_dry_run() {
@@ -118,16 +146,47 @@ impl Enqueue {
         }
         for (lane, messages) in shares {
             let mut conversation = lane::open(&lane, work, &service.name)?;
-            let rows = messages.into_iter().map(|message| row(work.now, DEFAULT.into(), message)).collect();
+            let expires = work.now + time_to_live;
+            let rows = messages.into_iter().map(|message| Row { expires, ..row(work.now, DEFAULT.into(), message) });
+            let rows = rows.collect();
             arrival::arrive(work, &mut conversation, ROLE, rows, false)?;
             work.save(conversation);
         }
         Ok(Enqueued::Now)
     }
 
-    /// Schedules the messages. The dedupe key is recorded now, not when they are due.
-    fn later(&self, work: &mut UnitOfWork<'_>, queue: u32, delay: Delay) -> Outcome<Enqueued> {
-        delay.check(work.now)?;
+    /// Removes the messages that are replaced, then checks `maxLength`. A duplicate does neither.
+    fn make_room(&self, work: &mut UnitOfWork<'_>, queue: &QueueDefinition) -> Outcome<()> {
+        let replaced = self.options.key.as_ref().filter(|_| self.options.replace);
+        let dedupe = self.dedupe_key(queue.number);
+        if replaced.is_some() {
+            cancel::check_store(work)?;
+            work.after_others()?;
+        }
+        // A dry run can't tell what will be replaced, or whether this is a duplicate. The commit decides.
+        if work.is_dry_run() && (replaced.is_some() || dedupe.is_some()) {
+            return Ok(());
+        }
+        if dedupe.map(|id| id.find(work)).transpose()?.flatten().is_some() {
+            return Ok(());
+        }
+        if let Some(key) = replaced {
+            let scope = Scope::of(work, &self.queue)?;
+            cancel::key(work, &scope, key)?;
+        }
+        // In a dry run, the rows that the transaction has received are still counted as ready.
+        let taken: u64 = work.changes.taken.values().map(|taken| taken.rows).sum();
+        let ready = work.queue(queue.number)?.total(|counters| counters.ready).saturating_sub(taken);
+        // Delayed messages take no room yet, but a full queue refuses them too.
+        let added = count(self.messages.len()).min(if self.options.delay.is_some() { 1 } else { u64::MAX });
+        if added > 0 && float(ready + added) > queue.max_length {
+            return work.reject(errors::queue_is_full(queue, ready, added));
+        }
+        Ok(())
+    }
+
+    /// Schedules the messages, with a time to live. The dedupe key is recorded now, not when they are due.
+    fn later(&self, work: &mut UnitOfWork<'_>, queue: u32, when: (Delay, f64)) -> Outcome<Enqueued> {
         let dedupe = self.dedupe_key(queue).filter(|_| !work.is_dry_run());
         if let Some(first) = dedupe.as_ref().map(|id| id.find(work)).transpose()?.flatten() {
             return Ok(Enqueued::Before(first));
@@ -144,7 +203,7 @@ impl Enqueue {
         let messages: Vec<(usize, &OutgoingMessage)> =
             if self.options.ordered { all().collect() } else { (0..UNORDERED_LANES).flat_map(of_slot).collect() };
         let lanes = messages.iter().map(|(_, message)| (lane(message), Rc::clone(&message_type), *message)).collect();
-        let stored = schedule(work, delay, dedupe.as_ref().map(|key| &key.id), lanes)?;
+        let stored = schedule(work, when, dedupe.as_ref().map(|key| &key.id), lanes)?;
         let mut ids = stored.clone();
         for ((index, _), id) in messages.into_iter().zip(stored) {
             ids.get_mut(index).into_iter().for_each(|place| *place = id);

@@ -214,3 +214,20 @@ pub(super) fn delayed_was_handed_over(work: &UnitOfWork<'_>, id: &str) -> Error 
 fn delayed_conflict(work: &UnitOfWork<'_>, text: String, id: &str) -> Error {
     work.at_commit(Error::new(ErrorCode::Conflict, text)).with("messageId", id)
 }
+
+// ── pending messages ──
+
+pub(super) fn queue_is_full(queue: &QueueDefinition, ready: u64, added: u64) -> Error {
+    let (name, max) = (&queue.name, num_traits::ToPrimitive::to_u64(&queue.max_length).unwrap_or_default());
+    let text = format!(
+        "The queue \"{name}\" has no room for {added} more: it holds {ready}, and its `maxLength` is {max}. Nothing was enqueued. Try again once messages were handled or cancelled, or raise the limit with alterQueue."
+    );
+    Error::new(ErrorCode::QueueFull, text).with("queue", &**name).with("maxLength", queue.max_length)
+}
+
+pub(crate) fn store_lacks(method: &str) -> Error {
+    let text = format!(
+        "This call needs the method `{method}`, which the custom delayed message store does not have. Nothing was changed. Add the method to the store."
+    );
+    Error::new(ErrorCode::NotSupported, text).with("method", method)
+}

@@ -16,10 +16,11 @@ pub(crate) mod drop;
 pub(crate) mod end_conversation;
 pub(crate) mod end_lane;
 pub(crate) mod enqueue;
-mod errors;
+pub(crate) mod errors;
 pub(crate) mod get_conversation_group;
 pub(crate) mod group_state;
 pub(crate) mod move_conversation;
+pub(crate) mod pending;
 pub(crate) mod poll;
 mod prefetch;
 pub(crate) mod receive;
@@ -51,6 +52,7 @@ use crate::base::{Body, EndpointId, Result};
 use crate::model::{Definitions, Finally, Loss, QueueOptions, Recovered, Rows, ServiceChange};
 use crate::rules::consume::Consume;
 use crate::rules::definitions::define;
+use crate::rules::expiry::Expire;
 use crate::rules::poison::{self, Attempt};
 use crate::rules::recoverability::Recover;
 use crate::rules::repair::{RecordAddress, RepairOutcome, repair};
@@ -60,9 +62,10 @@ use crate::verbs::custom_store::{Step, StepResult};
 use crate::verbs::enqueue::Enqueued;
 use crate::verbs::get_conversation_group::get_conversation_group;
 use crate::verbs::group_state::GroupState;
+use crate::verbs::pending::ChangePending;
 use crate::verbs::receive::{Received, check_timeout, receive};
 use crate::verbs::redrive::Redriven;
-use crate::work::{Outcome, UnitOfWork};
+use crate::work::{Interrupt, Outcome, UnitOfWork};
 
 /// A verb with its arguments. All verbs share this one type, and so one call path, which keeps the wasm small.
 #[derive(Debug)]
@@ -102,6 +105,10 @@ pub(crate) enum Verb {
     /// Ends the retry delay of conversations.
     Resume(Resume),
     Redrive(Redrive),
+    /// `cancel` or `retryNow`.
+    Pending(ChangePending),
+    /// Expires the messages that a RECEIVE has met.
+    Expire(Expire),
     /// Takes in an envelope from a remote broker.
     Deliver(Deliver),
     /// Quarantines or rebuilds an unreadable record.
@@ -138,6 +145,8 @@ pub(crate) enum Answer {
     Redriven(Redriven),
     Delivered(Delivery),
     RepairOutcome(RepairOutcome),
+    /// The verb goes on as this one, after a flush in the same storage transaction.
+    More(Rc<Verb>),
 }
 
 impl MaybeNothing for Answer {
@@ -173,6 +182,10 @@ impl Verb {
                 if work.context.gate.closings() != *closings {
                     // The page was suspended and released the groups, so other readers may have held them since.
                     return work.reject(Loss::Suspended.error());
+                }
+                // `replace` reads the lookups of its key, which earlier verbs of the batch may have changed.
+                if work.changes.effects > 0 && verbs.iter().any(|verb| verb.replaces()) {
+                    return Err(Interrupt::NeedsFlush);
                 }
                 work.check_leases()?;
                 for verb in verbs {
@@ -237,11 +250,17 @@ impl Verb {
             Self::Recover(recover) => recover.run(work).map(Answer::Recovered),
             Self::Resume(resume) => resume.run(work).map(|()| Answer::Done),
             Self::Redrive(redrive) => redrive.run(work).map(Answer::Redriven),
+            Self::Pending(change) => change.run(work),
+            Self::Expire(expire) => expire.run(work).map(|()| Answer::Done),
             Self::Deliver(deliver) => deliver.run(work).map(Answer::Delivered),
             Self::Repair(place) => repair(work, place).map(Answer::RepairOutcome),
             // Transactions do not nest.
             Self::All(..) => Ok(Answer::Done),
         }
+    }
+
+    fn replaces(&self) -> bool {
+        matches!(self, Self::Enqueue(enqueue) if enqueue.options.replace)
     }
 
     /// The queue and timeout of a verb that can wait for messages.
@@ -265,11 +284,11 @@ impl Verb {
             Self::All(verbs, _) => verbs.iter().all(|verb| verb.is_plain()),
             Self::End(_) | Self::PurgeArchive(_) => false,
             // These use the object store `delayed`.
-            Self::Poll(_) | Self::Custom(_) | Self::Cancel(_) | Self::Reschedule(_) => false,
+            Self::Poll(_) | Self::Custom(_) | Self::Cancel(_) | Self::Reschedule(_) | Self::Pending(_) => false,
             // Records of `members` may point to a delayed message, which the repair then looks up.
             Self::Repair((store, _)) => !matches!(store, StoreName::Delayed | StoreName::Members | StoreName::Archive),
             Self::Send(send) => send.delay.is_none(),
-            Self::Enqueue(enqueue) => enqueue.options.delay.is_none(),
+            Self::Enqueue(enqueue) => enqueue.options.delay.is_none() && !enqueue.options.replace,
             Self::Define(_) | Self::AlterQueue(..) | Self::AlterService(..) => false,
             Self::DropService(_) | Self::DropQueue(_) => false,
             Self::Attempts(_, attempt) => *attempt == Attempt::Withdrawn,

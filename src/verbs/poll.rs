@@ -1,4 +1,4 @@
-//! Does what is due: dispatches delayed messages, fires timers, and ends lifetimes, retry delays, dedupe windows and retention.
+//! Does what is due: dispatches delayed messages, fires timers, expires messages, and ends lifetimes, retry delays, dedupe windows and retention.
 
 use num_traits::ToPrimitive;
 
@@ -8,7 +8,7 @@ use crate::model::{Due, DueKind, FIRST_QUEUE, State};
 use crate::rules::delayed::due::read_due;
 use crate::rules::remote::closed;
 use crate::rules::send::change_state;
-use crate::rules::{arrival, clock_skew, dedupe, local_delivery, resume};
+use crate::rules::{arrival, clock_skew, dedupe, expiry, local_delivery, resume};
 use crate::store::{Bound, Key, Range, StoreName};
 use crate::work::{Interrupt, Outcome, UnitOfWork};
 
@@ -87,6 +87,7 @@ impl Poll {
         let bodies = read_bodies(work, &rows);
         work.need(rows.iter().filter_map(Due::conversation), [])?;
         let bodies = bodies?;
+        expiry::when_due(work, &rows)?;
         let mut moved = 0;
         if let Some(delayed) = delayed {
             next = [next, delayed.next].into_iter().flatten().reduce(f64::min);
@@ -95,7 +96,7 @@ impl Poll {
                 _ => delayed.dispatch(work)?,
             };
         }
-        for (due, body) in rows.iter().zip(bodies) {
+        for (due, body) in rows.iter().zip(bodies).filter(|(due, _)| due.kind != DueKind::Expiry) {
             work.drop_due(due);
             moved += match (&due.kind, body) {
                 (_, Some(body)) => fire(work, due, body)?,
@@ -124,6 +125,9 @@ impl Poll {
                 }
                 (_, None) => expire(work, due)?,
             };
+        }
+        if expiry::is_due(work) {
+            next = Some(now);
         }
         Ok(Polled { moved, next, ..Polled::default() })
     }

@@ -28,6 +28,14 @@ impl Verb {
                 }
             }
             Self::Enqueue(enqueue) => enqueue.prefetch(context, reads),
+            Self::Pending(change) => {
+                context
+                    .catalog()
+                    .queues
+                    .get(&change.queue)
+                    .into_iter()
+                    .for_each(|queue| reads.want_queue(queue.number));
+            }
             Self::Move(Move { handle, to: Destination::Conversation(to) | Destination::Named(to) }) => {
                 for side in [handle, to].into_iter().filter_map(|handle| named(handle)) {
                     reads.want_conversation(side.conversation);

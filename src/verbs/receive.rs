@@ -90,9 +90,14 @@ fn add_history(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, received: &mu
     let conversation = work.stored(consume.side.conversation)?;
     let was_begun = conversation
         .is_some_and(|stored| stored.side(consume.side.role).is_some_and(|side| side.attempt_counts.was_begun));
+    let own = received.consumes.iter().filter(|other| other.side == consume.side);
     let retry = rows.retry.as_deref();
     let history = History {
-        sent: if was_begun { consume.count() } else { u64::from(retry.is_some_and(|retry| !retry.is_unsent)) },
+        sent: if was_begun {
+            own.map(Consume::count).sum()
+        } else {
+            u64::from(retry.is_some_and(|retry| !retry.is_unsent))
+        },
         refused_since: retry.and_then(|retry| retry.refused_since),
         pauses: recoverability::pauses(work, queue.number)?,
     };

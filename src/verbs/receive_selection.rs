@@ -70,7 +70,7 @@ fn first_ready(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, top: Option<u
                 let left = received
                     .consumes
                     .iter()
-                    .find(|consume| consume.side == entry.side)
+                    .rfind(|consume| consume.side == entry.side)
                     .and_then(|consume| consume.left);
                 work.context.heads.expect(queue.number, order.after(entry, left));
                 return Ok(received);
@@ -99,7 +99,7 @@ fn read_sides(work: &mut UnitOfWork<'_>, Sides { sides, mut problem }: Sides, to
         let Some(conversation) = conversation else { continue };
         let owner = Owner::of(&conversation, side.role);
         let consume = read_rows(work, &conversation, side, &owner, &mut allowance, &mut received.rows);
-        received.consumes.extend(pass_over(consume, &mut problem)?.flatten());
+        received.consumes.extend(pass_over(consume, &mut problem)?.unwrap_or_default());
     }
     match problem {
         Some(problem) if received.consumes.is_empty() => Err(problem.into()),

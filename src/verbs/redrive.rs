@@ -10,10 +10,10 @@ use crate::model::lane::{ROLE, named, names_of};
 use crate::model::{Class, Conversation, FailedAt, Lane, LaneKey, Row, State, message};
 use crate::rules::error_queue::Unread;
 use crate::rules::send::send;
-use crate::rules::{arrival, lane};
+use crate::rules::{arrival, by_key, error_queue, lane};
 use crate::store::{Key, StoreName};
 use crate::verbs::end_lane::end_lane;
-use crate::work::{Interrupt, Outcome, UnitOfWork, pass_over};
+use crate::work::{Outcome, UnitOfWork, for_all, pass_over};
 
 /// The most messages examined in one storage transaction.
 const PAGE: u32 = 256;
@@ -26,6 +26,8 @@ pub(crate) type From = (u32, Option<Key>);
 pub struct FailedFilter {
     /// The message with this id.
     pub message_id: Option<Rc<str>>,
+    /// Those that were enqueued with this key.
+    pub key: Option<Rc<str>>,
     /// Those that failed in this queue.
     pub failed_queue: Option<Rc<str>>,
     /// Those that failed before this instant.
@@ -41,6 +43,7 @@ impl FailedFilter {
 
     fn has(&self, failed: &FailedAt) -> bool {
         self.failed_queue.as_ref().is_none_or(|queue| *queue == failed.queue)
+            && (self.key.is_none() || self.key.as_ref() == failed.key())
             && self.failed_before.is_none_or(|before| failed.at < before)
     }
 }
@@ -65,73 +68,95 @@ pub(crate) struct Redriven {
 impl Redrive {
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Redriven> {
         work.after_others()?;
+        let queues = error_queue::queues(work)?;
+        let (numbers, next) = match &self.filter.key {
+            Some(key) => {
+                let mut lanes = by_key::lanes(work, None, key)?;
+                sort_by_key(&mut lanes, |lane| lane.side(ROLE).map_or(0, |side| side.last_order));
+                (lanes.iter().map(|lane| lane.number).collect(), None)
+            }
+            None => self.page(work, queues)?,
+        };
+        let mut count = 0;
+        for candidate in candidates(work, &numbers, &self.filter, self.discard)? {
+            if count == self.limit {
+                return Ok(Redriven { count, next: None });
+            }
+            count += u64::from(pass_over(self.one(work, candidate), &mut None)?.unwrap_or(false));
+        }
+        Ok(Redriven { count, next })
+    }
+
+    /// The numbers of the next lanes in these queues, and where the page after them begins.
+    fn page(&self, work: &mut UnitOfWork<'_>, queues: Vec<u32>) -> Outcome<(Vec<u64>, Option<From>)> {
         let mut services = Vec::new();
-        for queue in crate::rules::error_queue::queues(work)? {
+        for queue in queues {
             services.extend(work.catalog.services_on(queue).map(|service| service.number));
         }
         sort_by_key(&mut services, Clone::clone);
         let from = self.from.as_ref();
         let mut services = services.into_iter().filter(|service| from.is_none_or(|(first, _)| service >= first));
-        let (Some(service), next) = (services.next(), services.next()) else { return Ok(Redriven::default()) };
+        let (Some(service), next) = (services.next(), services.next()) else { return Ok((Vec::new(), None)) };
         let range = match from {
             Some((first, Some(after))) if *first == service => names_of(service).behind(after.clone()),
             _ => names_of(service),
         };
         let numbers = work.read_range(StoreName::Members, range.clone(), Some(PAGE), named)?;
         let last = work.get_keys(StoreName::Members, range, Some(PAGE))?.last().and_then(Key::from_value);
-        let candidates = self.candidates(work, &numbers)?;
-        read_targets_ahead(work, &candidates)?;
-        let mut redriven = Redriven::default();
-        let mut problem = None;
-        for candidate in candidates {
-            if redriven.count == self.limit {
-                return Ok(redriven);
-            }
-            redriven.count += u64::from(pass_over(self.one(work, candidate), &mut problem)?.unwrap_or(false));
-        }
         let is_full = message::count(numbers.len()) == u64::from(PAGE);
-        redriven.next = if is_full { Some((service, last)) } else { next.map(|service| (service, None)) };
-        Ok(redriven)
+        Ok((numbers, if is_full { Some((service, last)) } else { next.map(|service| (service, None)) }))
     }
 
-    /// The readable messages that match the filter. Their records are read together.
-    fn candidates(&self, work: &mut UnitOfWork<'_>, numbers: &[u64]) -> Outcome<Vec<Candidate>> {
-        work.need(numbers.iter().copied(), [])?;
-        let (mut candidates, mut problem, mut is_missing) = (Vec::new(), None, false);
-        for number in numbers {
-            match self.candidate(work, *number) {
-                Err(Interrupt::NeedsRead) => is_missing = true,
-                candidate => candidates.extend(pass_over(candidate, &mut problem)?.flatten()),
-            }
-        }
-        if is_missing { Err(Interrupt::NeedsRead) } else { Ok(candidates) }
-    }
-
-    fn candidate(&self, work: &mut UnitOfWork<'_>, number: u64) -> Outcome<Option<Candidate>> {
-        let Some(conversation) = work.conversation(number)? else { return Ok(None) };
-        let failed = conversation.lane.as_ref().and_then(|lane| lane.failed.clone());
-        let unread = conversation.side(ROLE).filter(|side| side.cursor < side.visible_end()).map(|side| side.cursor);
-        // A row with no attempts is a quarantined record, not a message: it can only be deleted.
-        let may_go = |failed: &Rc<FailedAt>| self.discard || failed.attempts > 0;
-        let failed = failed.filter(|failed| self.filter.has(failed) && may_go(failed));
-        let (Some(failed), Some(first)) = (failed, unread) else {
-            return Ok(None);
-        };
-        let unread = Unread::read(work, conversation.id_of(ROLE), (Class::Received, first))?;
-        let is_meant = self.filter.message_id.as_ref().is_none_or(|wanted| **wanted == *text(unread.row.id));
-        Ok(is_meant.then_some(Candidate { number, failed, row: unread.row }))
-    }
-
-    fn one(&self, work: &mut UnitOfWork<'_>, Candidate { number, failed, row }: Candidate) -> Outcome<bool> {
-        let Some(conversation) = work.conversation(number)? else { return Ok(false) };
+    fn one(&self, work: &mut UnitOfWork<'_>, candidate: Candidate) -> Outcome<bool> {
+        let Some(conversation) = work.conversation(candidate.number)? else { return Ok(false) };
         // A reader may hold it.
         if !work.try_lock(&conversation.group(ROLE))? {
             return Ok(false);
         }
-        if self.discard {
-            end_lane(work, conversation, 0, true)?;
-            return Ok(true);
-        }
+        if self.discard { end_lane(work, conversation, 0, true).map(|_| true) } else { candidate.give_back(work) }
+    }
+}
+
+/// The readable messages of these lanes that match the filter. Their records and destinations are read together.
+pub(super) fn candidates(
+    work: &mut UnitOfWork<'_>,
+    numbers: &[u64],
+    filter: &FailedFilter,
+    discard: bool,
+) -> Outcome<Vec<Candidate>> {
+    work.need(numbers.iter().copied(), [])?;
+    let mut candidates = Vec::new();
+    for_all(numbers.iter(), &mut |number| {
+        pass_over(Candidate::read(work, *number, filter, discard), &mut None)
+            .map(|found| candidates.extend(found.flatten()))
+    })?;
+    read_targets_ahead(work, &candidates)?;
+    Ok(candidates)
+}
+
+/// A failed message that matches the filter.
+pub(super) struct Candidate {
+    /// The number of its lane in the error queue.
+    number: u64,
+    failed: Rc<FailedAt>,
+    row: Row,
+}
+
+impl Candidate {
+    fn read(work: &mut UnitOfWork<'_>, number: u64, filter: &FailedFilter, discard: bool) -> Outcome<Option<Self>> {
+        let Some(conversation) = work.conversation(number)? else { return Ok(None) };
+        let unread = conversation.side(ROLE).filter(|side| side.cursor < side.visible_end()).map(|side| side.cursor);
+        let failed = conversation.failed().filter(|failed| filter.has(failed) && (discard || !failed.is_quarantined()));
+        let (Some(failed), Some(first)) = (failed.cloned(), unread) else { return Ok(None) };
+        let unread = Unread::read(work, conversation.id_of(ROLE), (Class::Received, first))?;
+        let is_meant = filter.message_id.as_ref().is_none_or(|wanted| **wanted == *text(unread.row.id));
+        Ok(is_meant.then_some(Self { number, failed, row: unread.row }))
+    }
+
+    /// Returns the message to where it failed. False: that endpoint or queue is gone, and the message stays.
+    pub(super) fn give_back(self, work: &mut UnitOfWork<'_>) -> Outcome<bool> {
+        let Self { number, failed, row } = self;
+        let Some(conversation) = work.conversation(number)? else { return Ok(false) };
         let Some((mut target, role)) = source(work, &failed)? else {
             work.changes.notification.failed.push(failed.notification(text(row.id)));
             return Ok(false);
@@ -151,14 +176,6 @@ impl Redrive {
         }
         Ok(true)
     }
-}
-
-/// A failed message that matches the filter.
-struct Candidate {
-    /// The number of its lane in the error queue.
-    number: u64,
-    failed: Rc<FailedAt>,
-    row: Row,
 }
 
 /// Reads all the messages' destinations in one phase.

@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 use crate::base::{EndpointId, Error, Instant, Role};
 use crate::model::message::{count, system};
-use crate::model::{Catalog, Delay, FIRST_QUEUE, OutgoingMessage, Row, To};
+use crate::model::{Catalog, Delay, FIRST_QUEUE, NEVER, OutgoingMessage, Row, To};
 use crate::rules::delayed::schedule::{check_lifetime, schedule};
 use crate::rules::send::{is_late, send};
 use crate::verbs::errors;
@@ -104,7 +104,7 @@ impl Send {
             let to = To::Conversation(handle);
             delayed.extend(messages.iter().map(|message| (to.clone(), Rc::clone(&message.message_type), message)));
         }
-        schedule(work, delay, None, delayed)
+        schedule(work, (delay, NEVER), None, delayed)
     }
 }
 
@@ -127,5 +127,12 @@ fn send_now(work: &mut UnitOfWork<'_>, shares: &[Share<'_>]) -> Outcome<()> {
 }
 
 pub(super) fn row(now: Instant, message_type: Rc<str>, message: &OutgoingMessage) -> Row {
-    Row { message_type, id: message.id, time: now, headers: message.headers.clone(), body: message.body.clone() }
+    Row {
+        message_type,
+        id: message.id,
+        time: now,
+        expires: NEVER,
+        headers: message.headers.clone(),
+        body: message.body.clone(),
+    }
 }

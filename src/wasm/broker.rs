@@ -11,7 +11,7 @@ use super::registry::{self, Callbacks, Member};
 use super::settings::{Given, GivenClock, Settings};
 use super::transaction::RawTransaction;
 use super::{BrowserBroker, given, input, output};
-use crate::features::views::{Extent, View};
+use crate::features::views::{Extent, QueryResult, View};
 use crate::model::Thrown;
 use crate::runtime::call::Call;
 use crate::verbs::Verb;
@@ -39,7 +39,7 @@ impl RawBroker {
         promise(async move {
             let extent = if all { Extent::All } else { Extent::Page };
             let result = member.see(&view, input::position(&token).as_deref(), extent).await?;
-            Ok(output::result(&view, &result))
+            Ok(output::result(Some(&view), &result))
         })
     }
 }
@@ -129,6 +129,31 @@ impl RawBroker {
     /// How many rows `select` would return.
     pub fn count(&self, queue: String, filter: JsValue) -> Promise {
         self.see(View::Count(queue.into(), input::row_filter(&filter)), JsValue::NULL, true)
+    }
+
+    /// The messages of a queue that are not done.
+    pub fn pending(&self, queue: String, filter: JsValue, token: JsValue, all: bool) -> Promise {
+        let member = Rc::clone(&self.member);
+        promise(async move {
+            let extent = if all { Extent::All } else { Extent::Page };
+            let (filter, position) = (input::pending_filter(&filter), input::position(&token));
+            let page = member.pending(&queue, &filter, position.as_deref(), extent).await?;
+            Ok(output::result(None, &QueryResult::Pending(page)))
+        })
+    }
+
+    /// Cancels pending messages, or with `retry` makes them ready. Resolves to how many.
+    #[wasm_bindgen(js_name = changePending)]
+    pub fn change_pending(&self, queue: String, filter: JsValue, retry: bool) -> Promise {
+        let member = Rc::clone(&self.member);
+        promise(async move {
+            let filter = input::pending_filter(&filter);
+            let count = match retry {
+                true => member.retry_now(&queue, &filter).await?,
+                false => member.cancel_pending(&queue, &filter).await?,
+            };
+            Ok(crate::model::record::value(count).0)
+        })
     }
 
     /// Every queue.

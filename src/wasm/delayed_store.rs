@@ -131,6 +131,10 @@ impl DelayedMessageStore for GivenStore {
         .boxed_local()
     }
 
+    fn can_select(&self) -> bool {
+        given::method(&self.0, "select").is_some()
+    }
+
     fn count(&self) -> LocalBoxFuture<'static, Result<Option<u64>>> {
         let call = self.call("count", &[]);
         async move {

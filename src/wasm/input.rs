@@ -10,7 +10,9 @@ use wasm_bindgen::prelude::*;
 use crate::base::{Body, Error, ErrorCode, Result, Value};
 use crate::context::host::Host;
 use crate::features::views::endpoints::EndpointFilter;
-use crate::model::{DelayedFilter, Failure, FailureKind, Finally, Recoverability, RowFilter, ServiceChange, Thrown};
+use crate::model::{
+    DelayedFilter, Failure, FailureKind, Finally, PendingFilter, Recoverability, RowFilter, ServiceChange, Thrown,
+};
 use crate::verbs::end_conversation::EndError;
 use crate::verbs::{BeginTimer, Destination, End, EndOptions, FailedFilter, Move, ReceiveOptions, TimerOptions, Verb};
 
@@ -96,6 +98,7 @@ pub(super) fn recoverability(policy: &JsValue) -> Recoverability {
         finally: match text(policy, "finally").as_deref() {
             Some("rollback") => Finally::Rollback,
             Some("retry-forever") => Finally::RetryForever,
+            Some("hold") => Finally::Hold,
             _ => Finally::ErrorQueue,
         },
     }
@@ -112,10 +115,15 @@ pub(super) fn delayed_filter(filter: &JsValue) -> DelayedFilter {
 pub(super) fn failed_filter(filter: &JsValue) -> FailedFilter {
     FailedFilter {
         message_id: text(filter, "messageId"),
+        key: text(filter, "key"),
         failed_queue: text(filter, "failedQueue"),
         failed_before: number(filter, "failedBefore"),
         limit: number(filter, "limit"),
     }
+}
+
+pub(super) fn pending_filter(filter: &JsValue) -> PendingFilter {
+    PendingFilter { key: text(filter, "key"), message_id: text(filter, "messageId") }
 }
 
 pub(super) fn service_change(change: &JsValue) -> ServiceChange {
@@ -154,6 +162,7 @@ pub(super) fn row_filter(filter: &JsValue) -> RowFilter {
         status: status.is_list().then(|| status.items().iter().filter_map(Value::number).collect()),
         conversation: text(filter, "conversation"),
         group: text(filter, "group"),
+        key: text(filter, "key"),
         message_type: text(filter, "messageType"),
         after: number(filter, "after"),
         limit: number(filter, "limit"),

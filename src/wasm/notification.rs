@@ -104,6 +104,7 @@ pub(super) fn notification(notification: &Notification) -> JsValue {
     let notification = Value::object(vec![
         ("queues", names(&notification.queues)),
         ("enqueued", names(&notification.enqueued)),
+        ("retried", names(&notification.retried)),
         ("conversations", Value::from(notification.conversations)),
         ("delayed", Value::from(notification.delayed)),
         ("transmission", Value::from(notification.transmission)),

@@ -103,6 +103,8 @@ pub(super) fn enqueue(
         dedupe_id: text(options, "dedupeId"),
         dedupe_window: number(options, "dedupeWindow").unwrap_or(usual.dedupe_window),
         delay: delay(options),
+        replace: flag(options, "replace").unwrap_or(usual.replace),
+        time_to_live: number(options, "timeToLive"),
     };
     (Verb::Enqueue(Enqueue { queue: queue.into(), messages, options, validated_by: Some(core.catalog()) }), ids)
 }

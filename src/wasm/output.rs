@@ -13,7 +13,7 @@ use crate::features::views::transmission::TransmissionRow;
 use crate::features::views::{QueryResult, View};
 use crate::model::columns::Column;
 use crate::model::record::{optional, value};
-use crate::model::{DelayedMessage, FailedAt, Recovered, Rows, State};
+use crate::model::{DelayedMessage, FailedAt, PendingMessage, Recovered, Rows, State};
 use crate::verbs::{Answer, ConversationInfo};
 
 /// Epoch milliseconds, or null.
@@ -24,7 +24,7 @@ pub(super) fn instant(time: Option<f64>) -> Value {
 /// The result of a verb, or `done` if it has none of its own.
 pub(super) fn answer(answer: Answer, done: JsValue) -> JsValue {
     match answer {
-        Answer::Done | Answer::Moved(_) | Answer::RepairOutcome(_) => done,
+        Answer::Done | Answer::Moved(_) | Answer::RepairOutcome(_) | Answer::More(_) => done,
         Answer::Custom(_) | Answer::Transmission(_) | Answer::Delivered(_) => done,
         Answer::Duplicate(first) => Value::from_bytes(first.as_bytes()).0,
         Answer::Delayed(delayed) => ids(delayed.into_iter()),
@@ -54,14 +54,15 @@ pub(super) fn ids(ids: impl ExactSizeIterator<Item = Uuid>) -> JsValue {
 }
 
 /// The result of a view.
-pub(super) fn result(view: &View, result: &QueryResult) -> JsValue {
+pub(super) fn result(view: Option<&View>, result: &QueryResult) -> JsValue {
     match result {
         QueryResult::Rows(batches) => page(&batches.rows, batches.next.as_deref(), rows),
+        QueryResult::Pending(messages) => page(&messages.rows, messages.next.as_deref(), pending),
         QueryResult::Count(count) => value(*count).0,
         QueryResult::Groups(groups) => page(&groups.rows, groups.next.as_deref(), group),
         QueryResult::Queues(queues) => list(queues, queue),
         QueryResult::Stats(stats) => self::stats(stats).0,
-        QueryResult::Endpoints(endpoints) if matches!(view, View::Info(_)) => {
+        QueryResult::Endpoints(endpoints) if matches!(view, Some(View::Info(_))) => {
             endpoints.rows.first().map_or(JsValue::NULL, |found| endpoint(found).0)
         }
         QueryResult::Endpoints(endpoints) => page(&endpoints.rows, endpoints.next.as_deref(), endpoint),
@@ -130,10 +131,27 @@ fn rows(rows: &Rows) -> Value {
     if let Some(history) = rows.history() {
         batch.push(("history", history::to_js(history)));
     }
+    if rows.is_on_hold() {
+        batch.push(("isOnHold", Value::from(true)));
+    }
     if rows.is_reversed {
         batch.push(("reverse", Value::from(true)));
     }
     Value::object(batch)
+}
+
+fn pending(message: &PendingMessage) -> Value {
+    Value::object(vec![
+        ("messageId", Value::from(&*message.message_id)),
+        ("key", optional(message.key.as_deref())),
+        ("body", message.body.clone()),
+        ("packing", Value::from(message.packing)),
+        ("headers", message.headers.clone()),
+        ("state", Value::from(message.state.name())),
+        ("attempts", value(message.attempts)),
+        ("lastError", optional(message.last_error.as_deref())),
+        ("dueAt", instant(message.due_at)),
+    ])
 }
 
 fn failed_at(failed: &FailedAt) -> Value {

@@ -175,6 +175,12 @@ impl ChangeSet {
         self.late.clear();
     }
 
+    /// Forgets the conversations after a flush, so that a verb with many pages needs the memory of only one.
+    pub(crate) fn forget_flushed(&mut self) {
+        self.conversations.clear();
+        self.lanes.clear();
+    }
+
     /// Marks all changes as stored, after they were applied to the storage transaction.
     pub(crate) fn handed_over(&mut self) {
         self.conversations.for_each(Cached::handed_over);

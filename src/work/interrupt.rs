@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::base::{Error, ErrorCode};
+use crate::base::{EndpointId, Error, ErrorCode};
 use crate::store::StoreName;
 
 /// Why a verb returned early, and what the runtime does about it.
@@ -23,6 +23,17 @@ pub(crate) enum Interrupt {
     /// The origin-wide lock of this group is needed. It is requested outside the storage transaction, and the verb runs
     /// again.
     NeedsLock(Rc<str>),
+    /// RECEIVE has met an expired message. It is moved to the error queue in a commit of its own, and the verb runs again.
+    Expired(Expired),
+}
+
+/// The expired row that a reader has met.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Expired {
+    pub(crate) side: EndpointId,
+    pub(crate) number: u64,
+    /// The reader's transaction holds the group, so no handler has this row.
+    pub(crate) is_locked: bool,
 }
 
 impl From<Error> for Interrupt {
@@ -37,7 +48,7 @@ impl From<Interrupt> for Error {
         match interrupt {
             Interrupt::Failed(error) => error,
             // The definitions were read in the same storage transaction.
-            Interrupt::StaleCatalog | Interrupt::NeedsFlush | Interrupt::NeedsRead => Self::new(
+            Interrupt::StaleCatalog | Interrupt::NeedsFlush | Interrupt::NeedsRead | Interrupt::Expired(_) => Self::new(
                 ErrorCode::StorageCorrupt,
                 "A record of the object store \"queues\" is missing, or does not belong to the definitions that are stored beside it. It was left as it is. Delete the broker with deleteBroker to begin anew.",
             )
@@ -52,6 +63,14 @@ impl From<Interrupt> for Error {
 }
 
 impl Interrupt {
+    /// Whether the verb's effects so far are undone. It runs again, or it found the queue full after a `replace`.
+    pub(crate) fn is_undone(&self) -> bool {
+        match self {
+            Self::Failed(error) => error.code() == ErrorCode::QueueFull,
+            other => !matches!(other, Self::GroupHeld(_)),
+        }
+    }
+
     /// Adds the conversation's handle to an error about a corrupt record.
     pub(crate) fn about(self, handle: &str) -> Self {
         match self {
@@ -63,6 +82,18 @@ impl Interrupt {
 
 /// The result of a verb, or of one of its steps.
 pub(crate) type Outcome<T> = std::result::Result<T, Interrupt>;
+
+/// Runs a step for each item. Goes on after one that lacks a record, so that all missing records are read in one phase.
+pub(crate) fn for_all<T>(items: impl Iterator<Item = T>, step: &mut dyn FnMut(T) -> Outcome<()>) -> Outcome<()> {
+    let mut is_missing = false;
+    for item in items {
+        match step(item) {
+            Err(Interrupt::NeedsRead) => is_missing = true,
+            done => done?,
+        }
+    }
+    if is_missing { Err(Interrupt::NeedsRead) } else { Ok(()) }
+}
 
 /// Skips a corrupt record by returning `None`. `problem` keeps the first such error, for when nothing else is found.
 pub(crate) fn pass_over<T>(outcome: Outcome<T>, problem: &mut Option<Error>) -> Outcome<Option<T>> {

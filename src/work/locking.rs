@@ -40,6 +40,14 @@ impl UnitOfWork<'_> {
         }
     }
 
+    /// Whether it is certain that no transaction holds the group. A transaction's commit can't ask for a lock, and a
+    /// call asks only once: a group that it had no reason to ask for then has got a reader since.
+    pub(crate) fn is_abandoned(&self, group: &Rc<str>) -> Outcome<bool> {
+        let locks = &self.context.locks;
+        let may_ask = self.purpose == Purpose::Commit && (locks.is_held_here(group) || !locks.has_asked(self.call));
+        Ok(may_ask && self.try_lock(group)?)
+    }
+
     /// In a transaction's commit: deletes its leases, and refuses the commit if one is missing or was taken over.
     pub(crate) fn check_leases(&mut self) -> Outcome<()> {
         let (Purpose::CommitOf(transaction), Some(leases)) = (self.purpose, &self.context.leases) else {

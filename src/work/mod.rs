@@ -15,7 +15,7 @@ pub(crate) mod read_set;
 pub(crate) mod sequences;
 
 pub(crate) use change_set::{Cached, ChangeSet, Pending};
-pub(crate) use interrupt::{Interrupt, Outcome, pass_over};
+pub(crate) use interrupt::{Expired, Interrupt, Outcome, for_all, pass_over};
 pub(crate) use read_set::{ReadSet, Request};
 
 use std::rc::Rc;

@@ -175,12 +175,9 @@ impl Value {
 
     /// An object with the fields of this one, if it is an object, and more.
     #[must_use]
-    pub(crate) fn with_fields(&self, more: Vec<(&'static str, Self)>) -> Self {
-        let all = Self::object(more);
-        match (self.0.dyn_ref::<Object>(), all.0.dyn_ref::<Object>()) {
-            (Some(own), Some(more)) => Self(Object::assign(&Object::assign(&Object::new(), own), more).into()),
-            _ => all,
-        }
+    pub(crate) fn merged(&self, more: &Self) -> Self {
+        let objects = [self, more].into_iter().filter_map(|value| value.0.dyn_ref::<Object>());
+        Self(objects.fold(Object::new(), |all, fields| Object::assign(&all, fields)).into())
     }
 
     /// The fields of a plain object; `None` for anything else.

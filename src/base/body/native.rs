@@ -186,12 +186,11 @@ impl Value {
 
     /// An object with the fields of this one, if it is an object, and more.
     #[must_use]
-    pub(crate) fn with_fields(&self, more: Vec<(&'static str, Self)>) -> Self {
-        let own = match self {
-            Self::Object(fields) => fields.clone(),
-            _ => Vec::new(),
-        };
-        Self::Object(own.into_iter().chain(more.into_iter().map(|(name, value)| (name.into(), value))).collect())
+    pub(crate) fn merged(&self, more: &Self) -> Self {
+        let (mut fields, more) = (self.entries().unwrap_or_default(), more.entries().unwrap_or_default());
+        fields.retain(|(name, _)| more.iter().all(|(other, _)| other != name));
+        fields.extend(more);
+        Self::Object(fields)
     }
 
     /// The fields of a plain object; `None` for anything else.

@@ -40,6 +40,12 @@ impl GroupLocks {
         }
     }
 
+    /// Whether a call has had the answer to a request for an origin-wide lock.
+    pub(crate) fn has_asked(&self, call: u64) -> bool {
+        let is_granted = |holders: &Holders| holders.calls.contains(&call);
+        self.is_shared() && (self.groups.borrow().values().any(is_granted) || !self.elsewhere(call).is_empty())
+    }
+
     /// Whether requesting a lock needs no storage transaction.
     pub(crate) fn are_asked_for_cheaply(&self) -> bool {
         !matches!(self.sharing, Sharing::Leases)

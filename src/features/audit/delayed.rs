@@ -76,6 +76,7 @@ impl Audit {
                 *sides.entry(side).or_default() += run.key.count;
                 expected.members.insert(mark);
             }
+            expected.members.extend(run.lookup());
             for delayed in &run.messages {
                 if before.replace(delayed.place).is_some_and(|before| before.key() >= delayed.place.key()) {
                     self.find("delayed message", delayed.id, "it is not behind those that were stored before it");

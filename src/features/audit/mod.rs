@@ -8,8 +8,9 @@
 //! | runs of an endpoint | each row that is in the queue, held or to be transmitted, once, and no unneeded run; orders rise with numbers |
 //! | bodies | one for each large row, and no other |
 //! | index entries, members, due rows | exactly those that conversations and dedupe keys name; a transmission's retry row may be gone |
-//! | a delayed message | is counted, by its endpoint too, and found by its id |
-//! | a lane | has one endpoint, something in it, and a record that names it |
+//! | a delayed message | is counted, by its endpoint too, and found by its id and its key |
+//! | a lane | has one endpoint, something in it, and a record that names it; a failed one is found by its key |
+//! | an unread row that expires | is covered by its lane's summary; only a lane has such rows, or gaps |
 //! | an endpoint that is gone | leaves nothing, or runs that are listed for the sweep |
 
 pub(crate) mod delayed;
@@ -180,6 +181,7 @@ impl Audit {
                 self.find("lane", &lane, "it is not named, is not alone, or has nothing");
             }
             expected.members.insert(lane.name());
+            expected.members.extend(conversation.failed().map(|failed| failed.lookup(conversation.number)));
         }
         expected.due.extend(Due::lifetime(conversation).map(|due| due.key()));
         expected.due.extend(conversation.closes.map(|closes| Due::closes(conversation.number, closes).key()));
@@ -200,6 +202,7 @@ impl Audit {
             self.check_state(conversation, id, side);
             let until = side.retry.as_ref().and_then(|retry| retry.until);
             expected.due.extend(until.map(|until| Due::retry(id, until).key()));
+            expected.due.extend(Due::expiry(id, side).map(|due| due.key()));
             // It is gone once its time has come, whether or not a route has acted on that.
             let retry = OutgoingEntry::of(conversation, id.role).as_ref().and_then(Due::transmit).map(|due| due.key());
             expected.due.extend(retry.filter(|key| self.due.contains(key)));

@@ -6,7 +6,7 @@ use super::{Audit, part};
 use crate::base::EndpointId;
 use crate::model::message::{self, count};
 use crate::model::visibility::segments;
-use crate::model::{Class, Conversation, Counters, EndpointRecord, Interval, Run, State, Status};
+use crate::model::{Class, Conversation, Counters, EndpointRecord, Expiry, Interval, NEVER, Run, State, Status};
 use crate::store::Key;
 
 impl Audit {
@@ -51,6 +51,7 @@ impl Audit {
         check_system(side, &runs, &mut problems);
         check_ahead(side, &runs, &mut problems);
         check_summary(side, &runs, &mut problems);
+        check_removals(conversation, side, &runs, &mut problems);
         // An ended endpoint has no rows in a queue, and may have outlived its service.
         if !side.state.is_over() && runs.iter().any(|run| run.service.is_some_and(|service| service != side.service)) {
             problems.push("a run is in another service's queue".to_owned());
@@ -153,7 +154,9 @@ fn recount(side: &EndpointRecord, runs: &[Run]) -> Counters {
             }
         }
         counters.held += match run.class {
-            Class::Received => rows_in(run, Interval { from: side.visible_end(), to: side.next_expected }),
+            Class::Received => {
+                side.count_between(side.visible_end().max(run.first()), side.next_expected.min(run.last + 1))
+            }
             Class::System => count(side.system.iter().filter(|row| row.held && row.number == run.last).count()),
             Class::Parked | Class::Sent => 0,
         };
@@ -174,7 +177,7 @@ fn needed(side: &EndpointRecord, class: Class) -> Vec<Interval> {
         Class::System => side.system.iter().map(|row| Interval { from: row.number, to: row.number + 1 }).collect(),
         Class::Received => {
             let mut needed = side.kept_intervals.clone();
-            needed.push(Interval { from: side.cursor, to: side.next_expected });
+            needed.extend(side.stretches(side.cursor, side.next_expected));
             needed
         }
         Class::Parked => side.ahead.parked.clone(),
@@ -271,6 +274,35 @@ fn check_ahead(side: &EndpointRecord, runs: &[Run], problems: &mut Vec<String>) 
     }
     if ahead.parked.first().is_some_and(|first| first.from <= side.next_expected) {
         problems.push(format!("number {} is expected, and {ahead:?} waits", side.next_expected));
+    }
+}
+
+/// What cancelling and expiry rely on.
+fn check_removals(conversation: &Conversation, side: &EndpointRecord, runs: &[Run], problems: &mut Vec<String>) {
+    if conversation.lane.is_none() && (!side.gaps.is_empty() || side.expiry.is_some()) {
+        problems.push("it is no lane, and has gaps or rows that expire".to_owned());
+    }
+    let is_beyond = side.gaps.last().is_some_and(|gap| gap.to > side.next_expected);
+    if is_beyond || side.skip_gap(side.visible_end()) != side.visible_end() {
+        problems.push(format!("its gaps {:?} cover a row that is expected or held", side.gaps));
+    }
+    let is_unread = |(class, number): (Class, u64)| match class {
+        Class::System => side.system.iter().any(|row| row.number == number),
+        _ => (side.cursor..side.next_expected).contains(&number) && side.skip_gap(number) == number,
+    };
+    if side.retry.as_ref().is_some_and(|retry| conversation.lane.is_some() && !is_unread(retry.row)) {
+        problems.push(format!("the row of its retry {:?} is gone", side.retry));
+    }
+    let rows = runs.iter().filter(|run| run.class == Class::Received);
+    let rows = rows.flat_map(|run| (0..run.count).map(|index| (run.first() + count(index), run.expires_at(index))));
+    let mut before = f64::NEG_INFINITY;
+    for (number, at) in rows.filter(|(number, at)| *at < NEVER && is_unread((Class::Received, *number))) {
+        let is_in_order = (std::mem::replace(&mut before, at)..).contains(&at);
+        let covers =
+            |expiry: Expiry| expiry.from <= number && at <= expiry.latest && (is_in_order || !expiry.is_sorted());
+        if !side.expiry.is_some_and(covers) {
+            problems.push(format!("row {number} expires at {at}, which {:?} does not cover", side.expiry));
+        }
     }
 }
 

@@ -4,12 +4,13 @@ use std::rc::Rc;
 
 use super::calls::ask;
 use crate::base::ids::text;
-use crate::base::{Decoded, Error, ErrorCode, Instant, Result, Value, sort_by_key};
+use crate::base::{Decoded, Instant, Result, Value, sort_by_key};
 use crate::features::views::{Extent, QueryResult, View, query_database};
 use crate::model::{Delayed, DelayedFilter, DelayedMessage, DelayedMessageStore};
 use crate::rules::delayed::handoff::{read, rows, stamp_of, whole};
 use crate::runtime::core::Core;
 use crate::store::{Direction, Key, Mode, StoreName};
+use crate::verbs::errors::store_lacks;
 
 /// Answers a view of delayed messages. `None`: the database alone answers this view. The handoff may have rows even
 /// without a custom store, if the broker was opened with one before.
@@ -39,7 +40,7 @@ pub(crate) async fn query_delayed(
         }
         (View::CountDelayed, Some(store)) => {
             let QueryResult::Count(own) = query_database(core, view, None, Extent::All).await? else { return Ok(None) };
-            let stored = ask(core, "count", store.count()).await?.ok_or_else(|| not_supported("count"))?;
+            let stored = ask(core, "count", store.count()).await?.ok_or_else(|| store_lacks("count"))?;
             Ok(Some(QueryResult::Count(own + stored)))
         }
         (View::NextDelayed, store) => {
@@ -71,7 +72,7 @@ async fn selected(
     store: &Rc<dyn DelayedMessageStore>,
     filter: &DelayedFilter,
 ) -> Result<Vec<DelayedMessage>> {
-    ask(core, "select", store.select(filter)).await?.ok_or_else(|| not_supported("select"))
+    ask(core, "select", store.select(filter)).await?.ok_or_else(|| store_lacks("select"))
 }
 
 /// The message with an id, if the store has it.
@@ -84,11 +85,22 @@ pub(crate) async fn find(
     Ok(all.into_iter().find(|message| message.message_id.eq_ignore_ascii_case(id)))
 }
 
-fn not_supported(method: &str) -> Error {
-    let text = format!(
-        "The delayed message store has no method `{method}`, so this can't be told. Give it one, or keep account of what is sent."
-    );
-    Error::new(ErrorCode::NotSupported, text).with("method", method)
+/// The messages for a queue in the handoff and the custom store. Reads them in that order, so that one that the
+/// forwarder moves meanwhile is not missed.
+pub(crate) async fn list_for(core: &Rc<Core>, queue: &str) -> Result<Vec<DelayedMessage>> {
+    let Some(store) = core.host.delayed_store.clone() else { return Ok(Vec::new()) };
+    let mut handoff = in_handoff(core).await?;
+    handoff.retain(|delayed| delayed.to.queue_and_key().is_some_and(|(own, _)| **own == *queue));
+    let mut all = with_bodies(core, handoff).await?;
+    let filter = DelayedFilter { destination: Some(queue.into()), ..DelayedFilter::default() };
+    let mut stored = selected(core, &store, &filter).await?;
+    stored.retain(|message| *message.destination == *queue);
+    // The forwarder deletes a large body once the store has it.
+    let is_bodiless = |own: &DelayedMessage| own.body.is_large() && own.body.value.value().is_undefined();
+    all.retain(|own| !is_bodiless(own));
+    stored.retain(|message| all.iter().all(|own| own.message_id != message.message_id));
+    all.append(&mut stored);
+    Ok(all)
 }
 
 /// The messages in the handoff, in the order in which they were sent, without large bodies.

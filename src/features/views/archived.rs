@@ -36,6 +36,7 @@ pub(crate) async fn select_archive(
         };
         let owner = &archived.owner;
         filter.queue.as_deref().is_none_or(|queue| *queue == *archived.queue)
+            && filter.has_key(owner.lane.as_ref())
             && same(&filter.conversation, &owner.handle)
             && same(&filter.group, &owner.group_id)
             && same(&filter.conversation_id, &owner.conversation_id)

@@ -8,7 +8,7 @@ use crate::model::delayed::run::Run;
 use crate::model::delayed::{Place, all_messages};
 use crate::model::message::count;
 use crate::model::record::float;
-use crate::model::{Delayed, DelayedFilter, DelayedMessage, To};
+use crate::model::{Delayed, DelayedFilter, DelayedMessage, NEVER, To};
 use crate::rules::delayed::dispatch::LONGEST_WAIT as LONGEST;
 use crate::runtime::driver::Driver;
 use crate::store::{Bound, Direction, Key, Range, StoreName};
@@ -98,6 +98,6 @@ pub(crate) async fn next_delayed(driver: &mut Driver<'_>) -> Outcome<Option<Inst
 /// The earliest time of any due row or delayed message.
 pub(crate) async fn next_due(driver: &mut Driver<'_>) -> Outcome<Option<Instant>> {
     let due = driver.tx.get_keys(StoreName::Due, &Range::all(), Some(1)).await?;
-    let due = due.first().and_then(|key| key.to_value().item(0).number());
+    let due = due.first().and_then(|key| key.to_value().item(0).number()).filter(|at| *at < NEVER);
     Ok([due, next_delayed(driver).await?].into_iter().flatten().reduce(f64::min))
 }

@@ -5,9 +5,11 @@ pub(crate) mod archived;
 pub(crate) mod delayed;
 pub(crate) mod endpoints;
 pub(crate) mod groups;
+pub(crate) mod pending;
 pub(crate) mod queues;
 pub(crate) mod select;
 pub(crate) mod stats;
+mod streams;
 pub(crate) mod transmission;
 pub(crate) mod transmittable;
 
@@ -19,12 +21,13 @@ use crate::features::views::archived::select_archive;
 use crate::features::views::delayed::{next_delayed, next_due, select_delayed};
 use crate::features::views::endpoints::{Endpoint, EndpointFilter, conversations, info};
 use crate::features::views::groups::{ConversationGroup, fill_held_by, groups};
+use crate::features::views::pending::{PendingQuery, pending};
 use crate::features::views::queues::{QueueInfo, count_rows, queues};
-use crate::features::views::select::select;
+use crate::features::views::select::{Selection, select};
 use crate::features::views::stats::{BrokerStats, gauges};
 use crate::features::views::transmission::{TransmissionRow, transmission_queue};
 use crate::features::views::transmittable::is_transmittable;
-use crate::model::{DelayedFilter, DelayedMessage, RowFilter, Rows, Services};
+use crate::model::{DelayedFilter, DelayedMessage, PendingMessage, RowFilter, Rows, Services};
 use crate::runtime::core::Core;
 use crate::runtime::driver::{Driver, SCOPE};
 use crate::store::{Mode, StoreName, transact};
@@ -61,6 +64,7 @@ pub(crate) enum View {
     /// The rows of all queues that hold failed messages.
     SelectFailed(RowFilter),
     Count(Rc<str>, RowFilter),
+    Pending(PendingQuery),
     Queues,
     Stats,
     Conversations(EndpointFilter),
@@ -81,6 +85,7 @@ pub(crate) enum View {
 #[derive(Debug)]
 pub(crate) enum QueryResult {
     Rows(Page<Rows>),
+    Pending(Page<PendingMessage>),
     Count(u64),
     Queues(Vec<QueueInfo>),
     Stats(BrokerStats),
@@ -133,6 +138,9 @@ async fn query_once(core: &Rc<Core>, view: &View, position: Option<&[f64]>, exte
         View::Archive(_) => &[StoreName::Meta, StoreName::Archive],
         View::Delayed(_) | View::NextDelayed => &[StoreName::Meta, StoreName::Delayed, StoreName::Bodies],
         View::NextDue => &[StoreName::Meta, StoreName::Delayed, StoreName::Due, StoreName::Turns],
+        View::Pending(_) => &StoreName::ALL,
+        // The due rows show whether an endpoint is waiting for a retry.
+        View::Select(..) | View::SelectFailed(_) | View::Count(..) => &[&SCOPE[..], &[StoreName::Due]].concat(),
         _ => &SCOPE,
     };
     let result = transact(&*core.host.store, scope, Mode::ReadOnly, async |tx| {
@@ -162,9 +170,12 @@ async fn answer(
 ) -> Outcome<QueryResult> {
     match view {
         View::Select(queue, filter) => {
-            select(driver, Some(queue), filter, position, extent).await.map(QueryResult::Rows)
+            select(driver, Selection::of(Some(queue)), filter, position, extent).await.map(QueryResult::Rows)
         }
-        View::SelectFailed(filter) => select(driver, None, filter, position, extent).await.map(QueryResult::Rows),
+        View::SelectFailed(filter) => {
+            select(driver, Selection::of(None), filter, position, extent).await.map(QueryResult::Rows)
+        }
+        View::Pending(query) => pending(driver, query, position, extent).await.map(QueryResult::Pending),
         View::Count(queue, filter) => count_rows(driver, queue, filter).await.map(QueryResult::Count),
         View::Conversations(filter) => {
             conversations(driver, filter, position, extent).await.map(QueryResult::Endpoints)

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use super::Extent;
-use super::select::select;
+use super::select::{Selection, select};
 use crate::model::message::count;
 use crate::model::{Queue, QueueDefinition, RowFilter};
 use crate::runtime::driver::Driver;
@@ -52,10 +52,10 @@ pub(crate) fn queues(work: &mut UnitOfWork<'_>) -> Outcome<Vec<QueueInfo>> {
     catalog.queues.values().map(|queue| work.queue(queue.number).map(|record| info(queue, record))).collect()
 }
 
-/// How many rows `select` would give. A scan only where a message type, a group or an order is asked for.
+/// How many rows `select` would give. A scan only where a message type, a group, a key or an order is asked for.
 pub(crate) async fn count_rows(driver: &mut Driver<'_>, name: &str, filter: &RowFilter) -> Outcome<u64> {
-    if filter.message_type.is_some() || filter.group.is_some() || filter.after.is_some() {
-        let page = select(driver, Some(name), filter, None, Extent::All).await?;
+    if filter.message_type.is_some() || filter.group.is_some() || filter.after.is_some() || filter.key.is_some() {
+        let page = select(driver, Selection::of(Some(name)), filter, None, Extent::All).await?;
         return Ok(page.rows.iter().map(|rows| count(rows.count)).sum());
     }
     let total = driver.look(|work| counted(work, name, filter)).await?;

@@ -1,104 +1,38 @@
 //! `select`: the rows of a queue, of every status, in queuing order.
 
-use std::collections::VecDeque;
+use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
+use super::streams::{Stream, places, streams};
 use super::{Extent, PAGE_BYTES, PAGE_ROWS, Page};
-use crate::base::{Error, Result};
-use crate::model::message::{self, count};
-use crate::model::record::{float, read_all};
+use crate::model::message::count;
+use crate::model::record::float;
 use crate::model::visibility::segments;
-use crate::model::{Class, Conversation, Owner, RUN_ROWS, ReadyEntry, RowFilter, Rows, Run, Status, Unreadable};
-use crate::rules::error_queue;
+use crate::model::{Conversation, Owner, RowFilter, Rows, Run, Status};
 use crate::rules::message_reader::with_large_bodies;
 use crate::runtime::driver::Driver;
-use crate::store::{Bound, Direction, Key, Range, Source, StoreName};
-use crate::work::{Outcome, UnitOfWork};
+use crate::work::Outcome;
 
-/// Runs in the order of their rows: those of a service, or those of one class of a side.
-struct Stream {
-    source: Source,
-    /// Of one side's rows.
-    class: Option<Class>,
-    /// What is left to be read.
-    range: Range,
-    runs: VecDeque<Run>,
-    /// How many runs the next read asks for.
-    batch: u32,
-    is_complete: bool,
+/// Whose rows to select.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Selection<'a> {
+    /// `None`: all queues that hold failed messages.
+    pub(crate) queue: Option<&'a str>,
+    /// Rows that are held back because the queue is off are shown as ready.
+    pub(crate) shows_held: bool,
 }
 
-/// The runs in the first read (few, since one may fill a page), and in each later read.
-const FIRST_RUNS: u32 = 4;
-const RUNS: u32 = 32;
-
-impl Stream {
-    fn new(source: Source, class: Option<Class>, range: Range) -> Self {
-        Self { source, class, range, runs: VecDeque::new(), batch: FIRST_RUNS, is_complete: false }
-    }
-
-    /// The first order of the next run, which stays in the stream.
-    async fn peek(&mut self, driver: &mut Driver<'_>, direction: Direction) -> Outcome<Option<u64>> {
-        if self.runs.is_empty() && !self.is_complete {
-            let batch = std::mem::replace(&mut self.batch, RUNS);
-            let records = driver.tx.get_range(self.source, &self.range, Some(batch), direction).await?;
-            self.is_complete = count(records.len()) < u64::from(batch);
-            self.runs = match read_all(&records, Run::read) {
-                Ok(runs) => runs.into(),
-                Err((index, problem)) => return Err(self.unreadable(driver, direction, index, problem).await?.into()),
-            };
-            if let Some(last) = self.runs.back() {
-                let key = match self.source {
-                    Source::Order => order_key(last.service.unwrap_or_default(), last.first_order),
-                    Source::Store(_) => last.key(),
-                };
-                match direction {
-                    Direction::Forward => self.range.lower = Bound::Excluding(key),
-                    Direction::Backward => self.range.upper = Bound::Excluding(key),
-                }
-            }
-            driver.look(|work| work.need(self.runs.iter().map(|run| run.side.conversation), [])).await?;
-            let unreadable = &driver.changes.unreadable;
-            if let Some(error) = self.runs.iter().find_map(|run| unreadable.get(&run.side.conversation)) {
-                return Err(error.clone().into());
-            }
-        }
-        Ok(self.runs.front().map(|run| run.first_order))
-    }
-
-    /// The error for unreadable record `index` of the remaining range. Its key is read from the store.
-    async fn unreadable(
-        &self,
-        driver: &mut Driver<'_>,
-        direction: Direction,
-        index: usize,
-        problem: Unreadable,
-    ) -> Result<Error> {
-        let mut keys = driver.tx.get_keys(self.source, &self.range, None).await?;
-        if direction == Direction::Backward {
-            keys.reverse();
-        }
-        let key = keys.into_iter().nth(index).unwrap_or(Key::Number(-1.0));
-        let error = problem.at(self.source.store(), &key);
-        let Some(side) = message::side_of(&key) else { return Ok(error) };
-        let conversation = driver.look(|work| work.conversation(side.conversation)).await;
-        Ok(match conversation {
-            Ok(Some(conversation)) => error.with("handle", &*conversation.handle(side.role)),
-            _ => error,
-        })
+impl<'a> Selection<'a> {
+    pub(crate) fn of(queue: Option<&'a str>) -> Self {
+        Self { queue, shows_held: false }
     }
 }
 
-fn order_key(service: u32, order: u64) -> Key {
-    Key::list([service.into(), float(order).into()])
-}
-
-/// The rows of a queue or, without `name`, of all queues that hold failed messages. `position` comes from the previous
-/// page: the last order, the remaining limit, and where each class continues.
+/// The selected rows. `position` comes from the previous page: the last order, the remaining limit, and the [`places`].
 pub(crate) async fn select(
     driver: &mut Driver<'_>,
-    name: Option<&str>,
+    selection: Selection<'_>,
     filter: &RowFilter,
     position: Option<&[f64]>,
     extent: Extent,
@@ -107,7 +41,8 @@ pub(crate) async fn select(
     let last = whole(0).or_else(|| filter.after.filter(|_| !filter.reverse).and_then(|after| after.to_u64()));
     let mut left = whole(1).or(filter.limit()).unwrap_or(u64::MAX);
     let direction = filter.direction();
-    let mut streams = driver.look(|work| streams(work, name, filter, position, last)).await?;
+    let places = position.and_then(|position| position.get(2..)).unwrap_or_default();
+    let mut streams = driver.look(|work| streams(work, selection, filter, places, last)).await?;
     let mut page = Page { rows: Vec::new(), next: None };
     let (mut rows, mut bytes, mut reached) = (0, 0.0, last);
     loop {
@@ -124,7 +59,7 @@ pub(crate) async fn select(
         let Some(run) = streams.get(index).and_then(|stream| stream.runs.front()) else { return Ok(page) };
         let cached = driver.changes.conversations.get(&run.side.conversation);
         if let Some(conversation) = cached.and_then(|cached| cached.current.as_ref()) {
-            for stretch in wanted(filter, conversation, run, last) {
+            for stretch in wanted(filter, conversation, run, last, selection.shows_held) {
                 let (from, to, status) = filter.limited(stretch, left);
                 if from >= to {
                     return Ok(page);
@@ -158,42 +93,12 @@ pub(crate) async fn select(
     }
 }
 
-fn streams(
-    work: &mut UnitOfWork<'_>,
-    name: Option<&str>,
-    filter: &RowFilter,
-    position: Option<&[f64]>,
-    last: Option<u64>,
-) -> Outcome<Vec<Stream>> {
-    let Some(name) = name else {
-        // Orders are unique over all queues, too.
-        let queues = error_queue::queues(work)?.into_iter();
-        let streams = queues.map(|queue| queue_streams(work, queue, filter, last)).collect::<Outcome<Vec<_>>>()?;
-        return Ok(streams.into_iter().flatten().collect());
-    };
-    let queue = work.look_up(|catalog| catalog.queue(name))?;
-    work.queue(queue.number)?;
-    match &filter.conversation {
-        Some(handle) => side_streams(work, queue.number, handle, filter, position),
-        None => queue_streams(work, queue.number, filter, last),
-    }
-}
-
-/// Where the next page begins: after the last row returned and, for one endpoint, at which run of each class.
+/// Where the next page begins: after the last row returned, and where the streams of endpoints continue.
 fn position_after(streams: &[Stream], reached: Option<u64>, left: u64, filter: &RowFilter) -> Vec<f64> {
     let mut position = vec![float(reached.unwrap_or(0)), left.to_f64().unwrap_or(f64::MAX)];
-    if filter.conversation.is_some() {
-        let run = |class: Class| {
-            streams.iter().find(|stream| stream.class == Some(class)).and_then(|stream| stream.runs.front())
-        };
-        let place = |run: &Run| float(if filter.reverse { run.last } else { run.first() });
-        position.extend(Class::ALL.map(|class| run(class).map_or(NOTHING_LEFT, place)));
-    }
+    position.append(&mut places(streams, filter));
     position
 }
-
-/// In a position: a class has no more rows.
-const NOTHING_LEFT: f64 = -1.0;
 
 /// The stretches of a run that are asked for, in the direction that is asked for.
 fn wanted(
@@ -201,12 +106,20 @@ fn wanted(
     conversation: &Conversation,
     run: &Run,
     last: Option<u64>,
+    shows_held: bool,
 ) -> Vec<(usize, usize, Status)> {
     let Some(side) = conversation.side(run.side.role) else { return Vec::new() };
-    if filter.group.as_ref().is_some_and(|group| !group.eq_ignore_ascii_case(&conversation.group(run.side.role))) {
+    let released = (shows_held && side.held_count() > 0).then(|| {
+        let mut side = side.clone();
+        side.held = None;
+        side.system.iter_mut().for_each(|row| row.held = false);
+        side
+    });
+    let is_other = |group: &Rc<str>| !group.eq_ignore_ascii_case(&conversation.group(run.side.role));
+    if filter.group.as_ref().is_some_and(is_other) || !filter.has_key(conversation.lane.as_ref()) {
         return Vec::new();
     }
-    let mut stretches: Vec<_> = segments(side, run)
+    let mut stretches: Vec<_> = segments(released.as_ref().unwrap_or(side), run)
         .into_iter()
         .flat_map(|(from, to, status)| filter.cut(run, from, to, status, last))
         .collect();
@@ -214,83 +127,4 @@ fn wanted(
         stretches.reverse();
     }
     stretches
-}
-
-/// A stream per service of the queue.
-fn queue_streams(work: &mut UnitOfWork<'_>, queue: u32, filter: &RowFilter, last: Option<u64>) -> Outcome<Vec<Stream>> {
-    // A run that begins up to so many orders before may have rows that are wanted.
-    let reach = count(RUN_ROWS) - 1;
-    let mut from = filter.after.and_then(|after| after.to_u64()).map_or(0, |after| after.saturating_sub(reach));
-    let mut to = u64::MAX;
-    match last {
-        Some(last) if filter.reverse => to = last,
-        Some(last) => from = from.max(last.saturating_sub(reach)),
-        None => {}
-    }
-    if filter.status.as_deref() == Some(&[1.0]) {
-        // No ready row is older than the first ready-index entries.
-        let Some(oldest) = oldest_entry(work, queue)? else { return Ok(Vec::new()) };
-        from = from.max(oldest.saturating_sub(reach));
-    }
-    let end = |service| Key::list([Key::from(service), Key::from(to.to_f64().unwrap_or(f64::MAX))]);
-    let stream = |service: u32| {
-        Stream::new(
-            Source::Order,
-            None,
-            Range { lower: Bound::Including(order_key(service, from)), upper: Bound::Excluding(end(service)) },
-        )
-    };
-    Ok(work.catalog.services_on(queue).map(|service| stream(service.number)).collect())
-}
-
-fn oldest_entry(work: &mut UnitOfWork<'_>, queue: u32) -> Outcome<Option<u64>> {
-    let mut oldest: Option<u64> = None;
-    for priority in 1..=10 {
-        let first = work
-            .read_range(StoreName::Turns, ReadyEntry::of_priority(queue, priority), Some(1), |record| {
-                ReadyEntry::read(record).map(|entry| entry.order)
-            })?
-            .pop();
-        if let Some(order) = first {
-            oldest = Some(oldest.map_or(order, |other| other.min(order)));
-        }
-    }
-    Ok(oldest)
-}
-
-/// A stream per class of one side.
-fn side_streams(
-    work: &mut UnitOfWork<'_>,
-    queue: u32,
-    handle: &str,
-    filter: &RowFilter,
-    position: Option<&[f64]>,
-) -> Outcome<Vec<Stream>> {
-    let Some((conversation, role)) = work.find(handle)? else { return Ok(Vec::new()) };
-    let is_here = conversation
-        .side(role)
-        .and_then(|side| work.catalog.queue_of(side.service))
-        .is_some_and(|other| other.number == queue);
-    let side = conversation.id_of(role);
-    let is_wanted = |class: &Class| match class {
-        Class::System => true,
-        Class::Received => filter.has_status(0.0) || filter.has_status(1.0),
-        Class::Parked => filter.has_status(2.0),
-        Class::Sent => filter.has_status(3.0),
-    };
-    let mut streams = Vec::new();
-    for (index, class) in Class::ALL.into_iter().enumerate().filter(|(_, class)| is_here && is_wanted(class)) {
-        let place = position.and_then(|position| position.get(index + 2)).copied();
-        let mut range = Range::prefix(vec![float(side.number()).into(), class.number().into()]);
-        match place.map(|place| (place, place.to_u64())) {
-            Some((NOTHING_LEFT, _)) => continue,
-            Some((_, Some(number))) if filter.reverse => {
-                range.upper = Bound::Including(message::key(side, class, number))
-            }
-            Some((_, Some(number))) => range.lower = Bound::Including(message::key(side, class, number)),
-            _ => {}
-        }
-        streams.push(Stream::new(StoreName::Messages.into(), Some(class), range));
-    }
-    Ok(streams)
 }

@@ -171,7 +171,11 @@ fn read(work: &mut UnitOfWork<'_>, part: u64, from: u64, room: Room) -> Outcome<
     let mut is_missing = false;
     for (run, index) in runs.iter().flat_map(|run| (0..run.count).map(move |index| (run, index))) {
         let number = run.first() + count(index);
-        if !numbers.contains(&number) || (class == Class::System && !system().any(|held| held == number)) {
+        let is_there = match class {
+            Class::System => system().any(|held| held == number),
+            _ => side.skip_gap(number) == number,
+        };
+        if !numbers.contains(&number) || !is_there {
             continue;
         }
         if read.room.1 <= 0.0 {

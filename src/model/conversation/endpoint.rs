@@ -6,7 +6,8 @@ use std::rc::Rc;
 
 use super::reorder::Ahead;
 use super::{Held, Interval, Outgoing, State, SystemRow, Timer};
-use crate::model::failure::{AttemptCounts, Retry};
+use crate::model::attempts::{AttemptCounts, Retry};
+use crate::model::expiry::Expiry;
 use crate::model::message::{Class, Run};
 
 /// One end of a conversation.
@@ -56,6 +57,10 @@ pub(crate) struct EndpointRecord {
     /// The number of its delayed messages that have not been dispatched.
     pub(crate) delayed: u64,
     pub(crate) ahead: Ahead,
+    /// In a lane: the numbers above the cursor whose rows were removed unread.
+    pub(crate) gaps: Vec<Interval>,
+    /// In a lane: set while an unread row may have a time to live.
+    pub(crate) expiry: Option<Expiry>,
 }
 
 impl EndpointRecord {
@@ -91,6 +96,8 @@ impl EndpointRecord {
             retry: None,
             delayed: 0,
             ahead: Ahead::default(),
+            gaps: Vec::new(),
+            expiry: None,
         }
     }
 
@@ -101,7 +108,7 @@ impl EndpointRecord {
 
     /// Unread rows in sequence: everything unread but system rows.
     pub(crate) fn unread_in_sequence(&self) -> u64 {
-        self.visible_end().saturating_sub(self.cursor)
+        self.count_between(self.cursor, self.visible_end())
     }
 
     /// Rows that are held back because the queue is off.
@@ -116,19 +123,19 @@ impl EndpointRecord {
 
     fn held_rows(&self, counts: impl Fn(&SystemRow) -> bool) -> u64 {
         let system = self.system.iter().filter(|row| row.held && counts(row)).count();
-        self.next_expected.saturating_sub(self.visible_end()) + u64::try_from(system).unwrap_or_default()
+        self.count_between(self.visible_end(), self.next_expected) + u64::try_from(system).unwrap_or_default()
     }
 
     /// Appends `from..to`, and merges it with the last interval if they are adjacent.
     pub(crate) fn add_interval(intervals: &mut Vec<Interval>, from: u64, to: u64) {
         match intervals.last_mut().filter(|last| last.to == from) {
+            _ if from >= to => {}
             Some(last) => last.to = to,
-            None if from < to => intervals.push(Interval { from, to }),
-            None => {}
+            None => intervals.push(Interval { from, to }),
         }
     }
 
-    /// Whether it is in a back-off after a failure. RECEIVE skips it until that ends.
+    /// Whether it is in a back-off after a failure, or on hold. RECEIVE skips it until that ends.
     pub(crate) fn waits(&self) -> bool {
         self.retry.as_ref().is_some_and(|retry| retry.until.is_some())
     }
@@ -160,13 +167,19 @@ impl EndpointRecord {
         };
         match run.class {
             Class::System => self.system.iter().any(|row| row.number == run.last),
-            Class::Received => run.last >= self.cursor || overlaps(&self.kept_intervals),
+            Class::Received => self.needs_received(run.first(), run.last + 1),
             Class::Parked => true,
             Class::Sent => {
                 overlaps(&self.copied_intervals)
                     || self.outgoing.as_ref().is_some_and(|outgoing| run.last >= outgoing.acknowledged)
             }
         }
+    }
+
+    /// Whether any received row of `from..to` is retained or unread.
+    pub(crate) fn needs_received(&self, from: u64, to: u64) -> bool {
+        self.count_between(from.max(self.cursor), to.min(self.next_expected)) > 0
+            || self.kept_intervals.iter().any(|kept| kept.from < to && from < kept.to)
     }
 
     /// Whether a sequence number has already arrived, or is no longer expected.

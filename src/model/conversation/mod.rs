@@ -19,6 +19,7 @@
 //! This module must not read or write storage. The verbs and rules make the transitions.
 
 pub(crate) mod endpoint;
+mod gaps;
 pub(crate) mod record;
 pub(crate) mod reorder;
 mod state;

@@ -6,9 +6,10 @@ use super::endpoint::EndpointRecord;
 use super::reorder::Ahead;
 use super::{Conversation, Held, Interval, Outgoing, State, System, SystemRow, Timer};
 use crate::base::{Bits, Instant, Result, Value};
-use crate::model::failure::{AttemptCounts, FailedAt, Retry};
+use crate::model::attempts::{AttemptCounts, Retry};
+use crate::model::expiry::Expiry;
+use crate::model::failure::FailedAt;
 use crate::model::lane::{LaneKey, LaneRecord};
-use crate::model::message::Class;
 use crate::model::record::{self, Fields, Read, Unreadable};
 use crate::store::{Key, StoreName};
 
@@ -184,12 +185,17 @@ impl EndpointRecord {
         side.push(Value::list(self.timers.iter().map(Timer::record).collect()));
         side.push(self.attempt_counts.record());
         side.push(self.retry.as_ref().map_or_else(Value::null, |retry| retry.record()));
+        // Trailing fields are left out while they have their defaults.
+        let has_removals = !self.gaps.is_empty() || self.expiry.is_some();
         let is_ahead = self.ahead != Ahead::default();
-        if self.delayed > 0 || is_ahead {
+        if self.delayed > 0 || is_ahead || has_removals {
             side.push(record::value(self.delayed));
         }
-        if is_ahead {
-            side.push(self.ahead.record());
+        if is_ahead || has_removals {
+            side.push(if is_ahead { self.ahead.record() } else { Value::null() });
+        }
+        if has_removals {
+            side.extend([intervals(&self.gaps), self.expiry.map_or_else(Value::null, Expiry::record)]);
         }
         Value::list(side)
     }
@@ -235,6 +241,16 @@ fn read_side(value: &Value) -> Read<Option<EndpointRecord>> {
     side.retry = Retry::read(&fields.any())?.map(Box::new);
     side.delayed = fields.optional_number()?.unwrap_or(0);
     side.ahead = Ahead::read(&fields.any())?;
+    let gaps = fields.any();
+    if !gaps.is_undefined() {
+        side.gaps = read_intervals(&gaps)?;
+        let mut end = side.cursor;
+        let mut follows = |gap: &Interval| std::mem::replace(&mut end, gap.to) < gap.from && gap.from < gap.to;
+        if !side.gaps.iter().all(&mut follows) {
+            return Err(Unreadable::Field("its gaps are out of order"));
+        }
+    }
+    side.expiry = Expiry::read(&fields.any())?;
     Ok(Some(side))
 }
 
@@ -292,63 +308,6 @@ impl Timer {
     fn read(value: &Value) -> Read<Self> {
         let mut fields = Fields::part(value)?;
         Ok(Self { name: fields.text()?, at: fields.float()?, stamp: fields.number()? })
-    }
-}
-
-impl AttemptCounts {
-    fn record(self) -> Value {
-        if self == Self::default() {
-            return Value::null();
-        }
-        let mut attempt_counts = [self.epoch, self.rollbacks, self.unfinished].map(record::value).to_vec();
-        attempt_counts.push(Value::from(self.was_begun));
-        Value::list(attempt_counts)
-    }
-
-    fn read(value: &Value) -> Read<Self> {
-        if !value.is_list() {
-            return Ok(Self::default());
-        }
-        let mut fields = Fields::part(value)?;
-        let (epoch, rollbacks, unfinished) = (fields.number()?, fields.number()?, fields.number()?);
-        // Older records lack the flag.
-        Ok(Self { epoch, rollbacks, unfinished, was_begun: fields.any().boolean().unwrap_or(unfinished > 0) })
-    }
-}
-
-impl Retry {
-    fn record(&self) -> Value {
-        let (class, number) = self.row;
-        Value::list(vec![
-            Value::from(class == Class::System),
-            record::value(number),
-            record::value(self.attempts),
-            record::value(self.postponed),
-            self.until.map_or_else(Value::null, |(at, _)| Value::from(at)),
-            optional(self.until.map(|(_, stamp)| stamp)),
-            record::optional(self.error.as_deref()),
-            Value::from(self.is_unsent),
-            self.refused_since.map_or_else(Value::null, Value::from),
-            Value::from(self.is_firm),
-        ])
-    }
-
-    fn read(value: &Value) -> Read<Option<Self>> {
-        if !value.is_list() {
-            return Ok(None);
-        }
-        let mut fields = Fields::part(value)?;
-        let class = if fields.flag()? { Class::System } else { Class::Received };
-        Ok(Some(Self {
-            row: (class, fields.number()?),
-            attempts: fields.number()?,
-            postponed: fields.number()?,
-            until: fields.any().number().zip(fields.optional_number()?),
-            error: fields.optional_text()?,
-            is_unsent: fields.flag()?,
-            refused_since: fields.any().number(),
-            is_firm: fields.flag()?,
-        }))
     }
 }
 

@@ -85,6 +85,9 @@ pub(crate) struct QueueDefinition {
     pub(crate) archive: bool,
     pub(crate) activation: bool,
     pub(crate) body: Validation,
+    /// Both are infinity if there is no limit.
+    pub(crate) time_to_live: f64,
+    pub(crate) max_length: f64,
 }
 
 impl QueueDefinition {
@@ -102,6 +105,8 @@ impl QueueDefinition {
             Value::from(self.archive),
             Value::from(self.activation),
             Value::from(self.body.letter()),
+            Value::from(self.time_to_live),
+            Value::from(self.max_length),
         ]);
         Value::list(record)
     }
@@ -286,6 +291,8 @@ fn read_queue(name: Rc<str>, fields: &mut Fields) -> Read<QueueDefinition> {
         archive: fields.flag()?,
         activation: fields.flag()?,
         body: Validation::from_letter(&fields.text()?).ok_or(Unreadable::Field("an unknown validation"))?,
+        time_to_live: fields.any().number().unwrap_or(f64::INFINITY),
+        max_length: fields.any().number().unwrap_or(f64::INFINITY),
     })
 }
 

@@ -138,6 +138,10 @@ pub struct QueueOptions {
     pub activation: Option<Status>,
     /// The validation of bodies given to `enqueue`. Default: none.
     pub body: Option<Validation>,
+    /// The default of [`EnqueueOptions::time_to_live`](crate::verbs::EnqueueOptions::time_to_live). Default: infinity.
+    pub time_to_live: Option<f64>,
+    /// `enqueue` fails with `QueueFull` rather than exceed this many rows of status 1. Default: infinity.
+    pub max_length: Option<f64>,
 }
 
 /// Options of a service.

@@ -7,7 +7,7 @@
 //! If the commit chooses the id, the id encodes the place: cancelling needs no index, and dispatching no second delete.
 //! A transaction's message has its id before its place, and rescheduling changes the place. In both cases a *name*, a
 //! record of `members`, maps the id to the place. A *mark*, also in `members`, links an endpoint to one of its runs, so
-//! that END can delete them.
+//! that END can delete them. A run for a key has a lookup instead: see [`crate::model::pending`].
 //!
 //! This module must not read or write storage, or call a custom store.
 
@@ -75,6 +75,11 @@ impl Delay {
     }
 }
 
+/// By how much a requested time is in the past. Such a time means now, so this is added to the time to live.
+pub(crate) fn overdue(at: Instant, now: Instant) -> f64 {
+    (now - at).ceil().max(0.0)
+}
+
 /// Where a message goes.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum To {
@@ -90,6 +95,14 @@ impl To {
         match self {
             Self::Conversation(handle) => Some(handle),
             Self::Lane { .. } => None,
+        }
+    }
+
+    /// The queue and the key that `enqueue` was given.
+    pub(crate) fn queue_and_key(&self) -> Option<(&Rc<str>, Option<&Rc<str>>)> {
+        match self {
+            Self::Conversation(_) => None,
+            Self::Lane { queue, key, .. } => Some((queue, key.text())),
         }
     }
 
@@ -167,6 +180,8 @@ pub(crate) struct Delayed {
     pub(crate) time: Instant,
     /// How often the dispatch was postponed.
     pub(crate) waits: u64,
+    /// Milliseconds from `time` until it expires; infinity if it does not.
+    pub(crate) time_to_live: f64,
     /// The dedupe key that `enqueue` was given.
     pub(crate) seen: Option<Rc<str>>,
     /// Set while it waits to be forwarded to a custom store.
@@ -193,11 +208,17 @@ impl Delayed {
         self.to.handle()
     }
 
+    /// The message with another delivery time, as requested at `now`.
+    pub(crate) fn rescheduled(self, at: Instant, now: Instant) -> Self {
+        Self { time: at, waits: 0, time_to_live: self.time_to_live + overdue(at, now), ..self }
+    }
+
     pub(crate) fn row(&self, time: Instant) -> Row {
         Row {
             message_type: Rc::clone(&self.message_type),
             id: self.id,
             time,
+            expires: self.time + self.time_to_live,
             headers: self.headers.clone(),
             body: self.body.clone(),
         }

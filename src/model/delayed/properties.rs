@@ -2,13 +2,16 @@
 
 use std::rc::Rc;
 
+use num_traits::ToPrimitive;
 use uuid::Uuid;
 
 use super::store::DelayedMessage;
 use super::{Delayed, Place, To};
 use crate::base::Decoded;
 use crate::base::ids::text;
+use crate::model::expiry::NEVER;
 use crate::model::lane::{LaneKey, UNORDERED_LANES};
+use crate::model::record::float;
 
 const MESSAGE_TYPE: &str = "messageType";
 const KEY: &str = "key";
@@ -16,6 +19,8 @@ const PRIORITY: &str = "priority";
 /// "false": the order of the message does not matter.
 const ORDERED: &str = "ordered";
 const DEDUPE_ID: &str = "dedupeId";
+/// Whole milliseconds.
+const TIME_TO_LIVE: &str = "timeToLive";
 
 impl From<Delayed> for DelayedMessage {
     fn from(delayed: Delayed) -> Self {
@@ -30,6 +35,7 @@ impl From<Delayed> for DelayedMessage {
             }
         };
         properties.extend(delayed.seen.as_ref().map(|id| (DEDUPE_ID, Rc::clone(id))));
+        properties.extend(delayed.time_to_live.to_u64().map(|ms| (TIME_TO_LIVE, ms.to_string().into())));
         Self {
             message_id: text(delayed.id),
             destination,
@@ -45,9 +51,14 @@ impl From<Delayed> for DelayedMessage {
 
 impl DelayedMessage {
     /// A property by name. Every message has `messageType`. One for a queue also has `priority`, and may have `key`,
-    /// `ordered` and `dedupeId`.
+    /// `ordered`, `dedupeId` and `timeToLive`.
     pub fn property(&self, name: &str) -> Option<&Rc<str>> {
         self.properties.iter().find(|(other, _)| &**other == name).map(|(_, value)| value)
+    }
+
+    /// The key that it was enqueued with.
+    pub(crate) fn key(&self) -> Option<&Rc<str>> {
+        self.property(KEY)
     }
 
     /// Converts to the internal form, or says what is invalid.
@@ -84,6 +95,7 @@ impl DelayedMessage {
             body: self.body.clone(),
             time: self.time,
             waits: self.number_of_retries,
+            time_to_live: self.property(TIME_TO_LIVE).and_then(|ms| ms.parse().ok()).map_or(NEVER, float),
             seen: self.property(DEDUPE_ID).cloned(),
             handoff: None,
         })

@@ -14,6 +14,7 @@ use uuid::Uuid;
 use super::{Delayed, Place, To};
 use crate::base::{EndpointId, Instant, Value};
 use crate::model::columns::Columns;
+use crate::model::expiry::NEVER;
 use crate::model::message::{RUN_ROWS, Row, count};
 use crate::model::record::{self, Fields, Read, Unreadable, float};
 use crate::store::{Key, Range};
@@ -60,6 +61,17 @@ impl RunKey {
         let mut parts = vec!["d".into(), float(self.side?.number()).into()];
         parts.extend(place);
         Some(Key::List(parts))
+    }
+
+    /// The key of the run's lookup, if its messages have a key.
+    pub(crate) fn lookup(self, to: &To) -> Option<Key> {
+        let (queue, key) = to.queue_and_key()?;
+        let (queue, key) = (Key::Text(Rc::clone(queue)), Key::Text(Rc::clone(key?)));
+        Some(Key::list(["k".into(), key, queue, self.at.into(), float(self.last).into(), float(self.count).into()]))
+    }
+
+    pub(crate) fn of_lookup(lookup: &Value) -> Option<Self> {
+        Self::read(&lookup.slice(3, 6)).ok()
     }
 
     pub(crate) fn of_mark(mark: &Value) -> Read<Self> {
@@ -110,6 +122,7 @@ impl Run {
         let columns = Columns::read(std::array::from_fn(|_| fields.any()))?;
         let (time, waits) = (fields.float()?, fields.number()?);
         let (stamps, seen) = (read_stamps(key, &fields.any())?, fields.optional_text()?);
+        let time_to_live = fields.any().number().unwrap_or(NEVER);
         columns.check(stamps.len())?;
         if to.side() != key.side {
             return Err(Unreadable::Field("it does not go where its key says"));
@@ -124,10 +137,16 @@ impl Run {
             body: row.body,
             time,
             waits,
+            time_to_live,
             seen: seen.clone(),
             handoff: None,
         };
         Ok(Self { key, messages: stamps.into_iter().zip(columns.rows(time)).map(message).collect() })
+    }
+
+    /// The key of its lookup, if its messages have a key.
+    pub(crate) fn lookup(&self) -> Option<Key> {
+        self.key.lookup(&self.messages.first()?.to)
     }
 
     /// The message with an id, if it is in it.
@@ -168,6 +187,7 @@ pub(crate) fn record(messages: &[Rc<Delayed>]) -> Value {
         record::value(first.waits),
         if follow { Value::null() } else { stamps() },
         record::optional(first.seen.as_deref()),
+        Value::from(first.time_to_live),
     ])
 }
 

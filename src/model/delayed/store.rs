@@ -132,6 +132,12 @@ pub trait DelayedMessageStore {
     /// Messages in the order of their times. `None` if the store cannot list them.
     fn select(&self, filter: &DelayedFilter) -> LocalBoxFuture<'static, Result<Option<Vec<DelayedMessage>>>>;
 
+    /// False if [`DelayedMessageStore::select`] returns `None`. Calls that find messages by queue or key then fail with
+    /// `NotSupported` before they change anything.
+    fn can_select(&self) -> bool {
+        true
+    }
+
     /// The number of messages. `None` if the store cannot count them.
     fn count(&self) -> LocalBoxFuture<'static, Result<Option<u64>>>;
 }

@@ -6,6 +6,7 @@ use num_traits::ToPrimitive;
 
 use crate::base::{Error, ErrorCode, Result, Value};
 use crate::model::definitions::{Status, check_name};
+use crate::model::expiry::check_time_to_live;
 use crate::model::message::system;
 use crate::model::{
     Catalog, Contract, DEFAULT, Definitions, FIRST_QUEUE, Kind, MessageType, Number, PriorityRule, Queue,
@@ -300,6 +301,8 @@ pub(crate) fn new_queue(name: &str, number: u32) -> QueueDefinition {
         archive: false,
         activation: true,
         body: Validation::None,
+        time_to_live: f64::INFINITY,
+        max_length: f64::INFINITY,
     }
 }
 
@@ -322,6 +325,12 @@ pub(crate) fn set_options(queue: &mut QueueDefinition, options: &QueueOptions) -
             return Err(Error::invalid_argument(argument, "is not a number from 0 to 2^53"));
         }
     }
+    check_time_to_live(options.time_to_live)?;
+    if options.max_length.is_some_and(|length| !(length >= 0.0 && length.floor() == length)) {
+        return Err(Error::invalid_argument("maxLength", "is not a whole number from 0 on"));
+    }
+    queue.time_to_live = options.time_to_live.unwrap_or(queue.time_to_live);
+    queue.max_length = options.max_length.unwrap_or(queue.max_length);
     if let Some(retention) = options.retention {
         queue.retention = retention;
         queue.max_rows = options.max_rows.and_then(|rows| rows.to_u64());

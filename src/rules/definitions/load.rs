@@ -11,7 +11,7 @@ use crate::model::{
     Catalog, Contract, DEFAULT, ERROR_QUEUE, FIRST_QUEUE, Kind, MessageType, Number, Numbers, Queue, SentBy,
     Unreadable, Validation,
 };
-use crate::store::{Direction, Key, Range, StoreName, Tx};
+use crate::store::{Direction, Key, Range, StoreName, Tx, VERSION};
 
 /// Refuses any codec but the one that the database was created with, so that no context can write bodies in another form.
 /// Each is undefined, or a list of the codec's id and a sample of its output.
@@ -24,7 +24,7 @@ pub(crate) fn check_codec(stored: &Value, given: &Value) -> Result<()> {
     Err(Error::invalid_argument("codec", problem))
 }
 
-/// Returns the instance id, the codec and the definitions. Stores them first if the database is new.
+/// Returns the instance id, the birth record and the definitions. Stores them first if the database is new.
 pub(crate) async fn birth(tx: &Tx, ids: &dyn Ids, codec: &Value) -> Result<(Rc<str>, Value, Catalog)> {
     let key = Key::from("birth");
     if let Some(record) = tx.get(StoreName::Meta, &key).await? {
@@ -33,10 +33,11 @@ pub(crate) async fn birth(tx: &Tx, ids: &dyn Ids, codec: &Value) -> Result<(Rc<s
             .text()
             .ok_or_else(|| Error::corrupt(StoreName::Meta.name(), &key, "the instance id is missing"))?;
         check_codec(&record.item(2), codec)?;
-        return Ok((id.into(), record.item(2), load(tx).await?));
+        return Ok((id.into(), record, load(tx).await?));
     }
     let id = text(ids.uuid());
-    tx.put(StoreName::Meta, key, Value::list(vec![Value::from(1u32), Value::from(&*id), codec.clone()]));
+    let record = Value::list(vec![Value::from(1u32), Value::from(&*id), codec.clone(), Value::from(VERSION)]);
+    tx.put(StoreName::Meta, key, record.clone());
     let mut numbers = Numbers::default();
     let mut number = |kind| numbers.claim(kind, 1).to_u32().unwrap_or(FIRST_QUEUE);
     let queue = new_queue(ERROR_QUEUE, number(Number::Queue));
@@ -46,7 +47,7 @@ pub(crate) async fn birth(tx: &Tx, ids: &dyn Ids, codec: &Value) -> Result<(Rc<s
     tx.put(StoreName::Definitions, Kind::Queue.key(ERROR_QUEUE), queue.record());
     tx.put(StoreName::Definitions, Kind::Service.key(ERROR_QUEUE), service.record());
     tx.put(StoreName::Queues, Key::from(queue.number), Queue::new(queue.number, stamp).record());
-    Ok((id, codec.clone(), load(tx).await?))
+    Ok((id, record, load(tx).await?))
 }
 
 pub(crate) async fn load(tx: &Tx) -> Result<Catalog> {

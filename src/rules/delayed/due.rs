@@ -6,10 +6,11 @@ use crate::base::{EndpointId, Error, Instant, Map, Value};
 use crate::model::delayed::run::{Mark, Run, read_ids};
 use crate::model::delayed::{due_at, marks_of};
 use crate::model::message::count;
+use crate::model::pending::delayed_lookups;
 use crate::model::{Delayed, Lane, RunKey, Shift, Unreadable};
 use crate::rules::{lane, repair};
 use crate::store::{Bound, Change, Key, Range, StoreName};
-use crate::work::{Interrupt, Outcome, UnitOfWork, pass_over};
+use crate::work::{Interrupt, Outcome, UnitOfWork, for_all, pass_over};
 
 /// The most messages, and bytes of bodies, in one storage transaction.
 const MESSAGES: u64 = 4_096;
@@ -30,6 +31,8 @@ pub(crate) struct Due {
     bytes: f64,
     /// The last run of each sending endpoint.
     sides: Map<EndpointId, RunKey>,
+    /// The lookups of the runs that have a key.
+    lookups: Vec<Key>,
     /// The first and the last key.
     span: Option<(Key, Key)>,
     pub(crate) next: Option<Instant>,
@@ -58,7 +61,7 @@ pub(crate) fn read_due(work: &mut UnitOfWork<'_>, max: u32) -> Outcome<Due> {
     }
     due.next = keys.get(due.runs).or(later.as_ref()).and_then(|key| key.item(0).number());
     let bodies = due.read_bodies(work);
-    let remains = read_remains(work, &mut due.unreadable);
+    let remains = for_all(due.unreadable.iter_mut(), &mut |remains| remains.read(work));
     bodies?;
     remains?;
     Ok(due)
@@ -71,6 +74,7 @@ struct Remains {
     record: Value,
     problem: Unreadable,
     mark: Option<Mark>,
+    lookup: Option<Key>,
     bodies: Vec<Value>,
 }
 
@@ -86,6 +90,7 @@ impl Remains {
                     work.write(Change::DeleteRange(StoreName::Bodies, run.bodies()));
                 }
             }
+            self.lookup.into_iter().for_each(|lookup| work.write(Change::Delete(StoreName::Members, lookup)));
             leave(work, run.side, run.count)?;
         }
         let count = self.run.map_or(1, |run| run.count);
@@ -98,29 +103,23 @@ impl Remains {
         )
     }
 
-    /// Reads the run's mark and large bodies.
+    /// Reads the run's mark or lookup, and its large bodies.
     fn read(&mut self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         let Some(run) = self.run else { return Ok(()) };
         let mark = run.mark().map(|mark| work.get(StoreName::Members, mark)).transpose()?.flatten();
         self.mark = mark.and_then(|mark| Mark::read(&mark).ok());
+        if run.side.is_none() {
+            // Only the unreadable record says which key the run has.
+            let lookups = work.get_keys(StoreName::Members, delayed_lookups(None), None)?;
+            self.lookup =
+                lookups.iter().find(|lookup| RunKey::of_lookup(lookup) == Some(run)).and_then(Key::from_value);
+        }
         self.bodies = match &self.mark {
             Some(mark) => marked_bodies(mark, work)?,
             None => work.get_range(StoreName::Bodies, run.bodies(), None)?.to_vec(),
         };
         Ok(())
     }
-}
-
-/// Reads the remains of all unreadable runs together.
-fn read_remains(work: &mut UnitOfWork<'_>, unreadable: &mut [Remains]) -> Outcome<()> {
-    let mut is_missing = false;
-    for remains in unreadable {
-        match remains.read(work) {
-            Err(Interrupt::NeedsRead) => is_missing = true,
-            read => read?,
-        }
-    }
-    if is_missing { Err(Interrupt::NeedsRead) } else { Ok(()) }
 }
 
 impl Due {
@@ -135,6 +134,7 @@ impl Due {
                     return false;
                 }
                 self.bytes += bytes;
+                self.lookups.extend(run.lookup());
                 self.messages.append(&mut run.messages);
             }
             Err(problem) => self.unreadable.push(Remains {
@@ -143,6 +143,7 @@ impl Due {
                 record: record.clone(),
                 problem,
                 mark: None,
+                lookup: None,
                 bodies: Vec::new(),
             }),
         }
@@ -220,6 +221,7 @@ impl Due {
             let range = Range { upper: Bound::Including(mark), ..marks_of(side) };
             work.write(Change::DeleteRange(StoreName::Members, range));
         }
+        self.lookups.iter().for_each(|lookup| work.write(Change::Delete(StoreName::Members, lookup.clone())));
         self.messages.iter().chain(&self.bodiless).for_each(|delayed| forget(work, delayed));
         self.unreadable.into_iter().try_for_each(|remains| remains.quarantine(work))?;
         for delayed in &self.bodiless {
@@ -236,7 +238,7 @@ impl Due {
 }
 
 /// Deletes a message's name record and large body.
-fn forget(work: &mut UnitOfWork<'_>, delayed: &Delayed) {
+pub(crate) fn forget(work: &mut UnitOfWork<'_>, delayed: &Delayed) {
     if delayed.is_named {
         work.write(Change::Delete(StoreName::Members, Delayed::name(delayed.id)));
     }

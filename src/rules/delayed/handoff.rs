@@ -4,7 +4,7 @@
 //! | record | object store | key | value |
 //! |---|---|---|---|
 //! | row | delayed | ["hop", stamp] | time, message, replace flag, retry time, failures, claim expiry |
-//! | name | members | ["h", message id] | time, stamp, sending endpoint, whether the custom store has it, dedupe key |
+//! | name | members | ["h", message id] | time, stamp, sending endpoint, whether the custom store has it, dedupe key, queue, key |
 //! | mark | members | ["o", side, stamp] | message id; only for messages on a conversation |
 //!
 //! The forwarder's commit deletes the row. The name and mark stay until dispatch, so cancel and END need not ask the
@@ -21,7 +21,7 @@ use crate::base::{EndpointId, Value};
 use crate::model::delayed::Place;
 use crate::model::message::count;
 use crate::model::record::{self, float};
-use crate::model::{Delayed, Fields, Handoff, Read, To, Unreadable};
+use crate::model::{Delayed, Fields, Handoff, Read, Unreadable};
 use crate::store::{Bound, Change, Key, Range, StoreName};
 use crate::work::{Outcome, UnitOfWork};
 
@@ -34,6 +34,8 @@ pub(crate) struct Location {
     pub(crate) is_in_store: bool,
     /// The queue and the dedupe key that `enqueue` was given.
     pub(crate) seen: Option<(Rc<str>, Rc<str>)>,
+    /// The queue and the key that `enqueue` was given. Format 1 did not store them.
+    pub(crate) lane: Option<(Rc<str>, Option<Rc<str>>)>,
 }
 
 pub(crate) fn rows() -> Range {
@@ -62,7 +64,8 @@ pub(crate) fn read_name(record: &Value) -> Read<Location> {
     let side = fields.optional_number()?.map(EndpointId::from_number);
     let is_in_store = fields.flag()?;
     let (queue, seen) = (fields.optional_text()?, fields.optional_text()?);
-    Ok(Location { place, side, is_in_store, seen: queue.zip(seen) })
+    let (own, key) = (fields.optional_text()?, fields.optional_text()?);
+    Ok(Location { place, side, is_in_store, seen: queue.zip(seen), lane: own.map(|queue| (queue, key)) })
 }
 
 pub(crate) fn name_record(delayed: &Delayed, is_in_store: bool) -> Value {
@@ -71,12 +74,9 @@ pub(crate) fn name_record(delayed: &Delayed, is_in_store: bool) -> Value {
 
 impl Location {
     pub(crate) fn of(delayed: &Delayed, is_in_store: bool) -> Self {
-        let queue = match &delayed.to {
-            To::Lane { queue, .. } => Some(Rc::clone(queue)),
-            To::Conversation(_) => None,
-        };
-        let seen = queue.zip(delayed.seen.clone());
-        Self { place: delayed.place, side: delayed.side(), is_in_store, seen }
+        let lane = delayed.to.queue_and_key().map(|(queue, key)| (Rc::clone(queue), key.cloned()));
+        let seen = lane.as_ref().map(|(queue, _)| Rc::clone(queue)).zip(delayed.seen.clone());
+        Self { place: delayed.place, side: delayed.side(), is_in_store, seen, lane }
     }
 
     pub(crate) fn record(&self) -> Value {
@@ -88,6 +88,8 @@ impl Location {
             Value::from(self.is_in_store),
             record::optional(self.seen.as_ref().map(|(queue, _)| &**queue)),
             record::optional(self.seen.as_ref().map(|(_, id)| &**id)),
+            record::optional(self.lane.as_ref().map(|(queue, _)| &**queue)),
+            record::optional(self.lane.as_ref().and_then(|(_, key)| key.as_deref())),
         ])
     }
 }

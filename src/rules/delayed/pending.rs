@@ -3,8 +3,6 @@
 
 use std::rc::Rc;
 
-use uuid::Uuid;
-
 use super::{handoff, runs};
 use crate::base::{Map, Value};
 use crate::model::columns::run_length;
@@ -18,10 +16,10 @@ pub(crate) fn flush_delayed(work: &mut UnitOfWork<'_>) -> Outcome<()> {
     if work.changes.delayed.is_empty() {
         return Ok(());
     }
-    for Run { key, messages } in runs_to_change(work)? {
-        let is_left = |delayed: &Delayed| !is_taken_out(work, delayed.id);
-        let left: Vec<_> = messages.into_iter().filter(is_left).map(Rc::new).collect();
-        runs::delete(work, key);
+    for run in runs_to_change(work)? {
+        runs::delete(work, &run);
+        let is_left = |delayed: &Delayed| !work.changes.delayed.contains_key(&delayed.id);
+        let left: Vec<_> = run.messages.into_iter().filter(is_left).map(Rc::new).collect();
         runs::put(work, &left);
     }
     let mut stored: Map<Key, Rc<Delayed>> = Map::default();
@@ -44,10 +42,6 @@ pub(crate) fn flush_delayed(work: &mut UnitOfWork<'_>) -> Outcome<()> {
         rest = others;
     }
     Ok(())
-}
-
-fn is_taken_out(work: &UnitOfWork<'_>, id: Uuid) -> bool {
-    work.changes.delayed.get(&id).is_some_and(|shift| shift.from.is_some())
 }
 
 /// The runs that lose messages, except those of ended endpoints, which are already deleted.
@@ -92,6 +86,7 @@ fn length(messages: &[Rc<Delayed>]) -> usize {
         delayed.place == Place { stamp: *stamp, ..first.place }
             && delayed.to == first.to
             && (delayed.is_named, delayed.time, delayed.waits) == (first.is_named, first.time, first.waits)
+            && delayed.time_to_live == first.time_to_live
             && delayed.seen.is_none()
     };
     let alike = messages.iter().zip(first.place.stamp..).take_while(is_like_first);

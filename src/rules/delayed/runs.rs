@@ -6,22 +6,18 @@ use crate::base::Value;
 use crate::model::delayed::Place;
 use crate::model::delayed::run::{Mark, Run, record};
 use crate::model::message::count;
-use crate::model::record::float;
+use crate::model::record::{empty, float};
 use crate::model::{Delayed, RUN_ROWS, RunKey};
 use crate::store::{Bound, Change, Key, Range, StoreName};
-use crate::work::{Interrupt, Outcome, UnitOfWork};
+use crate::work::{Interrupt, Outcome, UnitOfWork, for_all};
 
 /// Reads a mark's large bodies in one read phase, omitting missing ones.
 pub(crate) fn marked_bodies(mark: &Mark, work: &mut UnitOfWork<'_>) -> Outcome<Vec<Value>> {
-    let (mut bodies, mut is_missing) = (Vec::new(), false);
-    for stamp in &mark.large {
-        match work.get(StoreName::Bodies, Place { at: 0.0, stamp: *stamp }.body()) {
-            Ok(body) => bodies.extend(body),
-            Err(Interrupt::NeedsRead) => is_missing = true,
-            Err(interrupt) => return Err(interrupt),
-        }
-    }
-    if is_missing { Err(Interrupt::NeedsRead) } else { Ok(bodies) }
+    let mut bodies = Vec::new();
+    for_all(mark.large.iter(), &mut |stamp| {
+        work.get(StoreName::Bodies, Place { at: 0.0, stamp: *stamp }.body()).map(|body| bodies.extend(body))
+    })?;
+    Ok(bodies)
 }
 
 /// Deletes the name records and large bodies that a mark lists.
@@ -34,21 +30,24 @@ pub(crate) fn delete_marked(mark: &Mark, work: &mut UnitOfWork<'_>) {
     }
 }
 
-/// Writes a run and its mark.
+/// Writes a run, and its mark or lookup.
 pub(crate) fn put(work: &mut UnitOfWork<'_>, messages: &[Rc<Delayed>]) {
     let Some(key) = RunKey::of(messages) else { return };
     if let Some(mark) = key.mark() {
         work.write(Change::Put(StoreName::Members, mark, Mark::of(messages).record()));
     }
+    if let Some(lookup) = messages.first().and_then(|first| key.lookup(&first.to)) {
+        work.write(Change::Put(StoreName::Members, lookup, empty()));
+    }
     work.write(Change::Put(StoreName::Delayed, key.key(), record(messages)));
 }
 
-/// Deletes a run and its mark.
-pub(crate) fn delete(work: &mut UnitOfWork<'_>, key: RunKey) {
-    if let Some(mark) = key.mark() {
+/// Deletes a run, and its mark or lookup.
+pub(crate) fn delete(work: &mut UnitOfWork<'_>, run: &Run) {
+    if let Some(mark) = run.key.mark().or_else(|| run.lookup()) {
         work.write(Change::Delete(StoreName::Members, mark));
     }
-    work.write(Change::Delete(StoreName::Delayed, key.key()));
+    work.write(Change::Delete(StoreName::Delayed, run.key.key()));
 }
 
 /// The first stored run that ends at or after `place`, which is the only one that can contain it.
@@ -66,9 +65,8 @@ pub(crate) fn at(work: &mut UnitOfWork<'_>, Place { at, stamp }: Place) -> Outco
 
 /// Reads the runs of several places in one read phase. An unreadable run fails only the step that later uses it.
 pub(crate) fn read_ahead(work: &mut UnitOfWork<'_>, places: impl Iterator<Item = Place>) -> Outcome<()> {
-    let mut is_missing = false;
-    for place in places {
-        is_missing |= matches!(at(work, place), Err(Interrupt::NeedsRead));
-    }
-    if is_missing { Err(Interrupt::NeedsRead) } else { Ok(()) }
+    for_all(places, &mut |place| match at(work, place) {
+        Err(Interrupt::NeedsRead) => Err(Interrupt::NeedsRead),
+        _ => Ok(()),
+    })
 }

@@ -8,7 +8,7 @@ use super::handoff;
 use super::runs::delete_marked;
 use crate::base::{EndpointId, Error, ErrorCode, Value};
 use crate::model::delayed::run::Mark;
-use crate::model::delayed::{Place, marks_of};
+use crate::model::delayed::{Place, marks_of, overdue};
 use crate::model::message::count;
 use crate::model::{Conversation, Delay, Delayed, EndpointRecord, Handoff, Number, OutgoingMessage, RunKey, To};
 use crate::store::{Change, Key, StoreName};
@@ -18,7 +18,7 @@ use crate::work::{Interrupt, Outcome, Purpose, UnitOfWork};
 /// `seen` is the dedupe key of a single message.
 pub(crate) fn schedule(
     work: &mut UnitOfWork<'_>,
-    delay: Delay,
+    (delay, time_to_live): (Delay, f64),
     seen: Option<&Rc<str>>,
     messages: Vec<(To, Rc<str>, &OutgoingMessage)>,
 ) -> Outcome<Vec<Uuid>> {
@@ -45,6 +45,7 @@ pub(crate) fn schedule(
             body: message.body.clone(),
             time: at,
             waits: 0,
+            time_to_live: time_to_live + overdue(at, work.now),
             seen: seen.cloned(),
             handoff: (!is_built_in).then(Handoff::default),
         };

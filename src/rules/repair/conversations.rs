@@ -15,7 +15,7 @@ use crate::rules::membership::{all_members, read_member};
 use crate::rules::remote::failing::fail_salvaged;
 use crate::rules::remote::name::read_side;
 use crate::rules::reuse::named;
-use crate::rules::{arrival, error_queue};
+use crate::rules::{arrival, by_key, error_queue};
 use crate::store::{Change, Key, Range, StoreName};
 use crate::work::{Outcome, UnitOfWork};
 
@@ -116,7 +116,7 @@ fn expunge(work: &mut UnitOfWork<'_>, number: u64) -> Outcome<Vec<Value>> {
     };
     let mut gone = Vec::new();
     // Records of delayed messages stay: those messages are sent or dead-lettered when they are due.
-    let names = ["g", "l", "r", "s", "c"].map(|kind| (StoreName::Members, Range::prefix(vec![kind.into()])));
+    let names = ["g", "l", "r", "s", "c", "f"].map(|kind| (StoreName::Members, Range::prefix(vec![kind.into()])));
     let others = [StoreName::Turns, StoreName::Due].map(|store| (store, Range::all()));
     for (store, range) in names.into_iter().chain(others) {
         let records = work.get_range(store, range.clone(), None)?.to_vec();
@@ -148,6 +148,7 @@ fn is_member(key: &Key, record: &Value, number: u64, was_last: &dyn Fn(&Rc<str>)
         }
         [Key::Text(kind), Key::Text(group)] if &**kind == "s" => was_last(group),
         [Key::Text(kind), ..] if &**kind == "c" => read_side(record).is_ok_and(|side| side.conversation == number),
+        [Key::Text(kind), ..] if &**kind == "f" => by_key::failed_lane(&key.to_value()) == Some(number),
         _ => named(record).is_ok_and(|named| named == number),
     }
 }

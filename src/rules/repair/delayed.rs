@@ -74,6 +74,7 @@ pub(crate) fn repair_name(work: &mut UnitOfWork<'_>, key: &Key, id: &str) -> Out
             side: Some(side),
             is_in_store: true,
             seen: None,
+            lane: None,
         }),
     };
     work.write(match found {

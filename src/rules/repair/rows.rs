@@ -278,8 +278,8 @@ impl Rows {
                     if self.to > side.visible_end() || !self.is_first(work, side.cursor)? {
                         return Ok(None);
                     }
-                    taken.unread = self.to - side.cursor;
-                    side.cursor = self.to;
+                    taken.unread = side.count_between(side.cursor, self.to);
+                    side.advance(self.to);
                 }
                 taken.kept = cut(&mut side.kept_intervals, self.from, self.to);
             }

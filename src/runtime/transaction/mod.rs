@@ -2,8 +2,8 @@
 //!
 //! A transaction holds group locks and a list of verbs, never an open storage transaction, so the application may await
 //! anything between two calls. Each call is a dry run in a read-only storage transaction, against the committed state
-//! plus the transaction's own changes. The exception is the first receive from a queue: it stores the attempt's mark,
-//! in a read-write one with relaxed durability. The commit runs all verbs again in one read-write storage transaction,
+//! plus the transaction's own changes. The exceptions are the first receive from a queue and each from a lane: they
+//! store the attempt's mark, in a read-write one with relaxed durability. The commit runs all verbs again in one read-write storage transaction,
 //! which rechecks every precondition. A group is held from the first call that needs it until the transaction ends.
 //!
 //! The public verb methods are in `broker/verbs.rs`. This module must not use `features` or any later layer.
@@ -62,6 +62,8 @@ pub struct Transaction {
     state: RefCell<Option<State>>,
     waiting: RefCell<Vec<oneshot::Sender<()>>>,
     attempts: Attempts,
+    /// It has received from a lane, so its next receive probably needs a mark too.
+    reads_lanes: Cell<bool>,
     /// The first row received: the one that [`Self::recover`] counts a failure against.
     first: RefCell<Option<(EndpointId, (Class, u64))>>,
     on_lost: RefCell<Option<OnLost>>,
@@ -99,6 +101,7 @@ impl Transaction {
             state: RefCell::new(Some(State::default())),
             waiting: RefCell::default(),
             attempts: Attempts::default(),
+            reads_lanes: Cell::new(false),
             first: RefCell::default(),
             on_lost: RefCell::default(),
         }
@@ -190,27 +193,41 @@ impl Transaction {
     }
 
     async fn attempt(&self, verb: &Rc<Verb>, call: u64, changes: &mut ChangeSet) -> Outcome<Answer> {
-        let is_first = self.attempts.may_begin(&self.core, verb);
+        let is_receive = matches!(**verb, Verb::Receive(..));
+        let mut marks = self.attempts.may_begin(&self.core, verb) || (is_receive && self.reads_lanes.get());
+        let mut has_room = true;
         let taken = changes.taken.clone();
-        let outcome = self.dry_run(verb, call, changes, is_first).await;
-        let Err(interrupt) = outcome else { return outcome };
-        // The interrupted run consumed nothing.
-        changes.taken = taken;
-        match interrupt {
-            // The disk is too full for the attempt's mark. Receive without it, since receiving frees space.
-            Interrupt::Failed(error) if is_first && error.code() == ErrorCode::QuotaExceeded => {
-                self.dry_run(verb, call, changes, false).await
+        loop {
+            let outcome = self.dry_run(verb, call, changes, marks).await;
+            match &outcome {
+                Ok(Answer::Received(_, consumes)) if consumes.iter().any(|consume| consume.is_lane) => {
+                    self.reads_lanes.set(true);
+                    if marks || !has_room {
+                        return outcome;
+                    }
+                    marks = true;
+                }
+                Ok(_) => return outcome,
+                // The disk is too full for the attempt's mark. Receive without it, since receiving frees space.
+                Err(Interrupt::Failed(error)) if marks && error.code() == ErrorCode::QuotaExceeded => {
+                    (marks, has_room) = (false, false);
+                }
+                Err(_) => {
+                    changes.taken = taken;
+                    return outcome;
+                }
             }
-            interrupt => Err(interrupt),
+            // This run has consumed nothing.
+            changes.taken.clone_from(&taken);
         }
     }
 
-    /// One dry run of a verb. With `is_first`, also stores the mark of an attempt on the rows that it receives.
-    async fn dry_run(&self, verb: &Rc<Verb>, call: u64, changes: &mut ChangeSet, is_first: bool) -> Outcome<Answer> {
+    /// One dry run of a verb. With `marks`, also stores the mark of an attempt on the rows that it receives.
+    async fn dry_run(&self, verb: &Rc<Verb>, call: u64, changes: &mut ChangeSet, marks: bool) -> Outcome<Answer> {
         // What was read for an earlier call may have changed since.
         changes.forget_unchanged();
         // The mark detects tabs that crash. It may be lost in a power failure, so relaxed durability is enough.
-        let mode = if is_first { Mode::Relaxed } else { Mode::ReadOnly };
+        let mode = if marks { Mode::Relaxed } else { Mode::ReadOnly };
         let mut begun = None;
         let is_of_delayed = matches!(**verb, Verb::Cancel(_) | Verb::Reschedule(_) | Verb::Custom(_));
         let scope: &[StoreName] = if is_of_delayed { &StoreName::ALL } else { &VIEWED };
@@ -231,9 +248,9 @@ impl Transaction {
                 outcome => outcome,
             }?;
             if let Answer::Received(_, consumes) = &answer
-                && let Some(first) = consumes.first().filter(|_| is_first)
+                && marks
             {
-                begun = self.attempts.begin(&driver, first.side).await?;
+                begun = self.attempts.begin(&driver, consumes).await?;
             }
             Ok::<_, Interrupt>(answer)
         });

@@ -152,7 +152,7 @@ fn unopened(database: &str, error: idb::Error) -> Error {
     exception_of(error).map_or_else(|| dead(database), |exception| from_opening(database, exception))
 }
 
-/// The first and only step of the schema so far.
+/// Step 1 of the schema.
 fn make_stores(database: &idb::Database) -> std::result::Result<(), idb::Error> {
     for name in StoreName::ALL {
         let mut params = ObjectStoreParams::new();

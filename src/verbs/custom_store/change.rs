@@ -138,7 +138,7 @@ impl Recall {
         name.into_iter().for_each(|name| handoff::forget(work, id, name.side, name.place.stamp));
         let handoff = Some(Handoff::default().moved());
         let moved =
-            Delayed { place: Place { at, stamp }, time: at, waits: 0, handoff, ..Delayed::clone(&self.message) };
+            Delayed { place: Place { at, stamp }, handoff, ..Delayed::clone(&self.message).rescheduled(at, work.now) };
         work.shift(id, None, Some(moved));
         Ok(true)
     }

@@ -13,8 +13,8 @@ use crate::base::{Role, Value};
 use crate::model::message::system;
 use crate::model::transmission::inbound::{Refusal, refusal};
 use crate::model::{
-    Acknowledgement, Catalog, Conversation, Dropped, EndpointRecord, Envelope, MessageEnvelope, Outgoing, Row, State,
-    Verdict, record,
+    Acknowledgement, Catalog, Conversation, Dropped, EndpointRecord, Envelope, MessageEnvelope, NEVER, Outgoing, Row,
+    State, Verdict, record,
 };
 use crate::rules::dropped::{HAS_ENDED, shared_columns};
 use crate::rules::local_delivery::drop_outgoing;
@@ -345,6 +345,7 @@ fn row(work: &UnitOfWork<'_>, message: &MessageEnvelope) -> Row {
         message_type: Rc::clone(&message.message_type),
         id: message.message_id,
         time: work.now,
+        expires: NEVER,
         headers: message.headers.clone(),
         body: message.body.clone(),
     }

@@ -7,7 +7,7 @@ use crate::base::ids::{is_id, text};
 use crate::base::{EndpointId, Role, Value};
 use crate::model::message::system;
 use crate::model::{
-    Class, Conversation, FIRST_QUEUE, FailedAt, Refusal, Reply, Report, Row, SendResult, State, Thrown,
+    Class, Conversation, FIRST_QUEUE, FailedAt, NEVER, Refusal, Reply, Report, Row, SendResult, State, Thrown,
 };
 use crate::rules::dropped::drop_rows;
 use crate::rules::message_reader::{copy_row, read_runs};
@@ -239,7 +239,7 @@ fn refuse(
         was_delayed: true,
     };
     work.changes.notification.failed.push(failed.notification(text(row.id)));
-    error_queue::put(work, failed, row.with_headers(&refusal.headers))?;
+    error_queue::put(work, failed, row.with_headers(&crate::model::message::header_object(&refusal.headers)))?;
     release(work, conversation, role, number + 1)?;
     if conversation.far_broker.is_some() {
         // A remote broker would wait for this sequence number for ever, so the conversation fails on both sides.
@@ -258,6 +258,7 @@ fn take_reply(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, role: 
         message_type: Rc::clone(&reply.message_type),
         id: work.context.host.ids.uuid(),
         time: work.now,
+        expires: NEVER,
         headers: None,
         body: reply.body.clone(),
     };

@@ -174,7 +174,11 @@ async fn d37_the_last_of_a_group_takes_its_state_along(shop: &Shop) {
     break_record(shop, place).await;
     refused(shop.try_send(&second.handle, "Note", "x").await, ErrorCode::ConversationNotFound);
     let rows = failed(shop).await;
-    assert_eq!((rows.len(), shop.records_in(StoreName::Members).await), (2, 2), "each of them is a lane, and no more");
+    assert_eq!(
+        (rows.len(), shop.records_in(StoreName::Members).await),
+        (2, 4),
+        "each of them is a lane with two lookups, and no more"
+    );
     assert_eq!(rows[1].body.field("bodies").len(), 2, "the member and the state");
 }
 

@@ -1,0 +1,107 @@
+//! Pending messages: listing, cancelling and retrying them.
+
+use std::rc::Rc;
+
+use uuid::Uuid;
+
+use super::Broker;
+use crate::base::Result;
+use crate::features::custom_store::views::list_for;
+use crate::features::views::pending::PendingQuery;
+use crate::features::views::{Extent, Page, QueryResult, View};
+use crate::model::{PendingFilter, PendingMessage};
+use crate::runtime::call::Call;
+use crate::verbs::pending::{Action, ChangePending, Target};
+use crate::verbs::{Answer, Verb};
+
+impl Broker {
+    /// The messages of a queue that are not done: first those in the error queue, then those in the queue, then the
+    /// delayed ones. With a key, the cost does not depend on the other keys.
+    ///
+    /// # Errors
+    /// `QueueNotFound`, `InvalidArgument`; `NotSupported` if a custom delayed message store can't list its messages.
+    pub async fn pending(
+        &self,
+        queue: &str,
+        filter: &PendingFilter,
+        position: Option<&[f64]>,
+        extent: Extent,
+    ) -> Result<Page<PendingMessage>> {
+        filter.check()?;
+        self.check_open()?;
+        let listed = list_for(&self.core, queue).await?;
+        // Another page would list the custom store again.
+        let extent = if listed.is_empty() { extent } else { Extent::All };
+        self.query_pending(PendingQuery { queue: queue.into(), filter: filter.clone(), listed }, position, extent).await
+    }
+
+    /// Removes enqueued messages in any state, and returns how many. A message that a transaction has received is left
+    /// and not counted; the call does not wait for it. Messages of dialogs are left too.
+    ///
+    /// # Errors
+    /// As [`Broker::pending`].
+    pub async fn cancel_pending(&self, queue: &str, filter: &PendingFilter) -> Result<u64> {
+        let count = self.change_pending(queue, filter, Action::Cancel).await?;
+        if self.core.host.delayed_store.is_none() || (filter.message_id.is_some() && count > 0) {
+            return Ok(count);
+        }
+        // The custom store is asked last, so that the commit above keeps its place among the caller's other calls.
+        let listed = list_for(&self.core, queue).await?;
+        let listed = listed.iter().map(PendingMessage::of_delayed).filter(|message| filter.has(message));
+        let ids: Vec<Uuid> = listed.filter_map(|message| Uuid::try_parse(&message.message_id).ok()).collect();
+        match &filter.message_id {
+            Some(id) if !ids.is_empty() && self.cancel(id).await? => Ok(1),
+            // It may have been dispatched meanwhile.
+            Some(_) => self.change_pending(queue, filter, Action::Cancel).await,
+            None => Ok(count + self.commit_change(queue, Action::Cancel, Target::Listed(ids)).await?),
+        }
+    }
+
+    /// Makes retrying and failed messages ready, and returns how many. Failed ones get a new set of attempts, and
+    /// delayed ones stay. Whatever the filter, it also ends the queue's [`Pause`](crate::model::Pause)s.
+    ///
+    /// # Errors
+    /// `QueueNotFound`, `InvalidArgument`.
+    pub async fn retry_now(&self, queue: &str, filter: &PendingFilter) -> Result<u64> {
+        self.change_pending(queue, filter, Action::Retry).await
+    }
+
+    async fn change_pending(&self, queue: &str, filter: &PendingFilter, action: Action) -> Result<u64> {
+        filter.check()?;
+        let Some(id) = &filter.message_id else {
+            return self
+                .commit_change(queue, action, filter.key.clone().map_or(Target::All(0, None), Target::Key))
+                .await;
+        };
+        // The message may move between the view and the commit. Look again until it stays where it was.
+        let mut tried = None;
+        loop {
+            let query = PendingQuery { queue: queue.into(), filter: filter.clone(), listed: Vec::new() };
+            let found = self.query_pending(query, None, Extent::All).await?.rows.pop().map(|message| message.address);
+            if tried.replace(found).is_some_and(|before| before == found || found.is_none()) {
+                return Ok(0);
+            }
+            let mut count = self.commit_change(queue, action, Target::Row(found.flatten())).await?;
+            if action == Action::Cancel && found == Some(None) {
+                count = self.cancel(id).await?.into();
+            }
+            if count > 0 || found.is_none() {
+                return Ok(count);
+            }
+        }
+    }
+
+    async fn commit_change(&self, queue: &str, action: Action, target: Target) -> Result<u64> {
+        let change = ChangePending { queue: Rc::from(queue), action, target, count: 0 };
+        extract!(self.call(Call::Verb(Verb::Pending(change)), None).await?, Answer::Count(count) => count)
+    }
+
+    async fn query_pending(
+        &self,
+        query: PendingQuery,
+        position: Option<&[f64]>,
+        extent: Extent,
+    ) -> Result<Page<PendingMessage>> {
+        extract!(self.see(&View::Pending(query), position, extent).await?, QueryResult::Pending(page) => page)
+    }
+}

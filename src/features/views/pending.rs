@@ -1,0 +1,122 @@
+//! `pending`: the messages of a queue that are not done. Those in the error queue come first, then those in the queue,
+//! then the delayed ones, which for one key is usually the order in which they were enqueued.
+
+use std::rc::Rc;
+
+use num_traits::ToPrimitive;
+use uuid::Uuid;
+
+use super::delayed::select_delayed;
+use super::select::{Selection, select};
+use super::{Extent, Page};
+use crate::base::sort_by_key;
+use crate::model::{DelayedFilter, DelayedMessage, PendingFilter, PendingMessage, RowFilter};
+use crate::rules::by_key;
+use crate::rules::delayed::tombstones::recall;
+use crate::runtime::driver::Driver;
+use crate::store::StoreName;
+use crate::work::{Outcome, UnitOfWork, for_all};
+
+/// The parts of the view, as the first number of a position. The rest is the position within that part.
+const FAILED: u32 = 0;
+const QUEUED: u32 = 1;
+const DELAYED: u32 = 2;
+
+/// The arguments of the view.
+#[derive(Clone, Debug)]
+pub(crate) struct PendingQuery {
+    pub(crate) queue: Rc<str>,
+    pub(crate) filter: PendingFilter,
+    /// What the handoff and a custom store had for the queue a moment ago.
+    pub(crate) listed: Vec<DelayedMessage>,
+}
+
+pub(crate) async fn pending(
+    driver: &mut Driver<'_>,
+    query: &PendingQuery,
+    position: Option<&[f64]>,
+    extent: Extent,
+) -> Outcome<Page<PendingMessage>> {
+    let PendingQuery { queue, filter, .. } = query;
+    driver.look(|work| work.look_up(|catalog| catalog.queue(queue))).await?;
+    let (part, inner) = position.and_then(<[f64]>::split_first).unzip();
+    let mut part = part.and_then(ToPrimitive::to_u32).unwrap_or(FAILED);
+    let mut inner = inner.map(<[f64]>::to_vec);
+    let mut rows = Vec::new();
+    // Page by page even for a snapshot, so that only the matches stay in memory.
+    while part <= DELAYED {
+        let page = match part {
+            DELAYED => delayed(driver, query, inner.as_deref()).await?,
+            _ => unread(driver, query, part, inner.as_deref()).await?,
+        };
+        rows.extend(page.rows.into_iter().filter(|message| filter.has(message)));
+        if filter.message_id.is_some() && !rows.is_empty() {
+            return Ok(Page { rows, next: None });
+        }
+        match page.next {
+            Some(next) if extent == Extent::Page && !rows.is_empty() => {
+                return Ok(Page { rows, next: Some([f64::from(part)].into_iter().chain(next).collect()) });
+            }
+            Some(_) => driver.changes.conversations.clear(),
+            None => part += 1,
+        }
+        inner = page.next;
+    }
+    if !query.listed.is_empty() {
+        rows.extend(driver.look(|work| listed(work, query)).await?);
+    }
+    Ok(Page { rows, next: None })
+}
+
+async fn unread(
+    driver: &mut Driver<'_>,
+    PendingQuery { queue, filter, .. }: &PendingQuery,
+    part: u32,
+    position: Option<&[f64]>,
+) -> Outcome<Page<PendingMessage>> {
+    let filter = RowFilter { status: Some(vec![1.0]), key: filter.key.clone(), ..RowFilter::default() };
+    let selection = Selection { queue: (part == QUEUED).then_some(queue), shows_held: true };
+    let Page { rows, next } = select(driver, selection, &filter, position, Extent::Page).await?;
+    let own = rows.iter().filter(|rows| rows.failed.as_ref().is_some_and(|at| at.queue == *queue) == (part == FAILED));
+    Ok(Page { rows: own.flat_map(|rows| PendingMessage::of_rows(rows, queue)).collect(), next })
+}
+
+async fn delayed(
+    driver: &mut Driver<'_>,
+    PendingQuery { queue, filter, .. }: &PendingQuery,
+    position: Option<&[f64]>,
+) -> Outcome<Page<PendingMessage>> {
+    let Page { rows, next } = match &filter.key {
+        Some(key) => Page { rows: driver.look(|work| delayed_of_key(work, queue, key)).await?, next: None },
+        None => {
+            let filter = DelayedFilter { destination: Some(Rc::clone(queue)), ..DelayedFilter::default() };
+            select_delayed(driver, &filter, position, Extent::Page).await?
+        }
+    };
+    Ok(Page { rows: rows.iter().map(PendingMessage::of_delayed).collect(), next })
+}
+
+fn delayed_of_key(work: &mut UnitOfWork<'_>, queue: &Rc<str>, key: &Rc<str>) -> Outcome<Vec<DelayedMessage>> {
+    let mut found = Vec::new();
+    for_all(by_key::delayed(work, queue, key)?.into_iter().flat_map(|run| run.messages), &mut |mut delayed| {
+        if delayed.is_large() {
+            delayed.body.value = work.get(StoreName::Bodies, delayed.body_key())?.unwrap_or_default().into();
+        }
+        found.push(delayed.into());
+        Ok(())
+    })?;
+    Ok(found)
+}
+
+/// The listed messages without a tombstone. A custom store keeps dispatched and cancelled ones for a while.
+fn listed(work: &mut UnitOfWork<'_>, query: &PendingQuery) -> Outcome<Vec<PendingMessage>> {
+    let mut found = Vec::new();
+    let listed = query.listed.iter().map(PendingMessage::of_delayed).filter(|message| query.filter.has(message));
+    for_all(listed, &mut |message| {
+        let id = Uuid::try_parse(&message.message_id).unwrap_or_default();
+        found.extend(recall(work, id)?.is_none().then_some(message));
+        Ok(())
+    })?;
+    sort_by_key(&mut found, |message| message.due_at);
+    Ok(found)
+}

@@ -1,0 +1,229 @@
+//! The streams of runs that `select` merges, and where each continues on the next page.
+
+use std::collections::VecDeque;
+
+use num_traits::ToPrimitive;
+
+use super::select::Selection;
+use crate::base::{EndpointId, Error, Result};
+use crate::model::lane::ROLE;
+use crate::model::message::{self, count};
+use crate::model::record::{float, read_all};
+use crate::model::{Class, Due, EndpointRecord, RUN_ROWS, ReadyEntry, RowFilter, Run, Unreadable};
+use crate::rules::{by_key, error_queue};
+use crate::runtime::driver::Driver;
+use crate::store::{Bound, Direction, Key, Range, Source, StoreName};
+use crate::work::{Outcome, UnitOfWork};
+
+/// Runs in the order of their rows: those of a service, or those of one class of a side.
+pub(super) struct Stream {
+    source: Source,
+    /// For one class of a side: a number that names the stream in a position.
+    id: Option<f64>,
+    /// What is left to be read.
+    range: Range,
+    pub(super) runs: VecDeque<Run>,
+    /// How many runs the next read asks for.
+    batch: u32,
+    is_complete: bool,
+}
+
+/// The runs in the first read (few, since one may fill a page), and in each later read.
+const FIRST_RUNS: u32 = 4;
+const RUNS: u32 = 32;
+
+impl Stream {
+    fn new(source: Source, id: Option<f64>, range: Range) -> Self {
+        Self { source, id, range, runs: VecDeque::new(), batch: FIRST_RUNS, is_complete: false }
+    }
+
+    /// The first order of the next run, which stays in the stream.
+    pub(super) async fn peek(&mut self, driver: &mut Driver<'_>, direction: Direction) -> Outcome<Option<u64>> {
+        if self.runs.is_empty() && !self.is_complete {
+            let batch = std::mem::replace(&mut self.batch, RUNS);
+            let records = driver.tx.get_range(self.source, &self.range, Some(batch), direction).await?;
+            self.is_complete = count(records.len()) < u64::from(batch);
+            self.runs = match read_all(&records, Run::read) {
+                Ok(runs) => runs.into(),
+                Err((index, problem)) => return Err(self.unreadable(driver, direction, index, problem).await?.into()),
+            };
+            if let Some(last) = self.runs.back() {
+                let key = match self.source {
+                    Source::Order => order_key(last.service.unwrap_or_default(), last.first_order),
+                    Source::Store(_) => last.key(),
+                };
+                match direction {
+                    Direction::Forward => self.range.lower = Bound::Excluding(key),
+                    Direction::Backward => self.range.upper = Bound::Excluding(key),
+                }
+            }
+            driver.look(|work| work.need(self.runs.iter().map(|run| run.side.conversation), [])).await?;
+            let unreadable = &driver.changes.unreadable;
+            if let Some(error) = self.runs.iter().find_map(|run| unreadable.get(&run.side.conversation)) {
+                return Err(error.clone().into());
+            }
+        }
+        Ok(self.runs.front().map(|run| run.first_order))
+    }
+
+    /// The error for unreadable record `index` of the remaining range. Its key is read from the store.
+    async fn unreadable(
+        &self,
+        driver: &mut Driver<'_>,
+        direction: Direction,
+        index: usize,
+        problem: Unreadable,
+    ) -> Result<Error> {
+        let mut keys = driver.tx.get_keys(self.source, &self.range, None).await?;
+        if direction == Direction::Backward {
+            keys.reverse();
+        }
+        let key = keys.into_iter().nth(index).unwrap_or(Key::Number(-1.0));
+        let error = problem.at(self.source.store(), &key);
+        let Some(side) = message::side_of(&key) else { return Ok(error) };
+        let conversation = driver.look(|work| work.conversation(side.conversation)).await;
+        Ok(match conversation {
+            Ok(Some(conversation)) => error.with("handle", &*conversation.handle(side.role)),
+            _ => error,
+        })
+    }
+}
+
+fn order_key(service: u32, order: u64) -> Key {
+    Key::list([service.into(), float(order).into()])
+}
+
+/// The streams that have the selected rows. `places` comes from [`places`], and `last` is the order to continue after.
+pub(super) fn streams(
+    work: &mut UnitOfWork<'_>,
+    selection: Selection<'_>,
+    filter: &RowFilter,
+    places: &[f64],
+    last: Option<u64>,
+) -> Outcome<Vec<Stream>> {
+    let queue = selection.queue.map(|name| work.look_up(|catalog| catalog.queue(name))).transpose()?;
+    let service = selection.queue.and_then(|name| work.catalog.service(name).ok()).map(|service| service.number);
+    let number = queue.map(|queue| queue.number);
+    number.into_iter().for_each(|number| _ = work.need([], [number]));
+    let endpoints = match (&filter.conversation, &filter.key) {
+        (Some(handle), _) if number.is_some() => {
+            work.find(handle)?.map(|(conversation, role)| (*conversation, role)).into_iter().collect()
+        }
+        (_, Some(key)) => by_key::lanes(work, service, key)?.into_iter().map(|lane| (lane, ROLE)).collect::<Vec<_>>(),
+        _ => {
+            // Orders are unique over all queues, too.
+            let mut streams = Vec::new();
+            for queue in number.map_or_else(|| error_queue::queues(work), |number| Ok(vec![number]))? {
+                streams.append(&mut queue_streams(work, queue, filter, last, selection.shows_held)?);
+            }
+            return Ok(streams);
+        }
+    };
+    number.map(|number| work.queue(number)).transpose()?;
+    let mut streams = Vec::new();
+    for (conversation, role) in endpoints {
+        let Some(side) = conversation.side(role) else { continue };
+        if number.is_none() || work.catalog.queue_of(side.service).map(|queue| queue.number) == number {
+            streams.extend(side_streams(conversation.id_of(role), side, filter, places));
+        }
+    }
+    Ok(streams)
+}
+
+/// For each stream of an endpoint, its id and the row number at which the next page continues.
+pub(super) fn places(streams: &[Stream], filter: &RowFilter) -> Vec<f64> {
+    let place = |run: &Run| float(if filter.reverse { run.last } else { run.first() });
+    streams
+        .iter()
+        .filter_map(|stream| Some([stream.id?, stream.runs.front().map_or(NOTHING_LEFT, place)]))
+        .flatten()
+        .collect()
+}
+
+/// In a position: a stream has no more rows.
+const NOTHING_LEFT: f64 = -1.0;
+
+/// A stream per service of the queue.
+fn queue_streams(
+    work: &mut UnitOfWork<'_>,
+    queue: u32,
+    filter: &RowFilter,
+    last: Option<u64>,
+    shows_held: bool,
+) -> Outcome<Vec<Stream>> {
+    let record = work.queue(queue)?;
+    let held = if shows_held { record.total(|counters| counters.held) } else { 0 };
+    let (ready, retained) = (record.total(|of| of.ready), record.total(|of| of.kept + of.copies + of.parked));
+    // A run that begins up to so many orders before may have rows that are wanted.
+    let reach = count(RUN_ROWS) - 1;
+    let mut from = filter.after.and_then(|after| after.to_u64()).map_or(0, |after| after.saturating_sub(reach));
+    let mut to = u64::MAX;
+    match last {
+        Some(last) if filter.reverse => to = last,
+        Some(last) => from = from.max(last.saturating_sub(reach)),
+        None => {}
+    }
+    if filter.status.as_deref() == Some(&[1.0]) && held == 0 {
+        if ready == 0 {
+            return Ok(Vec::new());
+        }
+        if retained > 0 && (last.is_none() || filter.reverse) {
+            from = from.max(oldest_ready(work, queue)?.saturating_sub(reach));
+        }
+    }
+    let end = |service| Key::list([Key::from(service), Key::from(to.to_f64().unwrap_or(f64::MAX))]);
+    let stream = |service: u32| {
+        Stream::new(
+            Source::Order,
+            None,
+            Range { lower: Bound::Including(order_key(service, from)), upper: Bound::Excluding(end(service)) },
+        )
+    };
+    Ok(work.catalog.services_on(queue).map(|service| stream(service.number)).collect())
+}
+
+/// A lower bound for the order of a queue's ready rows, to skip the retained ones before them.
+fn oldest_ready(work: &mut UnitOfWork<'_>, queue: u32) -> Outcome<u64> {
+    // An endpoint that waits for a retry has ready rows, but no ready-index entry.
+    if work.get_keys(StoreName::Due, Range::all(), None)?.iter().any(|key| Due::waiting(key).is_some()) {
+        return Ok(0);
+    }
+    let mut orders = Vec::new();
+    for priority in 1..=10 {
+        let range = ReadyEntry::of_priority(queue, priority);
+        orders.extend(
+            work.read_range(StoreName::Turns, range, Some(1), ReadyEntry::read)?.pop().map(|first| first.order),
+        );
+    }
+    Ok(orders.into_iter().min().unwrap_or(0))
+}
+
+/// A stream per class of one side.
+fn side_streams(id: EndpointId, side: &EndpointRecord, filter: &RowFilter, places: &[f64]) -> Vec<Stream> {
+    let shows_kept = filter.has_status(0.0) && side.kept > 0;
+    let is_wanted = |class: &Class| match class {
+        Class::System => shows_kept || !side.system.is_empty(),
+        Class::Received => shows_kept || filter.has_status(1.0),
+        Class::Parked => filter.has_status(2.0) && side.parked > 0,
+        Class::Sent => filter.has_status(3.0) && side.copies > 0,
+    };
+    let mut streams = Vec::new();
+    for class in Class::ALL.into_iter().filter(is_wanted) {
+        let name = float(id.number() * 4 + u64::from(class.number()));
+        let place = places.chunks(2).find(|pair| pair.first() == Some(&name)).and_then(|pair| pair.last()).copied();
+        let mut range = Range::prefix(vec![float(id.number()).into(), class.number().into()]);
+        if class == Class::Received && !shows_kept {
+            range.lower = Bound::Including(message::key(id, class, side.cursor));
+        }
+        match place.map(|place| (place, place.to_u64())) {
+            Some((NOTHING_LEFT, _)) => continue,
+            Some((_, Some(number))) if filter.reverse => {
+                range.upper = Bound::Including(message::key(id, class, number))
+            }
+            Some((_, Some(number))) => range.lower = Bound::Including(message::key(id, class, number)),
+            _ => {}
+        }
+        streams.push(Stream::new(StoreName::Messages.into(), Some(name), range));
+    }
+    streams
+}

@@ -1,0 +1,141 @@
+//! What an endpoint stores about the attempts to handle its rows: those under way, and those that have failed.
+
+use std::rc::Rc;
+
+use crate::base::{Instant, Value};
+use crate::model::expiry::NEVER;
+use crate::model::message::Class;
+use crate::model::record::{self, Fields, Read};
+
+/// The rows of a lane that a transaction has received and not committed. They can't be cancelled while it holds the group.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct InFlight {
+    /// The number after its last row in sequence.
+    pub(crate) received: u64,
+    /// The number after its last redriven row.
+    pub(crate) returned: u64,
+}
+
+/// The transactions that received an endpoint's rows without committing, for poison detection.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct AttemptCounts {
+    /// The epoch of the service's counters that these counts belong to. In any other epoch they read as 0.
+    pub(crate) epoch: u64,
+    /// Rollbacks in a row.
+    pub(crate) rollbacks: u64,
+    /// Attempts that began and whose end was never recorded, for example because the tab died.
+    pub(crate) unfinished: u64,
+    /// An attempt began and made no report, so it may have sent the rows to a server.
+    pub(crate) was_begun: bool,
+    pub(crate) in_flight: InFlight,
+}
+
+impl AttemptCounts {
+    /// The counts that are valid in `epoch`.
+    pub(crate) fn of(self, epoch: u64) -> Self {
+        if self.epoch == epoch { self } else { Self { epoch, rollbacks: 0, unfinished: 0, ..self } }
+    }
+
+    pub(crate) fn record(self) -> Value {
+        if self == Self::default() {
+            return Value::null();
+        }
+        let mut attempt_counts = [self.epoch, self.rollbacks, self.unfinished].map(record::value).to_vec();
+        attempt_counts.push(Value::from(self.was_begun));
+        attempt_counts.extend([self.in_flight.received, self.in_flight.returned].map(record::value));
+        Value::list(attempt_counts)
+    }
+
+    pub(crate) fn read(value: &Value) -> Read<Self> {
+        if !value.is_list() {
+            return Ok(Self::default());
+        }
+        let mut fields = Fields::part(value)?;
+        let (epoch, rollbacks, unfinished) = (fields.number()?, fields.number()?, fields.number()?);
+        // Older records end here.
+        let was_begun = fields.any().boolean().unwrap_or(unfinished > 0);
+        let (received, returned) = (fields.optional_number()?.unwrap_or(0), fields.optional_number()?.unwrap_or(0));
+        Ok(Self { epoch, rollbacks, unfinished, was_begun, in_flight: InFlight { received, returned } })
+    }
+}
+
+/// The retry state of an endpoint's first unread row.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Retry {
+    /// The row that this state belongs to. It does not apply to any other row.
+    pub(crate) row: (Class, u64),
+    /// Attempts that have failed.
+    pub(crate) attempts: u64,
+    /// How often in a row the handler asked for a later retry.
+    pub(crate) postponed: u64,
+    /// The end of the endpoint's back-off, and the stamp of its due row. A hold ends at [`NEVER`].
+    pub(crate) until: Option<(Instant, u64)>,
+    /// The error of the last attempt.
+    pub(crate) error: Option<Rc<str>>,
+    /// None of the attempts can have reached a server.
+    pub(crate) is_unsent: bool,
+    /// See [`History::refused_since`](crate::model::history::History::refused_since).
+    pub(crate) refused_since: Option<Instant>,
+    /// A server asked for the wait, so it does not end early.
+    pub(crate) is_firm: bool,
+    /// Headers that the row got when it was put on hold: a plain object, or undefined. Readers see them on the row.
+    pub(crate) headers: Value,
+}
+
+impl Retry {
+    /// Before the first attempt.
+    pub(crate) fn new(row: (Class, u64)) -> Self {
+        Self {
+            row,
+            attempts: 0,
+            postponed: 0,
+            until: None,
+            error: None,
+            is_unsent: true,
+            refused_since: None,
+            is_firm: false,
+            headers: Value::undefined(),
+        }
+    }
+
+    /// Whether it waits for the application instead of a time.
+    pub(crate) fn is_on_hold(&self) -> bool {
+        self.until.is_some_and(|(at, _)| at == NEVER)
+    }
+
+    pub(crate) fn record(&self) -> Value {
+        let (class, number) = self.row;
+        Value::list(vec![
+            Value::from(class == Class::System),
+            record::value(number),
+            record::value(self.attempts),
+            record::value(self.postponed),
+            self.until.map_or_else(Value::null, |(at, _)| Value::from(at)),
+            self.until.map_or_else(Value::null, |(_, stamp)| record::value(stamp)),
+            record::optional(self.error.as_deref()),
+            Value::from(self.is_unsent),
+            self.refused_since.map_or_else(Value::null, Value::from),
+            Value::from(self.is_firm),
+            self.headers.clone(),
+        ])
+    }
+
+    pub(crate) fn read(value: &Value) -> Read<Option<Self>> {
+        if !value.is_list() {
+            return Ok(None);
+        }
+        let mut fields = Fields::part(value)?;
+        let class = if fields.flag()? { Class::System } else { Class::Received };
+        Ok(Some(Self {
+            row: (class, fields.number()?),
+            attempts: fields.number()?,
+            postponed: fields.number()?,
+            until: fields.any().number().zip(fields.optional_number()?),
+            error: fields.optional_text()?,
+            is_unsent: fields.flag()?,
+            refused_since: fields.any().number(),
+            is_firm: fields.flag()?,
+            headers: fields.any(),
+        }))
+    }
+}

@@ -1,0 +1,152 @@
+//! Pending messages: those of a queue that are not done, in the queue, the delayed store or the error queue.
+//!
+//! Three kinds of lookup in `members` find the messages of one key without a scan.
+//!
+//! | key | leads to |
+//! |---|---|
+//! | ["l", service, key, priority] | a lane |
+//! | ["f", key or 0, queue name, conversation number] | the lane of a failed message, in the error queue |
+//! | ["k", key, queue name, time, last stamp, count] | a run of delayed messages |
+
+use std::rc::Rc;
+
+use crate::base::ids::is_id;
+use crate::base::{Decoded, EndpointId, Error, Instant, Part, Result, Value};
+use crate::model::delayed::store::DelayedMessage;
+use crate::model::message::{Class, count};
+use crate::model::rows::Rows;
+use crate::store::{Key, Range};
+
+/// Selects pending messages. An absent field matches every message.
+#[derive(Clone, Debug, Default)]
+pub struct PendingFilter {
+    /// Those that were enqueued with this key.
+    pub key: Option<Rc<str>>,
+    /// The message with this id. Without `key`, finding it reads the whole queue.
+    pub message_id: Option<Rc<str>>,
+}
+
+impl PendingFilter {
+    /// Validates the fields, without reading storage.
+    pub(crate) fn check(&self) -> Result<()> {
+        if self.message_id.as_deref().is_none_or(is_id) {
+            return Ok(());
+        }
+        Err(Error::invalid_argument("messageId", "is not the id of a message: pass the UUID that `enqueue` returned"))
+    }
+
+    pub(crate) fn has(&self, message: &PendingMessage) -> bool {
+        (self.key.is_none() || self.key == message.key)
+            && self.message_id.as_ref().is_none_or(|id| id.eq_ignore_ascii_case(&message.message_id))
+    }
+}
+
+/// What a pending message is waiting for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PendingState {
+    /// A handler. One may be running, and earlier messages of its key go first.
+    Ready,
+    /// The end of its delay.
+    Delayed,
+    /// Its next attempt.
+    Retrying,
+    /// The application: it is in the error queue, or on hold.
+    Failed,
+}
+
+impl PendingState {
+    /// The name that JavaScript sees.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Ready => "ready",
+            Self::Delayed => "delayed",
+            Self::Retrying => "retrying",
+            Self::Failed => "failed",
+        }
+    }
+}
+
+/// A message that is not done.
+#[derive(Clone, Debug, PartialEq)]
+pub struct PendingMessage {
+    /// The id that `enqueue` or SEND gave it.
+    pub message_id: Rc<str>,
+    /// The key that it was enqueued with.
+    pub key: Option<Rc<str>>,
+    /// The body, as it was stored.
+    pub body: Value,
+    /// How the body is packed: see [`crate::base::Body`].
+    pub packing: u32,
+    /// A plain object of texts, or undefined.
+    pub headers: Value,
+    /// What it is waiting for.
+    pub state: PendingState,
+    /// Attempts of handlers that have failed.
+    pub attempts: u64,
+    /// What the last attempt failed with.
+    pub last_error: Option<Rc<str>>,
+    /// When a delayed or retrying message becomes ready.
+    pub due_at: Option<Instant>,
+    /// Where it is stored. `None`: it is delayed.
+    pub(crate) address: Option<RowAddress>,
+}
+
+/// An endpoint, and the class and number of one of its rows.
+pub(crate) type RowAddress = (EndpointId, (Class, u64));
+
+impl PendingMessage {
+    /// The messages of some rows, as `queue` sees them. Those that failed in it and are in the error queue are failed.
+    pub(crate) fn of_rows(rows: &Rows, queue: &str) -> impl Iterator<Item = Self> {
+        let failed = rows.failed.as_ref().filter(|failed| *failed.queue == *queue);
+        let side = Decoded::parse(&rows.handle).map(|decoded| decoded.side);
+        let (class, first) = rows.first;
+        (0..rows.count).map(move |index| {
+            let message = rows.message(index);
+            let (state, attempts, last_error) = match failed {
+                Some(failed) => (PendingState::Failed, failed.attempts, Some(Rc::clone(&failed.error.message))),
+                None if index == 0 && rows.is_on_hold() => (PendingState::Failed, message.attempts, message.last_error),
+                None if message.retry_at.is_some() => (PendingState::Retrying, message.attempts, message.last_error),
+                None => (PendingState::Ready, message.attempts, message.last_error),
+            };
+            Self {
+                message_id: message.message_id,
+                key: message.key,
+                body: message.body,
+                packing: num_traits::ToPrimitive::to_u32(&message.packing).unwrap_or(0),
+                headers: message.headers,
+                state,
+                attempts,
+                last_error,
+                due_at: message.retry_at.filter(|_| state == PendingState::Retrying),
+                address: side.map(|side| (side, (class, first + count(index)))),
+            }
+        })
+    }
+
+    pub(crate) fn of_delayed(message: &DelayedMessage) -> Self {
+        Self {
+            message_id: Rc::clone(&message.message_id),
+            key: message.key().cloned(),
+            body: message.body.value.value(),
+            packing: message.body.packing,
+            headers: message.headers.as_ref().map(Part::value).unwrap_or_default(),
+            state: PendingState::Delayed,
+            attempts: 0,
+            last_error: None,
+            due_at: Some(message.time),
+            address: None,
+        }
+    }
+}
+
+/// The lookups of the failed messages with a key, or of all.
+pub(crate) fn failed_lookups(key: Option<&Rc<str>>) -> Range {
+    Range::prefix([Some("f".into()), key.cloned().map(Key::Text)].into_iter().flatten().collect())
+}
+
+/// The lookups of the delayed runs with a key for a queue, or of all.
+pub(crate) fn delayed_lookups(of: Option<(&Rc<str>, &Rc<str>)>) -> Range {
+    let mut parts = vec!["k".into()];
+    parts.extend(of.into_iter().flat_map(|(key, queue)| [key, queue]).cloned().map(Key::Text));
+    Range::prefix(parts)
+}

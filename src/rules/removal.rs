@@ -1,0 +1,166 @@
+//! Removes unread rows from a lane, for `cancel`, `replace` and expiry. They are neither retained nor counted as received.
+//!
+//! Removal never waits for a reader. A transaction marks the rows that it receives as *in flight*, in the storage
+//! transaction that reads them, so rows without a mark can go without the group's lock. A mark counts only while
+//! another transaction holds the group, because a tab that dies leaves its mark behind. If a reader has lost its lock,
+//! or could not store the mark, `rules::consume` refuses its commit.
+
+use std::rc::Rc;
+
+use crate::base::{EndpointId, Value};
+use crate::model::lane::ROLE;
+use crate::model::message::{self, count};
+use crate::model::{Class, Conversation, EndpointRecord, InFlight, RUN_ROWS, System, SystemRow};
+use crate::rules::{poison, recoverability, sweep};
+use crate::store::{Change, StoreName};
+use crate::work::change_set::Taken;
+use crate::work::{Outcome, UnitOfWork};
+
+/// Marks what a transaction has received from a lane as in flight.
+pub(crate) fn mark(work: &mut UnitOfWork<'_>, id: EndpointId, taken: &Taken) -> Outcome<()> {
+    let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(()) };
+    let Some(side) = conversation.side_mut(id.role) else { return Ok(()) };
+    let returned = taken.system.iter().filter(|(kind, _)| *kind == System::Returned).map(|(_, number)| number + 1);
+    side.attempt_counts.in_flight = InFlight { received: taken.cursor, returned: returned.max().unwrap_or(0) };
+    work.save(conversation);
+    Ok(())
+}
+
+/// The rows of a lane that a running handler has. `is_free` says whether no transaction holds the lane's group.
+pub(crate) fn in_flight(lane: &Conversation, is_free: impl FnOnce(&Rc<str>) -> Outcome<bool>) -> Outcome<InFlight> {
+    let marked = lane.side(ROLE).map(|side| side.attempt_counts.in_flight).unwrap_or_default();
+    Ok(if marked == InFlight::default() || is_free(&lane.group(ROLE))? { InFlight::default() } else { marked })
+}
+
+/// The first row number of a class that is not in flight.
+pub(crate) fn first_free(work: &UnitOfWork<'_>, lane: &Conversation, class: Class) -> Outcome<u64> {
+    let in_flight = in_flight(lane, |group| work.is_abandoned(group))?;
+    Ok(if class == Class::System { in_flight.returned } else { in_flight.received })
+}
+
+/// Removes the unread messages of a class with the numbers `from..to`, and returns how many. DialogTimers stay.
+pub(crate) fn remove(work: &mut UnitOfWork<'_>, id: EndpointId, class: Class, from: u64, to: u64) -> Outcome<u64> {
+    let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(0) };
+    let Some(side) = conversation.side_mut(id.role).as_mut() else { return Ok(0) };
+    let (unread, held, first) = (side.unread, side.held_count(), first_message(side));
+    let (from, to) = match class {
+        Class::System => (from, to.min(side.next_system)),
+        _ => (from.max(side.cursor), to.min(side.next_expected)),
+    };
+    match class {
+        Class::System => remove_returned(work, id, side, from, to),
+        _ => remove_received(work, id, side, from, to)?,
+    }
+    let (unread, held) = (unread.saturating_sub(side.unread), held.saturating_sub(side.held_count()));
+    if unread + held == 0 {
+        return Ok(0);
+    }
+    let is_removed = |(other, number): (Class, u64)| other == class && (from..to).contains(&number);
+    if side.retry.as_ref().is_some_and(|retry| is_removed(retry.row)) {
+        recoverability::forget(work, id, side);
+    }
+    if is_removed(first) && !has_marked_rows(side) {
+        // The attempts were at this message, and must not count against the next.
+        poison::settle(work, side)?;
+    }
+    let left = side.unread + side.held_count() + side.kept;
+    // Each remaining run has at least one of the remaining rows.
+    side.runs = side.runs.min(left);
+    if left == 0 {
+        // A replacement starts afresh, so that no later sweep walks the orders in between.
+        (side.first_order, side.entry, side.held_entry) = (0, None, None);
+    }
+    work.count(side.service, |counters| {
+        counters.ready = counters.ready.saturating_sub(unread);
+        counters.held = counters.held.saturating_sub(held);
+    })?;
+    work.changes.notification.transmission |= held > 0;
+    work.save(conversation);
+    Ok(unread + held)
+}
+
+/// The row that a reader would get first, leaving DialogTimers aside.
+fn first_message(side: &EndpointRecord) -> (Class, u64) {
+    let returned = side.system.iter().find(|row| row.kind == System::Returned);
+    returned.map_or((Class::Received, side.cursor), |row| (Class::System, row.number))
+}
+
+fn has_marked_rows(side: &EndpointRecord) -> bool {
+    let InFlight { received, returned } = side.attempt_counts.in_flight;
+    side.cursor < received || side.system.iter().any(|row| row.kind == System::Returned && row.number < returned)
+}
+
+fn remove_returned(work: &mut UnitOfWork<'_>, id: EndpointId, side: &mut EndpointRecord, from: u64, to: u64) {
+    let is_meant = |row: &mut SystemRow| row.kind == System::Returned && (from..to).contains(&row.number);
+    for row in side.system.extract_if(.., is_meant) {
+        side.unread = side.unread.saturating_sub(u64::from(!row.held));
+        let key = message::key(id, Class::System, row.number);
+        work.write(Change::Delete(StoreName::Bodies, key.clone()));
+        work.write(Change::Delete(StoreName::Messages, key));
+    }
+}
+
+fn remove_received(
+    work: &mut UnitOfWork<'_>,
+    id: EndpointId,
+    side: &mut EndpointRecord,
+    from: u64,
+    to: u64,
+) -> Outcome<()> {
+    let removed = side.count_between(from, to);
+    if removed == 0 {
+        return Ok(());
+    }
+    side.add_gap(from, to);
+    delete_unneeded_runs(work, id, side, from, to)?;
+    delete(work, StoreName::Bodies, (id, side), from, to - 1);
+    // Rows that the same transaction has enqueued are not stored yet.
+    work.changes.drop_rows(|new| new.side == id && new.class == Class::Received && (from..to).contains(&new.first));
+    sweep::note(work, side.service, side.first_order, side.last_order, side.runs.min(removed));
+    Ok(())
+}
+
+/// Deletes the runs that overlap `from..to` and have no row left.
+fn delete_unneeded_runs(
+    work: &mut UnitOfWork<'_>,
+    id: EndpointId,
+    side: &EndpointRecord,
+    from: u64,
+    to: u64,
+) -> Outcome<()> {
+    let mut start = from.saturating_sub(count(RUN_ROWS));
+    let end = to + count(RUN_ROWS);
+    if !side.needs_received(start, end + 1) {
+        delete(work, StoreName::Messages, (id, side), from, end);
+        delete(work, StoreName::Bodies, (id, side), start, end);
+        return Ok(());
+    }
+    // Every needed row is stored, so a run is needed if a number after the previous run's key is. No body is read.
+    let keys =
+        work.get_keys(StoreName::Messages, message::keys_between(id, Class::Received, start, end), None)?.to_vec();
+    for last in keys.iter().filter_map(last_number) {
+        if last >= from && !side.needs_received(start, last + 1) {
+            work.write(Change::Delete(StoreName::Messages, message::key(id, Class::Received, last)));
+            delete(work, StoreName::Bodies, (id, side), start, last);
+        }
+        start = last + 1;
+    }
+    Ok(())
+}
+
+/// Deletes the runs or large bodies with the numbers `first` to `last`, both included.
+fn delete(
+    work: &mut UnitOfWork<'_>,
+    store: StoreName,
+    (id, side): (EndpointId, &EndpointRecord),
+    first: u64,
+    last: u64,
+) {
+    if store == StoreName::Messages || side.has_bodies {
+        work.write(Change::DeleteRange(store, message::keys_between(id, Class::Received, first, last)));
+    }
+}
+
+fn last_number(key: &Value) -> Option<u64> {
+    num_traits::ToPrimitive::to_u64(&key.item(2).number()?)
+}

@@ -1,0 +1,150 @@
+//! Removes enqueued messages from lanes, the error queue, the built-in delayed store and a custom one.
+
+use std::rc::Rc;
+
+use uuid::Uuid;
+
+use super::{PAGE, Part, Scope, after_key, page};
+use crate::base::Value;
+use crate::base::ids::text;
+use crate::model::delayed::all_messages;
+use crate::model::delayed::run::Run;
+use crate::model::lane::{ROLE, named, names_of};
+use crate::model::{Class, Conversation, RowAddress};
+use crate::rules::dedupe::DedupeKey;
+use crate::rules::delayed::tombstones::{Removal, recall, remember};
+use crate::rules::delayed::{due, handoff, runs};
+use crate::rules::{by_key, removal};
+use crate::store::{Key, StoreName};
+use crate::verbs::custom_store::change;
+use crate::verbs::{Cancel, errors};
+use crate::work::{Outcome, UnitOfWork, for_all};
+
+/// The delayed runs examined between two flushes.
+const RUNS: u32 = 32;
+
+pub(super) const PARTS: [Part; 4] = [all_delayed, all_custom, all_lanes, all_failed];
+
+/// Refuses the call if a custom store may hold messages that can't be found.
+pub(crate) fn check_store(work: &UnitOfWork<'_>) -> Outcome<()> {
+    let can_select = work.context.host.delayed_store.as_ref().is_none_or(|store| store.can_select());
+    if can_select { Ok(()) } else { work.reject(errors::store_lacks("select")) }
+}
+
+/// Removes the messages of a key. In a transaction's commit, that includes those that it has enqueued itself.
+pub(crate) fn key(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, key: &Rc<str>) -> Outcome<u64> {
+    // All are requested before the first `?`, so that they share their read phases.
+    let stored = by_key::delayed(work, scope.queue, key);
+    let names = handoff::names(work);
+    let found = by_key::lanes(work, Some(scope.service), key);
+    let (stored, mut found) = (names.and(stored)?, found?);
+    found.retain(|lane| scope.has_failed(lane) || lane.side(ROLE).is_some_and(|side| side.service == scope.service));
+    let mut count = lanes(work, &found)?;
+    let own = work.changes.delayed.values().filter_map(|shift| shift.to.as_ref());
+    let own = own.filter(|delayed| delayed.to.queue_and_key() == Some((scope.queue, Some(key))));
+    for id in own.map(|delayed| text(delayed.id)).collect::<Vec<_>>() {
+        count += u64::from(Cancel { id }.run(work)?);
+    }
+    Ok(count + delayed_runs(work, scope, &stored)? + custom(work, scope, Some(key))?)
+}
+
+/// Removes one message, unless it came by a dialog or is in flight.
+pub(super) fn row(work: &mut UnitOfWork<'_>, (id, (class, number)): RowAddress) -> Outcome<u64> {
+    let lane = work.conversation(id.conversation)?.filter(|conversation| conversation.lane.is_some());
+    let Some(lane) = lane else { return Ok(0) };
+    let from = number.max(removal::first_free(work, &lane, class)?);
+    removal::remove(work, id, class, from, number + 1)
+}
+
+/// Cancels messages in a custom store that this database can't find by key: another one stored them, or format 1 did.
+pub(super) fn listed(work: &mut UnitOfWork<'_>, ids: &[Uuid]) -> Outcome<u64> {
+    let mut count = 0;
+    for_all(ids.iter(), &mut |id| {
+        let (tombstone, name) = (recall(work, *id), handoff::find_name(work, *id));
+        match (tombstone?, name?) {
+            (None, None) => {
+                remember(work, *id, Removal::Cancelled, work.now);
+                work.shift(*id, None, None);
+                count += 1;
+            }
+            (None, Some(name)) if name.lane.is_none() => count += u64::from(change::cancel(work, *id)?),
+            // It is gone, or was enqueued after the call began.
+            _ => {}
+        }
+        Ok(())
+    })?;
+    Ok(count)
+}
+
+/// Removes all messages of these lanes that are not in flight.
+fn lanes(work: &mut UnitOfWork<'_>, lanes: &[Conversation]) -> Outcome<u64> {
+    let mut count = 0;
+    for_all(lanes.iter(), &mut |lane| {
+        for class in [Class::Received, Class::System] {
+            let from = removal::first_free(work, lane, class)?;
+            count += removal::remove(work, lane.id_of(ROLE), class, from, u64::MAX)?;
+        }
+        Ok(())
+    })?;
+    Ok(count)
+}
+
+/// Deletes whole runs. A message that this unit of work has changed is no longer where its run says.
+fn delayed_runs(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, stored: &[Run]) -> Outcome<u64> {
+    let queue = work.look_up(|catalog| catalog.queue(scope.queue))?.number;
+    let mut count = 0;
+    stored.iter().for_each(|run| runs::delete(work, run));
+    for_all(stored.iter().flat_map(|run| &run.messages), &mut |delayed| {
+        if work.changes.delayed.contains_key(&delayed.id) {
+            return Ok(());
+        }
+        due::forget(work, delayed);
+        count += 1;
+        delayed.seen.iter().try_for_each(|id| DedupeKey { queue, id: Rc::clone(id) }.forget(work, delayed.id))
+    })?;
+    if count > 0 {
+        work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(count))?;
+        work.changes.notification.delayed = true;
+    }
+    Ok(count)
+}
+
+/// Cancels the messages that went to a custom store through the handoff. The store is asked to remove them later.
+fn custom(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, key: Option<&Rc<str>>) -> Outcome<u64> {
+    let mut names = handoff::names(work)?;
+    let is_meant =
+        |(queue, own): &(Rc<str>, Option<Rc<str>>)| queue == scope.queue && (key.is_none() || key == own.as_ref());
+    names.retain(|(_, name)| name.lane.as_ref().is_some_and(is_meant));
+    let mut count = 0;
+    for_all(names.iter(), &mut |(id, _)| change::cancel(work, *id).map(|was| count += u64::from(was)))?;
+    Ok(count)
+}
+
+fn all_delayed(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, after: Option<&Key>) -> Outcome<(u64, Option<Key>)> {
+    let range = after_key(all_messages(), after);
+    let records = work.get_range(StoreName::Delayed, range.clone(), Some(RUNS)).map(<[Value]>::to_vec);
+    let (keys, last) = page(work, StoreName::Delayed, &range, RUNS)?;
+    // An unreadable run goes to the error queue when it is due.
+    let found = keys.iter().zip(records?).filter_map(|(key, record)| Run::read(key, &record).ok());
+    let is_own = |run: &Run| {
+        run.messages.first().and_then(|first| first.to.queue_and_key()).is_some_and(|(queue, _)| queue == scope.queue)
+    };
+    Ok((delayed_runs(work, scope, &found.filter(is_own).collect::<Vec<_>>())?, last))
+}
+
+fn all_custom(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, _: Option<&Key>) -> Outcome<(u64, Option<Key>)> {
+    Ok((custom(work, scope, None)?, None))
+}
+
+fn all_lanes(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, after: Option<&Key>) -> Outcome<(u64, Option<Key>)> {
+    let range = after_key(names_of(scope.service), after);
+    let numbers = work.read_range(StoreName::Members, range.clone(), Some(PAGE), named);
+    let (_, last) = page(work, StoreName::Members, &range, PAGE)?;
+    let found = by_key::read_all(work, &numbers?)?;
+    Ok((lanes(work, &found)?, last))
+}
+
+fn all_failed(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, after: Option<&Key>) -> Outcome<(u64, Option<Key>)> {
+    let (found, last) = scope.failed(work, after)?;
+    Ok((lanes(work, &found)?, last))
+}

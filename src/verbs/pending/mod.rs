@@ -1,0 +1,126 @@
+//! `cancel` and `retryNow`, which change pending messages wherever they are kept. Neither waits for a reader.
+//!
+//! A call for a whole queue is one commit, made of pages: each page answers with the verb for the next one. A message
+//! is found by its id with a view beforehand, so that the scan does not block writers.
+
+pub(crate) mod cancel;
+mod retry;
+
+use std::rc::Rc;
+
+use num_traits::ToPrimitive;
+use uuid::Uuid;
+
+use crate::base::Value;
+use crate::model::pending::failed_lookups;
+use crate::model::{Conversation, RowAddress};
+use crate::rules::by_key;
+use crate::store::{Key, Range, StoreName};
+use crate::verbs::{Answer, Verb};
+use crate::work::{Outcome, UnitOfWork};
+
+/// The records examined between two flushes.
+const PAGE: u32 = 256;
+
+/// What to do with the messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Action {
+    Cancel,
+    Retry,
+}
+
+/// Which messages of the queue.
+#[derive(Clone, Debug)]
+pub(crate) enum Target {
+    /// All, from the part with this index on, and in that part after this key.
+    All(usize, Option<Key>),
+    Key(Rc<str>),
+    /// The message in this row, if it is still there.
+    Row(Option<RowAddress>),
+    /// Messages that a custom store has listed.
+    Listed(Vec<Uuid>),
+}
+
+/// Cancels or retries pending messages, and answers with their number.
+#[derive(Clone, Debug)]
+pub(crate) struct ChangePending {
+    pub(crate) queue: Rc<str>,
+    pub(crate) action: Action,
+    pub(crate) target: Target,
+    /// The messages that earlier pages have changed.
+    pub(crate) count: u64,
+}
+
+/// A queue by its name, and its own service, which has its lanes.
+pub(crate) struct Scope<'a> {
+    pub(crate) queue: &'a Rc<str>,
+    pub(crate) service: u32,
+}
+
+impl<'a> Scope<'a> {
+    pub(crate) fn of(work: &mut UnitOfWork<'_>, queue: &'a Rc<str>) -> Outcome<Self> {
+        let number = work.look_up(|catalog| catalog.queue(queue))?.number;
+        work.queue(number)?;
+        Ok(Self { queue, service: work.look_up(|catalog| catalog.service(queue))?.number })
+    }
+
+    /// Whether a conversation holds a message that failed in this queue.
+    fn has_failed(&self, conversation: &Conversation) -> bool {
+        conversation.failed().is_some_and(|failed| failed.queue == *self.queue)
+    }
+
+    /// A page of the lanes in the error queue that hold this queue's messages.
+    fn failed(&self, work: &mut UnitOfWork<'_>, after: Option<&Key>) -> Outcome<(Vec<Conversation>, Option<Key>)> {
+        let (keys, last) = page(work, StoreName::Members, &after_key(failed_lookups(None), after), PAGE)?;
+        let own = keys.iter().filter(|key| key.item(2).text().as_deref() == Some(self.queue));
+        let numbers: Vec<u64> = own.filter_map(by_key::failed_lane).collect();
+        Ok((by_key::read_all(work, &numbers)?, last))
+    }
+}
+
+/// Changes one page of a part of the queue. Returns the count and, if the page was full, its last key.
+type Part = fn(&mut UnitOfWork<'_>, &Scope<'_>, Option<&Key>) -> Outcome<(u64, Option<Key>)>;
+
+impl ChangePending {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Answer> {
+        work.after_others()?;
+        let scope = Scope::of(work, &self.queue)?;
+        let is_cancel = self.action == Action::Cancel;
+        if is_cancel {
+            cancel::check_store(work)?;
+        }
+        let count = match &self.target {
+            Target::All(index, after) => {
+                let parts: &[Part] = if is_cancel { &cancel::PARTS } else { &retry::PARTS };
+                if let Some(part) = parts.get(*index) {
+                    let (count, last) = part(work, &scope, after.as_ref())?;
+                    let target = Target::All(index + usize::from(last.is_none()), last);
+                    let next = Self { target, count: self.count + count, ..self.clone() };
+                    return Ok(Answer::More(Rc::new(Verb::Pending(next))));
+                }
+                self.count
+            }
+            Target::Key(key) if is_cancel => cancel::key(work, &scope, key)?,
+            Target::Key(key) => retry::key(work, &scope, key)?,
+            Target::Row(Some(address)) if is_cancel => cancel::row(work, *address)?,
+            Target::Row(Some(address)) => retry::row(work, &scope, *address)?,
+            Target::Row(None) => 0,
+            Target::Listed(ids) => cancel::listed(work, ids)?,
+        };
+        if !is_cancel {
+            retry::end_pauses(work, &scope)?;
+        }
+        Ok(Answer::Count(count))
+    }
+}
+
+fn after_key(range: Range, after: Option<&Key>) -> Range {
+    after.into_iter().cloned().fold(range, Range::behind)
+}
+
+/// The first keys of a range, and the last of them if more may follow.
+fn page(work: &mut UnitOfWork<'_>, store: StoreName, range: &Range, size: u32) -> Outcome<(Vec<Value>, Option<Key>)> {
+    let keys = work.get_keys(store, range.clone(), Some(size))?.to_vec();
+    let last = keys.last().filter(|_| keys.len().to_u32() == Some(size)).and_then(Key::from_value);
+    Ok((keys, last))
+}

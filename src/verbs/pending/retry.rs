@@ -1,0 +1,65 @@
+//! Makes retrying and failed messages ready. Those in the error queue go back first, so that they are handled before
+//! the later messages of their key.
+
+use std::rc::Rc;
+
+use super::{PAGE, Part, Scope, after_key, page};
+use crate::base::{EndpointId, sort_by_key};
+use crate::model::lane::ROLE;
+use crate::model::{Class, Conversation, Due, Retry, RowAddress};
+use crate::rules::{by_key, removal, resume};
+use crate::store::{Key, Range, StoreName};
+use crate::verbs::redrive::{self, FailedFilter};
+use crate::work::{Outcome, UnitOfWork};
+
+pub(super) const PARTS: [Part; 2] = [all_failed, all_waiting];
+
+pub(super) fn key(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, key: &Rc<str>) -> Outcome<u64> {
+    let lanes = by_key::lanes(work, Some(scope.service), key)?;
+    let sides: Vec<EndpointId> = lanes.iter().map(|lane| lane.id_of(ROLE)).collect();
+    Ok(give_back(work, scope, lanes)? + resume::retry_now(work, &sides, &|_, queue| queue == scope.queue)?)
+}
+
+pub(super) fn row(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, (id, row): RowAddress) -> Outcome<u64> {
+    let lanes = by_key::read_all(work, &[id.conversation])?;
+    let is_meant = |retry: &Retry, queue: &Rc<str>| retry.row == row && queue == scope.queue;
+    Ok(give_back(work, scope, lanes)? + resume::retry_now(work, &[id], &is_meant)?)
+}
+
+/// Ends the pauses that servers asked for, and tells the activations of all contexts to end their back-offs.
+pub(super) fn end_pauses(work: &mut UnitOfWork<'_>, scope: &Scope<'_>) -> Outcome<()> {
+    let queue = work.queue_of(scope.service)?.number;
+    if !work.queue(queue)?.pauses.is_empty() {
+        work.change_queue(queue, |queue| queue.pauses.clear());
+    }
+    work.changes.notification.retried.push(Rc::clone(scope.queue));
+    Ok(())
+}
+
+/// Redrives the messages of those lanes that failed in the queue, in the order in which they failed.
+fn give_back(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, mut lanes: Vec<Conversation>) -> Outcome<u64> {
+    sort_by_key(&mut lanes, |lane| lane.side(ROLE).map_or(0, |side| side.last_order));
+    let mut numbers = Vec::new();
+    for lane in lanes.iter().filter(|lane| scope.has_failed(lane)) {
+        let cursor = lane.side(ROLE).map_or(0, |side| side.cursor);
+        if removal::first_free(work, lane, Class::Received)? <= cursor {
+            numbers.push(lane.number);
+        }
+    }
+    let mut count = 0;
+    for candidate in redrive::candidates(work, &numbers, &FailedFilter::default(), false)? {
+        count += u64::from(candidate.give_back(work)?);
+    }
+    Ok(count)
+}
+
+fn all_failed(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, after: Option<&Key>) -> Outcome<(u64, Option<Key>)> {
+    let (lanes, last) = scope.failed(work, after)?;
+    Ok((give_back(work, scope, lanes)?, last))
+}
+
+fn all_waiting(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, after: Option<&Key>) -> Outcome<(u64, Option<Key>)> {
+    let (keys, last) = page(work, StoreName::Due, &after_key(Range::all(), after), PAGE)?;
+    let sides: Vec<EndpointId> = keys.iter().filter_map(Due::waiting).collect();
+    Ok((resume::retry_now(work, &sides, &|_, queue| queue == scope.queue)?, last))
+}
