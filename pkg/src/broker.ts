@@ -12,10 +12,10 @@ import { normalise, queueOptions, serviceChange } from "./client/definitions.js"
 import { fromRaw, reading } from "./util/errors.js";
 import { announce, fire } from "./client/events.js";
 import { swapInstanceId } from "./util/eviction.js";
-import { failedFilter } from "./client/filters.js";
+import { cancelFilter, failedFilter, pendingFilter } from "./client/filters.js";
 import { thrown } from "./features/handlers.js";
 import { Line } from "./client/line.js";
-import { brokerStats } from "./body/messages.js";
+import { brokerStats, onHold } from "./body/messages.js";
 import { REPORT, Reporter, type Report } from "./features/report.js";
 import { Routes, type GivenRoute } from "./features/routes.js";
 import type { CloseReason, Notice, RawBroker } from "./wasm/raw.js";
@@ -31,6 +31,7 @@ import type { Definitions, QueueOptions, ServiceChange, StandardSchemaV1 } from 
 import type { DelayedMessages } from "./types/delayed.js";
 import type { Delivery, Route } from "./types/transmission.js";
 import type { BrokerStats, ConversationEndpoint, ConversationGroup, FailedFilter, Message, QueueInfo, RowFilter, Rows } from "./types/messages.js";
+import type { PendingFilter, PendingMessage } from "./types/pending.js";
 import type { BeginDialog, Conversation, ConversationRef, EndOptions, EndResult, EnqueueOptions, GroupRef, MessageId, OutgoingMessage, ReceiveOptions, SendOptions, TimerOptions } from "./types/verbs.js";
 import { bodyKey } from "./client/validation.js";
 import { VerbCalls } from "./client/verbs.js";
@@ -157,6 +158,16 @@ export class PocketBroker extends Target implements Broker {
     return request(this.#core, this.#open, dialog, messageType, body, options);
   }
 
+  async cancel(queue: string, filter: PendingFilter): Promise<number> {
+    const [name, which] = reading(() => [text(queue, "queue"), cancelFilter(filter)] as const);
+    return this.#inTurn((raw) => raw.changePending(name, which, false));
+  }
+
+  async retryNow(queue: string, filter?: PendingFilter): Promise<number> {
+    const [name, which] = reading(() => [text(queue, "queue"), pendingFilter(filter)] as const);
+    return this.#inTurn((raw) => raw.changePending(name, which, true));
+  }
+
   async returnToSource(filter?: FailedFilter): Promise<number> {
     const which = reading(() => failedFilter(filter));
     return this.#inTurn((raw) => raw.unbury(which, false));
@@ -211,6 +222,8 @@ export class PocketBroker extends Target implements Broker {
   noticed(notice: Notice): void {
     if (this.#core.closed !== undefined) return;
     if (notice.inspect) return void this.#reporter.send(false);
+    // In a microtask, because waking a reader calls the wasm side.
+    for (const { queue, backlog } of this.#owner.activations) if (notice.retried?.includes(queue)) queueMicrotask(() => backlog.backoffs.retryNow());
     announce(this, notice);
     this.#routes.servicesChanged();
   }
@@ -242,6 +255,7 @@ export class PocketBroker extends Target implements Broker {
     const core = this.#core;
     return {
       resume: (queues = []) => this.#endWaits(queues),
+      isAllOnHold: (queue) => this.#isAllOnHold(queue),
       isTransmittable: () => openRaw(core).isTransmittable().catch(rethrowOf(core)),
       warn: (source, error) => { if (core.closed === undefined) core.raw.warn(source, ...thrown(error)); },
     };
@@ -249,6 +263,16 @@ export class PocketBroker extends Target implements Broker {
 
   /** For the inspector. */
   [REPORT](): Promise<Report> { return this.#reporter.read(false); }
+
+  /** Whether every message of a queue is on hold, or behind one that is. */
+  async #isAllOnHold(queue: string): Promise<boolean> {
+    const held = new Set<string>();
+    for await (const message of this.select(queue, { status: 1 })) {
+      if (onHold.has(message)) held.add(message.conversationHandle);
+      if (!held.has(message.conversationHandle)) return false;
+    }
+    return true;
+  }
 
   /** Ends every back-off and the waits of postponed messages, and in the queues `failedIn` those of failed messages too. */
   #endWaits(failedIn: readonly string[]): Promise<void> {
@@ -304,6 +328,7 @@ export class PocketBroker extends Target implements Broker {
 
   select<B = any>(queue: string, filter?: RowFilter): Rows<Message<B>> { return this.#views.select<B>(queue, filter); }
   count(queue: string, filter?: RowFilter): Promise<number> { return this.#views.count(queue, filter); }
+  pending(queue: string, filter?: PendingFilter): Rows<PendingMessage<any>> { return this.#views.pending(queue, filter); }
   queues(): Promise<QueueInfo[]> { return this.#views.queues(); }
   conversation(conversation: ConversationRef): ReturnType<Views["conversation"]> { return this.#views.conversation(conversation); }
   conversations(filter?: Parameters<Views["conversations"]>[0]): Rows<ConversationEndpoint> { return this.#views.conversations(filter); }

@@ -6,6 +6,7 @@
 import { describe, items, options as read, plain, text } from "./util/check.js";
 import { invalid } from "./util/errors.js";
 import { checked } from "./checked.js";
+import { policy } from "./features/activation-settings.js";
 import { BackgroundSync, type SyncManager } from "./service-worker/register.js";
 import { SyncAttempts, type SyncEvent } from "./service-worker/sync.js";
 import type { Handler } from "./types/activation.js";
@@ -20,7 +21,7 @@ const TAG = "pocket-broker";
 /**
  * Call it at the top of a service worker: it listens from there on. At a `sync` event it opens the broker, transmits by the routes that `open` has given it, and drains `queues` with
  * their handlers; what has failed before is tried at once. While anything is left that could go (messages for which there is a route; messages of `queues`, unless the queue or its
- * activation is off) the event fails, and the browser sends another one later. Nothing is given up at the last one (`lastChance`): what is left waits for the next event, or a page.
+ * activation is off or they are on hold) the event fails, and the browser sends another one later. Nothing is given up at the last one (`lastChance`): what is left waits for the next event, or a page.
  *
  * The broker is this function's: it stays open from the first event on, as long as the browser lets the worker live, and `open` is called again after it was closed.
  * What `open` throws, and errors of the store, fail the event; the latter are told by `critical-error`, too.
@@ -31,11 +32,11 @@ const TAG = "pocket-broker";
  * @returns The way out: listens no more, and closes the broker.
  */
 export function handleSync<D extends Definitions = any>(open: () => Promise<Broker<D>>, options?: NoInfer<HandleSyncOptions<D>>): () => void {
-  const { tag = TAG, queues = new Map<string, Handler>() } = checked(() => {
+  const { tag = TAG, queues = new Map<string, Handler>(), recoverability = {} } = checked(() => {
     if (typeof open !== "function") throw invalid("open", `must be a function that opens the broker, not ${describe(open)}`);
-    return read(options, "options", { tag: text, queues: readHandlers });
+    return read(options, "options", { tag: text, queues: readHandlers, recoverability: policy });
   });
-  const attempts = new SyncAttempts(open, queues);
+  const attempts = new SyncAttempts(open, queues, recoverability);
   const heard = (event: Event): void => {
     const sync = event as SyncEvent;
     if (sync.tag === tag) sync.waitUntil(attempts.answer(sync));

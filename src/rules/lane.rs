@@ -85,12 +85,20 @@ fn begin(
     work.move_state(&conversation, ROLE, lane.service, None, Some(State::Conversing))?;
     if let Some(failed) = conversation.failed() {
         work.write(Change::Put(StoreName::Members, failed.lookup(number), record::empty()));
+        touch_source(work, failed);
         work.count(lane.service, |counters| counters.failed += 1)?;
     }
     work.changes.name_lane(lane.clone(), number);
     let record = Value::list(vec![Value::from(1u32), record::value(number)]);
     work.write(Change::Put(StoreName::Members, lane.name(), record));
     Ok(conversation)
+}
+
+/// A message in the error queue is still pending in the queue where it failed, whose live views must read again.
+fn touch_source(work: &mut UnitOfWork<'_>, failed: &FailedAt) {
+    if work.catalog.queues.contains_key(&failed.queue) {
+        work.changes.notification.touch(&failed.queue);
+    }
 }
 
 /// Deletes a lane and any rows it still has in storage.
@@ -105,6 +113,7 @@ pub(crate) fn remove(work: &mut UnitOfWork<'_>, mut conversation: Box<Conversati
     work.move_state(&conversation, ROLE, side.service, Some(side.state), None)?;
     if let Some(failed) = conversation.failed() {
         work.write(Change::Delete(StoreName::Members, failed.lookup(conversation.number)));
+        touch_source(work, failed);
         work.count(side.service, |counters| counters.failed = counters.failed.saturating_sub(1))?;
     }
     work.changes.drop_rows(|pending| pending.side == id);

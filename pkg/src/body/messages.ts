@@ -1,8 +1,9 @@
 // Rows on their way out: what the wasm side gives in columns, as the objects that the application sees.
 import { unpack } from "./blobs.js";
-import type { Batch, RawDelayed, RawEndpoint, RawStats, RawTransmissionRow } from "../wasm/raw.js";
+import type { Batch, RawDelayed, RawEndpoint, RawPending, RawStats, RawTransmissionRow } from "../wasm/raw.js";
 import { inTurns } from "../util/turns.js";
 import type { DelayedMessage } from "../types/delayed.js";
+import type { PendingMessage } from "../types/pending.js";
 import type { BrokerStats, ConversationEndpoint, FailedMessage, Message, TransmissionRow } from "../types/messages.js";
 
 /** A row's status. */
@@ -56,6 +57,9 @@ function failureHeaders({ queue, name, message, stack, endpoint, at, attempts }:
   };
 }
 
+/** The messages that were on hold when they were read. */
+export const onHold: WeakSet<Message> = /* @__PURE__ */ new WeakSet();
+
 /** Appends a batch's rows to `rows`. */
 function expandInto(rows: Message[], batch: Batch): void {
   const failure = batch.failed && failureHeaders(batch.failed);
@@ -84,6 +88,7 @@ function expandInto(rows: Message[], batch: Batch): void {
       retryAt: row === 0 ? dateOrNull(batch.retryAt) : null,
       lastError: row === 0 ? batch.lastError : null,
     });
+    if (row === 0 && batch.isOnHold) onHold.add(rows.at(-1) as Message);
   }
 }
 
@@ -106,6 +111,10 @@ export function expandFailed(batches: readonly Batch[]): FailedMessage[] | Promi
     };
     for (const row of rowsOf(batch)) rows.push(Object.assign(row, more));
   });
+}
+
+export function pendingMessage({ packing, ...raw }: RawPending): PendingMessage {
+  return { ...raw, body: unpack(raw.body, packing), headers: { ...raw.headers }, dueAt: dateOrNull(raw.dueAt) };
 }
 
 export type ArchiveRow = Message & { archivedAt: Date; queue: string };

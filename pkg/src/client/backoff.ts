@@ -49,6 +49,8 @@ export class Backoff {
     if (until - now > this.pauseLeft(now)) this.#pause = { since: now, until };
   }
 
+  endPause(): void { this.#pause = { since: 0, until: 0 }; }
+
   fail(messageId: string, isProbe: boolean, now: number): void {
     if (this.isDown && isProbe) {
       this.nextProbe = now + Math.round(Math.min(FIRST_WAIT * 2 ** this.probes, LONGEST_WAIT) * (1 - jitter()));
@@ -135,6 +137,15 @@ export class Backoffs {
     const wasDown = [...this.all.values()].some(({ isDown }) => isDown);
     for (const backoff of this.all.values()) backoff.reset();
     if (wasDown) this.#owner.resumed();
+  }
+
+  /** For `retryNow`: `resume`, and the pauses that servers asked for end too. */
+  retryNow(): void {
+    for (const backoff of this.all.values()) {
+      backoff.reset();
+      backoff.endPause();
+    }
+    if (this.all.size > 0) this.#owner.resumed();
   }
 
   close(): void {

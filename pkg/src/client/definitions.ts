@@ -1,5 +1,5 @@
 // The user's definitions, as the lists that the wasm side takes.
-import { amount, describe, flag, items, member, oneOf, options, plain, text, whole } from "../util/check.js";
+import { amount, describe, flag, items, member, milliseconds, oneOf, options, plain, text, whole } from "../util/check.js";
 import { invalid } from "../util/errors.js";
 import type { RawDefinitions, RawPriority, RawQueueOptions, RawService, RawServiceChange, RawValidation } from "../wasm/raw.js";
 import type { Consistent } from "../types/consistent.js";
@@ -71,6 +71,8 @@ export function queueOptions(value: unknown, path: string, found: (schema: Stand
     archive: flag,
     activation: (activation, at) => oneOf(activation, at, ON_OFF),
     body: (body, at) => validationLetter(body, at, found),
+    timeToLive: milliseconds,
+    maxLength: (length, at) => (length === Infinity ? length : whole(length, at, 0)),
   });
   return { ...rest, ...retention };
 }

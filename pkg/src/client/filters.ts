@@ -1,6 +1,6 @@
-import { amount, describe, flag, instant, items, oneOf, options, text, whole } from "../util/check.js";
+import { amount, describe, flag, instant, items, keyText, oneOf, options, text, whole } from "../util/check.js";
 import { invalid } from "../util/errors.js";
-import type { RawArchiveFilter, RawDelayedFilter, RawEndpointFilter, RawFailedFilter, RawFilter } from "../wasm/raw.js";
+import type { RawArchiveFilter, RawDelayedFilter, RawEndpointFilter, RawFailedFilter, RawFilter, RawPendingFilter } from "../wasm/raw.js";
 import { conversationHandle } from "./refs.js";
 
 const STATES = ["SO", "SI", "CO", "DI", "DO", "ER", "CD"] as const;
@@ -20,7 +20,7 @@ function from(value: unknown, argument: string): number | undefined {
 }
 
 const ROW = {
-  status: statuses, conversation: conversationHandle, group: text, messageType: text, after: from,
+  status: statuses, conversation: conversationHandle, group: text, key: keyText, messageType: text, after: from,
   limit: (limit: unknown, argument: string) => (limit === Infinity ? undefined : whole(limit, argument, 0)), reverse: flag,
 };
 
@@ -43,7 +43,21 @@ export function groupFilter(value: unknown): { service?: string } {
 }
 
 export function failedFilter(value: unknown): RawFailedFilter {
-  return options(value, "filter", { messageId: text, failedQueue: text, failedBefore: instant, limit: ROW.limit });
+  return options(value, "filter", { messageId: text, key: keyText, failedQueue: text, failedBefore: instant, limit: ROW.limit });
+}
+
+/** `key` may be null, as in a pending message that has none. */
+export function pendingFilter(value: unknown): RawPendingFilter {
+  return options(value, "filter", { key: (key, argument) => (key === null ? undefined : keyText(key, argument)), messageId: text });
+}
+
+/** Only a literal {} cancels everything. A missing filter or a variable without a value is more likely a slip. */
+export function cancelFilter(value: unknown): RawPendingFilter {
+  if (value === undefined || value === null) throw invalid("filter", "is missing: pass { key }, { messageId }, or {} to cancel every message");
+  const filter = pendingFilter(value);
+  const [unset] = Object.keys(value);
+  if (unset !== undefined && Object.keys(filter).length === 0) throw invalid(`filter.${unset}`, "has no value. To cancel every message, pass {}");
+  return filter;
 }
 
 export function delayedFilter(value: unknown): RawDelayedFilter {

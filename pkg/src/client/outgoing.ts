@@ -1,5 +1,5 @@
 // The arguments of the verbs, read once at the call.
-import { abortSignal, amount, describe, flag, instant, isWellFormed, items, number, options, plain, text, whole } from "../util/check.js";
+import { abortSignal, amount, describe, flag, instant, isWellFormed, items, keyText, milliseconds, number, options, plain, text, whole } from "../util/check.js";
 import { BrokerError, invalid } from "../util/errors.js";
 import type { Headers, RawBeginDialog, RawEnd, RawEnqueue, RawReceive, RawWhen } from "../wasm/raw.js";
 import { conversationHandle } from "./refs.js";
@@ -53,7 +53,8 @@ export interface Enqueuing { raw: RawEnqueue; headers: Headers | undefined; sign
 /** `many`: one id can't be for several messages. */
 export function enqueueOptions(value: unknown, many: boolean): Enqueuing {
   const { headers: own, signal, ...raw } = options(value, "options", {
-    ...sending, headers, key: text, ordered: flag, priority: (priority: unknown, argument: string) => whole(priority, argument, 1, 10),
+    ...sending, headers, key: keyText, replace: flag, timeToLive: milliseconds,
+    ordered: flag, priority: (priority: unknown, argument: string) => whole(priority, argument, 1, 10),
     dedupeId: (id: unknown, argument: string): string => {
       if (many) throw invalid(argument, "is for one message: give each its own with enqueue");
       return text(id, argument);
@@ -61,6 +62,7 @@ export function enqueueOptions(value: unknown, many: boolean): Enqueuing {
     dedupeWindow: (ms: unknown, argument: string) => amount(ms, argument, 0),
   });
   when(raw);
+  if (raw.replace && raw.key === undefined) throw invalid("replace", "needs `key`, which says what to replace");
   if (raw.ordered === false && raw.key !== undefined) throw invalid("key", "and `ordered: false` exclude each other: a key is there to keep an order");
   return { raw: raw as RawEnqueue, headers: own, signal };
 }

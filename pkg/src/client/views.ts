@@ -1,15 +1,17 @@
 import { text } from "../util/check.js";
 import { SpokenConversation } from "./conversation.js";
 import { openRaw, reasonOf, rethrowOf, type Core } from "./core.js";
-import { reading, refuse } from "../util/errors.js";
-import { archiveFilter, delayedFilter, endpointFilter, failedFilter, groupFilter, rowFilter, transmissionFilter } from "./filters.js";
-import { brokerStats, dateOrNull, delayedMessage, endpoint, expand, expandArchive, expandFailed, transmissionRow } from "../body/messages.js";
-import type { Batch, Page, RawBroker, RawDelayed, RawFailedFilter, RawTransmissionRow } from "../wasm/raw.js";
+import { reading, refuse, type BrokerError } from "../util/errors.js";
+import { archiveFilter, delayedFilter, endpointFilter, failedFilter, groupFilter, pendingFilter, rowFilter, transmissionFilter } from "./filters.js";
+import { AS_IS } from "../body/blobs.js";
+import { brokerStats, dateOrNull, delayedMessage, endpoint, expand, expandArchive, expandFailed, pendingMessage, transmissionRow } from "../body/messages.js";
+import type { Batch, Page, RawBroker, RawDelayed, RawFailedFilter, RawPending, RawTransmissionRow } from "../wasm/raw.js";
 import { conversationHandle } from "./refs.js";
 import { RowPages } from "./rows.js";
 import type { Views } from "../types/broker.js";
 import type { DelayedMessage } from "../types/delayed.js";
 import type { BrokerStats, ConversationEndpoint, ConversationGroup, FailedMessage, Message, QueueInfo, Rows } from "../types/messages.js";
+import type { PendingMessage } from "../types/pending.js";
 import type { ConversationRef } from "../types/verbs.js";
 import type { VerbCalls } from "./verbs.js";
 
@@ -38,6 +40,11 @@ export class ViewCalls implements Omit<Views, "delayed"> {
       async (batches) => expand(await this.#decodedBatches(batches)));
   }
 
+  pending(queue: string, filter?: unknown): Rows<PendingMessage<any>> {
+    return this.#rows(() => [text(queue, "queue"), pendingFilter(filter)] as const, (raw, [name, given], token, all) => raw.pending(name, given, token, all),
+      async (rows) => (await this.#decodedPending(rows)).map(pendingMessage));
+  }
+
   archive(filter?: unknown): ReturnType<Views["archive"]> {
     return this.#rows(() => archiveFilter(filter),
       (raw, given, token, all, one) => raw.archive(one ? { ...given, limit: Math.min(1, given.limit ?? 1) } : given, token, all),
@@ -47,7 +54,7 @@ export class ViewCalls implements Omit<Views, "delayed"> {
   failed(filter?: unknown): ReturnType<Views["failed"]> {
     return this.#rows(() => failedFilter(filter), async (raw, given, token, all) => {
       const [inner, left] = (token ?? [null, given.limit ?? Infinity]) as [unknown, number];
-      const page = await raw.select(undefined, {}, inner, all);
+      const page = await raw.select(undefined, given.key === undefined ? {} : { key: given.key }, inner, all);
       const rows = (await expandFailed(await this.#decodedBatches(page.rows))).filter((row) => isMeant(row, given)).slice(0, left);
       return { rows, next: page.next == null || rows.length === left ? null : [page.next, left - rows.length] };
     }, (rows) => rows);
@@ -102,6 +109,15 @@ export class ViewCalls implements Omit<Views, "delayed"> {
   #decoded<R extends RawDelayed | RawTransmissionRow>(rows: R[]): R[] | Promise<R[]> {
     const { codec } = this.#core;
     return codec === undefined ? rows : Promise.all(rows.map((row) => codec.row(row)));
+  }
+
+  /** A failed message with a damaged body is shown as it is stored, so that it can be found and cancelled. */
+  #decodedPending(rows: RawPending[]): RawPending[] | Promise<RawPending[]> {
+    const { codec } = this.#core;
+    return codec === undefined ? rows : Promise.all(rows.map((row) => codec.row(row).catch((error: BrokerError) => {
+      if (error.retryable || row.state !== "failed") throw error;
+      return { ...row, packing: AS_IS };
+    })));
   }
 
   /** Damaged bodies end up in the error queue, which must stay readable: it shows them as they are stored. */

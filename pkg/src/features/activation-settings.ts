@@ -3,12 +3,12 @@ import { abortSignal, amount, oneOf, options, whole } from "../util/check.js";
 import { invalid } from "../util/errors.js";
 import type { RawRecoverability } from "../wasm/raw.js";
 
-const FINALLY = ["error-queue", "retry-forever", "rollback"] as const;
+const FINALLY = ["error-queue", "retry-forever", "rollback", "hold"] as const;
 
 /** What an activation is to do, read and checked. */
 export interface Settings { maxReaders: number; top: number; handlerTimeout: number | undefined; policy: RawRecoverability; signal: AbortSignal | undefined }
 
-const policy = (value: unknown, argument: string): RawRecoverability => {
+export const policy = (value: unknown, argument: string): RawRecoverability => {
   const count = (retries: unknown, name: string): number => whole(retries, name, 0, 1_000_000);
   return options(value, argument, {
     immediateRetries: count,

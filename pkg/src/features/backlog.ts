@@ -5,6 +5,7 @@
 import { Attempt } from "../client/attempt.js";
 import { Backoffs, EVERYWHERE, jitter, LONGEST_WAIT, type Backoff } from "../client/backoff.js";
 import { openRaw, type Core } from "../client/core.js";
+import { onHold } from "../body/messages.js";
 import { safely } from "../util/errors.js";
 import type { RawFailure, RawHistory } from "../wasm/raw.js";
 import { isOffline } from "../util/retry-later.js";
@@ -219,7 +220,7 @@ export class Backlog {
         const groups = this.#groupsOf(this.#destination(message));
         if (after !== undefined && lastError === null) groups.arrival = group;
         if (key === null) groups.last.set(group, message.queuingOrder);
-        if (key === null || !this.#listed.has(group)) (retryAt === null ? groups.ready : groups.busy).add(group);
+        if (key === null || !this.#listed.has(group)) (retryAt === null && !onHold.has(message) ? groups.ready : groups.busy).add(group);
         this.#listed.add(group);
         cursor = message.queuingOrder;
       }
@@ -236,7 +237,7 @@ export class Backlog {
   /** The first probe is the newest message. If only the oldest few are at fault, it succeeds, and the queue need not be read. */
   async #takeNewest(destination: string, receive: Receive): Promise<Message[]> {
     const newest = await this.#views.select(this.#queue, { status: 1, reverse: true }).first().catch(() => undefined);
-    const isFit = newest !== undefined && newest.retryAt === null && this.#destination(newest) === destination;
+    const isFit = newest !== undefined && newest.retryAt === null && !onHold.has(newest) && this.#destination(newest) === destination;
     return isFit ? this.#receiveFrom(newest.conversationGroupId, receive) : [];
   }
 

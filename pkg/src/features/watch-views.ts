@@ -21,6 +21,10 @@ export function tracked(views: Views, { queues, topics }: Footprint): Views {
   return {
     select: (queue, filter) => ofQueue(queue).select(queue, filter),
     count: (queue, filter) => ofQueue(queue).count(queue, filter),
+    pending: (queue, filter) => {
+      topics.add("delayed");
+      return ofQueue(queue).pending(queue, filter);
+    },
     conversation: (conversation) => of("conversations").conversation(conversation),
     conversations: (filter) => of("conversations").conversations(filter),
     transmissionQueue: (filter) => of("transmission").transmissionQueue(filter),

@@ -2,7 +2,7 @@
 import { describe } from "../util/check.js";
 import { BrokerError, isBrokerError } from "../index.js";
 import { syncHookOf } from "../util/sync-hook.js";
-import type { Handler } from "../types/activation.js";
+import type { Handler, Recoverability } from "../types/activation.js";
 import type { Broker } from "../types/broker.js";
 
 /** The browsers' event, which TypeScript does not know. */
@@ -20,15 +20,17 @@ export interface SyncEvent extends Event {
 export class SyncAttempts {
   readonly #open: () => Promise<Broker>;
   readonly #queues: ReadonlyMap<string, Handler>;
+  readonly #recoverability: Recoverability;
   #broker: Promise<Broker> | undefined;
   #running: Promise<readonly string[]> | undefined;
   /** An event has come since the last full round began. */
   #isAsked = false;
   #isOver = false;
 
-  constructor(open: () => Promise<Broker>, queues: ReadonlyMap<string, Handler>) {
+  constructor(open: () => Promise<Broker>, queues: ReadonlyMap<string, Handler>, recoverability: Recoverability) {
     this.#open = open;
     this.#queues = queues;
+    this.#recoverability = recoverability;
   }
 
   /** Rejects while anything is left that could go. */
@@ -91,7 +93,7 @@ export class SyncAttempts {
     if (isFull && this.#queues.size > 0) await this.#telling(broker, "transmission", hook?.resume([...this.#queues.keys()]));
     const moved = await Promise.allSettled([
       this.#telling(broker, "transmission", isFull ? broker.transmit().then(({ sent }) => sent) : broker.poll()),
-      ...[...this.#queues].map(([queue, handler]) => this.#telling(broker, "recovery", broker.drain(queue, handler).then(({ handled }) => handled))),
+      ...[...this.#queues].map(([queue, handler]) => this.#telling(broker, "recovery", broker.drain(queue, handler, { recoverability: this.#recoverability }).then(({ handled }) => handled))),
     ]);
     for (const outcome of moved) if (outcome.status === "rejected") throw outcome.reason;
     return moved.some((outcome) => outcome.status === "fulfilled" && outcome.value > 0) && !this.#isOver;
@@ -106,7 +108,9 @@ export class SyncAttempts {
       this.#queues.size === 0 ? [] : broker.queues(),
     ]));
     const waiting = queues.filter(({ name, isReceiveEnabled, isActivationEnabled, ready }) => this.#queues.has(name) && isReceiveEnabled && isActivationEnabled && ready > 0);
-    return [...(isTransmittable ? ["messages for other brokers"] : []), ...waiting.map(({ name, ready }) => `${ready} in the queue ${JSON.stringify(name)}`)];
+    // If a queue can't be read, its messages count as waiting.
+    const isOnHold = await Promise.all(waiting.map(({ name }) => hook?.isAllOnHold(name).catch(() => false)));
+    return [...(isTransmittable ? ["messages for other brokers"] : []), ...waiting.filter((_, index) => !isOnHold[index]).map(({ name, ready }) => `${ready} in the queue ${JSON.stringify(name)}`)];
   }
 
   /** What fails is told to whoever listens, here and in pages: the browser tells nobody why an event has failed. */

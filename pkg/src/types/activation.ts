@@ -55,8 +55,9 @@ export interface Recoverability {
   /**
    * After the last attempt. "error-queue", the default: the message moves there and its conversation goes on. "retry-forever": more rounds, in order,
    * with waits of up to a minute. "rollback": no rounds at all, each failure counts for the poison rule of the queue.
+   * "hold": the message stays first in its key, as "failed", and later ones of that key wait until `retryNow` or `cancel`.
    */
-  finally?: "error-queue" | "retry-forever" | "rollback";
+  finally?: "error-queue" | "retry-forever" | "rollback" | "hold";
 }
 
 /** Readers that start by themselves while there is work. */

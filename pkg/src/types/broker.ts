@@ -5,7 +5,8 @@ import type { DelayedDeliverySettings, DelayedMessages } from "./delayed.js";
 import type { Activation, ActivationOptions, HandlerOf } from "./activation.js";
 import type { BrokerStats, ConversationEndpoint, ConversationGroup, ConversationState, FailedFilter, FailedMessage, Message, QueueInfo, RowFilter, Rows, TransmissionRow } from "./messages.js";
 import type { Initiates, NamesOf } from "./names.js";
-import type { Inferred, Reply, Selected } from "./receiving.js";
+import type { PendingFilter, PendingMessage } from "./pending.js";
+import type { Inferred, Received, Reply, Selected } from "./receiving.js";
 import type { DefaultContract, DialogOptions, Sendable, SendArguments, Sends, SendsOn } from "./sending.js";
 import type { Delivery, Route } from "./transmission.js";
 import type { Conversation, ConversationRef, GroupId, Handle, MessageId, Verbs } from "./verbs.js";
@@ -73,6 +74,13 @@ export interface Views<D extends Definitions = any> {
   ): Rows<Selected<D, Q, B>>;
   /** Every status too: give { status: 1 } to count what waits. Errors: QueueNotFound. */
   count(queue: NamesOf<D>["queue"], filter?: RowFilter): Promise<number>;
+  /**
+   * The messages of the queue that are not done: first those in the error queue, then those in the queue, then the delayed ones. Works in `watch`.
+   * Errors: QueueNotFound; NotSupported with a custom delayed store that has no `select`.
+   */
+  pending<B = Inferred<D>, Q extends NamesOf<D>["queue"] = NamesOf<D>["queue"]>(
+    queue: Q, filter?: PendingFilter,
+  ): Rows<PendingMessage<Received<D, Q, B>["body"]>>;
   /** Every queue, "error" included, by name. */
   queues(): Promise<QueueInfo[]>;
   /** Looks nothing up: a handle without a conversation shows when it is used. */
@@ -233,6 +241,16 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
   }, messageType: N, ...message: SendArguments<Sends<D, C, "initiator">, N>): Promise<Reply<D, C>>;
 
   /**
+   * Removes matching enqueued messages in any state, in one commit; {} means all. A message whose handler is running is left and not counted, and
+   * the call does not wait for it. Resolves with the number removed. Errors: as `pending`.
+   */
+  cancel(queue: NamesOf<D>["queue"], filter: PendingFilter): Promise<number>;
+  /**
+   * Makes matching "retrying" and "failed" messages ready, and ends the queue's back-off and `Retry-After` pauses in every tab. "delayed" ones stay.
+   * Default: all. Resolves with the number made ready. Errors: QueueNotFound.
+   */
+  retryNow(queue: NamesOf<D>["queue"], filter?: PendingFilter): Promise<number>;
+  /**
    * Moves messages from the error queue back to where they failed, ahead of the others there, under their old ids and numbers. Default: all. What was ENDed
    * or dropped meanwhile stays, with an event "message-failed"; so does what could not be read. Resolves with the number of messages moved.
    */
@@ -348,7 +366,7 @@ export interface BrokerEvents {
     /** Why, in a sentence. */
     status: string;
   };
-  /** An attempt of a handler failed. */
+  /** An attempt of a handler failed, or a message expired. */
   "message-failed": {
     /** The message. */
     messageId: MessageId;
@@ -361,7 +379,7 @@ export interface BrokerEvents {
     /** Attempts that have failed so far. */
     attempts: number;
     /** What comes next. */
-    next: "immediate" | "delayed" | "error-queue" | "rollback";
+    next: "immediate" | "delayed" | "error-queue" | "rollback" | "hold";
     /** When, if it is later. */
     retryAt: Date | null;
   };

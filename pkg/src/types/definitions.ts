@@ -65,6 +65,10 @@ export interface QueueOptions {
   activation?: "on" | "off";
   /** What `enqueue` takes here. Default "none". On a typed broker, a queue that a service uses needs it for `enqueue`. */
   body?: Validation;
+  /** The default `timeToLive` of messages that are enqueued from now on, in milliseconds. Default Infinity. */
+  timeToLive?: number;
+  /** `enqueue` rejects with QueueFull rather than exceed this many messages of status 1. Delayed and failed ones enter all the same when their time comes. Default Infinity. */
+  maxLength?: number;
 }
 
 /** What ALTER SERVICE changes. */

@@ -1,3 +1,4 @@
+import type { Key } from "./pending.js";
 import type { ConversationRef, GroupId, Handle, MessageId } from "./verbs.js";
 
 /** The message types of the broker itself. They can't be sent or defined. */
@@ -59,7 +60,7 @@ export interface Message<B = any, N extends string = string, S = any> {
   messageEnqueueTime: Date;
   /** As sent; {} when none were. */
   headers: Record<string, string>;
-  /** Of a lane's message. */
+  /** The key that it was enqueued with, also in the error queue. */
   key: string | null;
   /** Structured-clone value, as sent; class instances come as plain objects. `undefined` when sent without one. */
   body: B;
@@ -79,6 +80,8 @@ export interface RowFilter {
   conversation?: ConversationRef;
   /** Of this group. */
   group?: GroupId;
+  /** Enqueued with this key. The cost does not depend on the other keys. */
+  key?: Key;
   /** Of this type. */
   messageType?: string;
   /** Rows with a greater queuingOrder. */
@@ -93,6 +96,8 @@ export interface RowFilter {
 export interface FailedFilter {
   /** This one. */
   messageId?: MessageId;
+  /** Those that were enqueued with this key. */
+  key?: Key;
   /** Those that failed in this queue; of delayed messages those that were to go there. */
   failedQueue?: string;
   /** Those that failed before this instant: a Date, or epoch milliseconds. */
@@ -108,7 +113,7 @@ export type FailedMessage = Message & {
    * sent on.
    */
   failedQueue: string;
-  /** The name of what the handler threw. */
+  /** The name of what the handler threw, or "Expired". */
   exceptionType: string;
   /** Its text. */
   exceptionMessage: string;

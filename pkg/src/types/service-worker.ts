@@ -1,4 +1,4 @@
-import type { Handler, HandlerOf } from "./activation.js";
+import type { Handler, HandlerOf, Recoverability } from "./activation.js";
 import type { Definitions } from "./definitions.js";
 import type { IsUntyped, NamesOf } from "./names.js";
 
@@ -8,6 +8,8 @@ export interface HandleSyncOptions<D extends Definitions = any> {
   tag?: string;
   /** Queues to drain, by name, each with its handler, as for `drain`. Default: none. */
   queues?: IsUntyped<D> extends true ? Record<string, Handler> : { [Q in NamesOf<D>["queue"]]?: HandlerOf<D, Q> };
+  /** As for `drain`, for all of `queues`. If pages use `finally: "hold"`, give it here too. */
+  recoverability?: Recoverability;
 }
 
 /** Options of `registerBackgroundSync`. */

@@ -1,6 +1,7 @@
 import type { Carried, Definitions } from "./definitions.js";
 import type { ConversationEndpoint } from "./messages.js";
 import type { Initiates, IsAny, NamesOf } from "./names.js";
+import type { Key } from "./pending.js";
 import type { Inferred, Received, ReceivedOn } from "./receiving.js";
 import type {
   DefaultContract, DialogOptions, EnqueueArguments, Outgoing, QueueBodyOf, Sendable, SendArguments, Sends, SendsOn, SentIds,
@@ -74,7 +75,8 @@ export interface Verbs<D extends Definitions = any> {
    * with `cleanup` it takes that as well. Nothing can be sent on a lane, and an empty one goes by itself.
    * With a `dedupeId` that a message had less than its `dedupeWindow` ago nothing is stored, and the result is that message's id; in a transaction that
    * is found out at the commit only. What the body has to be says the queue's option `body`.
-   * Errors: QueueNotFound, ValidationFailed, NotCloneable, MessageTooLarge, Conflict (another tab has altered what the queue takes: enqueue it again).
+   * Errors: QueueNotFound, QueueFull, NotSupported (`replace` with a custom delayed store that has no `select`), ValidationFailed, NotCloneable,
+   * MessageTooLarge, Conflict (another tab has altered what the queue takes: enqueue it again).
    */
   enqueue<Q extends NamesOf<D>["lane"]>(queue: Q, ...message: EnqueueArguments<D, Q>): Promise<MessageId>;
 
@@ -162,7 +164,14 @@ export interface SendOptions {
 /** Options of `enqueue`, and without `dedupeId` of `enqueueMany`. */
 export interface EnqueueOptions extends SendOptions {
   /** What keeps an order of its own, an order's number say; at most 1 024 characters. Default: the whole queue is one lane, one message at a time over all tabs. */
-  key?: string;
+  key?: Key;
+  /** Needs `key`. In the same commit, first removes what `cancel(queue, { key })` would. With `delay` this is a debounce. Default false. */
+  replace?: boolean;
+  /**
+   * Milliseconds from the commit, or from the end of the delay. After that the message reaches no handler, and moves to the error queue with
+   * `exceptionType` "Expired". Infinity: it never expires. Default: the queue's `timeToLive`.
+   */
+  timeToLive?: number;
   /** Default true. false: any order, side by side in sixteen lanes of the broker's own choosing. Not together with `key`. */
   ordered?: boolean;
   /** At most 1 024 characters. Of one queue, whatever the key. */
@@ -187,7 +196,7 @@ export interface OutgoingMessage {
 export interface ReceiveOptions {
   /** At most this many, 1 or more, whatever their size. Default: all that the one group has ready, up to 10 000 rows and 64 MiB. */
   top?: number;
-  /** Only this conversation, in delayed retry or not. At most one of the two. */
+  /** Only this conversation, in delayed retry or not, unless it is on hold. At most one of the two. */
   conversation?: ConversationRef;
   /** Only this group. Those of its conversations that are in delayed retry are passed over, as without a filter. */
   group?: GroupId;

@@ -56,6 +56,19 @@ export function text(value: unknown, argument: string): string {
   return value;
 }
 
+/** A key. A number stands for its decimal text. */
+export function keyText(value: unknown, argument: string): string {
+  if (typeof value === "string") return text(value, argument);
+  if (Number.isFinite(value)) return String(value);
+  throw invalid(argument, `must be a string or a finite number, not ${typeof value === "number" ? value : describe(value)}`);
+}
+
+/** A duration from 0 on; Infinity is one. */
+export function milliseconds(value: unknown, argument: string): number {
+  if (typeof value === "number" && value >= 0) return value;
+  throw invalid(argument, `must be a number of milliseconds from 0 on, not ${typeof value === "number" ? value : describe(value)}`);
+}
+
 export function flag(value: unknown, argument: string): boolean {
   if (typeof value !== "boolean") throw invalid(argument, `must be true or false, not ${describe(value)}`);
   return value;

@@ -6,6 +6,8 @@ export interface SyncHook {
   resume(queues?: readonly string[]): Promise<void>;
   /** Whether something waits that a route of this context could hand over, now or after a failure. */
   isTransmittable(): Promise<boolean>;
+  /** Whether every message of the queue is on hold, or behind one that is. */
+  isAllOnHold(queue: string): Promise<boolean>;
   /** Every open broker of the origin hears of it, by `critical-error`. */
   warn(source: "recovery" | "transmission", error: unknown): void;
 }

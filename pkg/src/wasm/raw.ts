@@ -4,6 +4,7 @@ import type { BrokerErrorCode } from "../types/errors.js";
 import type { BrokerEvents } from "../types/broker.js";
 import type { StandardSchemaV1 } from "../types/definitions.js";
 import type { DelayedDeliverySettings, TransactionMode } from "../types/delayed.js";
+import type { PendingMessage } from "../types/pending.js";
 import type { Acknowledgement, MessageEnvelope } from "../types/transmission.js";
 import type { BrokerStats, ConversationEndpoint, ConversationGroup, QueueInfo, TransmissionRow } from "../types/messages.js";
 
@@ -18,7 +19,7 @@ export interface RawConversation {
 }
 export interface RawQueueOptions {
   status?: "on" | "off"; retention?: boolean; maxRows?: number; maxAge?: number;
-  poisonMessageHandling?: boolean; archive?: boolean; activation?: "on" | "off"; body?: RawValidation;
+  poisonMessageHandling?: boolean; archive?: boolean; activation?: "on" | "off"; body?: RawValidation; timeToLive?: number; maxLength?: number;
 }
 export interface RawService { queue?: string; contracts?: string[] }
 export interface RawServiceChange { queue?: string; addContracts?: string[]; dropContracts?: string[] }
@@ -32,9 +33,11 @@ export interface RawDefinitions {
   priorities: [name: string, rule: RawPriority][];
 }
 export interface RawFilter {
-  status?: number[]; conversation?: string; group?: string; messageType?: string; after?: number; limit?: number; reverse?: boolean;
+  status?: number[]; conversation?: string; group?: string; key?: string; messageType?: string; after?: number; limit?: number; reverse?: boolean;
 }
-export interface RawFailedFilter { messageId?: string; failedQueue?: string; failedBefore?: number; limit?: number }
+export interface RawPendingFilter { key?: string; messageId?: string }
+export interface RawPending extends Omit<PendingMessage, "headers" | "dueAt"> { headers: Headers | null | undefined; packing: number; dueAt: number | null }
+export interface RawFailedFilter { messageId?: string; key?: string; failedQueue?: string; failedBefore?: number; limit?: number }
 export interface RawArchiveFilter extends RawFilter { queue?: string; conversationId?: string }
 export interface RawEndpointFilter { service?: string; state?: string; group?: string; conversationId?: string; createdBefore?: number }
 export interface RawBeginDialog {
@@ -66,7 +69,7 @@ export interface RawDelayedStore {
   count?(signal: AbortSignal): Promise<number>;
 }
 /** `timeout`: milliseconds to wait; absent or 0: not at all. */
-export interface RawEnqueue extends RawWhen { key?: string; ordered?: boolean; dedupeId?: string; dedupeWindow?: number; priority?: number }
+export interface RawEnqueue extends RawWhen { key?: string; ordered?: boolean; dedupeId?: string; dedupeWindow?: number; priority?: number; replace?: boolean; timeToLive?: number }
 /** `activated`: refused while the queue's activation is off. */
 export interface RawReceive { top?: number; conversation?: string; group?: string; timeout?: number; activated?: boolean }
 /** `after`: milliseconds, of what is put off. */
@@ -80,7 +83,7 @@ export interface RawHistory { sent: number; refusedSince: number | null; pauses:
 export interface RawReport {
   sent?: number; refusedSince?: number | undefined; destination?: string; pausedUntil?: number; isFirm?: boolean | undefined; jitter?: number; headers?: FailureHeaders | undefined;
 }
-export interface RawRecoverability { immediateRetries?: number; delayedRetries?: number; timeIncrease?: number; finally?: "error-queue" | "retry-forever" | "rollback" }
+export interface RawRecoverability { immediateRetries?: number; delayedRetries?: number; timeIncrease?: number; finally?: "error-queue" | "retry-forever" | "rollback" | "hold" }
 export interface RawRecovered { attempts: number; next: BrokerEvents["message-failed"]["next"]; retryAt: number | null; handle: string }
 export interface RawEnd { error?: { code: number; description: string }; cleanup?: boolean; archive?: boolean }
 
@@ -114,7 +117,7 @@ export interface Batch {
   /** Of the first batch that activation receives. */
   history?: RawHistory;
   /** Of the first row. */
-  attempts: number; retryAt: number | null; lastError: string | null;
+  attempts: number; retryAt: number | null; lastError: string | null; isOnHold?: true;
   archivedAt?: number; queue?: string;
   /** In the error queue: where and how it failed. */
   failed?: { queue: string; name: string; message: string; stack: string; endpoint: string; at: number; attempts: number };
@@ -158,6 +161,8 @@ export type RawDelivery =
 /** What a commit, of this broker or another one of the origin, touched. */
 export interface Notice {
   queues: string[]; conversations: boolean; delayed: boolean; transmission: boolean; archive: boolean;
+  /** The queues for which `retryNow` was called. */
+  retried?: string[];
   enqueued: string[]; states: [handle: string, state: ConversationEndpoint["state"]][];
   dropped: { reason: string; message: object; envelope?: object }[]; disabled: BrokerEvents["queue-disabled"][];
   /** Message ids, or why not, with the handles of their endpoints. */
@@ -240,6 +245,9 @@ export interface RawBroker extends RawVerbs {
   /** Without a queue: of all queues that hold failed messages. */
   select(queue: string | undefined, filter: RawFilter, token: Token, all: boolean): Promise<Page<Batch>>;
   count(queue: string, filter: RawFilter): Promise<number>;
+  pending(queue: string, filter: RawPendingFilter, token: Token, all: boolean): Promise<Page<RawPending>>;
+  /** `retry`: `retryNow`; otherwise `cancel`. */
+  changePending(queue: string, filter: RawPendingFilter, retry: boolean): Promise<number>;
   queues(): Promise<QueueInfo[]>;
   conversations(filter: RawEndpointFilter, token: Token, all: boolean): Promise<Page<RawEndpoint>>;
   groups(filter: { service?: string }, token: Token, all: boolean): Promise<Page<ConversationGroup>>;

@@ -1,0 +1,38 @@
+import type { MessageId } from "./verbs.js";
+
+/** What keeps an order of its own, such as a record's id. At most 1 024 characters. A number is the same key as its decimal text. */
+export type Key = string | number;
+
+/** Selects pending messages. An absent field matches every message. */
+export interface PendingFilter {
+  /** Those that were enqueued with this key, at any priority. The cost does not depend on the other keys. */
+  key?: Key;
+  /** The message with this id. Without `key`, finding it reads the queue. */
+  messageId?: MessageId;
+}
+
+/**
+ * A message that is not done.
+ * @typeParam B The body.
+ */
+export interface PendingMessage<B = unknown> {
+  /** The id that `enqueue` returned. */
+  messageId: MessageId;
+  /** The key that it was enqueued with, as text; null if it has none. */
+  key: string | null;
+  /** As it was enqueued. */
+  body: B;
+  /** As it was enqueued. After a refusal in `replay`, also `HttpStatus` and `HttpBody`. */
+  headers: Record<string, string>;
+  /**
+   * "ready": it waits for a handler or for earlier messages of its key, or its handler is running. "delayed": its `delay` is not over.
+   * "retrying": it waits for its next attempt. "failed": it is on hold or in the error queue, until `retryNow` or `cancel`.
+   */
+  state: "ready" | "delayed" | "retrying" | "failed";
+  /** Attempts that have failed. `RetryLater` is not counted. */
+  attempts: number;
+  /** The text of the last failure. */
+  lastError: string | null;
+  /** When a "delayed" or "retrying" message becomes ready; otherwise null. */
+  dueAt: Date | null;
+}
