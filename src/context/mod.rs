@@ -45,12 +45,15 @@ pub(crate) struct Context {
     /// The next conversation number, and the end of its block.
     pub(crate) conversations: Cell<(u64, u64)>,
     counter: Cell<u64>,
+    /// 48 random bits. Added to a number that is unique in this context, they make it unique in the origin.
+    pub(crate) salt: u64,
 }
 
 impl Context {
     pub(crate) fn new(host: Host, gate: Rc<Gate>, instance_id: Rc<str>, catalog: Catalog) -> Self {
         let is_shared = !matches!(host.sharing, Sharing::Alone);
-        let leases = is_shared.then(|| Rc::new(Leases::new(&host, ids::text(host.ids.uuid()))));
+        let id = if is_shared { host.ids.uuid() } else { uuid::Uuid::nil() };
+        let leases = is_shared.then(|| Rc::new(Leases::new(&host, ids::text(id))));
         Self {
             locks: GroupLocks::new(host.sharing.clone(), leases.clone()),
             host,
@@ -67,6 +70,7 @@ impl Context {
             catalog: RefCell::new(Rc::new(catalog)),
             conversations: Cell::new((0, 0)),
             counter: Cell::new(0),
+            salt: id.as_u64_pair().1 & ((1 << 48) - 1),
         }
     }
 

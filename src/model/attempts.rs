@@ -14,6 +14,8 @@ pub(crate) struct InFlight {
     pub(crate) received: u64,
     /// The number after its last redriven row.
     pub(crate) returned: u64,
+    /// Identifies the transaction. It may end after another has taken the lane, and must not clear that one's mark.
+    pub(crate) reader: u64,
 }
 
 /// The transactions that received an endpoint's rows without committing, for poison detection.
@@ -42,7 +44,8 @@ impl AttemptCounts {
         }
         let mut attempt_counts = [self.epoch, self.rollbacks, self.unfinished].map(record::value).to_vec();
         attempt_counts.push(Value::from(self.was_begun));
-        attempt_counts.extend([self.in_flight.received, self.in_flight.returned].map(record::value));
+        let InFlight { received, returned, reader } = self.in_flight;
+        attempt_counts.extend([received, returned, reader].map(record::value));
         Value::list(attempt_counts)
     }
 
@@ -54,8 +57,9 @@ impl AttemptCounts {
         let (epoch, rollbacks, unfinished) = (fields.number()?, fields.number()?, fields.number()?);
         // Older records end here.
         let was_begun = fields.any().boolean().unwrap_or(unfinished > 0);
-        let (received, returned) = (fields.optional_number()?.unwrap_or(0), fields.optional_number()?.unwrap_or(0));
-        Ok(Self { epoch, rollbacks, unfinished, was_begun, in_flight: InFlight { received, returned } })
+        let mut next = || fields.optional_number().map(Option::unwrap_or_default);
+        let in_flight = InFlight { received: next()?, returned: next()?, reader: next()? };
+        Ok(Self { epoch, rollbacks, unfinished, was_begun, in_flight })
     }
 }
 

@@ -18,13 +18,15 @@ pub(crate) struct Expiry {
     pub(crate) from: u64,
     /// The expiry time of the last row that has one. [`NEVER`] if some row expires before an earlier one.
     pub(crate) latest: Instant,
+    /// An expired row was in flight. The due row moves to the end of that attempt.
+    pub(crate) is_deferred: bool,
 }
 
 impl Expiry {
     /// Adds a row, after those that were added before.
     pub(crate) fn add(expiry: &mut Option<Self>, number: u64, at: Instant) {
         if at < NEVER {
-            let known = expiry.get_or_insert(Self { at, from: number, latest: at });
+            let known = expiry.get_or_insert(Self { at, from: number, latest: at, is_deferred: false });
             known.at = known.at.min(at);
             known.latest = if at >= known.latest { at } else { NEVER };
         }
@@ -36,7 +38,12 @@ impl Expiry {
     }
 
     pub(crate) fn record(self) -> Value {
-        Value::list(vec![Value::from(self.at), record::value(self.from), Value::from(self.latest)])
+        Value::list(vec![
+            Value::from(self.at),
+            record::value(self.from),
+            Value::from(self.latest),
+            Value::from(self.is_deferred),
+        ])
     }
 
     pub(crate) fn read(value: &Value) -> Read<Option<Self>> {
@@ -44,7 +51,12 @@ impl Expiry {
             return Ok(None);
         }
         let mut fields = Fields::part(value)?;
-        Ok(Some(Self { at: fields.float()?, from: fields.number()?, latest: fields.float()? }))
+        Ok(Some(Self {
+            at: fields.float()?,
+            from: fields.number()?,
+            latest: fields.float()?,
+            is_deferred: fields.flag()?,
+        }))
     }
 }
 

@@ -97,7 +97,7 @@ pub(crate) type RowAddress = (EndpointId, (Class, u64));
 impl PendingMessage {
     /// The messages of some rows, as `queue` sees them. Those that failed in it and are in the error queue are failed.
     pub(crate) fn of_rows(rows: &Rows, queue: &str) -> impl Iterator<Item = Self> {
-        let failed = rows.failed.as_ref().filter(|failed| *failed.queue == *queue);
+        let failed = rows.failure_in(queue);
         let side = Decoded::parse(&rows.handle).map(|decoded| decoded.side);
         let (class, first) = rows.first;
         (0..rows.count).map(move |index| {

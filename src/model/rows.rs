@@ -152,6 +152,11 @@ impl Rows {
         self.history.as_deref()
     }
 
+    /// The failure that moved this message from a queue to the error queue. A timer on its lane has none.
+    pub(crate) fn failure_in(&self, queue: &str) -> Option<&FailedAt> {
+        self.failed.as_deref().filter(|failed| *failed.queue == *queue && self.first.0 == Class::Received)
+    }
+
     /// One message a row.
     pub fn messages(&self) -> Vec<Message> {
         let mut messages: Vec<Message> = (0..self.count).map(|index| self.message(index)).collect();

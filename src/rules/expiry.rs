@@ -20,8 +20,8 @@ const BYTES: f64 = 16_777_216.0;
 /// The runs in a scan's first read. Each further read takes four times as many, up to `RUNS`.
 const FIRST_RUNS: u64 = 2;
 const RUNS: u64 = 512;
-/// The shortest wait, in milliseconds, before an expired message whose handler is running is checked again.
-const RECHECK: f64 = 1_000.0;
+/// How often an expired message whose handler is running is checked, in milliseconds, in case that tab dies.
+const RECHECK: f64 = 60_000.0;
 
 /// The expired rows of a lane, with their numbers, and the first row that is left to expire.
 #[derive(Default)]
@@ -107,8 +107,8 @@ fn scan(
             }
             let is_full = found.expired.len() >= ROWS || bytes >= BYTES;
             if at <= now && number < free {
-                // The wait doubles, so that a slow handler costs few polls.
-                Expiry::add(&mut found.rest, number, now + (now - at).max(RECHECK));
+                Expiry::add(&mut found.rest, number, now + RECHECK);
+                found.rest.iter_mut().for_each(|rest| rest.is_deferred = true);
             } else if at <= now && !is_full {
                 bytes += run.size_of(index);
                 found.expired.push((number, copy_row(run, work, index)?));

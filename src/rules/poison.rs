@@ -10,9 +10,9 @@
 use std::rc::Rc;
 
 use crate::base::EndpointId;
-use crate::model::{EndpointRecord, InFlight, QueueDefinition};
+use crate::model::{EndpointRecord, QueueDefinition};
 use crate::rules::definitions::define::Defining;
-use crate::work::{Outcome, Purpose, UnitOfWork};
+use crate::work::{Outcome, UnitOfWork};
 
 /// This many consecutive rollbacks switch the queue off.
 pub(crate) const ROLLBACKS: u64 = 5;
@@ -46,10 +46,6 @@ pub(crate) fn count(work: &mut UnitOfWork<'_>, id: EndpointId, attempt: Attempt)
         Attempt::Begun => (attempt_counts.unfinished, attempt_counts.was_begun) = (attempt_counts.unfinished + 1, true),
         Attempt::Failed | Attempt::Withdrawn => attempt_counts.unfinished = attempt_counts.unfinished.saturating_sub(1),
         Attempt::Refused => {}
-    }
-    // An attempt that ends after its lock was released must leave the mark of the next reader.
-    if attempt != Attempt::Begun && (attempt_counts.unfinished == 0 || matches!(work.purpose, Purpose::CommitOf(_))) {
-        attempt_counts.in_flight = InFlight::default();
     }
     if matches!(attempt, Attempt::Failed | Attempt::Refused) {
         attempt_counts.rollbacks += 1;

@@ -16,6 +16,7 @@ use crate::model::{
     Report, Retry, due,
 };
 use crate::rules::poison::{self, Attempt};
+use crate::rules::removal::Marks;
 use crate::rules::{clock_skew, error_queue};
 use crate::work::{Outcome, UnitOfWork};
 
@@ -31,6 +32,7 @@ pub(crate) struct Recover {
     pub(crate) row: (Class, u64),
     /// The endpoints on which the transaction began attempts, which end here.
     pub(crate) attempts: Vec<EndpointId>,
+    pub(crate) marks: Marks,
     pub(crate) failure: Failure,
     pub(crate) policy: Recoverability,
     pub(crate) report: Report,
@@ -46,6 +48,7 @@ impl Recover {
         if is_counted && self.attempts.is_empty() {
             poison::count(work, self.id, Attempt::Refused)?;
         }
+        self.marks.clear(work)?;
         let nothing = Recovered { attempts: 0, next: Next::Rollback, retry_at: None, handle: "".into() };
         let Some(mut conversation) = work.conversation(self.id.conversation)? else { return Ok(nothing) };
         let handle = conversation.handle(self.id.role);

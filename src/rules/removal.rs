@@ -14,14 +14,38 @@ use crate::model::{Class, Conversation, EndpointRecord, InFlight, RUN_ROWS, Syst
 use crate::rules::{poison, recoverability, sweep};
 use crate::store::{Change, StoreName};
 use crate::work::change_set::Taken;
-use crate::work::{Outcome, UnitOfWork};
+use crate::work::{Outcome, UnitOfWork, pass_over};
+
+/// The lanes that a transaction has marked, and the number that identifies it there.
+#[derive(Debug, Default)]
+pub(crate) struct Marks {
+    pub(crate) reader: u64,
+    pub(crate) lanes: Vec<EndpointId>,
+}
+
+impl Marks {
+    /// Clears them, when the transaction ends without consuming its rows.
+    pub(crate) fn clear(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
+        for id in &self.lanes {
+            let Some(mut lane) = pass_over(work.conversation(id.conversation), &mut None)?.flatten() else { continue };
+            let Some(side) = lane.side_mut(id.role) else { continue };
+            if side.attempt_counts.in_flight.reader == self.reader {
+                side.attempt_counts.in_flight = InFlight::default();
+                side.expiry.iter_mut().filter(|expiry| expiry.is_deferred).for_each(|expiry| expiry.at = work.now);
+                // Not `save`: nothing visible has changed, so there is no notification.
+                work.changes.set_conversation(id.conversation, Some(lane));
+            }
+        }
+        Ok(())
+    }
+}
 
 /// Marks what a transaction has received from a lane as in flight.
-pub(crate) fn mark(work: &mut UnitOfWork<'_>, id: EndpointId, taken: &Taken) -> Outcome<()> {
+pub(crate) fn mark(work: &mut UnitOfWork<'_>, id: EndpointId, taken: &Taken, reader: u64) -> Outcome<()> {
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(()) };
     let Some(side) = conversation.side_mut(id.role) else { return Ok(()) };
     let returned = taken.system.iter().filter(|(kind, _)| *kind == System::Returned).map(|(_, number)| number + 1);
-    side.attempt_counts.in_flight = InFlight { received: taken.cursor, returned: returned.max().unwrap_or(0) };
+    side.attempt_counts.in_flight = InFlight { received: taken.cursor, returned: returned.max().unwrap_or(0), reader };
     work.save(conversation);
     Ok(())
 }
@@ -57,6 +81,10 @@ pub(crate) fn remove(work: &mut UnitOfWork<'_>, id: EndpointId, class: Class, fr
     }
     let is_removed = |(other, number): (Class, u64)| other == class && (from..to).contains(&number);
     if side.retry.as_ref().is_some_and(|retry| is_removed(retry.row)) {
+        if side.waits() && side.unread > 0 {
+            let queue = work.queue_of(side.service)?;
+            work.changes.notification.enqueue(&queue.name);
+        }
         recoverability::forget(work, id, side);
     }
     if is_removed(first) && !has_marked_rows(side) {
@@ -86,7 +114,7 @@ fn first_message(side: &EndpointRecord) -> (Class, u64) {
 }
 
 fn has_marked_rows(side: &EndpointRecord) -> bool {
-    let InFlight { received, returned } = side.attempt_counts.in_flight;
+    let InFlight { received, returned, .. } = side.attempt_counts.in_flight;
     side.cursor < received || side.system.iter().any(|row| row.kind == System::Returned && row.number < returned)
 }
 

@@ -9,11 +9,14 @@
 
 use std::collections::VecDeque;
 
-use crate::base::Instant;
+use uuid::Uuid;
+
+use crate::base::ids::text;
+use crate::base::{EndpointId, Instant};
 use crate::model::message::{self, count};
 use crate::model::record::float;
 use crate::model::visibility::segments;
-use crate::model::{EndpointRecord, Queue, QueueDefinition, Run, Status};
+use crate::model::{Class, EndpointRecord, Queue, QueueDefinition, RUN_ROWS, Run, Status};
 use crate::rules::sweep;
 use crate::store::{Bound, Change, Key, Range, Source, StoreName};
 use crate::work::{Outcome, UnitOfWork, pass_over};
@@ -204,4 +207,35 @@ pub(crate) fn delete(work: &mut UnitOfWork<'_>, run: &Run, side: &EndpointRecord
     if let Some(service) = run.service {
         sweep::note(work, service, run.first_order, run.last_order(), 1);
     }
+}
+
+/// Deletes the retained copies of a message that is cancelled. A lane retains one each time that the message has left it
+/// for the error queue: the row with this sequence number, and the redriven ones.
+pub(crate) fn forget_message(work: &mut UnitOfWork<'_>, id: EndpointId, message: Uuid, sequence: u64) -> Outcome<()> {
+    let Some(mut lane) = work.conversation(id.conversation)? else { return Ok(()) };
+    let Some(side) = lane.side_mut(id.role).as_mut() else { return Ok(()) };
+    let redriven = message::keys_between(id, Class::System, 0, side.next_system);
+    let mut runs = work.read_range(StoreName::Messages, redriven, None, Run::read)?;
+    let original = message::keys_between(id, Class::Received, sequence, sequence + count(RUN_ROWS));
+    runs.extend(work.read_range(StoreName::Messages, original, Some(1), Run::read)?);
+    let (message, mut gone) = (text(message), 0);
+    for run in runs {
+        let retained = segments(side, &run).into_iter().filter(|(.., status)| *status == Status::RetainedReceived);
+        let Some(index) = retained.flat_map(|(from, to, _)| from..to).find(|index| run.id_of(*index) == message) else {
+            continue;
+        };
+        gone += 1;
+        if run.class == Class::Received {
+            let number = run.first() + count(index);
+            EndpointRecord::cut_interval(&mut side.kept_intervals, number, number + 1);
+            work.write(Change::Delete(StoreName::Bodies, run.body_key(index)));
+        }
+        if !side.needs(&run) {
+            delete(work, &run, side);
+        }
+    }
+    side.kept = side.kept.saturating_sub(gone);
+    work.count(side.service, |counters| counters.kept = counters.kept.saturating_sub(gone))?;
+    work.save(lane);
+    Ok(())
 }

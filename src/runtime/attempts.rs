@@ -8,7 +8,8 @@ use crate::context::group_locks::Caller;
 use crate::model::{Catalog, Notification};
 use crate::rules::consume::Consume;
 use crate::rules::poison::{Attempt, ROLLBACKS, UNFINISHED, count};
-use crate::rules::{receive_order, removal};
+use crate::rules::receive_order;
+use crate::rules::removal::{self, Marks};
 use crate::runtime::core::Core;
 use crate::runtime::driver::Driver;
 use crate::verbs::Verb;
@@ -38,17 +39,32 @@ pub(crate) struct Begun {
     catalog: Rc<Catalog>,
 }
 
-/// The attempts of one transaction: per queue, the endpoint that it first received from.
-#[derive(Debug, Default)]
-pub(crate) struct Attempts(RefCell<Map<u32, EndpointId>>);
+/// The attempts of one transaction.
+#[derive(Debug)]
+pub(crate) struct Attempts {
+    /// Per queue, the endpoint that it first received from.
+    first: RefCell<Map<u32, EndpointId>>,
+    /// The lanes in which it has marked rows as in flight, and the number that identifies it there.
+    lanes: RefCell<Vec<EndpointId>>,
+    reader: u64,
+}
 
 impl Attempts {
+    pub(crate) fn new(reader: u64) -> Self {
+        Self { first: RefCell::default(), lanes: RefCell::default(), reader }
+    }
+
+    /// Whether it has received from a lane, so that its next receive probably needs a mark too.
+    pub(crate) fn has_lanes(&self) -> bool {
+        !self.lanes.borrow().is_empty()
+    }
+
     /// Whether the verb may be the transaction's first receive from its queue.
     pub(crate) fn may_begin(&self, core: &Core, verb: &Verb) -> bool {
         let Verb::Receive(name, _) = verb else { return false };
         let catalog = core.catalog();
         let number = catalog.queues.get(name).map(|queue| queue.number);
-        number.is_none_or(|number| !self.0.borrow().contains_key(&number))
+        number.is_none_or(|number| !self.first.borrow().contains_key(&number))
     }
 
     /// In the storage transaction that reads the rows: marks those of lanes as in flight, counts the start of an attempt
@@ -74,12 +90,13 @@ impl Attempts {
             let counted = self.count_begin(work, side)?;
             if counted.is_none_or(|(_, is_poison)| !is_poison) {
                 let mut taken = lanes().filter_map(|id| Some((id, reader.changes.taken.get(&id)?)));
-                taken.try_for_each(|(id, taken)| removal::mark(work, id, taken))?;
+                taken.try_for_each(|(id, taken)| removal::mark(work, id, taken, self.reader))?;
             }
             Ok(counted)
         };
         let counted = driver.run(Purpose::Commit, begin).await?;
         driver.hand_over().await?;
+        self.lanes.borrow_mut().extend(lanes());
         let Some((queue, is_poison)) = counted else { return Ok(None) };
         let catalog = driver.catalog;
         Ok(Some(Begun { queue, side, is_poison, notification: changes.notification, catalog }))
@@ -91,7 +108,7 @@ impl Attempts {
             return Ok(None);
         };
         let queue = work.queue_of(service)?.number;
-        if self.0.borrow().contains_key(&queue) {
+        if self.first.borrow().contains_key(&queue) {
             return Ok(None);
         }
         Ok(Some((queue, count(work, id, Attempt::Begun)?)))
@@ -100,7 +117,7 @@ impl Attempts {
     /// Called once [`Self::begin`] is committed. Fails if the messages were poison and the queue was switched off.
     pub(crate) fn begun(&self, core: &Rc<Core>, begun: Begun) -> Result<()> {
         if !begun.is_poison {
-            self.0.borrow_mut().insert(begun.queue, begun.side);
+            self.first.borrow_mut().insert(begun.queue, begun.side);
             return Ok(());
         }
         core.keep_catalog(begun.catalog);
@@ -113,18 +130,18 @@ impl Attempts {
 
     /// Forgets the attempts, because the transaction's commit has reset their counts.
     pub(crate) fn succeed(&self) {
-        self.0.borrow_mut().clear();
+        self.take();
     }
 
     /// The verb that counts the end of the attempts, if any began.
     pub(crate) fn end(&self, attempt: Attempt) -> Option<Rc<Verb>> {
-        let attempts = self.take();
-        (!attempts.is_empty()).then(|| Rc::new(Verb::Attempts(attempts, attempt)))
+        let (sides, marks) = self.take();
+        (!sides.is_empty() || !marks.lanes.is_empty()).then(|| Rc::new(Verb::Attempts(sides, marks, attempt)))
     }
 
-    /// Takes the endpoints that carry the mark of an attempt.
-    pub(crate) fn take(&self) -> Vec<EndpointId> {
-        self.0.take().values().copied().collect()
+    /// Takes the endpoints that carry the count of an attempt, and the marks on lanes.
+    pub(crate) fn take(&self) -> (Vec<EndpointId>, Marks) {
+        (self.first.take().values().copied().collect(), Marks { reader: self.reader, lanes: self.lanes.take() })
     }
 
     /// Ends the attempts without counting them, because the application did not fail.

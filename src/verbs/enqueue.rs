@@ -170,17 +170,22 @@ impl Enqueue {
         if dedupe.map(|id| id.find(work)).transpose()?.flatten().is_some() {
             return Ok(());
         }
+        let ready = |work: &mut UnitOfWork<'_>| work.queue(queue.number).map(|queue| queue.total(|of| of.ready));
+        let (before, mut removed) = (ready(work)?, 0);
         if let Some(key) = replaced {
             let scope = Scope::of(work, &self.queue)?;
-            cancel::key(work, &scope, key)?;
+            removed = cancel::key(work, &scope, key)?;
         }
+        let (after, added) = (ready(work)?, count(self.messages.len()));
+        // Delayed messages take no room yet, but a full queue refuses them too, unless they replace as many.
+        let (grows, needed) = match self.options.delay {
+            Some(_) => (added > removed, 1),
+            None => (after + added > before, added),
+        };
         // In a dry run, the rows that the transaction has received are still counted as ready.
-        let taken: u64 = work.changes.taken.values().map(|taken| taken.rows).sum();
-        let ready = work.queue(queue.number)?.total(|counters| counters.ready).saturating_sub(taken);
-        // Delayed messages take no room yet, but a full queue refuses them too.
-        let added = count(self.messages.len()).min(if self.options.delay.is_some() { 1 } else { u64::MAX });
-        if added > 0 && float(ready + added) > queue.max_length {
-            return work.reject(errors::queue_is_full(queue, ready, added));
+        let left = after.saturating_sub(work.changes.taken.values().map(|taken| taken.rows).sum());
+        if grows && float(left + needed) > queue.max_length {
+            return work.reject(errors::queue_is_full(queue, left, needed));
         }
         Ok(())
     }

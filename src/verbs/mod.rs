@@ -55,6 +55,7 @@ use crate::rules::definitions::define;
 use crate::rules::expiry::Expire;
 use crate::rules::poison::{self, Attempt};
 use crate::rules::recoverability::Recover;
+use crate::rules::removal::Marks;
 use crate::rules::repair::{RecordAddress, RepairOutcome, repair};
 use crate::rules::resume::Resume;
 use crate::store::StoreName;
@@ -98,8 +99,8 @@ pub(crate) enum Verb {
     Custom(Step),
     /// A step of transmission to remote brokers.
     Transmit(transmit::Step),
-    /// Counts a transaction's attempt on these endpoints, for poison detection.
-    Attempts(Vec<EndpointId>, Attempt),
+    /// Counts a transaction's attempt on these endpoints, for poison detection, and clears its marks on lanes.
+    Attempts(Vec<EndpointId>, Marks, Attempt),
     /// Applies the retry policy after a handler has failed.
     Recover(Recover),
     /// Ends the retry delay of conversations.
@@ -183,8 +184,7 @@ impl Verb {
                     // The page was suspended and released the groups, so other readers may have held them since.
                     return work.reject(Loss::Suspended.error());
                 }
-                // `replace` reads the lookups of its key, which earlier verbs of the batch may have changed.
-                if work.changes.effects > 0 && verbs.iter().any(|verb| verb.replaces()) {
+                if work.changes.effects > 0 && verbs.iter().any(|verb| verb.reads_lookups()) {
                     return Err(Interrupt::NeedsFlush);
                 }
                 work.check_leases()?;
@@ -241,11 +241,11 @@ impl Verb {
             Self::Poll(poll) => poll.run(work).map(Answer::Polled),
             Self::Custom(step) => step.run(work).map(Answer::Custom),
             Self::Transmit(step) => step.run(work).map(Answer::Transmission),
-            Self::Attempts(sides, attempt) => {
+            Self::Attempts(sides, marks, attempt) => {
                 for side in sides {
                     poison::count(work, *side, *attempt)?;
                 }
-                Ok(Answer::Done)
+                marks.clear(work).map(|()| Answer::Done)
             }
             Self::Recover(recover) => recover.run(work).map(Answer::Recovered),
             Self::Resume(resume) => resume.run(work).map(|()| Answer::Done),
@@ -259,8 +259,12 @@ impl Verb {
         }
     }
 
-    fn replaces(&self) -> bool {
-        matches!(self, Self::Enqueue(enqueue) if enqueue.options.replace)
+    /// Whether it finds messages through records that earlier verbs of the batch may have changed without a flush.
+    fn reads_lookups(&self) -> bool {
+        match self {
+            Self::Enqueue(enqueue) => enqueue.options.replace,
+            other => matches!(other, Self::Cancel(_) | Self::Reschedule(_) | Self::Custom(_)),
+        }
     }
 
     /// The queue and timeout of a verb that can wait for messages.
@@ -291,7 +295,7 @@ impl Verb {
             Self::Enqueue(enqueue) => enqueue.options.delay.is_none() && !enqueue.options.replace,
             Self::Define(_) | Self::AlterQueue(..) | Self::AlterService(..) => false,
             Self::DropService(_) | Self::DropQueue(_) => false,
-            Self::Attempts(_, attempt) => *attempt == Attempt::Withdrawn,
+            Self::Attempts(.., attempt) => *attempt == Attempt::Withdrawn,
             Self::Recover(recover) => recover.policy.finally != Finally::Rollback,
             _ => true,
         }

@@ -66,7 +66,7 @@ impl Verb {
             Self::Consume(consumes) => {
                 consumes.iter().for_each(|consume| prefetch_endpoint(context, reads, consume.side))
             }
-            Self::Attempts(sides, _) => sides.iter().for_each(|side| prefetch_endpoint(context, reads, *side)),
+            Self::Attempts(sides, ..) => sides.iter().for_each(|side| prefetch_endpoint(context, reads, *side)),
             Self::Deliver(deliver) => deliver.prefetch(&context.catalog(), reads),
             Self::All(verbs, _) => verbs.iter().for_each(|verb| verb.prefetch(context, reads)),
             _ => {}

@@ -16,6 +16,7 @@ mod definitions;
 mod delayed;
 mod failures;
 mod locking;
+mod pending;
 #[cfg(not(target_arch = "wasm32"))]
 mod random;
 mod repair;

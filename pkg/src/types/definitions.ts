@@ -67,7 +67,10 @@ export interface QueueOptions {
   body?: Validation;
   /** The default `timeToLive` of messages that are enqueued from now on, in milliseconds. Default Infinity. */
   timeToLive?: number;
-  /** `enqueue` rejects with QueueFull rather than exceed this many messages of status 1. Delayed and failed ones enter all the same when their time comes. Default Infinity. */
+  /**
+   * `enqueue` rejects with QueueFull rather than exceed this many messages of status 1. A `replace` that adds no more than it removes is accepted, and
+   * delayed and retried messages always enter when their time comes. Default Infinity.
+   */
   maxLength?: number;
 }
 

@@ -11,7 +11,7 @@ export interface DelayedMessage {
   time: Date;
   /** As they were given. */
   headers: Record<string, string>;
-  /** `messageType`; of a message of `enqueue` its `priority`, too, and its `key` if it has one. */
+  /** `messageType`. A message of `enqueue` also has `priority`, and may have `key`, `ordered`, `dedupeId` and `expiresAt`. */
   properties: Record<string, string>;
   /** Structured-clone value; `encodeBody` makes it JSON-safe. */
   body: any;

@@ -77,7 +77,7 @@ async fn unread(
     let filter = RowFilter { status: Some(vec![1.0]), key: filter.key.clone(), ..RowFilter::default() };
     let selection = Selection { queue: (part == QUEUED).then_some(queue), shows_held: true };
     let Page { rows, next } = select(driver, selection, &filter, position, Extent::Page).await?;
-    let own = rows.iter().filter(|rows| rows.failed.as_ref().is_some_and(|at| at.queue == *queue) == (part == FAILED));
+    let own = rows.iter().filter(|rows| rows.failure_in(queue).is_some() == (part == FAILED));
     Ok(Page { rows: own.flat_map(|rows| PendingMessage::of_rows(rows, queue)).collect(), next })
 }
 

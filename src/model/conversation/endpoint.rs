@@ -135,6 +135,20 @@ impl EndpointRecord {
         }
     }
 
+    /// Removes `from..to` from the intervals. Returns how many numbers were removed.
+    pub(crate) fn cut_interval(intervals: &mut Vec<Interval>, from: u64, to: u64) -> u64 {
+        let parts = intervals.iter().flat_map(|interval| {
+            let before = Interval { from: interval.from, to: interval.to.min(from) };
+            let behind = Interval { from: interval.from.max(to), to: interval.to };
+            [before, behind]
+        });
+        let left: Vec<Interval> = parts.filter(|part| part.from < part.to).collect();
+        let length = |intervals: &[Interval]| intervals.iter().map(|interval| interval.to - interval.from).sum::<u64>();
+        let gone = length(intervals).saturating_sub(length(&left));
+        *intervals = left;
+        gone
+    }
+
     /// Whether it is in a back-off after a failure, or on hold. RECEIVE skips it until that ends.
     pub(crate) fn waits(&self) -> bool {
         self.retry.as_ref().is_some_and(|retry| retry.until.is_some())

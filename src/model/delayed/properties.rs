@@ -19,8 +19,8 @@ const PRIORITY: &str = "priority";
 /// "false": the order of the message does not matter.
 const ORDERED: &str = "ordered";
 const DEDUPE_ID: &str = "dedupeId";
-/// Whole milliseconds.
-const TIME_TO_LIVE: &str = "timeToLive";
+/// In epoch milliseconds. Not a duration, because the store moves a message's time after a failed dispatch.
+const EXPIRES_AT: &str = "expiresAt";
 
 impl From<Delayed> for DelayedMessage {
     fn from(delayed: Delayed) -> Self {
@@ -35,7 +35,7 @@ impl From<Delayed> for DelayedMessage {
             }
         };
         properties.extend(delayed.seen.as_ref().map(|id| (DEDUPE_ID, Rc::clone(id))));
-        properties.extend(delayed.time_to_live.to_u64().map(|ms| (TIME_TO_LIVE, ms.to_string().into())));
+        properties.extend((delayed.time + delayed.time_to_live).to_u64().map(|at| (EXPIRES_AT, at.to_string().into())));
         Self {
             message_id: text(delayed.id),
             destination,
@@ -51,7 +51,7 @@ impl From<Delayed> for DelayedMessage {
 
 impl DelayedMessage {
     /// A property by name. Every message has `messageType`. One for a queue also has `priority`, and may have `key`,
-    /// `ordered`, `dedupeId` and `timeToLive`.
+    /// `ordered`, `dedupeId` and `expiresAt`.
     pub fn property(&self, name: &str) -> Option<&Rc<str>> {
         self.properties.iter().find(|(other, _)| &**other == name).map(|(_, value)| value)
     }
@@ -95,7 +95,7 @@ impl DelayedMessage {
             body: self.body.clone(),
             time: self.time,
             waits: self.number_of_retries,
-            time_to_live: self.property(TIME_TO_LIVE).and_then(|ms| ms.parse().ok()).map_or(NEVER, float),
+            time_to_live: self.property(EXPIRES_AT).and_then(|at| at.parse().ok()).map_or(NEVER, float) - self.time,
             seen: self.property(DEDUPE_ID).cloned(),
             handoff: None,
         })

@@ -4,9 +4,7 @@
 use super::{Lost, lost_in, problem_of, raw_row, read_key};
 use crate::base::{Body, EndpointId, Role, Value};
 use crate::model::message::{self, count, system};
-use crate::model::{
-    Class, Conversation, Dropped, EndpointRecord, Interval, RUN_ROWS, Read, Row, Run, State, System, Unreadable,
-};
+use crate::model::{Class, Conversation, Dropped, EndpointRecord, RUN_ROWS, Read, Row, Run, State, System, Unreadable};
 use crate::rules::remote::failing::after_loss;
 use crate::rules::{arrival, error_queue, recoverability, retention};
 use crate::store::{Change, Key, Range, StoreName};
@@ -281,7 +279,7 @@ impl Rows {
                     taken.unread = side.count_between(side.cursor, self.to);
                     side.advance(self.to);
                 }
-                taken.kept = cut(&mut side.kept_intervals, self.from, self.to);
+                taken.kept = EndpointRecord::cut_interval(&mut side.kept_intervals, self.from, self.to);
             }
             Class::Sent => {
                 if let Some(outgoing) = side.outgoing.as_ref().filter(|outgoing| outgoing.acknowledged < self.to) {
@@ -295,7 +293,7 @@ impl Rows {
                         outgoing.entry = outgoing.entry.filter(|_| self.to < side.next_send);
                     }
                 }
-                taken.copies = cut(&mut side.copied_intervals, self.from, self.to);
+                taken.copies = EndpointRecord::cut_interval(&mut side.copied_intervals, self.from, self.to);
             }
             // Parked rows are unacknowledged, so the peer sends them again.
             Class::Parked => {
@@ -382,18 +380,4 @@ impl Rows {
         });
         Ok(())
     }
-}
-
-/// Removes `from..to` from the intervals. Returns how many numbers were removed.
-fn cut(intervals: &mut Vec<Interval>, from: u64, to: u64) -> u64 {
-    let parts = intervals.iter().flat_map(|interval| {
-        let before = Interval { from: interval.from, to: interval.to.min(from) };
-        let behind = Interval { from: interval.from.max(to), to: interval.to };
-        [before, behind]
-    });
-    let left: Vec<Interval> = parts.filter(|part| part.from < part.to).collect();
-    let length = |intervals: &[Interval]| intervals.iter().map(|interval| interval.to - interval.from).sum::<u64>();
-    let gone = length(intervals).saturating_sub(length(&left));
-    *intervals = left;
-    gone
 }

@@ -109,7 +109,8 @@ impl Transaction {
             self.phase.set(Phase::Committing);
             self.core.runs.clear();
         }
-        let recover = Recover { id, row, attempts: self.attempts.take(), failure, policy, report };
+        let (attempts, marks) = self.attempts.take();
+        let recover = Recover { id, row, attempts, marks, failure, policy, report };
         let purpose = if is_open { Purpose::CommitOf(self.number) } else { Purpose::Commit };
         let outcome =
             self.core.commit(Rc::new(Verb::Recover(recover)), purpose, 0, None, Some(Rc::clone(&self.tally))).await;

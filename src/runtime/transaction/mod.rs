@@ -62,8 +62,6 @@ pub struct Transaction {
     state: RefCell<Option<State>>,
     waiting: RefCell<Vec<oneshot::Sender<()>>>,
     attempts: Attempts,
-    /// It has received from a lane, so its next receive probably needs a mark too.
-    reads_lanes: Cell<bool>,
     /// The first row received: the one that [`Self::recover`] counts a failure against.
     first: RefCell<Option<(EndpointId, (Class, u64))>>,
     on_lost: RefCell<Option<OnLost>>,
@@ -93,6 +91,7 @@ impl Transaction {
     pub(crate) fn new(core: Rc<Core>, lock_timeout: f64, tally: Rc<Tally>) -> Self {
         let number = core.unique();
         Self {
+            attempts: Attempts::new(core.salt + number),
             core,
             lock_timeout,
             tally,
@@ -100,8 +99,6 @@ impl Transaction {
             phase: Cell::new(Phase::Open),
             state: RefCell::new(Some(State::default())),
             waiting: RefCell::default(),
-            attempts: Attempts::default(),
-            reads_lanes: Cell::new(false),
             first: RefCell::default(),
             on_lost: RefCell::default(),
         }
@@ -194,18 +191,14 @@ impl Transaction {
 
     async fn attempt(&self, verb: &Rc<Verb>, call: u64, changes: &mut ChangeSet) -> Outcome<Answer> {
         let is_receive = matches!(**verb, Verb::Receive(..));
-        let mut marks = self.attempts.may_begin(&self.core, verb) || (is_receive && self.reads_lanes.get());
+        let mut marks = self.attempts.may_begin(&self.core, verb) || (is_receive && self.attempts.has_lanes());
         let mut has_room = true;
         let taken = changes.taken.clone();
         loop {
             let outcome = self.dry_run(verb, call, changes, marks).await;
             match &outcome {
-                Ok(Answer::Received(_, consumes)) if consumes.iter().any(|consume| consume.is_lane) => {
-                    self.reads_lanes.set(true);
-                    if marks || !has_room {
-                        return outcome;
-                    }
-                    marks = true;
+                Ok(Answer::Received(_, found)) if !marks && has_room && found.iter().any(|rows| rows.is_lane) => {
+                    marks = true
                 }
                 Ok(_) => return outcome,
                 // The disk is too full for the attempt's mark. Receive without it, since receiving frees space.
@@ -257,9 +250,9 @@ impl Transaction {
         let answer = attempt.await?;
         if let Some(begun) = begun {
             self.attempts.begun(&self.core, begun)?;
-            if !self.is_open() {
-                self.attempts.withdraw(&self.core);
-            }
+        }
+        if !self.is_open() {
+            self.attempts.withdraw(&self.core);
         }
         Ok(answer)
     }

@@ -80,11 +80,15 @@ pub(super) async fn open(name: &str, is_known: bool) -> Result<Database> {
 
 /// A database that was opened, if it has the broker's object stores.
 fn ours(database: idb::Database) -> Result<Database> {
-    let names = database.store_names();
-    let name = database.name();
+    let checked = check_stores(&database);
     let database = Database(database.into());
+    checked.map(|()| database)
+}
+
+fn check_stores(database: &idb::Database) -> Result<()> {
+    let (name, names) = (database.name(), database.store_names());
     if StoreName::ALL.iter().all(|store| names.iter().any(|name| name == store.name())) {
-        return Ok(database);
+        return Ok(());
     }
     let text =
         format!("The database \"{name}\" exists and is not a broker's. It was left as it is: choose another name.");
@@ -126,8 +130,8 @@ impl Upgrade {
         let Ok(request) = idb::Event::target(event) else { return };
         self.transaction = request.transaction();
         let made = if event.old_version().is_ok_and(|version| version >= 1) {
-            // A step runs only on a database from before it.
-            Ok(())
+            // Another application's database must keep its version.
+            event.database().map_err(from_idb).and_then(|database| check_stores(&database))
         } else if self.is_known {
             Err(Error::closed())
         } else {

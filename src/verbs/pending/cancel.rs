@@ -10,15 +10,16 @@ use crate::base::ids::text;
 use crate::model::delayed::all_messages;
 use crate::model::delayed::run::Run;
 use crate::model::lane::{ROLE, named, names_of};
-use crate::model::{Class, Conversation, RowAddress};
+use crate::model::{Class, Conversation, RowAddress, System};
 use crate::rules::dedupe::DedupeKey;
 use crate::rules::delayed::tombstones::{Removal, recall, remember};
 use crate::rules::delayed::{due, handoff, runs};
-use crate::rules::{by_key, removal};
+use crate::rules::message_reader::read_row;
+use crate::rules::{by_key, removal, retention};
 use crate::store::{Key, StoreName};
 use crate::verbs::custom_store::change;
 use crate::verbs::{Cancel, errors};
-use crate::work::{Outcome, UnitOfWork, for_all};
+use crate::work::{Outcome, UnitOfWork, for_all, pass_over};
 
 /// The delayed runs examined between two flushes.
 const RUNS: u32 = 32;
@@ -50,10 +51,10 @@ pub(crate) fn key(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, key: &Rc<str>) -
 
 /// Removes one message, unless it came by a dialog or is in flight.
 pub(super) fn row(work: &mut UnitOfWork<'_>, (id, (class, number)): RowAddress) -> Outcome<u64> {
-    let lane = work.conversation(id.conversation)?.filter(|conversation| conversation.lane.is_some());
+    let lane = work.conversation(id.conversation)?.filter(|conversation| is_enqueued(conversation));
     let Some(lane) = lane else { return Ok(0) };
     let from = number.max(removal::first_free(work, &lane, class)?);
-    removal::remove(work, id, class, from, number + 1)
+    remove(work, &lane, class, from, number + 1)
 }
 
 /// Cancels messages in a custom store that this database can't find by key: another one stored them, or format 1 did.
@@ -76,17 +77,47 @@ pub(super) fn listed(work: &mut UnitOfWork<'_>, ids: &[Uuid]) -> Outcome<u64> {
     Ok(count)
 }
 
+/// Whether its messages came by `enqueue`, and not by a dialog.
+fn is_enqueued(conversation: &Conversation) -> bool {
+    conversation.failed().map_or(conversation.lane.is_some(), |failed| failed.lane.is_some())
+}
+
 /// Removes all messages of these lanes that are not in flight.
 fn lanes(work: &mut UnitOfWork<'_>, lanes: &[Conversation]) -> Outcome<u64> {
     let mut count = 0;
-    for_all(lanes.iter(), &mut |lane| {
+    for_all(lanes.iter().filter(|lane| is_enqueued(lane)), &mut |lane| {
         for class in [Class::Received, Class::System] {
             let from = removal::first_free(work, lane, class)?;
-            count += removal::remove(work, lane.id_of(ROLE), class, from, u64::MAX)?;
+            count += remove(work, lane, class, from, u64::MAX)?;
         }
         Ok(())
     })?;
     Ok(count)
+}
+
+/// Removes rows of a lane and, for messages that have failed before, the copies that their queue retains.
+fn remove(work: &mut UnitOfWork<'_>, lane: &Conversation, class: Class, from: u64, to: u64) -> Outcome<u64> {
+    let id = lane.id_of(ROLE);
+    let Some(side) = lane.side(ROLE) else { return Ok(0) };
+    let (source, numbers): (_, Vec<u64>) = match (lane.failed(), class) {
+        (Some(failed), Class::Received) => (Rc::clone(&failed.handle), (side.cursor..side.next_expected).collect()),
+        (_, Class::System) => {
+            let returned = side.system.iter().filter(|row| row.kind == System::Returned);
+            (lane.handle(ROLE), returned.map(|row| row.number).collect())
+        }
+        _ => return removal::remove(work, id, class, from, to),
+    };
+    for number in numbers.into_iter().filter(|number| (from..to).contains(number)) {
+        let found = pass_over(work.find(&source), &mut None)?.flatten();
+        let Some((source, role)) = found.filter(|(found, role)| found.side(*role).is_some_and(|side| side.kept > 0))
+        else {
+            break;
+        };
+        let (row, sequence, _) = read_row(work, id, class, number)?;
+        let sequence = lane.failed().map_or(sequence, |failed| failed.sequence);
+        retention::forget_message(work, source.id_of(role), row.id, sequence)?;
+    }
+    removal::remove(work, id, class, from, to)
 }
 
 /// Deletes whole runs. A message that this unit of work has changed is no longer where its run says.

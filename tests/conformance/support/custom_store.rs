@@ -359,6 +359,10 @@ impl DelayedMessageStore for Elsewhere {
         })
     }
 
+    fn can_select(&self) -> bool {
+        self.has_views
+    }
+
     fn count(&self) -> LocalBoxFuture<'static, Result<Option<u64>>> {
         let has_views = self.has_views;
         self.call("count", move |inner, _, _| {

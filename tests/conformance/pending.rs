@@ -1,0 +1,112 @@
+//! Pending messages: listing, cancelling, replacing, retrying, holding and expiring them.
+
+mod cancel;
+mod costs;
+mod custom_store;
+mod expiry;
+mod hold;
+mod limits;
+mod list;
+mod races;
+mod replace;
+mod upgrade;
+
+use std::rc::Rc;
+
+use pocket_broker::body::Body;
+use pocket_broker::{
+    Broker, Delay, EnqueueOptions, Extent, FailureKind, Finally, PendingFilter, PendingMessage, Recoverability,
+    Recovered, Report, Transaction,
+};
+
+use super::failures::recoverability::failure;
+use super::support::shop::{Shop, keyed, show_body, top_of};
+
+const QUEUE: &str = "kitchen";
+const NONE: [&str; 0] = [];
+
+fn all() -> PendingFilter {
+    PendingFilter::default()
+}
+
+fn key(key: &str) -> PendingFilter {
+    PendingFilter { key: Some(key.into()), ..all() }
+}
+
+/// The filter for the pending message with this body.
+async fn id_of(broker: &Broker, body: &str) -> PendingFilter {
+    let found = list(broker, &all()).await.into_iter().find(|message| show_body(&message.body) == body);
+    PendingFilter { message_id: Some(found.expect("it is pending").message_id), ..all() }
+}
+
+fn delayed(key: &str, ms: f64) -> EnqueueOptions {
+    EnqueueOptions { delay: Some(Delay::After(ms)), ..keyed(key) }
+}
+
+async fn list(broker: &Broker, filter: &PendingFilter) -> Vec<PendingMessage> {
+    broker.pending(QUEUE, filter, None, Extent::All).await.expect("it can be listed").rows
+}
+
+/// The pending messages, each as "body state".
+async fn states(broker: &Broker, filter: &PendingFilter) -> Vec<String> {
+    let show = |message: &PendingMessage| format!("{} {}", show_body(&message.body), message.state.name());
+    list(broker, filter).await.iter().map(show).collect()
+}
+
+async fn cancel(broker: &Broker, filter: &PendingFilter) -> u64 {
+    broker.cancel_pending(QUEUE, filter).await.expect("it can be cancelled")
+}
+
+async fn retry_now(broker: &Broker, filter: &PendingFilter) -> u64 {
+    broker.retry_now(QUEUE, filter).await.expect("it can be retried")
+}
+
+/// Receives until the queue has nothing ready, and returns the bodies.
+async fn drain(broker: &Broker) -> Vec<String> {
+    let mut bodies = Vec::new();
+    loop {
+        let rows = broker.receive(QUEUE, Default::default(), None).await.expect("the queue is on");
+        if rows.is_empty() {
+            return bodies;
+        }
+        bodies.extend(rows.iter().flat_map(|rows| rows.messages()).map(|message| show_body(&message.body)));
+    }
+}
+
+/// A running handler, and the bodies that it has.
+async fn handle(broker: &Broker, top: u32) -> (Rc<Transaction>, Vec<String>) {
+    let transaction = broker.begin().expect("the broker is open");
+    let rows = transaction.receive(QUEUE, top_of(top)).await.expect("the queue is on");
+    (transaction, rows.iter().flat_map(|rows| rows.messages()).map(|message| show_body(&message.body)).collect())
+}
+
+async fn fail_with(transaction: &Transaction, kind: FailureKind, finally: Finally, report: Report) -> Recovered {
+    let policy = Recoverability { immediate_retries: 0, delayed_retries: 1, time_increase: 10_000.0, finally };
+    transaction.recover_with(failure(kind), policy, report).await.expect("it can be stored").expect("it counts")
+}
+
+/// The next message fails once, and waits 10 s.
+async fn make_retrying(broker: &Broker) {
+    fail_with(&handle(broker, 1).await.0, FailureKind::Ordinary, Finally::Hold, Report::default()).await;
+}
+
+/// The next message fails for good.
+async fn make_failed(broker: &Broker, finally: Finally) -> Recovered {
+    fail_with(&handle(broker, 1).await.0, FailureKind::Unrecoverable, finally, Report::default()).await
+}
+
+/// Under one key: a message in the error queue, a retrying one, a ready one and a delayed one.
+async fn one_in_each_state(shop: &Shop, key: &str) {
+    shop.enqueue_key(QUEUE, key, &format!("{key}1")).await;
+    make_failed(&shop.broker, Finally::ErrorQueue).await;
+    shop.enqueue_key(QUEUE, key, &format!("{key}2")).await;
+    make_retrying(&shop.broker).await;
+    shop.enqueue_key(QUEUE, key, &format!("{key}3")).await;
+    shop.enqueue_as(QUEUE, &format!("{key}4"), delayed(key, 60_000.0)).await;
+}
+
+/// Enqueues messages whose bodies get records of their own.
+async fn enqueue_large(shop: &Shop, bodies: &[&str], options: EnqueueOptions) {
+    let large = |body: &&str| shop.message_of("DEFAULT", Body { size: 70_000.0, ..Body::small((*body).into()) });
+    shop.broker.enqueue(QUEUE, bodies.iter().map(large).collect(), options, None).await.expect("it can be enqueued");
+}

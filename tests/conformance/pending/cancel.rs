@@ -1,0 +1,179 @@
+//! `cancel_pending`: what it removes, and that nothing of it remains.
+
+use pocket_broker::definitions::Status;
+use pocket_broker::error::{Error, ErrorCode};
+use pocket_broker::store::{Fault, Operation, StoreName};
+use pocket_broker::{EnqueueOptions, Extent, FailedFilter, Finally, RowFilter};
+
+use super::super::support::shop::{Shop, archived, keyed, show_all};
+use super::*;
+
+mount! {
+    cancel_removes_a_key_in_every_state,
+    cancel_removes_one_message_in_every_state,
+    cancel_of_everything_leaves_no_record,
+    cancel_of_everything_is_one_commit,
+    cancel_leaves_dialogs_and_timers,
+    a_message_cancelled_in_the_middle_of_a_run_is_gone_for_good,
+    a_run_goes_with_its_last_row_and_its_large_bodies,
+    cancelling_the_head_frees_its_key,
+    the_copies_retained_when_a_message_failed_go_with_it,
+    cancel_removes_redriven_messages_and_those_outside_a_queue_that_is_off,
+}
+
+async fn cancel_one(shop: &Shop, body: &str) {
+    assert_eq!(cancel(&shop.broker, &id_of(&shop.broker, body).await).await, 1, "{body}");
+    shop.assert_sound().await;
+}
+
+async fn cancel_removes_a_key_in_every_state(shop: &Shop) {
+    one_in_each_state(shop, "a").await;
+    one_in_each_state(shop, "b").await;
+    shop.enqueue_as(QUEUE, "a5", EnqueueOptions { priority: 9.0, ..keyed("a") }).await;
+    shop.enqueue_key("counter", "a", "another queue").await;
+    assert_eq!(cancel(&shop.broker, &key("a")).await, 5);
+    assert_eq!(cancel(&shop.broker, &key("a")).await, 0);
+    assert_eq!(states(&shop.broker, &all()).await, ["b1 failed", "b2 retrying", "b3 ready", "b4 delayed"]);
+    assert_eq!(shop.rows("counter").await.len(), 1);
+}
+
+async fn cancel_removes_one_message_in_every_state(shop: &Shop) {
+    one_in_each_state(shop, "a").await;
+    for (body, left) in [("a3", 3), ("a1", 2), ("a4", 1), ("a2", 0)] {
+        let id = id_of(&shop.broker, body).await;
+        assert_eq!(shop.broker.cancel_pending("counter", &id).await.expect("it works"), 0, "it is not in that queue");
+        assert_eq!((cancel(&shop.broker, &id).await, cancel(&shop.broker, &id).await), (1, 0));
+        assert_eq!(list(&shop.broker, &all()).await.len(), left);
+        shop.assert_sound().await;
+    }
+}
+
+/// More than a page of lanes, of failed messages and of delayed runs.
+async fn fill(shop: &Shop) -> u64 {
+    shop.enqueue_many(QUEUE, 0..300, EnqueueOptions { time_to_live: Some(1.0), ..keyed("old") }).await;
+    shop.pass(1.0).await;
+    let keys = (0..300).map(|number| shop.try_enqueue(QUEUE, "m", keyed(&number.to_string())));
+    let later = (0..40).map(|number| shop.try_enqueue(QUEUE, "m", delayed(&number.to_string(), 1.0)));
+    futures_util::future::try_join_all(keys.chain(later)).await.expect("they can be enqueued");
+    shop.enqueue_many(QUEUE, 0..20, EnqueueOptions { ordered: false, ..EnqueueOptions::default() }).await;
+    enqueue_large(shop, &["large"], EnqueueOptions { key: None, ..delayed("", 1.0) }).await;
+    661
+}
+
+async fn cancel_of_everything_leaves_no_record(shop: &Shop) {
+    let count = fill(shop).await;
+    assert_eq!(cancel(&shop.broker, &all()).await, count);
+    use StoreName::*;
+    for store in [Conversations, Members, Messages, Bodies, Turns, Due, Delayed] {
+        assert_eq!(shop.records_in(store).await, 0, "{store:?}");
+    }
+}
+
+async fn cancel_of_everything_is_one_commit(shop: &Shop) {
+    let count = fill(shop).await;
+    shop.faults.plan(Operation::Commit, 1, Fault::Fail(Error::new(ErrorCode::QuotaExceeded, "full")));
+    assert!(shop.broker.cancel_pending(QUEUE, &all()).await.is_err());
+    assert_eq!(list(&shop.broker, &all()).await.len() as u64, count);
+    let next = shop.try_enqueue(QUEUE, "after", keyed("299"));
+    let (cancelled, _) = futures_util::future::join(cancel(&shop.broker, &all()), next).await;
+    assert_eq!((cancelled, states(&shop.broker, &all()).await), (count, vec!["after ready".to_owned()]));
+}
+
+async fn cancel_leaves_dialogs_and_timers(shop: &Shop) {
+    shop.order("refused").await;
+    make_failed(&shop.broker, Finally::ErrorQueue).await;
+    shop.order("order").await;
+    shop.enqueue_key(QUEUE, "a", "a1").await;
+    shop.timer_of(&shop.messages("error", RowFilter::default()).await[0].conversation_handle, 1.0, "").await;
+    let lane = shop.messages(QUEUE, RowFilter::default()).await.remove(1).conversation_handle;
+    shop.timer_of(&lane, 1.0, "").await;
+    shop.pass(1.0).await;
+    for body in ["refused", "order"] {
+        assert_eq!(cancel(&shop.broker, &id_of(&shop.broker, body).await).await, 0);
+    }
+    assert_eq!(cancel(&shop.broker, &all()).await, 1);
+    assert_eq!(shop.rows(QUEUE).await, ["1 Order 0 order", "1 DialogTimer 1"]);
+    assert_eq!(states(&shop.broker, &all()).await, ["refused failed", "order ready", " ready"]);
+}
+
+async fn a_message_cancelled_in_the_middle_of_a_run_is_gone_for_good(shop: &Shop) {
+    shop.retain(QUEUE, true).await;
+    shop.enqueue_many(QUEUE, 0..7, keyed("a")).await;
+    // The other tab has the run in its cache.
+    let tab = shop.another_tab().await;
+    handle(&tab, 1).await.0.commit().await.expect("it commits");
+    for body in ["3", "6", "1", "4"] {
+        cancel_one(shop, body).await;
+    }
+    assert_eq!(shop.queue(QUEUE).await.ready, 2);
+    let (transaction, bodies) = handle(&tab, 10).await;
+    assert_eq!(bodies, ["2", "5"]);
+    transaction.commit().await.expect("it commits");
+    let retained = ["0 DEFAULT 0 0", "0 DEFAULT 2 2", "0 DEFAULT 5 5"];
+    assert_eq!(shop.rows(QUEUE).await, retained);
+    let lane = shop.messages(QUEUE, RowFilter::default()).await.remove(0).conversation_handle;
+    assert_eq!(shop.broker.end_conversation(&lane, archived()).await.expect("it ends").archived, 3);
+    let archive = shop.broker.archive(&RowFilter::default(), None, Extent::All).await.expect("it can be read");
+    assert_eq!(show_all(&archive.rows), retained);
+    assert_eq!(tab.stats().await.expect("it can be read").counts.receives, 3);
+    tab.close().await;
+}
+
+async fn a_run_goes_with_its_last_row_and_its_large_bodies(shop: &Shop) {
+    for run in [["a", "b"], ["c", "d"], ["e", "f"]] {
+        enqueue_large(shop, &run, keyed("a")).await;
+    }
+    let stored = async || (shop.records_in(StoreName::Messages).await, shop.records_in(StoreName::Bodies).await);
+    handle(&shop.broker, 1).await.0.commit().await.expect("it commits");
+    for (body, left) in [("d", (3, 5)), ("c", (2, 4)), ("b", (1, 2)), ("f", (1, 1))] {
+        cancel_one(shop, body).await;
+        assert_eq!(stored().await, left, "after {body}");
+    }
+    shop.enqueue_key(QUEUE, "a", "g").await;
+    handle(&shop.broker, 1).await.0.commit().await.expect("it commits");
+    assert_eq!(stored().await, (1, 0), "the run went with the row before its gap");
+}
+
+async fn the_copies_retained_when_a_message_failed_go_with_it(shop: &Shop) {
+    shop.retain(QUEUE, true).await;
+    enqueue_large(shop, &["done", "twice", "back"], keyed("a")).await;
+    handle(&shop.broker, 1).await.0.commit().await.expect("it commits");
+    for _ in 0..2 {
+        make_failed(&shop.broker, Finally::ErrorQueue).await;
+        make_failed(&shop.broker, Finally::ErrorQueue).await;
+        retry_now(&shop.broker, &all()).await;
+    }
+    make_failed(&shop.broker, Finally::ErrorQueue).await;
+    assert_eq!(states(&shop.broker, &all()).await, ["twice failed", "back ready"]);
+    assert_eq!((shop.queue(QUEUE).await.retained, cancel(&shop.broker, &key("a")).await), (6, 2));
+    assert_eq!(
+        (shop.rows(QUEUE).await, shop.records_in(StoreName::Bodies).await),
+        (vec!["0 DEFAULT 0 done".to_owned()], 1)
+    );
+}
+
+async fn cancelling_the_head_frees_its_key(shop: &Shop) {
+    shop.enqueue_many(QUEUE, 0..3, keyed("a")).await;
+    make_retrying(&shop.broker).await;
+    cancel_one(shop, "1").await;
+    assert_eq!(drain(&shop.broker).await, NONE, "the head still waits");
+    shop.notices();
+    cancel_one(shop, "0").await;
+    assert!(shop.notices().iter().any(|notice| notice.enqueued.contains(&QUEUE.into())), "readers are woken");
+    assert_eq!(list(&shop.broker, &all()).await[0].attempts, 0);
+    assert_eq!(drain(&shop.broker).await, ["2"]);
+}
+
+async fn cancel_removes_redriven_messages_and_those_outside_a_queue_that_is_off(shop: &Shop) {
+    enqueue_large(shop, &["back", "inside"], keyed("a")).await;
+    make_failed(&shop.broker, Finally::ErrorQueue).await;
+    shop.switch(QUEUE, Status::Off).await;
+    shop.broker.return_to_source(&FailedFilter::default()).await.expect("it works");
+    shop.enqueue_many(QUEUE, 0..4, keyed("a")).await;
+    for body in ["2", "0", "inside", "back"] {
+        cancel_one(shop, body).await;
+    }
+    assert_eq!(shop.outside().await, ["DEFAULT 3 1", "DEFAULT 5 3"]);
+    shop.switch(QUEUE, Status::On).await;
+    assert_eq!(drain(&shop.broker).await, ["1", "3"]);
+}

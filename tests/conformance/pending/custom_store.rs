@@ -1,0 +1,119 @@
+//! Pending messages in a custom delayed message store.
+
+use pocket_broker::clock::Clock;
+use pocket_broker::error::ErrorCode;
+use pocket_broker::{Broker, EnqueueOptions, Extent};
+
+use super::super::custom_store::delivery::settings;
+use super::super::support::custom_store::{Elsewhere, Trouble, settle};
+use super::super::support::shop::{Shop, keyed, refused};
+use super::*;
+
+mount! {
+    messages_in_the_store_and_the_handoff_are_listed_and_cancelled,
+    replace_needs_no_answer_from_the_store,
+    messages_of_another_sender_are_listed_and_cancelled,
+    a_time_to_live_survives_the_store,
+    cancel_fails_with_the_store_only_if_it_has_changed_nothing,
+    a_store_that_cannot_list_is_not_supported,
+}
+
+async fn open(shop: &Shop, store: &Elsewhere) -> Broker {
+    let tab = shop.tab_with(settings(), store).await;
+    settle().await;
+    tab
+}
+
+async fn enqueue(shop: &Shop, tab: &Broker, body: &str, options: EnqueueOptions) {
+    tab.enqueue(QUEUE, vec![shop.message("DEFAULT", body)], options, None).await.expect("it can be enqueued");
+    settle().await;
+}
+
+async fn pass(shop: &Shop, tab: &Broker, ms: f64) {
+    shop.clock().advance(ms);
+    tab.poll().await.expect("it can poll");
+    settle().await;
+}
+
+async fn messages_in_the_store_and_the_handoff_are_listed_and_cancelled(shop: &Shop) {
+    let store = shop.elsewhere();
+    let tab = open(shop, &store).await;
+    enqueue(shop, &tab, "a1", delayed("a", 1.0)).await;
+    enqueue(shop, &tab, "b1", delayed("b", 2.0)).await;
+    enqueue(shop, &tab, "c1", delayed("c", 3.0)).await;
+    store.always("store", Trouble::AnswersLate);
+    enqueue(shop, &tab, "a2", delayed("a", 4.0)).await;
+    assert_eq!(states(&tab, &key("a")).await, ["a1 delayed", "a2 delayed"]);
+    assert_eq!(cancel(&tab, &key("a")).await, 2);
+    assert_eq!(states(&tab, &all()).await, ["b1 delayed", "c1 delayed"], "although the store still has a1");
+    assert_eq!(cancel(&tab, &id_of(&tab, "b1").await).await, 1);
+    assert_eq!((cancel(&tab, &all()).await, cancel(&tab, &all()).await), (1, 0));
+    store.is_well();
+    store.answer();
+    settle().await;
+    pass(shop, &tab, 10.0).await;
+    assert_eq!((drain(&tab).await.len(), store.bodies().len()), (0, 0));
+    tab.close().await;
+}
+
+async fn replace_needs_no_answer_from_the_store(shop: &Shop) {
+    let store = shop.elsewhere();
+    let tab = open(shop, &store).await;
+    store.always("select", Trouble::Hangs);
+    for body in ["a1", "a2", "a3"] {
+        enqueue(shop, &tab, body, EnqueueOptions { replace: true, ..delayed("a", 1.0) }).await;
+    }
+    pass(shop, &tab, 1.0).await;
+    assert_eq!(drain(&tab).await, ["a3"]);
+    tab.close().await;
+}
+
+async fn messages_of_another_sender_are_listed_and_cancelled(shop: &Shop) {
+    let store = shop.elsewhere();
+    let tab = open(shop, &store).await;
+    for body in ["f1", "f2"] {
+        store.foreign(body, shop.clock().now() + 1.0);
+    }
+    assert_eq!(states(&tab, &all()).await, ["f1 delayed", "f2 delayed"]);
+    assert_eq!((cancel(&tab, &key("a")).await, cancel(&tab, &id_of(&tab, "f1").await).await), (0, 1));
+    assert_eq!(cancel(&tab, &all()).await, 1);
+    pass(shop, &tab, 1.0).await;
+    assert_eq!((states(&tab, &all()).await.len(), store.bodies().len()), (0, 0));
+    tab.close().await;
+}
+
+async fn a_time_to_live_survives_the_store(shop: &Shop) {
+    let store = shop.elsewhere();
+    let tab = open(shop, &store).await;
+    enqueue(shop, &tab, "a1", EnqueueOptions { time_to_live: Some(99.5), ..delayed("a", 1_000.0) }).await;
+    pass(shop, &tab, 1_099.0).await;
+    assert_eq!(states(&tab, &all()).await, ["a1 ready"]);
+    pass(shop, &tab, 1.0).await;
+    assert_eq!(states(&tab, &all()).await, ["a1 failed"]);
+    tab.close().await;
+}
+
+async fn cancel_fails_with_the_store_only_if_it_has_changed_nothing(shop: &Shop) {
+    let store = shop.elsewhere();
+    let tab = open(shop, &store).await;
+    enqueue(shop, &tab, "a1", delayed("a", 1.0)).await;
+    store.always("select", Trouble::Fails);
+    assert_eq!(cancel(&tab, &key("a")).await, 1);
+    refused(tab.cancel_pending(QUEUE, &key("a")).await, ErrorCode::DelayedStoreFailed);
+    tab.close().await;
+}
+
+async fn a_store_that_cannot_list_is_not_supported(shop: &Shop) {
+    shop.enqueue_key(QUEUE, "a", "a1").await;
+    let id = id_of(&shop.broker, "a1").await;
+    let tab = open(shop, &shop.elsewhere().without_views()).await;
+    for filter in [all(), key("a"), id] {
+        refused(tab.pending(QUEUE, &filter, None, Extent::All).await, ErrorCode::NotSupported);
+        refused(tab.cancel_pending(QUEUE, &filter).await, ErrorCode::NotSupported);
+        assert_eq!(retry_now(&tab, &filter).await, 0, "it leaves delayed messages anyway");
+    }
+    let replace = EnqueueOptions { replace: true, ..keyed("a") };
+    refused(tab.enqueue(QUEUE, vec![shop.message("DEFAULT", "a2")], replace, None).await, ErrorCode::NotSupported);
+    assert_eq!(states(&shop.broker, &all()).await, ["a1 ready"]);
+    tab.close().await;
+}

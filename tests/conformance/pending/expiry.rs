@@ -1,0 +1,177 @@
+//! `time_to_live`.
+
+use pocket_broker::clock::Clock;
+use pocket_broker::definitions::QueueOptions;
+use pocket_broker::store::StoreName;
+use pocket_broker::{Delay, EnqueueOptions, FailureKind, Finally, Next, Report};
+
+use super::super::support::shop::{Shop, keyed, show_all, top_of};
+use super::*;
+
+mount! {
+    an_expired_message_moves_to_the_error_queue_without_a_reader,
+    no_receive_gets_an_expired_message_when_the_poller_is_late,
+    a_transaction_skips_an_expired_message_behind_its_own,
+    messages_expire_from_any_place_in_their_lane,
+    expiry_ends_a_hold_and_a_retry_wait,
+    a_running_message_expires_only_if_its_handler_fails,
+    a_delayed_message_lives_from_its_due_time,
+    the_queue_gives_the_default,
+    a_handled_message_leaves_no_due_row,
+    many_lanes_expire_in_one_poll,
+}
+
+mount_with_locks! {
+    the_message_of_a_dead_tab_expires,
+}
+
+fn living(key: &str, ms: f64) -> EnqueueOptions {
+    EnqueueOptions { time_to_live: Some(ms), ..keyed(key) }
+}
+
+async fn an_expired_message_moves_to_the_error_queue_without_a_reader(shop: &Shop) {
+    enqueue_large(shop, &["old"], living("a", 1_000.0)).await;
+    shop.enqueue_key(QUEUE, "a", "next").await;
+    shop.pass(999.0).await;
+    assert_eq!(states(&shop.broker, &all()).await, ["old ready", "next ready"]);
+    shop.notices();
+    shop.pass(1.0).await;
+    assert_eq!(states(&shop.broker, &key("a")).await, ["old failed", "next ready"]);
+    let failed: Vec<_> = shop.notices().into_iter().flat_map(|notice| notice.failed).collect();
+    let told: Vec<_> =
+        failed.iter().map(|one| (&*one.error.name, one.recovered.next, one.recovered.attempts)).collect();
+    assert_eq!(told, [("Expired", Next::ErrorQueue, 0)]);
+    assert_eq!(retry_now(&shop.broker, &all()).await, 1);
+    shop.pass(1e9).await;
+    assert_eq!(drain(&shop.broker).await, ["old", "next"], "it does not expire again");
+}
+
+async fn no_receive_gets_an_expired_message_when_the_poller_is_late(shop: &Shop) {
+    for in_transaction in [false, true] {
+        for (body, ms) in [("x", 1.0), ("1", 9.0), ("x", 1.0), ("2", f64::INFINITY), ("x", 1.0)] {
+            shop.enqueue_as(QUEUE, body, living("a", ms)).await;
+        }
+        shop.enqueue_as(QUEUE, "x", living("b", 1.0)).await;
+        shop.clock().advance(1.0);
+        if in_transaction {
+            let (transaction, bodies) = handle(&shop.broker, 10).await;
+            assert_eq!(bodies, ["1", "2"]);
+            transaction.commit().await.expect("it commits");
+        }
+        assert_eq!(drain(&shop.broker).await.len(), if in_transaction { 0 } else { 2 });
+        assert_eq!(states(&shop.broker, &all()).await, ["x failed"; 4]);
+        cancel(&shop.broker, &all()).await;
+    }
+}
+
+async fn a_transaction_skips_an_expired_message_behind_its_own(shop: &Shop) {
+    shop.enqueue_many(QUEUE, 0..2, living("a", 1.0)).await;
+    shop.enqueue_key(QUEUE, "a", "2").await;
+    let (transaction, _) = handle(&shop.broker, 1).await;
+    shop.clock().advance(1.0);
+    assert_eq!(show_all(&transaction.receive(QUEUE, top_of(1)).await.expect("it receives")), ["0 DEFAULT 2 2"]);
+    transaction.commit().await.expect("it commits");
+    assert_eq!(states(&shop.broker, &all()).await, ["1 failed"]);
+}
+
+async fn messages_expire_from_any_place_in_their_lane(shop: &Shop) {
+    let lives = [f64::INFINITY, 4.0, 2.0, 5.0, 1.0, f64::INFINITY, 3.0];
+    for ms in lives {
+        shop.enqueue_as(QUEUE, "m", living("a", ms * 100.0)).await;
+    }
+    for passed in 1..=5 {
+        assert_eq!(shop.broker.next_due().await.expect("it can be read"), Some(shop.clock().now() + 100.0));
+        shop.pass(100.0).await;
+        assert_eq!((shop.rows("error").await.len(), shop.rows(QUEUE).await.len()), (passed, lives.len() - passed));
+        shop.assert_sound().await;
+    }
+    assert_eq!(shop.records_in(StoreName::Due).await, 0);
+}
+
+async fn expiry_ends_a_hold_and_a_retry_wait(shop: &Shop) {
+    shop.enqueue_as(QUEUE, "held", living("a", 1_000.0)).await;
+    make_failed(&shop.broker, Finally::Hold).await;
+    shop.enqueue_as(QUEUE, "retrying", living("b", 1_000.0)).await;
+    make_retrying(&shop.broker).await;
+    shop.enqueue_key(QUEUE, "a", "a2").await;
+    shop.enqueue_key(QUEUE, "b", "b2").await;
+    shop.pass(1_000.0).await;
+    assert_eq!(drain(&shop.broker).await, ["a2", "b2"]);
+    for message in list(&shop.broker, &all()).await {
+        assert!(message.attempts == 1 && message.last_error.is_some_and(|text| text.ends_with("no bread")));
+    }
+    assert_eq!(shop.rows("error").await.len(), 2);
+}
+
+async fn a_running_message_expires_only_if_its_handler_fails(shop: &Shop) {
+    let tab = shop.another_tab().await;
+    for succeeds in [true, false] {
+        shop.enqueue_many(QUEUE, 0..2, living("a", 1_000.0)).await;
+        let (transaction, _) = handle(&tab, 1).await;
+        shop.pass(1_000.0).await;
+        assert_eq!(drain(&shop.broker).await, NONE);
+        assert_eq!(states(&shop.broker, &all()).await, ["1 failed", "0 ready"]);
+        if succeeds {
+            transaction.commit().await.expect("the handler wins");
+        } else {
+            fail_with(&transaction, FailureKind::Unrecoverable, Finally::Hold, Report::default()).await;
+        }
+        shop.pass(0.0).await;
+        assert_eq!(shop.rows("error").await.len(), if succeeds { 1 } else { 2 });
+        cancel(&shop.broker, &all()).await;
+    }
+    tab.close().await;
+}
+
+async fn the_message_of_a_dead_tab_expires(shop: &Shop) {
+    let tab = shop.another_tab().await;
+    shop.enqueue_as(QUEUE, "old", living("a", 1_000.0)).await;
+    let (_dead, _) = handle(&tab, 1).await;
+    shop.host_locks().of_tab(2).slip();
+    shop.pass(1_000.0).await;
+    assert_eq!(states(&shop.broker, &all()).await, ["old failed"]);
+    assert_eq!(shop.locks_held(), 0);
+    tab.close().await;
+}
+
+async fn a_delayed_message_lives_from_its_due_time(shop: &Shop) {
+    let options = |delay| EnqueueOptions { delay: Some(delay), ..living("a", 100.0) };
+    shop.enqueue_as(QUEUE, "long ago means now", options(Delay::At(0.0))).await;
+    shop.enqueue_as(QUEUE, "in time", options(Delay::After(1_000.0))).await;
+    shop.enqueue_as(QUEUE, "nobody was there", options(Delay::After(2_000.0))).await;
+    shop.pass(99.0).await;
+    assert_eq!(drain(&shop.broker).await, ["long ago means now"]);
+    shop.pass(1_000.0).await;
+    assert_eq!(drain(&shop.broker).await, ["in time"]);
+    shop.pass(1_001.0).await;
+    assert_eq!(states(&shop.broker, &all()).await, ["nobody was there failed"]);
+}
+
+async fn the_queue_gives_the_default(shop: &Shop) {
+    let default = |ms| QueueOptions { time_to_live: Some(ms), ..QueueOptions::default() };
+    shop.alter(QUEUE, default(100.0)).await;
+    shop.alter(QUEUE, QueueOptions { archive: Some(true), ..QueueOptions::default() }).await;
+    shop.enqueue(QUEUE, "default").await;
+    shop.enqueue_as(QUEUE, "its own", living("a", f64::INFINITY)).await;
+    shop.order("dialog").await;
+    shop.alter(QUEUE, default(f64::INFINITY)).await;
+    shop.enqueue(QUEUE, "none").await;
+    shop.pass(100.0).await;
+    assert_eq!(states(&shop.broker, &all()).await, ["default failed", "its own ready", "dialog ready", "none ready"]);
+}
+
+async fn a_handled_message_leaves_no_due_row(shop: &Shop) {
+    shop.retain(QUEUE, true).await;
+    shop.enqueue_many(QUEUE, 0..3, living("a", 1_000.0)).await;
+    assert_eq!(shop.records_in(StoreName::Due).await, 1);
+    drain(&shop.broker).await;
+    assert_eq!(shop.records_in(StoreName::Due).await, 0);
+}
+
+async fn many_lanes_expire_in_one_poll(shop: &Shop) {
+    for name in 0..40 {
+        shop.enqueue_many(QUEUE, 0..15, living(&name.to_string(), 1.0)).await;
+    }
+    shop.pass(1.0).await;
+    assert_eq!((shop.queue(QUEUE).await.ready, shop.queue("error").await.ready), (0, 600));
+}

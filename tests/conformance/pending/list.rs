@@ -1,0 +1,147 @@
+//! `pending`, and `key` in the other filters.
+
+use pocket_broker::clock::Clock;
+use pocket_broker::definitions::Status;
+use pocket_broker::error::ErrorCode;
+use pocket_broker::{EnqueueOptions, Extent, FailedFilter, Finally, PendingFilter, RowFilter};
+
+use super::super::support::shop::{Shop, archived, keyed, refused, show_body};
+use super::*;
+
+mount! {
+    pending_shows_each_message_with_its_state,
+    pending_includes_dialogs_and_a_queue_that_is_off,
+    pending_pages_cover_each_message_once,
+    a_key_selects_rows_of_all_priorities_and_of_the_archive,
+    a_failed_row_has_its_key,
+    ready_rows_include_those_that_wait_for_a_retry,
+    bad_arguments_change_nothing,
+}
+
+fn rows_of(key: &str) -> RowFilter {
+    RowFilter { key: Some(key.into()), ..RowFilter::default() }
+}
+
+async fn bodies(shop: &Shop, queue: &str, filter: RowFilter) -> Vec<String> {
+    shop.messages(queue, filter).await.iter().map(|message| show_body(&message.body)).collect()
+}
+
+async fn pending_shows_each_message_with_its_state(shop: &Shop) {
+    shop.retain(QUEUE, true).await;
+    shop.enqueue_key(QUEUE, "a", "done").await;
+    drain(&shop.broker).await;
+    one_in_each_state(shop, "a").await;
+    one_in_each_state(shop, "b").await;
+    shop.enqueue_as("counter", "another queue", delayed("a", 1.0)).await;
+    let now = shop.clock().now();
+    assert_eq!(states(&shop.broker, &key("a")).await, ["a1 failed", "a2 retrying", "a3 ready", "a4 delayed"]);
+    let found = list(&shop.broker, &key("a")).await;
+    let columns: Vec<_> = found.iter().map(|row| (row.attempts, row.last_error.as_deref(), row.due_at)).collect();
+    let error = Some("no bread");
+    assert_eq!(
+        columns,
+        [(1, error, None), (1, error, Some(now + 10_000.0)), (0, None, None), (0, None, Some(now + 60_000.0))]
+    );
+    assert!(found.iter().all(|message| message.key.as_deref() == Some("a")));
+    assert_eq!(list(&shop.broker, &all()).await.len(), 8);
+    for message in found {
+        let id = PendingFilter { message_id: Some(message.message_id.to_uppercase().into()), ..all() };
+        assert_eq!(states(&shop.broker, &id).await, [format!("{} {}", show_body(&message.body), message.state.name())]);
+        assert_eq!(states(&shop.broker, &PendingFilter { key: Some("b".into()), ..id }).await, NONE);
+    }
+}
+
+async fn pending_includes_dialogs_and_a_queue_that_is_off(shop: &Shop) {
+    shop.order("order").await;
+    shop.switch(QUEUE, Status::Off).await;
+    enqueue_large(shop, &["outside"], keyed("a")).await;
+    enqueue_large(shop, &["later"], delayed("a", 1.0)).await;
+    assert_eq!(states(&shop.broker, &all()).await, ["order ready", "outside ready", "later delayed"]);
+    assert_eq!(states(&shop.broker, &key("a")).await, ["outside ready", "later delayed"]);
+}
+
+async fn pending_pages_cover_each_message_once(shop: &Shop) {
+    shop.enqueue_many(QUEUE, 0..300, EnqueueOptions { time_to_live: Some(1.0), ..keyed("a") }).await;
+    shop.pass(1.0).await;
+    shop.enqueue_many(QUEUE, 300..600, keyed("a")).await;
+    shop.enqueue_many(QUEUE, 600..900, EnqueueOptions { priority: 9.0, ..keyed("a") }).await;
+    shop.enqueue_many(QUEUE, 900..1_200, delayed("a", 1.0)).await;
+    for filter in [all(), key("a")] {
+        let (mut found, mut position, mut pages) = (Vec::new(), None::<Vec<f64>>, 0);
+        while pages == 0 || position.is_some() {
+            let page = shop.broker.pending(QUEUE, &filter, position.as_deref(), Extent::Page).await.expect("a page");
+            found.extend(page.rows.iter().map(|message| show_body(&message.body)));
+            (position, pages) = (page.next, pages + 1);
+        }
+        assert!(pages > 2, "{pages} pages");
+        assert_eq!(found, (0..1_200).map(|number| number.to_string()).collect::<Vec<_>>());
+    }
+}
+
+async fn a_key_selects_rows_of_all_priorities_and_of_the_archive(shop: &Shop) {
+    shop.retain(QUEUE, true).await;
+    shop.enqueue_key(QUEUE, "a", "a1").await;
+    shop.enqueue_key(QUEUE, "b", "b1").await;
+    drain(&shop.broker).await;
+    shop.enqueue_as(QUEUE, "a2", EnqueueOptions { priority: 9.0, ..keyed("a") }).await;
+    shop.enqueue_key(QUEUE, "a", "a3").await;
+    assert_eq!(bodies(shop, QUEUE, rows_of("a")).await, ["a1", "a2", "a3"]);
+    let newest_ready = RowFilter { status: Some(vec![1.0]), reverse: true, ..rows_of("a") };
+    assert_eq!(bodies(shop, QUEUE, newest_ready).await, ["a3", "a2"]);
+    assert_eq!(bodies(shop, "counter", rows_of("a")).await, NONE);
+    for row in shop.messages(QUEUE, RowFilter { status: Some(vec![0.0]), ..RowFilter::default() }).await {
+        shop.broker.end_conversation(&row.conversation_handle, archived()).await.expect("it ends");
+    }
+    let page = shop.broker.archive(&rows_of("b"), None, Extent::All).await.expect("it can be read");
+    assert_eq!(super::super::support::shop::show_all(&page.rows), ["0 DEFAULT 0 b1"]);
+}
+
+async fn a_failed_row_has_its_key(shop: &Shop) {
+    for name in ["a", "b", "c"] {
+        shop.enqueue_key(QUEUE, name, name).await;
+        make_failed(&shop.broker, Finally::ErrorQueue).await;
+    }
+    let page = shop.broker.select_failed(&rows_of("b"), None, Extent::All).await.expect("it can be read");
+    assert_eq!(page.rows.iter().map(|rows| rows.key.as_deref()).collect::<Vec<_>>(), [Some("b")]);
+    assert_eq!(bodies(shop, "error", rows_of("b")).await, ["b"]);
+    assert_eq!(bodies(shop, QUEUE, rows_of("b")).await, NONE);
+    let failed = |key: &str| FailedFilter { key: Some(key.into()), ..FailedFilter::default() };
+    assert_eq!(shop.broker.return_to_source(&failed("a")).await.expect("it works"), 1);
+    shop.notices();
+    assert_eq!(shop.broker.discard_failed(&failed("b")).await.expect("it works"), 1);
+    assert!(shop.notices().iter().any(|notice| notice.queues.contains(&QUEUE.into())), "its pending messages changed");
+    assert_eq!(states(&shop.broker, &all()).await, ["c failed", "a ready"]);
+}
+
+async fn ready_rows_include_those_that_wait_for_a_retry(shop: &Shop) {
+    let ready = || RowFilter { status: Some(vec![1.0]), ..RowFilter::default() };
+    shop.enqueue_key(QUEUE, "a", "waits").await;
+    make_retrying(&shop.broker).await;
+    assert_eq!(bodies(shop, QUEUE, ready()).await, ["waits"]);
+    shop.retain(QUEUE, true).await;
+    shop.enqueue_many(QUEUE, 0..600, keyed("b")).await;
+    drain(&shop.broker).await;
+    shop.enqueue_key(QUEUE, "b", "last").await;
+    assert_eq!(bodies(shop, QUEUE, ready()).await, ["waits", "last"]);
+}
+
+async fn bad_arguments_change_nothing(shop: &Shop) {
+    shop.enqueue_key(QUEUE, "a", "a1").await;
+    let no_id = PendingFilter { message_id: Some("a1".into()), ..all() };
+    for (queue, filter, code) in
+        [("nowhere", all(), ErrorCode::QueueNotFound), (QUEUE, no_id, ErrorCode::InvalidArgument)]
+    {
+        refused(shop.broker.pending(queue, &filter, None, Extent::All).await, code);
+        refused(shop.broker.cancel_pending(queue, &filter).await, code);
+        refused(shop.broker.retry_now(queue, &filter).await, code);
+    }
+    let replace = EnqueueOptions { replace: true, ..keyed("a") };
+    for options in [
+        EnqueueOptions { key: None, ..replace.clone() },
+        EnqueueOptions { time_to_live: Some(-1.0), ..replace.clone() },
+        EnqueueOptions { time_to_live: Some(f64::NAN), ..replace },
+    ] {
+        refused(shop.try_enqueue(QUEUE, "new", options).await, ErrorCode::InvalidArgument);
+    }
+    assert_eq!(states(&shop.broker, &all()).await, ["a1 ready"]);
+}

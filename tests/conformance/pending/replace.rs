@@ -1,0 +1,83 @@
+//! `enqueue` with `replace`.
+
+use futures_util::future::try_join_all;
+use pocket_broker::EnqueueOptions;
+
+use super::super::support::shop::{Shop, keyed};
+use super::*;
+
+mount! {
+    replace_removes_its_key_in_every_state,
+    replace_with_a_delay_is_a_debounce,
+    of_replaces_that_share_a_commit_the_last_stays,
+    a_transaction_replaces_at_its_commit_and_also_its_own_messages,
+    a_handler_can_replace_the_rest_of_its_key,
+    a_duplicate_replaces_nothing,
+}
+
+fn replacing(options: EnqueueOptions) -> EnqueueOptions {
+    EnqueueOptions { replace: true, ..options }
+}
+
+async fn replace_removes_its_key_in_every_state(shop: &Shop) {
+    shop.retain(QUEUE, true).await;
+    one_in_each_state(shop, "a").await;
+    shop.enqueue_key(QUEUE, "b", "b1").await;
+    shop.enqueue_as(QUEUE, "new", replacing(keyed("a"))).await;
+    assert_eq!(states(&shop.broker, &all()).await, ["b1 ready", "new ready"]);
+    assert_eq!(drain(&shop.broker).await, ["b1", "new"], "it does not inherit the wait");
+    assert_eq!(shop.queue(QUEUE).await.retained, 2);
+}
+
+async fn replace_with_a_delay_is_a_debounce(shop: &Shop) {
+    for body in ["a1", "a2", "a3"] {
+        enqueue_large(shop, &[body], replacing(delayed("a", 1_000.0))).await;
+        assert_eq!(shop.pass(999.0).await, 0);
+    }
+    assert_eq!((shop.pass(1.0).await, drain(&shop.broker).await), (1, vec!["a3".to_owned()]));
+}
+
+async fn of_replaces_that_share_a_commit_the_last_stays(shop: &Shop) {
+    let bodies: Vec<String> = (0..30).map(|number| number.to_string()).collect();
+    let calls = bodies.iter().enumerate().map(|(number, body)| {
+        let key = ["a", "b"][number % 2];
+        let options = if number % 3 == 0 { delayed(key, 1.0) } else { keyed(key) };
+        shop.try_enqueue(QUEUE, body, EnqueueOptions { replace: number % 5 > 1, ..options })
+    });
+    try_join_all(calls).await.expect("they can be enqueued");
+    assert_eq!(states(&shop.broker, &all()).await, ["28 ready", "29 ready"]);
+}
+
+async fn a_transaction_replaces_at_its_commit_and_also_its_own_messages(shop: &Shop) {
+    shop.enqueue_many(QUEUE, 0..2, delayed("a", 1.0)).await;
+    let moved = list(&shop.broker, &all()).await.remove(0).message_id;
+    let transaction = shop.broker.begin().expect("it is open");
+    assert!(transaction.reschedule(&moved, 2e12).await.expect("it is accepted"));
+    let steps = [keyed("a"), delayed("a", 1.0), replacing(keyed("a")), replacing(delayed("a", 1.0)), keyed("a")];
+    for (number, options) in steps.into_iter().enumerate() {
+        let message = shop.message("DEFAULT", &format!("t{number}"));
+        transaction.enqueue(QUEUE, vec![message], options).await.expect("it is accepted");
+    }
+    assert_eq!(states(&shop.broker, &all()).await, ["0 delayed", "1 delayed"]);
+    let earlier = shop.try_enqueue(QUEUE, "same batch", keyed("a"));
+    futures_util::future::try_join(earlier, transaction.commit()).await.expect("both commit");
+    assert_eq!(states(&shop.broker, &all()).await, ["t4 ready", "t3 delayed"]);
+}
+
+async fn a_handler_can_replace_the_rest_of_its_key(shop: &Shop) {
+    enqueue_large(shop, &["a1", "a2", "a3"], keyed("a")).await;
+    let (transaction, _) = handle(&shop.broker, 1).await;
+    let message = shop.message("DEFAULT", "new");
+    transaction.enqueue(QUEUE, vec![message], replacing(keyed("a"))).await.expect("it is accepted");
+    transaction.commit().await.expect("it commits");
+    assert_eq!(states(&shop.broker, &all()).await, ["new ready"]);
+}
+
+async fn a_duplicate_replaces_nothing(shop: &Shop) {
+    let once = |options| EnqueueOptions { dedupe_id: Some("x".into()), ..replacing(options) };
+    shop.enqueue_as(QUEUE, "first", once(delayed("a", 1.0))).await;
+    assert!(shop.try_enqueue(QUEUE, "second", once(keyed("a"))).await.expect("it is accepted").is_some());
+    assert_eq!(states(&shop.broker, &all()).await, ["first delayed"]);
+    assert_eq!(cancel(&shop.broker, &key("a")).await, 1);
+    shop.enqueue_as(QUEUE, "the id is free again", once(keyed("a"))).await;
+}
