@@ -1,0 +1,188 @@
+/** The module of docs/recipes/offline-sync.md, taken from the page, in several tabs and against a server that refuses or stalls. */
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { after, before, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { launch, openPage } from "../support/browsers.mjs";
+import { plan, read } from "../support/code-blocks.mjs";
+import { packedPackage } from "../support/packed.mjs";
+import { ROOT } from "../support/paths.mjs";
+import { serve } from "../support/server.mjs";
+
+const [{ code: RECIPE }] = plan(read("docs/recipes/offline-sync.md")).programs;
+/** Only the rule in `headers` keeps a tab that stays open from using the next user's token. */
+const UNGUARDED = RECIPE.replace("current?.user !== user", "current === null");
+
+let browser;
+before(async () => { browser = await launch(process.env.BROWSER || "chromium"); });
+after(() => browser?.close());
+
+async function until(condition) {
+  for (const end = Date.now() + 20_000; !await condition(); await sleep(20)) assert.ok(Date.now() < end, `still false: ${condition}`);
+}
+
+/** One tab of the app. Its methods are the recipe's functions, on the broker that the tab has open. */
+async function openTab(url) {
+  const page = await openPage(browser, `${url}fixtures/blank.html`, { allow: ["/api/notes/"] });
+  const open = (user) => page.evaluate(async (name) => {
+    globalThis.notes = await import("/notes.js");
+    globalThis.broker = await notes.openNotes(name);
+    globalThis.states = notes.watchStates(broker);
+    states.subscribe(() => {});
+  }, user);
+  const call = (name, ...rest) => page.evaluate((method, values) => notes[method](broker, ...values), name, rest);
+  return {
+    page, open, call,
+    async signIn(user) {
+      await page.evaluate(async (name) => (await import("/notes.js")).signIn(name, name), user);
+      await open(user);
+      await call("resume");
+    },
+    pending: () => page.evaluate(async () => (await broker.pending("changes").toArray()).map(({ body, state }) => `${body.body}: ${state}`).join(", ")),
+    shows: (id, state) => until(async () => await page.evaluate((key) => states.getSnapshot()?.(key), id) === state),
+    /** Another tab's write to localStorage arrives a moment later. */
+    sees: (user) => until(async () => await page.evaluate(() => JSON.parse(localStorage.getItem("session"))?.user ?? null) === user),
+  };
+}
+
+/** A test on an origin of its own. `api.status` answers requests; while it is null, they wait in `api.stalled`. */
+function withApp(title, body, code = RECIPE) {
+  test(title, { timeout: 90_000 }, async () => {
+    const api = { status: 204, requests: [], stalled: [] };
+    const handle = (request, response) => {
+      if (request.url === "/notes.js") return response.writeHead(200, { "Content-Type": "text/javascript" }).end(code);
+      return request.url.startsWith("/api/") && text(request).then((note) => {
+        const { authorization, cookie } = request.headers;
+        api.requests.push(`${note} as ${authorization.replace("Bearer ", "")}${cookie ? ` with ${cookie}` : ""}`);
+        const answer = (status) => response.writeHead(status).end();
+        if (api.status === null) api.stalled.push(answer);
+        else answer(api.status);
+      }, () => response.destroy());
+    };
+    const server = await serve({ mounts: { "/pkg/": await packedPackage(), "/fixtures/": join(ROOT, "tests/js/fixtures") }, handle });
+    const tabs = [];
+    const newTab = async () => tabs[tabs.push(await openTab(server.url)) - 1];
+    try {
+      await body(await newTab(), api, newTab);
+    } finally {
+      try { await Promise.all(tabs.map(({ page }) => page.close())); } finally { await server.close(); }
+    }
+  });
+}
+
+/** Saves a note, and returns when its request is at the server, unanswered. Later requests succeed. */
+async function saveAndStall(tab, api, note) {
+  api.status = null;
+  await tab.call("saveNote", 1, note);
+  await until(() => api.stalled.length === 1);
+  api.status = 204;
+  return api.stalled.pop();
+}
+
+withApp("of quick edits only the last is sent, without cookies, and the note goes from pending to synced", async (tab, api) => {
+  await tab.signIn("ada");
+  api.status = null;
+  await tab.page.evaluate(async () => {
+    document.cookie = "session=any; path=/api; max-age=5";
+    await Promise.all(["m", "mi", "milk"].map((note) => notes.saveNote(broker, 1, note)));
+  });
+  await tab.shows(1, "pending");
+  await until(() => api.stalled.length === 1);
+  api.stalled.pop()(204);
+  await tab.shows(1, "synced");
+  assert.deepEqual(api.requests, ["milk as ada"]);
+});
+
+for (const [button, sent] of [["retryNote", ["one as ada", "two as ada"]], ["discardEdits", []]]) {
+  withApp(`edit two stays behind a refused edit one, also after resume, until ${button}`, async (tab, api) => {
+    await tab.signIn("ada");
+    const answer = await saveAndStall(tab, api, "one");
+    await tab.call("saveNote", 1, "two");
+    answer(412);
+    await until(async () => await tab.pending() === "one: failed, two: ready");
+    await tab.shows(1, "failed");
+    await tab.call("resume");
+    await tab.call("saveNote", 2, "other");
+    await until(() => api.requests.length === 2);
+    await tab.call(button, 1);
+    await tab.shows(1, "synced");
+    assert.deepEqual(api.requests, ["one as ada", "other as ada", ...sent]);
+  });
+}
+
+withApp("resume ends the wait after a 401", async (tab, api) => {
+  await tab.signIn("ada");
+  // A wait that outlasts the test.
+  await tab.page.evaluate(() => {
+    const real = fetch;
+    globalThis.fetch = async () => {
+      globalThis.fetch = real;
+      return new Response(null, { status: 401, headers: { "Retry-After": "3600" } });
+    };
+  });
+  await tab.call("saveNote", 1, "milk");
+  await until(async () => await tab.pending() === "milk: retrying");
+  await tab.call("resume");
+  await tab.shows(1, "synced");
+  assert.deepEqual(api.requests, ["milk as ada"]);
+});
+
+withApp("an edit in flight at sign-out waits for its user, through another's session and a reload", async (tab, api) => {
+  await tab.signIn("ada");
+  const answer = await saveAndStall(tab, api, "secret");
+  await tab.call("signOut");
+  await tab.signIn("bob");
+  answer(503);
+  await tab.page.reload();
+  await tab.open("bob");
+  assert.equal(await tab.pending(), "");
+  await tab.call("saveNote", 1, "soup");
+  await until(async () => await tab.pending() === "");
+  await tab.call("signOut");
+  await tab.signIn("ada");
+  await until(async () => await tab.pending() === "");
+  assert.deepEqual(api.requests, ["secret as ada", "soup as bob", "secret as ada"]);
+});
+
+/** Ada's request is in flight in `stale` while Bob signs in in another tab. Then it fails. */
+async function switchUserElsewhere(stale, api, newTab) {
+  await stale.signIn("ada");
+  const answer = await saveAndStall(stale, api, "secret");
+  const other = await newTab();
+  await other.open("ada");
+  await other.call("signOut");
+  await other.signIn("bob");
+  await stale.sees("bob");
+  answer(503);
+  return other;
+}
+
+withApp("a tab that stays open sends neither its retry nor a new edit with the next user's token", async (stale, api, newTab) => {
+  const other = await switchUserElsewhere(stale, api, newTab);
+  await stale.call("saveNote", 2, "late");
+  await until(() => stale.page.evaluate(async () => (await broker.pending("changes").toArray()).filter(({ lastError }) => lastError?.includes("Signed out.")).length === 2));
+  assert.deepEqual(api.requests, ["secret as ada"]);
+  await other.call("signOut");
+  await other.signIn("ada");
+  await until(async () => await other.pending() === "");
+  assert.deepEqual(api.requests.sort(), ["late as ada", "secret as ada", "secret as ada"]);
+});
+
+withApp("control: without the check of the user, that tab does use the next user's token", async (stale, api, newTab) => {
+  await switchUserElsewhere(stale, api, newTab);
+  await until(() => api.requests.includes("secret as bob"));
+}, UNGUARDED);
+
+withApp("signing out with discard drops an edit that another tab is sending, and closes that tab's broker", async (stale, api, newTab) => {
+  await stale.signIn("ada");
+  const answer = await saveAndStall(stale, api, "secret");
+  const other = await newTab();
+  await other.open("ada");
+  await other.call("signOut", { discard: true });
+  answer(503);
+  assert.equal(await stale.page.evaluate(() => notes.saveNote(broker, 2, "late").catch(({ code }) => code)), "Closed");
+  await other.signIn("ada");
+  assert.equal(await other.pending(), "");
+  assert.deepEqual(api.requests, ["secret as ada"]);
+});
