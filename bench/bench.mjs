@@ -4,24 +4,34 @@ import { LINES as BLOCKING } from "./blocking.mjs";
 import { LINES as DELAYED } from "./delayed.mjs";
 import { LINES as GROWTH } from "./growth.mjs";
 import { LINES as AGAINST_BARE } from "./lines.mjs";
+import { LINES as PENDING } from "./pending.mjs";
 import { LINES as RIVALS } from "./rivals.mjs";
 import { LINES as SCALE } from "./scale.mjs";
 import { LINES as TRANSMISSION } from "./transmission.mjs";
 
 export const ROUNDS = 11;
 export const QUICK_ROUNDS = 9;
-export const LINES = [...AGAINST_BARE, ...SCALE, ...DELAYED, ...TRANSMISSION, ...RIVALS, ...GROWTH, ...BLOCKING];
+export const LINES = [...AGAINST_BARE, ...SCALE, ...DELAYED, ...TRANSMISSION, ...RIVALS, ...GROWTH, ...PENDING, ...BLOCKING];
 
-/** `largest`: how much the databases of the lines about growth hold. `share`: how much of its target a line has to reach. */
-export async function runBench({ quick = false, largest = quick ? 20_000 : 100_000, share = 1, lines = LINES.map((line) => line.id), tell = () => {} } = {}) {
+/**
+ * `largest`: how much the databases of the lines about growth and keys hold. `share`: how much of its target a line has to reach.
+ * Consecutive lines with the same `shared` use one setup, which is released after the last. `next`: the line that the caller's next call begins with.
+ */
+export async function runBench({ quick = false, largest = quick ? 20_000 : 100_000, share = 1, lines = LINES.map((line) => line.id), next, tell = () => {} } = {}) {
   await init();
   const results = [];
-  for (const line of LINES.filter((each) => lines.includes(each.id))) {
+  const chosen = LINES.filter((each) => lines.includes(each.id));
+  for (const [index, line] of chosen.entries()) {
     const { id, title, against, target } = line;
     const settings = { quick, largest, rounds: quick ? QUICK_ROUNDS : ROUNDS };
     const attempt = async (again) => {
       tell({ id, state: again ? "running again" : "running", round: 0 });
-      return line.run(settings, (round, of) => tell({ id, state: again ? "running again" : "running", round, of }));
+      try {
+        return await line.run(settings, (round, of) => tell({ id, state: again ? "running again" : "running", round, of }));
+      } catch (error) {
+        await line.shared?.release();
+        throw error;
+      }
     };
     let measured = await attempt(false);
     let first = null;
@@ -31,6 +41,8 @@ export async function runBench({ quick = false, largest = quick ? 20_000 : 100_0
       first = measured.ratio;
       measured = await attempt(true);
     }
+    const following = chosen[index + 1] ?? LINES.find((each) => each.id === next);
+    if (following?.shared !== line.shared) await line.shared?.release();
     const result = { id, title, against, target, ...measured, first, reached: !isBelow() };
     results.push(result);
     tell({ id, state: "done", result });

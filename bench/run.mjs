@@ -54,9 +54,10 @@ async function bench(name, server, { quick, gate, line, largest }) {
     console.log(`\n${name} (${version})`);
     row("line", "target", "ratio", "range", "ms/op", "baseline", "seconds");
     const results = [];
-    for (const id of line ?? known) {
+    const ids = line ?? known;
+    for (const [index, id] of ids.entries()) {
       const begun = Date.now();
-      const settings = { quick, lines: [id], ...(gate && { share: GATE }), ...(largest && { largest: Number(largest) }) };
+      const settings = { quick, lines: [id], next: ids[index + 1], ...(gate && { share: GATE }), ...(largest && { largest: Number(largest) }) };
       const [measured] = await page.evaluate((given) => globalThis.bench.run(given), settings);
       const result = { ...measured, seconds: (Date.now() - begun) / 1_000 };
       print(result);
