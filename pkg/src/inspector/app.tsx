@@ -13,10 +13,11 @@ import { Errors } from "./views/errors.js";
 import { Groups } from "./views/groups.js";
 import { Messages } from "./views/messages.js";
 import { Overview } from "./views/overview.js";
+import { Pending } from "./views/pending.js";
 import { Queues } from "./views/queues.js";
 import { Transmission } from "./views/transmission.js";
 
-const VIEWS: Record<Place["view"], FunctionComponent> = { Overview, Queues, Messages, Conversations, Groups, Delayed, Transmission, Errors, Archive };
+const VIEWS: Record<Place["view"], FunctionComponent> = { Overview, Queues, Messages, Pending, Conversations, Groups, Delayed, Transmission, Errors, Archive };
 const NAMES = Object.keys(VIEWS) as Place["view"][];
 const CLOSED = {
   "closed": "The broker was closed.",

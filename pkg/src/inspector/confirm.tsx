@@ -23,6 +23,9 @@ export function Confirm({ action, onOutcome, onClose }: { action: Action; onOutc
   function close() {
     if (dialog.current === null) return;
     dialog.current.close();
+    // The button that opened the dialog may be gone, and can't take the focus back.
+    const root = dialog.current.getRootNode() as ShadowRoot;
+    if (root.activeElement === null || dialog.current.contains(root.activeElement)) root.querySelector<HTMLElement>("[role=grid]")?.focus({ preventScroll: true });
     onClose();
   }
 

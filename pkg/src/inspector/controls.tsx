@@ -1,5 +1,6 @@
 // Small parts that several views use.
-import type { ComponentChildren } from "preact";
+import type { ComponentChildren, VNode } from "preact";
+import { useState } from "preact/hooks";
 import type { Action } from "./confirm.js";
 import { useInspection, type Place } from "./context.js";
 import { localTime } from "./format.js";
@@ -34,6 +35,18 @@ export function Select({ label, value, options, onChange }: SelectProps) {
       {options.map(([option, text]) => <option key={option} value={option}>{text}</option>)}
     </select>
   );
+}
+
+/** The queue that a view shows, at first the fullest, and the control that chooses it. */
+export function useQueueChoice(): [queue: string, select: VNode] {
+  const { queues, place } = useInspection();
+  const [chosen, setQueue] = useState(() => {
+    const fullestFirst = queues.filter(({ name }) => name !== "error").sort((one, other) => other.ready + other.retained - one.ready - one.retained);
+    return place.queue ?? fullestFirst[0]?.name;
+  });
+  // "error" is the one queue that can't be dropped.
+  const queue = queues.find(({ name }) => name === chosen)?.name ?? "error";
+  return [queue, <Select key="queue" label="Queue" value={queue} options={queues.map(({ name }) => [name, name])} onChange={setQueue} />];
 }
 
 export function OrderSelect({ isReversed, onChange }: { isReversed: boolean; onChange(isReversed: boolean): void }) {

@@ -27,9 +27,10 @@ export function Details<R extends object>({ noun, entry, listing, isGone, onClos
   // The buttons stay while a dialog is open, because it hands the focus back to one of them.
   const hidesButtons = isGone && !root?.querySelector("dialog[open]");
   const hadFocus = buttons.current?.contains(root?.activeElement ?? null);
+  // A button also disappears when the row changes to a state that it does not apply to.
   useLayoutEffect(() => {
-    if (hidesButtons && hadFocus) onFocusLost();
-  }, [hidesButtons]);
+    if (hadFocus && !buttons.current?.contains(root?.activeElement ?? null)) onFocusLost();
+  });
 
   const fields = Object.entries(entry.row).filter(([name]) => name !== "body");
   return (

@@ -44,6 +44,27 @@ for (const [view, status] of [["Messages", "on"], ["Transmission", "off"]]) {
   }, { skip: onlyInTestAll });
 }
 
+onPage("Pending: of 100,000 messages, only those near the rows in sight are read", async (page) => {
+  await openShop(page);
+  await page.evaluate(async () => {
+    await broker.enqueueMany("jobs", Array.from({ length: 100_000 }, (_, n) => ({ n })));
+    await broker.enqueue("jobs", "last", { key: "note" });
+  });
+  const ui = await inspect(page);
+  await ui.view("Pending");
+  await ui.says(".total", /^2\d\d\+ /);
+  await ui.set("[aria-label='Exact key']", "note");
+  await ui.select("last");
+  await ui.act("Cancel message", /^Cancelled/);
+  await ui.set("[aria-label='Exact key']", "");
+  await ui.select("n: 1 ");
+  await page.keyboard.press("End");
+  await ui.says("[aria-rowindex='100001'][aria-selected=true]", /n: 99999/);
+  assert.ok(await page.evaluate(() => root.querySelectorAll("[role=row]").length) < 80);
+  await ui.act("Cancel all", /^Cancelled 100,000 messages\.$/);
+  await ui.says(".empty", /no pending messages/);
+}, { skip: onlyInTestAll });
+
 onPage("live updates keep the scroll position, the selection and the focus", async (page) => {
   await openShop(page);
   const add = (from) => page.evaluate((from) => broker.enqueueMany("jobs", Array.from({ length: 1000 }, (_, n) => ({ n: from + n }))).then(() => {}), from);

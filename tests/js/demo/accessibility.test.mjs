@@ -37,6 +37,18 @@ for (const width of [1280, 360]) {
     await ui.ask("Purge");
     await audit(page, "a dialog");
   });
+
+  onPage(`pending messages in every state, ${width} pixels wide`, async (page) => {
+    await resize(page, width, 800);
+    await openShop(page);
+    await page.evaluate(() => shop.editNotes(broker));
+    const ui = await inspect(page);
+    await ui.view("Pending");
+    await ui.select("refused");
+    await audit(page, "a failed message");
+    await ui.ask("Retry now");
+    await audit(page, "its dialog");
+  });
 }
 
 for (const path of ["index.html", "tabs.html", "later.html", "orders.html"]) {

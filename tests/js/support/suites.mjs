@@ -12,7 +12,7 @@ const NOT_IN_WEBKIT = [
   // Its MiniBrowser can't be given a small quota.
   "quota-steps",
   // These need viewports and keys that webkit.mjs does not have. The main demo (page) runs.
-  "inspector", "inspector-stress", "later-page", "orders-page", "tabs-page",
+  "inspector", "inspector-pending", "inspector-stress", "later-page", "orders-page", "tabs-page",
 ];
 
 /** Only there can a driver hide or freeze a page, or switch the colour scheme. Other libraries are compared there, too, and what needs no browser runs once. */

@@ -8,6 +8,7 @@ import { Table, type LiveSource } from "../table.js";
 
 const COLUMNS: Column<FailedMessage>[] = [
   { title: "Source", width: 110, cell: (row) => row.failedQueue },
+  { title: "Key", width: 120, kind: "mono minor", cell: (row) => row.key ?? "–" },
   { title: "Error", width: 280, kind: "wide", cell: (row) => row.exceptionMessage },
   { title: "Kind", width: 160, kind: "extra", cell: (row) => row.exceptionType },
   { ...BODY, kind: "wide mono minor" },

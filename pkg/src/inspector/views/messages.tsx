@@ -1,7 +1,7 @@
 import { useMemo, useState } from "preact/hooks";
 import type { Message } from "../../index.js";
 import { useInspection } from "../context.js";
-import { Badge, GoButton, OrderSelect, Select } from "../controls.js";
+import { Badge, GoButton, OrderSelect, Select, useQueueChoice } from "../controls.js";
 import { age, countdown, shortId, typeName } from "../format.js";
 import { BODY, type Column } from "../grid.js";
 import { Table, type LiveSource } from "../table.js";
@@ -25,13 +25,8 @@ function status(row: Message) {
 }
 
 export function Messages() {
-  const { broker, queues, place } = useInspection();
-  const [chosen, setQueue] = useState(() => {
-    const fullestFirst = queues.filter(({ name }) => name !== "error").sort((one, other) => other.ready + other.retained - one.ready - one.retained);
-    return place.queue ?? fullestFirst[0]?.name;
-  });
-  // "error" is the one queue that can't be dropped.
-  const queue = queues.find(({ name }) => name === chosen)?.name ?? "error";
+  const { broker } = useInspection();
+  const [queue, queueSelect] = useQueueChoice();
   const [wanted, setWanted] = useState("");
   const [reverse, setReverse] = useState(false);
   const source = useMemo<LiveSource<Message>>(() => {
@@ -48,7 +43,7 @@ export function Messages() {
   return (
     <Table noun="message" source={source} columns={COLUMNS} empty={`“${queue}” has no ${wanted === "" ? "" : "such "}messages.`}
       actions={(row) => <GoButton view="Conversations" search={row.conversationId}>Show conversation</GoButton>}>
-      <Select label="Queue" value={queue} options={queues.map(({ name }) => [name, name])} onChange={setQueue} />
+      {queueSelect}
       <Select label="Status" value={wanted} onChange={setWanted}
         options={[["", "Any status"], ...STATUSES.map((name, index) => [String(index), name] as const)]} />
       <OrderSelect isReversed={reverse} onChange={setReverse} />

@@ -53,6 +53,7 @@ export function Queues() {
             consequence="Handlers start again in every tab that has activated the queue." />
         )}
         <GoButton view="Messages" queue={name}>Show messages</GoButton>
+        <GoButton view="Pending" queue={name}>Show pending</GoButton>
       </>
     );
   }

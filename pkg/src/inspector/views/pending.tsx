@@ -1,0 +1,87 @@
+import type { VNode } from "preact";
+import { useMemo, useState } from "preact/hooks";
+import type { Broker, PendingFilter, PendingMessage } from "../../index.js";
+import { useInspection } from "../context.js";
+import { ActionButton, Badge, type Tone, useQueueChoice } from "../controls.js";
+import { clipped, countdown, counted } from "../format.js";
+import { BODY, type Column } from "../grid.js";
+import { Table, type LiveSource } from "../table.js";
+
+const STATES: Record<PendingMessage["state"], [name: string, tone: Tone]> = {
+  ready: ["Ready", "good"], delayed: ["Delayed", "quiet"], retrying: ["Retrying", "warn"], failed: ["Failed", "bad"],
+};
+/** How much of a key a sentence quotes. */
+const KEY_LENGTH = 80;
+const GONE = "Nothing changed: the message is already done, or was cancelled or replaced.";
+const ENDS_BACKOFF = "This also ends the queue’s back-off, and any pause that a server asked for.";
+
+const COLUMNS: Column<PendingMessage>[] = [
+  { title: "Key", width: 120, kind: "mono", cell: (row) => row.key ?? "–" },
+  { title: "State", width: 100, cell: ({ state }) => <Badge tone={STATES[state][1]}>{STATES[state][0]}</Badge> },
+  { title: "Attempts", width: 84, kind: "number extra", cell: (row) => row.attempts },
+  { title: "Last error", width: 220, kind: "wide minor", cell: (row) => row.lastError ?? "–" },
+  { title: "Due", width: 104, kind: "minor", cell: (row) => countdown(row.dueAt) },
+  BODY,
+];
+
+/** With the key, the broker finds the message without reading the queue. */
+const only = ({ key, messageId }: PendingMessage): PendingFilter => (key === null ? { messageId } : { key, messageId });
+const canRetry = ({ state }: PendingMessage): boolean => state === "retrying" || state === "failed";
+
+async function cancel(broker: Broker, queue: string, row: PendingMessage): Promise<string> {
+  if (await broker.cancel(queue, only(row)) > 0) return "Cancelled the message.";
+  if (await broker.pending(queue, only(row)).first() === undefined) return GONE;
+  // Only `enqueue` gives a message a key.
+  return row.key === null ? "Not cancelled: its handler is running, or it belongs to a dialog." : "Not cancelled: its handler is running.";
+}
+
+async function retry(broker: Broker, queue: string, row: PendingMessage): Promise<string> {
+  if (await broker.retryNow(queue, only(row)) > 0) return "The message is ready again.";
+  const current = await broker.pending(queue, only(row)).first();
+  if (current === undefined) return GONE;
+  return canRetry(current) ? "Not retried: its conversation is gone, it is unreadable, or a handler has it." : "The message was already ready.";
+}
+
+export function Pending(): VNode {
+  const { broker } = useInspection();
+  const [queue, queueSelect] = useQueueChoice();
+  const [key, setKey] = useState("");
+  const filter: PendingFilter = key === "" ? {} : { key };
+  const source = useMemo<LiveSource<PendingMessage>>(() => ({
+    rows: () => broker.pending(queue, filter),
+    near: (row) => broker.pending(queue, only(row)),
+    key: (row) => row.messageId,
+    isAffected: (change) => change.delayed || change.queues.includes(queue),
+  }), [queue, key]);
+
+  const actions = (row: PendingMessage): VNode => (
+    <>
+      {canRetry(row) && (
+        <ActionButton key="retry" label="Retry now" question="Retry this message now?" run={() => retry(broker, queue, row)}
+          consequence={`It becomes ready at once${row.state === "failed" ? ", with a new set of attempts" : ""}. ${ENDS_BACKOFF}`} />
+      )}
+      <ActionButton key="cancel" label="Cancel message" question="Cancel this message?" isDestructive run={() => cancel(broker, queue, row)}
+        consequence="It is deleted, unless its handler is running or it belongs to a dialog. This can’t be undone." />
+    </>
+  );
+
+  async function cancelAll(): Promise<string> {
+    const count = await broker.cancel(queue, filter);
+    const isEmpty = await broker.pending(queue, filter).first() === undefined;
+    return `Cancelled ${counted(count, "message")}.${isEmpty ? "" : " The rest are being handled, belong to a dialog or have just arrived."}`;
+  }
+  const retryAll = async (): Promise<string> => `Made ${counted(await broker.retryNow(queue, filter), "message")} ready.`;
+
+  const withKey = key === "" ? "" : ` with the key “${clipped(key, KEY_LENGTH)}”`;
+  return (
+    <Table noun="pending message" source={source} columns={COLUMNS} actions={actions} empty={`“${queue}” has no pending messages${withKey}.`}>
+      <input type="search" aria-label="Exact key" placeholder="Exact key" value={key} onInput={(event) => setKey(event.currentTarget.value)} />
+      {queueSelect}
+      <ActionButton label="Retry all" question={`Retry all messages of “${queue}”${withKey}?`} run={retryAll}
+        consequence={`The retrying and failed ones become ready, including any that the text filter hides. Delayed ones stay. ${ENDS_BACKOFF}`} />
+      <ActionButton label="Cancel all" question={`Cancel all pending messages of “${queue}”${withKey}?`} isDestructive run={cancelAll}
+        consequence={"They are deleted in every state, including any that the text filter hides or that arrive before you confirm. "
+          + "Those being handled and those of dialogs stay. This can’t be undone."} />
+    </Table>
+  );
+}

@@ -1,0 +1,138 @@
+/** The inspector's view of pending messages, on a broker that an application runs in another tab. */
+import assert from "node:assert/strict";
+import { inspect, inspectorTests, openShop } from "../support/inspector.mjs";
+import { until } from "../support/on-page.mjs";
+
+const { onPage } = inspectorTests();
+const KEY = "[aria-label='Exact key']";
+
+function onNotes(title, body) {
+  onPage(title, async (app, open) => {
+    const name = await openShop(app);
+    await app.evaluate(() => shop.editNotes(broker));
+    const page = await open();
+    const ui = await inspect(page, name);
+    await ui.view("Pending");
+    await ui.says(".total", /^6 pending messages$/);
+    await body(ui, app, page);
+  });
+}
+
+const states = (app) => app.evaluate(async () => (await broker.pending("jobs").toArray()).map(({ key, state }) => `${key} ${state}`).sort());
+
+onNotes("messages in every state are listed, found by key and kept up to date", async (ui, app) => {
+  await ui.hasRows(["Key", "State", "Attempts", "Last error", "Body"], [
+    'note-1|Failed|1|409 Conflict|"refused"', 'note-2|Failed|1|403 Forbidden|"held"', 'note-3|Retrying|1|503 Service Unavailable|"unlucky"',
+    'note-2|Ready|0|–|"behind"', '–|Ready|0|–|"keyless"', 'note-10|Delayed|0|–|"later"',
+  ]);
+  await ui.says("[role=rowgroup] > * > :nth-child(5)", /^–\|–\|in [^|]+\|–\|–\|in [^|]+$/);
+  for (const [key, bodies] of [["note-2", ['"held"', '"behind"']], ["note-10", ['"later"']], ["note", []], ["note-1", ['"refused"']]]) {
+    await ui.set(KEY, key);
+    await ui.hasRows(["Body"], bodies);
+  }
+  await app.evaluate(() => broker.enqueue("jobs", "soon", { key: "note-1", delay: 3_600_000 }));
+  await ui.hasRows(["State"], ["Failed", "Delayed"]);
+  await app.evaluate(() => broker.discardFailed({ key: "note-1" }));
+  await ui.hasRows(["State"], ["Delayed"]);
+  await ui.set(KEY, "<img src=x>");
+  await ui.says(".empty", /^“jobs” has no pending messages with the key “<img src=x>”\.$/);
+});
+
+onNotes("the error queue shows keys, and a queue leads to its pending messages", async (ui) => {
+  await ui.view("Errors");
+  await ui.hasRows(["Source", "Key"], ["jobs|note-1"]);
+  await ui.view("Queues");
+  await ui.select("emails");
+  await ui.click("button", "Show pending");
+  await ui.says(".empty", /^“emails” has no pending messages\.$/);
+});
+
+onNotes("Retry now is offered for retrying and failed messages only", async (ui, app, page) => {
+  for (const body of ["behind", "later"]) {
+    await ui.select(body);
+    await ui.says(".body", new RegExp(body));
+    assert.equal(await ui.text(".details [aria-haspopup]"), "Cancel message");
+  }
+  for (const body of ["refused", "held"]) {
+    await ui.select(body);
+    await ui.says(".body", new RegExp(body));
+    await ui.act("Retry now", /^The message is ready again\.$/);
+    await ui.says(".details [aria-haspopup]", /^Cancel message$/);
+    await until(page, () => root.activeElement?.role === "grid");
+  }
+  assert.deepEqual(await states(app), ["note-1 ready", "note-10 delayed", "note-2 ready", "note-2 ready", "note-3 retrying", "null ready"]);
+  await ui.select("unlucky");
+  await ui.act("Retry now", /^The message was already ready\.$/, async () => {
+    await app.evaluate(() => broker.retryNow("jobs"));
+    await ui.says(".details [aria-haspopup]", /^Cancel message$/);
+  });
+  assert.equal(await ui.focused(), "pending messages");
+});
+
+onNotes("Cancel removes the selected message and no other of its key", async (ui, app) => {
+  const left = ["refused", "held", "unlucky", "behind", "keyless", "later"];
+  for (const body of ["behind", "refused", "later", "keyless", "unlucky", "held"]) {
+    await ui.select(body);
+    await ui.says(".body", new RegExp(body));
+    await ui.act("Cancel message", /^Cancelled the message\.$/);
+    left.splice(left.indexOf(body), 1);
+    await ui.hasRows(["Body"], left.map((each) => `"${each}"`));
+  }
+  assert.deepEqual(await states(app), []);
+});
+
+onNotes("Cancel says why it removed nothing", async (ui, app) => {
+  await app.evaluate(async () => {
+    await shop.order(broker, "soup");
+    await broker.enqueue("emails", "slow", { key: "ada" });
+    await new Promise((started) => {
+      globalThis.mailer = broker.activate("emails", () => new Promise((resolve) => {
+        globalThis.release = resolve;
+        started();
+      }));
+    });
+  });
+  await ui.set("[aria-label=Queue]", "emails");
+  await ui.select("slow");
+  await ui.act("Cancel message", /^Not cancelled: its handler is running\.$/);
+  await ui.act("Cancel message", /already done/, () => app.evaluate(() => Promise.all([mailer.stop(), release()])));
+  await ui.set("[aria-label=Queue]", "kitchen");
+  await ui.select("soup");
+  await ui.act("Cancel message", /^Not cancelled: .*belongs to a dialog\.$/);
+  await ui.act("Cancel all", /^Cancelled 0 messages\. The rest .*belong to a dialog/);
+});
+
+onNotes("Retry all and Cancel all apply to the chosen key, or to the queue", async (ui, app) => {
+  await app.evaluate(() => shop.fail(broker, ["of another queue"]));
+  await ui.set(KEY, "note-3");
+  await ui.act("Retry all", /^Made 1 message ready\.$/, () => ui.says("dialog h2", /“jobs” with the key “note-3”/));
+  await ui.act("Cancel all", /^Cancelled 1 message\.$/, () => ui.says("dialog h2", /“jobs” with the key “note-3”/));
+  await ui.set(KEY, "");
+  await ui.act("Retry all", /^Made 2 messages ready\.$/);
+  assert.deepEqual(await states(app), ["note-1 ready", "note-10 delayed", "note-2 ready", "note-2 ready", "null ready"]);
+  await ui.act("Cancel all", /^Cancelled 5 messages\.$/);
+  await ui.says(".empty", /no pending messages/);
+  assert.equal(await app.evaluate(async () => (await broker.stats()).failed), 1);
+});
+
+onPage("a row's body and actions are found by its key and id", async (page) => {
+  await openShop(page);
+  const messageId = await page.evaluate(() => broker.enqueue("jobs", `${"x".repeat(2000)}end`, { key: 7 }));
+  const ui = await inspect(page);
+  await ui.view("Pending");
+  await ui.hasRows(["Key"], ["7"]);
+  await page.evaluate(() => {
+    globalThis.calls = [];
+    const spied = (name) => (queue, filter) => {
+      if (filter.messageId) calls.push([name, filter]);
+      return broker[name](queue, filter);
+    };
+    const spies = { pending: spied("pending"), cancel: spied("cancel") };
+    root.host.broker = new Proxy(broker, { get: (real, name) => spies[name] ?? real[name]?.bind?.(real) ?? real[name] });
+  });
+  await ui.view("Pending");
+  await ui.select("xxx");
+  await ui.says(".body", /end"$/);
+  await ui.act("Cancel message", /^Cancelled/);
+  assert.deepEqual(await page.evaluate(() => calls), [["pending", { key: "7", messageId }], ["cancel", { key: "7", messageId }]]);
+});
