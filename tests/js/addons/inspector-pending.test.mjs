@@ -9,7 +9,7 @@ const KEY = "[aria-label='Exact key']";
 function onNotes(title, body) {
   onPage(title, async (app, open) => {
     const name = await openShop(app);
-    await app.evaluate(() => shop.editNotes(broker));
+    await app.evaluate(() => globalThis.shop.editNotes(globalThis.broker));
     const page = await open();
     const ui = await inspect(page, name);
     await ui.view("Pending");
@@ -18,7 +18,7 @@ function onNotes(title, body) {
   });
 }
 
-const states = (app) => app.evaluate(async () => (await broker.pending("jobs").toArray()).map(({ key, state }) => `${key} ${state}`).sort());
+const states = (app) => app.evaluate(async () => (await globalThis.broker.pending("jobs").toArray()).map(({ key, state }) => `${key} ${state}`).sort());
 
 onNotes("messages in every state are listed, found by key and kept up to date", async (ui, app) => {
   await ui.hasRows(["Key", "State", "Attempts", "Last error", "Body"], [
@@ -30,9 +30,9 @@ onNotes("messages in every state are listed, found by key and kept up to date", 
     await ui.set(KEY, key);
     await ui.hasRows(["Body"], bodies);
   }
-  await app.evaluate(() => broker.enqueue("jobs", "soon", { key: "note-1", delay: 3_600_000 }));
+  await app.evaluate(() => globalThis.broker.enqueue("jobs", "soon", { key: "note-1", delay: 3_600_000 }));
   await ui.hasRows(["State"], ["Failed", "Delayed"]);
-  await app.evaluate(() => broker.discardFailed({ key: "note-1" }));
+  await app.evaluate(() => globalThis.broker.discardFailed({ key: "note-1" }));
   await ui.hasRows(["State"], ["Delayed"]);
   await ui.set(KEY, "<img src=x>");
   await ui.says(".empty", /^“jobs” has no pending messages with the key “<img src=x>”\.$/);
@@ -58,12 +58,12 @@ onNotes("Retry now is offered for retrying and failed messages only", async (ui,
     await ui.says(".body", new RegExp(body));
     await ui.act("Retry now", /^The message is ready again\.$/);
     await ui.says(".details [aria-haspopup]", /^Cancel message$/);
-    await until(page, () => root.activeElement?.role === "grid");
+    await until(page, () => globalThis.root.activeElement?.role === "grid");
   }
   assert.deepEqual(await states(app), ["note-1 ready", "note-10 delayed", "note-2 ready", "note-2 ready", "note-3 retrying", "null ready"]);
   await ui.select("unlucky");
   await ui.act("Retry now", /^The message was already ready\.$/, async () => {
-    await app.evaluate(() => broker.retryNow("jobs"));
+    await app.evaluate(() => globalThis.broker.retryNow("jobs"));
     await ui.says(".details [aria-haspopup]", /^Cancel message$/);
   });
   assert.equal(await ui.focused(), "pending messages");
@@ -83,10 +83,10 @@ onNotes("Cancel removes the selected message and no other of its key", async (ui
 
 onNotes("Cancel says why it removed nothing", async (ui, app) => {
   await app.evaluate(async () => {
-    await shop.order(broker, "soup");
-    await broker.enqueue("emails", "slow", { key: "ada" });
+    await globalThis.shop.order(globalThis.broker, "soup");
+    await globalThis.broker.enqueue("emails", "slow", { key: "ada" });
     await new Promise((started) => {
-      globalThis.mailer = broker.activate("emails", () => new Promise((resolve) => {
+      globalThis.mailer = globalThis.broker.activate("emails", () => new Promise((resolve) => {
         globalThis.release = resolve;
         started();
       }));
@@ -95,7 +95,7 @@ onNotes("Cancel says why it removed nothing", async (ui, app) => {
   await ui.set("[aria-label=Queue]", "emails");
   await ui.select("slow");
   await ui.act("Cancel message", /^Not cancelled: its handler is running\.$/);
-  await ui.act("Cancel message", /already done/, () => app.evaluate(() => Promise.all([mailer.stop(), release()])));
+  await ui.act("Cancel message", /already done/, () => app.evaluate(() => Promise.all([globalThis.mailer.stop(), globalThis.release()])));
   await ui.set("[aria-label=Queue]", "kitchen");
   await ui.select("soup");
   await ui.act("Cancel message", /^Not cancelled: .*belongs to a dialog\.$/);
@@ -103,7 +103,7 @@ onNotes("Cancel says why it removed nothing", async (ui, app) => {
 });
 
 onNotes("Retry all and Cancel all apply to the chosen key, or to the queue", async (ui, app) => {
-  await app.evaluate(() => shop.fail(broker, ["of another queue"]));
+  await app.evaluate(() => globalThis.shop.fail(globalThis.broker, ["of another queue"]));
   await ui.set(KEY, "note-3");
   await ui.act("Retry all", /^Made 1 message ready\.$/, () => ui.says("dialog h2", /“jobs” with the key “note-3”/));
   await ui.act("Cancel all", /^Cancelled 1 message\.$/, () => ui.says("dialog h2", /“jobs” with the key “note-3”/));
@@ -112,27 +112,27 @@ onNotes("Retry all and Cancel all apply to the chosen key, or to the queue", asy
   assert.deepEqual(await states(app), ["note-1 ready", "note-10 delayed", "note-2 ready", "note-2 ready", "null ready"]);
   await ui.act("Cancel all", /^Cancelled 5 messages\.$/);
   await ui.says(".empty", /no pending messages/);
-  assert.equal(await app.evaluate(async () => (await broker.stats()).failed), 1);
+  assert.equal(await app.evaluate(async () => (await globalThis.broker.stats()).failed), 1);
 });
 
 onPage("a row's body and actions are found by its key and id", async (page) => {
   await openShop(page);
-  const messageId = await page.evaluate(() => broker.enqueue("jobs", `${"x".repeat(2000)}end`, { key: 7 }));
+  const messageId = await page.evaluate(() => globalThis.broker.enqueue("jobs", `${"x".repeat(2000)}end`, { key: 7 }));
   const ui = await inspect(page);
   await ui.view("Pending");
   await ui.hasRows(["Key"], ["7"]);
   await page.evaluate(() => {
     globalThis.calls = [];
     const spied = (name) => (queue, filter) => {
-      if (filter.messageId) calls.push([name, filter]);
-      return broker[name](queue, filter);
+      if (filter.messageId) globalThis.calls.push([name, filter]);
+      return globalThis.broker[name](queue, filter);
     };
     const spies = { pending: spied("pending"), cancel: spied("cancel") };
-    root.host.broker = new Proxy(broker, { get: (real, name) => spies[name] ?? real[name]?.bind?.(real) ?? real[name] });
+    globalThis.root.host.broker = new Proxy(globalThis.broker, { get: (real, name) => spies[name] ?? real[name]?.bind?.(real) ?? real[name] });
   });
   await ui.view("Pending");
   await ui.select("xxx");
   await ui.says(".body", /end"$/);
   await ui.act("Cancel message", /^Cancelled/);
-  assert.deepEqual(await page.evaluate(() => calls), [["pending", { key: "7", messageId }], ["cancel", { key: "7", messageId }]]);
+  assert.deepEqual(await page.evaluate(() => globalThis.calls), [["pending", { key: "7", messageId }], ["cancel", { key: "7", messageId }]]);
 });
