@@ -143,7 +143,7 @@ pub use runtime::transaction::Transaction;
 pub use verbs::begin_dialog::{BeginDialog, ConversationInfo};
 pub use verbs::deliver::delivery::{DeliverContext, Delivery};
 pub use verbs::end_conversation::{EndError, EndOptions, EndResult};
-pub use verbs::enqueue::{DEDUPE_WINDOW, EnqueueOptions};
+pub use verbs::enqueue::{DEDUPE_WINDOW, EnqueueOptions, PendingOptions};
 pub use verbs::move_conversation::Destination;
 pub use verbs::receive::ReceiveOptions;
 pub use verbs::redrive::FailedFilter;

@@ -165,7 +165,11 @@ export class PocketBroker extends Target implements Broker {
 
   async retryNow(queue: string, filter?: PendingFilter): Promise<number> {
     const [name, which] = reading(() => [text(queue, "queue"), pendingFilter(filter)] as const);
-    return this.#inTurn((raw) => raw.changePending(name, which, true));
+    const count = await this.#inTurn((raw) => raw.changePending(name, which, true));
+    // After the commit, or an activation could read the stored pauses again.
+    for (const activation of this.#owner.activations) if (activation.queue === name) activation.backlog.backoffs.retryNow();
+    resumeEverywhere(this.instanceId, name);
+    return count;
   }
 
   async returnToSource(filter?: FailedFilter): Promise<number> {
@@ -222,8 +226,6 @@ export class PocketBroker extends Target implements Broker {
   noticed(notice: Notice): void {
     if (this.#core.closed !== undefined) return;
     if (notice.inspect) return void this.#reporter.send(false);
-    // In a microtask, because waking a reader calls the wasm side.
-    for (const { queue, backlog } of this.#owner.activations) if (notice.retried?.includes(queue)) queueMicrotask(() => backlog.backoffs.retryNow());
     announce(this, notice);
     this.#routes.servicesChanged();
   }

@@ -32,7 +32,7 @@ use crate::broker::deliver::MAX_INBOUND_CONVERSATIONS;
 use crate::context::host::Host;
 use crate::features::custom_store::poller::{keep_polling_store, poll_store};
 use crate::features::transmitter::keep_transmitting;
-use crate::model::{Definitions, QueueOptions, ServiceChange, Tally, Validation};
+use crate::model::{Definitions, QueueLimits, QueueOptions, ServiceChange, Tally, Validation};
 use crate::runtime::call::{Call, unexpected, with_groups};
 use crate::runtime::commit::Cancelled;
 use crate::runtime::core::{Core, Listener};
@@ -129,7 +129,7 @@ impl Broker {
     /// # Errors
     /// `InvalidArgument`, `DefinitionConflict`, `QueueNotFound`, `ContractNotFound`, `MessageTypeNotFound`.
     pub async fn define(&self, definitions: Definitions) -> Result<()> {
-        self.call(Call::Verb(Verb::Define(definitions)), None).await.map(drop)
+        self.call(Call::Verb(Verb::Define(definitions, Vec::new())), None).await.map(drop)
     }
 
     /// `ALTER QUEUE`: sets the options that are given.
@@ -137,7 +137,15 @@ impl Broker {
     /// # Errors
     /// `QueueNotFound`.
     pub async fn alter_queue(&self, name: &str, options: QueueOptions) -> Result<()> {
-        self.call(Call::Verb(Verb::AlterQueue(name.into(), options)), None).await.map(drop)
+        self.call(Call::Verb(Verb::AlterQueue(name.into(), options, QueueLimits::default())), None).await.map(drop)
+    }
+
+    /// Sets the default time to live of a queue's messages, or its greatest length.
+    ///
+    /// # Errors
+    /// `QueueNotFound`, `InvalidArgument`.
+    pub async fn limit_queue(&self, name: &str, limits: QueueLimits) -> Result<()> {
+        self.call(Call::Verb(Verb::AlterQueue(name.into(), QueueOptions::default(), limits)), None).await.map(drop)
     }
 
     /// `DROP QUEUE`. Also drops the queue's own service.
@@ -178,7 +186,7 @@ impl Broker {
     /// # Errors
     /// `InvalidArgument`; storage errors.
     pub async fn return_to_source(&self, filter: &FailedFilter) -> Result<u64> {
-        self.redrive(filter, false).await
+        self.redrive(filter, None, false).await
     }
 
     /// Deletes messages from the error queue. Returns how many.
@@ -186,14 +194,14 @@ impl Broker {
     /// # Errors
     /// `InvalidArgument`; storage errors.
     pub async fn discard_failed(&self, filter: &FailedFilter) -> Result<u64> {
-        self.redrive(filter, true).await
+        self.redrive(filter, None, true).await
     }
 
-    pub(crate) async fn redrive(&self, filter: &FailedFilter, discard: bool) -> Result<u64> {
+    pub(crate) async fn redrive(&self, filter: &FailedFilter, key: Option<Rc<str>>, discard: bool) -> Result<u64> {
         let limit = filter.limit();
         let (mut count, mut from) = (0, None);
         loop {
-            let page = Redrive { filter: filter.clone(), discard, from, limit: limit - count };
+            let page = Redrive { filter: filter.clone(), key: key.clone(), discard, from, limit: limit - count };
             let Answer::Redriven(page) = self.call(Call::Verb(Verb::Redrive(page)), None).await? else {
                 return Err(unexpected());
             };

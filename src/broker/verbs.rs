@@ -19,7 +19,7 @@ use crate::verbs::custom_store::StepResult;
 use crate::verbs::custom_store::change::Withdrawn;
 use crate::verbs::{
     Answer, BeginDialog, BeginTimer, Cancel, ConversationInfo, Destination, End, EndOptions, EndResult, Enqueue,
-    EnqueueOptions, Move, ReceiveOptions, Reschedule, Send, TimerOptions, Verb,
+    EnqueueOptions, Move, PendingOptions, ReceiveOptions, Reschedule, Send, TimerOptions, Verb,
 };
 
 /// Implements the shared verbs for `$owner`. With `$cancelled`, `send` and `receive` take a last parameter of that name.
@@ -132,7 +132,27 @@ macro_rules! shared_verbs {
                 messages: Vec<OutgoingMessage>,
                 options: EnqueueOptions,
             ) -> Result<Vec<Uuid>> {
-                ids(self.call(enqueue(queue, messages, options), None).await?)
+                let call = enqueue(queue, messages, options, PendingOptions::default());
+                ids(self.call(call, None).await?)
+            }
+
+            /// [`enqueue`](Self::enqueue), with a delay or without, that replaces earlier messages or has a time to live.
+            /// Returns the ids of the messages or, on a broker, that of an earlier message with the same `dedupe_id`.
+            ///
+            /// # Errors
+            /// As [`Broker::enqueue`]; `NotSupported` for `replace` with a custom store that can't list its messages.
+            pub async fn enqueue_with(
+                &self,
+                queue: &str,
+                messages: Vec<OutgoingMessage>,
+                options: EnqueueOptions,
+                pending: PendingOptions,
+            ) -> Result<Vec<Uuid>> {
+                let given = messages.iter().map(|message| message.id).collect();
+                match self.call(enqueue(queue, messages, options, pending), None).await? {
+                    Answer::Done => Ok(given),
+                    answer => ids(answer),
+                }
             }
 
             /// Moves a delayed message to the time `to`. Returns false if the message is no longer waiting.
@@ -159,8 +179,7 @@ impl Broker {
     /// the same `dedupe_id`, drops the new one and returns the id of the earlier one.
     ///
     /// # Errors
-    /// `QueueNotFound`, `QueueFull`, `NotSupported` (`replace` with a custom store that can't list its messages),
-    /// `InvalidArgument`, `Conflict` (the queue's body validation was altered meanwhile),
+    /// `QueueNotFound`, `QueueFull`, `InvalidArgument`, `Conflict` (the queue's body validation was altered meanwhile),
     /// `NotCloneable`, `MessageTooLarge`, `QuotaExceeded`.
     pub async fn enqueue(
         &self,
@@ -169,7 +188,7 @@ impl Broker {
         options: EnqueueOptions,
         cancelled: Option<Cancelled>,
     ) -> Result<Option<Uuid>> {
-        match self.call(enqueue(queue, messages, options), cancelled).await? {
+        match self.call(enqueue(queue, messages, options, PendingOptions::default()), cancelled).await? {
             Answer::Duplicate(first) => Ok(Some(first)),
             _ => Ok(None),
         }
@@ -208,7 +227,7 @@ impl Transaction {
     /// # Errors
     /// As [`Broker::enqueue`].
     pub async fn enqueue(&self, queue: &str, messages: Vec<OutgoingMessage>, options: EnqueueOptions) -> Result<()> {
-        self.call(enqueue(queue, messages, options), None).await.map(drop)
+        self.call(enqueue(queue, messages, options, PendingOptions::default()), None).await.map(drop)
     }
 
     /// `SEND` at a later time; a delay counts from the commit. Returns the ids of the messages.
@@ -252,8 +271,8 @@ fn send(to: Vec<Rc<str>>, messages: Vec<OutgoingMessage>, delay: Option<Delay>) 
     Call::Verb(Verb::Send(Send { to, messages, delay, validated_by: None }))
 }
 
-fn enqueue(queue: &str, messages: Vec<OutgoingMessage>, options: EnqueueOptions) -> Call {
-    Call::Verb(Verb::Enqueue(Enqueue { queue: queue.into(), messages, options, validated_by: None }))
+fn enqueue(queue: &str, messages: Vec<OutgoingMessage>, options: EnqueueOptions, pending: PendingOptions) -> Call {
+    Call::Verb(Verb::Enqueue(Enqueue { queue: queue.into(), messages, options, pending, validated_by: None }))
 }
 
 fn cancel(id: &str) -> Call {

@@ -10,7 +10,7 @@ use crate::features::views::queues::QueueInfo;
 use crate::features::views::stats::BrokerStats;
 use crate::features::views::transmission::TransmissionRow;
 use crate::features::views::{Extent, Page, QueryResult, View, query};
-use crate::model::{DelayedFilter, DelayedMessage, RowFilter, Rows};
+use crate::model::{DelayedFilter, DelayedMessage, RowFilter, RowQuery, Rows};
 
 impl Broker {
     /// The rows of a queue, every status, in queuing order.
@@ -24,8 +24,25 @@ impl Broker {
         position: Option<&[f64]>,
         extent: Extent,
     ) -> Result<Page<Rows>> {
-        let result = self.see(&View::Select(queue.into(), filter.clone()), position, extent).await?;
+        let result = self.see(&View::Select(queue.into(), filter.into()), position, extent).await?;
         extract!(result, QueryResult::Rows(page) => page)
+    }
+
+    /// [`select`](Self::select) for the rows that were enqueued with a key, also in an error queue. The cost does not
+    /// depend on the other keys.
+    ///
+    /// # Errors
+    /// `QueueNotFound`, `InvalidArgument`.
+    pub async fn select_by_key(
+        &self,
+        queue: &str,
+        key: &str,
+        filter: &RowFilter,
+        position: Option<&[f64]>,
+        extent: Extent,
+    ) -> Result<Page<Rows>> {
+        let view = View::Select(queue.into(), RowQuery { filter: filter.clone(), key: Some(key.into()) });
+        extract!(self.see(&view, position, extent).await?, QueryResult::Rows(page) => page)
     }
 
     /// The rows of all error queues: the configured one, "error", and any other that holds failed messages.
@@ -38,7 +55,7 @@ impl Broker {
         position: Option<&[f64]>,
         extent: Extent,
     ) -> Result<Page<Rows>> {
-        let result = self.see(&View::SelectFailed(filter.clone()), position, extent).await?;
+        let result = self.see(&View::SelectFailed(filter.into()), position, extent).await?;
         extract!(result, QueryResult::Rows(page) => page)
     }
 
@@ -47,7 +64,7 @@ impl Broker {
     /// # Errors
     /// `QueueNotFound`, `InvalidArgument`.
     pub async fn count(&self, queue: &str, filter: &RowFilter) -> Result<u64> {
-        let result = self.see(&View::Count(queue.into(), filter.clone()), None, Extent::All).await?;
+        let result = self.see(&View::Count(queue.into(), filter.into()), None, Extent::All).await?;
         extract!(result, QueryResult::Count(count) => count)
     }
 
@@ -123,7 +140,7 @@ impl Broker {
     /// # Errors
     /// `InvalidArgument`.
     pub async fn archive(&self, filter: &RowFilter, position: Option<&[f64]>, extent: Extent) -> Result<Page<Rows>> {
-        extract!(self.see(&View::Archive(filter.clone()), position, extent).await?, QueryResult::Rows(page) => page)
+        extract!(self.see(&View::Archive(filter.into()), position, extent).await?, QueryResult::Rows(page) => page)
     }
 
     /// The delayed messages, in the order in which they will be delivered.

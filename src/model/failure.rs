@@ -134,9 +134,6 @@ pub enum Finally {
     RetryForever,
     /// No rounds. Each failure is a rollback, and five in a row switch the queue off.
     Rollback,
-    /// The message stays first in its conversation, which waits until
-    /// [`Broker::retry_now`](crate::broker::Broker::retry_now) or until the message is cancelled or expires.
-    Hold,
 }
 
 /// How a handler failed.
@@ -189,14 +186,12 @@ pub enum FailureKind {
 pub enum Next {
     /// Another attempt at once.
     Immediate,
-    /// Another attempt later.
+    /// Another attempt later: at a time, or after a hold.
     Delayed,
     /// The message was moved to the error queue.
     ErrorQueue,
     /// The transaction is rolled back, and the message stays ready.
     Rollback,
-    /// The message is on hold: see [`Finally::Hold`].
-    Hold,
 }
 
 impl Next {
@@ -207,7 +202,6 @@ impl Next {
             Self::Delayed => "delayed",
             Self::ErrorQueue => "error-queue",
             Self::Rollback => "rollback",
-            Self::Hold => "hold",
         }
     }
 }
@@ -223,6 +217,19 @@ pub struct Recovered {
     pub retry_at: Option<Instant>,
     /// The endpoint that has the message now. An unordered message moves to a lane of its own to wait.
     pub handle: Rc<str>,
+}
+
+impl Recovered {
+    /// Whether the message was put on hold: see [`Transaction::recover_or_hold`](crate::runtime::transaction::Transaction::recover_or_hold).
+    pub fn is_on_hold(&self) -> bool {
+        self.next == Next::Delayed && self.retry_at.is_none()
+    }
+
+    /// The name of the next step that JavaScript sees.
+    #[cfg(target_arch = "wasm32")]
+    pub(crate) fn next_name(&self) -> &'static str {
+        if self.is_on_hold() { "hold" } else { self.next.name() }
+    }
 }
 
 /// Why a transaction can no longer commit, although the application has not ended it.

@@ -36,8 +36,8 @@ pub(crate) use conversation::reorder::Ahead;
 pub(crate) use conversation::{Conversation, Held, Interval, Outgoing, State, System, SystemRow, Timer};
 pub(crate) use definitions::catalog::{Catalog, Contract, Kind, MessageType, QueueDefinition, ServiceDefinition};
 pub(crate) use definitions::{
-    DEFAULT, Definitions, ERROR_QUEUE, FIRST_QUEUE, MAX_NAME, PriorityRule, QueueOptions, SentBy, ServiceChange,
-    ServiceOptions, Validation,
+    DEFAULT, Definitions, ERROR_QUEUE, FIRST_QUEUE, MAX_NAME, PriorityRule, QueueLimits, QueueOptions, SentBy,
+    ServiceChange, ServiceOptions, Validation,
 };
 pub(crate) use delayed::run::RunKey;
 pub(crate) use delayed::settings::DelayedSettings;
@@ -54,7 +54,7 @@ pub(crate) use pending::{PendingFilter, PendingMessage, RowAddress};
 pub(crate) use queue::{Counters, Queue};
 pub(crate) use ready_index::{HeldEntry, OutgoingEntry, ReadyEntry};
 pub(crate) use record::{Fields, Read, Unreadable};
-pub(crate) use row_filter::RowFilter;
+pub(crate) use row_filter::{RowFilter, RowQuery};
 pub(crate) use rows::{Owner, Rows};
 pub(crate) use sequences::{CONVERSATIONS, Number, Numbers};
 pub(crate) use stats::{Counts, Tally};

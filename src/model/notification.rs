@@ -13,8 +13,6 @@ pub struct Notification {
     pub queues: Vec<Rc<str>>,
     /// The queues in which something became ready.
     pub enqueued: Vec<Rc<str>>,
-    /// The queues whose back-offs and pauses [`Broker::retry_now`](crate::broker::Broker::retry_now) has ended.
-    pub retried: Vec<Rc<str>>,
     /// Some conversation changed.
     pub conversations: bool,
     /// The delayed store changed.
@@ -53,11 +51,11 @@ impl Notification {
     pub(crate) fn checkpoint(&self) -> Checkpoint {
         let (queues, enqueued) = (self.queues.len(), self.enqueued.len());
         let (transmitted, unsent) = (self.transmitted.len(), self.unsent.len());
-        let (critical, retried) = (self.critical.len(), self.retried.len());
+        let critical = self.critical.len();
         let (states, dropped) = (self.states.len(), self.dropped.len());
         let (disabled, failed) = (self.disabled.len(), self.failed.len());
         Checkpoint {
-            lengths: [queues, enqueued, states, dropped, disabled, failed, transmitted, unsent, critical, retried],
+            lengths: [queues, enqueued, states, dropped, disabled, failed, transmitted, unsent, critical],
             flags: [self.conversations, self.delayed, self.transmission, self.outgoing, self.archive, self.hop],
             due: self.due,
         }
@@ -65,8 +63,7 @@ impl Notification {
 
     /// Removes what was added since the checkpoint, so that a verb that runs again reports nothing twice.
     pub(crate) fn back_to(&mut self, checkpoint: Checkpoint) {
-        let [queues, enqueued, states, dropped, disabled, failed, transmitted, unsent, critical, retried] =
-            checkpoint.lengths;
+        let [queues, enqueued, states, dropped, disabled, failed, transmitted, unsent, critical] = checkpoint.lengths;
         self.queues.truncate(queues);
         self.enqueued.truncate(enqueued);
         self.states.truncate(states);
@@ -76,7 +73,6 @@ impl Notification {
         self.transmitted.truncate(transmitted);
         self.unsent.truncate(unsent);
         self.critical.truncate(critical);
-        self.retried.truncate(retried);
         [self.conversations, self.delayed, self.transmission, self.outgoing, self.archive, self.hop] = checkpoint.flags;
         self.due = checkpoint.due;
     }
@@ -107,7 +103,6 @@ impl Notification {
     pub fn merge(&mut self, other: &Self) {
         other.queues.iter().for_each(|queue| self.touch(queue));
         other.enqueued.iter().for_each(|queue| self.enqueue(queue));
-        self.retried.extend(other.retried.iter().cloned());
         self.conversations |= other.conversations;
         self.delayed |= other.delayed;
         self.transmission |= other.transmission;
@@ -133,7 +128,7 @@ impl Notification {
 /// The state of a notification, for [`Notification::back_to`].
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Checkpoint {
-    lengths: [usize; 10],
+    lengths: [usize; 9],
     flags: [bool; 6],
     due: Option<Instant>,
 }

@@ -1,5 +1,6 @@
 //! The filter for views of a queue's rows and of the archive.
 
+use std::ops::Deref;
 use std::rc::Rc;
 
 use num_traits::ToPrimitive;
@@ -19,8 +20,6 @@ pub struct RowFilter {
     pub conversation: Option<Rc<str>>,
     /// Of this group.
     pub group: Option<Rc<str>>,
-    /// Enqueued with this key.
-    pub key: Option<Rc<str>>,
     /// Of this type.
     pub message_type: Option<Rc<str>>,
     /// With a greater queuing order.
@@ -33,6 +32,34 @@ pub struct RowFilter {
     pub queue: Option<Rc<str>>,
     /// Archive only: of either endpoint of this conversation.
     pub conversation_id: Option<Rc<str>>,
+}
+
+/// A filter, and the key that the rows were enqueued with.
+#[derive(Clone, Debug)]
+pub(crate) struct RowQuery {
+    pub(crate) filter: RowFilter,
+    pub(crate) key: Option<Rc<str>>,
+}
+
+impl From<&RowFilter> for RowQuery {
+    fn from(filter: &RowFilter) -> Self {
+        Self { filter: filter.clone(), key: None }
+    }
+}
+
+impl Deref for RowQuery {
+    type Target = RowFilter;
+
+    fn deref(&self) -> &RowFilter {
+        &self.filter
+    }
+}
+
+impl RowQuery {
+    /// Whether rows of this lane or dialog have the wanted key.
+    pub(crate) fn has_key(&self, lane: Option<&LaneRecord>) -> bool {
+        self.key.is_none() || self.key.as_ref() == lane.and_then(LaneRecord::enqueue_key)
+    }
 }
 
 impl RowFilter {
@@ -52,11 +79,6 @@ impl RowFilter {
 
     pub(crate) fn has_status(&self, status: f64) -> bool {
         self.status.as_ref().is_none_or(|wanted| wanted.contains(&status))
-    }
-
-    /// Whether rows of this lane or dialog have the wanted key.
-    pub(crate) fn has_key(&self, lane: Option<&LaneRecord>) -> bool {
-        self.key.is_none() || self.key.as_ref() == lane.and_then(LaneRecord::enqueue_key)
     }
 
     pub(crate) fn limit(&self) -> Option<u64> {

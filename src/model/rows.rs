@@ -136,7 +136,7 @@ impl Rows {
         self.retry.as_ref().filter(|retry| !retry.is_on_hold()).and_then(|retry| retry.until).map(|(at, _)| at)
     }
 
-    /// Whether the first row is on hold: see [`Finally::Hold`](crate::model::Finally::Hold).
+    /// Whether the first row is on hold: see [`Recovered::is_on_hold`](crate::model::Recovered::is_on_hold).
     pub fn is_on_hold(&self) -> bool {
         self.retry.as_ref().is_some_and(|retry| retry.is_on_hold())
     }

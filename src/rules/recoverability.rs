@@ -35,6 +35,8 @@ pub(crate) struct Recover {
     pub(crate) marks: Marks,
     pub(crate) failure: Failure,
     pub(crate) policy: Recoverability,
+    /// The message is put on hold where the policy would move it to the error queue.
+    pub(crate) holds: bool,
     pub(crate) report: Report,
 }
 
@@ -78,7 +80,7 @@ impl Recover {
                 moved = Some(unread);
             }
         }
-        if matches!(next, Next::Hold | Next::ErrorQueue) && !report.headers.is_empty() {
+        if (next == Next::ErrorQueue || wait == Some(NEVER)) && !report.headers.is_empty() {
             retry.headers = retry.headers.merged(&header_object(&report.headers));
         }
         let until = wait.map(|wait| work.now + wait);
@@ -114,6 +116,8 @@ impl Recover {
         if let FailureKind::Later(after) = self.failure.kind {
             retry.postponed += 1;
             let share = 1.0 - self.report.jitter.clamp(0.0, 1.0);
+            // Only a hold waits for ever.
+            let after = after.map(|after| after.min(f64::MAX));
             return (Next::Delayed, Some(after.unwrap_or_else(|| (doubling(retry.postponed) * share).round())));
         }
         retry.postponed = 0;
@@ -130,10 +134,7 @@ impl Recover {
         let rounds = crate::model::record::float(retry.attempts.div_ceil(round));
         let wait = policy.time_increase * rounds;
         if is_last && policy.finally == Finally::ErrorQueue {
-            return (Next::ErrorQueue, None);
-        }
-        if is_last && policy.finally == Finally::Hold {
-            return (Next::Hold, Some(NEVER));
+            return if self.holds { (Next::Delayed, Some(NEVER)) } else { (Next::ErrorQueue, None) };
         }
         if is_last {
             return (Next::Delayed, Some(wait.clamp(FIRST, LONGEST)));

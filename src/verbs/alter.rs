@@ -5,7 +5,8 @@ use std::rc::Rc;
 use crate::base::{EndpointId, Error};
 use crate::model::definitions::Status;
 use crate::model::{
-    FIRST_QUEUE, HeldEntry, Queue, QueueDefinition, QueueOptions, ReadyEntry, ServiceChange, ServiceDefinition,
+    FIRST_QUEUE, HeldEntry, Queue, QueueDefinition, QueueLimits, QueueOptions, ReadyEntry, ServiceChange,
+    ServiceDefinition,
 };
 use crate::rules::arrival;
 use crate::rules::definitions::define::{Defining, set_options};
@@ -14,13 +15,18 @@ use crate::verbs::errors;
 use crate::work::{Outcome, UnitOfWork};
 
 /// `ALTER QUEUE`: only the options that are given change.
-pub(crate) fn alter_queue(work: &mut UnitOfWork<'_>, name: &str, options: &QueueOptions) -> Outcome<()> {
+pub(crate) fn alter_queue(
+    work: &mut UnitOfWork<'_>,
+    name: &str,
+    options: &QueueOptions,
+    limits: QueueLimits,
+) -> Outcome<()> {
     // Flush earlier verbs first, so that no run is half in the queue and half held.
     work.after_others()?;
     work.queue(FIRST_QUEUE)?;
     let before = work.look_up(|catalog| catalog.queue(name))?;
     let mut after = before.clone();
-    set_options(&mut after, options)?;
+    set_options(&mut after, options, limits)?;
     if let Some(status) = options.status {
         (after.receive_enabled, after.enqueue_enabled) = (status == Status::On, status == Status::On);
     }

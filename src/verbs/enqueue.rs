@@ -42,27 +42,23 @@ pub struct EnqueueOptions {
     pub dedupe_window: f64,
     /// When the messages enter the queue; `None` is now.
     pub delay: Option<Delay>,
-    /// In the same commit, first removes what [`Broker::cancel_pending`](crate::broker::Broker::cancel_pending) would
-    /// for `key`, which it needs. With `delay` this is a debounce. A duplicate removes nothing.
-    pub replace: bool,
-    /// Milliseconds from the commit, or from the end of `delay`. After that the message reaches no reader, and moves to
-    /// the error queue with the error name "Expired". Infinity: never. Default: that of the queue.
-    pub time_to_live: Option<f64>,
 }
 
 impl Default for EnqueueOptions {
     fn default() -> Self {
-        Self {
-            key: None,
-            ordered: true,
-            priority: 5.0,
-            dedupe_id: None,
-            dedupe_window: DEDUPE_WINDOW,
-            delay: None,
-            replace: false,
-            time_to_live: None,
-        }
+        Self { key: None, ordered: true, priority: 5.0, dedupe_id: None, dedupe_window: DEDUPE_WINDOW, delay: None }
     }
+}
+
+/// The further options of [`Broker::enqueue_with`](crate::broker::Broker::enqueue_with).
+#[derive(Clone, Copy, Debug, Default)]
+pub struct PendingOptions {
+    /// In the same commit, first removes what [`Broker::cancel_pending`](crate::broker::Broker::cancel_pending) would
+    /// for the key, which it needs. With a delay this is a debounce. A duplicate removes nothing.
+    pub replace: bool,
+    /// Milliseconds from the commit, or from the end of the delay. After that the message reaches no reader, and moves
+    /// to the error queue with the error name "Expired". Infinity: never. Default: that of the queue.
+    pub time_to_live: Option<f64>,
 }
 
 /// The result of `enqueue`.
@@ -81,6 +77,7 @@ pub(crate) struct Enqueue {
     pub(crate) queue: Rc<str>,
     pub(crate) messages: Vec<OutgoingMessage>,
     pub(crate) options: EnqueueOptions,
+    pub(crate) pending: PendingOptions,
     /// The catalog that the bodies were validated against, if they were validated.
     pub(crate) validated_by: Option<Rc<Catalog>>,
 }
@@ -92,10 +89,10 @@ impl Enqueue {
             let problem = "can't be given together with `ordered: false`: a key is there to keep an order";
             return Err(Error::invalid_argument("key", problem));
         }
-        if options.replace && options.key.is_none() {
+        if self.pending.replace && options.key.is_none() {
             return Err(Error::invalid_argument("replace", "needs `key`, which says what to replace"));
         }
-        check_time_to_live(options.time_to_live)?;
+        check_time_to_live(self.pending.time_to_live)?;
         if !((1.0..=10.0).contains(&options.priority) && options.priority.fract() == 0.0) {
             return Err(Error::invalid_argument("priority", "is not a whole number from 1 to 10"));
         }
@@ -124,10 +121,10 @@ impl Enqueue {
         }
 
         self.options.delay.iter().try_for_each(|delay| delay.check(work.now))?;
-        if self.options.replace || queue.max_length < f64::INFINITY {
+        if self.pending.replace || queue.max_length < f64::INFINITY {
             self.make_room(work, &queue)?;
         }
-        let time_to_live = self.options.time_to_live.unwrap_or(queue.time_to_live).ceil();
+        let time_to_live = self.pending.time_to_live.unwrap_or(queue.time_to_live).ceil();
         if let Some(delay) = self.options.delay {
             return self.later(work, queue.number, (delay, time_to_live));
         }
@@ -157,7 +154,7 @@ impl Enqueue {
 
     /// Removes the messages that are replaced, then checks `maxLength`. A duplicate does neither.
     fn make_room(&self, work: &mut UnitOfWork<'_>, queue: &QueueDefinition) -> Outcome<()> {
-        let replaced = self.options.key.as_ref().filter(|_| self.options.replace);
+        let replaced = self.options.key.as_ref().filter(|_| self.pending.replace);
         let dedupe = self.dedupe_key(queue.number);
         if replaced.is_some() {
             cancel::check_store(work)?;

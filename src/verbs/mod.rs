@@ -35,7 +35,7 @@ pub(crate) use change_delayed::{Cancel, Reschedule};
 pub(crate) use deliver::Deliver;
 pub(crate) use deliver::delivery::{DeliverContext, Delivery};
 pub(crate) use end_conversation::{End, EndError, EndOptions, EndResult};
-pub(crate) use enqueue::{Enqueue, EnqueueOptions};
+pub(crate) use enqueue::{Enqueue, EnqueueOptions, PendingOptions};
 pub(crate) use group_state::StateRead;
 pub(crate) use move_conversation::{Destination, Move};
 pub(crate) use poll::{Poll, Polled, Which};
@@ -49,7 +49,7 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use crate::base::{Body, EndpointId, Result};
-use crate::model::{Definitions, Finally, Loss, QueueOptions, Recovered, Rows, ServiceChange};
+use crate::model::{Definitions, Finally, Loss, QueueLimits, QueueOptions, Recovered, Rows, ServiceChange};
 use crate::rules::consume::Consume;
 use crate::rules::definitions::define;
 use crate::rules::expiry::Expire;
@@ -86,8 +86,8 @@ pub(crate) enum Verb {
     SetGroupState(Rc<str>, Body),
     /// Checks that a group state that a transaction read is unchanged.
     CheckGroupState(StateRead),
-    Define(Definitions),
-    AlterQueue(Rc<str>, QueueOptions),
+    Define(Definitions, Vec<QueueLimits>),
+    AlterQueue(Rc<str>, QueueOptions, QueueLimits),
     AlterService(Rc<str>, ServiceChange),
     DropService(Rc<str>),
     DropQueue(Rc<str>),
@@ -232,8 +232,10 @@ impl Verb {
             }
             Self::CheckGroupState(read) => read.check(work).map(|()| Answer::Done),
             Self::SetGroupState(group, state) => GroupState(group).set(work, state).map(|()| Answer::Done),
-            Self::Define(definitions) => define::define(work, definitions).map(|()| Answer::Done),
-            Self::AlterQueue(name, options) => alter::alter_queue(work, name, options).map(|()| Answer::Done),
+            Self::Define(definitions, limits) => define::define(work, definitions, limits).map(|()| Answer::Done),
+            Self::AlterQueue(name, options, limits) => {
+                alter::alter_queue(work, name, options, *limits).map(|()| Answer::Done)
+            }
             Self::AlterService(name, change) => alter::alter_service(work, name, change).map(|()| Answer::Done),
             Self::DropService(name) => drop::drop_service(work, name).map(|()| Answer::Done),
             Self::DropQueue(name) => drop::drop_queue(work, name).map(|()| Answer::Done),
@@ -262,7 +264,7 @@ impl Verb {
     /// Whether it finds messages through records that earlier verbs of the batch may have changed without a flush.
     fn reads_lookups(&self) -> bool {
         match self {
-            Self::Enqueue(enqueue) => enqueue.options.replace,
+            Self::Enqueue(enqueue) => enqueue.pending.replace,
             other => matches!(other, Self::Cancel(_) | Self::Reschedule(_) | Self::Custom(_)),
         }
     }
@@ -292,8 +294,8 @@ impl Verb {
             // Records of `members` may point to a delayed message, which the repair then looks up.
             Self::Repair((store, _)) => !matches!(store, StoreName::Delayed | StoreName::Members | StoreName::Archive),
             Self::Send(send) => send.delay.is_none(),
-            Self::Enqueue(enqueue) => enqueue.options.delay.is_none() && !enqueue.options.replace,
-            Self::Define(_) | Self::AlterQueue(..) | Self::AlterService(..) => false,
+            Self::Enqueue(enqueue) => enqueue.options.delay.is_none() && !enqueue.pending.replace,
+            Self::Define(..) | Self::AlterQueue(..) | Self::AlterService(..) => false,
             Self::DropService(_) | Self::DropQueue(_) => false,
             Self::Attempts(.., attempt) => *attempt == Attempt::Withdrawn,
             Self::Recover(recover) => recover.policy.finally != Finally::Rollback,

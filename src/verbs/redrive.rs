@@ -26,8 +26,6 @@ pub(crate) type From = (u32, Option<Key>);
 pub struct FailedFilter {
     /// The message with this id.
     pub message_id: Option<Rc<str>>,
-    /// Those that were enqueued with this key.
-    pub key: Option<Rc<str>>,
     /// Those that failed in this queue.
     pub failed_queue: Option<Rc<str>>,
     /// Those that failed before this instant.
@@ -43,7 +41,6 @@ impl FailedFilter {
 
     fn has(&self, failed: &FailedAt) -> bool {
         self.failed_queue.as_ref().is_none_or(|queue| *queue == failed.queue)
-            && (self.key.is_none() || self.key.as_ref() == failed.key())
             && self.failed_before.is_none_or(|before| failed.at < before)
     }
 }
@@ -52,6 +49,8 @@ impl FailedFilter {
 #[derive(Debug)]
 pub(crate) struct Redrive {
     pub(crate) filter: FailedFilter,
+    /// Only those that were enqueued with this key.
+    pub(crate) key: Option<Rc<str>>,
     pub(crate) discard: bool,
     /// `None` for the first page.
     pub(crate) from: Option<From>,
@@ -69,7 +68,7 @@ impl Redrive {
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Redriven> {
         work.after_others()?;
         let queues = error_queue::queues(work)?;
-        let (numbers, next) = match &self.filter.key {
+        let (numbers, next) = match &self.key {
             Some(key) => {
                 let mut lanes = by_key::lanes(work, None, key)?;
                 sort_by_key(&mut lanes, |lane| lane.side(ROLE).map_or(0, |side| side.last_order));

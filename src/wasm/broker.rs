@@ -91,13 +91,17 @@ impl RawBroker {
 
     /// Adds definitions.
     pub fn define(&self, definitions: JsValue) -> Promise {
-        self.call(input::options(definitions).map(Verb::Define).map(Call::Verb), None, JsValue::UNDEFINED)
+        let queues = input::field(&definitions, "queues").items();
+        let limits = queues.iter().map(|queue| input::queue_limits(&queue.item(1).0)).collect();
+        let call = input::options(definitions).map(|definitions| Call::Verb(Verb::Define(definitions, limits)));
+        self.call(call, None, JsValue::UNDEFINED)
     }
 
     /// ALTER QUEUE.
     #[wasm_bindgen(js_name = alterQueue)]
     pub fn alter_queue(&self, name: String, options: JsValue) -> Promise {
-        let call = input::options(options).map(|options| Call::Verb(Verb::AlterQueue(name.into(), options)));
+        let limits = input::queue_limits(&options);
+        let call = input::options(options).map(|options| Call::Verb(Verb::AlterQueue(name.into(), options, limits)));
         self.call(call, None, JsValue::UNDEFINED)
     }
 
@@ -226,7 +230,7 @@ impl RawBroker {
     pub fn redrive(&self, filter: JsValue, discard: bool) -> Promise {
         let member = Rc::clone(&self.member);
         promise(async move {
-            let count = member.redrive(&input::failed_filter(&filter), discard).await?;
+            let count = member.redrive(&input::failed_filter(&filter), input::text(&filter, "key"), discard).await?;
             Ok(crate::model::record::value(count).0)
         })
     }

@@ -11,7 +11,8 @@ use crate::base::{Body, Error, ErrorCode, Result, Value};
 use crate::context::host::Host;
 use crate::features::views::endpoints::EndpointFilter;
 use crate::model::{
-    DelayedFilter, Failure, FailureKind, Finally, PendingFilter, Recoverability, RowFilter, ServiceChange, Thrown,
+    DelayedFilter, Failure, FailureKind, Finally, PendingFilter, QueueLimits, Recoverability, RowFilter, RowQuery,
+    ServiceChange, Thrown,
 };
 use crate::verbs::end_conversation::EndError;
 use crate::verbs::{BeginTimer, Destination, End, EndOptions, FailedFilter, Move, ReceiveOptions, TimerOptions, Verb};
@@ -98,7 +99,6 @@ pub(super) fn recoverability(policy: &JsValue) -> Recoverability {
         finally: match text(policy, "finally").as_deref() {
             Some("rollback") => Finally::Rollback,
             Some("retry-forever") => Finally::RetryForever,
-            Some("hold") => Finally::Hold,
             _ => Finally::ErrorQueue,
         },
     }
@@ -115,7 +115,6 @@ pub(super) fn delayed_filter(filter: &JsValue) -> DelayedFilter {
 pub(super) fn failed_filter(filter: &JsValue) -> FailedFilter {
     FailedFilter {
         message_id: text(filter, "messageId"),
-        key: text(filter, "key"),
         failed_queue: text(filter, "failedQueue"),
         failed_before: number(filter, "failedBefore"),
         limit: number(filter, "limit"),
@@ -124,6 +123,10 @@ pub(super) fn failed_filter(filter: &JsValue) -> FailedFilter {
 
 pub(super) fn pending_filter(filter: &JsValue) -> PendingFilter {
     PendingFilter { key: text(filter, "key"), message_id: text(filter, "messageId") }
+}
+
+pub(super) fn queue_limits(options: &JsValue) -> QueueLimits {
+    QueueLimits { time_to_live: number(options, "timeToLive"), max_length: number(options, "maxLength") }
 }
 
 pub(super) fn service_change(change: &JsValue) -> ServiceChange {
@@ -156,20 +159,20 @@ pub(super) fn end(handle: String, options: &JsValue) -> Verb {
     Verb::End(End { handle: handle.into(), options })
 }
 
-pub(super) fn row_filter(filter: &JsValue) -> RowFilter {
+pub(super) fn row_filter(filter: &JsValue) -> RowQuery {
     let status = field(filter, "status");
-    RowFilter {
+    let rows = RowFilter {
         status: status.is_list().then(|| status.items().iter().filter_map(Value::number).collect()),
         conversation: text(filter, "conversation"),
         group: text(filter, "group"),
-        key: text(filter, "key"),
         message_type: text(filter, "messageType"),
         after: number(filter, "after"),
         limit: number(filter, "limit"),
         reverse: flag(filter, "reverse").unwrap_or(false),
         queue: text(filter, "queue"),
         conversation_id: text(filter, "conversationId"),
-    }
+    };
+    RowQuery { filter: rows, key: text(filter, "key") }
 }
 
 pub(super) fn endpoint_filter(filter: &JsValue) -> EndpointFilter {

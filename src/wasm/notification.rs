@@ -58,7 +58,7 @@ fn failed(failed: &Failed) -> Value {
         ("conversationHandle", Value::from(&*failed.handle)),
         ("error", thrown(&failed.error)),
         ("attempts", value(recovered.attempts)),
-        ("next", Value::from(recovered.next.name())),
+        ("next", Value::from(recovered.next_name())),
         ("retryAt", output::instant(recovered.retry_at)),
     ])
 }
@@ -104,7 +104,6 @@ pub(super) fn notification(notification: &Notification) -> JsValue {
     let notification = Value::object(vec![
         ("queues", names(&notification.queues)),
         ("enqueued", names(&notification.enqueued)),
-        ("retried", names(&notification.retried)),
         ("conversations", Value::from(notification.conversations)),
         ("delayed", Value::from(notification.delayed)),
         ("transmission", Value::from(notification.transmission)),

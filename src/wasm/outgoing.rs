@@ -10,7 +10,7 @@ use super::output;
 use crate::base::{Body, Part, Value};
 use crate::model::{Delay, OutgoingMessage};
 use crate::runtime::core::Core;
-use crate::verbs::{Enqueue, EnqueueOptions, Send, Verb};
+use crate::verbs::{Enqueue, EnqueueOptions, PendingOptions, Send, Verb};
 
 /// SEND of one message on several conversations, and the ids of the messages.
 pub(super) fn send(
@@ -95,6 +95,8 @@ pub(super) fn enqueue(
     let headers = (!headers.is_undefined()).then(|| Part::from(Value(headers)));
     messages.iter_mut().for_each(|message| message.headers.clone_from(&headers));
     let ids = ids(&messages);
+    let pending =
+        PendingOptions { replace: flag(options, "replace") == Some(true), time_to_live: number(options, "timeToLive") };
     let usual = EnqueueOptions::default();
     let options = EnqueueOptions {
         key: text(options, "key"),
@@ -103,10 +105,11 @@ pub(super) fn enqueue(
         dedupe_id: text(options, "dedupeId"),
         dedupe_window: number(options, "dedupeWindow").unwrap_or(usual.dedupe_window),
         delay: delay(options),
-        replace: flag(options, "replace").unwrap_or(usual.replace),
-        time_to_live: number(options, "timeToLive"),
     };
-    (Verb::Enqueue(Enqueue { queue: queue.into(), messages, options, validated_by: Some(core.catalog()) }), ids)
+    (
+        Verb::Enqueue(Enqueue { queue: queue.into(), messages, options, pending, validated_by: Some(core.catalog()) }),
+        ids,
+    )
 }
 
 /// Reads `delay` or `deliverAt`. `None` means now.

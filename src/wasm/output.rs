@@ -233,7 +233,7 @@ fn transmission_row(row: &TransmissionRow) -> Value {
 pub(super) fn recovered(recovered: &Recovered) -> Value {
     Value::object(vec![
         ("attempts", value(recovered.attempts)),
-        ("next", Value::from(recovered.next.name())),
+        ("next", Value::from(recovered.next_name())),
         ("retryAt", instant(recovered.retry_at)),
         ("handle", Value::from(&*recovered.handle)),
     ])

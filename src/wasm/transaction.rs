@@ -59,8 +59,9 @@ impl RawTransaction {
     pub fn recover(&self, failure: JsValue, policy: JsValue) -> Promise {
         let transaction = Rc::clone(&self.transaction);
         promise(async move {
+            let holds = input::text(&policy, "finally").as_deref() == Some("hold");
             let (policy, report) = (input::recoverability(&policy), history::report(&failure));
-            let recovered = transaction.recover_with(input::failure(&failure), policy, report).await?;
+            let recovered = transaction.count_failure(input::failure(&failure), policy, report, holds).await?;
             Ok(recovered.map_or(JsValue::NULL, |recovered| output::recovered(&recovered).0))
         })
     }

@@ -1,8 +1,7 @@
 //! Notifications between the contexts of an origin, over a BroadcastChannel.
 //!
 //! They only repeat what the database says, so a lost one merely delays the other contexts. Those that follow a post
-//! closely are merged, except for new due times, handoffs, retries, released groups and election messages, which
-//! go at once.
+//! closely are merged, except for new due times, handoffs, released groups and election messages, which go at once.
 
 use std::cell::RefCell;
 use std::fmt;
@@ -71,7 +70,7 @@ impl Wake {
         let may_wait =
             self.outbox.pause.borrow().as_ref().is_some_and(|(_, length)| *length <= merge_delay(notification));
         // This context may close at any moment, so the others must learn of scheduled work at once.
-        if notification.due.is_some() || notification.hop || !notification.retried.is_empty() || !may_wait {
+        if notification.due.is_some() || notification.hop || !may_wait {
             self.outbox.post();
         }
     }

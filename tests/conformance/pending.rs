@@ -14,10 +14,12 @@ mod upgrade;
 use std::rc::Rc;
 
 use pocket_broker::body::Body;
+use pocket_broker::error::Result;
 use pocket_broker::{
-    Broker, Delay, EnqueueOptions, Extent, FailureKind, Finally, PendingFilter, PendingMessage, Recoverability,
-    Recovered, Report, Transaction,
+    Broker, Delay, EnqueueOptions, Extent, FailureKind, OutgoingMessage, PendingFilter, PendingMessage, PendingOptions,
+    Recoverability, Recovered, Report, Transaction,
 };
+use uuid::Uuid;
 
 use super::failures::recoverability::failure;
 use super::support::shop::{Shop, keyed, show_body, top_of};
@@ -37,6 +39,54 @@ fn key(key: &str) -> PendingFilter {
 async fn id_of(broker: &Broker, body: &str) -> PendingFilter {
     let found = list(broker, &all()).await.into_iter().find(|message| show_body(&message.body) == body);
     PendingFilter { message_id: Some(found.expect("it is pending").message_id), ..all() }
+}
+
+/// All options of an `enqueue`.
+#[derive(Clone)]
+struct Options(EnqueueOptions, PendingOptions);
+
+impl From<EnqueueOptions> for Options {
+    fn from(options: EnqueueOptions) -> Self {
+        Self(options, PendingOptions::default())
+    }
+}
+
+fn replacing(options: impl Into<Options>) -> Options {
+    let Options(options, pending) = options.into();
+    Options(options, PendingOptions { replace: true, ..pending })
+}
+
+fn expiring(ms: f64, options: impl Into<Options>) -> Options {
+    let Options(options, pending) = options.into();
+    Options(options, PendingOptions { time_to_live: Some(ms), ..pending })
+}
+
+async fn enqueue_on(broker: &Broker, messages: Vec<OutgoingMessage>, options: impl Into<Options>) -> Result<Vec<Uuid>> {
+    let Options(options, pending) = options.into();
+    broker.enqueue_with(QUEUE, messages, options, pending).await
+}
+
+async fn enqueue_in(
+    transaction: &Transaction,
+    message: OutgoingMessage,
+    options: impl Into<Options>,
+) -> Result<Vec<Uuid>> {
+    let Options(options, pending) = options.into();
+    transaction.enqueue_with(QUEUE, vec![message], options, pending).await
+}
+
+async fn try_enqueue(shop: &Shop, body: &str, options: impl Into<Options>) -> Result<Vec<Uuid>> {
+    enqueue_on(&shop.broker, vec![shop.message("DEFAULT", body)], options).await
+}
+
+async fn enqueue(shop: &Shop, body: &str, options: impl Into<Options>) {
+    try_enqueue(shop, body, options).await.expect("it can be enqueued");
+}
+
+/// Numbered messages in one call.
+async fn enqueue_many(shop: &Shop, numbers: std::ops::Range<usize>, options: impl Into<Options>) {
+    let messages = numbers.map(|number| shop.message("DEFAULT", &number.to_string())).collect();
+    enqueue_on(&shop.broker, messages, options).await.expect("they can be enqueued");
 }
 
 fn delayed(key: &str, ms: f64) -> EnqueueOptions {
@@ -80,33 +130,43 @@ async fn handle(broker: &Broker, top: u32) -> (Rc<Transaction>, Vec<String>) {
     (transaction, rows.iter().flat_map(|rows| rows.messages()).map(|message| show_body(&message.body)).collect())
 }
 
-async fn fail_with(transaction: &Transaction, kind: FailureKind, finally: Finally, report: Report) -> Recovered {
-    let policy = Recoverability { immediate_retries: 0, delayed_retries: 1, time_increase: 10_000.0, finally };
-    transaction.recover_with(failure(kind), policy, report).await.expect("it can be stored").expect("it counts")
+/// What follows the last attempt.
+enum Then {
+    ErrorQueue,
+    Hold,
+}
+
+async fn fail_with(transaction: &Transaction, kind: FailureKind, then: Then, report: Report) -> Recovered {
+    let policy = Recoverability { immediate_retries: 0, delayed_retries: 1, ..Recoverability::default() };
+    let recovered = match then {
+        Then::ErrorQueue => transaction.recover_with(failure(kind), policy, report).await,
+        Then::Hold => transaction.recover_or_hold(failure(kind), policy, report).await,
+    };
+    recovered.expect("it can be stored").expect("it counts")
 }
 
 /// The next message fails once, and waits 10 s.
 async fn make_retrying(broker: &Broker) {
-    fail_with(&handle(broker, 1).await.0, FailureKind::Ordinary, Finally::Hold, Report::default()).await;
+    fail_with(&handle(broker, 1).await.0, FailureKind::Ordinary, Then::Hold, Report::default()).await;
 }
 
 /// The next message fails for good.
-async fn make_failed(broker: &Broker, finally: Finally) -> Recovered {
-    fail_with(&handle(broker, 1).await.0, FailureKind::Unrecoverable, finally, Report::default()).await
+async fn make_failed(broker: &Broker, then: Then) -> Recovered {
+    fail_with(&handle(broker, 1).await.0, FailureKind::Unrecoverable, then, Report::default()).await
 }
 
 /// Under one key: a message in the error queue, a retrying one, a ready one and a delayed one.
 async fn one_in_each_state(shop: &Shop, key: &str) {
     shop.enqueue_key(QUEUE, key, &format!("{key}1")).await;
-    make_failed(&shop.broker, Finally::ErrorQueue).await;
+    make_failed(&shop.broker, Then::ErrorQueue).await;
     shop.enqueue_key(QUEUE, key, &format!("{key}2")).await;
     make_retrying(&shop.broker).await;
     shop.enqueue_key(QUEUE, key, &format!("{key}3")).await;
-    shop.enqueue_as(QUEUE, &format!("{key}4"), delayed(key, 60_000.0)).await;
+    enqueue(shop, &format!("{key}4"), delayed(key, 60_000.0)).await;
 }
 
 /// Enqueues messages whose bodies get records of their own.
-async fn enqueue_large(shop: &Shop, bodies: &[&str], options: EnqueueOptions) {
+async fn enqueue_large(shop: &Shop, bodies: &[&str], options: impl Into<Options>) {
     let large = |body: &&str| shop.message_of("DEFAULT", Body { size: 70_000.0, ..Body::small((*body).into()) });
-    shop.broker.enqueue(QUEUE, bodies.iter().map(large).collect(), options, None).await.expect("it can be enqueued");
+    enqueue_on(&shop.broker, bodies.iter().map(large).collect(), options).await.expect("it can be enqueued");
 }

@@ -20,7 +20,7 @@ export class Attempt implements AttemptHook {
     this.#messages = messages;
     this.#history = history;
     this.#probed = [...backoffs.all.values()].filter(({ isDown }) => isDown);
-    for (const [destination, , until] of history?.pauses ?? []) backoffs.of(destination).pause(this.now(), until);
+    for (const [destination, , until] of history?.pauses ?? []) backoffs.pause(destination, until);
   }
 
   now(): number { return this.#backoffs.now(); }
@@ -46,7 +46,7 @@ export class Attempt implements AttemptHook {
     if (this.#isOver) return;
     const { destination, health, pause } = result;
     this.results.set(messageId, result);
-    if (pause !== undefined) this.#backoffs.of(destination).pause(this.now(), this.now() + pause);
+    if (pause !== undefined) this.#backoffs.pause(destination, this.now() + pause);
     if (health === "up") this.#backoffs.succeed(destination, messageId);
     if (health === "down") this.fail(destination, messageId);
   }

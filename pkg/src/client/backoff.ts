@@ -84,16 +84,21 @@ export class Backoff {
 
 const channelOf = (instanceId: string): BroadcastChannel | undefined => safely(() => new BroadcastChannel(`pocket-broker-resume:${instanceId}`));
 
-/** Tells the activations and routes of other contexts to try every destination again. Workers may get no `online` event of their own. */
-export function resumeEverywhere(instanceId: string): void {
+/**
+ * Tells the activations and routes of other contexts to try every destination again. Workers may get no `online` event of their own.
+ * With `queue`, it is for `retryNow`: only that queue's activations are meant, and their pauses end too.
+ */
+export function resumeEverywhere(instanceId: string, queue: string | null = null): void {
   const channel = channelOf(instanceId);
-  safely(() => channel?.postMessage(null));
+  safely(() => channel?.postMessage(queue));
   safely(() => channel?.close());
 }
 
 /** What the back-offs need from their activation or route. */
 export interface BackoffOwner {
   readonly instanceId: string;
+  /** Of an activation. */
+  readonly queue?: string;
   now(): number;
   /** A destination answers again after an outage. */
   recovered(destination: string): void;
@@ -105,7 +110,7 @@ export interface BackoffOwner {
 export class Backoffs {
   readonly all: Map<string, Backoff> = new Map();
   readonly #owner: BackoffOwner;
-  /** Open from the first outage on. */
+  /** Open from the first outage or pause on. */
   #channel: BroadcastChannel | undefined;
   #isClosed = false;
 
@@ -124,9 +129,22 @@ export class Backoffs {
   fail(destination: string, messageId: string, isProbe: boolean): void {
     const backoff = this.of(destination);
     backoff.fail(messageId, isProbe, this.now());
-    if (!backoff.isDown || this.#channel !== undefined || this.#isClosed) return;
+    if (backoff.isDown) this.#listen();
+  }
+
+  /** A server has asked for a pause. */
+  pause(destination: string, until: number): void {
+    this.of(destination).pause(this.now(), until);
+    if (this.#owner.queue !== undefined) this.#listen();
+  }
+
+  #listen(): void {
+    if (this.#channel !== undefined || this.#isClosed) return;
     this.#channel = channelOf(this.#owner.instanceId);
-    safely(() => this.#channel?.addEventListener("message", () => this.resume()));
+    safely(() => this.#channel?.addEventListener("message", ({ data }) => {
+      if (data === null) this.resume();
+      else if (data === this.#owner.queue) this.retryNow();
+    }));
   }
 
   succeed(destination: string, messageId: string): void {

@@ -68,6 +68,7 @@ export class Backlog {
     this.#views = views;
     this.backoffs = new Backoffs({
       instanceId: core.raw.instanceId,
+      queue,
       now: () => safely(() => core.raw.now()) ?? Date.now(),
       recovered: (destination) => {
         const handles = [...this.#postponed.get(destination) ?? []];

@@ -161,8 +161,6 @@ export type RawDelivery =
 /** What a commit, of this broker or another one of the origin, touched. */
 export interface Notice {
   queues: string[]; conversations: boolean; delayed: boolean; transmission: boolean; archive: boolean;
-  /** The queues for which `retryNow` was called. */
-  retried?: string[];
   enqueued: string[]; states: [handle: string, state: ConversationEndpoint["state"]][];
   dropped: { reason: string; message: object; envelope?: object }[]; disabled: BrokerEvents["queue-disabled"][];
   /** Message ids, or why not, with the handles of their endpoints. */

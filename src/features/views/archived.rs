@@ -6,7 +6,7 @@ use num_traits::ToPrimitive;
 
 use super::{Extent, PAGE_BYTES, PAGE_ROWS, Page};
 use crate::model::message::count;
-use crate::model::{RowFilter, Rows};
+use crate::model::{RowQuery, Rows};
 use crate::rules::archive::Archived;
 use crate::runtime::driver::Driver;
 use crate::store::{Bound, Key, Range, StoreName};
@@ -18,7 +18,7 @@ const RECORDS: u32 = 32;
 /// Archived rows, oldest first. `position` is the key of the last record read, then the remaining limit.
 pub(crate) async fn select_archive(
     driver: &mut Driver<'_>,
-    filter: &RowFilter,
+    filter: &RowQuery,
     position: Option<&[f64]>,
     extent: Extent,
 ) -> Outcome<Page<Rows>> {

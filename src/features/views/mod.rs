@@ -27,7 +27,7 @@ use crate::features::views::select::{Selection, select};
 use crate::features::views::stats::{BrokerStats, gauges};
 use crate::features::views::transmission::{TransmissionRow, transmission_queue};
 use crate::features::views::transmittable::is_transmittable;
-use crate::model::{DelayedFilter, DelayedMessage, PendingMessage, RowFilter, Rows, Services};
+use crate::model::{DelayedFilter, DelayedMessage, PendingMessage, RowQuery, Rows, Services};
 use crate::runtime::core::Core;
 use crate::runtime::driver::{Driver, SCOPE};
 use crate::store::{Mode, StoreName, transact};
@@ -60,10 +60,10 @@ pub struct Page<T> {
 /// A read-only query.
 #[derive(Clone, Debug)]
 pub(crate) enum View {
-    Select(Rc<str>, RowFilter),
+    Select(Rc<str>, RowQuery),
     /// The rows of all queues that hold failed messages.
-    SelectFailed(RowFilter),
-    Count(Rc<str>, RowFilter),
+    SelectFailed(RowQuery),
+    Count(Rc<str>, RowQuery),
     Pending(PendingQuery),
     Queues,
     Stats,
@@ -74,7 +74,7 @@ pub(crate) enum View {
     TransmissionQueue(Option<Rc<str>>),
     /// Whether something waits for one of these routes.
     Transmittable(Vec<Services>),
-    Archive(RowFilter),
+    Archive(RowQuery),
     Delayed(DelayedFilter),
     CountDelayed,
     NextDelayed,

@@ -10,7 +10,7 @@ use super::delayed::select_delayed;
 use super::select::{Selection, select};
 use super::{Extent, Page};
 use crate::base::sort_by_key;
-use crate::model::{DelayedFilter, DelayedMessage, PendingFilter, PendingMessage, RowFilter};
+use crate::model::{DelayedFilter, DelayedMessage, PendingFilter, PendingMessage, RowFilter, RowQuery};
 use crate::rules::by_key;
 use crate::rules::delayed::tombstones::recall;
 use crate::runtime::driver::Driver;
@@ -74,7 +74,8 @@ async fn unread(
     part: u32,
     position: Option<&[f64]>,
 ) -> Outcome<Page<PendingMessage>> {
-    let filter = RowFilter { status: Some(vec![1.0]), key: filter.key.clone(), ..RowFilter::default() };
+    let filter =
+        RowQuery { filter: RowFilter { status: Some(vec![1.0]), ..RowFilter::default() }, key: filter.key.clone() };
     let selection = Selection { queue: (part == QUEUED).then_some(queue), shows_held: true };
     let Page { rows, next } = select(driver, selection, &filter, position, Extent::Page).await?;
     let own = rows.iter().filter(|rows| rows.failure_in(queue).is_some() == (part == FAILED));

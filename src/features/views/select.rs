@@ -9,7 +9,7 @@ use super::{Extent, PAGE_BYTES, PAGE_ROWS, Page};
 use crate::model::message::count;
 use crate::model::record::float;
 use crate::model::visibility::segments;
-use crate::model::{Conversation, Owner, RowFilter, Rows, Run, Status};
+use crate::model::{Conversation, Owner, RowQuery, Rows, Run, Status};
 use crate::rules::message_reader::with_large_bodies;
 use crate::runtime::driver::Driver;
 use crate::work::Outcome;
@@ -33,7 +33,7 @@ impl<'a> Selection<'a> {
 pub(crate) async fn select(
     driver: &mut Driver<'_>,
     selection: Selection<'_>,
-    filter: &RowFilter,
+    filter: &RowQuery,
     position: Option<&[f64]>,
     extent: Extent,
 ) -> Outcome<Page<Rows>> {
@@ -94,7 +94,7 @@ pub(crate) async fn select(
 }
 
 /// Where the next page begins: after the last row returned, and where the streams of endpoints continue.
-fn position_after(streams: &[Stream], reached: Option<u64>, left: u64, filter: &RowFilter) -> Vec<f64> {
+fn position_after(streams: &[Stream], reached: Option<u64>, left: u64, filter: &RowQuery) -> Vec<f64> {
     let mut position = vec![float(reached.unwrap_or(0)), left.to_f64().unwrap_or(f64::MAX)];
     position.append(&mut places(streams, filter));
     position
@@ -102,7 +102,7 @@ fn position_after(streams: &[Stream], reached: Option<u64>, left: u64, filter: &
 
 /// The stretches of a run that are asked for, in the direction that is asked for.
 fn wanted(
-    filter: &RowFilter,
+    filter: &RowQuery,
     conversation: &Conversation,
     run: &Run,
     last: Option<u64>,

@@ -9,7 +9,7 @@ use crate::base::{EndpointId, Error, Result};
 use crate::model::lane::ROLE;
 use crate::model::message::{self, count};
 use crate::model::record::{float, read_all};
-use crate::model::{Class, Due, EndpointRecord, RUN_ROWS, ReadyEntry, RowFilter, Run, Unreadable};
+use crate::model::{Class, Due, EndpointRecord, RUN_ROWS, ReadyEntry, RowQuery, Run, Unreadable};
 use crate::rules::{by_key, error_queue};
 use crate::runtime::driver::Driver;
 use crate::store::{Bound, Direction, Key, Range, Source, StoreName};
@@ -97,7 +97,7 @@ fn order_key(service: u32, order: u64) -> Key {
 pub(super) fn streams(
     work: &mut UnitOfWork<'_>,
     selection: Selection<'_>,
-    filter: &RowFilter,
+    filter: &RowQuery,
     places: &[f64],
     last: Option<u64>,
 ) -> Outcome<Vec<Stream>> {
@@ -131,7 +131,7 @@ pub(super) fn streams(
 }
 
 /// For each stream of an endpoint, its id and the row number at which the next page continues.
-pub(super) fn places(streams: &[Stream], filter: &RowFilter) -> Vec<f64> {
+pub(super) fn places(streams: &[Stream], filter: &RowQuery) -> Vec<f64> {
     let place = |run: &Run| float(if filter.reverse { run.last } else { run.first() });
     streams
         .iter()
@@ -147,7 +147,7 @@ const NOTHING_LEFT: f64 = -1.0;
 fn queue_streams(
     work: &mut UnitOfWork<'_>,
     queue: u32,
-    filter: &RowFilter,
+    filter: &RowQuery,
     last: Option<u64>,
     shows_held: bool,
 ) -> Outcome<Vec<Stream>> {
@@ -199,7 +199,7 @@ fn oldest_ready(work: &mut UnitOfWork<'_>, queue: u32) -> Outcome<u64> {
 }
 
 /// A stream per class of one side.
-fn side_streams(id: EndpointId, side: &EndpointRecord, filter: &RowFilter, places: &[f64]) -> Vec<Stream> {
+fn side_streams(id: EndpointId, side: &EndpointRecord, filter: &RowQuery, places: &[f64]) -> Vec<Stream> {
     let shows_kept = filter.has_status(0.0) && side.kept > 0;
     let is_wanted = |class: &Class| match class {
         Class::System => shows_kept || !side.system.is_empty(),

@@ -138,9 +138,15 @@ pub struct QueueOptions {
     pub activation: Option<Status>,
     /// The validation of bodies given to `enqueue`. Default: none.
     pub body: Option<Validation>,
-    /// The default of [`EnqueueOptions::time_to_live`](crate::verbs::EnqueueOptions::time_to_live). Default: infinity.
+}
+
+/// The limits of a queue, for [`Broker::limit_queue`](crate::broker::Broker::limit_queue). What is absent is left as it
+/// is, and infinity removes a limit. A new queue has none.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct QueueLimits {
+    /// The default of [`PendingOptions::time_to_live`](crate::verbs::PendingOptions::time_to_live).
     pub time_to_live: Option<f64>,
-    /// `enqueue` fails with `QueueFull` rather than exceed this many rows of status 1. Default: infinity.
+    /// `enqueue` fails with `QueueFull` rather than exceed this many rows of status 1.
     pub max_length: Option<f64>,
 }
 

@@ -10,14 +10,14 @@ use crate::model::expiry::check_time_to_live;
 use crate::model::message::system;
 use crate::model::{
     Catalog, Contract, DEFAULT, Definitions, FIRST_QUEUE, Kind, MessageType, Number, PriorityRule, Queue,
-    QueueDefinition, QueueOptions, SentBy, ServiceDefinition, ServiceOptions, Validation,
+    QueueDefinition, QueueLimits, QueueOptions, SentBy, ServiceDefinition, ServiceOptions, Validation,
 };
 use crate::rules::local_delivery::deliver_later;
 use crate::store::{Change, StoreName};
 use crate::work::{Cached, Interrupt, Outcome, UnitOfWork};
 
-/// `CREATE` for every definition that does not exist yet.
-pub(crate) fn define(work: &mut UnitOfWork<'_>, definitions: &Definitions) -> Outcome<()> {
+/// `CREATE` for every definition that does not exist yet. `limits` are those of its queues, in their order.
+pub(crate) fn define(work: &mut UnitOfWork<'_>, definitions: &Definitions, limits: &[QueueLimits]) -> Outcome<()> {
     // Messages sent by earlier verbs may be waiting for a service defined here.
     work.after_others()?;
     // Detects a stale catalog before comparing with it.
@@ -29,8 +29,8 @@ pub(crate) fn define(work: &mut UnitOfWork<'_>, definitions: &Definitions) -> Ou
     for (name, entries) in &definitions.contracts {
         defining.contract(name, entries)?;
     }
-    for (name, options) in &definitions.queues {
-        defining.queue(work, name, options)?;
+    for (index, (name, options)) in definitions.queues.iter().enumerate() {
+        defining.queue(work, name, options, limits.get(index).copied().unwrap_or_default())?;
     }
     for (name, options) in &definitions.services {
         defining.service(work, name, options)?;
@@ -141,11 +141,17 @@ impl Defining {
         Ok(())
     }
 
-    fn queue(&mut self, work: &mut UnitOfWork<'_>, name: &str, options: &QueueOptions) -> Outcome<()> {
+    fn queue(
+        &mut self,
+        work: &mut UnitOfWork<'_>,
+        name: &str,
+        options: &QueueOptions,
+        limits: QueueLimits,
+    ) -> Outcome<()> {
         check_name("queue", name)?;
         if let Some(known) = self.catalog.queues.get(name) {
             let mut queue = known.clone();
-            set_options(&mut queue, options)?;
+            set_options(&mut queue, options, limits)?;
             let changed = queue != *known;
             self.put_queue(&queue, changed);
             return Ok(());
@@ -160,7 +166,7 @@ impl Defining {
         }
         let number = work.claim(Number::Queue, 1)?.to_u32().ok_or(Interrupt::StaleCatalog)?;
         let mut queue = new_queue(name, number);
-        set_options(&mut queue, options)?;
+        set_options(&mut queue, options, limits)?;
         if options.status == Some(Status::Off) {
             (queue.receive_enabled, queue.enqueue_enabled) = (false, false);
         }
@@ -319,18 +325,18 @@ pub(crate) fn implicit_service(queue: &QueueDefinition, number: u32) -> ServiceD
 /// 2^53, up to which a JavaScript number holds every integer exactly.
 const MAX_BOUND: f64 = 9_007_199_254_740_992.0;
 
-pub(crate) fn set_options(queue: &mut QueueDefinition, options: &QueueOptions) -> Result<()> {
+pub(crate) fn set_options(queue: &mut QueueDefinition, options: &QueueOptions, limits: QueueLimits) -> Result<()> {
     for (argument, bound) in [("maxRows", options.max_rows), ("maxAge", options.max_age)] {
         if bound.is_some_and(|bound| !(0.0..=MAX_BOUND).contains(&bound)) {
             return Err(Error::invalid_argument(argument, "is not a number from 0 to 2^53"));
         }
     }
-    check_time_to_live(options.time_to_live)?;
-    if options.max_length.is_some_and(|length| !(length >= 0.0 && length.floor() == length)) {
+    check_time_to_live(limits.time_to_live)?;
+    if limits.max_length.is_some_and(|length| !(length >= 0.0 && length.floor() == length)) {
         return Err(Error::invalid_argument("maxLength", "is not a whole number from 0 on"));
     }
-    queue.time_to_live = options.time_to_live.unwrap_or(queue.time_to_live);
-    queue.max_length = options.max_length.unwrap_or(queue.max_length);
+    queue.time_to_live = limits.time_to_live.unwrap_or(queue.time_to_live);
+    queue.max_length = limits.max_length.unwrap_or(queue.max_length);
     if let Some(retention) = options.retention {
         queue.retention = retention;
         queue.max_rows = options.max_rows.and_then(|rows| rows.to_u64());

@@ -99,6 +99,31 @@ impl Transaction {
         policy: Recoverability,
         report: Report,
     ) -> Result<Option<Recovered>> {
+        self.count_failure(failure, policy, report, false).await
+    }
+
+    /// [`recover_with`](Self::recover_with), but a message that the policy would move to the error queue is put *on hold*:
+    /// it stays first in its conversation, which no reader gets until [`Broker::retry_now`](crate::broker::Broker::retry_now),
+    /// or until the message is cancelled or expires.
+    ///
+    /// # Errors
+    /// As `recover`.
+    pub async fn recover_or_hold(
+        &self,
+        failure: Failure,
+        policy: Recoverability,
+        report: Report,
+    ) -> Result<Option<Recovered>> {
+        self.count_failure(failure, policy, report, true).await
+    }
+
+    pub(crate) async fn count_failure(
+        &self,
+        failure: Failure,
+        policy: Recoverability,
+        report: Report,
+        holds: bool,
+    ) -> Result<Option<Recovered>> {
         let first = self.first.borrow_mut().take();
         let Some((id, row)) = first.filter(|_| !self.is_lost() && !self.is_unstored()) else {
             self.rollback();
@@ -110,7 +135,7 @@ impl Transaction {
             self.core.runs.clear();
         }
         let (attempts, marks) = self.attempts.take();
-        let recover = Recover { id, row, attempts, marks, failure, policy, report };
+        let recover = Recover { id, row, attempts, marks, failure, policy, holds, report };
         let purpose = if is_open { Purpose::CommitOf(self.number) } else { Purpose::Commit };
         let outcome =
             self.core.commit(Rc::new(Verb::Recover(recover)), purpose, 0, None, Some(Rc::clone(&self.tally))).await;

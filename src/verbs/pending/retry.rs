@@ -26,13 +26,12 @@ pub(super) fn row(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, (id, row): RowAd
     Ok(give_back(work, scope, lanes)? + resume::retry_now(work, &[id], &is_meant)?)
 }
 
-/// Ends the pauses that servers asked for, and tells the activations of all contexts to end their back-offs.
+/// Ends the pauses that servers asked for.
 pub(super) fn end_pauses(work: &mut UnitOfWork<'_>, scope: &Scope<'_>) -> Outcome<()> {
     let queue = work.queue_of(scope.service)?.number;
     if !work.queue(queue)?.pauses.is_empty() {
         work.change_queue(queue, |queue| queue.pauses.clear());
     }
-    work.changes.notification.retried.push(Rc::clone(scope.queue));
     Ok(())
 }
 

@@ -3,7 +3,7 @@
 use pocket_broker::definitions::Status;
 use pocket_broker::error::{Error, ErrorCode};
 use pocket_broker::store::{Fault, Operation, StoreName};
-use pocket_broker::{EnqueueOptions, Extent, FailedFilter, Finally, RowFilter};
+use pocket_broker::{EnqueueOptions, Extent, FailedFilter, RowFilter};
 
 use super::super::support::shop::{Shop, archived, keyed, show_all};
 use super::*;
@@ -29,7 +29,7 @@ async fn cancel_one(shop: &Shop, body: &str) {
 async fn cancel_removes_a_key_in_every_state(shop: &Shop) {
     one_in_each_state(shop, "a").await;
     one_in_each_state(shop, "b").await;
-    shop.enqueue_as(QUEUE, "a5", EnqueueOptions { priority: 9.0, ..keyed("a") }).await;
+    enqueue(shop, "a5", EnqueueOptions { priority: 9.0, ..keyed("a") }).await;
     shop.enqueue_key("counter", "a", "another queue").await;
     assert_eq!(cancel(&shop.broker, &key("a")).await, 5);
     assert_eq!(cancel(&shop.broker, &key("a")).await, 0);
@@ -50,12 +50,12 @@ async fn cancel_removes_one_message_in_every_state(shop: &Shop) {
 
 /// More than a page of lanes, of failed messages and of delayed runs.
 async fn fill(shop: &Shop) -> u64 {
-    shop.enqueue_many(QUEUE, 0..300, EnqueueOptions { time_to_live: Some(1.0), ..keyed("old") }).await;
+    enqueue_many(shop, 0..300, expiring(1.0, keyed("old"))).await;
     shop.pass(1.0).await;
-    let keys = (0..300).map(|number| shop.try_enqueue(QUEUE, "m", keyed(&number.to_string())));
-    let later = (0..40).map(|number| shop.try_enqueue(QUEUE, "m", delayed(&number.to_string(), 1.0)));
+    let keys = (0..300).map(|number| try_enqueue(shop, "m", keyed(&number.to_string())));
+    let later = (0..40).map(|number| try_enqueue(shop, "m", delayed(&number.to_string(), 1.0)));
     futures_util::future::try_join_all(keys.chain(later)).await.expect("they can be enqueued");
-    shop.enqueue_many(QUEUE, 0..20, EnqueueOptions { ordered: false, ..EnqueueOptions::default() }).await;
+    enqueue_many(shop, 0..20, EnqueueOptions { ordered: false, ..EnqueueOptions::default() }).await;
     enqueue_large(shop, &["large"], EnqueueOptions { key: None, ..delayed("", 1.0) }).await;
     661
 }
@@ -74,14 +74,14 @@ async fn cancel_of_everything_is_one_commit(shop: &Shop) {
     shop.faults.plan(Operation::Commit, 1, Fault::Fail(Error::new(ErrorCode::QuotaExceeded, "full")));
     assert!(shop.broker.cancel_pending(QUEUE, &all()).await.is_err());
     assert_eq!(list(&shop.broker, &all()).await.len() as u64, count);
-    let next = shop.try_enqueue(QUEUE, "after", keyed("299"));
+    let next = try_enqueue(shop, "after", keyed("299"));
     let (cancelled, _) = futures_util::future::join(cancel(&shop.broker, &all()), next).await;
     assert_eq!((cancelled, states(&shop.broker, &all()).await), (count, vec!["after ready".to_owned()]));
 }
 
 async fn cancel_leaves_dialogs_and_timers(shop: &Shop) {
     shop.order("refused").await;
-    make_failed(&shop.broker, Finally::ErrorQueue).await;
+    make_failed(&shop.broker, Then::ErrorQueue).await;
     shop.order("order").await;
     shop.enqueue_key(QUEUE, "a", "a1").await;
     shop.timer_of(&shop.messages("error", RowFilter::default()).await[0].conversation_handle, 1.0, "").await;
@@ -98,7 +98,7 @@ async fn cancel_leaves_dialogs_and_timers(shop: &Shop) {
 
 async fn a_message_cancelled_in_the_middle_of_a_run_is_gone_for_good(shop: &Shop) {
     shop.retain(QUEUE, true).await;
-    shop.enqueue_many(QUEUE, 0..7, keyed("a")).await;
+    enqueue_many(shop, 0..7, keyed("a")).await;
     // The other tab has the run in its cache.
     let tab = shop.another_tab().await;
     handle(&tab, 1).await.0.commit().await.expect("it commits");
@@ -139,11 +139,11 @@ async fn the_copies_retained_when_a_message_failed_go_with_it(shop: &Shop) {
     enqueue_large(shop, &["done", "twice", "back"], keyed("a")).await;
     handle(&shop.broker, 1).await.0.commit().await.expect("it commits");
     for _ in 0..2 {
-        make_failed(&shop.broker, Finally::ErrorQueue).await;
-        make_failed(&shop.broker, Finally::ErrorQueue).await;
+        make_failed(&shop.broker, Then::ErrorQueue).await;
+        make_failed(&shop.broker, Then::ErrorQueue).await;
         retry_now(&shop.broker, &all()).await;
     }
-    make_failed(&shop.broker, Finally::ErrorQueue).await;
+    make_failed(&shop.broker, Then::ErrorQueue).await;
     assert_eq!(states(&shop.broker, &all()).await, ["twice failed", "back ready"]);
     assert_eq!((shop.queue(QUEUE).await.retained, cancel(&shop.broker, &key("a")).await), (6, 2));
     assert_eq!(
@@ -153,7 +153,7 @@ async fn the_copies_retained_when_a_message_failed_go_with_it(shop: &Shop) {
 }
 
 async fn cancelling_the_head_frees_its_key(shop: &Shop) {
-    shop.enqueue_many(QUEUE, 0..3, keyed("a")).await;
+    enqueue_many(shop, 0..3, keyed("a")).await;
     make_retrying(&shop.broker).await;
     cancel_one(shop, "1").await;
     assert_eq!(drain(&shop.broker).await, NONE, "the head still waits");
@@ -166,10 +166,10 @@ async fn cancelling_the_head_frees_its_key(shop: &Shop) {
 
 async fn cancel_removes_redriven_messages_and_those_outside_a_queue_that_is_off(shop: &Shop) {
     enqueue_large(shop, &["back", "inside"], keyed("a")).await;
-    make_failed(&shop.broker, Finally::ErrorQueue).await;
+    make_failed(&shop.broker, Then::ErrorQueue).await;
     shop.switch(QUEUE, Status::Off).await;
     shop.broker.return_to_source(&FailedFilter::default()).await.expect("it works");
-    shop.enqueue_many(QUEUE, 0..4, keyed("a")).await;
+    enqueue_many(shop, 0..4, keyed("a")).await;
     for body in ["2", "0", "inside", "back"] {
         cancel_one(shop, body).await;
     }

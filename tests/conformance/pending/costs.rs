@@ -1,7 +1,6 @@
 //! What the calls cost, in storage transactions, requests and records read.
 
 use futures_util::future::try_join_all;
-use pocket_broker::EnqueueOptions;
 use pocket_broker::store::Operation;
 
 use super::super::support::custom_store::settle;
@@ -35,11 +34,11 @@ async fn a_plain_enqueue_and_a_plain_handler_cost_what_they_did_in_format_1(shop
 
 async fn a_call_with_a_key_costs_the_same_among_many_keys(shop: &Shop) {
     let costs = async |name: &str| {
-        let replace = EnqueueOptions { replace: true, ..keyed(name) };
+        let replace = replacing(keyed(name));
         [
             cost(shop, list(&shop.broker, &key(name))).await,
             cost(shop, retry_now(&shop.broker, &key(name))).await,
-            cost(shop, shop.enqueue_as(QUEUE, "new", replace)).await,
+            cost(shop, enqueue(shop, "new", replace)).await,
             cost(shop, cancel(&shop.broker, &key(name))).await,
         ]
     };
@@ -48,8 +47,8 @@ async fn a_call_with_a_key_costs_the_same_among_many_keys(shop: &Shop) {
     let among_few = costs("a").await;
     let others = (0..900).map(|number| {
         let name = number.to_string();
-        let options = [keyed(&name), delayed(&name, 1e6), EnqueueOptions { time_to_live: Some(0.0), ..keyed(&name) }];
-        shop.try_enqueue(QUEUE, "m", options[number % 3].clone())
+        let options = [keyed(&name).into(), delayed(&name, 1e6).into(), expiring(0.0, keyed(&name))];
+        try_enqueue(shop, "m", options[number % 3].clone())
     });
     try_join_all(others).await.expect("they can be enqueued");
     shop.pass(0.0).await;

@@ -2,7 +2,7 @@
 
 use pocket_broker::clock::Clock;
 use pocket_broker::error::ErrorCode;
-use pocket_broker::{Broker, EnqueueOptions, Extent};
+use pocket_broker::{Broker, Extent};
 
 use super::super::custom_store::delivery::settings;
 use super::super::support::custom_store::{Elsewhere, Trouble, settle};
@@ -24,8 +24,8 @@ async fn open(shop: &Shop, store: &Elsewhere) -> Broker {
     tab
 }
 
-async fn enqueue(shop: &Shop, tab: &Broker, body: &str, options: EnqueueOptions) {
-    tab.enqueue(QUEUE, vec![shop.message("DEFAULT", body)], options, None).await.expect("it can be enqueued");
+async fn enqueue(shop: &Shop, tab: &Broker, body: &str, options: impl Into<Options>) {
+    enqueue_on(tab, vec![shop.message("DEFAULT", body)], options).await.expect("it can be enqueued");
     settle().await;
 }
 
@@ -61,7 +61,7 @@ async fn replace_needs_no_answer_from_the_store(shop: &Shop) {
     let tab = open(shop, &store).await;
     store.always("select", Trouble::Hangs);
     for body in ["a1", "a2", "a3"] {
-        enqueue(shop, &tab, body, EnqueueOptions { replace: true, ..delayed("a", 1.0) }).await;
+        enqueue(shop, &tab, body, replacing(delayed("a", 1.0))).await;
     }
     pass(shop, &tab, 1.0).await;
     assert_eq!(drain(&tab).await, ["a3"]);
@@ -85,7 +85,7 @@ async fn messages_of_another_sender_are_listed_and_cancelled(shop: &Shop) {
 async fn a_time_to_live_survives_the_store(shop: &Shop) {
     let store = shop.elsewhere();
     let tab = open(shop, &store).await;
-    enqueue(shop, &tab, "a1", EnqueueOptions { time_to_live: Some(99.5), ..delayed("a", 1_000.0) }).await;
+    enqueue(shop, &tab, "a1", expiring(99.5, delayed("a", 1_000.0))).await;
     pass(shop, &tab, 1_099.0).await;
     assert_eq!(states(&tab, &all()).await, ["a1 ready"]);
     pass(shop, &tab, 1.0).await;
@@ -112,8 +112,8 @@ async fn a_store_that_cannot_list_is_not_supported(shop: &Shop) {
         refused(tab.cancel_pending(QUEUE, &filter).await, ErrorCode::NotSupported);
         assert_eq!(retry_now(&tab, &filter).await, 0, "it leaves delayed messages anyway");
     }
-    let replace = EnqueueOptions { replace: true, ..keyed("a") };
-    refused(tab.enqueue(QUEUE, vec![shop.message("DEFAULT", "a2")], replace, None).await, ErrorCode::NotSupported);
+    let replace = replacing(keyed("a"));
+    refused(enqueue_on(&tab, vec![shop.message("DEFAULT", "a2")], replace).await, ErrorCode::NotSupported);
     assert_eq!(states(&shop.broker, &all()).await, ["a1 ready"]);
     tab.close().await;
 }

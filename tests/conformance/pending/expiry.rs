@@ -1,9 +1,9 @@
 //! `time_to_live`.
 
 use pocket_broker::clock::Clock;
-use pocket_broker::definitions::QueueOptions;
+use pocket_broker::definitions::{QueueLimits, QueueOptions};
 use pocket_broker::store::StoreName;
-use pocket_broker::{Delay, EnqueueOptions, FailureKind, Finally, Next, Report};
+use pocket_broker::{Delay, EnqueueOptions, FailureKind, Next, Report};
 
 use super::super::support::shop::{Shop, keyed, show_all, top_of};
 use super::*;
@@ -25,8 +25,8 @@ mount_with_locks! {
     the_message_of_a_dead_tab_expires,
 }
 
-fn living(key: &str, ms: f64) -> EnqueueOptions {
-    EnqueueOptions { time_to_live: Some(ms), ..keyed(key) }
+fn living(key: &str, ms: f64) -> Options {
+    expiring(ms, keyed(key))
 }
 
 async fn an_expired_message_moves_to_the_error_queue_without_a_reader(shop: &Shop) {
@@ -49,9 +49,9 @@ async fn an_expired_message_moves_to_the_error_queue_without_a_reader(shop: &Sho
 async fn no_receive_gets_an_expired_message_when_the_poller_is_late(shop: &Shop) {
     for in_transaction in [false, true] {
         for (body, ms) in [("x", 1.0), ("1", 9.0), ("x", 1.0), ("2", f64::INFINITY), ("x", 1.0)] {
-            shop.enqueue_as(QUEUE, body, living("a", ms)).await;
+            enqueue(shop, body, living("a", ms)).await;
         }
-        shop.enqueue_as(QUEUE, "x", living("b", 1.0)).await;
+        enqueue(shop, "x", living("b", 1.0)).await;
         shop.clock().advance(1.0);
         if in_transaction {
             let (transaction, bodies) = handle(&shop.broker, 10).await;
@@ -65,7 +65,7 @@ async fn no_receive_gets_an_expired_message_when_the_poller_is_late(shop: &Shop)
 }
 
 async fn a_transaction_skips_an_expired_message_behind_its_own(shop: &Shop) {
-    shop.enqueue_many(QUEUE, 0..2, living("a", 1.0)).await;
+    enqueue_many(shop, 0..2, living("a", 1.0)).await;
     shop.enqueue_key(QUEUE, "a", "2").await;
     let (transaction, _) = handle(&shop.broker, 1).await;
     shop.clock().advance(1.0);
@@ -77,7 +77,7 @@ async fn a_transaction_skips_an_expired_message_behind_its_own(shop: &Shop) {
 async fn messages_expire_from_any_place_in_their_lane(shop: &Shop) {
     let lives = [f64::INFINITY, 4.0, 2.0, 5.0, 1.0, f64::INFINITY, 3.0];
     for ms in lives {
-        shop.enqueue_as(QUEUE, "m", living("a", ms * 100.0)).await;
+        enqueue(shop, "m", living("a", ms * 100.0)).await;
     }
     for passed in 1..=5 {
         assert_eq!(shop.broker.next_due().await.expect("it can be read"), Some(shop.clock().now() + 100.0));
@@ -89,9 +89,9 @@ async fn messages_expire_from_any_place_in_their_lane(shop: &Shop) {
 }
 
 async fn expiry_ends_a_hold_and_a_retry_wait(shop: &Shop) {
-    shop.enqueue_as(QUEUE, "held", living("a", 1_000.0)).await;
-    make_failed(&shop.broker, Finally::Hold).await;
-    shop.enqueue_as(QUEUE, "retrying", living("b", 1_000.0)).await;
+    enqueue(shop, "held", living("a", 1_000.0)).await;
+    make_failed(&shop.broker, Then::Hold).await;
+    enqueue(shop, "retrying", living("b", 1_000.0)).await;
     make_retrying(&shop.broker).await;
     shop.enqueue_key(QUEUE, "a", "a2").await;
     shop.enqueue_key(QUEUE, "b", "b2").await;
@@ -106,7 +106,7 @@ async fn expiry_ends_a_hold_and_a_retry_wait(shop: &Shop) {
 async fn a_running_message_expires_only_if_its_handler_fails(shop: &Shop) {
     let tab = shop.another_tab().await;
     for succeeds in [true, false] {
-        shop.enqueue_many(QUEUE, 0..2, living("a", 1_000.0)).await;
+        enqueue_many(shop, 0..2, living("a", 1_000.0)).await;
         let (transaction, _) = handle(&tab, 1).await;
         shop.pass(1_000.0).await;
         assert_eq!(drain(&shop.broker).await, NONE);
@@ -114,7 +114,7 @@ async fn a_running_message_expires_only_if_its_handler_fails(shop: &Shop) {
         if succeeds {
             transaction.commit().await.expect("the handler wins");
         } else {
-            fail_with(&transaction, FailureKind::Unrecoverable, Finally::Hold, Report::default()).await;
+            fail_with(&transaction, FailureKind::Unrecoverable, Then::Hold, Report::default()).await;
         }
         shop.pass(0.0).await;
         assert_eq!(shop.rows("error").await.len(), if succeeds { 1 } else { 2 });
@@ -125,7 +125,7 @@ async fn a_running_message_expires_only_if_its_handler_fails(shop: &Shop) {
 
 async fn the_message_of_a_dead_tab_expires(shop: &Shop) {
     let tab = shop.another_tab().await;
-    shop.enqueue_as(QUEUE, "old", living("a", 1_000.0)).await;
+    enqueue(shop, "old", living("a", 1_000.0)).await;
     let (_dead, _) = handle(&tab, 1).await;
     shop.host_locks().of_tab(2).slip();
     shop.pass(1_000.0).await;
@@ -135,10 +135,10 @@ async fn the_message_of_a_dead_tab_expires(shop: &Shop) {
 }
 
 async fn a_delayed_message_lives_from_its_due_time(shop: &Shop) {
-    let options = |delay| EnqueueOptions { delay: Some(delay), ..living("a", 100.0) };
-    shop.enqueue_as(QUEUE, "long ago means now", options(Delay::At(0.0))).await;
-    shop.enqueue_as(QUEUE, "in time", options(Delay::After(1_000.0))).await;
-    shop.enqueue_as(QUEUE, "nobody was there", options(Delay::After(2_000.0))).await;
+    let options = |delay| expiring(100.0, EnqueueOptions { delay: Some(delay), ..keyed("a") });
+    enqueue(shop, "long ago means now", options(Delay::At(0.0))).await;
+    enqueue(shop, "in time", options(Delay::After(1_000.0))).await;
+    enqueue(shop, "nobody was there", options(Delay::After(2_000.0))).await;
     shop.pass(99.0).await;
     assert_eq!(drain(&shop.broker).await, ["long ago means now"]);
     shop.pass(1_000.0).await;
@@ -148,13 +148,16 @@ async fn a_delayed_message_lives_from_its_due_time(shop: &Shop) {
 }
 
 async fn the_queue_gives_the_default(shop: &Shop) {
-    let default = |ms| QueueOptions { time_to_live: Some(ms), ..QueueOptions::default() };
-    shop.alter(QUEUE, default(100.0)).await;
+    let default = async |ms| {
+        let limits = QueueLimits { time_to_live: Some(ms), ..QueueLimits::default() };
+        shop.broker.limit_queue(QUEUE, limits).await.expect("it can be set");
+    };
+    default(100.0).await;
     shop.alter(QUEUE, QueueOptions { archive: Some(true), ..QueueOptions::default() }).await;
     shop.enqueue(QUEUE, "default").await;
-    shop.enqueue_as(QUEUE, "its own", living("a", f64::INFINITY)).await;
+    enqueue(shop, "its own", living("a", f64::INFINITY)).await;
     shop.order("dialog").await;
-    shop.alter(QUEUE, default(f64::INFINITY)).await;
+    default(f64::INFINITY).await;
     shop.enqueue(QUEUE, "none").await;
     shop.pass(100.0).await;
     assert_eq!(states(&shop.broker, &all()).await, ["default failed", "its own ready", "dialog ready", "none ready"]);
@@ -162,7 +165,7 @@ async fn the_queue_gives_the_default(shop: &Shop) {
 
 async fn a_handled_message_leaves_no_due_row(shop: &Shop) {
     shop.retain(QUEUE, true).await;
-    shop.enqueue_many(QUEUE, 0..3, living("a", 1_000.0)).await;
+    enqueue_many(shop, 0..3, living("a", 1_000.0)).await;
     assert_eq!(shop.records_in(StoreName::Due).await, 1);
     drain(&shop.broker).await;
     assert_eq!(shop.records_in(StoreName::Due).await, 0);
@@ -170,7 +173,7 @@ async fn a_handled_message_leaves_no_due_row(shop: &Shop) {
 
 async fn many_lanes_expire_in_one_poll(shop: &Shop) {
     for name in 0..40 {
-        shop.enqueue_many(QUEUE, 0..15, living(&name.to_string(), 1.0)).await;
+        enqueue_many(shop, 0..15, living(&name.to_string(), 1.0)).await;
     }
     shop.pass(1.0).await;
     assert_eq!((shop.queue(QUEUE).await.ready, shop.queue("error").await.ready), (0, 600));

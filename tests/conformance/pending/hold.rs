@@ -1,7 +1,7 @@
-//! `Finally::Hold`, and `retry_now`.
+//! `recover_or_hold`, and `retry_now`.
 
 use pocket_broker::clock::Clock;
-use pocket_broker::{EnqueueOptions, FailureKind, Finally, Next, ReceiveOptions, Report};
+use pocket_broker::{EnqueueOptions, FailureKind, ReceiveOptions, Report};
 
 use super::super::support::shop::{Shop, keyed};
 use super::*;
@@ -19,12 +19,11 @@ mount! {
 }
 
 async fn the_last_attempt_holds_the_key_and_no_other(shop: &Shop) {
-    shop.enqueue_many(QUEUE, 0..2, keyed("a")).await;
+    enqueue_many(shop, 0..2, keyed("a")).await;
     make_retrying(&shop.broker).await;
     shop.pass(10_000.0).await;
-    let last =
-        fail_with(&handle(&shop.broker, 1).await.0, FailureKind::Ordinary, Finally::Hold, Report::default()).await;
-    assert_eq!((last.next, last.attempts, last.retry_at), (Next::Hold, 2, None));
+    let last = fail_with(&handle(&shop.broker, 1).await.0, FailureKind::Ordinary, Then::Hold, Report::default()).await;
+    assert_eq!((last.is_on_hold(), last.attempts), (true, 2));
     shop.enqueue_key(QUEUE, "a", "2").await;
     shop.enqueue_key(QUEUE, "b", "b1").await;
     let tab = shop.another_tab().await;
@@ -38,8 +37,8 @@ async fn the_last_attempt_holds_the_key_and_no_other(shop: &Shop) {
 }
 
 async fn only_retry_now_or_cancel_ends_a_hold(shop: &Shop) {
-    shop.enqueue_many(QUEUE, 0..2, keyed("a")).await;
-    let lane = make_failed(&shop.broker, Finally::Hold).await.handle;
+    enqueue_many(shop, 0..2, keyed("a")).await;
+    let lane = make_failed(&shop.broker, Then::Hold).await.handle;
     assert_eq!(shop.broker.next_due().await.expect("it can be read"), None);
     shop.broker.resume().await.expect("it works");
     shop.broker.resume_conversations(vec![lane.clone()]).await.expect("it works");
@@ -52,8 +51,8 @@ async fn only_retry_now_or_cancel_ends_a_hold(shop: &Shop) {
 }
 
 async fn an_unordered_message_is_held_alone(shop: &Shop) {
-    shop.enqueue_many(QUEUE, 0..40, EnqueueOptions { ordered: false, ..EnqueueOptions::default() }).await;
-    make_failed(&shop.broker, Finally::Hold).await;
+    enqueue_many(shop, 0..40, EnqueueOptions { ordered: false, ..EnqueueOptions::default() }).await;
+    make_failed(&shop.broker, Then::Hold).await;
     assert_eq!(drain(&shop.broker).await.len(), 39);
     assert_eq!((retry_now(&shop.broker, &all()).await, drain(&shop.broker).await.len()), (1, 1));
 }
@@ -61,7 +60,7 @@ async fn an_unordered_message_is_held_alone(shop: &Shop) {
 async fn a_dialog_can_be_held_and_retried(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
-    make_failed(&shop.broker, Finally::Hold).await;
+    make_failed(&shop.broker, Then::Hold).await;
     assert_eq!(states(&shop.broker, &all()).await, ["m1 failed", "m2 ready"]);
     assert_eq!(shop.broker.retry_now("counter", &all()).await.expect("it works"), 0);
     assert_eq!(retry_now(&shop.broker, &all()).await, 1);
@@ -83,17 +82,17 @@ async fn a_held_message_keeps_the_headers_of_its_failure(shop: &Shop) {
             .map(|row| ["Status", "Key"].map(|name| row.headers.field(name).text().unwrap_or_default()).join(" "))
             .collect::<Vec<_>>()
     };
-    shop.enqueue_many(QUEUE, 0..2, keyed("a")).await;
-    fail(Finally::Hold, &[("Status", "409"), ("Key", "k1")]).await;
+    enqueue_many(shop, 0..2, keyed("a")).await;
+    fail(Then::Hold, &[("Status", "409"), ("Key", "k1")]).await;
     retry_now(&shop.broker, &all()).await;
     assert_eq!(headers().await, ["409 k1", " "]);
-    fail(Finally::ErrorQueue, &[("Status", "422")]).await;
+    fail(Then::ErrorQueue, &[("Status", "422")]).await;
     assert_eq!(headers().await, ["422 k1", " "]);
 }
 
 async fn retry_now_returns_failed_messages_ahead_of_their_key(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "a0").await;
-    make_failed(&shop.broker, Finally::ErrorQueue).await;
+    make_failed(&shop.broker, Then::ErrorQueue).await;
     one_in_each_state(shop, "a").await;
     one_in_each_state(shop, "b").await;
     assert_eq!((retry_now(&shop.broker, &key("a")).await, retry_now(&shop.broker, &key("a")).await), (3, 0));
@@ -117,17 +116,15 @@ async fn retry_now_ends_pauses_and_waits_that_a_server_asked_for(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "a1").await;
     let pause = Some(("https://shop.example".into(), shop.clock().now() + 60_000.0));
     let report = Report { pause, is_firm: true, ..Report::default() };
-    fail_with(&handle(&shop.broker, 1).await.0, FailureKind::Later(Some(60_000.0)), Finally::Hold, report).await;
-    shop.notices();
+    fail_with(&handle(&shop.broker, 1).await.0, FailureKind::Later(Some(60_000.0)), Then::Hold, report).await;
     assert_eq!(retry_now(&shop.broker, &all()).await, 1);
-    assert_eq!(shop.notices().into_iter().flat_map(|notice| notice.retried).collect::<Vec<_>>(), [QUEUE.into()]);
     let options = ReceiveOptions { activated: true, ..ReceiveOptions::default() };
     let rows = shop.broker.receive(QUEUE, options, None).await.expect("the queue is on");
     assert_eq!(rows[0].history().map_or(0, |history| history.pauses.len()), 0);
 }
 
 async fn retry_now_covers_more_than_a_page(shop: &Shop) {
-    shop.enqueue_many(QUEUE, 0..300, EnqueueOptions { time_to_live: Some(1.0), ..keyed("a") }).await;
+    enqueue_many(shop, 0..300, expiring(1.0, keyed("a"))).await;
     shop.pass(1.0).await;
     assert_eq!(retry_now(&shop.broker, &all()).await, 300);
     assert_eq!(drain(&shop.broker).await, (0..300).map(|number| number.to_string()).collect::<Vec<_>>());

@@ -1,7 +1,7 @@
 //! `max_length`.
 
 use pocket_broker::EnqueueOptions;
-use pocket_broker::definitions::QueueOptions;
+use pocket_broker::definitions::QueueLimits;
 use pocket_broker::error::ErrorCode;
 use pocket_broker::store::Operation;
 
@@ -15,47 +15,52 @@ mount! {
     bad_limits_are_refused,
 }
 
-fn limit(length: f64) -> QueueOptions {
-    QueueOptions { max_length: Some(length), ..QueueOptions::default() }
+fn length(length: f64) -> QueueLimits {
+    QueueLimits { max_length: Some(length), ..QueueLimits::default() }
+}
+
+async fn limit(shop: &Shop, max: f64) {
+    shop.broker.limit_queue(QUEUE, length(max)).await.expect("it can be set");
 }
 
 async fn a_full_queue_refuses_enqueue_until_there_is_room(shop: &Shop) {
-    shop.alter(QUEUE, QueueOptions { retention: Some(true), ..limit(2.0) }).await;
+    limit(shop, 2.0).await;
+    shop.retain(QUEUE, true).await;
     let once = || EnqueueOptions { dedupe_id: Some("x".into()), ..keyed("a") };
-    shop.enqueue_as(QUEUE, "a1", once()).await;
+    enqueue(shop, "a1", once()).await;
     let two = vec![shop.message("DEFAULT", "m"), shop.message("DEFAULT", "m")];
     refused(shop.broker.enqueue(QUEUE, two, keyed("a"), None).await, ErrorCode::QueueFull);
-    shop.enqueue_as(QUEUE, "accepted before", delayed("b", 1.0)).await;
+    enqueue(shop, "accepted before", delayed("b", 1.0)).await;
     shop.enqueue(QUEUE, "fits").await;
-    refused(shop.try_enqueue(QUEUE, "m", keyed("c")).await, ErrorCode::QueueFull);
-    refused(shop.try_enqueue(QUEUE, "m", delayed("c", 1.0)).await, ErrorCode::QueueFull);
+    refused(try_enqueue(shop, "m", keyed("c")).await, ErrorCode::QueueFull);
+    refused(try_enqueue(shop, "m", delayed("c", 1.0)).await, ErrorCode::QueueFull);
     assert!(shop.try_enqueue(QUEUE, "m", once()).await.expect("a duplicate needs no room").is_some());
     shop.pass(1.0).await;
     assert_eq!(drain(&shop.broker).await, ["a1", "fits", "accepted before"]);
-    shop.enqueue_many(QUEUE, 0..2, keyed("a")).await;
-    shop.alter(QUEUE, limit(f64::INFINITY)).await;
+    enqueue_many(shop, 0..2, keyed("a")).await;
+    limit(shop, f64::INFINITY).await;
     shop.enqueue(QUEUE, "no limit").await;
 }
 
 async fn replace_counts_what_it_removes_and_removes_nothing_if_refused(shop: &Shop) {
-    shop.alter(QUEUE, limit(1.0)).await;
-    shop.enqueue_as(QUEUE, "b1", delayed("b", 1.0)).await;
+    limit(shop, 1.0).await;
+    enqueue(shop, "b1", delayed("b", 1.0)).await;
     shop.enqueue_key(QUEUE, "a", "a1").await;
     shop.faults.reset_counts();
-    let replace = |body, key| shop.try_enqueue(QUEUE, body, EnqueueOptions { replace: true, ..keyed(key) });
+    let replace = |body, key| try_enqueue(shop, body, replacing(keyed(key)));
     let (full, fits) = futures_util::future::join(replace("b2", "b"), replace("a2", "a")).await;
     refused(full, ErrorCode::QueueFull);
     fits.expect("it takes the place of the one before");
     assert_eq!(shop.faults.calls(Operation::Begin), 1, "the refusal does not roll back the batch");
     assert_eq!(states(&shop.broker, &all()).await, ["a2 ready", "b1 delayed"]);
-    shop.enqueue_as(QUEUE, "b3", EnqueueOptions { replace: true, ..delayed("b", 1.0) }).await;
+    enqueue(shop, "b3", replacing(delayed("b", 1.0))).await;
     shop.pass(1.0).await;
     replace("a3", "a").await.expect("the queue is beyond its limit, but does not grow");
     assert_eq!(drain(&shop.broker).await, ["b3", "a3"]);
 }
 
 async fn a_transaction_is_checked_at_the_call_and_at_its_commit(shop: &Shop) {
-    shop.alter(QUEUE, limit(1.0)).await;
+    limit(shop, 1.0).await;
     let message = |body| vec![shop.message("DEFAULT", body)];
     let late = shop.broker.begin().expect("it is open");
     late.enqueue(QUEUE, message("late"), keyed("b")).await.expect("there is room now");
@@ -69,8 +74,8 @@ async fn a_transaction_is_checked_at_the_call_and_at_its_commit(shop: &Shop) {
 }
 
 async fn bad_limits_are_refused(shop: &Shop) {
-    let negative = QueueOptions { time_to_live: Some(-1.0), ..QueueOptions::default() };
-    for options in [limit(-1.0), limit(1.5), limit(f64::NAN), negative] {
-        refused(shop.broker.alter_queue(QUEUE, options).await, ErrorCode::InvalidArgument);
+    let negative = QueueLimits { time_to_live: Some(-1.0), ..QueueLimits::default() };
+    for limits in [length(-1.0), length(1.5), length(f64::NAN), negative] {
+        refused(shop.broker.limit_queue(QUEUE, limits).await, ErrorCode::InvalidArgument);
     }
 }

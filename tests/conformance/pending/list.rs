@@ -1,29 +1,31 @@
-//! `pending`, and `key` in the other filters.
+//! `pending`, and selecting rows by key.
 
 use pocket_broker::clock::Clock;
 use pocket_broker::definitions::Status;
 use pocket_broker::error::ErrorCode;
-use pocket_broker::{EnqueueOptions, Extent, FailedFilter, Finally, PendingFilter, RowFilter};
+use pocket_broker::{EnqueueOptions, Extent, FailedFilter, PendingFilter, RowFilter};
 
-use super::super::support::shop::{Shop, archived, keyed, refused, show_body};
+use super::super::support::shop::{Shop, keyed, refused, show_body};
 use super::*;
 
 mount! {
     pending_shows_each_message_with_its_state,
     pending_includes_dialogs_and_a_queue_that_is_off,
     pending_pages_cover_each_message_once,
-    a_key_selects_rows_of_all_priorities_and_of_the_archive,
+    a_key_selects_rows_of_all_priorities,
     a_failed_row_has_its_key,
     ready_rows_include_those_that_wait_for_a_retry,
     bad_arguments_change_nothing,
 }
 
-fn rows_of(key: &str) -> RowFilter {
-    RowFilter { key: Some(key.into()), ..RowFilter::default() }
-}
-
 async fn bodies(shop: &Shop, queue: &str, filter: RowFilter) -> Vec<String> {
     shop.messages(queue, filter).await.iter().map(|message| show_body(&message.body)).collect()
+}
+
+async fn bodies_of(shop: &Shop, queue: &str, key: &str, filter: RowFilter) -> Vec<String> {
+    let page = shop.broker.select_by_key(queue, key, &filter, None, Extent::All).await.expect("it can be read");
+    assert!(page.rows.iter().all(|rows| rows.key.as_deref() == Some(key)));
+    page.rows.iter().flat_map(|rows| rows.messages()).map(|message| show_body(&message.body)).collect()
 }
 
 async fn pending_shows_each_message_with_its_state(shop: &Shop) {
@@ -61,11 +63,11 @@ async fn pending_includes_dialogs_and_a_queue_that_is_off(shop: &Shop) {
 }
 
 async fn pending_pages_cover_each_message_once(shop: &Shop) {
-    shop.enqueue_many(QUEUE, 0..300, EnqueueOptions { time_to_live: Some(1.0), ..keyed("a") }).await;
+    enqueue_many(shop, 0..300, expiring(1.0, keyed("a"))).await;
     shop.pass(1.0).await;
-    shop.enqueue_many(QUEUE, 300..600, keyed("a")).await;
-    shop.enqueue_many(QUEUE, 600..900, EnqueueOptions { priority: 9.0, ..keyed("a") }).await;
-    shop.enqueue_many(QUEUE, 900..1_200, delayed("a", 1.0)).await;
+    enqueue_many(shop, 300..600, keyed("a")).await;
+    enqueue_many(shop, 600..900, EnqueueOptions { priority: 9.0, ..keyed("a") }).await;
+    enqueue_many(shop, 900..1_200, delayed("a", 1.0)).await;
     for filter in [all(), key("a")] {
         let (mut found, mut position, mut pages) = (Vec::new(), None::<Vec<f64>>, 0);
         while pages == 0 || position.is_some() {
@@ -78,39 +80,31 @@ async fn pending_pages_cover_each_message_once(shop: &Shop) {
     }
 }
 
-async fn a_key_selects_rows_of_all_priorities_and_of_the_archive(shop: &Shop) {
+async fn a_key_selects_rows_of_all_priorities(shop: &Shop) {
     shop.retain(QUEUE, true).await;
     shop.enqueue_key(QUEUE, "a", "a1").await;
     shop.enqueue_key(QUEUE, "b", "b1").await;
     drain(&shop.broker).await;
-    shop.enqueue_as(QUEUE, "a2", EnqueueOptions { priority: 9.0, ..keyed("a") }).await;
+    enqueue(shop, "a2", EnqueueOptions { priority: 9.0, ..keyed("a") }).await;
     shop.enqueue_key(QUEUE, "a", "a3").await;
-    assert_eq!(bodies(shop, QUEUE, rows_of("a")).await, ["a1", "a2", "a3"]);
-    let newest_ready = RowFilter { status: Some(vec![1.0]), reverse: true, ..rows_of("a") };
-    assert_eq!(bodies(shop, QUEUE, newest_ready).await, ["a3", "a2"]);
-    assert_eq!(bodies(shop, "counter", rows_of("a")).await, NONE);
-    for row in shop.messages(QUEUE, RowFilter { status: Some(vec![0.0]), ..RowFilter::default() }).await {
-        shop.broker.end_conversation(&row.conversation_handle, archived()).await.expect("it ends");
-    }
-    let page = shop.broker.archive(&rows_of("b"), None, Extent::All).await.expect("it can be read");
-    assert_eq!(super::super::support::shop::show_all(&page.rows), ["0 DEFAULT 0 b1"]);
+    assert_eq!(bodies_of(shop, QUEUE, "a", RowFilter::default()).await, ["a1", "a2", "a3"]);
+    let newest_ready = RowFilter { status: Some(vec![1.0]), reverse: true, ..RowFilter::default() };
+    assert_eq!(bodies_of(shop, QUEUE, "a", newest_ready).await, ["a3", "a2"]);
+    assert_eq!(bodies_of(shop, "counter", "a", RowFilter::default()).await, NONE);
 }
 
 async fn a_failed_row_has_its_key(shop: &Shop) {
     for name in ["a", "b", "c"] {
         shop.enqueue_key(QUEUE, name, name).await;
-        make_failed(&shop.broker, Finally::ErrorQueue).await;
+        make_failed(&shop.broker, Then::ErrorQueue).await;
     }
-    let page = shop.broker.select_failed(&rows_of("b"), None, Extent::All).await.expect("it can be read");
-    assert_eq!(page.rows.iter().map(|rows| rows.key.as_deref()).collect::<Vec<_>>(), [Some("b")]);
-    assert_eq!(bodies(shop, "error", rows_of("b")).await, ["b"]);
-    assert_eq!(bodies(shop, QUEUE, rows_of("b")).await, NONE);
-    let failed = |key: &str| FailedFilter { key: Some(key.into()), ..FailedFilter::default() };
-    assert_eq!(shop.broker.return_to_source(&failed("a")).await.expect("it works"), 1);
+    assert_eq!(bodies_of(shop, "error", "b", RowFilter::default()).await, ["b"]);
+    assert_eq!(bodies_of(shop, QUEUE, "b", RowFilter::default()).await, NONE);
     shop.notices();
-    assert_eq!(shop.broker.discard_failed(&failed("b")).await.expect("it works"), 1);
+    let failed = FailedFilter { message_id: id_of(&shop.broker, "b").await.message_id, ..FailedFilter::default() };
+    assert_eq!(shop.broker.discard_failed(&failed).await.expect("it works"), 1);
     assert!(shop.notices().iter().any(|notice| notice.queues.contains(&QUEUE.into())), "its pending messages changed");
-    assert_eq!(states(&shop.broker, &all()).await, ["c failed", "a ready"]);
+    assert_eq!(states(&shop.broker, &all()).await, ["a failed", "c failed"]);
 }
 
 async fn ready_rows_include_those_that_wait_for_a_retry(shop: &Shop) {
@@ -119,7 +113,7 @@ async fn ready_rows_include_those_that_wait_for_a_retry(shop: &Shop) {
     make_retrying(&shop.broker).await;
     assert_eq!(bodies(shop, QUEUE, ready()).await, ["waits"]);
     shop.retain(QUEUE, true).await;
-    shop.enqueue_many(QUEUE, 0..600, keyed("b")).await;
+    enqueue_many(shop, 0..600, keyed("b")).await;
     drain(&shop.broker).await;
     shop.enqueue_key(QUEUE, "b", "last").await;
     assert_eq!(bodies(shop, QUEUE, ready()).await, ["waits", "last"]);
@@ -135,13 +129,10 @@ async fn bad_arguments_change_nothing(shop: &Shop) {
         refused(shop.broker.cancel_pending(queue, &filter).await, code);
         refused(shop.broker.retry_now(queue, &filter).await, code);
     }
-    let replace = EnqueueOptions { replace: true, ..keyed("a") };
-    for options in [
-        EnqueueOptions { key: None, ..replace.clone() },
-        EnqueueOptions { time_to_live: Some(-1.0), ..replace.clone() },
-        EnqueueOptions { time_to_live: Some(f64::NAN), ..replace },
-    ] {
-        refused(shop.try_enqueue(QUEUE, "new", options).await, ErrorCode::InvalidArgument);
+    let replace = replacing(keyed("a"));
+    for options in [replacing(EnqueueOptions::default()), expiring(-1.0, replace.clone()), expiring(f64::NAN, replace)]
+    {
+        refused(try_enqueue(shop, "new", options).await, ErrorCode::InvalidArgument);
     }
     assert_eq!(states(&shop.broker, &all()).await, ["a1 ready"]);
 }

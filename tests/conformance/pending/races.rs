@@ -2,7 +2,7 @@
 
 use pocket_broker::error::ErrorCode;
 use pocket_broker::store::Operation;
-use pocket_broker::{EnqueueOptions, FailedFilter, FailureKind, Finally, Report};
+use pocket_broker::{FailedFilter, FailureKind, Report};
 
 use super::super::support::shop::{Shop, keyed, refused, show_all, top_of};
 use super::*;
@@ -24,21 +24,21 @@ mount_with_locks! {
     a_reader_that_ends_late_leaves_the_next_one_protected,
 }
 
-fn replace() -> EnqueueOptions {
-    EnqueueOptions { replace: true, ..keyed("a") }
+fn replace() -> Options {
+    replacing(keyed("a"))
 }
 
 async fn a_running_message_is_left_and_those_behind_it_go(shop: &Shop) {
     let other = shop.another_tab().await;
     for tab in [&shop.broker, &other] {
-        shop.enqueue_many(QUEUE, 0..5, keyed("a")).await;
+        enqueue_many(shop, 0..5, keyed("a")).await;
         let (transaction, bodies) = handle(tab, 2).await;
         assert_eq!(bodies, ["0", "1"]);
         assert_eq!(cancel(&shop.broker, &id_of(&shop.broker, "1").await).await, 0);
         assert_eq!(cancel(&shop.broker, &id_of(&shop.broker, "2").await).await, 1);
         assert_eq!(cancel(&shop.broker, &all()).await, 2);
-        shop.enqueue_as(QUEUE, "replaced", replace()).await;
-        shop.enqueue_as(QUEUE, "new", replace()).await;
+        enqueue(shop, "replaced", replace()).await;
+        enqueue(shop, "new", replace()).await;
         assert_eq!(states(&shop.broker, &all()).await, ["0 ready", "1 ready", "new ready"]);
         shop.assert_sound().await;
         transaction.commit().await.expect("the handler wins");
@@ -48,8 +48,8 @@ async fn a_running_message_is_left_and_those_behind_it_go(shop: &Shop) {
 }
 
 async fn every_receive_of_a_transaction_is_running(shop: &Shop) {
-    shop.enqueue_many(QUEUE, 0..4, keyed("a")).await;
-    shop.enqueue_many(QUEUE, 4..6, keyed("b")).await;
+    enqueue_many(shop, 0..4, keyed("a")).await;
+    enqueue_many(shop, 4..6, keyed("b")).await;
     let (transaction, _) = handle(&shop.broker, 1).await;
     assert_eq!(cancel(&shop.broker, &id_of(&shop.broker, "1").await).await, 1);
     for (top, expected) in [(2, vec!["0 DEFAULT 2 2", "0 DEFAULT 3 3"]), (1, vec!["0 DEFAULT 0 4"])] {
@@ -70,9 +70,9 @@ async fn a_lane_received_after_a_dialog_is_running_too(shop: &Shop) {
 }
 
 async fn a_running_redriven_message_is_left(shop: &Shop) {
-    shop.enqueue_many(QUEUE, 0..3, keyed("a")).await;
-    make_failed(&shop.broker, Finally::ErrorQueue).await;
-    make_failed(&shop.broker, Finally::ErrorQueue).await;
+    enqueue_many(shop, 0..3, keyed("a")).await;
+    make_failed(&shop.broker, Then::ErrorQueue).await;
+    make_failed(&shop.broker, Then::ErrorQueue).await;
     assert_eq!(retry_now(&shop.broker, &all()).await, 2);
     let (transaction, bodies) = handle(&shop.broker, 1).await;
     assert_eq!((bodies, cancel(&shop.broker, &key("a")).await), (vec!["0".to_owned()], 2));
@@ -81,8 +81,8 @@ async fn a_running_redriven_message_is_left(shop: &Shop) {
 }
 
 async fn cancelling_a_redriven_message_leaves_the_running_one_protected(shop: &Shop) {
-    shop.enqueue_many(QUEUE, 0..2, keyed("a")).await;
-    make_failed(&shop.broker, Finally::ErrorQueue).await;
+    enqueue_many(shop, 0..2, keyed("a")).await;
+    make_failed(&shop.broker, Then::ErrorQueue).await;
     let (transaction, _) = handle(&shop.broker, 1).await;
     shop.broker.return_to_source(&FailedFilter::default()).await.expect("it works");
     assert_eq!((cancel(&shop.broker, &all()).await, cancel(&shop.broker, &all()).await), (1, 0));
@@ -96,7 +96,7 @@ async fn a_message_can_be_cancelled_once_its_attempt_has_ended(shop: &Shop) {
         match how {
             0 => transaction.rollback(),
             1 => transaction.fail(None).await,
-            _ => drop(fail_with(&transaction, FailureKind::Later(None), Finally::Hold, Report::default()).await),
+            _ => drop(fail_with(&transaction, FailureKind::Later(None), Then::Hold, Report::default()).await),
         }
         assert_eq!(cancel(&shop.broker, &key("a")).await, 1, "{how}");
     }
@@ -104,10 +104,10 @@ async fn a_message_can_be_cancelled_once_its_attempt_has_ended(shop: &Shop) {
 
 async fn a_transaction_that_replaces_leaves_a_running_message(shop: &Shop) {
     let tab = shop.another_tab().await;
-    shop.enqueue_many(QUEUE, 0..2, keyed("a")).await;
+    enqueue_many(shop, 0..2, keyed("a")).await;
     let (handler, _) = handle(&tab, 1).await;
     let transaction = shop.broker.begin().expect("it is open");
-    transaction.enqueue(QUEUE, vec![shop.message("DEFAULT", "new")], replace()).await.expect("it is accepted");
+    enqueue_in(&transaction, shop.message("DEFAULT", "new"), replace()).await.expect("it is accepted");
     transaction.commit().await.expect("it commits");
     handler.commit().await.expect("the handler wins");
     assert_eq!(drain(&shop.broker).await, ["new"]);
@@ -116,7 +116,7 @@ async fn a_transaction_that_replaces_leaves_a_running_message(shop: &Shop) {
 
 async fn the_message_of_a_dead_tab_can_be_cancelled_and_its_commit_is_refused(shop: &Shop) {
     let tab = shop.another_tab().await;
-    shop.enqueue_many(QUEUE, 0..3, keyed("a")).await;
+    enqueue_many(shop, 0..3, keyed("a")).await;
     let (frozen, _) = handle(&tab, 3).await;
     shop.host_locks().of_tab(2).slip();
     assert_eq!(cancel(&shop.broker, &id_of(&shop.broker, "1").await).await, 1);
@@ -132,14 +132,14 @@ async fn a_rollback_frees_the_messages_of_all_its_lanes(shop: &Shop) {
     assert_eq!(handler.receive(QUEUE, top_of(1)).await.expect("it receives").len(), 1);
     handler.rollback();
     let transaction = shop.broker.begin().expect("it is open");
-    transaction.enqueue(QUEUE, vec![shop.message("DEFAULT", "new")], replace()).await.expect("it is accepted");
+    enqueue_in(&transaction, shop.message("DEFAULT", "new"), replace()).await.expect("it is accepted");
     transaction.commit().await.expect("it commits");
     assert_eq!(drain(&shop.broker).await, ["b1", "new"]);
 }
 
 async fn a_reader_that_ends_late_leaves_the_next_one_protected(shop: &Shop) {
     let tab = shop.another_tab().await;
-    shop.enqueue_many(QUEUE, 0..2, keyed("a")).await;
+    enqueue_many(shop, 0..2, keyed("a")).await;
     let (late, _) = handle(&tab, 1).await;
     shop.host_locks().of_tab(2).slip();
     handle(&shop.broker, 1).await.0.commit().await.expect("it commits");

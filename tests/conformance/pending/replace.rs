@@ -15,15 +15,11 @@ mount! {
     a_duplicate_replaces_nothing,
 }
 
-fn replacing(options: EnqueueOptions) -> EnqueueOptions {
-    EnqueueOptions { replace: true, ..options }
-}
-
 async fn replace_removes_its_key_in_every_state(shop: &Shop) {
     shop.retain(QUEUE, true).await;
     one_in_each_state(shop, "a").await;
     shop.enqueue_key(QUEUE, "b", "b1").await;
-    shop.enqueue_as(QUEUE, "new", replacing(keyed("a"))).await;
+    enqueue(shop, "new", replacing(keyed("a"))).await;
     assert_eq!(states(&shop.broker, &all()).await, ["b1 ready", "new ready"]);
     assert_eq!(drain(&shop.broker).await, ["b1", "new"], "it does not inherit the wait");
     assert_eq!(shop.queue(QUEUE).await.retained, 2);
@@ -42,24 +38,30 @@ async fn of_replaces_that_share_a_commit_the_last_stays(shop: &Shop) {
     let calls = bodies.iter().enumerate().map(|(number, body)| {
         let key = ["a", "b"][number % 2];
         let options = if number % 3 == 0 { delayed(key, 1.0) } else { keyed(key) };
-        shop.try_enqueue(QUEUE, body, EnqueueOptions { replace: number % 5 > 1, ..options })
+        try_enqueue(shop, body, if number % 5 > 1 { replacing(options) } else { options.into() })
     });
     try_join_all(calls).await.expect("they can be enqueued");
     assert_eq!(states(&shop.broker, &all()).await, ["28 ready", "29 ready"]);
 }
 
 async fn a_transaction_replaces_at_its_commit_and_also_its_own_messages(shop: &Shop) {
-    shop.enqueue_many(QUEUE, 0..2, delayed("a", 1.0)).await;
+    enqueue_many(shop, 0..2, delayed("a", 1.0)).await;
     let moved = list(&shop.broker, &all()).await.remove(0).message_id;
     let transaction = shop.broker.begin().expect("it is open");
     assert!(transaction.reschedule(&moved, 2e12).await.expect("it is accepted"));
-    let steps = [keyed("a"), delayed("a", 1.0), replacing(keyed("a")), replacing(delayed("a", 1.0)), keyed("a")];
+    let steps = [
+        keyed("a").into(),
+        delayed("a", 1.0).into(),
+        replacing(keyed("a")),
+        replacing(delayed("a", 1.0)),
+        keyed("a").into(),
+    ];
     for (number, options) in steps.into_iter().enumerate() {
         let message = shop.message("DEFAULT", &format!("t{number}"));
-        transaction.enqueue(QUEUE, vec![message], options).await.expect("it is accepted");
+        enqueue_in(&transaction, message, options).await.expect("it is accepted");
     }
     assert_eq!(states(&shop.broker, &all()).await, ["0 delayed", "1 delayed"]);
-    let earlier = shop.try_enqueue(QUEUE, "same batch", keyed("a"));
+    let earlier = try_enqueue(shop, "same batch", keyed("a"));
     futures_util::future::try_join(earlier, transaction.commit()).await.expect("both commit");
     assert_eq!(states(&shop.broker, &all()).await, ["t4 ready", "t3 delayed"]);
 }
@@ -68,16 +70,17 @@ async fn a_handler_can_replace_the_rest_of_its_key(shop: &Shop) {
     enqueue_large(shop, &["a1", "a2", "a3"], keyed("a")).await;
     let (transaction, _) = handle(&shop.broker, 1).await;
     let message = shop.message("DEFAULT", "new");
-    transaction.enqueue(QUEUE, vec![message], replacing(keyed("a"))).await.expect("it is accepted");
+    enqueue_in(&transaction, message, replacing(keyed("a"))).await.expect("it is accepted");
     transaction.commit().await.expect("it commits");
     assert_eq!(states(&shop.broker, &all()).await, ["new ready"]);
 }
 
 async fn a_duplicate_replaces_nothing(shop: &Shop) {
-    let once = |options| EnqueueOptions { dedupe_id: Some("x".into()), ..replacing(options) };
-    shop.enqueue_as(QUEUE, "first", once(delayed("a", 1.0))).await;
-    assert!(shop.try_enqueue(QUEUE, "second", once(keyed("a"))).await.expect("it is accepted").is_some());
+    let once = |options| replacing(EnqueueOptions { dedupe_id: Some("x".into()), ..options });
+    enqueue(shop, "first", once(delayed("a", 1.0))).await;
+    let ids = try_enqueue(shop, "second", once(keyed("a"))).await.expect("it is accepted");
+    assert_eq!(Some(pocket_broker::ids::text(ids[0])), id_of(&shop.broker, "first").await.message_id);
     assert_eq!(states(&shop.broker, &all()).await, ["first delayed"]);
     assert_eq!(cancel(&shop.broker, &key("a")).await, 1);
-    shop.enqueue_as(QUEUE, "the id is free again", once(keyed("a"))).await;
+    enqueue(shop, "the id is free again", once(keyed("a"))).await;
 }

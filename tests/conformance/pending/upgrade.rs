@@ -27,7 +27,7 @@ async fn downgrade(shop: &Shop) {
 
 async fn an_upgrade_that_fails_starts_over_at_the_next_open(shop: &Shop) {
     for number in 0..150 {
-        shop.enqueue_as(QUEUE, "m", delayed(&number.to_string(), 1.0)).await;
+        enqueue(shop, "m", delayed(&number.to_string(), 1.0)).await;
     }
     one_in_each_state(shop, "a").await;
     downgrade(shop).await;
