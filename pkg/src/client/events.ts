@@ -1,5 +1,5 @@
 import type { Notice, RawThrown } from "../wasm/raw.js";
-import type { BrokerEvents } from "../types/broker.js";
+import type { BrokerEvents } from "../types/events.js";
 import type { Message } from "../types/messages.js";
 
 /** Sends a commit's events. Listeners never run inside of a call of the wasm side. */

@@ -1,5 +1,6 @@
 // Views that note what they are asked for, so that `watch` knows which commits concern it.
-import type { BrokerEvents, Views } from "../types/broker.js";
+import type { Views } from "../types/broker.js";
+import type { BrokerEvents } from "../types/events.js";
 
 export type Changed = BrokerEvents["changed"];
 type Topic = Exclude<keyof Changed, "queues"> | "everything";

@@ -1,7 +1,8 @@
 // Asking the browser for `sync` events.
 import { safely } from "../util/errors.js";
 import { syncHookOf } from "../util/sync-hook.js";
-import type { Broker, BrokerEvents } from "../types/broker.js";
+import type { Broker } from "../types/broker.js";
+import type { BrokerEvents } from "../types/events.js";
 
 /** The browsers' own, which TypeScript does not know. */
 export interface SyncManager { register(tag: string): Promise<void> }

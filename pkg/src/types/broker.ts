@@ -2,6 +2,7 @@ import "./disposable.js";
 import type { Additions, Consistent, Extended } from "./consistent.js";
 import type { Carried, Definitions, QueueOptions, ServiceChange } from "./definitions.js";
 import type { DelayedDeliverySettings, DelayedMessages } from "./delayed.js";
+import type { BrokerEvents } from "./events.js";
 import type { Activation, ActivationOptions, HandlerOf } from "./activation.js";
 import type { BrokerStats, ConversationEndpoint, ConversationGroup, ConversationState, FailedFilter, FailedMessage, Message, QueueInfo, RowFilter, Rows, TransmissionRow } from "./messages.js";
 import type { Initiates, NamesOf } from "./names.js";
@@ -9,7 +10,7 @@ import type { PendingFilter, PendingMessage } from "./pending.js";
 import type { Inferred, Received, Reply, Selected } from "./receiving.js";
 import type { DefaultContract, DialogOptions, Sendable, SendArguments, Sends, SendsOn } from "./sending.js";
 import type { Delivery, Route } from "./transmission.js";
-import type { Conversation, ConversationRef, GroupId, Handle, MessageId, Verbs } from "./verbs.js";
+import type { Conversation, ConversationRef, GroupId, Verbs } from "./verbs.js";
 
 /** Where the wasm comes from: its address, a response, its bytes, or a module that is compiled already. */
 export type WasmSource = URL | string | Response | Promise<Response> | BufferSource | WebAssembly.Module;
@@ -308,105 +309,4 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
   addEventListener<K extends keyof BrokerEvents>(type: K, listener: (event: CustomEvent<BrokerEvents[K]>) => unknown, options?: AddEventListenerOptions | boolean): void;
   /** As every EventTarget has it. */
   addEventListener(type: string, listener: EventListenerOrEventListenerObject | null, options?: AddEventListenerOptions | boolean): void;
-}
-
-/**
- * Each fires in every open broker of the origin, except "close" and "storage-lost", and at most once per commit for what it names: a queue, an endpoint, a message.
- * Other tabs may hear of several commits at once. Hints: rows and `stats()` are the truth.
- */
-export interface BrokerEvents {
-  /** What a commit touched; everything, when a page is back that was put away or frozen. */
-  "changed": {
-    /** The queues whose rows or options changed, by name. */
-    queues: readonly string[];
-    /** Some conversation began, changed or went. */
-    conversations: boolean;
-    /** The delayed messages changed. */
-    delayed: boolean;
-    /** The transmission queue changed. */
-    transmission: boolean;
-    /** The archive changed. */
-    archive: boolean;
-  };
-  /** Something became ready. */
-  "message-enqueued": {
-    /** Where. */
-    queue: string;
-  };
-  /** A queue was switched off. */
-  "queue-disabled": {
-    /** Which one. */
-    queue: string;
-    /** "altered": by alterQueue. "poison": by rollbacks. */
-    reason: "poison" | "altered";
-  };
-  /** A message had nowhere to go any more. */
-  "message-dropped": {
-    /**
-     * Why, in a sentence. Stored messages of one conversation that go together are told together, with their number. "corrupt": they could not be
-     * read, and their record, if there was one, is in the error queue as it was.
-     */
-    reason: string;
-    /** If it arrived from another broker: the fields of its envelope that could be read, without headers and body. */
-    envelope?: unknown;
-    /** What is known of the message, or of the first of several: its conversation, by the sender's handle (the receiver's if it came from another broker), and the service it was for; not its body. */
-    message?: Partial<Message>;
-  };
-  /** Another broker, or a server, has acknowledged a message. */
-  "message-transmitted": {
-    /** The message. */
-    messageId: MessageId;
-    /** The endpoint that sent it. */
-    conversationHandle: Handle;
-  };
-  /** Messages of an endpoint can't be transmitted for now, for a reason that is not the one before: no route, a server that is away or wants other credentials. */
-  "transmission-failed": {
-    /** The endpoint. */
-    conversationHandle: Handle;
-    /** Why, in a sentence. */
-    status: string;
-  };
-  /** An attempt of a handler failed, or a message expired. */
-  "message-failed": {
-    /** The message. */
-    messageId: MessageId;
-    /** Its queue; of a delayed message where it was to go: a queue, or the handle of a conversation. */
-    queue: string;
-    /** Its endpoint; "" of a delayed message of `enqueue`, which has none yet. */
-    conversationHandle: Handle;
-    /** What was thrown: { name, message, code }. */
-    error: unknown;
-    /** Attempts that have failed so far. */
-    attempts: number;
-    /** What comes next. */
-    next: "immediate" | "delayed" | "error-queue" | "rollback" | "hold";
-    /** When, if it is later. */
-    retryAt: Date | null;
-  };
-  /** Something is wrong that is no message's fault. It is tried again after a pause, which grows. */
-  "critical-error": {
-    /** What was being done. "recovery": messages were received, handled or counted. "fetch": what was due was looked for. "transmission": a route. */
-    source: "store" | "fetch" | "dispatch" | "recovery" | "transmission";
-    /** What it failed with: { name, message, code }. */
-    error: unknown;
-  };
-  /** An endpoint went into another state. */
-  "conversation-changed": {
-    /** The endpoint. */
-    handle: Handle;
-    /** Its new state. CD: it is gone. */
-    state: ConversationState;
-  };
-  /** The database of the last visit is gone, and this is a new one. Fires once, just after the first listener is added. See `lastInstanceId`. */
-  "storage-lost": {
-    /** The id of the database that was lost. */
-    lostInstanceId: string;
-    /** The id of the new one. */
-    instanceId: string;
-  };
-  /** This broker is closed: every later call rejects with Closed. */
-  "close": {
-    /** By whom: `close`, `deleteBroker`, a newer version of the package in another tab, the browser. */
-    reason: "closed" | "deleted" | "upgraded-elsewhere" | "storage-lost";
-  };
 }

@@ -1,7 +1,7 @@
 // The lower side: the one class that the wasm exports, and what crosses the boundary. Times are epoch milliseconds.
 import type { FailureHeaders } from "../util/attempt-hook.js";
 import type { BrokerErrorCode } from "../types/errors.js";
-import type { BrokerEvents } from "../types/broker.js";
+import type { BrokerEvents } from "../types/events.js";
 import type { StandardSchemaV1 } from "../types/definitions.js";
 import type { DelayedDeliverySettings, TransactionMode } from "../types/delayed.js";
 import type { PendingMessage } from "../types/pending.js";
