@@ -31,12 +31,12 @@ interface Conversation extends Pick<C.Conversation, ConversationNames> {}
 interface Verbs extends Pick<C.Verbs, "send" | "sendMany" | "enqueue" | "enqueueMany" | "receive" | "beginConversationTimer" | "moveConversation" | "endConversation" | "getGroupState" | "setGroupState"> {
   beginDialog(options: C.BeginDialog): Promise<Conversation>;
 }
-interface Views extends Pick<C.Views, "select" | "count" | "queues" | "conversations" | "groups" | "stats" | "transmissionQueue" | "archive" | "failed" | "delayed"> {
+interface Views extends Pick<C.Views, "select" | "count" | "pending" | "queues" | "conversations" | "groups" | "stats" | "transmissionQueue" | "archive" | "failed" | "delayed"> {
   conversation(conversation: C.ConversationRef): Pick<Conversation, "handle" | "send" | "sendMany" | "receive" | "beginTimer" | "moveTo" | "end" | "info">;
 }
 interface Transaction extends Verbs, Views, Pick<C.Transaction, "signal" | "getConversationGroup"> {}
 type Events = Pick<C.BrokerEvents, "changed" | "message-enqueued" | "queue-disabled" | "message-dropped" | "message-failed" | "critical-error" | "conversation-changed" | "close">;
-interface Broker extends Verbs, Views, EventTarget, AsyncDisposable, Pick<C.Broker, "name" | "instanceId" | "alterQueue" | "dropQueue" | "alterService" | "dropService" | "activate" | "drain" | "request" | "returnToSource" | "discardFailed" | "purgeArchive" | "poll" | "close" | "route" | "transmit" | "deliver"> {
+interface Broker extends Verbs, Views, EventTarget, AsyncDisposable, Pick<C.Broker, "name" | "instanceId" | "alterQueue" | "dropQueue" | "alterService" | "dropService" | "activate" | "drain" | "request" | "cancel" | "retryNow" | "returnToSource" | "discardFailed" | "purgeArchive" | "poll" | "close" | "route" | "transmit" | "deliver"> {
   define(definitions: C.Definitions): Promise<Broker>;
   transaction<T>(work: (tx: Transaction) => Promise<T> | T, options?: { signal?: AbortSignal }): Promise<T>;
   addEventListener<K extends keyof Events>(type: K, listener: (event: CustomEvent<Events[K]>) => unknown, options?: AddEventListenerOptions | boolean): void;
@@ -67,6 +67,7 @@ is<Mutual<Parameters<typeof broker.activate<Date>>, Parameters<typeof contract.a
 is<Mutual<ReturnType<typeof broker.activate<Date>>, ReturnType<typeof contract.activate<Date>>>>();
 is<Mutual<Parameters<typeof broker.drain<Date>>, Parameters<typeof contract.drain<Date>>>>();
 is<Mutual<Awaited<ReturnType<typeof broker.drain<Date>>>, Awaited<ReturnType<typeof contract.drain<Date>>>>>();
+is<Mutual<ReturnType<typeof broker.pending<Date>>, ReturnType<typeof contract.pending<Date>>>>();
 is<[Broker] extends [P.Broker] ? true : false>();
 is<[P.Broker] extends [Broker] ? true : false>();
 is<Same<P.Rows<string>, C.Rows<string>>>();
@@ -113,6 +114,9 @@ is<Mutual<P.Handler<Date>, C.Handler<Date>>>();
 is<Mutual<P.FailedMessage, C.FailedMessage>>();
 is<Equal<keyof P.FailedMessage, keyof C.FailedMessage>>();
 is<Same<P.FailedFilter, C.FailedFilter>>();
+is<Equal<P.Key, C.Key>>();
+is<Same<P.PendingFilter, C.PendingFilter>>();
+is<Same<P.PendingMessage<Date>, C.PendingMessage<Date>>>();
 is<Same<P.OpenOptions, C.OpenOptions, "durability" | "storage" | "clock" | "lockTimeout" | "maxMessageBytes" | "wasm" | "signal">>();
 is<Mutual<P.WasmSource, C.WasmSource>>();
 is<Same<P.QueueOptions, C.QueueOptions, Exclude<keyof C.QueueOptions, "body">>>();
@@ -157,6 +161,7 @@ is<[ReturnType<typeof H.httpTransport>] extends [C.Transport] ? true : false>();
 // ── in service workers ──
 
 is<[Parameters<typeof W.handleSync>[1]] extends [Parameters<typeof C.handleSync>[1]] ? true : false>();
+is<Same<W.HandleSyncOptions, NonNullable<Parameters<typeof C.handleSync>[1]>>>();
 is<Mutual<ReturnType<typeof W.handleSync>, ReturnType<typeof C.handleSync>>>();
 is<Mutual<Parameters<typeof W.registerBackgroundSync>[2], Parameters<typeof C.registerBackgroundSync>[2]>>();
 is<Mutual<ReturnType<typeof W.registerBackgroundSync>, ReturnType<typeof C.registerBackgroundSync>>>();

@@ -43,20 +43,20 @@ export interface QueueOptions {
   archive?: boolean;
   activation?: "on" | "off";
   body?: Validation;
+  timeToLive?: number; maxLength?: number;
 }
-
 export interface PriorityRule { contract?: string; localService?: string; remoteService?: string; level: number }
 
 export type Handle = string;
 export type GroupId = string;
 export type MessageId = string;
+export type Key = string | number;
 
 export type ConversationRef = Handle | { readonly handle: Handle } | { readonly conversationHandle: Handle };
 
 export type GroupRef = GroupId | { readonly handle: Handle } | { readonly conversationHandle: Handle };
 
 export interface Verbs {
-
   beginDialog(options: BeginDialog): Promise<Conversation>;
 
   send(to: ConversationRef, messageType: string, body?: unknown, options?: SendOptions): Promise<MessageId>;
@@ -88,7 +88,7 @@ export interface BeginDialog {
 export interface SendOptions { delay?: number; deliverAt?: Date | number; headers?: Record<string, string>; signal?: AbortSignal }
 export interface OutgoingMessage { messageType?: string; body?: unknown; headers?: Record<string, string> }
 export interface EnqueueOptions extends SendOptions {
-  key?: string;
+  key?: Key; replace?: boolean; timeToLive?: number;
   ordered?: boolean;
   dedupeId?: string; dedupeWindow?: number;
   priority?: number;
@@ -141,10 +141,10 @@ export const SystemMessage: {
 };
 
 export interface Views {
-
   select<B = any>(queue: string, filter?: RowFilter): Rows<Message<B>>;
 
   count(queue: string, filter?: RowFilter): Promise<number>;
+  pending<B = any>(queue: string, filter?: PendingFilter): Rows<PendingMessage<B>>;
   queues(): Promise<QueueInfo[]>;
 
   conversation(conversation: ConversationRef): Pick<Conversation, "handle" | "send" | "sendMany" | "receive" | "beginTimer" | "moveTo" | "end" | "info">;
@@ -161,7 +161,6 @@ export interface Views {
 }
 
 export interface Transaction extends Verbs, Views {
-
   getConversationGroup(queue: string, options?: { timeout?: number; signal?: AbortSignal }): Promise<GroupId | null>;
 
   readonly signal: AbortSignal;
@@ -185,6 +184,8 @@ export interface Broker extends Verbs, Views, EventTarget, AsyncDisposable {
 
   request(dialog: BeginDialog & { timeout?: number; signal?: AbortSignal }, messageType: string, body?: unknown, options?: SendOptions): Promise<Message>;
 
+  cancel(queue: string, filter: PendingFilter): Promise<number>;
+  retryNow(queue: string, filter?: PendingFilter): Promise<number>;
   returnToSource(filter?: FailedFilter): Promise<number>;
   discardFailed(filter: FailedFilter): Promise<number>;
   purgeArchive(before: Date | number): Promise<number>;
@@ -204,10 +205,15 @@ export interface Broker extends Verbs, Views, EventTarget, AsyncDisposable {
 }
 
 export interface RowFilter {
-  status?: Message["status"] | readonly Message["status"][]; conversation?: ConversationRef; group?: GroupId; messageType?: string;
+  status?: Message["status"] | readonly Message["status"][]; conversation?: ConversationRef; group?: GroupId; key?: Key; messageType?: string;
   after?: number; limit?: number; reverse?: boolean;
 }
-export interface FailedFilter { messageId?: MessageId; failedQueue?: string; failedBefore?: Date | number; limit?: number }
+export interface PendingFilter { key?: Key; messageId?: MessageId }
+export interface PendingMessage<B> {
+  messageId: MessageId; key: string | null; body: B; headers: Record<string, string>;
+  state: "ready" | "delayed" | "retrying" | "failed"; attempts: number; lastError: string | null; dueAt: Date | null;
+}
+export interface FailedFilter { messageId?: MessageId; key?: Key; failedQueue?: string; failedBefore?: Date | number; limit?: number }
 export interface Rows<R> extends AsyncIterable<R> { toArray(): Promise<R[]>; first(): Promise<R | undefined> }
 export type FailedMessage = Message & { failedQueue: string; exceptionType: string; exceptionMessage: string; stackTrace: string; timeOfFailure: Date; retries: number };
 
@@ -221,7 +227,7 @@ export interface ActivationOptions {
 
 export interface Recoverability {
   immediateRetries?: number; delayedRetries?: number; timeIncrease?: number;
-  finally?: "error-queue" | "retry-forever" | "rollback";
+  finally?: "error-queue" | "retry-forever" | "rollback" | "hold";
 }
 
 export class UnrecoverableError extends Error {}
@@ -277,7 +283,6 @@ export interface DelayedMessage {
   body: any; numberOfRetries: number;
 }
 export interface DelayedMessageStore {
-
   setupInfrastructure?(context: { endpointName: string; transactionMode: TransactionMode; instanceId: string; signal: AbortSignal }): Promise<void>;
 
   initialize(endpointName: string, transactionMode: TransactionMode, signal: AbortSignal): Promise<void>;
@@ -306,7 +311,6 @@ export interface EncodedBody { bodyEncoding: "none" | "json" | "devalue" | "base
 
 export interface Route { service: string; transport: Transport; batch?: number }
 export interface Transport {
-
   send(envelopes: MessageEnvelope[], context: { signal: AbortSignal }): Promise<SendResult[]>;
 
   listen?(deliver: (envelopes: unknown, context?: { from?: string }) => Promise<Delivery[]>, context: { services: string[]; instanceId: string; signal: AbortSignal }): void | Promise<void>;
@@ -349,7 +353,7 @@ export interface StoredRequest {
 
 export function natsTransport(options: { connection: unknown; stream: string; subjectPrefix?: string }): Transport;
 
-export function handleSync(open: () => Promise<Broker>, options?: { tag?: string; queues?: Record<string, Handler> }): () => void;
+export function handleSync(open: () => Promise<Broker>, options?: { tag?: string; queues?: Record<string, Handler>; recoverability?: Recoverability }): () => void;
 
 export function registerBackgroundSync(registration: object, broker: Broker, options?: { tag?: string; queues?: readonly string[] }): () => void;
 
@@ -373,7 +377,7 @@ export type BrokerErrorCode =
   | "InvalidArgument" | "AlreadyExists" | "DefinitionConflict" | "InUse"
   | "QueueNotFound" | "ServiceNotFound" | "ContractNotFound" | "MessageTypeNotFound" | "ConversationNotFound" | "GroupNotFound" | "GroupInvalid" | "GroupLocked"
   | "InvalidState" | "NotInContract" | "WrongDirection" | "ValidationFailed" | "NotCloneable" | "MessageTooLarge"
-  | "QueueDisabled" | "InvalidLifetime" | "TimerBeyondLifetime" | "InvalidEndError" | "Timeout" | "RemoteError" | "Conflict"
+  | "QueueDisabled" | "QueueFull" | "InvalidLifetime" | "TimerBeyondLifetime" | "InvalidEndError" | "Timeout" | "RemoteError" | "Conflict"
   | "TransactionClosed" | "UnsupportedTransactionMode" | "DelayedStoreFailed" | "NotSupported"
   | "QuotaExceeded" | "StorageUnavailable" | "StorageLost" | "StorageCorrupt" | "UpgradeBlocked" | "VersionTooNew" | "LoadFailed" | "Closed" | "Terminated";
 
@@ -383,7 +387,7 @@ export interface BrokerEvents {
   "queue-disabled": { queue: string; reason: "poison" | "altered" };
   "message-dropped": { reason: string; envelope?: unknown; message?: Partial<Message> };
 
-  "message-failed": { messageId: MessageId; queue: string; conversationHandle: Handle; error: unknown; attempts: number; next: "immediate" | "delayed" | "error-queue" | "rollback"; retryAt: Date | null };
+  "message-failed": { messageId: MessageId; queue: string; conversationHandle: Handle; error: unknown; attempts: number; next: "immediate" | "delayed" | "error-queue" | "rollback" | "hold"; retryAt: Date | null };
   "message-transmitted": { messageId: MessageId; conversationHandle: Handle };
   "critical-error": { source: "store" | "fetch" | "dispatch" | "recovery" | "transmission"; error: unknown };
   "conversation-changed": { handle: Handle; state: ConversationState };

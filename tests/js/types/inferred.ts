@@ -1,8 +1,8 @@
 /** What is inferred from definitions. Exported values also show that a library can emit declarations for them. */
 import { openBroker, SystemMessage, type, watch } from "pocket-broker";
 import type {
-  BodyOf, Broker, Conversation, Definitions, Handler, HandlerOf, Live, Message, NamesOf, QueueBodyOf, Received,
-  Selected, Sends, Transaction, Verbs, Views,
+  BodyOf, Broker, Conversation, Definitions, Handler, HandlerOf, Live, Message, NamesOf, PendingMessage, QueueBodyOf,
+  Received, Selected, Sends, Transaction, Verbs, Views,
 } from "pocket-broker";
 import { replay, type StoredRequest } from "pocket-broker/http";
 import { handleSync, registerBackgroundSync } from "pocket-broker/service-worker";
@@ -69,6 +69,23 @@ broker.activate<Date>("jobs", ([{ body }]) => is<Equal<typeof body, Date>>());
 const sendMail: HandlerOf<Shop, "mail"> = ([{ body }]) => is<Equal<typeof body, Mail>>();
 await broker.drain("mail", sendMail);
 
+// ── pending messages ──
+
+export const unsent = await broker.pending("mail", { key: 7 }).toArray();
+is<Equal<typeof unsent, PendingMessage<Mail>[]>>();
+for await (const { body } of broker.pending("mail")) is<Equal<typeof body, Mail>>();
+const undeclared = [await broker.pending("jobs").toArray(), await broker.pending<Date>("jobs").toArray()] as const;
+is<Equal<typeof undeclared, readonly [PendingMessage<any>[], PendingMessage<Date>[]]>>();
+export const firstUnsent = await broker.transaction((tx) => tx.pending("mail").first());
+is<Equal<typeof firstUnsent, PendingMessage<Mail> | undefined>>();
+export const liveUnsent = watch(broker, (views) => views.pending("mail").toArray());
+is<Equal<typeof liveUnsent, Live<PendingMessage<Mail>[]>>>();
+const counts = [await broker.cancel("mail", { messageId: id }), await broker.retryNow("mail")] as const;
+is<Equal<typeof counts, readonly [number, number]>>();
+await broker.enqueue("mail", { to: "ada" }, { key: 7, replace: true, timeToLive: 1_000 });
+await broker.define({ queues: { bounded: { timeToLive: 1_000, maxLength: 10 } } });
+await broker.drain("mail", sendMail, { recoverability: { finally: "hold" } });
+
 // ── without `initiates`, a service may be on either side ──
 
 const chat = await openBroker("chat", {
@@ -113,5 +130,6 @@ outbox.activate("requests", replay());
 await broker.drain("jobs", replay());
 handleSync(() => openBroker("shop", { definitions: shop }), {
   queues: { jobs: replay(), mail: ([{ body }]) => is<Equal<typeof body, Mail>>() },
+  recoverability: { finally: "hold" },
 });
 registerBackgroundSync({}, broker, { queues: ["mail"] });

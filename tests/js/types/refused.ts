@@ -56,6 +56,21 @@ export const dates: Message<Date>[] = await broker.receive("mail");
 // @ts-expect-error: nor does one on a handler.
 broker.activate("mail", (_: Message<Date>[]) => {});
 
+// ── pending messages ──
+
+// @ts-expect-error says '"male"' is not assignable to parameter of type '"counter" |
+broker.pending("male");
+// @ts-expect-error says '"male"' is not assignable to parameter of type '"counter" |
+broker.cancel("male", {});
+// @ts-expect-error says '"male"' is not assignable to parameter of type '"counter" |
+broker.retryNow("male");
+// @ts-expect-error says Expected 2 arguments, but got 1
+broker.cancel("mail");
+// @ts-expect-error says 'cc' does not exist on type 'Mail'
+(await broker.pending("mail").first())?.body.cc;
+// @ts-expect-error: only the broker has it.
+broker.transaction((tx) => tx.cancel("mail", {}));
+
 // ── definitions ──
 
 // @ts-expect-error says '"outbox"' is not assignable to type '"error" | "inbox"'

@@ -1,7 +1,7 @@
 /** Code that does not use inference. compile.mjs checks it against contract.d.ts as well as against the package. */
 import { defineBroker, openBroker } from "pocket-broker";
 import type {
-  BeginDialog, BodyCodec, Broker, Conversation, ConversationRef, Definitions, Handler, Message, OpenOptions, OutgoingMessage,
+  BeginDialog, BodyCodec, Broker, Conversation, ConversationRef, Definitions, Handler, Message, OpenOptions, OutgoingMessage, PendingMessage,
 } from "pocket-broker";
 import { is, type Equal } from "./exact";
 
@@ -15,6 +15,8 @@ const unknowns = await dialog.receive<unknown>();
 const defined = await broker.define({ services: { Late: { queue: "defined earlier", contracts: ["this too"] } } });
 is<Equal<[typeof broker, typeof defined, typeof dialog], [Broker, Broker, Conversation]>>();
 is<Equal<[typeof messages, typeof unknowns], [Message[], Message<unknown>[]]>>();
+const pending = await broker.pending(name, { key: 7 }).toArray();
+is<Equal<typeof pending, PendingMessage<any>[]>>();
 
 const ids = [await broker.send(name, name), await broker.send(messages, name)] as const;
 is<Equal<typeof ids, readonly [string, string[]]>>();
@@ -31,7 +33,8 @@ export async function generic<B, Ref extends ConversationRef, N extends string>(
   await broker.request({ from: type, to: type, contract: type }, type, body);
   await broker.drain(type, handler);
   const received: Message<B>[] = await broker.receive<B>(type);
-  return [id, several, received];
+  const unsent: PendingMessage<B>[] = await broker.pending<B>(type).toArray();
+  return [id, several, received, unsent];
 }
 export const open = <D extends Definitions>(all: D): Promise<Broker> => openBroker(name, { definitions: defineBroker(all) });
 export const define = <D extends Definitions>(more: D): Promise<Broker> => broker.define(more);
