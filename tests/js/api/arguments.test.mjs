@@ -58,9 +58,10 @@ inPage("a database that is not a broker's is left alone, and said so", async (h,
   h.ok(!error.retryable, "the same call will not work later");
   h.match(error.message, new RegExp(`"${name}".*not a broker's.*another name`));
   const again = await done(indexedDB.open(name));
-  h.equal([...again.objectStoreNames].join(), "cart", "its object stores");
   again.close();
   await done(indexedDB.deleteDatabase(name));
+  // At a higher version, its owner could not open it any more.
+  h.equal([[...again.objectStoreNames], again.version], [["cart"], 1], "its object stores and its version");
 });
 
 // P35.
