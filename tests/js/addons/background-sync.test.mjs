@@ -39,6 +39,7 @@ inPage("arguments are checked at the call, with errors of the main entry, and no
   await refused(() => t.handleSync(open, { tag: 5 }), "tag");
   await refused(() => t.handleSync(open, { queues: ["mail"] }), "queues");
   await refused(() => t.handleSync(open, { queues: { mail: "handler" } }), 'queues["mail"]', /a handler/);
+  await refused(() => t.handleSync(open, { recoverability: { finally: "keep" } }), "recoverability.finally", /"hold"/);
   await refused(() => t.registerBackgroundSync(undefined, broker), "registration");
   await refused(() => t.registerBackgroundSync(t.registration(), undefined), "broker");
   await refused(() => t.registerBackgroundSync(t.registration(), broker, { queues: { mail: () => {} } }), "queues", /an array/);
@@ -110,6 +111,26 @@ inPage("an event runs a handler that is in its error back-off, in its own queues
   }
   t.handle(() => pb.openBroker(page.name), { queues: { mail() {} } });
   h.equal([await t.sync(), await page.count("mail"), (await page.select("other").first()).retryAt !== null], ["sent", 0, true]);
+});
+
+inPage("with hold, an event succeeds when only held messages and those behind them are left, and does not retry them", async (h, pb, t) => {
+  const page = await h.open({ definitions: { queues: { mail: {} } } });
+  await page.enqueueMany("mail", ["refused", "behind"], { key: "a" });
+  await page.enqueue("mail", "postponed", { key: "b" });
+  const errors = { refused: new pb.UnrecoverableError("no"), postponed: new pb.RetryLater(3_600_000) };
+  const tried = [];
+  const mail = ([{ body }]) => {
+    tried.push(body);
+    if (errors[body]) throw errors[body];
+  };
+  t.handle(() => pb.openBroker(page.name), { queues: { mail }, recoverability: { finally: "hold" } });
+  h.match(await t.sync(), /in the queue "mail"/);
+  delete errors.postponed;
+  h.equal([await t.sync(), await t.sync(), tried], ["sent", "sent", ["refused", "postponed", "postponed"]]);
+  h.equal((await page.pending("mail").toArray()).map(({ state }) => state), ["failed", "ready"]);
+  delete errors.refused;
+  await page.retryNow("mail");
+  h.equal([await t.sync(), tried.slice(3)], ["sent", ["refused", "behind"]]);
 });
 
 inPage("what can't go does not fail it: what has no route here, what was accepted, what a queue holds that is off or paused", async (h, pb, t) => {

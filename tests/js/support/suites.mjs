@@ -23,8 +23,8 @@ const IN_CHROMIUM_ALONE = ["accessibility", "bench-page", "comparison", "reposit
  * group, or have Web Locks for their subject.)
  */
 const WITHOUT_LOCKS = [
-  "activation", "conversation", "custom-store", "delayed", "enqueue", "events", "failures", "move", "pages", "poison", "receive", "retries",
-  "services", "stats", "stopping", "timers", "transaction", "transmitters", "waiting",
+  "activation", "conversation", "custom-store", "delayed", "enqueue", "events", "failures", "move", "pages", "pending-tabs", "poison", "receive",
+  "retries", "services", "stats", "stopping", "timers", "transaction", "transmitters", "waiting",
 ];
 
 /** What the quick suite leaves out in Chromium. */
@@ -41,7 +41,7 @@ export const SLOW = [
 const ENGINE_SPECIFIC = ["blobs", "commit", "contexts", "lifecycle", "waiting"];
 
 /** What the quick suite runs without Web Locks, in Chromium. */
-const QUICK_WITHOUT_LOCKS = ["transaction", "waiting"];
+const QUICK_WITHOUT_LOCKS = ["pending-tabs", "transaction", "waiting"];
 
 const LISTS = "tests/js/support/suites.mjs";
 const SUFFIX = ".test.mjs";
