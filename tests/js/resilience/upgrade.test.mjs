@@ -1,0 +1,104 @@
+/** Pending messages in a database that a build of format 1 wrote. fixtures/schemas/write-1-pending.mjs says what is in it. */
+import { readFileSync } from "node:fs";
+import { gunzipSync } from "node:zlib";
+import { inPage } from "../fixtures/harness.mjs";
+
+const saved = JSON.parse(gunzipSync(readFileSync(new URL("../fixtures/schemas/1-pending.json.gz", import.meta.url))));
+
+/** The pending messages of "notes", as [body, key, state]. */
+const PENDING = [
+  ...["a", null].flatMap((key) => ["failed", "failed large", "retrying", "ready", "ready large", "delayed"].map((text) => [`${key ?? "plain"} ${text}`, key, text.split(" ")[0]])),
+  ["a urgent", "a", "ready"], ["a delayed large", "a", "delayed"], ["a delayed too", "a", "delayed"],
+  ["b postponed", "b", "retrying"], ["c failed", "c", "failed"], ["d delayed", "d", "delayed"], ["7 ready", "7", "ready"],
+  ["unordered failed", null, "failed"], ["unordered ready", null, "ready"],
+].sort();
+
+/** Runs in the page. Restores the database, and gives the helpers for it. */
+async function setUp(h, pb, { saved, all }) {
+  const [notes, { dump, restore }] = await Promise.all([import("/fixtures/notes.mjs"), import("/fixtures/database.mjs")]);
+  const { database, ids } = pb.decodeBody(saved);
+  const [name, clock] = [await restore(database), notes.newClock()];
+  const open = () => h.open({ clock }, name);
+  const list = async (broker, filter) => (await broker.pending("notes", filter).toArray()).map(({ body, key, state }) => [body.trim(), key, state]).sort();
+  /** Lets every wait end, and checks what is handled then, and that the other queue and the retained messages are untouched. */
+  async function expectHandled(broker, rows) {
+    // The old build also retained a copy of each message that it moved to the error queue.
+    const retained = h.bodies(await broker.select("notes", { status: 0 }).toArray()).filter((body) => !body.includes("failed"));
+    h.equal(retained.sort(), ["a done", "a done too", "plain done", "plain done too"]);
+    h.equal(h.bodies(await broker.pending("other", { key: "a" }).toArray()), ["other failed", "other delayed"]);
+    await clock.advance(10 * notes.HOUR);
+    const handled = (await notes.handleAll(broker)).map((body) => body.trim());
+    h.equal(handled.toSorted(), rows.filter(([, , state]) => state !== "failed").map(([body]) => body).sort());
+    h.equal(await list(broker), rows.filter(([, , state]) => state === "failed"));
+    return handled;
+  }
+  return { all, ids, name, database, dump, open, list, expectHandled, of: (key) => all.filter((row) => row[1] === key) };
+}
+
+const withOldDatabase = (title, body) => inPage(title, `async (h, pb, given) => (${body})(h, pb, await (${setUp})(h, pb, given))`, { argument: { saved, all: PENDING } });
+
+withOldDatabase("its messages are listed, by key and by id, also when two brokers open it at once", async (h, _, t) => {
+  const [broker, second] = await Promise.all([t.open(), t.open()]);
+  h.equal([await t.list(broker), await t.list(second)], [t.all, t.all]);
+  for (const key of ["a", "b", "c", "d", 7]) h.equal(await t.list(broker, { key }), t.of(String(key)), `key ${key}`);
+  for (const row of t.all) h.equal(await t.list(broker, { messageId: t.ids[row[0]] }), [row]);
+  h.equal((await broker.failed({ key: "a" }).toArray()).map(({ key, failedQueue }) => `${key} ${failedQueue}`), ["a notes", "a notes", "a other"]);
+  await second.close();
+  await t.expectHandled(broker, t.all);
+});
+
+withOldDatabase("its messages can be cancelled and replaced by key", async (h, _, t) => {
+  const first = await t.open();
+  for (const key of ["b", "c", "d", "7"]) h.equal(await first.cancel("notes", { key }), 1, `key ${key}`);
+  await first.enqueue("notes", "a new", { key: "a", replace: true });
+  await first.close();
+  await t.expectHandled(await t.open(), [["a new", "a", "ready"], ...t.of(null)]);
+});
+
+withOldDatabase("its messages can be cancelled by id, in the middle of a batch too", async (h, _, t) => {
+  const broker = await t.open();
+  const isCancelled = ([body]) => /(ready|failed|retrying|delayed large|plain delayed)$/.test(body);
+  for (const [body] of t.all.filter(isCancelled)) h.equal(await broker.cancel("notes", { messageId: t.ids[body] }), 1, body);
+  h.equal(await broker.cancel("notes", { messageId: t.ids["a done"] }), 0);
+  await t.expectHandled(broker, t.all.filter((row) => !isCancelled(row)));
+});
+
+withOldDatabase("all its messages can be cancelled at once", async (h, _, t) => {
+  const broker = await t.open();
+  h.equal(await broker.cancel("notes", {}), t.all.length);
+  await t.expectHandled(broker, []);
+});
+
+withOldDatabase("its messages can be retried by key, by id and all at once, and keep their order", async (h, _, t) => {
+  const broker = await t.open();
+  const retry = (filter) => broker.retryNow("notes", filter);
+  h.equal([await retry({ key: "a" }), await retry({ key: "b" }), await retry({ key: "d" })], [3, 1, 0]);
+  for (const body of ["plain retrying", "plain failed"]) h.equal(await retry({ messageId: t.ids[body] }), 1, body);
+  h.equal(await retry(), 3);
+  const retried = t.all.map(([body, key, state]) => [body, key, state === "delayed" ? state : "ready"]);
+  h.equal(await t.list(broker), retried);
+  const handled = await t.expectHandled(broker, retried);
+  const order = ["urgent", "failed", "failed large", "retrying", "ready", "ready large", "delayed", "delayed large", "delayed too"];
+  h.equal(handled.filter((body) => body.startsWith("a ")), order.map((body) => `a ${body}`));
+});
+
+withOldDatabase("an upgrade of the records that fails is done at the next open", async (h, _, t) => {
+  const restore = h.patch(IDBObjectStore.prototype, "put", (original) => function (value, key) {
+    if (key === "birth") throw new DOMException("The disk is full.", "QuotaExceededError");
+    return original.call(this, value, key);
+  });
+  await h.rejects(t.open(), { code: "QuotaExceeded" });
+  restore();
+  h.equal((await t.dump(t.name)).stores.members, t.database.stores.members);
+  h.equal(await t.list(await t.open(), { key: "a" }), t.of("a"));
+});
+
+withOldDatabase("a build of format 1 can't open it afterwards, and leaves it unchanged", async (h, pb, t) => {
+  await (await t.open()).close();
+  const upgraded = await t.dump(t.name);
+  h.equal(upgraded.version, 2);
+  // Such a build asks for version 1.
+  h.patch(IDBFactory.prototype, "open", (original) => function (name, version) { return original.call(this, name, version && 1); });
+  await h.rejects(pb.openBroker(t.name), { code: "VersionTooNew" });
+  h.equal(await t.dump(t.name), upgraded);
+});
