@@ -23,6 +23,7 @@ const LONGEST_PAUSE = 60_000;
 
 /** From so many rollbacks of one message on there is a pause before the next attempt. */
 const POISON = 5;
+const QUEUE_EVENTS = ["changed", "message-enqueued"];
 const asyncDispose: typeof Symbol.asyncDispose = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose");
 
 /** What an activation needs of its broker. */
@@ -74,18 +75,19 @@ export class ReaderPool implements Activation {
     this.#isDrain = isDrain;
     this.backlog = new Backlog(owner.core, queue, owner.events, () => this.#wake());
     const notify = (event: Event): void => {
-      if ((event as CustomEvent<{ queue: string }>).detail?.queue !== queue) return;
-      this.backlog.notify();
-      if (this.backlog.isRestricted) this.#wake();
+      const { detail } = event as CustomEvent<{ queue?: string; queues?: readonly string[] } | undefined>;
+      if (detail?.queue !== queue && !detail?.queues?.includes?.(queue)) return;
+      this.backlog.notify(event.type === "message-enqueued");
+      if (this.backlog.isRestricted && this.backlog.hasNews) this.#wake();
     };
-    owner.events.addEventListener("message-enqueued", notify);
+    for (const type of QUEUE_EVENTS) owner.events.addEventListener(type, notify);
     owner.activations.add(this);
     const stop = (): void => this.#stop();
     settings.signal?.addEventListener("abort", stop, { once: true });
     if (settings.signal?.aborted) this.#stopping = true;
     this.done = this.#run().finally(() => {
       unlisten(settings.signal, stop);
-      owner.events.removeEventListener("message-enqueued", notify);
+      for (const type of QUEUE_EVENTS) owner.events.removeEventListener(type, notify);
       this.backlog.close();
       owner.activations.delete(this);
     });

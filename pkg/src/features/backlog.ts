@@ -31,6 +31,8 @@ interface Groups {
   readonly ready: Set<string>;
   /** Locked or waiting when they were last seen. */
   readonly busy: Set<string>;
+  /** Keyed lanes whose first message was for another destination. It may be cancelled, replaced or expire. */
+  readonly behind: Set<string>;
   /** For groups without a key, the queuing order of their last such message. With `ordered: false`, those before it can step aside. */
   readonly last: Map<string, number>;
   /** The group of the newest message that has come since the last probe. */
@@ -51,7 +53,8 @@ export class Backlog {
   #isClosed = false;
 
   readonly #groups = new Map<string, Groups>();
-  readonly #listed = new Set<string>();
+  /** The destination of each listed group's first message. */
+  readonly #listed = new Map<string, string>();
   /** The queuing order up to which the queue has been read, and when, by `Date.now()`. */
   #cursor: number | undefined;
   #readAt = 0;
@@ -60,6 +63,8 @@ export class Backlog {
   #unreadableAt = -Infinity;
   /** Something may have become receivable since the last `take` began. */
   #hasNews = false;
+  /** A commit has touched the queue since it was last read. It may have removed a message that others waited behind. */
+  #hasChanged = false;
   /** The destinations whose probe is due and had no message, until there is news. */
   readonly #exhausted = new Set<string>();
 
@@ -82,7 +87,12 @@ export class Backlog {
   /** Whether some messages must be passed over. */
   get isRestricted(): boolean { return this.#blocked().length > 0; }
 
-  get hasNews(): boolean { return this.#hasNews; }
+  /** A change counts only when there is nothing else to take, so that handling many messages does not read the queue after each. */
+  get hasNews(): boolean {
+    if (this.#hasNews || !this.#hasChanged) return this.#hasNews;
+    const open = this.#open();
+    return open.every(({ ready }) => ready.size === 0) && (this.#exhausted.size > 0 || open.some(({ busy, behind }) => busy.size + behind.size > 0));
+  }
 
   /** When a probe is due or a pause ends next, by the broker's clock; Infinity if only an event can change anything. */
   get dueAt(): number {
@@ -93,8 +103,11 @@ export class Backlog {
   /** For how many milliseconds the activation may sleep if no event comes. */
   get sleep(): number { return Math.max(0, Math.min(this.dueAt - this.backoffs.now(), REFRESH)); }
 
-  /** A message of the queue has become ready. */
-  notify(): void { this.#hasNews = true; }
+  /** A commit has touched the queue. `isReady`: a message has become ready. */
+  notify(isReady: boolean): void {
+    this.#hasChanged = true;
+    this.#hasNews ||= isReady;
+  }
 
   close(): void {
     this.#isClosed = true;
@@ -176,6 +189,9 @@ export class Backlog {
 
   #isBlocked(destination: string): boolean { return this.#blocked().some(([other]) => other === destination); }
 
+  /** The groups of the destinations that are not blocked. */
+  #open(): Groups[] { return [...this.#groups].filter(([destination]) => !this.#isBlocked(destination)).map(([, groups]) => groups); }
+
   #probeIn(destination: string, backoff: Backoff, now: number): number {
     if (backoff.prober !== undefined || this.#exhausted.has(destination)) return Infinity;
     const forArrival = this.#groups.get(destination)?.arrival === undefined ? Infinity : Math.max(0, this.#arrivalProbedAt + ARRIVALS - now);
@@ -188,7 +204,7 @@ export class Backlog {
   }
 
   #groupsOf(destination: string): Groups {
-    const groups = this.#groups.get(destination) ?? { ready: new Set(), busy: new Set(), last: new Map() };
+    const groups = this.#groups.get(destination) ?? { ready: new Set(), busy: new Set(), behind: new Set(), last: new Map() };
     this.#groups.set(destination, groups);
     return groups;
   }
@@ -203,11 +219,12 @@ export class Backlog {
 
   /** Lists the groups of the messages that were not read yet. Returns false if the queue can't be read: a plain receive then reports why. */
   async #update(): Promise<boolean> {
-    if (this.#cursor !== undefined && !this.#hasNews && Math.abs(Date.now() - this.#readAt) < REFRESH) return true;
+    if (this.#cursor !== undefined && !this.hasNews && Math.abs(Date.now() - this.#readAt) < REFRESH) return true;
     this.#hasNews = false;
+    this.#hasChanged = false;
     this.#exhausted.clear();
-    const open = [...this.#groups].filter(([destination]) => !this.#isBlocked(destination)).map(([, groups]) => groups);
-    if (open.some(({ busy }) => busy.size > MOST_BUSY)) this.#forget();
+    const open = this.#open();
+    if (open.some(({ busy, behind }) => busy.size + behind.size > MOST_BUSY)) this.#forget();
     for (const { ready, busy } of open) {
       for (const group of busy) ready.add(group);
       busy.clear();
@@ -218,13 +235,17 @@ export class Backlog {
       for await (const message of this.#views.select(this.#queue, { status: 1, ...(after !== undefined && { after }) })) {
         if (this.#isClosed) break;
         const { conversationGroupId: group, key, retryAt, lastError } = message;
-        const groups = this.#groupsOf(this.#destination(message));
+        const destination = this.#destination(message);
+        const groups = this.#groupsOf(destination);
+        const first = this.#listed.get(group);
         if (after !== undefined && lastError === null) groups.arrival = group;
         if (key === null) groups.last.set(group, message.queuingOrder);
-        if (key === null || !this.#listed.has(group)) (retryAt === null && !onHold.has(message) ? groups.ready : groups.busy).add(group);
-        this.#listed.add(group);
+        if (key === null || first === undefined) (retryAt === null && !onHold.has(message) ? groups.ready : groups.busy).add(group);
+        else if (first !== destination) groups.behind.add(group);
+        this.#listed.set(group, first ?? destination);
         cursor = message.queuingOrder;
       }
+      if (after !== undefined) await this.#relistBehind();
       return true;
     } catch {
       this.#unreadableAt = Date.now();
@@ -232,6 +253,17 @@ export class Backlog {
     } finally {
       this.#cursor = cursor;
       this.#readAt = Date.now();
+    }
+  }
+
+  /** Lists as ready the lanes whose first message is no longer for a blocked destination. */
+  async #relistBehind(): Promise<void> {
+    for (const { ready, behind } of this.#open()) {
+      for (const group of behind) {
+        const first = await this.#views.select(this.#queue, { status: 1, group, limit: 1 }).first();
+        if (first === undefined) behind.delete(group);
+        else if (!this.#isBlocked(this.#destination(first))) ready.add(group);
+      }
     }
   }
 

@@ -129,3 +129,32 @@ forReplay("a backlog goes on when its messages are replaced or cancelled during 
   await sender.advance(t.MINUTE);
   h.equal([server.requests.map(({ body }) => body), await sender.waiting()], [Array(10).fill("new"), []]);
 });
+
+forReplay("while one origin is down, a request to another goes as soon as the one before it in its key is removed", async (h, _, t) => {
+  const cancel = (broker, messageId) => broker.cancel("requests", { messageId });
+  const cases = [
+    { how: "cancelled", first: "https://down.example/", remove: cancel },
+    { how: "cancelled on hold", first: "https://up.example/refused", remove: cancel },
+    { how: "expired", first: "https://down.example/", timeToLive: 5_000 },
+    { how: "replaced", first: "https://down.example/", replace: true },
+  ];
+  // From 17 such keys on, the backlog reads the queue again instead of asking for each.
+  for (const [{ how, first, remove, timeToLive, replace }, count] of [...cases.map((each) => [each, 1]), [cases[0], 17]]) {
+    const server = t.fakeServer(({ url }) => (url.includes("down") ? "drop" : url.includes("refused") ? 422 : 200));
+    const { broker, add, advance } = await t.open({ url: "https://down.example/" });
+    const enqueue = async (url, options) => broker.enqueue("requests", await t.toStoredRequest(new Request(url)), options);
+    const backlog = (name) => Promise.all(Array.from({ length: 10 }, (_, n) => add(`${name} ${n}`)));
+    await backlog("before");
+    const ids = await Promise.all(Array.from({ length: count }, (_, key) => enqueue(first, { key, timeToLive })));
+    if (!replace) await Promise.all(ids.map((_, key) => enqueue("https://up.example/next", { key })));
+    await backlog("after");
+    broker.activate("requests", t.replay({ fetch: server.fetch }), { recoverability: { finally: "hold" } });
+    const sent = () => server.requests.filter(({ url }) => url.endsWith("/next")).length;
+    await advance(4_999);
+    h.equal(sent(), 0, how);
+    await (replace ? enqueue("https://up.example/next", { key: 0, replace }) : remove?.(broker, ids[0]));
+    await advance(1);
+    h.equal(sent(), 1, how);
+    await broker.close();
+  }
+});
