@@ -120,9 +120,9 @@ export class ViewCalls implements Omit<Views, "delayed"> {
     })));
   }
 
-  /** Damaged bodies end up in the error queue, which must stay readable: it shows them as they are stored. */
+  /** Damaged bodies end up in the error queue or on hold. Their queue must stay readable, so it shows them as they are stored. */
   #decodedBatches(batches: Batch[]): Batch[] | Promise<Batch[]> {
-    return this.#core.codec?.batches(batches, (error, { failed }) => { if (failed === undefined) throw error; }) ?? batches;
+    return this.#core.codec?.batches(batches, (error, { failed, isOnHold }) => { if (failed === undefined && !isOnHold) throw error; }) ?? batches;
   }
 
   #ask<T>(question: (raw: RawBroker) => Promise<T>): Promise<T> {

@@ -209,12 +209,15 @@ inPage("a failed message whose body is damaged is listed as it is stored, and ca
   for (const options of [{}, t.HOLD]) {
     const codec = await newCodec();
     const broker = await t.open({ codec });
-    const [messageId] = await broker.enqueueMany("notes", ["damaged", "intact"], { key: "a" });
+    const messageId = await broker.enqueue("notes", "damaged", { key: "a" });
     codec.onDecode = (body) => { if (body === "damaged") throw new SyntaxError("can't parse it"); };
-    await broker.drain("notes", t.fail, { recoverability: { immediateRetries: 0, delayedRetries: 0, ...options.recoverability } });
+    await broker.drain("notes", () => {}, { recoverability: { immediateRetries: 0, delayedRetries: 0, ...options.recoverability } });
+    await broker.enqueue("notes", "intact", { key: "a" });
     const [damaged, intact] = await broker.pending("notes", { key: "a" }).toArray();
     h.equal([damaged.messageId, damaged.state, damaged.body instanceof Uint8Array, intact.body], [messageId, "failed", true, "intact"]);
     h.match(damaged.lastError, /damaged/);
+    // A backlog and `handleSync` read the queue with `select`.
+    h.equal((await broker.select("notes", { status: 1 }).toArray()).at(-1).body, "intact");
     h.equal([await broker.cancel("notes", { messageId }), h.bodies(await broker.pending("notes").toArray())], [1, ["intact"]]);
   }
 });
