@@ -41,7 +41,7 @@ export const SLOW = [
 const ENGINE_SPECIFIC = ["blobs", "commit", "contexts", "lifecycle", "waiting"];
 
 /** What the quick suite runs without Web Locks, in Chromium. */
-const QUICK_WITHOUT_LOCKS = ["pending-tabs", "transaction", "waiting"];
+const QUICK_WITHOUT_LOCKS = ["transaction", "waiting"];
 
 const LISTS = "tests/js/support/suites.mjs";
 const SUFFIX = ".test.mjs";
