@@ -20,11 +20,12 @@ async function setUp(h, pb, { saved, all }) {
   const [name, clock] = [await restore(database), notes.newClock()];
   const open = () => h.open({ clock }, name);
   const list = async (broker, filter) => (await broker.pending("notes", filter).toArray()).map(({ body, key, state }) => [body.trim(), key, state]).sort();
-  /** Lets every wait end, and checks what is handled then, and that the other queue and the retained messages are untouched. */
+  /** Lets every wait end, and checks what is handled then, what is retained, and that the other queue is untouched. */
   async function expectHandled(broker, rows) {
-    // The old build also retained a copy of each message that it moved to the error queue.
-    const retained = h.bodies(await broker.select("notes", { status: 0 }).toArray()).filter((body) => !body.includes("failed"));
-    h.equal(retained.sort(), ["a done", "a done too", "plain done", "plain done too"]);
+    // A message that moved to the error queue left a retained copy, which goes when the message is cancelled.
+    const retained = h.bodies(await broker.select("notes", { status: 0 }).toArray()).map((body) => body.trim());
+    const failed = rows.map(([body]) => body).filter((body) => body.includes("failed"));
+    h.equal(retained.sort(), ["a done", "a done too", "plain done", "plain done too", ...failed].sort());
     h.equal(h.bodies(await broker.pending("other", { key: "a" }).toArray()), ["other failed", "other delayed"]);
     await clock.advance(10 * notes.HOUR);
     const handled = (await notes.handleAll(broker)).map((body) => body.trim());
