@@ -104,17 +104,24 @@ inPage("garbage in any object store is rebuilt, set aside or named, and costs no
   async function check(store, key) {
     const opening = openAt(2, first.name);
     // Nothing else says which database, queue or service this was.
-    const isIrreplaceable = key === "birth" || (store === "definitions" && /^(counter|kitchen|jobs|error)$/i.test(key[1]));
+    const isIrreplaceable = key === "birth" || (store === "definitions" && /^(counter|kitchen|jobs|notes|error)$/i.test(key[1]));
     if (isIrreplaceable) return h.rejects(opening, { code: "StorageCorrupt", details: { store, key } });
-    const broker = await opening;
+    let broker = await opening;
     try {
       const found = await h.within(20_000, finish(broker));
       const missing = EVERYTHING.filter((each) => !found.includes(each));
       h.equal(found, [...new Set(found)], "nothing comes twice");
+      h.equal(found.filter((each) => each.endsWith(": cancelled")), [], "what was cancelled stays gone");
       h.ok(found.includes("jobs: new") && found.includes("kitchen: new"), `new messages flow, but ${missing} did not`);
       h.ok(missing.length <= (store === "conversations" ? 5 : 1), `lost ${missing}`);
       // Any value is a valid body, so a damaged one is delivered as it is.
       if (store === "bodies") return h.ok(found.includes("jobs: garbage"));
+      if (store === "delayed" && missing.length > 0) {
+        // A damaged delayed message is set aside when it is due.
+        await broker.close();
+        broker = await openAt(50, first.name);
+        await broker.poll();
+      }
       // A damaged run has dropped out of its queue's index. Reading its conversation finds it.
       for (const { service, conversationHandle: conversation } of await broker.conversations().toArray()) {
         await broker.select(service.toLowerCase(), { conversation }).toArray();

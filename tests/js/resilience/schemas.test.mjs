@@ -22,14 +22,14 @@ withPages("every schema up to the current one has a fixture, with records in eve
   for (let each = 1; each <= version; each += 1) assert.ok(saved(`${each}.json.gz`));
 });
 
-for (const file of readdirSync(folder)) {
+for (const file of readdirSync(folder).filter((name) => /^\d+\.json\.gz$/.test(name))) {
   inPage(`a saved database opens, and its unfinished work completes (${file})`, async (h, pb, encoded) => {
     const { dump, restore } = await import("/fixtures/database.mjs");
-    const { EVERYTHING, finish, openAt } = await import("/fixtures/stocked.mjs");
+    const { everythingIn, finish, openAt } = await import("/fixtures/stocked.mjs");
     const copy = pb.decodeBody(encoded);
     const broker = await openAt(2, await restore(copy));
     h.equal(broker.instanceId, new Map(copy.stores.meta.records).get("birth")[1]);
-    h.equal([await finish(broker), await broker.failed().toArray()], [EVERYTHING, []]);
+    h.equal([await finish(broker), await broker.failed().toArray()], [everythingIn(copy.version), []]);
     const layout = async ({ name }) => Object.entries((await dump(name)).stores).map(([store, { records, ...rest }]) => [store, rest]);
     h.equal(await layout(broker), await layout(await h.open()), "the same stores and indexes as a new database");
   }, { argument: saved(file) });
