@@ -27,11 +27,11 @@ async function openTab(url) {
   const page = await openPage(browser, `${url}fixtures/blank.html`, { allow: ["/api/notes/"] });
   const open = (user) => page.evaluate(async (name) => {
     globalThis.notes = await import("/notes.js");
-    globalThis.broker = await notes.openNotes(name);
-    globalThis.states = notes.watchStates(broker);
-    states.subscribe(() => {});
+    globalThis.broker = await globalThis.notes.openNotes(name);
+    globalThis.states = globalThis.notes.watchStates(globalThis.broker);
+    globalThis.states.subscribe(() => {});
   }, user);
-  const call = (name, ...rest) => page.evaluate((method, values) => notes[method](broker, ...values), name, rest);
+  const call = (name, ...rest) => page.evaluate((method, values) => globalThis.notes[method](globalThis.broker, ...values), name, rest);
   return {
     page, open, call,
     async signIn(user) {
@@ -39,8 +39,8 @@ async function openTab(url) {
       await open(user);
       await call("resume");
     },
-    pending: () => page.evaluate(async () => (await broker.pending("changes").toArray()).map(({ body, state }) => `${body.body}: ${state}`).join(", ")),
-    shows: (id, state) => until(async () => await page.evaluate((key) => states.getSnapshot()?.(key), id) === state),
+    pending: () => page.evaluate(async () => (await globalThis.broker.pending("changes").toArray()).map(({ body, state }) => `${body.body}: ${state}`).join(", ")),
+    shows: (id, state) => until(async () => await page.evaluate((key) => globalThis.states.getSnapshot()?.(key), id) === state),
     /** Another tab's write to localStorage arrives a moment later. */
     sees: (user) => until(async () => await page.evaluate(() => JSON.parse(localStorage.getItem("session"))?.user ?? null) === user),
   };
@@ -51,7 +51,7 @@ function withApp(title, body, code = RECIPE) {
   test(title, { timeout: 90_000 }, async () => {
     const api = { status: 204, requests: [], stalled: [] };
     const handle = (request, response) => {
-      if (request.url === "/notes.js") return response.writeHead(200, { "Content-Type": "text/javascript" }).end(code);
+      if (request.url === "/notes.js") return response.writeHead(200, { "Content-Type": "text/javascript", "Set-Cookie": "session=any; path=/api; max-age=60" }).end(code);
       return request.url.startsWith("/api/") && text(request).then((note) => {
         const { authorization, cookie } = request.headers;
         api.requests.push(`${note} as ${authorization.replace("Bearer ", "")}${cookie ? ` with ${cookie}` : ""}`);
@@ -84,8 +84,7 @@ withApp("of quick edits only the last is sent, without cookies, and the note goe
   await tab.signIn("ada");
   api.status = null;
   await tab.page.evaluate(async () => {
-    document.cookie = "session=any; path=/api; max-age=5";
-    await Promise.all(["m", "mi", "milk"].map((note) => notes.saveNote(broker, 1, note)));
+    await Promise.all(["m", "mi", "milk"].map((note) => globalThis.notes.saveNote(globalThis.broker, 1, note)));
   });
   await tab.shows(1, "pending");
   await until(() => api.stalled.length === 1);
@@ -161,7 +160,7 @@ async function switchUserElsewhere(stale, api, newTab) {
 withApp("a tab that stays open sends neither its retry nor a new edit with the next user's token", async (stale, api, newTab) => {
   const other = await switchUserElsewhere(stale, api, newTab);
   await stale.call("saveNote", 2, "late");
-  await until(() => stale.page.evaluate(async () => (await broker.pending("changes").toArray()).filter(({ lastError }) => lastError?.includes("Signed out.")).length === 2));
+  await until(() => stale.page.evaluate(async () => (await globalThis.broker.pending("changes").toArray()).filter(({ lastError }) => lastError?.includes("Signed out.")).length === 2));
   assert.deepEqual(api.requests, ["secret as ada"]);
   await other.call("signOut");
   await other.signIn("ada");
@@ -181,7 +180,7 @@ withApp("signing out with discard drops an edit that another tab is sending, and
   await other.open("ada");
   await other.call("signOut", { discard: true });
   answer(503);
-  assert.equal(await stale.page.evaluate(() => notes.saveNote(broker, 2, "late").catch(({ code }) => code)), "Closed");
+  assert.equal(await stale.page.evaluate(() => globalThis.notes.saveNote(globalThis.broker, 2, "late").catch(({ code }) => code)), "Closed");
   await other.signIn("ada");
   assert.equal(await other.pending(), "");
   assert.deepEqual(api.requests, ["secret as ada"]);
