@@ -46,22 +46,27 @@ impl Broker {
             return Ok(count);
         }
         // The custom store is asked last, so that the commit above keeps its place among the caller's other calls.
-        let listed = match list_for(&self.core, queue).await {
+        match self.cancel_listed(queue, filter).await {
             // An error would say that nothing has changed. Only messages of other senders can be left.
             Err(error) if count > 0 => {
                 self.core.warn("fetch", (&error).into());
-                return Ok(count);
+                Ok(count)
             }
-            listed => listed?,
-        };
+            listed => Ok(count + listed?),
+        }
+    }
+
+    /// Cancels the matching messages that the custom store lists.
+    async fn cancel_listed(&self, queue: &str, filter: &PendingFilter) -> Result<u64> {
+        let listed = list_for(&self.core, queue).await?;
         let listed = listed.iter().map(PendingMessage::of_delayed).filter(|message| filter.has(message));
         let ids: Vec<Uuid> = listed.filter_map(|message| Uuid::try_parse(&message.message_id).ok()).collect();
         match &filter.message_id {
             Some(id) if !ids.is_empty() && self.cancel(id).await? => Ok(1),
             // It may have been dispatched meanwhile.
             Some(_) => self.change_pending(queue, filter, Action::Cancel).await,
-            None if ids.is_empty() => Ok(count),
-            None => Ok(count + self.commit_change(queue, Action::Cancel, Target::Listed(ids)).await?),
+            None if ids.is_empty() => Ok(0),
+            None => self.commit_change(queue, Action::Cancel, Target::Listed(ids)).await,
         }
     }
 

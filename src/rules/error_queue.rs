@@ -17,7 +17,7 @@ use crate::model::{
 };
 use crate::rules::consume::{Consume, ConsumedRun};
 use crate::rules::message_reader::read_row;
-use crate::rules::{arrival, lane, recoverability};
+use crate::rules::{arrival, lane, recoverability, retention};
 use crate::work::{Interrupt, Outcome, UnitOfWork};
 
 /// An unread row that is to be moved.
@@ -150,6 +150,8 @@ pub(crate) fn step_aside(
     let Some((conversation, side)) = lane else { return Ok("".into()) };
     let (service, priority) = (side.service, side.priority);
     unread.consume(work)?;
+    // The message stays in its queue, so a retained copy would be a second one.
+    retention::forget_message(work, unread.id, unread.row.id, unread.sequence)?;
     let mut lane = lane::of_one(work, (service, conversation.service(ROLE)), priority, None)?;
     arrival::arrive(work, &mut lane, ROLE, vec![unread.row], false)?;
     let (id, handle) = (lane.id_of(ROLE), lane.handle(ROLE));

@@ -80,7 +80,8 @@ pub(crate) fn remove(work: &mut UnitOfWork<'_>, id: EndpointId, class: Class, fr
         return Ok(0);
     }
     let is_removed = |(other, number): (Class, u64)| other == class && (from..to).contains(&number);
-    if side.retry.as_ref().is_some_and(|retry| is_removed(retry.row)) {
+    let is_timer = |number: u64| class == Class::System && side.system.iter().any(|row| row.number == number);
+    if side.retry.as_ref().is_some_and(|retry| is_removed(retry.row) && !is_timer(retry.row.1)) {
         if side.waits() && side.unread > 0 {
             let queue = work.queue_of(side.service)?;
             work.changes.notification.enqueue(&queue.name);

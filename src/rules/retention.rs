@@ -209,11 +209,11 @@ pub(crate) fn delete(work: &mut UnitOfWork<'_>, run: &Run, side: &EndpointRecord
     }
 }
 
-/// Deletes the retained copies of a message that is cancelled. A lane retains one each time that the message has left it
-/// for the error queue: the row with this sequence number, and the redriven ones.
+/// Deletes the retained copies of a message that is cancelled or moves to another lane. A lane retains one each time that
+/// the message has left it: the row with this sequence number, and the redriven ones.
 pub(crate) fn forget_message(work: &mut UnitOfWork<'_>, id: EndpointId, message: Uuid, sequence: u64) -> Outcome<()> {
     let Some(mut lane) = work.conversation(id.conversation)? else { return Ok(()) };
-    let Some(side) = lane.side_mut(id.role).as_mut() else { return Ok(()) };
+    let Some(side) = lane.side_mut(id.role).as_mut().filter(|side| side.kept > 0) else { return Ok(()) };
     let redriven = message::keys_between(id, Class::System, 0, side.next_system);
     let mut runs = work.read_range(StoreName::Messages, redriven, None, Run::read)?;
     let original = message::keys_between(id, Class::Received, sequence, sequence + count(RUN_ROWS));

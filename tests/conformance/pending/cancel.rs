@@ -14,6 +14,8 @@ mount! {
     cancel_of_everything_leaves_no_record,
     cancel_of_everything_is_one_commit,
     cancel_leaves_dialogs_and_timers,
+    a_timer_keeps_its_wait_when_a_redriven_message_is_cancelled,
+    an_unordered_message_that_waits_has_no_retained_copy,
     a_message_cancelled_in_the_middle_of_a_run_is_gone_for_good,
     a_run_goes_with_its_last_row_and_its_large_bodies,
     cancelling_the_head_frees_its_key,
@@ -94,6 +96,29 @@ async fn cancel_leaves_dialogs_and_timers(shop: &Shop) {
     assert_eq!(cancel(&shop.broker, &all()).await, 1);
     assert_eq!(shop.rows(QUEUE).await, ["1 Order 0 order", "1 DialogTimer 1"]);
     assert_eq!(states(&shop.broker, &all()).await, ["refused failed", "order ready", " ready"]);
+}
+
+async fn a_timer_keeps_its_wait_when_a_redriven_message_is_cancelled(shop: &Shop) {
+    enqueue_many(shop, 0..2, keyed("a")).await;
+    make_failed(&shop.broker, Then::ErrorQueue).await;
+    let lane = shop.messages(QUEUE, RowFilter::default()).await.remove(0).conversation_handle;
+    shop.timer_of(&lane, 1.0, "").await;
+    shop.pass(1.0).await;
+    make_retrying(&shop.broker).await;
+    assert_eq!(retry_now(&shop.broker, &id_of(&shop.broker, "0").await).await, 1);
+    assert_eq!(cancel(&shop.broker, &key("a")).await, 2);
+    let timer = shop.messages(QUEUE, RowFilter::default()).await.remove(0);
+    assert_eq!((timer.attempts, timer.retry_at.is_some()), (1, true));
+}
+
+async fn an_unordered_message_that_waits_has_no_retained_copy(shop: &Shop) {
+    shop.retain(QUEUE, true).await;
+    enqueue_large(shop, &["a"], EnqueueOptions { ordered: false, ..EnqueueOptions::default() }).await;
+    make_retrying(&shop.broker).await;
+    assert_eq!(states(&shop.broker, &all()).await, ["a retrying"]);
+    shop.assert_sound().await;
+    assert_eq!(cancel(&shop.broker, &all()).await, 1);
+    assert_eq!((shop.rows(QUEUE).await.len(), shop.records_in(StoreName::Bodies).await), (0, 0));
 }
 
 async fn a_message_cancelled_in_the_middle_of_a_run_is_gone_for_good(shop: &Shop) {

@@ -1,7 +1,8 @@
 //! Pending messages in a custom delayed message store.
 
 use pocket_broker::clock::Clock;
-use pocket_broker::error::ErrorCode;
+use pocket_broker::error::{Error, ErrorCode};
+use pocket_broker::store::{Fault, Operation};
 use pocket_broker::{Broker, Extent};
 
 use super::super::custom_store::delivery::settings;
@@ -96,6 +97,11 @@ async fn a_time_to_live_survives_the_store(shop: &Shop) {
 async fn cancel_fails_with_the_store_only_if_it_has_changed_nothing(shop: &Shop) {
     let store = shop.elsewhere();
     let tab = open(shop, &store).await;
+    enqueue(shop, &tab, "a0", keyed("a")).await;
+    // A message of another sender needs a second commit.
+    store.foreign("f1", shop.clock().now() + 1.0);
+    shop.faults.plan(Operation::Commit, 2, Fault::Fail(Error::new(ErrorCode::QuotaExceeded, "full")));
+    assert_eq!((cancel(&tab, &all()).await, shop.faults.planned()), (1, 0));
     enqueue(shop, &tab, "a1", delayed("a", 1.0)).await;
     store.always("select", Trouble::Fails);
     assert_eq!(cancel(&tab, &key("a")).await, 1);

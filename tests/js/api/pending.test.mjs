@@ -52,6 +52,17 @@ inPage("a number is the same key as its decimal text, in every call that takes a
   }
 });
 
+inPage("returnToSource, discardFailed and archive take only the messages of the given key", async (h, _, t) => {
+  const broker = await t.open();
+  await broker.alterQueue("notes", { retention: true });
+  for (const key of ["a", "b", "c"]) await broker.enqueue("notes", key, { key });
+  await broker.drain("notes", t.refuse);
+  h.equal([await broker.returnToSource({ key: "a" }), await broker.discardFailed({ key: "b" })], [1, 1]);
+  h.equal((await t.states(broker)).sort(), ["a ready", "c failed"]);
+  for (const key of ["b", "c"]) await broker.endConversation(await broker.select("notes", { key }).first(), { archive: true });
+  h.equal(h.bodies(await broker.archive({ key: "c" }).toArray()), ["c"]);
+});
+
 inPage("a pending message has exactly its documented fields, in every state", async (h, _, t) => {
   const broker = await t.open();
   const now = t.START;
