@@ -12,7 +12,7 @@ import { normalise, queueOptions, serviceChange } from "./client/definitions.js"
 import { fromRaw, reading } from "./util/errors.js";
 import { announce, fire } from "./client/events.js";
 import { swapInstanceId } from "./util/eviction.js";
-import { cancelFilter, failedFilter, pendingFilter } from "./client/filters.js";
+import { cancelFilter, redriveFilter, retryFilter } from "./client/filters.js";
 import { thrown } from "./features/handlers.js";
 import { Line } from "./client/line.js";
 import { brokerStats, onHold } from "./body/messages.js";
@@ -164,7 +164,7 @@ export class PocketBroker extends Target implements Broker {
   }
 
   async retryNow(queue: string, filter?: PendingFilter): Promise<number> {
-    const [name, which] = reading(() => [text(queue, "queue"), pendingFilter(filter)] as const);
+    const [name, which] = reading(() => [text(queue, "queue"), retryFilter(filter)] as const);
     const count = await this.#inTurn((raw) => raw.changePending(name, which, true));
     // After the commit, or an activation could read the stored pauses again.
     for (const activation of this.#owner.activations) if (activation.queue === name) activation.backlog.backoffs.retryNow();
@@ -173,12 +173,12 @@ export class PocketBroker extends Target implements Broker {
   }
 
   async returnToSource(filter?: FailedFilter): Promise<number> {
-    const which = reading(() => failedFilter(filter));
+    const which = reading(() => redriveFilter(filter));
     return this.#inTurn((raw) => raw.unbury(which, false));
   }
 
   async discardFailed(filter: FailedFilter): Promise<number> {
-    const which = reading(() => failedFilter(plain(filter, "filter")));
+    const which = reading(() => redriveFilter(plain(filter, "filter")));
     return this.#inTurn((raw) => raw.unbury(which, true));
   }
 

@@ -51,13 +51,25 @@ export function pendingFilter(value: unknown): RawPendingFilter {
   return options(value, "filter", { key: (key, argument) => (key === null ? undefined : keyText(key, argument)), messageId: text });
 }
 
-/** Only a literal {} cancels everything. A missing filter or a variable without a value is more likely a slip. */
+/** For calls that change messages: a variable without a value is a slip, and must not select them all. */
+function refuseUnset<F extends object>(filter: F, value: unknown, names: readonly string[]): F {
+  const unset = names.find((name) => Object.hasOwn(value ?? {}, name));
+  if (unset !== undefined && Object.keys(filter).length === 0) throw invalid(`filter.${unset}`, "has no value. For every message, pass {}");
+  return filter;
+}
+
+export function retryFilter(value: unknown): RawPendingFilter {
+  return refuseUnset(pendingFilter(value), value, ["key", "messageId"]);
+}
+
 export function cancelFilter(value: unknown): RawPendingFilter {
   if (value === undefined || value === null) throw invalid("filter", "is missing: pass { key }, { messageId }, or {} to cancel every message");
-  const filter = pendingFilter(value);
-  const [unset] = Object.keys(value);
-  if (unset !== undefined && Object.keys(filter).length === 0) throw invalid(`filter.${unset}`, "has no value. To cancel every message, pass {}");
-  return filter;
+  return retryFilter(value);
+}
+
+/** Of `returnToSource` and `discardFailed`, whose other fields may be undefined. */
+export function redriveFilter(value: unknown): RawFailedFilter {
+  return refuseUnset(failedFilter(value), value, ["key"]);
 }
 
 export function delayedFilter(value: unknown): RawDelayedFilter {

@@ -8,20 +8,23 @@ const FINALLY = ["error-queue", "retry-forever", "rollback", "hold"] as const;
 /** What an activation is to do, read and checked. */
 export interface Settings { maxReaders: number; top: number; handlerTimeout: number | undefined; policy: RawRecoverability; signal: AbortSignal | undefined }
 
-export const policy = (value: unknown, argument: string): RawRecoverability => {
-  const count = (retries: unknown, name: string): number => whole(retries, name, 0, 1_000_000);
-  return options(value, argument, {
-    immediateRetries: count,
-    delayedRetries: count,
-    timeIncrease: (ms: unknown, name: string): number => {
-      if (amount(ms, name, 0) > 86_400_000) throw invalid(name, "must be at most 86 400 000, a day");
-      return ms as number;
-    },
-    finally: (word: unknown, name: string) => oneOf(word, name, FINALLY),
-  });
+const count = (retries: unknown, name: string): number => whole(retries, name, 0, 1_000_000);
+
+const POLICY = {
+  immediateRetries: count,
+  delayedRetries: count,
+  timeIncrease: (ms: unknown, name: string): number => {
+    if (amount(ms, name, 0) > 86_400_000) throw invalid(name, "must be at most 86 400 000, a day");
+    return ms as number;
+  },
+  finally: (word: unknown, name: string) => oneOf(word, name, FINALLY),
 };
 
+export const policy = (value: unknown, argument: string): RawRecoverability => options(value, argument, POLICY);
+
 export function activationSettings(given: unknown): Settings {
+  const misplaced = Object.keys(POLICY).find((name) => Object.hasOwn(given ?? {}, name));
+  if (misplaced !== undefined) throw invalid(misplaced, `belongs in \`recoverability\`: pass { recoverability: { ${misplaced}: … } }`);
   const { maxReaders = 1, top = 1, handlerTimeout, recoverability = {}, signal } = options(given, "options", {
     maxReaders: (value: unknown, name: string) => whole(value, name, 1, 32_767),
     top: (value: unknown, name: string) => whole(value, name, 1),

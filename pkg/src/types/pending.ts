@@ -5,8 +5,8 @@ export type Key = string | number;
 
 /** Selects pending messages. An absent field matches every message. */
 export interface PendingFilter {
-  /** Those that were enqueued with this key, at any priority. The cost does not depend on the other keys. */
-  key?: Key;
+  /** Those that were enqueued with this key, at any priority. The cost does not depend on the other keys. Null counts as absent. */
+  key?: Key | null;
   /** The message with this id. Without `key`, finding it reads the queue. */
   messageId?: MessageId;
 }

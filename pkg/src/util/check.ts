@@ -136,7 +136,9 @@ export function items(list: readonly unknown[], argument: string): unknown[] {
 export function plain(value: unknown, argument: string): Record<string, unknown> {
   if (typeof value !== "object" || value === null || Array.isArray(value)) throw invalid(argument, `must be an object, not ${describe(value)}`);
   if (!isPlain(value)) {
-    throw invalid(argument, `must be a plain object: this one has a prototype of its own (${describe(value)}), and only own keys are read. `
+    const kind = describe(value);
+    if (kind !== "an instance of Object") throw invalid(argument, `must be a plain object, not ${kind}${kind === "a Promise" ? ": await it first" : ""}`);
+    throw invalid(argument, "must be a plain object: this one has a prototype of its own, and only own keys are read. "
       + "A literal `__proto__:` sets the prototype instead of making a key; JSON.parse or [\"__proto__\"] makes a key");
   }
   return value as Record<string, unknown>;

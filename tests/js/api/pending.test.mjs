@@ -22,9 +22,16 @@ inPage("bad arguments are refused by name, and change nothing", async (h, _, t) 
     for (const key of [NaN, Infinity, true, {}, ["a"]]) await refused(call("notes", { key }), "filter.key", /a string or a finite number/);
   }
   for (const filter of [undefined, null]) await refused(broker.cancel("notes", filter), "filter", /\{\} to cancel every message/);
-  for (const key of [undefined, null]) await refused(broker.cancel("notes", { key }), "filter.key", /pass \{\}/);
-  await refused(broker.cancel("notes", { messageId: undefined }), "filter.messageId");
-  for (const filter of [[], new Map([["key", "b"]]), Promise.resolve({ key: "b" })]) await refused(broker.cancel("notes", filter), "filter");
+  for (const call of calls.slice(1)) {
+    for (const key of [undefined, null]) await refused(call("notes", { key }), "filter.key", /pass \{\}/);
+    await refused(call("notes", { messageId: undefined }), "filter.messageId");
+  }
+  for (const call of ["returnToSource", "discardFailed"]) await refused(broker[call]({ key: undefined }), "filter.key", /pass \{\}/);
+  await refused(broker.cancel("notes", []), "filter", /not an array/);
+  await refused(broker.cancel("notes", new Event("click")), "filter", /not an Event\.$/);
+  await refused(broker.cancel("notes", Promise.resolve({ key: "b" })), "filter", /await it first/);
+  await refused(broker.cancel("notes", { __proto__: { key: "b" } }), "filter", /__proto__/);
+  await refused(broker.drain("notes", t.refuse, { finally: "hold" }), "finally", /belongs in `recoverability`/);
 
   await refused(broker.enqueue("notes", 1, { replace: true }), "replace", /needs `key`/);
   await refused(broker.enqueueMany("notes", [1], { replace: true, ordered: false }), "replace");

@@ -49,12 +49,13 @@ async function openTab(url) {
 /** A test on an origin of its own. `api.status` answers requests; while it is null, they wait in `api.stalled`. */
 function withApp(title, body, code = RECIPE) {
   test(title, { timeout: 90_000 }, async () => {
-    const api = { status: 204, requests: [], stalled: [] };
+    const api = { status: 204, requests: [], editedAt: [], stalled: [] };
     const handle = (request, response) => {
       if (request.url === "/notes.js") return response.writeHead(200, { "Content-Type": "text/javascript", "Set-Cookie": "session=any; path=/api; max-age=60" }).end(code);
       return request.url.startsWith("/api/") && text(request).then((note) => {
         const { authorization, cookie } = request.headers;
         api.requests.push(`${note} as ${authorization.replace("Bearer ", "")}${cookie ? ` with ${cookie}` : ""}`);
+        api.editedAt.push(Number(request.headers["edited-at"]));
         const answer = (status) => response.writeHead(status).end();
         if (api.status === null) api.stalled.push(answer);
         else answer(api.status);
@@ -109,6 +110,19 @@ for (const [button, sent] of [["retryNote", ["one as ada", "two as ada"]], ["dis
     assert.deepEqual(api.requests, ["one as ada", "other as ada", ...sent]);
   });
 }
+
+withApp("the server can tell that an edit is older than one that replaced it, and a retry keeps its time", async (tab, api) => {
+  await tab.signIn("ada");
+  (await saveAndStall(tab, api, "old"))(412);
+  await tab.shows(1, "failed");
+  api.status = 412;
+  await tab.call("retryNote", 1);
+  await until(async () => api.requests.length === 2 && await tab.pending() === "old: failed");
+  api.status = 204;
+  await tab.call("saveNote", 1, "new");
+  await until(() => api.requests.length === 3);
+  assert.deepEqual(api.editedAt.map((time) => Math.sign(time - api.editedAt[0])), [0, 0, 1]);
+});
 
 withApp("resume ends the wait after a 401", async (tab, api) => {
   await tab.signIn("ada");

@@ -208,7 +208,7 @@ export interface RowFilter {
   status?: Message["status"] | readonly Message["status"][]; conversation?: ConversationRef; group?: GroupId; key?: Key; messageType?: string;
   after?: number; limit?: number; reverse?: boolean;
 }
-export interface PendingFilter { key?: Key; messageId?: MessageId }
+export interface PendingFilter { key?: Key | null; messageId?: MessageId }
 export interface PendingMessage<B> {
   messageId: MessageId; key: string | null; body: B; headers: Record<string, string>;
   state: "ready" | "delayed" | "retrying" | "failed"; attempts: number; lastError: string | null; dueAt: Date | null;

@@ -80,6 +80,7 @@ export const firstUnsent = await broker.transaction((tx) => tx.pending("mail").f
 is<Equal<typeof firstUnsent, PendingMessage<Mail> | undefined>>();
 export const liveUnsent = watch(broker, (views) => views.pending("mail").toArray());
 is<Equal<typeof liveUnsent, Live<PendingMessage<Mail>[]>>>();
+for await (const { key, messageId } of broker.pending("mail")) await broker.retryNow("mail", { key, messageId });
 const counts = [await broker.cancel("mail", { messageId: id }), await broker.retryNow("mail")] as const;
 is<Equal<typeof counts, readonly [number, number]>>();
 await broker.enqueue("mail", { to: "ada" }, { key: 7, replace: true, timeToLive: 1_000 });

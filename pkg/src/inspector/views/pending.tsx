@@ -25,7 +25,7 @@ const COLUMNS: Column<PendingMessage>[] = [
 ];
 
 /** With the key, the broker finds the message without reading the queue. */
-const only = ({ key, messageId }: PendingMessage): PendingFilter => (key === null ? { messageId } : { key, messageId });
+const only = ({ key, messageId }: PendingMessage): PendingFilter => ({ key, messageId });
 const canRetry = ({ state }: PendingMessage): boolean => state === "retrying" || state === "failed";
 
 async function cancel(broker: Broker, queue: string, row: PendingMessage): Promise<string> {
