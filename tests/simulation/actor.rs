@@ -8,16 +8,18 @@ use futures_util::FutureExt;
 use pocket_broker::clock::{Clock, Timer};
 use pocket_broker::error::{Error, ErrorCode};
 use pocket_broker::{
-    Broker, FailedFilter, Failure, FailureKind, Finally, Message, Recoverability, Thrown, Transaction,
+    Broker, FailedFilter, Failure, FailureKind, Finally, Message, PendingFilter, Recoverability, Recovered, Report,
+    Thrown, Transaction,
 };
 
-use crate::calls::{Answer, Call, Done, Later, Wanted};
+use crate::calls::{Answer, Call, Done, Later, Pending, Wanted};
 use crate::conformance::random::model::{BIN, PLACES};
 use crate::conformance::support::detail;
 use crate::executor::TabId;
 use crate::failing::{Recovering, Unbury};
 use crate::history::{Outcome, outcome_of};
 use crate::origin::{Kind, Origin};
+use crate::pending::Which;
 use crate::sabotage::Sabotage;
 use crate::time::TabTimer;
 
@@ -85,7 +87,15 @@ impl Actor {
                 Outcome::Nothing
             }
             // The message may be marked, and the store could not be asked, or that not be noted.
-            Err(_) if origin.shelf.is_some() && matches!(call, Call::Later(Later::Cancel(..))) => Outcome::Unknown,
+            Err(_)
+                if origin.shelf.is_some()
+                    && matches!(
+                        call,
+                        Call::Later(Later::Cancel(..)) | Call::Pending(Pending::Cancel(Which { one: Some(_), .. }))
+                    ) =>
+            {
+                Outcome::Unknown
+            }
             Err(error) if error.code() == ErrorCode::DelayedStoreFailed => Outcome::Nothing,
             Err(error) => outcome_of(error).unwrap_or_else(|| {
                 origin.report(Kind::Unsound, format!("{call:?} says {error:?}"));
@@ -95,7 +105,7 @@ impl Actor {
         if let Ok(Answer::Begun(info)) = &answer {
             origin.learn(info);
         }
-        origin.history.resolve(number, outcome, origin.journal.len());
+        origin.history.resolve(number, outcome, answer.is_ok(), origin.journal.len());
         answer.ok()
     }
 
@@ -103,6 +113,8 @@ impl Actor {
         let origin = &*self.origin;
         let Ok(transaction) = self.broker.begin() else { return };
         let number = origin.readers.begin();
+        let watcher = Rc::clone(&self.origin);
+        transaction.on_lost(move |_| watcher.release(number));
         let mut done: Vec<Done> = Vec::new();
         for step in 0..1 + origin.below(4) {
             origin.pass_gate().await;
@@ -126,7 +138,7 @@ impl Actor {
             };
             let at = origin.clock.now();
             origin.tell(|| format!("tab {} transaction {number}: {call:?}", self.tab));
-            let answer = call.make_in(origin, &transaction).await;
+            let answer = self.call_in(&transaction, number, &call).await;
             origin.tell(|| format!("tab {} transaction {number} answers {}", self.tab, brief(&answer)));
             match answer {
                 Ok(answer) => {
@@ -150,11 +162,11 @@ impl Actor {
             }
         }
         origin.pass_gate().await;
-        origin.readers.leave(number);
+        origin.release(number);
         match origin.below(8) {
             0 => transaction.rollback(),
             1 => drop(transaction),
-            2..=4 if origin.mix.has_lanes() => self.recover(&transaction, &done).await,
+            2..=4 if origin.mix.has_lanes() => self.recover(&transaction, number, &done).await,
             2..=3 => {
                 let fail = async { transaction.fail(None).map(|()| Ok(Answer::Done)).await };
                 // Where the storage fails, nobody knows whether it was counted.
@@ -174,21 +186,36 @@ impl Actor {
                     later.for_each(|later| later.learn_late(origin));
                 }
                 if committed.is_none() && origin.mix.has_lanes() && origin.one_in(2) {
-                    self.recover(&transaction, &done).await;
+                    self.recover(&transaction, number, &done).await;
                 }
             }
         }
     }
 
+    /// A call of a transaction. What it receives is running from then on.
+    async fn call_in(&self, transaction: &Transaction, number: u64, call: &Call) -> Result<Answer, Error> {
+        let origin = &*self.origin;
+        let Call::Receive(queue, ..) = call else { return call.make_in(origin, transaction).await };
+        let reading =
+            origin.readers.readings.begin((self.tab, origin.tasks.current()), number, *queue, origin.journal.len());
+        let answer = call.make_in(origin, transaction).await;
+        let bodies = match &answer {
+            Ok(Answer::Received(messages)) => Some(messages.iter().filter_map(|message| message.body.text()).collect()),
+            _ => None,
+        };
+        origin.readers.answer(self.tab, reading, bodies);
+        answer
+    }
+
     /// The handler of what was received first has failed.
-    async fn recover(&self, transaction: &Transaction, done: &[Done]) {
+    async fn recover(&self, transaction: &Transaction, number: u64, done: &[Done]) {
         let origin = &*self.origin;
         // What was put off comes early where the clock is set back, which the model does not know.
         let first = first_of(done).filter(|_| !origin.has_jumps);
         let Some((queue, message)) = first else { return transaction.rollback() };
         let kinds = [FailureKind::Ordinary, FailureKind::Unrecoverable, FailureKind::Later(None)];
         let last = [Finally::ErrorQueue, Finally::RetryForever, Finally::Rollback];
-        let failed = Recovering {
+        let mut failed = Recovering {
             message: message.clone(),
             queue,
             // After a commit that failed it is the first one that counts.
@@ -205,8 +232,13 @@ impl Actor {
                 // Where the storage fails, nobody knows whether it was counted.
                 finally: last[origin.below(if origin.counts_failures { 6 } else { 5 }).saturating_sub(3)],
             },
+            holds: false,
             error: format!("error {}", origin.body()),
         };
+        if origin.has_pending && origin.one_in(2) {
+            (failed.policy.finally, failed.holds) = (Finally::ErrorQueue, true);
+            failed.kind = kinds[origin.below(2)];
+        }
         origin.note_failed(message);
         let failure = Failure {
             kind: failed.kind,
@@ -216,12 +248,24 @@ impl Actor {
             stack: "".into(),
             endpoint: "".into(),
         };
-        let policy = failed.policy.clone();
+        let (policy, holds) = (failed.policy.clone(), failed.holds);
         let recover = async {
-            let recovered = transaction.recover(failure, policy).await?;
+            let is_open = transaction.is_open();
+            let recovered = if holds {
+                transaction.recover_or_hold(failure, policy, Report::default()).await?
+            } else {
+                transaction.recover(failure, policy).await?
+            };
+            if is_open && recovered.is_some() {
+                origin.readers.readings.clear(number, origin.journal.len());
+            }
             if origin.breaks(Sabotage::Grave) {
                 let message_id = Some(Rc::clone(&message.message_id));
                 self.broker.discard_failed(&FailedFilter { message_id, ..FailedFilter::default() }).await?;
+            }
+            if origin.breaks(Sabotage::NoHold) && recovered.as_ref().is_some_and(Recovered::is_on_hold) {
+                let message_id = Some(Rc::clone(&message.message_id));
+                self.broker.retry_now(PLACES[queue], &PendingFilter { message_id, key: None }).await?;
             }
             Ok(recovered.map_or(Answer::Done, Answer::Recovered))
         };
@@ -240,6 +284,12 @@ impl Actor {
         // Whatever is due is over.
         TabTimer { time: Rc::clone(&self.origin.time), tab: self.tab }.sleep(600_000.0).await;
         self.call(Call::Poll).await;
+        for queue in places().filter(|_| self.origin.has_pending) {
+            let all = Which { queue, alone: true, ..Which::default() };
+            let key = (!self.origin.one_in(4)).then_some("a");
+            self.call(Call::Pending(Pending::Cancel(Which { key, ..all.clone() }))).await;
+            self.call(Call::Pending(Pending::RetryNow(all))).await;
+        }
         if self.origin.mix.has_lanes() {
             self.call(Call::Unbury(Unbury { discard: false, one: None, limit: None, alone: true })).await;
         }

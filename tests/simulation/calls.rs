@@ -23,10 +23,12 @@ use crate::sabotage::Sabotage;
 
 mod apply;
 mod later;
+mod pending;
 mod think;
 
 pub(crate) use apply::Differs;
 pub(crate) use later::{Later, Under};
+pub(crate) use pending::Pending;
 
 #[derive(Clone, Debug)]
 pub(crate) enum Call {
@@ -45,6 +47,8 @@ pub(crate) enum Call {
     Enqueue(Enqueue),
     /// What concerns delayed messages.
     Later(Later),
+    /// What concerns pending messages.
+    Pending(Pending),
     Resume,
     Unbury(Unbury),
     /// A service goes to another queue.
@@ -132,10 +136,15 @@ impl Call {
                     let (messages, options) = (messages.clone(), options.clone());
                     broker.enqueue(PLACES[enqueue.queue], messages, options, None).await?;
                 }
+                if let Some(pending) = enqueue.pending(origin) {
+                    let ids = broker.enqueue_with(enqueue.place(), messages, options, pending).await?;
+                    return Ok(Answer::Seen(ids[0] != enqueue.messages[0].0));
+                }
                 let seen = broker.enqueue(PLACES[enqueue.queue], messages, options, None).await;
                 seen.map(|seen| Answer::Seen(seen.is_some()))
             }
             Self::Later(later) => later.make(origin, broker).await,
+            Self::Pending(pending) => pending.make(origin, broker).await,
             Self::Resume => broker.resume().await.map(|()| Answer::Done),
             Self::Unbury(unbury) => {
                 let message_id = unbury.one.as_ref().map(|(id, _)| Rc::clone(id));
@@ -207,7 +216,11 @@ impl Call {
             Self::GetState(end) => transaction.get_group_state(&origin.handle(end)).await.map(state),
             Self::Enqueue(enqueue) => {
                 let (messages, options) = (enqueue.messages(), enqueue.options());
-                transaction.enqueue(PLACES[enqueue.queue], messages, options).await.map(|()| Answer::Done)
+                match enqueue.pending(origin) {
+                    Some(pending) => _ = transaction.enqueue_with(enqueue.place(), messages, options, pending).await?,
+                    None => transaction.enqueue(enqueue.place(), messages, options).await?,
+                }
+                Ok(Answer::Done)
             }
             Self::Later(later) => later.make_in(origin, transaction).await,
             _ => Err(not_here()),

@@ -4,6 +4,7 @@ use pocket_broker::error::ErrorCode;
 
 use crate::conformance::random::model::{BIN, End, Ending, OWN, Queue};
 use crate::model::Model;
+use crate::pending::Limits;
 
 /// A queue as it is made.
 pub(crate) const NEW: Queue = Queue { on: true, retention: false };
@@ -57,6 +58,7 @@ impl Model {
             return Err(ErrorCode::InUse);
         }
         self.has_bin = false;
+        self.limits[BIN] = Limits::default();
         self.seen.retain(|(queue, _), _| *queue != BIN);
         Ok(())
     }

@@ -3,42 +3,46 @@
 //! The journal says which tab committed when, and who was told by that commit. So most calls have one place only; those whose outcome nobody
 //! knows may have one or none, and what is there decides.
 
-use std::rc::Rc;
-
 use pocket_broker::error::ErrorCode;
 
-use crate::calls::{Answer, Call, Later, Wanted};
-use crate::conformance::random::model::{End, Row};
+use crate::calls::{Answer, Call, Later, Pending};
 use crate::history::{Outcome, Record};
 use crate::journal::Event;
 use crate::look::Look;
-use crate::model::{Model, Names, may_give};
+use crate::model::{Model, Names};
 use crate::origin::Kind;
+use crate::running::Running;
+
+mod expiry;
+mod guesses;
+
+use guesses::with_busy;
 
 /// After so many steps the search is given up.
 const STEPS: usize = 20_000;
 /// So many models that fit are kept: they differ in what can't be seen.
 const KEPT: usize = 3;
 
-/// What a reader gets: of one group, conversation by conversation.
-type Taken = (Rc<str>, Vec<(End, Vec<Row>)>);
-
 pub(crate) struct Search<'a> {
     pub(crate) names: &'a Names,
     /// The number of the first event.
     pub(crate) first: usize,
     pub(crate) events: &'a [Event],
+    /// What is running during each event, and after the last.
+    running: &'a [Running],
     pub(crate) records: &'a [Record],
     pub(crate) look: &'a Look,
     /// Failures in a row are looked at, too.
     counts_failures: bool,
+    /// The paths that have reached each event. Different orders often lead to the same one.
+    reached: Vec<Vec<Path>>,
     pub(crate) steps: usize,
     pub(crate) found: Vec<Model>,
     /// How far the best attempt came, and why it went no further.
     pub(crate) furthest: (usize, Kind, String),
 }
 
-#[derive(Clone)]
+#[derive(Clone, PartialEq)]
 struct Path {
     model: Model,
     placed: Vec<bool>,
@@ -46,12 +50,14 @@ struct Path {
     delivered: usize,
     /// Of how many that are withdrawn it is known whether the store has refused them.
     refused: usize,
+    /// How many of the messages that expire in this commit have expired.
+    expired: usize,
 }
 
 impl<'a> Search<'a> {
     pub(crate) fn new(
         names: &'a Names,
-        (first, events): (usize, &'a [Event]),
+        (first, events, running): (usize, &'a [Event], &'a [Running]),
         records: &'a [Record],
         look: &'a Look,
         counts_failures: bool,
@@ -60,9 +66,11 @@ impl<'a> Search<'a> {
             names,
             first,
             events,
+            running,
             records,
             look,
             counts_failures,
+            reached: vec![Vec::new(); events.len() + 1],
             steps: 0,
             found: Vec::new(),
             furthest: (0, Kind::Unexplained, String::new()),
@@ -72,7 +80,7 @@ impl<'a> Search<'a> {
     /// Looks for orders that begin with a model.
     pub(crate) fn run(&mut self, model: &Model) {
         let placed = self.records.iter().map(|record| matches!(record.outcome, Some(Outcome::Nothing))).collect();
-        self.go(0, Path { model: model.clone(), placed, delivered: 0, refused: 0 });
+        self.go(0, Path { model: model.clone(), placed, delivered: 0, refused: 0, expired: 0 });
     }
 
     fn is_enough(&self) -> bool {
@@ -81,7 +89,9 @@ impl<'a> Search<'a> {
             matches!(record.outcome, Some(Outcome::Unknown))
                 || matches!(record.call, Call::Timer(..) | Call::SetState(..))
         };
-        let is_certain = !self.records.iter().any(is_unseen);
+        // Nor does it see the sequence number that an expired message had.
+        let is_certain =
+            !self.records.iter().any(is_unseen) && self.events.iter().all(|event| event.expires.is_empty());
         self.steps > STEPS || self.found.len() >= if is_certain { 1 } else { KEPT }
     }
 
@@ -112,16 +122,7 @@ impl<'a> Search<'a> {
         }
         let delivers = event.wrote && path.delivered < event.deliveries();
         if delivers {
-            let mut delivered = Path { delivered: path.delivered + 1, ..path.clone() };
-            match delivered.model.deliver_some(self.names, event, path.delivered) {
-                Ok(()) => {
-                    delivered.model.forget_empty_groups(self.names);
-                    self.go(index, delivered);
-                }
-                Err(kind) => {
-                    self.stuck_by(kind, index, || format!("{event:?}, and the model has {:?}", path.model.delayed))
-                }
-            }
+            self.deliver(index, &path);
         }
         if let Some(id) = event.withdraws.get(path.refused).filter(|_| event.wrote) {
             // By whoever cancels it, or because the store does not take it.
@@ -132,7 +133,12 @@ impl<'a> Search<'a> {
             path.refused += 1;
             return self.go(index, path);
         }
-        if event.fires && !delivers && path.model.has_due(event.now) {
+        let expires = event.wrote && path.expired < event.expires.len();
+        if expires {
+            self.expire(index, &path);
+        }
+        // A poll dispatches from the built-in store first. A custom store has steps of its own, before or after it.
+        if event.fires && !(delivers && path.delivered == 0 && event.delivers > 0) && path.model.has_due(event.now) {
             let mut fired = path.clone();
             fired.model.world.poll(event.now);
             fired.model.forget_empty_groups(self.names);
@@ -147,17 +153,47 @@ impl<'a> Search<'a> {
             self.try_place(index, *record, &path);
         }
         if must.is_empty() {
-            if delivers {
+            if delivers || expires {
                 return;
             }
             path.model.sweep(self.names);
-            (path.delivered, path.refused) = (0, 0);
-            self.go(index + 1, path);
+            (path.delivered, path.refused, path.expired) = (0, 0, 0);
+            if !self.reached[index + 1].contains(&path) {
+                self.reached[index + 1].push(path.clone());
+                self.go(index + 1, path);
+            }
         } else {
             self.stuck(index, || {
                 format!("must be placed: {:?}", must.iter().map(|number| &self.records[*number]).collect::<Vec<_>>())
             });
         }
+    }
+
+    /// Goes on after the commit's next delivery.
+    fn deliver(&mut self, index: usize, path: &Path) {
+        let event = &self.events[index];
+        for model in self.before_step(&path.model) {
+            let mut delivered = Path { model, delivered: path.delivered + 1, ..path.clone() };
+            match delivered.model.deliver_some(self.names, event, path.delivered) {
+                Ok(()) => {
+                    delivered.model.forget_empty_groups(self.names);
+                    self.go(index, delivered);
+                }
+                Err(kind) => {
+                    self.stuck_by(kind, index, || format!("{event:?}, and the model has {:?}", path.model.delayed))
+                }
+            }
+        }
+    }
+
+    /// What shares a commit may find a lane that the steps before it have left empty, or a new one.
+    fn before_step(&self, model: &Model) -> Vec<Model> {
+        let mut before = vec![model.clone()];
+        if !model.empty_lanes().is_empty() {
+            before.push(model.clone());
+            before[1].sweep(self.names);
+        }
+        before
     }
 
     /// Whether somebody's answer came with a commit that wrote nothing.
@@ -195,18 +231,18 @@ impl<'a> Search<'a> {
         };
         let mut placed = path.placed.clone();
         placed[record] = true;
-        let mut before = vec![path.model.clone()];
-        if !path.model.empty_lanes().is_empty() {
-            // What shares a commit may find a lane that the calls before it have left empty, or a new one.
-            before.push(path.model.clone());
-            before[1].sweep(self.names);
+        let mut before = self.before_step(&path.model);
+        if matches!(known.call, Call::Unbury(_) | Call::Pending(Pending::RetryNow(_))) {
+            before.extend(self.expired_unseen(index, &path.model));
         }
-        let guesses: Vec<_> = before.iter().flat_map(|model| self.alternatives(&known.call, answer, model)).collect();
+        let guesses: Vec<_> =
+            before.iter().flat_map(|model| self.alternatives(index, &known.call, answer, model)).collect();
         if guesses.is_empty() {
             self.stuck(index, || format!("{known:?}, and the model has nothing that it could be about"));
         }
         for (mut model, guess) in guesses {
             let outcome = known.call.apply(&mut model, self.names, answer.or(guess.as_ref()), (known.at, now));
+            model.busy.clear();
             match outcome {
                 Ok(Ok(())) => {
                     self.go(index, Path { model, placed: placed.clone(), ..path.clone() });
@@ -220,82 +256,6 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// What a call may have come to. When nobody knows what it gave, there are several ways.
-    fn alternatives(&self, call: &Call, answer: Option<&Answer>, model: &Model) -> Vec<(Model, Option<Answer>)> {
-        match (call, answer) {
-            (Call::Receive(queue, wanted, top, _), None) => {
-                let takes = self.takes(model, *queue, wanted, *top);
-                let taken = |(group, take): Taken| {
-                    let mut after = model.clone();
-                    after.take(self.names, &group, &take).is_ok().then_some((after, None))
-                };
-                takes.into_iter().filter_map(taken).collect()
-            }
-            (Call::Unbury(unbury), answer) => {
-                let count = if let Some(Answer::Count(count)) = answer { Some(*count as usize) } else { None };
-                let buried = model.buried(unbury);
-                let most = unbury.limit.map_or(buried.len(), |limit| (limit as usize).min(buried.len()));
-                let is_it = |count: usize| if unbury.alone { count == most } else { (1..=most).contains(&count) };
-                let counts = (0..=most).filter(|taken| is_it(*taken) && count.is_none_or(|count| count == *taken));
-                let taken = |ends: Vec<End>| {
-                    let mut after = model.clone();
-                    after.unbury(&ends, unbury.discard);
-                    (after, None)
-                };
-                let chosen = counts.flat_map(|count| subsets(&buried, count));
-                // They go in the order of their numbers. Where several tabs dispatch at a time, these are of blocks that each of them has.
-                let in_order = |ends| if model.is_elsewhere { orders(ends) } else { vec![ends] };
-                chosen.flat_map(in_order).map(taken).collect()
-            }
-            (Call::Begin(begin), None) if model.reused(begin).is_none() => {
-                let unborn = self.names.services.iter().filter(|(id, services)| {
-                    !model.world.services.contains_key(*id) && **services == (begin.from, begin.to)
-                });
-                unborn.map(|(id, _)| (model.clone(), Some(begin.begun(id)))).collect()
-            }
-            _ => vec![(model.clone(), None)],
-        }
-    }
-
-    /// Everything that a reader could have been given.
-    fn takes(&self, model: &Model, queue: usize, wanted: &Wanted, top: Option<u32>) -> Vec<Taken> {
-        let mut told = model.clone();
-        let wanted = &wanted.resolved(&mut told, self.names);
-        let mut groups: Vec<Taken> = Vec::new();
-        for (end, side) in model.world.sides.iter().filter(|(_, side)| side.queue == queue) {
-            let group = self.names.group_of(&model.world, end);
-            let is_wanted = match wanted {
-                Wanted::Anything | Wanted::Next => may_give(side),
-                Wanted::Conversation(wanted) => wanted == end,
-                Wanted::Group(wanted) => *wanted == group && may_give(side),
-            };
-            let rows = side.unread();
-            if is_wanted && !rows.is_empty() {
-                match groups.iter_mut().find(|(other, _)| *other == group) {
-                    Some((_, ends)) => ends.push((end.clone(), rows)),
-                    None => groups.push((group, vec![(end.clone(), rows)])),
-                }
-            }
-        }
-        let limit = top.map_or(usize::MAX, |top| top as usize);
-        let mut takes = Vec::new();
-        for (group, ends) in groups {
-            for order in orders(ends) {
-                let mut left = limit;
-                let cut = |(end, mut rows): (End, Vec<Row>)| {
-                    rows.truncate(left);
-                    left -= rows.len();
-                    (end, rows)
-                };
-                let take: Vec<_> = order.into_iter().map(cut).filter(|(_, rows)| !rows.is_empty()).collect();
-                if !takes.contains(&(Rc::clone(&group), take.clone())) {
-                    takes.push((Rc::clone(&group), take));
-                }
-            }
-        }
-        takes
-    }
-
     /// What was refused changes nothing, nor does a commit of nothing new: they are placed at the first chance.
     fn place_idle(&self, index: usize, path: &mut Path) {
         let number = self.first + index;
@@ -304,11 +264,22 @@ impl<'a> Search<'a> {
                 continue;
             }
             let now = self.events.get(index).map_or(known.at, |event| event.now);
+            let comes_to = |answer: Option<&Answer>, wanted: Result<(), ErrorCode>| {
+                with_busy(&known.call, answer, &path.model, &self.running[index]).into_iter().any(|model| {
+                    // It was answered between its start and the next commit, and an id may have been forgotten in between.
+                    [now, known.at].into_iter().any(|now| {
+                        let told = known.call.apply(&mut model.clone(), self.names, answer, (known.at, now));
+                        told.is_ok_and(|told| told == wanted)
+                    })
+                })
+            };
             path.placed[record] = match &known.outcome {
                 Some(Outcome::Refused(code)) => {
-                    let outcome = known.call.apply(&mut path.model.clone(), self.names, None, (known.at, now));
-                    matches!(outcome, Ok(Err(told)) if told == *code)
-                        || known.call.may_be_refused(&path.model, self.names, *code)
+                    comes_to(None, Err(*code)) || known.call.may_be_refused(&path.model, self.names, *code)
+                }
+                // With an id, a view may have answered it.
+                Some(Outcome::Answer(answer @ Answer::Count(0))) if matches!(known.call, Call::Pending(_)) => {
+                    comes_to(Some(answer), Ok(()))
                 }
                 Some(Outcome::Answer(answer)) => known.call.is_idle(&path.model, answer),
                 _ => false,
@@ -327,6 +298,9 @@ impl<'a> Search<'a> {
         }
         let mut path = path;
         path.model.sweep(self.names);
+        if let Some(body) = self.overdue(&path.model) {
+            return self.stuck_by(Kind::Late, index + 2, || format!("{body} has expired, and a poll has left it"));
+        }
         let expected = Look::expected(&path.model, self.names, self.look, self.counts_failures);
         if expected == *self.look {
             self.look.tell(self.names, &mut path.model);
@@ -345,34 +319,6 @@ impl<'a> Search<'a> {
     fn stuck_by(&mut self, kind: Kind, index: usize, why: impl Fn() -> String) {
         if self.furthest.2.is_empty() || index > self.furthest.0 {
             self.furthest = (index, kind, why());
-        }
-    }
-}
-
-/// The orders in which conversations may come: all for a few, else each one first.
-fn orders<T: Clone>(items: Vec<T>) -> Vec<Vec<T>> {
-    if items.len() <= 1 {
-        return vec![items];
-    }
-    let mut all = Vec::new();
-    for first in 0..items.len() {
-        let mut rest = items.clone();
-        let head = rest.remove(first);
-        let tails = if items.len() > 4 { vec![rest] } else { orders(rest) };
-        all.extend(tails.into_iter().map(|tail| std::iter::once(head.clone()).chain(tail).collect()));
-    }
-    all
-}
-
-/// Every choice of so many.
-fn subsets<T: Clone>(items: &[T], count: usize) -> Vec<Vec<T>> {
-    match (items, count) {
-        (_, 0) => vec![Vec::new()],
-        ([], _) => Vec::new(),
-        ([first, rest @ ..], count) => {
-            let with = subsets(rest, count - 1).into_iter();
-            let with = with.map(|chosen| std::iter::once(first.clone()).chain(chosen).collect());
-            with.chain(subsets(rest, count)).collect()
         }
     }
 }

@@ -21,6 +21,8 @@ pub(crate) struct Recovering {
     pub(crate) firsts: Vec<Rc<str>>,
     pub(crate) kind: FailureKind,
     pub(crate) policy: Recoverability,
+    /// It is `recover_or_hold`.
+    pub(crate) holds: bool,
     pub(crate) error: String,
 }
 
@@ -40,7 +42,7 @@ impl Recovering {
         self.policy.finally == Finally::Rollback && !matches!(self.kind, FailureKind::Later(_))
     }
 
-    /// What comes next, and after what wait.
+    /// What comes next, and after what wait. A delay without one is a hold.
     fn next(&self, retry: &mut Retry) -> (Next, Option<f64>) {
         if let FailureKind::Later(after) = self.kind {
             retry.postponed += 1;
@@ -54,6 +56,7 @@ impl Recovering {
         let wait = self.policy.time_increase * attempts.div_ceil(round) as f64;
         match self.policy.finally {
             Finally::Rollback => (Next::Rollback, None),
+            Finally::ErrorQueue if is_last && self.holds => (Next::Delayed, None),
             Finally::ErrorQueue if is_last => (Next::ErrorQueue, None),
             Finally::RetryForever if is_last => (Next::Delayed, Some(wait.clamp(1_000.0, 60_000.0))),
             _ if attempts % round == 0 => (Next::Delayed, Some(wait)),
@@ -71,7 +74,10 @@ impl Model {
         answer: Option<&Recovered>,
         now: f64,
     ) -> Result<(), Differs> {
-        let found = self.first_row(names, &failed.message, failed.queue);
+        let says_nothing = answer.is_some_and(|answer| answer.handle.is_empty());
+        // Its handle may be of a lane that is gone, and must not become that of the lane that the message has returned to.
+        let mut unbound = says_nothing.then(|| self.clone());
+        let found = unbound.as_mut().unwrap_or(self).first_row(names, &failed.message, failed.queue);
         if failed.is_counted() {
             for handle in &failed.firsts {
                 let end = names.end_of(handle).map(|end| self.resolve(names, &end));
@@ -84,7 +90,6 @@ impl Model {
                 end.into_iter().for_each(|end| self.fail(&end));
             }
         }
-        let says_nothing = answer.is_some_and(|answer| answer.handle.is_empty());
         let Some((end, row)) = found else {
             let is_nothing = answer.is_none() || says_nothing;
             return if is_nothing { Ok(()) } else { Err(Differs("there is nothing to try".into())) };
@@ -97,20 +102,24 @@ impl Model {
         let gone = |_| Differs(format!("{end:?} is gone"));
         let side = self.world.side(&end).map_err(gone)?;
         let known = side.retry.take().filter(|retry| retry.row == row);
-        let fresh = Retry { row: row.clone(), attempts: 0, postponed: 0, until: None, error: String::new() };
+        let fresh =
+            Retry { row: row.clone(), attempts: 0, postponed: 0, until: None, held_since: None, error: String::new() };
         let mut retry = known.unwrap_or(fresh);
         retry.error.clone_from(&failed.error);
         let (mut next, mut wait) = failed.next(&mut retry);
         let is_loose = !row.is_system() && matches!(self.key_of(&end), Some(LaneKey::Loose(_)));
         // Only a message may be moved.
-        let may_step_aside = is_loose && wait.is_some();
+        let may_step_aside = is_loose && next == Next::Delayed;
         if next == Next::ErrorQueue
             && (["EndDialog", "Error", "DialogTimer"].contains(&row.kind) || failed.queue == ERROR)
         {
             (next, wait) = (Next::Delayed, Some(60_000.0));
         } else if next == Next::ErrorQueue {
-            self.bury(&end, &row, failed.queue);
+            let failed = self.failed_at(&end, &row, failed.queue, (retry.attempts, Some(failed.error.clone())));
+            self.take_row(&end, &row);
+            self.put_failed(failed, row.kind, &row.body);
         }
+        retry.held_since = (next == Next::Delayed && wait.is_none()).then_some(now);
         retry.until = wait.map(|wait| now + wait);
         let told = (retry.attempts, next, retry.until);
         let place = if next == Next::ErrorQueue {
@@ -160,22 +169,24 @@ impl Model {
         unread.iter().filter(|row| row.is_system()).chain(first).find(is_it).map(|row| (end, row.clone()))
     }
 
-    /// Moves a message to the error queue.
-    fn bury(&mut self, end: &End, row: &Row, queue: usize) {
+    /// Where a row has failed, after how many attempts and with which error.
+    pub(crate) fn failed_at(
+        &self,
+        end: &End,
+        row: &Row,
+        queue: usize,
+        (attempts, error): (u64, Option<String>),
+    ) -> FailedAt {
         let lane = self.world.sides.get(end).and_then(|side| side.lane.clone());
-        let failed = FailedAt {
+        FailedAt {
             queue,
             end: lane.is_none().then(|| end.clone()),
             lane: lane.map(|lane| (lane.key, lane.priority)),
             number: row.number,
             was_delayed: false,
-        };
-        self.take_row(end, row);
-        let grave = self.open_lane(ERROR, &LaneKey::Own, 5);
-        if let Some(lane) = self.world.sides.get_mut(&grave).and_then(|side| side.lane.as_mut()) {
-            lane.failed = Some(Rc::new(failed));
+            attempts,
+            error,
         }
-        self.world.arrive(&grave, vec![Row::new(row.kind, 0, &row.body)]);
     }
 
     /// Puts a message whose order does not matter into a lane of its own, where it waits.
@@ -219,7 +230,7 @@ impl Model {
         self.world.sides.keys().filter(is_meant).cloned().collect()
     }
 
-    fn has_source(&self, failed: &FailedAt) -> bool {
+    pub(crate) fn has_source(&self, failed: &FailedAt) -> bool {
         match &failed.end {
             Some(end) => self.world.sides.get(end).is_some_and(|side| {
                 let queue = self.world.queues[side.queue];

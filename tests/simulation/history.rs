@@ -30,6 +30,8 @@ pub(crate) struct Record {
     pub(crate) issued: usize,
     pub(crate) over: usize,
     pub(crate) outcome: Option<Outcome>,
+    /// It returned no error. The outcome does not say that of a call that shows nothing.
+    pub(crate) has_succeeded: bool,
 }
 
 /// All calls since the last look.
@@ -40,13 +42,23 @@ impl History {
     /// A call is made. Gives its number.
     pub(crate) fn issue(&self, tab: TabId, task: TaskId, call: Call, at: f64, commits: usize) -> usize {
         let mut records = self.0.borrow_mut();
-        records.push(Record { tab, task, call, at, issued: commits, over: usize::MAX, outcome: None });
+        records.push(Record {
+            tab,
+            task,
+            call,
+            at,
+            issued: commits,
+            over: usize::MAX,
+            outcome: None,
+            has_succeeded: false,
+        });
         records.len() - 1
     }
 
-    pub(crate) fn resolve(&self, number: usize, outcome: Outcome, commits: usize) {
+    pub(crate) fn resolve(&self, number: usize, outcome: Outcome, has_succeeded: bool, commits: usize) {
         let mut records = self.0.borrow_mut();
         (records[number].outcome, records[number].over) = (Some(outcome), commits);
+        records[number].has_succeeded = has_succeeded;
     }
 
     /// A tab is gone: nobody will hear how its calls ended.
@@ -62,11 +74,9 @@ impl History {
         self.0.borrow().iter().filter(|record| record.outcome.is_none()).cloned().collect()
     }
 
-    /// Whether a transaction of a tab is being committed.
-    pub(crate) fn commits(&self, tab: TabId) -> bool {
-        let is_commit =
-            |record: &Record| record.tab == tab && record.outcome.is_none() && matches!(record.call, Call::Commit(_));
-        self.0.borrow().iter().any(is_commit)
+    /// Whether a tab is making such a call.
+    pub(crate) fn is_making(&self, tab: TabId, is_meant: impl Fn(&Call) -> bool) -> bool {
+        self.0.borrow().iter().any(|record| record.tab == tab && record.outcome.is_none() && is_meant(&record.call))
     }
 
     /// Everything that is over, and forgets it.

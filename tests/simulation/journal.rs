@@ -12,9 +12,13 @@ use pocket_broker::clock::Clock;
 use pocket_broker::error::Result;
 use pocket_broker::store::{Change, Direction, Key, Mode, Range, Session, Source, Store, StoreName};
 
-use crate::executor::{TabId, TaskId};
+use crate::executor::{TabId, TaskId, Tasks};
 use crate::time::Wall;
 use crate::waiting::Waiting;
+
+mod expired;
+
+use expired::Expired;
 
 /// A storage transaction over the conversations that was committed.
 #[derive(Clone, Debug)]
@@ -30,6 +34,10 @@ pub(crate) struct Event {
     pub(crate) dispatches: Vec<(Rc<str>, bool)>,
     /// Those that are not to be delivered, from now on.
     pub(crate) withdraws: Vec<Rc<str>>,
+    /// The task whose receive, in a transaction, has stored its mark with it.
+    pub(crate) marked_by: Option<TaskId>,
+    /// The bodies of the messages that it moved to the error queue as expired.
+    pub(crate) expires: Vec<String>,
     /// The tasks that were woken when the commit was answered; `None`: it never was.
     pub(crate) told: Option<Vec<TaskId>>,
 }
@@ -90,6 +98,7 @@ impl Journal {
 pub(crate) struct JournalStore {
     pub(crate) inner: Rc<dyn Store>,
     pub(crate) journal: Rc<Journal>,
+    pub(crate) tasks: Tasks,
     pub(crate) tab: TabId,
 }
 
@@ -108,6 +117,8 @@ impl Store for JournalStore {
                 fires: Cell::new(false),
                 delayed: RefCell::default(),
                 gone: RefCell::default(),
+                reader: (mode == Mode::Relaxed).then(|| self.tasks.current()),
+                expired: Expired::default(),
             });
             Ok(session)
         }
@@ -146,6 +157,9 @@ struct JournalSession {
     delayed: RefCell<Vec<Change>>,
     /// What becomes of messages that a store of the application's own has: 0 for one that was dispatched, 1 for one that is not to be.
     gone: RefCell<Vec<(Rc<str>, f64)>>,
+    /// Only the receives of transactions ask for relaxed durability.
+    reader: Option<TaskId>,
+    expired: Expired,
 }
 
 /// Whether a key is of the built-in delayed store.
@@ -202,11 +216,12 @@ impl Session for JournalSession {
             }
             self.gone.borrow_mut().extend(gone(&change));
         }
+        self.expired.note(&change);
         self.inner.write(change)
     }
 
     fn commit(self: Box<Self>) -> LocalBoxFuture<'static, Result<()>> {
-        let Self { inner, live, tab, is_event, wrote, fires, delayed, gone } = *self;
+        let Self { inner, live, tab, is_event, wrote, fires, delayed, gone, reader, expired } = *self;
         let number = live.0.len();
         let committed = inner.commit();
         if is_event {
@@ -227,7 +242,9 @@ impl Session for JournalSession {
             });
             let dispatches = dispatches.collect();
             let (wrote, fires, withdraws) = (wrote.get(), fires.get(), of_fate(1.0));
-            let event = Event { tab, now, wrote, fires, delivers, dispatches, withdraws, told: None };
+            let (marked_by, expires) = (reader.filter(|_| wrote), expired.bodies());
+            let event =
+                Event { tab, now, wrote, fires, delivers, dispatches, withdraws, marked_by, expires, told: None };
             live.0.events.borrow_mut().push(event);
         }
         committed

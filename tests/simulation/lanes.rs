@@ -11,6 +11,7 @@ use crate::conformance::random::lane::{Lane, LaneKey};
 use crate::conformance::random::model::{End, Ending, OWN, Row, Side};
 use crate::conformance::random::seen::row_of;
 use crate::model::{Model, Names};
+use crate::pending::key_of;
 
 /// So many lanes are there for messages whose order does not matter.
 const LOOSE: u32 = 16;
@@ -25,6 +26,8 @@ pub(crate) struct Enqueue {
     pub(crate) priority: u32,
     /// An id, and for how long it is remembered.
     pub(crate) dedupe: Option<(&'static str, f64)>,
+    pub(crate) replace: bool,
+    pub(crate) time_to_live: Option<f64>,
 }
 
 /// What somebody has seen of a lane whose handle he was told.
@@ -48,7 +51,7 @@ impl Hint {
 
     fn fits(&self, side: &Side) -> bool {
         let fits = |lane: &Lane| {
-            lane.handle.is_none() && lane.key.text() == self.key.as_deref() && lane.priority == self.priority
+            lane.handle.is_none() && key_of(side) == self.key.as_deref() && lane.priority == self.priority
         };
         side.queue == self.queue && side.lane.as_ref().is_some_and(fits)
     }
@@ -95,10 +98,7 @@ pub(crate) fn shown(side: &Side, row: &Row) -> Row {
 impl Model {
     /// Gives whether there was one with that id already.
     pub(crate) fn enqueue(&mut self, enqueue: &Enqueue, now: f64) -> Result<bool, ErrorCode> {
-        if !self.is_there(enqueue.queue) {
-            return Err(ErrorCode::QueueNotFound);
-        }
-        if self.is_seen(enqueue, now) {
+        if !self.admit(enqueue, now, None)? {
             return Ok(true);
         }
         for (key, body) in enqueue.shares() {

@@ -1,17 +1,18 @@
 //! Delayed messages, in the model: a list by time, and by the order of storing among those of one time.
 
 use std::collections::BTreeSet;
-use std::rc::Rc;
 
 use pocket_broker::error::ErrorCode;
-use pocket_broker::{Delay, DelayedMessage};
+use pocket_broker::{Delay, DelayedMessage, PendingState};
 
 use crate::conformance::random::lane::{FailedAt, LaneKey};
-use crate::conformance::random::model::{ERROR, End, PLACES, Row, World};
+use crate::conformance::random::model::{End, PLACES, Row, World};
 use crate::journal::Event;
 use crate::lanes::Enqueue;
+use crate::look::pending::Entry;
 use crate::model::{Model, Names};
 use crate::origin::Kind;
+use crate::pending::{Which, ready_at};
 
 /// The first wait of a message whose sender's queue is off, and the longest.
 const WAIT: f64 = 1_000.0;
@@ -75,10 +76,7 @@ impl Model {
 
     /// `enqueue` with a delay.
     pub(crate) fn enqueue_later(&mut self, enqueue: &Enqueue, delay: Delay, now: f64) -> Result<(), ErrorCode> {
-        if !self.is_there(enqueue.queue) {
-            return Err(ErrorCode::QueueNotFound);
-        }
-        if self.is_seen(enqueue, now) {
+        if !self.admit(enqueue, now, Some(due(delay, now)))? {
             return Ok(());
         }
         for (key, body) in enqueue.shares_later() {
@@ -120,13 +118,15 @@ impl Model {
     }
 
     /// Gives whether it was there.
-    pub(crate) fn reschedule(&mut self, body: &str, to: f64) -> Result<bool, ErrorCode> {
+    pub(crate) fn reschedule(&mut self, body: &str, to: f64, now: f64) -> Result<bool, ErrorCode> {
         let Some(known) = self.delayed.iter().find(|delayed| delayed.body == body).cloned() else { return Ok(false) };
         let at = to.ceil();
         if let To::End(end) = &known.to {
             self.check_lifetime(end, at)?;
         }
         self.remove(body);
+        // Its time to live counts from the new time.
+        self.expiries.entry(body.to_owned()).and_modify(|expiry| expiry.ready = ready_at(at, now));
         let stamp = self.world.stamp();
         self.keep(Delayed { at, stamp, time: at, waits: 0, ..known });
         Ok(true)
@@ -223,15 +223,33 @@ impl Model {
             To::End(end) => (0, Some(end.clone()), None),
             To::Lane(queue, key, priority) => (*queue, None, Some((key.clone(), *priority))),
         };
-        let failed = FailedAt { queue, end, lane, number: 0, was_delayed: true };
-        let grave = self.open_lane(ERROR, &LaneKey::Own, 5);
-        if let Some(lane) = self.world.sides.get_mut(&grave).and_then(|side| side.lane.as_mut()) {
-            lane.failed = Some(Rc::new(failed));
-        }
-        self.world.arrive(&grave, vec![Row::new(delayed.kind, 0, &delayed.body)]);
+        let failed = FailedAt { queue, end, lane, number: 0, was_delayed: true, attempts: 1, error: None };
+        self.put_failed(failed, delayed.kind, &delayed.body);
+    }
+
+    /// The bodies of the delayed `enqueue`s that a filter selects.
+    pub(crate) fn delayed_of(&self, which: &Which) -> Vec<String> {
+        let entries = self.pending_delayed(which.queue).into_iter();
+        entries.filter(|entry| which.has(entry.key, entry.body)).map(|entry| entry.body.to_owned()).collect()
     }
 
     // ── what can be seen ──
+
+    /// The delayed `enqueue`s for a queue.
+    pub(crate) fn pending_delayed(&self, queue: usize) -> Vec<Entry<'_>> {
+        let entries = self.delayed.iter().filter_map(|delayed| match &delayed.to {
+            To::Lane(to, key, _) if *to == queue => Some(Entry {
+                key: key.text(),
+                body: &delayed.body,
+                state: PendingState::Delayed,
+                attempts: 0,
+                error: None,
+                due_at: Some(delayed.time),
+            }),
+            _ => None,
+        });
+        entries.collect()
+    }
 
     /// All that waits, in its order; by its body where a store of the application's own has a word in it. `put_off`: nobody else knows when these are due.
     pub(crate) fn show_delayed(&self, names: &Names, put_off: &BTreeSet<String>) -> Vec<String> {

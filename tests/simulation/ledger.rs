@@ -8,20 +8,24 @@ use pocket_broker::Message;
 
 use pocket_broker::Delay;
 
-use crate::calls::{Answer, Call, Later};
+use crate::calls::{Answer, Call, Later, Pending};
 use crate::conformance::random::model::{ERROR, End, Ending, PLACES, SERVICES, other};
 use crate::conformance::support::shop::show_message;
 use crate::failing::Unbury;
 use crate::history::{Outcome, Record};
+use crate::journal::Event;
 use crate::look::Look;
 use crate::model::Names;
 use crate::origin::{Kind, Violation};
+use crate::pending::Which;
 
 #[derive(Default)]
 pub(crate) struct Ledger {
     received: BTreeSet<Rc<str>>,
     /// Messages that may have been in the error queue: they come back with their numbers, ahead of others.
     failed: BTreeSet<Rc<str>>,
+    /// The bodies of expired messages, which come back in the same way.
+    expired: BTreeSet<String>,
     bodies: BTreeSet<String>,
     /// The sender and the body.
     sent: Vec<(End, String)>,
@@ -37,13 +41,17 @@ pub(crate) struct Ledger {
     /// Those that were to come at another time since.
     moved: BTreeSet<String>,
     cancelled: BTreeSet<String>,
+    /// Queues that a cancel or a replace may have removed messages from.
+    thinned: BTreeSet<usize>,
+    /// Cancelled and expired messages leave gaps in the sequence numbers of lanes.
+    has_gaps: bool,
     /// The clock is set now and then, so a delay says little.
     has_jumps: bool,
 }
 
 impl Ledger {
-    pub(crate) fn new(has_jumps: bool) -> Self {
-        Self { has_jumps, ..Self::default() }
+    pub(crate) fn new(has_jumps: bool, has_gaps: bool) -> Self {
+        Self { has_jumps, has_gaps, ..Self::default() }
     }
 
     /// Writes down what is certain.
@@ -72,11 +80,18 @@ impl Ledger {
         self.moved.extend(refused.filter_map(|id| names.ids.get(&id).cloned()));
     }
 
+    pub(crate) fn note_expired(&mut self, events: &[Event]) {
+        self.expired.extend(events.iter().flat_map(|event| event.expires.iter().cloned()));
+    }
+
     /// When delayed messages may come at the earliest.
     fn note_delays(&mut self, call: &Call, answer: &Answer, at: f64) {
         match (call, answer) {
             (Call::Commit(done), _) => done.iter().for_each(|done| self.note_delays(&done.call, &done.answer, done.at)),
             (Call::Later(Later::Cancel(_, body)), Answer::Was(true)) => _ = self.cancelled.insert(body.clone()),
+            (Call::Pending(Pending::Cancel(Which { one: Some((_, body)), .. })), Answer::Count(1)) => {
+                self.cancelled.insert(body.clone());
+            }
             (Call::Later(later @ (Later::Send(.., delay) | Later::Enqueue(_, delay))), _) if !self.has_jumps => {
                 let due = match delay {
                     Delay::After(ms) => at + ms,
@@ -119,6 +134,7 @@ impl Ledger {
 
     /// Messages that may be out of their place, or gone.
     fn note_losses(&mut self, call: &Call) {
+        self.thinned.extend(call.removes().iter().map(|which| which.queue));
         match call {
             Call::Recover(failed) => _ = self.failed.insert(Rc::clone(&failed.message.message_id)),
             Call::Unbury(Unbury { discard: true, one: Some((_, body)), .. }) => _ = self.discarded.insert(body.clone()),
@@ -136,13 +152,16 @@ impl Ledger {
         for message in messages {
             let (handle, row) = (&message.conversation_handle, show_message(message));
             // System rows come before the others and show the number at which they came.
-            if self.failed.contains(&message.message_id) {
+            let has_expired = message.body.text().is_some_and(|body| self.expired.contains(&body));
+            if has_expired || self.failed.contains(&message.message_id) {
                 // Nor does it say what has to follow it.
                 last = None;
             } else if !row.contains("DialogTimer") && !row.contains("Error") {
                 let before = last.filter(|last| last.conversation_handle == *handle);
                 let before = before.map(|before| before.message_sequence_number + 1);
-                if before.is_some_and(|expected| expected != message.message_sequence_number) {
+                let may_skip = self.has_gaps && *message.service_contract_name == *"DEFAULT";
+                let number = message.message_sequence_number;
+                if before.is_some_and(|expected| number < expected || (number > expected && !may_skip)) {
                     let text = format!("{handle}: {row} does not follow {before:?}");
                     return Err(Violation { kind: Kind::OutOfOrder, text });
                 }
@@ -185,7 +204,11 @@ impl Ledger {
         let is_gone = |(queue, body): &&(usize, String)| {
             let is_known = [&self.bodies, &self.discarded, &self.cancelled].iter().any(|bodies| bodies.contains(body))
                 || look.has_message(body);
-            !self.may_discard && !self.unsure.contains(queue) && !self.unsure.contains(&ERROR) && !is_known
+            !self.may_discard
+                && !self.thinned.contains(queue)
+                && !self.unsure.contains(queue)
+                && !self.unsure.contains(&ERROR)
+                && !is_known
         };
         if let Some((queue, body)) = self.enqueued.iter().find(is_gone) {
             return Some(format!("{body}, which was put into {}, is nowhere", PLACES[*queue]));

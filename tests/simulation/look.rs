@@ -16,6 +16,7 @@ use crate::model::{Model, Names, service_number};
 use crate::origin::{Kind, Origin, Violation};
 
 mod lanes;
+pub(crate) mod pending;
 
 use lanes::SeenLane;
 
@@ -34,6 +35,8 @@ pub(crate) struct Look {
     held: Vec<String>,
     /// What is delayed, in its order.
     delayed: Vec<String>,
+    /// What `pending` says of all queues.
+    pending: Vec<String>,
     /// Of these only the store of the application's own knows when they are due.
     put_off: BTreeSet<String>,
 }
@@ -113,7 +116,8 @@ pub(crate) fn look(origin: &Origin, store: &MemoryStore) -> Result<Look, Violati
         }
         let infos = broker.queues().await.map_err(failed)?;
         let (mut queues, mut rows, mut all) = (Vec::new(), Vec::new(), Vec::new());
-        for name in PLACES {
+        let mut pending = Vec::new();
+        for (number, name) in PLACES.into_iter().enumerate() {
             let Some(info) = infos.iter().find(|info| &*info.name == name) else {
                 queues.push(None);
                 rows.push(SeenRows::new());
@@ -133,6 +137,11 @@ pub(crate) fn look(origin: &Origin, store: &MemoryStore) -> Result<Look, Violati
             }
             rows.push(seen::rows_seen(&messages));
             all.extend(messages);
+            match pending::seen(&broker, number, &put_off).await.map_err(failed)? {
+                Ok(seen) => pending.extend(seen),
+                Err(text) if !origin.is_trusting => return Err(unsound(text)),
+                Err(_) => {}
+            }
         }
         let transmission = broker.transmission_queue(None, None, Extent::All).await.map_err(failed)?.rows;
         let mut delayed = broker.delayed(&DelayedFilter::default(), None, Extent::All).await.map_err(failed)?.rows;
@@ -151,6 +160,7 @@ pub(crate) fn look(origin: &Origin, store: &MemoryStore) -> Result<Look, Violati
         broker.close().await;
         Ok(Look {
             delayed: shown(&delayed, &put_off, origin),
+            pending,
             put_off,
             queues,
             ends: seen::ends_seen(&endpoints),
@@ -177,6 +187,10 @@ impl Look {
             lanes: lanes::expected(model, names, &found.lanes).into_iter().map(|(_, lane)| lane).collect(),
             held: lanes::held_expected(world),
             delayed: model.show_delayed(names, &found.put_off),
+            pending: (0..PLACES.len())
+                .filter(|queue| model.is_there(*queue))
+                .flat_map(|queue| pending::expected(model, queue, &found.put_off))
+                .collect(),
             put_off: found.put_off.clone(),
             ends: seen::ends_expected(world, &names.handles),
             rows: (0..PLACES.len()).map(|queue| seen::rows_expected(world, &names.handles, queue)).collect(),
@@ -207,6 +221,7 @@ impl Look {
         part("tried", self.tried.clone(), expected.tried.clone());
         let lanes = |look: &Self| look.lanes.iter().map(|lane| debug(lane)).collect();
         part("lanes", lanes(self), lanes(expected));
+        part("pending", self.pending.clone(), expected.pending.clone());
         part("held", self.held.clone(), expected.held.clone());
         part("delayed", vec![format!("{:#?}", self.delayed)], vec![format!("{:#?}", expected.delayed)]);
         text

@@ -1,6 +1,7 @@
 //! The simulation: several tabs over one store in memory, with time, chance, crashes and faults under control, and a model that knows what must come
 //! of it. A seed is a run; the same seed is the same run. Odd seeds are of conversations, even ones of lanes, failing handlers and definitions that change, too,
-//! and every fourth of delayed messages besides; in every eighth these are in a store of the application's own.
+//! and every fourth of delayed messages besides; in every eighth these are in a store of the application's own. Every second eight seeds
+//! (8 to 15, 24 to 31, …) add the verbs for pending messages to their lanes: cancel, replace, retry now, hold, expiry and limits.
 //!
 //! `SEED=17 cargo test --test simulation seeds` runs one seed and tells every call. `make simulate SEEDS=200000` runs many,
 //! `FROM=4 STEP=4` those of delayed messages, `FROM=6 STEP=8` those of stores of the application's own.
@@ -26,8 +27,10 @@ mod look;
 mod model;
 mod network;
 mod origin;
+mod pending;
 mod readers;
 mod run;
+mod running;
 mod sabotage;
 mod time;
 mod waiting;

@@ -6,10 +6,12 @@ use std::rc::Rc;
 
 use pocket_broker::error::ErrorCode;
 
-use crate::conformance::random::model::{ELSEWHERE, End, Row, SERVICES, Side, World};
+use crate::conformance::random::model::{ELSEWHERE, End, PLACES, Row, SERVICES, Side, World};
 use crate::conformance::random::seen::{Handles, group_of, own_group};
 use crate::lanes::Hint;
 use crate::later::Delayed;
+use crate::pending::{Expiry, Limits};
+use crate::running::Bodies;
 
 /// What is known of the names that the broker gave.
 #[derive(Default)]
@@ -86,6 +88,11 @@ pub(crate) struct Model {
     pub(crate) cancelled: BTreeSet<String>,
     /// Delayed messages are for a store of the application's own.
     pub(crate) is_elsewhere: bool,
+    pub(crate) limits: [Limits; PLACES.len()],
+    /// When enqueued messages expire, by their bodies.
+    pub(crate) expiries: BTreeMap<String, Expiry>,
+    /// The search's guess for one call: the messages that it leaves because they are running or locked.
+    pub(crate) busy: Bodies,
 }
 
 impl Model {

@@ -21,11 +21,17 @@ use crate::custom_store::Shelf;
 use crate::executor::{Executor, TabId, Tasks};
 use crate::history::History;
 use crate::journal::Journal;
-use crate::lanes::Hint;
+use crate::lanes::{Enqueue, Hint};
 use crate::model::{Names, service_number};
 use crate::readers::Readers;
 use crate::sabotage::{Sabotage, Saboteur};
 use crate::time::{START, Time, Wall};
+
+mod mix;
+mod violation;
+
+pub(crate) use mix::Mix;
+pub(crate) use violation::{Kind, Violation};
 
 /// How many ends are well known: the latest ones.
 const WELL_KNOWN: usize = 14;
@@ -50,6 +56,8 @@ pub(crate) struct Origin {
     pub(crate) violation: RefCell<Option<Violation>>,
     pub(crate) is_told: bool,
     pub(crate) mix: Mix,
+    /// The verbs for pending messages are used.
+    pub(crate) has_pending: bool,
     /// The storage never fails, so every failure of an application is counted.
     pub(crate) counts_failures: bool,
     /// Nobody asks the database whether it is sound: what is broken on purpose is to be noticed all the same.
@@ -61,6 +69,8 @@ pub(crate) struct Origin {
     groups: RefCell<Vec<Rc<str>>>,
     /// Messages whose handlers have failed: id and body.
     failed: RefCell<Vec<(Rc<str>, String)>>,
+    /// The same of messages that were to be enqueued.
+    enqueued: RefCell<Vec<(Rc<str>, String)>>,
     delayed: RefCell<Vec<Under>>,
     bodies: Cell<u64>,
     gate: RefCell<Gate>,
@@ -72,71 +82,6 @@ struct Gate {
     waiting: Vec<Waker>,
 }
 
-/// What applications do in a run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Mix {
-    /// Conversations, groups, timers.
-    Dialogs,
-    /// Less of these, and lanes, failing handlers, and definitions that change.
-    Lanes,
-    /// The same, and delayed messages.
-    Later,
-    /// The same, in a store of the application's own.
-    Elsewhere,
-}
-
-impl Mix {
-    pub(crate) fn of(seed: u64) -> Self {
-        match seed % 8 {
-            0 | 4 => Self::Later,
-            2 => Self::Lanes,
-            6 => Self::Elsewhere,
-            _ => Self::Dialogs,
-        }
-    }
-
-    pub(crate) fn has_lanes(self) -> bool {
-        self != Self::Dialogs
-    }
-
-    pub(crate) fn has_delays(self) -> bool {
-        matches!(self, Self::Later | Self::Elsewhere)
-    }
-}
-
-/// What is wrong.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Kind {
-    /// The database contradicts itself, or can't be read.
-    Unsound,
-    /// Something was received twice.
-    Twice,
-    /// Messages of a conversation came out of order.
-    OutOfOrder,
-    /// Something that was sent is nowhere.
-    Lost,
-    /// Two readers had a group at a time.
-    TwoReaders,
-    /// A transaction was committed although another reader had been faster.
-    NotFenced,
-    /// No order of the calls leads to what was answered and what is there.
-    Unexplained,
-    /// A delayed message came before its time.
-    Early,
-    /// A delayed message waits for longer than a poller sleeps.
-    Late,
-    /// A message came although it was cancelled.
-    Revived,
-    /// A call never came to an end.
-    Hangs,
-}
-
-#[derive(Clone, Debug)]
-pub(crate) struct Violation {
-    pub(crate) kind: Kind,
-    pub(crate) text: String,
-}
-
 impl Origin {
     /// Whether anybody can have been robbed, or have stood still for so long that he may have been.
     pub(crate) fn may_rob(&self) -> bool {
@@ -146,6 +91,13 @@ impl Origin {
     /// What tabs that were robbed believe to have does not count.
     pub(crate) fn note_robberies(&self) {
         self.locks.robbed().into_iter().for_each(|tab| self.readers.outlaw(tab));
+    }
+
+    /// A transaction asks for its end, or is told that it has lost its locks.
+    pub(crate) fn release(&self, transaction: u64) {
+        self.note_robberies();
+        self.readers.leave(transaction);
+        self.readers.readings.release(transaction, self.journal.len());
     }
 
     pub(crate) fn new(seed: u64, sabotage: Option<Sabotage>, is_told: bool) -> Self {
@@ -160,13 +112,13 @@ impl Origin {
                 && sabotage.is_none()
                 && (seed / 8).is_multiple_of(4),
             chance: RefCell::new(Chance::new(seed)),
-            journal,
+            journal: Rc::clone(&journal),
             clock,
             time,
             tasks: Rc::new(Executor::default()),
             locks: OriginLocks::default(),
             history: History::default(),
-            readers: Readers::default(),
+            readers: Readers::new(&journal),
             names: RefCell::default(),
             mail: RefCell::default(),
             violation: RefCell::default(),
@@ -176,6 +128,8 @@ impl Origin {
             counts_failures: seed.is_multiple_of(3),
             ids: host::ids(seed.wrapping_add(0x00c0_ffee)),
             mix: Mix::of(seed),
+            has_pending: Mix::has_pending(seed),
+            enqueued: RefCell::default(),
             ends: RefCell::default(),
             groups: RefCell::default(),
             failed: RefCell::default(),
@@ -224,6 +178,16 @@ impl Origin {
 
     pub(crate) fn note_failed(&self, message: &Message) {
         self.failed.borrow_mut().push((Rc::clone(&message.message_id), row_of(message).body));
+    }
+
+    /// Something that was enqueued lately.
+    pub(crate) fn any_enqueued(&self, chance: &mut Chance) -> Option<(Rc<str>, String)> {
+        let enqueued = self.enqueued.borrow();
+        chance.pick(&enqueued[enqueued.len().saturating_sub(8)..])
+    }
+
+    pub(crate) fn note_enqueued(&self, enqueue: &Enqueue) {
+        self.enqueued.borrow_mut().extend(enqueue.messages.iter().map(|(id, body)| (text(*id), body.clone())));
     }
 
     /// Something that was delayed lately, or is due next. `sender`: of this end.
@@ -284,6 +248,10 @@ impl Origin {
     /// A body that no other message has.
     pub(crate) fn body(&self) -> String {
         self.bodies.set(self.bodies.get() + 1);
+        // An Error shows its code as its body, and the model finds pending messages by their bodies.
+        if self.has_pending && self.bodies.get() == 42 {
+            return self.body();
+        }
         self.bodies.get().to_string()
     }
 

@@ -8,6 +8,8 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use crate::executor::TabId;
+use crate::journal::Journal;
+use crate::running::{Bodies, Readings};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Held {
@@ -18,8 +20,9 @@ struct Held {
 }
 
 /// Who has which group.
-#[derive(Default)]
 pub(crate) struct Readers {
+    journal: Rc<Journal>,
+    pub(crate) readings: Readings,
     held: RefCell<Vec<Held>>,
     /// Tabs that were robbed of their locks, or never had any: what they believe does not count.
     outlaws: RefCell<BTreeSet<TabId>>,
@@ -31,6 +34,18 @@ pub(crate) struct Readers {
 }
 
 impl Readers {
+    pub(crate) fn new(journal: &Rc<Journal>) -> Self {
+        Self {
+            journal: Rc::clone(journal),
+            readings: Readings::default(),
+            held: RefCell::default(),
+            outlaws: RefCell::default(),
+            sleepers: RefCell::default(),
+            transactions: Cell::new(0),
+            turn: Cell::new(0),
+        }
+    }
+
     /// A number for a transaction.
     pub(crate) fn begin(&self) -> u64 {
         self.transactions.set(self.transactions.get() + 1);
@@ -75,6 +90,7 @@ impl Readers {
     /// A tab is gone.
     pub(crate) fn crash(&self, tab: TabId) {
         self.held.borrow_mut().retain(|held| held.tab != tab);
+        self.readings.release_tab(tab, self.journal.len());
     }
 
     /// A tab has let go of everything.
@@ -91,5 +107,14 @@ impl Readers {
     /// What a tab believes to have does not count any more.
     pub(crate) fn outlaw(&self, tab: TabId) {
         self.outlaws.borrow_mut().insert(tab);
+        self.readings.doubt(tab);
+    }
+
+    /// A transaction's receive returns these bodies, or fails.
+    pub(crate) fn answer(&self, tab: TabId, reading: usize, bodies: Option<Bodies>) {
+        self.readings.answer(reading, bodies, self.journal.len());
+        if self.outlaws.borrow().contains(&tab) {
+            self.readings.doubt(tab);
+        }
     }
 }

@@ -124,7 +124,7 @@ pub(crate) fn run(seed: u64, sabotage: Option<Sabotage>, is_told: bool) -> Resul
         retries: if has_faults { u64::from(u32::MAX) } else { origin.below(2) as u64 },
         models: vec![Model::of(world, has_bin, origin.shelf.is_some())],
         seen: 0,
-        ledger: Ledger::new(origin.has_jumps),
+        ledger: Ledger::new(origin.has_jumps, origin.has_pending),
         origin,
     };
     (0..TABS).for_each(|_| run.open_tab());
@@ -184,12 +184,13 @@ impl Run {
         let memory: Rc<dyn Store> = Rc::new(self.store.clone());
         let inner = match &self.origin.saboteur {
             Some(saboteur) => {
-                let origin = Rc::clone(&origin);
-                saboteur.store(memory, id, Rc::new(move || origin.history.commits(id)))
+                let (origin, aim) = (Rc::clone(&origin), Rc::clone(saboteur));
+                saboteur.store(memory, id, Rc::new(move || origin.history.is_making(id, |call| aim.aims_at(call))))
             }
             None => memory,
         };
-        let journaled = JournalStore { inner, journal: Rc::clone(&origin.journal), tab: id };
+        let journaled =
+            JournalStore { inner, journal: Rc::clone(&origin.journal), tasks: Rc::clone(&origin.tasks), tab: id };
         let own: Rc<dyn Locks> = Rc::new(origin.locks.of_tab(id));
         let locks = match &self.origin.saboteur {
             Some(saboteur) => saboteur.locks(own),
@@ -326,15 +327,22 @@ impl Run {
         let records = self.origin.history.take();
         self.ledger
             .note_refused(self.origin.shelf.iter().flat_map(|shelf| shelf.refused()), &self.origin.names.borrow());
+        let events = self.origin.journal.events.borrow()[self.seen..].to_vec();
+        self.ledger.note_expired(&events);
         self.ledger.enter(&records)?;
         let look = look(&self.origin, &self.store)?;
-        let events = self.origin.journal.events.borrow()[self.seen..].to_vec();
         if let Some(shelf) = &self.origin.shelf {
             self.origin.names.borrow_mut().refused = shelf.refused();
         }
         let names = self.origin.names.borrow();
         self.tell_of(&events, &names);
-        let mut search = Search::new(&names, (self.seen, &events), &records, &look, self.origin.counts_failures);
+        self.origin.note_robberies();
+        let journal = self.origin.journal.events.borrow();
+        let running = (self.seen..=journal.len())
+            .map(|number| self.origin.readers.readings.at(number, &journal, self.has_faults));
+        let running: Vec<_> = running.collect();
+        let mut search =
+            Search::new(&names, (self.seen, &events, &running), &records, &look, self.origin.counts_failures);
         self.models.iter().for_each(|model| search.run(model));
         let (found, furthest, steps) = (search.found, search.furthest, search.steps);
         self.origin

@@ -11,6 +11,7 @@ use pocket_broker::error::Result;
 use pocket_broker::store::{Change, Direction, Key, Mode, Range, Session, Source, Store, StoreName};
 use pocket_broker::{Guard, Locks};
 
+use crate::calls::{Call, Pending};
 use crate::conformance::support::chance::Chance;
 use crate::executor::TabId;
 
@@ -57,6 +58,20 @@ pub(crate) enum Sabotage {
     Mute,
     /// Long sleeps of the pollers take a minute too long.
     Oversleep,
+    /// A cancel counts messages and removes none.
+    NoCancel,
+    /// A cancel ignores its key.
+    CancelAll,
+    /// A replace removes nothing.
+    NoReplace,
+    /// A receive stores no mark, so running messages are cancelled, replaced and expired.
+    NoMark,
+    /// A message that is put on hold does not stay there.
+    NoHold,
+    /// Messages expire after half their time.
+    ShortLife,
+    /// Messages do not expire.
+    LongLife,
 }
 
 impl Sabotage {
@@ -94,7 +109,15 @@ impl Saboteur {
         self.sabotage == sabotage && (sabotage.is_rare() || self.chance.borrow_mut().one_in(3))
     }
 
-    /// `commits`: whether a transaction of the tab is being committed.
+    /// Whether it strikes at commits that this call may be part of.
+    pub(crate) fn aims_at(&self, call: &Call) -> bool {
+        match self.sabotage {
+            Sabotage::NoCancel => matches!(call, Call::Pending(Pending::Cancel(_))),
+            _ => matches!(call, Call::Commit(_)),
+        }
+    }
+
+    /// `commits`: whether the tab is making a call that it aims at.
     pub(crate) fn store(
         self: &Rc<Self>,
         inner: Rc<dyn Store>,
@@ -169,6 +192,7 @@ impl Store for BrokenStore {
                 saboteur: Rc::clone(&self.saboteur),
                 tab: self.tab,
                 is_commit: mode != Mode::ReadOnly && scope.contains(&StoreName::Conversations),
+                is_relaxed: mode == Mode::Relaxed,
                 commits: Rc::clone(&self.commits),
                 changes: RefCell::default(),
             });
@@ -187,6 +211,8 @@ struct BrokenSession {
     saboteur: Rc<Saboteur>,
     tab: TabId,
     is_commit: bool,
+    /// It belongs to the receive of a transaction.
+    is_relaxed: bool,
     commits: Rc<dyn Fn() -> bool>,
     /// Writes since the last read.
     changes: RefCell<Vec<Change>>,
@@ -205,6 +231,12 @@ impl BrokenSession {
         let arrives = changes.iter().any(|change| matches!(change, Change::Put(StoreName::Messages, ..)));
         if !arrives && self.saboteur.strikes(Sabotage::Cursor) {
             changes.retain(|change| matches!(change.store(), StoreName::Meta | StoreName::Definitions));
+        }
+        if self.is_relaxed && self.saboteur.strikes(Sabotage::NoMark) {
+            changes.clear();
+        }
+        if (self.commits)() && self.saboteur.strikes(Sabotage::NoCancel) {
+            changes.clear();
         }
         let is_put = |change: &Change, store| change.store() == store && matches!(change, Change::Put(..));
         if self.saboteur.strikes(Sabotage::Forgetful) {

@@ -30,6 +30,8 @@ pub(crate) struct Retry {
     pub(crate) postponed: u64,
     /// Until when the side waits.
     pub(crate) until: Option<f64>,
+    /// Since when the side is on hold.
+    pub(crate) held_since: Option<f64>,
     pub(crate) error: String,
 }
 

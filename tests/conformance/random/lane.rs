@@ -36,6 +36,17 @@ pub(crate) struct FailedAt {
     pub(crate) number: u64,
     /// It was delayed and never came there.
     pub(crate) was_delayed: bool,
+    pub(crate) attempts: u64,
+    /// The text of its error; `None` if it was delayed and could not be dispatched.
+    pub(crate) error: Option<String>,
+}
+
+impl FailedAt {
+    /// Whether it failed in this queue. A delayed SEND fails in none.
+    #[allow(dead_code, reason = "for the simulation")]
+    pub(crate) fn is_of(&self, queue: usize) -> bool {
+        self.queue == queue && !(self.was_delayed && self.end.is_some())
+    }
 }
 
 impl LaneKey {

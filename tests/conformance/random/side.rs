@@ -90,7 +90,12 @@ impl Side {
 
     /// RECEIVE passes it over if nobody names it.
     pub(crate) fn waits(&self) -> bool {
-        self.retry.as_ref().is_some_and(|retry| retry.until.is_some())
+        self.retry.as_ref().is_some_and(|retry| retry.until.is_some()) || self.held_since().is_some()
+    }
+
+    /// Since when it is on hold: RECEIVE passes it over even if somebody names it.
+    pub(crate) fn held_since(&self) -> Option<f64> {
+        self.retry.as_ref()?.held_since
     }
 
     /// What RECEIVE gives, in its order.

@@ -49,7 +49,9 @@ impl Call {
                 let end = resolve(model, end);
                 model.world.timer(&end, name, timeout.map(|timeout| at + timeout), body).map(drop)
             }
-            (Self::Receive(queue, wanted, top, _), answer) => receive(model, names, (*queue, wanted, *top), answer)?,
+            (Self::Receive(queue, wanted, top, _), answer) => {
+                receive(model, names, (*queue, wanted, *top), answer, now)?
+            }
             (Self::Move(end, goal), _) => {
                 let end = resolve(model, end);
                 model.relocate(names, &end, goal)
@@ -96,6 +98,7 @@ impl Call {
                 seen.map(drop)
             }
             (Self::Later(later), answer) => later.apply(model, names, answer, (now, false))?,
+            (Self::Pending(pending), answer) => pending.apply(model, answer)?,
             (Self::Resume, _) => {
                 model.resume();
                 Ok(())
@@ -140,7 +143,9 @@ impl Call {
             (Self::Receive(..), Answer::Received(messages)) => match messages.first() {
                 Some(first) => {
                     let taken = model.rows_of(names, messages);
-                    model.take(names, &first.conversation_group_id, &taken)
+                    let is_withheld = is_withheld(model, &taken, times.0, times.0);
+                    model.take(names, &first.conversation_group_id, &taken)?;
+                    if is_withheld { Err(ErrorCode::Terminated) } else { Ok(()) }
                 }
                 None => Ok(()),
             },
@@ -198,6 +203,7 @@ fn receive(
     names: &Names,
     (queue, wanted, top): (usize, &Wanted, Option<u32>),
     answer: Option<&Answer>,
+    now: f64,
 ) -> Result<Result<(), ErrorCode>, Differs> {
     if !model.is_there(queue) {
         return Ok(Err(ErrorCode::QueueNotFound));
@@ -230,6 +236,9 @@ fn receive(
     if !is_named && sides().any(|(side, _)| side.queue != queue || !may_give(side)) {
         return Err(Differs(format!("it is not their turn: {taken:?}")));
     }
+    if is_withheld(model, &taken, now, f64::INFINITY) {
+        return Err(Differs(format!("they are expired or on hold: {taken:?}")));
+    }
     let could = match &wanted {
         Wanted::Conversation(end) => model.world.sides.get(end).map_or(0, |side| side.unread().len()),
         Wanted::Anything | Wanted::Next | Wanted::Group(_) => model.unread_in(names, group),
@@ -241,6 +250,14 @@ fn receive(
     }
     model.take(names, group, &taken).map_err(|code| Differs(format!("{code:?} for {taken:?}")))?;
     Ok(Ok(()))
+}
+
+/// Whether a receive must not have returned these rows: one had expired by `now`, or its side has been on hold since before `before`.
+fn is_withheld(model: &Model, taken: &[(End, Vec<Row>)], now: f64, before: f64) -> bool {
+    taken.iter().any(|(end, rows)| {
+        let since = model.world.sides.get(end).and_then(Side::held_since);
+        since.is_some_and(|since| since < before) || rows.iter().any(|row| model.is_expired(&row.body, now))
+    })
 }
 
 /// Whether rows say how often they were tried.

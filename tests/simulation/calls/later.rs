@@ -100,7 +100,10 @@ impl Later {
             Self::Enqueue(enqueue, delay) => {
                 enqueue.messages.iter().for_each(|(id, body)| origin.note_id(*id, body));
                 let (messages, options) = (enqueue.messages(), options(origin, enqueue, *delay));
-                let ids = broker.enqueue_later(enqueue.place(), messages, options).await?;
+                let ids = match enqueue.pending(origin) {
+                    Some(pending) => broker.enqueue_with(enqueue.place(), messages, options, pending).await?,
+                    None => broker.enqueue_later(enqueue.place(), messages, options).await?,
+                };
                 Ok(self.learn(origin, &ids, false))
             }
             Self::Cancel(id, _) => broker.cancel(id).await.map(|was| self.unlearn(origin, was)),
@@ -118,7 +121,10 @@ impl Later {
             Self::Enqueue(enqueue, delay) => {
                 enqueue.messages.iter().for_each(|(id, body)| origin.note_id(*id, body));
                 let (messages, options) = (enqueue.messages(), options(origin, enqueue, *delay));
-                let ids = transaction.enqueue_later(enqueue.place(), messages, options).await?;
+                let ids = match enqueue.pending(origin) {
+                    Some(pending) => transaction.enqueue_with(enqueue.place(), messages, options, pending).await?,
+                    None => transaction.enqueue_later(enqueue.place(), messages, options).await?,
+                };
                 Ok(self.learn(origin, &ids, true))
             }
             Self::Cancel(id, _) => transaction.cancel(id).await.map(|was| self.unlearn(origin, was)),
@@ -193,7 +199,7 @@ impl Later {
             }
             Self::Enqueue(enqueue, delay) => return Ok(model.enqueue_later(enqueue, *delay, now)),
             Self::Cancel(_, body) => Ok(model.cancel(body)),
-            Self::Reschedule(_, body, to) => model.reschedule(body, *to),
+            Self::Reschedule(_, body, to) => model.reschedule(body, *to, now),
         };
         Ok(match (was, answer) {
             (Ok(false), Some(Answer::Was(true))) if !is_late && self.is_cancelled(model) => Ok(()),
@@ -215,7 +221,7 @@ impl Later {
     }
 }
 
-fn delay(origin: &Origin, chance: &mut Chance) -> Option<Delay> {
+pub(super) fn delay(origin: &Origin, chance: &mut Chance) -> Option<Delay> {
     let ms = chance.pick(&[0.0, 1.0, 0.5, 50.0, 500.0, 500.0, 3_000.0, 20_000.0, 70_000.0, 250_000.0])?;
     Some(match chance.below(6) {
         0 => Delay::At(origin.clock.now() - ms),

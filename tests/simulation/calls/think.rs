@@ -1,6 +1,6 @@
 //! What an application may do.
 
-use super::{Call, Later, Wanted};
+use super::{Call, Later, Pending, Wanted};
 use crate::conformance::random::model::{BIN, End, Ending};
 use crate::conformance::support::chance::Chance;
 use crate::failing::Unbury;
@@ -20,6 +20,7 @@ impl Call {
     fn any(origin: &Origin, chance: &mut Chance) -> Option<Self> {
         match origin.mix {
             Mix::Dialogs => Self::dialogs(origin, chance),
+            _ if origin.has_pending && chance.one_in(2) => Pending::think_up(origin, chance),
             // With messages under way.
             Mix::Later | Mix::Elsewhere if chance.one_in(16) => {
                 let ending = chance.pick(&[Ending::Plain, Ending::Plain, Ending::Error, Ending::Cleanup])?;
@@ -150,6 +151,9 @@ impl Enqueue {
             ordered,
             priority: if chance.one_in(3) { 9 } else { 5 },
             dedupe,
+            replace: false,
+            // A large batch outlives the run, whatever its queue says: the search tries every subset of the error queue.
+            time_to_live: (origin.has_pending && count > 3).then_some(1e9),
         };
         if enqueue.ordered && enqueue.key.is_none() {
             let bodies = enqueue.messages.iter().map(|(_, body)| body.clone());

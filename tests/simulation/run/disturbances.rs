@@ -13,6 +13,7 @@ impl Run {
         let tab = self.tabs.remove(number);
         self.origin.tell(|| format!("tab {} dies", tab.id));
         self.origin.history.crash(tab.id, self.origin.journal.len());
+        self.origin.note_robberies();
         self.origin.readers.crash(tab.id);
         self.origin.tasks.crash(tab.id);
         drop(tab.broker.take());
@@ -113,6 +114,7 @@ impl Run {
             return self.origin.locks.of_tab(tab.id).slip();
         }
         broker.suspend();
+        self.origin.note_robberies();
         self.origin.readers.sleep(tab.id);
         (tab.is_away, tab.is_frozen) = (true, self.origin.one_in(2));
     }

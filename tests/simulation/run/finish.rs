@@ -8,7 +8,6 @@ use futures_util::FutureExt;
 use super::{Run, Summary, open};
 use crate::actor::Actor;
 use crate::look::is_under_way;
-use crate::model::Model;
 use crate::origin::{Kind, Violation};
 
 impl Run {
@@ -48,18 +47,19 @@ impl Run {
         if self.origin.shelf.as_ref().is_some_and(|shelf| !shelf.is_empty()) || is_under_way(&self.store) {
             return Err(Violation { kind: Kind::Lost, text: "the store keeps something for ever".into() });
         }
-        let unread = |model: &Model| model.world.sides.values().any(|side| !side.unread().is_empty());
         if self.models.iter().any(|model| !model.delayed.is_empty()) {
             return Err(Violation { kind: Kind::Lost, text: "something is delayed for ever".into() });
         }
-        if self.models.iter().any(unread) {
-            return Err(Violation { kind: Kind::Lost, text: "something can't be received".into() });
+        let mut sides = self.models.iter().flat_map(|model| model.world.sides.values());
+        if let Some(side) = sides.find(|side| !side.unread().is_empty()) {
+            return Err(Violation { kind: Kind::Lost, text: format!("something can't be received: {side:?}") });
         }
         Ok(Summary { turns: self.origin.readers.turn.get(), commits: self.origin.journal.len(), lives: self.lives })
     }
 
     /// Closes every broker: whatever its application is doing, `close` comes to an end, and lets go of everything.
     fn close_tabs(&mut self) -> Result<(), Violation> {
+        self.origin.note_robberies();
         for tab in &self.tabs {
             let Some(broker) = tab.broker.take() else { continue };
             tab.is_open.set(false);
