@@ -248,3 +248,55 @@ fn a_poller_that_oversleeps_is_noticed_among_storage_faults() {
         assert!(seeds.any(is_late), "{text}");
     }
 }
+
+/// Whether a broken verb for pending messages is noticed within some of the seeds that use them, as this and with this in the text.
+fn is_found_in_pending(sabotage: Sabotage, kind: Kind, text: &str) -> bool {
+    let is_it = |found: Violation| found.kind == kind && found.text.contains(text);
+    let mut seeds = (1..).filter(|seed| Mix::has_pending(*seed)).take(SABOTAGED);
+    seeds.any(|seed| run(seed, Some(sabotage), false).is_err_and(is_it))
+}
+
+#[test]
+fn a_cancel_that_only_counts_is_noticed() {
+    assert!(is_found_in_pending(Sabotage::NoCancel, Kind::Revived, "was cancelled"));
+}
+
+#[test]
+fn a_cancel_that_ignores_its_key_is_noticed() {
+    assert!(is_found_in_pending(Sabotage::CancelAll, Kind::Unexplained, "Cancel(Which"));
+}
+
+#[test]
+fn a_cancel_of_a_running_message_is_noticed() {
+    assert!(is_found_in_pending(Sabotage::NoMark, Kind::Unexplained, "Cancel(Which"));
+}
+
+#[test]
+fn a_replace_that_removes_nothing_is_noticed() {
+    assert!(is_found_in_pending(Sabotage::NoReplace, Kind::Unexplained, "pending: there is"));
+}
+
+#[test]
+fn a_hold_that_does_not_last_is_noticed() {
+    assert!(is_found_in_pending(Sabotage::NoHold, Kind::Unexplained, "Failed, tried"));
+}
+
+#[test]
+fn an_early_expiry_is_noticed() {
+    assert!(is_found_in_pending(Sabotage::ShortLife, Kind::Expired, "and its time is"));
+}
+
+#[test]
+fn an_expiry_of_a_running_message_is_noticed() {
+    assert!(is_found_in_pending(Sabotage::NoMark, Kind::Expired, "while it was running"));
+}
+
+#[test]
+fn an_expired_message_that_is_received_is_noticed() {
+    assert!(is_found_in_pending(Sabotage::LongLife, Kind::Unexplained, "expired or on hold"));
+}
+
+#[test]
+fn an_expired_message_that_stays_is_noticed() {
+    assert!(is_found_in_pending(Sabotage::LongLife, Kind::Late, "a poll has left it"));
+}
