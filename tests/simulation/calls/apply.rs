@@ -290,6 +290,9 @@ impl Call {
         if code == ErrorCode::ConversationNotFound && self.names_what_is_gone(model) {
             return true;
         }
+        if code == ErrorCode::GroupInvalid && self.joins_another_service(model, names) {
+            return true;
+        }
         if code == ErrorCode::Conflict && model.is_elsewhere && self.changes_what_is_delayed() {
             // It has gone from the hop into the store since it was seen.
             return true;
@@ -309,6 +312,14 @@ impl Call {
             Self::Commit(done) => done.iter().any(|done| done.call.names_what_is_gone(model)),
             _ => false,
         }
+    }
+
+    /// It begins a dialog at a service that is gone, related to a conversation of another service. Either is a reason to refuse it.
+    fn joins_another_service(&self, model: &Model, names: &Names) -> bool {
+        let Self::Begin(begin) = self else { return false };
+        let related = begin.related_end().map(|end| model.clone().resolve(names, &end));
+        let related = related.and_then(|end| model.world.sides.get(&end));
+        model.world.queue_of(begin.from).is_none() && related.is_some_and(|side| side.home != begin.from)
     }
 
     /// Whether a transaction cancels or moves a delayed message.
