@@ -196,6 +196,10 @@ impl Model {
             None => return end.clone(),
         };
         self.take_row(end, row);
+        // It stays in its queue, so the lane retains no copy.
+        if let Some(side) = self.world.sides.get_mut(end) {
+            side.rows.retain(|copy| copy.body != row.body);
+        }
         let own = self.open_lane(queue, &LaneKey::Own, lane.map_or(5, |lane| lane.priority));
         let row = Row::new(row.kind, 0, &row.body);
         self.world.arrive(&own, vec![row.clone()]);
