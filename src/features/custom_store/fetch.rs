@@ -139,6 +139,7 @@ async fn dispatch(
     let arrive = |refused| Arrive {
         incoming: incoming.clone(),
         refused,
+        was_postponed: message.number_of_retries > 0,
         mode: settings.mode,
         removed: Removed(Vec::new()),
         fetched,
@@ -181,6 +182,11 @@ async fn dispatch(
             moved.push(message);
             drop(moved);
             core.wake_store_poller();
+            return Ok(());
+        }
+        // The store would give it again at once if it were only released. If this call fails, it stays held.
+        StepResult::Arrived(Arrived::Early(at)) => {
+            let _ = ask_to_the_end(core, "incrementFailureCount", store.increment_failure_count(message, at)).await;
             return Ok(());
         }
         _ => return Ok(()),

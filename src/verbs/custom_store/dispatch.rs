@@ -29,6 +29,8 @@ pub(crate) struct Arrive {
     pub(crate) incoming: Incoming,
     /// If it is to be dead-lettered: the error, and the number of attempts.
     pub(crate) refused: Option<(Error, u64)>,
+    /// Whether the store has counted a failure, and so has changed the message's time.
+    pub(crate) was_postponed: bool,
     pub(crate) mode: TransactionMode,
     /// The messages that the store has removed since the previous dispatch.
     pub(crate) removed: Removed,
@@ -40,12 +42,14 @@ pub(crate) struct Arrive {
 /// A message that was fetched longer ago is not dispatched.
 const SURELY_HELD: f64 = 50_000.0;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Arrived {
     /// The store is to remove it. The number is how many messages it produced.
     Done(u64),
     /// It is due at another time. If it was rescheduled, the forwarder updates the store.
     Moved,
+    /// It failed before, and was postponed to a time before this one, its due time, because the clock was set back.
+    Early(Instant),
     /// It was fetched too long ago, or before the page was suspended: another instance may have it by now.
     Stale,
 }
@@ -75,7 +79,11 @@ impl Arrive {
             Some(_) => return Ok(Arrived::Done(0)),
             None => {}
         }
-        if delayed.time > work.now || name.as_ref().is_some_and(|name| name.is_in_store && name.place.at > work.now) {
+        let due = name.as_ref().filter(|name| name.is_in_store).map(|name| name.place.at).filter(|at| *at > work.now);
+        if let Some(at) = due.filter(|_| self.was_postponed) {
+            return Ok(Arrived::Early(at));
+        }
+        if delayed.time > work.now || due.is_some() {
             // The clock was set back, or the message was rescheduled, after the fetch.
             return Ok(Arrived::Moved);
         }

@@ -2,7 +2,7 @@
 
 use futures_util::future::join;
 use pocket_broker::error::ErrorCode;
-use pocket_broker::{Broker, Fetched};
+use pocket_broker::{Broker, DelayedFilter, DelayedMessageStore, Fetched};
 
 use super::super::delayed::delivery::at;
 use super::super::support::custom_store::{Elsewhere, Trouble, settle};
@@ -13,6 +13,7 @@ use super::delivery::{arrived, enqueue_at, pass, settings};
 mount! {
     l06_what_was_fetched_long_ago_is_fetched_again,
     l08_a_clock_that_is_set_back_after_the_fetch_delivers_nothing_early,
+    l08_a_message_postponed_to_before_its_due_time_gets_that_time_back,
     l14_a_cancel_that_takes_its_time_says_nothing_of_what_was_delivered,
     l14_two_transactions_move_one_message,
     l14_what_the_store_shows_from_before_it_was_moved_is_not_delivered,
@@ -66,6 +67,20 @@ async fn l08_a_clock_that_is_set_back_after_the_fetch_delivers_nothing_early(sho
     assert!(arrived(shop).await.is_empty(), "its time has not come");
     pass(shop, &tab, MINUTE + 500.0).await;
     assert_eq!(arrived(shop).await, ["m1"], "the store holds it until then");
+    tab.close().await;
+}
+
+async fn l08_a_message_postponed_to_before_its_due_time_gets_that_time_back(shop: &Shop) {
+    let (tab, elsewhere) = open(shop).await;
+    enqueue_at(shop, &tab, "m1", at(MINUTE)).await;
+    settle().await;
+    let stored = async || elsewhere.select(&DelayedFilter::default()).await.expect("it answers").expect("it lists");
+    // A failed dispatch does this if the clock is set back meanwhile.
+    elsewhere.increment_failure_count(stored().await.remove(0), START).await.expect("it answers");
+    assert_eq!(pass(shop, &tab, 1.0).await, 0);
+    assert_eq!(stored().await[0].time, START + MINUTE);
+    pass(shop, &tab, MINUTE).await;
+    assert_eq!(arrived(shop).await, ["m1"]);
     tab.close().await;
 }
 
