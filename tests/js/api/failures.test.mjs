@@ -164,6 +164,8 @@ withPages("d35: what was put off before a reload, or in another page, is tried a
     const activation = h.state.broker.activate("kitchen", () => { throw new pb.RetryLater(3_600_000); });
     await activation.idle();
   });
+  // Without Web Locks, the group's lease is deleted in the background. A reload before that leaves it until it expires.
+  await other.step((h) => h.until(async () => (await h.state.broker.groups().toArray()).every(({ heldBy }) => heldBy === null), "the group's release"));
   await page.reload();
   const begin = async (h, _, name) => {
     h.state.broker ??= await h.open({}, name);
