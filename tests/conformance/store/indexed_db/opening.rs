@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use futures_util::future::join;
-use pocket_broker::store::CloseReason;
+use pocket_broker::store::{CloseReason, VERSION};
 
 use super::*;
 
@@ -64,7 +64,7 @@ async fn close_reason(disturb: impl AsyncFnOnce(&str)) -> CloseReason {
 async_test! { async fn a_connection_makes_way_for_other_tabs() {
     assert_eq!(close_reason(remove).await, CloseReason::Deleted);
     let upgrade = async |name: &str| {
-        open_elsewhere(name, 2).await;
+        open_elsewhere(name, VERSION + 1).await;
         close_elsewhere();
     };
     assert_eq!(close_reason(upgrade).await, CloseReason::UpgradedElsewhere);
@@ -73,7 +73,7 @@ async_test! { async fn a_connection_makes_way_for_other_tabs() {
 async_test! { async fn the_schema_is_complete() {
     let name = random_name();
     let _store = open(&name).await;
-    open_elsewhere(&name, 1).await;
+    open_elsewhere(&name, VERSION).await;
     let mut names: Vec<_> = StoreName::ALL.iter().map(|store| store.name()).collect();
     names.sort_unstable();
     assert_eq!(js("return [...globalThis.other.objectStoreNames].join();").as_string(), Some(names.join(",")));
