@@ -140,7 +140,7 @@ impl Broker {
         self.call(Call::Verb(Verb::AlterQueue(name.into(), options, QueueLimits::default())), None).await.map(drop)
     }
 
-    /// Sets the default time to live of a queue's messages, or its greatest length.
+    /// Sets the default time to live of a queue's messages, or its maximum length.
     ///
     /// # Errors
     /// `QueueNotFound`, `InvalidArgument`.

@@ -17,7 +17,7 @@ pub(crate) fn value(number: u64) -> Value {
     Value::from(float(number))
 }
 
-/// The value of a record whose key says everything.
+/// The value of a lookup. All of its data is in its key.
 pub(crate) fn empty() -> Value {
     Value::list(vec![Value::from(1u32)])
 }

@@ -116,7 +116,7 @@ impl Recover {
         if let FailureKind::Later(after) = self.failure.kind {
             retry.postponed += 1;
             let share = 1.0 - self.report.jitter.clamp(0.0, 1.0);
-            // Only a hold waits for ever.
+            // Only a hold has no end time.
             let after = after.map(|after| after.min(f64::MAX));
             return (Next::Delayed, Some(after.unwrap_or_else(|| (doubling(retry.postponed) * share).round())));
         }

@@ -97,7 +97,7 @@ export function resumeEverywhere(instanceId: string, queue: string | null = null
 /** What the back-offs need from their activation or route. */
 export interface BackoffOwner {
   readonly instanceId: string;
-  /** Of an activation. */
+  /** The activation's queue. A route has none. */
   readonly queue?: string;
   now(): number;
   /** A destination answers again after an outage. */

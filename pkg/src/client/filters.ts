@@ -51,7 +51,7 @@ export function pendingFilter(value: unknown): RawPendingFilter {
   return options(value, "filter", { key: (key, argument) => (key === null ? undefined : keyText(key, argument)), messageId: text });
 }
 
-/** For calls that change messages: a variable without a value is a slip, and must not select them all. */
+/** For calls that change messages: a variable without a value is a mistake, and must not select them all. */
 function refuseUnset<F extends object>(filter: F, value: unknown, names: readonly string[]): F {
   const unset = names.find((name) => Object.hasOwn(value ?? {}, name));
   if (unset !== undefined && Object.keys(filter).length === 0) throw invalid(`filter.${unset}`, "has no value. For every message, pass {}");
@@ -67,7 +67,7 @@ export function cancelFilter(value: unknown): RawPendingFilter {
   return retryFilter(value);
 }
 
-/** Of `returnToSource` and `discardFailed`, whose other fields may be undefined. */
+/** The filter of `returnToSource` and `discardFailed`. Released programs may pass undefined for every field but `key`. */
 export function redriveFilter(value: unknown): RawFailedFilter {
   return refuseUnset(failedFilter(value), value, ["key"]);
 }

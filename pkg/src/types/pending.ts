@@ -1,6 +1,6 @@
 import type { MessageId } from "./verbs.js";
 
-/** What keeps an order of its own, such as a record's id. At most 1 024 characters. A number is the same key as its decimal text. */
+/** Messages with the same key, such as a record's id, are handled in order. At most 1 024 characters. A number is the same key as its decimal text. */
 export type Key = string | number;
 
 /** Selects pending messages. An absent field matches every message. */

@@ -63,7 +63,7 @@ export function keyText(value: unknown, argument: string): string {
   throw invalid(argument, `must be a string or a finite number, not ${typeof value === "number" ? value : describe(value)}`);
 }
 
-/** A duration from 0 on; Infinity is one. */
+/** A duration of 0 or more, including Infinity. */
 export function milliseconds(value: unknown, argument: string): number {
   if (typeof value === "number" && value >= 0) return value;
   throw invalid(argument, `must be a number of milliseconds from 0 on, not ${typeof value === "number" ? value : describe(value)}`);

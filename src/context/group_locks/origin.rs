@@ -40,7 +40,7 @@ impl GroupLocks {
         }
     }
 
-    /// Whether a call has had the answer to a request for an origin-wide lock.
+    /// Whether a request for an origin-wide lock has been answered.
     pub(crate) fn has_asked(&self, call: u64) -> bool {
         let is_granted = |holders: &Holders| holders.calls.contains(&call);
         self.is_shared() && (self.groups.borrow().values().any(is_granted) || !self.elsewhere(call).is_empty())

@@ -48,7 +48,7 @@ pub(crate) enum Arrived {
     Done(u64),
     /// It is due at another time. If it was rescheduled, the forwarder updates the store.
     Moved,
-    /// It failed before, and was postponed to a time before this one, its due time, because the clock was set back.
+    /// It is not due until this time. The store has an earlier one, because a dispatch failed while the clock was set back.
     Early(Instant),
     /// It was fetched too long ago, or before the page was suspended: another instance may have it by now.
     Stale,

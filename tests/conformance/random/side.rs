@@ -93,7 +93,7 @@ impl Side {
         self.retry.as_ref().is_some_and(|retry| retry.until.is_some()) || self.held_since().is_some()
     }
 
-    /// Since when it is on hold: RECEIVE passes it over even if somebody names it.
+    /// Since when it is on hold: RECEIVE skips it even when asked for its conversation.
     pub(crate) fn held_since(&self) -> Option<f64> {
         self.retry.as_ref()?.held_since
     }

@@ -13,7 +13,7 @@ use crate::running::{Bodies, Running};
 type Taken = (Rc<str>, Vec<(End, Vec<Row>)>);
 
 impl Search<'_> {
-    /// What a call may have come to. When nobody knows what it gave, there are several ways.
+    /// The possible results of a call. There are several if its outcome is unknown.
     pub(super) fn alternatives(
         &self,
         index: usize,
