@@ -188,7 +188,7 @@ lint-js: build ## Biome, and TypeScript's types and doc comments
 	node --test --test-reporter=spec tests/js/types/compile.mjs
 	node .ci/docs.mjs
 
-size: build ## what a page downloads, gzip, against the budget
+size: build ## what a page downloads: the outbox entry and the engine, with gzip and Brotli, against their limits
 	@node .ci/size.mjs
 
 clean: ## remove everything that was built

@@ -1,22 +1,20 @@
-// What a page downloads to use the package, gzip -9: the wasm, and the JS that the main entry imports (the facade with the glue in it).
-// The budget is where it has to get to. What it weighs today is above that: it may not grow beyond the ceiling unseen. Whoever raises the
-// ceiling says in the commit what the bytes are for.
+// What a page downloads: the entry `pocket-broker/outbox`, and the engine, which is the main entry with its WebAssembly.
+// It fails if either exceeds its limit after gzip. A commit that raises the engine's limit says what the bytes are for.
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
-import { dirname, join, relative, resolve } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
+import { brotliCompressSync } from "node:zlib";
 
-const BUDGET = 70 * 1024;
-const CEILING = 568 * 1024;
+const LIMITS = { outbox: 3 * 1024, engine: 579 * 1024 };
 
 const pkg = resolve(fileURLToPath(import.meta.url), "../../pkg");
-const wasm = join(pkg, "wasm");
 
-/** The file that `.` of the exports names for a browser's import. */
-function entry() {
-  let target = JSON.parse(readFileSync(join(pkg, "package.json"), "utf8")).exports?.["."];
+/** The file that an export names for a browser's import. */
+function entry(name) {
+  let target = JSON.parse(readFileSync(join(pkg, "package.json"), "utf8")).exports?.[name];
   while (target !== null && typeof target === "object") target = target.browser ?? target.import ?? target.default;
-  if (typeof target !== "string") throw new Error("pkg/package.json exports no \".\"");
+  if (typeof target !== "string") throw new Error(`pkg/package.json exports no "${name}"`);
   return join(pkg, target);
 }
 
@@ -33,25 +31,23 @@ function reach(file, found = new Set()) {
   return found;
 }
 
-const rows = [...reach(entry()), join(wasm, "pocket_broker_bg.wasm")].map((file) => {
-  const bytes = readFileSync(file);
-  const kind = file.endsWith(".wasm") ? "wasm" : "facade and glue";
-  return { kind, name: relative(pkg, file), raw: bytes.length, gzip: execFileSync("gzip", ["-9c"], { input: bytes }).length };
-});
-const line = (name, raw, gzip) => console.log(`${name.padEnd(36)}${String(raw).padStart(10)}${String(gzip).padStart(10)}`);
-const sum = (some, key) => some.reduce((total, row) => total + row[key], 0);
-line("bytes", "raw", "gzip -9");
-for (const kind of ["wasm", "facade and glue"]) {
-  const some = rows.filter((row) => row.kind === kind);
-  if (some.length > 1) for (const { name, raw, gzip } of some) line(`  ${name}`, raw, gzip);
-  line(kind, sum(some, "raw"), sum(some, "gzip"));
+/** The bytes of these files: as they are, after gzip -9, and after Brotli at its highest level. */
+function measure(files) {
+  const contents = [...files].map((file) => readFileSync(file));
+  const sum = (pack) => contents.reduce((total, bytes) => total + pack(bytes).length, 0);
+  return [sum((bytes) => bytes), sum((input) => execFileSync("gzip", ["-9c"], { input })), sum(brotliCompressSync)];
 }
-const total = sum(rows, "gzip");
-line("total", sum(rows, "raw"), total);
-const kib = (bytes) => `${(bytes / 1024).toFixed(1)} KiB`;
-console.log(`size: ${kib(total)} of ${kib(BUDGET)}`);
-if (total > BUDGET) console.log(`size: ${kib(total - BUDGET)} over the budget`);
-if (total > CEILING) {
-  console.error(`size: more than the ceiling of ${kib(CEILING)}: take out what was added, or what is not earned`);
-  process.exit(1);
+
+const [wasm, script] = [measure([join(pkg, "wasm/pocket_broker_bg.wasm")]), measure(reach(entry(".")))];
+const sizes = { outbox: measure(reach(entry("./outbox"))), engine: wasm.map((bytes, index) => bytes + script[index]), "  WebAssembly": wasm, "  JavaScript": script };
+
+const kib = (bytes) => (bytes / 1024).toFixed(bytes < 10_240 ? 2 : 1);
+const line = (name, cells) => console.log(name.padEnd(16) + cells.map((cell) => cell.padStart(10)).join(""));
+line("KiB", ["raw", "gzip", "Brotli", "gzip limit"].map((title) => ` ${title}`));
+for (const [name, bytes] of Object.entries(sizes)) line(name, [...bytes, LIMITS[name]].filter(Boolean).map(kib));
+for (const [name, limit] of Object.entries(LIMITS)) {
+  const [, gzip] = sizes[name];
+  if (gzip <= limit) continue;
+  console.error(`size: the ${name} is ${gzip - limit} bytes over its limit of ${limit / 1024} KiB after gzip`);
+  process.exitCode = 1;
 }

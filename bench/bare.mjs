@@ -1,10 +1,10 @@
 /** The other side of every ratio: one object store, and nothing that plain IndexedDB would not ask for. */
 
-const promised = (request) => new Promise((resolve, reject) => {
+export const promised = (request) => new Promise((resolve, reject) => {
   request.onsuccess = () => resolve(request.result);
   request.onerror = () => reject(request.error);
 });
-const completed = (transaction) => new Promise((resolve, reject) => {
+export const completed = (transaction) => new Promise((resolve, reject) => {
   transaction.oncomplete = () => resolve();
   transaction.onabort = () => reject(transaction.error);
 });

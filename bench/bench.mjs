@@ -4,6 +4,7 @@ import { LINES as BLOCKING } from "./blocking.mjs";
 import { LINES as DELAYED } from "./delayed.mjs";
 import { LINES as GROWTH } from "./growth.mjs";
 import { LINES as AGAINST_BARE } from "./lines.mjs";
+import { LINES as OUTBOX } from "./outbox.mjs";
 import { LINES as PENDING } from "./pending.mjs";
 import { LINES as RIVALS } from "./rivals.mjs";
 import { LINES as SCALE } from "./scale.mjs";
@@ -11,7 +12,7 @@ import { LINES as TRANSMISSION } from "./transmission.mjs";
 
 export const ROUNDS = 11;
 export const QUICK_ROUNDS = 9;
-export const LINES = [...AGAINST_BARE, ...SCALE, ...DELAYED, ...TRANSMISSION, ...RIVALS, ...GROWTH, ...PENDING, ...BLOCKING];
+export const LINES = [...AGAINST_BARE, ...SCALE, ...DELAYED, ...TRANSMISSION, ...RIVALS, ...OUTBOX, ...GROWTH, ...PENDING, ...BLOCKING];
 
 /**
  * `largest`: how much the databases of the lines about growth and keys hold. `share`: how much of its target a line has to reach.

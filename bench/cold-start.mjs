@@ -6,6 +6,12 @@ const STARTS = {
     await broker.enqueue("rows", { n: 0 });
     return () => broker.count("rows");
   },
+  async outbox(database) {
+    const { openOutbox } = await import("/pkg/dist/outbox.js");
+    const outbox = await openOutbox(database);
+    await outbox.enqueue("rows", { n: 0 });
+    return () => outbox.count();
+  },
   async Dexie(database) {
     const { Dexie } = await import("./peers/dexie.js");
     const db = new Dexie(database, { chromeTransactionDurability: "strict" });

@@ -54,7 +54,7 @@ function line({ job: { fill, work }, operations, libraries = ALL, rivals = PEERS
 }
 
 /** A new worker has nothing loaded, and the server lets nothing be cached. Starting the worker is not timed. */
-function coldStart(library) {
+export function coldStart(library) {
   let worker;
   let database;
   const answer = () => new Promise((resolve, reject) => {
@@ -75,7 +75,7 @@ function coldStart(library) {
       worker.postMessage({});
       check(await answer(), 1, "the length of the queue");
       worker.terminate();
-      indexedDB.deleteDatabase(database);
+      for (const name of [database, `pocket-broker:outbox:${database}`]) indexedDB.deleteDatabase(name);
     },
   };
 }

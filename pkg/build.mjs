@@ -53,6 +53,7 @@ const ENTRIES = {
   inspector: inspector("./index.js"),
   "inspector-inline": inspector("./inline.js"),
   nats: beside("@nats-io/jetstream"),
+  outbox: {},
   react: beside("react"),
   "service-worker": beside(),
   testing: beside(),

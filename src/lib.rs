@@ -130,6 +130,7 @@ pub use model::history::{History, Pause, Report};
 pub use model::message::OutgoingMessage;
 pub use model::notification::{Critical, Dropped, ElectionMessage, Failed, Notification, RoleKind};
 pub use model::pending::{PendingFilter, PendingMessage, PendingState};
+pub use model::relay::{Receipt, RelayCheckpoint};
 pub use model::row_filter::RowFilter;
 pub use model::rows::{Message, Rows};
 pub use model::stats::Counts;
@@ -147,6 +148,7 @@ pub use verbs::enqueue::{DEDUPE_WINDOW, EnqueueOptions, PendingOptions};
 pub use verbs::move_conversation::Destination;
 pub use verbs::receive::ReceiveOptions;
 pub use verbs::redrive::FailedFilter;
+pub use verbs::relay::{Relayed, StagedRecord};
 pub use verbs::send::Send;
 pub use verbs::timer::TimerOptions;
 #[cfg(target_arch = "wasm32")]

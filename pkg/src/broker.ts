@@ -3,7 +3,6 @@ import { activate, type Drained, type Owner } from "./features/activation.js";
 import { resumeEverywhere } from "./client/backoff.js";
 import { abortSignal, instant, options, plain, text } from "./util/check.js";
 import type { Watched } from "./util/clock-hook.js";
-import type { Codec } from "./body/codec.js";
 import { refuseClone } from "./client/conversation.js";
 import { closedError, openRaw, rethrowOf, type Core } from "./client/core.js";
 import { DelayedCalls } from "./client/delayed.js";
@@ -16,6 +15,8 @@ import { cancelFilter, redriveFilter, retryFilter } from "./client/filters.js";
 import { thrown } from "./features/handlers.js";
 import { Line } from "./client/line.js";
 import { brokerStats, onHold } from "./body/messages.js";
+import { Passes } from "./features/relay/pass.js";
+import { relaySource, RunningRelay } from "./features/relay/relay.js";
 import { REPORT, Reporter, type Report } from "./features/report.js";
 import { Routes, type GivenRoute } from "./features/routes.js";
 import type { CloseReason, Notice, RawBroker } from "./wasm/raw.js";
@@ -31,6 +32,7 @@ import type { Definitions, QueueOptions, ServiceChange, StandardSchemaV1 } from 
 import type { DelayedMessages } from "./types/delayed.js";
 import type { Delivery, Route } from "./types/transmission.js";
 import type { BrokerStats, ConversationEndpoint, ConversationGroup, FailedFilter, Message, QueueInfo, RowFilter, Rows } from "./types/messages.js";
+import type { Relay, RelaySource } from "./types/outbox.js";
 import type { PendingFilter, PendingMessage } from "./types/pending.js";
 import type { BeginDialog, Conversation, ConversationRef, EndOptions, EndResult, EnqueueOptions, GroupRef, MessageId, OutgoingMessage, ReceiveOptions, SendOptions, TimerOptions } from "./types/verbs.js";
 import { bodyKey } from "./client/validation.js";
@@ -70,12 +72,12 @@ export class PocketBroker extends Target implements Broker {
   #closing: Promise<void> | undefined;
   #announced = false;
 
-  constructor(name: string, raw: RawBroker, maxMessageBytes: number, codec: Codec | undefined) {
+  constructor(name: string, raw: RawBroker, settings: Pick<Core, "maxMessageBytes" | "codec" | "hasOwnClock">) {
     super();
     this.name = name;
     this.instanceId = raw.instanceId;
     const core: Core = {
-      name, raw, maxMessageBytes, codec, line: this.#line, incoming: new Line(),
+      name, raw, ...settings, line: this.#line, incoming: new Line(),
       validators: raw.validators, storesBlobs: undefined, activations: 0, closed: undefined, readers: (queue) => this.#readers(queue),
     };
     this.#core = core;
@@ -156,6 +158,11 @@ export class PocketBroker extends Target implements Broker {
 
   request(dialog: BeginDialog & { timeout?: number; signal?: AbortSignal }, messageType: string, body?: unknown, options?: SendOptions): Promise<Message> {
     return request(this.#core, this.#open, dialog, messageType, body, options);
+  }
+
+  relay(source?: RelaySource): Relay {
+    const names = reading(() => relaySource(source, this.name));
+    return new RunningRelay(this.#core, this, names);
   }
 
   async cancel(queue: string, filter: PendingFilter): Promise<number> {
@@ -259,6 +266,11 @@ export class PocketBroker extends Target implements Broker {
       resume: (queues = []) => this.#endWaits(queues),
       isAllOnHold: (queue) => this.#isAllOnHold(queue),
       isTransmittable: () => openRaw(core).isTransmittable().catch(rethrowOf(core)),
+      relay: async (source) => {
+        const { blocked } = await new Passes(core, relaySource(source, this.name)).run();
+        for (const error of blocked.values()) if (error !== undefined) throw error;
+        return blocked.size > 0;
+      },
       warn: (source, error) => { if (core.closed === undefined) core.raw.warn(source, ...thrown(error)); },
     };
   }

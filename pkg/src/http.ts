@@ -3,15 +3,25 @@
  *
  * @packageDocumentation
  */
+import { checked } from "./checked.js";
 import { envelopeTransport } from "./http/envelope.js";
 import { transportOptions } from "./http/options.js";
 import { plainTransport } from "./http/plain.js";
-import type { HttpTransportOptions } from "./types/http.js";
+import { toStoredRequest as store } from "./http/to-stored-request.js";
+import type { HttpTransportOptions, StoredRequest } from "./types/http.js";
 import type { Transport } from "./types/transmission.js";
 
 export { replay } from "./http/replay.js";
-export { toStoredRequest } from "./http/stored-request.js";
 export type { HttpOptions, HttpTransportOptions, ReplayOptions, StoredRequest, Verdict } from "./types/http.js";
+
+/**
+ * A request as data, to be stored: `enqueue(queue, await toStoredRequest(request))`. It is the function of `pocket-broker/outbox`, with errors of the main entry's class.
+ *
+ * Errors: InvalidArgument.
+ */
+export function toStoredRequest(request: Request): Promise<StoredRequest> {
+  return store(request).catch((error: unknown) => checked(() => { throw error; }));
+}
 
 /**
  * A transport that POSTs messages to an HTTP endpoint, for `broker.route`. With the plain protocol, answers mean what they mean for `replay`; docs/replay.md has the table.

@@ -30,6 +30,7 @@ export type { DelayedDeliverySettings, DelayedFilter, DelayedMessage, DelayedMes
 export type { Definitions, PriorityRule, QueueOptions, SentBy, ServiceChange, ServiceOptions, StandardSchemaV1, Validation } from "./types/definitions.js";
 export type { BrokerStats, ConversationEndpoint, ConversationGroup, ConversationState, FailedFilter, FailedMessage, Message, QueueInfo, RowFilter, Rows, TransmissionRow } from "./types/messages.js";
 export type { NamesOf } from "./types/names.js";
+export type { Relay, RelaySource } from "./types/outbox.js";
 export type { Key, PendingFilter, PendingMessage } from "./types/pending.js";
 export type { Received, Selected, SystemMessages } from "./types/receiving.js";
 export type { BodyOf, QueueBodyOf, Sends } from "./types/sending.js";

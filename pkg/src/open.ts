@@ -5,6 +5,7 @@ import { Codec } from "./body/codec.js";
 import { functionsFor, lacking, misshapen } from "./features/delayed-store.js";
 import { BrokerError, invalid, isBrokerError, reading, rethrow } from "./util/errors.js";
 import { swapInstanceId } from "./util/eviction.js";
+import { outboxDatabase } from "./util/staged.js";
 import { load } from "./wasm/load.js";
 import { unlessAborted } from "./util/abort.js";
 import type { CloseReason, Notice, RawBroker, RawOpenOptions } from "./wasm/raw.js";
@@ -66,7 +67,7 @@ export async function openBroker(name: string, openOptions?: OpenOptions): Promi
     }).then((raw) => verified(raw, codec, signal), rethrow);
   store?.opens(opening, codec);
   const raw = await unlessAborted(opening, signal, closeQuietly);
-  broker = new PocketBroker(name, raw, maxMessageBytes, codec);
+  broker = new PocketBroker(name, raw, { maxMessageBytes, codec, hasOwnClock: clock !== undefined });
   if (storage !== "memory") broker.detectLoss(lastInstanceId);
   if (closed !== undefined) broker.closed(closed);
   clock?.hook?.watch(broker.watched());
@@ -80,12 +81,14 @@ export async function openBroker(name: string, openOptions?: OpenOptions): Promi
   }
 }
 
-/** Deletes the database, if there. Other contexts' brokers close themselves first (event "close"). Errors: LoadFailed, StorageUnavailable, UpgradeBlocked. */
+/** Deletes the database, if there, and the staging store of `openOutbox`. Other contexts' brokers close themselves first (event "close"). Errors: LoadFailed, StorageUnavailable, UpgradeBlocked. */
 export async function deleteBroker(name: string): Promise<void> {
   reading(() => checkName(name));
   const glue = await load(undefined);
   // A deliberate deletion is not a loss. This comes first, because other tabs may reopen the broker at once.
   swapInstanceId(name);
+  // The outbox goes first. If the tab dies in between, a later broker of this name must not get the old messages.
+  await glue.deleteBroker(outboxDatabase(name)).catch(rethrow);
   await glue.deleteBroker(name).catch(rethrow);
 }
 

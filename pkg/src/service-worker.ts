@@ -12,6 +12,7 @@ import { SyncAttempts, type SyncEvent } from "./service-worker/sync.js";
 import type { Handler } from "./types/activation.js";
 import type { Broker } from "./types/broker.js";
 import type { Definitions } from "./types/definitions.js";
+import type { RelaySource } from "./types/outbox.js";
 import type { BackgroundSyncOptions, HandleSyncOptions } from "./types/service-worker.js";
 
 export type { BackgroundSyncOptions, HandleSyncOptions } from "./types/service-worker.js";
@@ -19,8 +20,8 @@ export type { BackgroundSyncOptions, HandleSyncOptions } from "./types/service-w
 const TAG = "pocket-broker";
 
 /**
- * Call it at the top of a service worker: it listens from there on. At a `sync` event it opens the broker, transmits by the routes that `open` has given it, and drains `queues` with
- * their handlers; what has failed before is tried at once. While anything is left that could go (messages for which there is a route; messages of `queues`, unless the queue or its
+ * Call it at the top of a service worker: it listens from there on. At a `sync` event it opens the broker, relays what is staged if `relay` is given, transmits by the routes that `open` has given it, and drains `queues` with
+ * their handlers; what has failed before is tried at once. While anything is left that could go (staged records; messages for which there is a route; messages of `queues`, unless the queue or its
  * activation is off or they are on hold) the event fails, and the browser sends another one later. Nothing is given up at the last one (`lastChance`): what is left waits for the next event, or a page.
  *
  * The broker is this function's: it stays open from the first event on, as long as the browser lets the worker live, and `open` is called again after it was closed.
@@ -32,11 +33,11 @@ const TAG = "pocket-broker";
  * @returns The way out: listens no more, and closes the broker.
  */
 export function handleSync<D extends Definitions = any>(open: () => Promise<Broker<D>>, options?: NoInfer<HandleSyncOptions<D>>): () => void {
-  const { tag = TAG, queues = new Map<string, Handler>(), recoverability = {} } = checked(() => {
+  const { tag = TAG, queues = new Map<string, Handler>(), recoverability = {}, relay = false } = checked(() => {
     if (typeof open !== "function") throw invalid("open", `must be a function that opens the broker, not ${describe(open)}`);
-    return read(options, "options", { tag: text, queues: readHandlers, recoverability: policy });
+    return read(options, "options", { tag: text, queues: readHandlers, recoverability: policy, relay: readRelay });
   });
-  const attempts = new SyncAttempts(open, queues, recoverability);
+  const attempts = new SyncAttempts(open, queues, recoverability, relay);
   const heard = (event: Event): void => {
     const sync = event as SyncEvent;
     if (sync.tag === tag) sync.waitUntil(attempts.answer(sync));
@@ -79,6 +80,12 @@ function readHandlers(value: unknown, argument: string): ReadonlyMap<string, Han
     if (!isHandler) throw invalid(`${argument}[${JSON.stringify(queue)}]`, `must be a handler: a function, or an object with one for each message type, not ${describe(handler)}`);
   }
   return new Map(handlers as [string, Handler][]);
+}
+
+function readRelay(value: unknown, argument: string): boolean | RelaySource {
+  if (typeof value === "boolean") return value;
+  const { database, store } = read(value, argument, { database: text, store: text });
+  return { database: text(database, `${argument}.database`), store: text(store, `${argument}.store`) };
 }
 
 function readNames(value: unknown, argument: string): string[] {

@@ -18,6 +18,7 @@ pub(crate) mod deliver;
 pub(crate) mod deprecated;
 mod lifecycle;
 mod pending;
+mod relay;
 mod signals;
 pub(crate) mod transmit;
 mod verbs;
@@ -219,22 +220,25 @@ impl Broker {
     /// # Errors
     /// Storage errors. `StorageCorrupt` and `QuotaExceeded` are reported after the other due work is done.
     pub async fn poll(&self) -> Result<u64> {
+        let (mut moved, problem) = self.poll_due().await?;
+        problem.map_or(Ok(()), Err)?;
+        let round = poll_store(&self.core, true).await;
+        moved += round.moved + self.transmit_due().await;
+        round.problem.map_or(Ok(moved), Err)
+    }
+
+    /// Processes what is due in this database. Returns how many messages that produced, and what stopped it early.
+    async fn poll_due(&self) -> Result<(u64, Option<Error>)> {
         let now = self.core.host.clock.now();
         let mut moved = 0;
         loop {
             self.check_open()?;
             let polled = self.core.poll().await?;
             moved += polled.moved;
-            if let Some(problem) = polled.problem {
-                return Err(problem);
-            }
-            if !self.core.is_still_due(polled.next, now) {
-                break;
+            if polled.problem.is_some() || !self.core.is_still_due(polled.next, now) {
+                return Ok((moved, polled.problem));
             }
         }
-        let round = poll_store(&self.core, true).await;
-        moved += round.moved + self.transmit_due().await;
-        round.problem.map_or(Ok(moved), Err)
     }
 
     /// Begins a transaction: its verbs are committed together or not at all.

@@ -24,7 +24,7 @@ pub(crate) struct FailedAt {
     /// The name of the broker that processed it.
     pub(crate) endpoint: Rc<str>,
     pub(crate) at: Instant,
-    /// The message was delayed and could not be dispatched. `queue` is then its destination: a queue name or a handle.
+    /// The message never arrived: it could not be dispatched or relayed. `queue` is its destination, a name or a handle.
     pub(crate) was_delayed: bool,
 }
 
@@ -40,7 +40,7 @@ impl FailedAt {
         Key::list(["f".into(), key, Key::Text(Rc::clone(&self.queue)), record::float(number).into()])
     }
 
-    /// Whether the row holds an unreadable record instead of a message. It can be deleted, but not redriven.
+    /// Whether the row holds an unreadable or invalid record instead of a message. It can be deleted, but not redriven.
     pub(crate) fn is_quarantined(&self) -> bool {
         self.attempts == 0 && self.error.code.is_some()
     }

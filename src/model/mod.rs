@@ -22,6 +22,7 @@ pub(crate) mod pending;
 pub(crate) mod queue;
 pub(crate) mod ready_index;
 pub(crate) mod record;
+pub(crate) mod relay;
 pub(crate) mod row_filter;
 pub(crate) mod rows;
 pub(crate) mod sequences;

@@ -9,7 +9,7 @@ use crate::base::Value;
 use crate::model::delayed::run::Run;
 use crate::model::lane::{LaneRecord, named, names_of_key};
 use crate::model::pending::{delayed_lookups, failed_lookups};
-use crate::model::{Conversation, RunKey};
+use crate::model::{Conversation, LaneKey, RunKey};
 use crate::store::StoreName;
 use crate::work::{Outcome, UnitOfWork, for_all};
 
@@ -20,9 +20,10 @@ pub(crate) fn lanes(work: &mut UnitOfWork<'_>, service: Option<u32>, key: &Rc<st
     let failed = work.get_keys(StoreName::Members, failed_lookups(Some(key)), None);
     let mut numbers: Vec<u64> = failed?.iter().filter_map(failed_lane).collect();
     numbers.extend(own.transpose()?.unwrap_or_default());
-    // Lanes that the same transaction has begun are not stored yet.
+    // Lanes that the same commit has begun are not stored yet. One for a single message may be in the error queue.
     for (lane, number) in work.changes.lanes.iter() {
-        if Some(lane.service) == service && lane.key.text() == Some(key) && !numbers.contains(number) {
+        let is_of_key = Some(lane.service) == service && lane.key.text() == Some(key);
+        if (is_of_key || matches!(lane.key, LaneKey::Own(_))) && !numbers.contains(number) {
             numbers.push(*number);
         }
     }

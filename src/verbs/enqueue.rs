@@ -28,7 +28,7 @@ const MAX_TEXT: usize = 1_024;
 const MAX_WINDOW: f64 = 3_155_760_000_000.0;
 
 /// The options of `enqueue`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct EnqueueOptions {
     /// Messages with the same key are received in order, by one reader at a time. Default: the whole queue is one lane.
     pub key: Option<Rc<str>>,
@@ -194,11 +194,7 @@ impl Enqueue {
             return Ok(Enqueued::Before(first));
         }
         let (priority, message_type) = (self.priority(), Rc::from(DEFAULT));
-        let lane = |message: &OutgoingMessage| {
-            let key =
-                if self.options.ordered { self.key() } else { LaneKey::Number(slot_of(message) % UNORDERED_LANES) };
-            To::Lane { queue: Rc::clone(&self.queue), key, priority }
-        };
+        let lane = |message| To::Lane { queue: Rc::clone(&self.queue), key: self.lane_key(message), priority };
         // Unordered messages are grouped by lane, so that each lane's are stored together.
         let all = || self.messages.iter().enumerate();
         let of_slot = |slot| all().filter(move |(_, message)| slot_of(message) % UNORDERED_LANES == slot);
@@ -234,13 +230,18 @@ impl Enqueue {
         Some(DedupeKey { queue, id: Rc::clone(id) })
     }
 
-    fn priority(&self) -> u32 {
+    pub(super) fn priority(&self) -> u32 {
         num_traits::ToPrimitive::to_u32(&self.options.priority).unwrap_or(5)
     }
 
     /// The lane key of ordered messages.
     fn key(&self) -> LaneKey {
         self.options.key.as_ref().map_or(LaneKey::DEFAULT, |key| LaneKey::Text(Rc::clone(key)))
+    }
+
+    /// The lane key of a message that arrives by itself.
+    pub(super) fn lane_key(&self, message: &OutgoingMessage) -> LaneKey {
+        if self.options.ordered { self.key() } else { LaneKey::Number(slot_of(message) % UNORDERED_LANES) }
     }
 
     /// Assigns the messages to lanes. Unordered ones go round-robin, starting at a lane that the first message's id selects.

@@ -26,6 +26,7 @@ mod prefetch;
 pub(crate) mod receive;
 mod receive_selection;
 pub(crate) mod redrive;
+pub(crate) mod relay;
 pub(crate) mod send;
 pub(crate) mod timer;
 pub(crate) mod transmit;
@@ -66,6 +67,7 @@ use crate::verbs::group_state::GroupState;
 use crate::verbs::pending::ChangePending;
 use crate::verbs::receive::{Received, check_timeout, receive};
 use crate::verbs::redrive::Redriven;
+use crate::verbs::relay::{Relay, Relayed, StagedRecord};
 use crate::work::{Interrupt, Outcome, UnitOfWork};
 
 /// A verb with its arguments. All verbs share this one type, and so one call path, which keeps the wasm small.
@@ -74,6 +76,7 @@ pub(crate) enum Verb {
     BeginDialog(Begun),
     Send(Send),
     Enqueue(Enqueue),
+    Relay(Relay),
     Receive(Rc<str>, ReceiveOptions),
     /// The next group of a queue, and how long to wait for one.
     GetConversationGroup(Rc<str>, Option<f64>),
@@ -144,6 +147,7 @@ pub(crate) enum Answer {
     Transmission(transmit::StepResult),
     Recovered(Recovered),
     Redriven(Redriven),
+    Relayed(Relayed),
     Delivered(Delivery),
     RepairOutcome(RepairOutcome),
     /// The verb goes on as this one, after a flush in the same storage transaction.
@@ -206,6 +210,7 @@ impl Verb {
                 Enqueued::Later(ids) => Answer::Delayed(ids),
                 Enqueued::Before(id) => Answer::Duplicate(id),
             }),
+            Self::Relay(relay) => relay.run(work).map(Answer::Relayed),
             Self::Cancel(cancel) => cancel.run(work).map(Answer::Was),
             Self::Reschedule(reschedule) => reschedule.run(work).map(Answer::Was),
             Self::Receive(queue, options) => {
@@ -295,6 +300,7 @@ impl Verb {
             Self::Repair((store, _)) => !matches!(store, StoreName::Delayed | StoreName::Members | StoreName::Archive),
             Self::Send(send) => send.delay.is_none(),
             Self::Enqueue(enqueue) => enqueue.options.delay.is_none() && !enqueue.pending.replace,
+            Self::Relay(relay) => relay.records.iter().all(StagedRecord::is_plain),
             Self::Define(..) | Self::AlterQueue(..) | Self::AlterService(..) => false,
             Self::DropService(_) | Self::DropQueue(_) => false,
             Self::Attempts(.., attempt) => *attempt == Attempt::Withdrawn,
@@ -309,6 +315,7 @@ impl Verb {
             Self::Send(Send { messages, .. }) | Self::Enqueue(Enqueue { messages, .. }) => {
                 messages.iter().map(|message| message.body.size).sum()
             }
+            Self::Relay(relay) => relay.records.iter().map(|record| record.message.body.size).sum(),
             Self::BeginTimer(timer) => timer.size(),
             Self::Custom(step) => step.size(),
             Self::Transmit(step) => step.size(),

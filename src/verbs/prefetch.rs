@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use crate::base::{Decoded, EndpointId};
 use crate::context::Context;
+use crate::model::relay::RelayCheckpoint;
 use crate::rules::membership;
 use crate::store::StoreName;
 use crate::verbs::Verb;
@@ -28,6 +29,12 @@ impl Verb {
                 }
             }
             Self::Enqueue(enqueue) => enqueue.prefetch(context, reads),
+            Self::Relay(relay) => {
+                reads.want(StoreName::Meta, RelayCheckpoint::key(&relay.source));
+                let first =
+                    relay.records.first().and_then(|first| Some(context.catalog().queues.get(&first.queue)?.number));
+                first.into_iter().for_each(|queue| reads.want_queue(queue));
+            }
             Self::Pending(change) => {
                 context
                     .catalog()

@@ -24,6 +24,7 @@ mod outgoing;
 mod output;
 mod page;
 mod registry;
+mod relay;
 mod settings;
 mod signal;
 mod transaction;

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use js_sys::Array;
+use uuid::Uuid;
 use wasm_bindgen::prelude::*;
 
 use super::input::{flag, names, number, text};
@@ -48,7 +49,8 @@ pub(super) struct Columns {
 }
 
 impl Columns {
-    fn messages(self, core: &Core) -> Vec<OutgoingMessage> {
+    /// The messages, each with the next id of `ids`.
+    pub(super) fn messages(self, ids: &mut dyn FnMut() -> Uuid) -> Vec<OutgoingMessage> {
         let types = match self.types.as_string() {
             Some(name) => vec![Rc::from(name); self.sizes.len()],
             None => names(self.types.unchecked_ref()),
@@ -57,7 +59,7 @@ impl Columns {
         let headers = self.headers.map(|headers| Value(headers.into()));
         let message = |(index, (message_type, size)): (usize, (Rc<str>, f64))| OutgoingMessage {
             message_type,
-            id: core.host.ids.uuid(),
+            id: ids(),
             headers: headers
                 .as_ref()
                 .map(|headers| headers.item(index))
@@ -75,7 +77,7 @@ impl Columns {
 
 /// SEND of many messages on one conversation, and their ids.
 pub(super) fn send_many(core: &Core, handle: String, columns: Columns, when: &JsValue) -> (Verb, JsValue) {
-    let messages = columns.messages(core);
+    let messages = columns.messages(&mut || core.host.ids.uuid());
     let ids = ids(&messages);
     (
         Verb::Send(Send { to: vec![handle.into()], messages, delay: delay(when), validated_by: Some(core.catalog()) }),
@@ -91,10 +93,18 @@ pub(super) fn enqueue(
     headers: JsValue,
     options: &JsValue,
 ) -> (Verb, JsValue) {
-    let mut messages = columns.messages(core);
+    let mut messages = columns.messages(&mut || core.host.ids.uuid());
     let headers = (!headers.is_undefined()).then(|| Part::from(Value(headers)));
     messages.iter_mut().for_each(|message| message.headers.clone_from(&headers));
     let ids = ids(&messages);
+    let (options, pending) = enqueue_options(options);
+    (
+        Verb::Enqueue(Enqueue { queue: queue.into(), messages, options, pending, validated_by: Some(core.catalog()) }),
+        ids,
+    )
+}
+
+pub(super) fn enqueue_options(options: &JsValue) -> (EnqueueOptions, PendingOptions) {
     let pending =
         PendingOptions { replace: flag(options, "replace") == Some(true), time_to_live: number(options, "timeToLive") };
     let usual = EnqueueOptions::default();
@@ -106,10 +116,7 @@ pub(super) fn enqueue(
         dedupe_window: number(options, "dedupeWindow").unwrap_or(usual.dedupe_window),
         delay: delay(options),
     };
-    (
-        Verb::Enqueue(Enqueue { queue: queue.into(), messages, options, pending, validated_by: Some(core.catalog()) }),
-        ids,
-    )
+    (options, pending)
 }
 
 /// Reads `delay` or `deliverAt`. `None` means now.

@@ -25,7 +25,7 @@ pub(super) fn instant(time: Option<f64>) -> Value {
 pub(super) fn answer(answer: Answer, done: JsValue) -> JsValue {
     match answer {
         Answer::Done | Answer::Moved(_) | Answer::RepairOutcome(_) | Answer::More(_) => done,
-        Answer::Custom(_) | Answer::Transmission(_) | Answer::Delivered(_) => done,
+        Answer::Custom(_) | Answer::Transmission(_) | Answer::Delivered(_) | Answer::Relayed(_) => done,
         Answer::Duplicate(first) => Value::from_bytes(first.as_bytes()).0,
         Answer::Delayed(delayed) => ids(delayed.into_iter()),
         Answer::Was(was) => was.into(),

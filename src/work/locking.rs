@@ -74,7 +74,7 @@ impl UnitOfWork<'_> {
 
     fn caller(&self) -> Caller {
         let transaction = match self.purpose {
-            Purpose::Commit => None,
+            Purpose::Commit | Purpose::Relay => None,
             Purpose::CommitOf(transaction) | Purpose::DryRun(transaction) => Some(transaction),
         };
         Caller { call: self.call, transaction }

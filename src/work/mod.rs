@@ -39,6 +39,8 @@ pub(crate) enum Purpose {
     Commit,
     /// The commit of this transaction. Its preconditions are checked again, since they may no longer hold.
     CommitOf(u64),
+    /// A relay's batch. As in a transaction, the messages already have their ids, and no flush comes between them.
+    Relay,
     /// A call inside this transaction, or a view. Nothing is written.
     DryRun(u64),
 }

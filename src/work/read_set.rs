@@ -51,7 +51,9 @@ impl ReadSet {
         match self.answers.iter().position(|(other, _)| *other == request).and_then(|index| self.answers.get(index)) {
             Some((_, answer)) => Ok(answer),
             None => {
-                self.requests.push(request);
+                if !self.requests.contains(&request) {
+                    self.requests.push(request);
+                }
                 Err(Interrupt::NeedsRead)
             }
         }

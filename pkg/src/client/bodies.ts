@@ -28,7 +28,12 @@ export function takeBody(core: Core, body: unknown, name: string): Body {
   return surveyed(core, value, new Surveyor().look(value), () => name);
 }
 
-/** The same for a message from outside. The rules read an Error's code and description, so these two bypass the codec, and nothing else does. */
+/** Measures a body that is already a clone, because it was read from storage. */
+export function takeClone(core: Core, body: unknown): Body {
+  return surveyed(core, body, new Surveyor().look(body), () => "body");
+}
+
+/** The same as `takeBody` for a message from outside. The rules read an Error's code and description, so these two bypass the codec, and nothing else does. */
 export function takeIncoming(core: Core, messageType: unknown, body: unknown): Body {
   if (core.codec === undefined || messageType !== SystemMessage.Error) return takeBody(core, body, "body");
   const { code, description } = Object(body) as Record<string, unknown>;
@@ -78,6 +83,12 @@ async function settleBlobs(core: Core, taken: Body, blobs: readonly Blob[], name
   if (core.storesBlobs) return;
   taken.value = await packBlobs(taken.value, blobs, name);
   taken.packing = WITH_BYTES;
+}
+
+/** Bodies as columns: values, packings (undefined when all are 0) and sizes. */
+export function columnsOf(bodies: readonly Body[]): [unknown[], Uint32Array | undefined, Float64Array] {
+  const packings = bodies.some(({ packing }) => packing !== 0) ? Uint32Array.from(bodies, ({ packing }) => packing) : undefined;
+  return [bodies.map(({ value }) => value), packings, new Float64Array(bodies.map(({ size }) => size))];
 }
 
 /** The store's own refusal of a body says which part of it, where that can be told. */

@@ -11,6 +11,8 @@ export interface Core {
   readonly raw: RawBroker;
   readonly maxMessageBytes: number;
   readonly codec: Codec | undefined;
+  /** Whether the application gave a `clock`, whose time may differ from `Date.now()`. */
+  readonly hasOwnClock: boolean;
   /** Keeps the calls outside of transactions in order. */
   readonly line: Line;
   /** The same for `deliver`. */

@@ -51,6 +51,12 @@ export function validate(core: Core, rule: Rule, names: readonly string[], bodie
   return { ready, check: () => { checkAll(core, rule, names, copies, name); } };
 }
 
+/** Throws ValidationFailed unless a body is what the queue wants, by the definitions that this context has now. */
+export function queueCheck(core: Core, queue: string): (body: unknown) => void {
+  const check = checkOf(core, { queue }, core.raw.bodyOf(queue));
+  return (body) => check?.(body, "body");
+}
+
 /** Checks the bodies of message types, or of a queue, that are known here. Whether all of them are. */
 function checkAll(core: Core, rule: Rule, names: readonly string[], bodies: readonly unknown[], name: (index: number) => string): boolean {
   const checks = new Map<string, Check | undefined>();

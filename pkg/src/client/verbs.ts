@@ -1,5 +1,5 @@
 import { describe, items, text } from "../util/check.js";
-import { namePart, takeBodies, takeBody, type Body } from "./bodies.js";
+import { columnsOf, namePart, takeBodies, takeBody, type Body } from "./bodies.js";
 import { unpack } from "../body/blobs.js";
 import { receiveAlone, receiveIn } from "./codec-receive.js";
 import { BegunConversation } from "./conversation.js";
@@ -217,12 +217,6 @@ export class VerbCalls implements Verbs {
       return refuse(error);
     }
   }
-}
-
-/** Bodies as columns: values, packings (undefined when all are 0) and sizes. */
-function columnsOf(bodies: readonly Body[]): [unknown[], Uint32Array | undefined, Float64Array] {
-  const packings = bodies.some(({ packing }) => packing !== 0) ? Uint32Array.from(bodies, ({ packing }) => packing) : undefined;
-  return [bodies.map(({ value }) => value), packings, new Float64Array(bodies.map(({ size }) => size))];
 }
 
 function nothing(): void {}

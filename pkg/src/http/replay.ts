@@ -5,7 +5,8 @@ import { attempt, standaloneHook, unprepared, type Outcome } from "./attempt.js"
 import { limited, type Call } from "./call.js";
 import { KEY_HEADER, newKey, setKey } from "./key.js";
 import { replayOptions, type ReplaySettings } from "./options.js";
-import { fetchSettingsOf, fromStoredRequest } from "./stored-request.js";
+import { fromStoredRequest } from "./stored-request.js";
+import { fetchSettingsOf } from "./to-stored-request.js";
 import { RetryLater, SystemMessage, UnrecoverableError } from "../index.js";
 import type { Handler } from "../types/activation.js";
 import type { Transaction } from "../types/broker.js";

@@ -4,6 +4,7 @@ import { BrokerError, isBrokerError } from "../index.js";
 import { syncHookOf } from "../util/sync-hook.js";
 import type { Handler, Recoverability } from "../types/activation.js";
 import type { Broker } from "../types/broker.js";
+import type { RelaySource } from "../types/outbox.js";
 
 /** The browsers' event, which TypeScript does not know. */
 export interface SyncEvent extends Event {
@@ -21,16 +22,20 @@ export class SyncAttempts {
   readonly #open: () => Promise<Broker>;
   readonly #queues: ReadonlyMap<string, Handler>;
   readonly #recoverability: Recoverability;
+  readonly #relay: boolean | RelaySource;
+  /** The last round left records in the staging store. */
+  #isStaged = false;
   #broker: Promise<Broker> | undefined;
   #running: Promise<readonly string[]> | undefined;
   /** An event has come since the last full round began. */
   #isAsked = false;
   #isOver = false;
 
-  constructor(open: () => Promise<Broker>, queues: ReadonlyMap<string, Handler>, recoverability: Recoverability) {
+  constructor(open: () => Promise<Broker>, queues: ReadonlyMap<string, Handler>, recoverability: Recoverability, relay: boolean | RelaySource) {
     this.#open = open;
     this.#queues = queues;
     this.#recoverability = recoverability;
+    this.#relay = relay;
   }
 
   /** Rejects while anything is left that could go. */
@@ -90,13 +95,26 @@ export class SyncAttempts {
     const isFull = this.#isAsked;
     this.#isAsked = false;
     const hook = syncHookOf(broker);
+    // If the relay fails, what is in the queues still goes.
+    const [relayed] = await Promise.allSettled([this.#relayStaged(broker)]);
     if (isFull && this.#queues.size > 0) await this.#telling(broker, "transmission", hook?.resume([...this.#queues.keys()]));
     const moved = await Promise.allSettled([
       this.#telling(broker, "transmission", isFull ? broker.transmit().then(({ sent }) => sent) : broker.poll()),
       ...[...this.#queues].map(([queue, handler]) => this.#telling(broker, "recovery", broker.drain(queue, handler, { recoverability: this.#recoverability }).then(({ handled }) => handled))),
     ]);
-    for (const outcome of moved) if (outcome.status === "rejected") throw outcome.reason;
+    for (const outcome of [...moved, relayed]) if (outcome.status === "rejected") throw outcome.reason;
     return moved.some((outcome) => outcome.status === "fulfilled" && outcome.value > 0) && !this.#isOver;
+  }
+
+  async #relayStaged(broker: Broker): Promise<void> {
+    if (this.#relay === false) return;
+    const source = this.#relay === true ? undefined : this.#relay;
+    const hook = syncHookOf(broker);
+    if (hook === undefined) {
+      const relay = broker.relay(source);
+      return relay.idle().finally(() => relay.stop());
+    }
+    this.#isStaged = await this.#telling(broker, "relay", hook.relay(source));
   }
 
   /** What could still go, in words. */
@@ -110,11 +128,11 @@ export class SyncAttempts {
     const waiting = queues.filter(({ name, isReceiveEnabled, isActivationEnabled, ready }) => this.#queues.has(name) && isReceiveEnabled && isActivationEnabled && ready > 0);
     // If a queue can't be read, its messages count as waiting.
     const isOnHold = await Promise.all(waiting.map(({ name }) => hook?.isAllOnHold(name).catch(() => false)));
-    return [...(isTransmittable ? ["messages for other brokers"] : []), ...waiting.filter((_, index) => !isOnHold[index]).map(({ name, ready }) => `${ready} in the queue ${JSON.stringify(name)}`)];
+    return [...(this.#isStaged ? ["staged records for a full queue"] : []), ...(isTransmittable ? ["messages for other brokers"] : []), ...waiting.filter((_, index) => !isOnHold[index]).map(({ name, ready }) => `${ready} in the queue ${JSON.stringify(name)}`)];
   }
 
   /** What fails is told to whoever listens, here and in pages: the browser tells nobody why an event has failed. */
-  async #telling<T>(broker: Broker, source: "recovery" | "transmission", work: Promise<T> | undefined): Promise<T> {
+  async #telling<T>(broker: Broker, source: "recovery" | "relay" | "transmission", work: Promise<T> | undefined): Promise<T> {
     try {
       return await work as T;
     } catch (error) {

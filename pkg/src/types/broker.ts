@@ -6,6 +6,7 @@ import type { BrokerEvents } from "./events.js";
 import type { Activation, ActivationOptions, HandlerOf } from "./activation.js";
 import type { BrokerStats, ConversationEndpoint, ConversationGroup, ConversationState, FailedFilter, FailedMessage, Message, QueueInfo, RowFilter, Rows, TransmissionRow } from "./messages.js";
 import type { Initiates, NamesOf } from "./names.js";
+import type { Relay, RelaySource } from "./outbox.js";
 import type { PendingFilter, PendingMessage } from "./pending.js";
 import type { Inferred, Received, Reply, Selected } from "./receiving.js";
 import type { DefaultContract, DialogOptions, Sendable, SendArguments, Sends, SendsOn } from "./sending.js";
@@ -240,6 +241,14 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
     /** Gives up waiting, and ENDs. */
     signal?: AbortSignal;
   }, messageType: N, ...message: SendArguments<Sends<D, C, "initiator">, N>): Promise<Reply<D, C>>;
+
+  /**
+   * Moves the records that `stage` has committed into their queues, now and as they come: each exactly once and in staging order, however many tabs and
+   * workers relay. A record that can't be enqueued goes to the error queue. Those of a full queue stay staged until it has room. If the database or the
+   * store does not exist, the relay waits for it. Failures are retried, and reported by `critical-error`. Errors: InvalidArgument; of `done`: Closed.
+   * @param source Default: the store of `openOutbox(broker.name)`.
+   */
+  relay(source?: RelaySource): Relay;
 
   /**
    * Removes matching enqueued messages in any state, in one commit; {} means all. A message whose handler is running is left and not counted, and

@@ -76,8 +76,8 @@ export interface BrokerEvents {
   };
   /** Something is wrong that is no message's fault. It is tried again after a pause, which grows. */
   "critical-error": {
-    /** What was being done. "recovery": messages were received, handled or counted. "fetch": what was due was looked for. "transmission": a route. */
-    source: "store" | "fetch" | "dispatch" | "recovery" | "transmission";
+    /** What was being done. "recovery": messages were received, handled or counted. "fetch": what was due was looked for. "transmission": a route. "relay": staged records were moved. */
+    source: "store" | "fetch" | "dispatch" | "recovery" | "transmission" | "relay";
     /** What it failed with: { name, message, code }. */
     error: unknown;
   };

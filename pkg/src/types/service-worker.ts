@@ -1,6 +1,7 @@
 import type { Handler, HandlerOf, Recoverability } from "./activation.js";
 import type { Definitions } from "./definitions.js";
 import type { IsUntyped, NamesOf } from "./names.js";
+import type { RelaySource } from "./outbox.js";
 
 /** Options of `handleSync`. */
 export interface HandleSyncOptions<D extends Definitions = any> {
@@ -10,6 +11,8 @@ export interface HandleSyncOptions<D extends Definitions = any> {
   queues?: IsUntyped<D> extends true ? Record<string, Handler> : { [Q in NamesOf<D>["queue"]]?: HandlerOf<D, Q> };
   /** As for `drain`, for all of `queues`. If pages use `finally: "hold"`, give it here too. */
   recoverability?: Recoverability;
+  /** Relays staged records before it drains: true for those of `openOutbox`, or a source as for `broker.relay`. Default false. */
+  relay?: boolean | RelaySource;
 }
 
 /** Options of `registerBackgroundSync`. */

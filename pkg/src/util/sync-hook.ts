@@ -1,4 +1,5 @@
 // How the package and its entry for service workers find each other: by a symbol, since they are bundled apart.
+import type { RelaySource } from "../types/outbox.js";
 
 /** What the entry for service workers wants of a broker. */
 export interface SyncHook {
@@ -8,8 +9,10 @@ export interface SyncHook {
   isTransmittable(): Promise<boolean>;
   /** Whether every message of the queue is on hold, or behind one that is. */
   isAllOnHold(queue: string): Promise<boolean>;
+  /** Relays what is staged now, without waiting for room in a full queue. Resolves with whether records are left. */
+  relay(source: RelaySource | undefined): Promise<boolean>;
   /** Every open broker of the origin hears of it, by `critical-error`. */
-  warn(source: "recovery" | "transmission", error: unknown): void;
+  warn(source: "recovery" | "relay" | "transmission", error: unknown): void;
 }
 
 export const SYNC = Symbol.for("pocket-broker.sync");

@@ -1,4 +1,5 @@
 // The lower side: the one class that the wasm exports, and what crosses the boundary. Times are epoch milliseconds.
+import type { BrokerError } from "../util/errors.js";
 import type { FailureHeaders } from "../util/attempt-hook.js";
 import type { BrokerErrorCode } from "../types/errors.js";
 import type { BrokerEvents } from "../types/events.js";
@@ -70,6 +71,10 @@ export interface RawDelayedStore {
 }
 /** `timeout`: milliseconds to wait; absent or 0: not at all. */
 export interface RawEnqueue extends RawWhen { key?: string; ordered?: boolean; dedupeId?: string; dedupeWindow?: number; priority?: number; replace?: boolean; timeToLive?: number }
+/** Where a staged record goes. With a `problem` it goes to the error queue instead. */
+export interface RawTarget extends RawEnqueue { queue: string; problem?: BrokerError }
+/** The checkpoint of a relay's source, with a key and 16 bytes of `ids` per receipt. `full` names queues; it is null if the batch was stale. */
+export interface RawRelayed { revision: number; keys: number[]; ids: Uint8Array; full: string[] | null }
 /** `activated`: refused while the queue's activation is off. */
 export interface RawReceive { top?: number; conversation?: string; group?: string; timeout?: number; activated?: boolean }
 /** `after`: milliseconds, of what is put off. */
@@ -246,6 +251,11 @@ export interface RawBroker extends RawVerbs {
   pending(queue: string, filter: RawPendingFilter, token: Token, all: boolean): Promise<Page<RawPending>>;
   /** `retry`: `retryNow`; otherwise `cancel`. */
   changePending(queue: string, filter: RawPendingFilter, retry: boolean): Promise<number>;
+  /** `ids`: the texts, joined. `numbers`: each record's key and staging time. An undefined target repeats the one before. */
+  relay(
+    source: string, revision: number, ids: string, numbers: Float64Array, targets: (RawTarget | undefined)[],
+    bodies: unknown[], packings: Uint32Array | undefined, sizes: Float64Array, headers: (Headers | undefined)[] | undefined,
+  ): Promise<RawRelayed>;
   queues(): Promise<QueueInfo[]>;
   conversations(filter: RawEndpointFilter, token: Token, all: boolean): Promise<Page<RawEndpoint>>;
   groups(filter: { service?: string }, token: Token, all: boolean): Promise<Page<ConversationGroup>>;

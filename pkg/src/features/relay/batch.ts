@@ -1,0 +1,106 @@
+// Turns staged records into the arguments of the Rust verb: checks their options, then validates, measures and encodes their bodies.
+import { isCodecError } from "../../body/codec.js";
+import { idTexts } from "../../body/messages.js";
+import { type Body, columnsOf, takeClone } from "../../client/bodies.js";
+import { type Core, openRaw, reasonOf } from "../../client/core.js";
+import { enqueueOptions } from "../../client/outgoing.js";
+import { queueCheck } from "../../client/validation.js";
+import { keyText, text } from "../../util/check.js";
+import { BrokerError, fromRaw, safely } from "../../util/errors.js";
+import type { Staged } from "../../util/staged.js";
+import type { Headers, RawTarget } from "../../wasm/raw.js";
+import type { Entry, Receipt } from "./source.js";
+
+/** The broker's record of the last batch from a source. */
+export interface Checkpoint { revision: number; receipts: readonly Receipt[] }
+
+/** `isStale`: another relay was first, and nothing was stored. `size`: the bytes of the bodies. */
+export interface Relayed { checkpoint: Checkpoint; isStale: boolean; size: number }
+
+/** The queues whose records stay staged, each with its error unless it is only full. */
+export type Blocked = Map<string, BrokerError | undefined>;
+
+interface Item extends Entry { target: RawTarget; headers?: Headers | undefined; body: Body }
+
+const FOREIGN = "The staging store had a value that `stage` did not write. It is the body of this message. Keep other data in another store.";
+
+/** Commits the entries whose queues are not blocked, and adds to `blocked`. undefined: the definitions have changed, so read again. */
+export async function relayBatch(core: Core, source: string, known: Checkpoint, entries: readonly Entry[], blocked: Blocked): Promise<Relayed | undefined> {
+  const raw = openRaw(core);
+  const validations = new Map<string, unknown>();
+  const checks = new Map<string, (body: unknown) => void>();
+  const items: Item[] = [];
+  for (const entry of entries) {
+    const { queue } = entry.staged;
+    if (!checks.has(queue)) {
+      validations.set(queue, raw.bodyOf(queue));
+      checks.set(queue, queueCheck(core, queue));
+    }
+    const item = blocked.has(queue) ? undefined : itemOf(core, entry, checks.get(queue));
+    // This context lacks the queue's validator. That is not the record's fault, and another relay may have it.
+    if (item?.target.problem?.details["missing"] === true) blocked.set(queue, item.target.problem);
+    else if (item !== undefined) items.push(item);
+  }
+  if (items.length === 0) return { checkpoint: known, isStale: false, size: 0 };
+  for (const item of items) if (item.body.ready !== undefined) await encoded(core, item);
+  if ([...validations].some(([queue, validation]) => openRaw(core).bodyOf(queue) !== validation)) return undefined;
+
+  try {
+    const { revision, keys, ids, full } = await commit(core, source, known.revision, items);
+    for (const queue of full ?? []) blocked.set(queue, undefined);
+    const receipts = idTexts(ids).map((id, index) => ({ key: keys[index] as number, id }));
+    return { checkpoint: { revision, receipts }, isStale: full === null, size: items.reduce((sum, { body }) => sum + body.size, 0) };
+  } catch (thrown) {
+    const error = reasonOf(core, thrown) as BrokerError;
+    if (error.code === "Conflict") return undefined;
+    throw error;
+  }
+}
+
+function itemOf(core: Core, { key, staged }: Entry, check: ((body: unknown) => void) | undefined): Item {
+  try {
+    if (staged.isForeign) throw new BrokerError("InvalidArgument", FOREIGN);
+    const { raw, headers } = enqueueOptions(staged.options, false);
+    check?.(staged.body);
+    return { key, staged, target: { ...raw, queue: text(staged.queue, "queue") }, headers, body: takeClone(core, staged.body) };
+  } catch (error) {
+    const headers = safely(() => enqueueOptions(staged.options, false).headers);
+    return { key, staged, target: failedTarget(staged, error), headers, body: takeClone({ ...core, maxMessageBytes: Infinity }, staged.body) };
+  }
+}
+
+/** It keeps the key, so that `pending` and `cancel` find the failed message. */
+function failedTarget({ queue, options }: Staged, error: unknown): RawTarget {
+  const key = safely(() => keyText((options as { key: unknown }).key, "key"));
+  return { queue, problem: fromRaw(error), ...(key !== undefined && { key }) };
+}
+
+/** Waits for the body. If a working codec refuses it twice, the record fails and keeps its body as it was staged. */
+async function encoded(core: Core, item: Item): Promise<void> {
+  try {
+    await item.body.ready;
+  } catch (first) {
+    if (!isCodecError(first)) throw first;
+    await core.codec?.sample().catch((): never => {
+      throw first;
+    });
+    const unlimited = { ...core, maxMessageBytes: Infinity };
+    item.body = takeClone(unlimited, item.staged.body);
+    await item.body.ready?.catch((error: unknown): void => {
+      item.target = failedTarget(item.staged, error);
+      item.body = takeClone({ ...unlimited, codec: undefined, storesBlobs: true }, item.staged.body);
+    });
+  }
+}
+
+function commit(core: Core, source: string, revision: number, items: readonly Item[]): ReturnType<Core["raw"]["relay"]> {
+  const raw = openRaw(core);
+  const skew = core.hasOwnClock ? raw.now() - Date.now() : 0;
+  const numbers = new Float64Array(2 * items.length);
+  for (const [index, { key, staged }] of items.entries()) numbers.set([key, staged.stagedAt + skew], 2 * index);
+  const isBare = (item: Item | undefined, queue: string): boolean => item?.staged.queue === queue && item.staged.options === undefined && item.target.problem === undefined;
+  const targets = items.map((item, index) => (isBare(item, item.staged.queue) && isBare(items[index - 1], item.staged.queue) ? undefined : item.target));
+  const headers = items.some((item) => item.headers !== undefined) ? items.map((item) => item.headers) : undefined;
+  const ids = items.map(({ staged }) => staged.messageId).join("");
+  return raw.relay(source, revision, ids, numbers, targets, ...columnsOf(items.map(({ body }) => body)), headers);
+}

@@ -1,0 +1,141 @@
+// The relay's access to a staging store. It is connected only during a pass, and gives way to any upgrade.
+import type { RelaySource } from "../../types/outbox.js";
+import { invalid } from "../../util/errors.js";
+import { FORMAT, type Staged, type StagedValue, stagedValue } from "../../util/staged.js";
+
+/** A record by its key and message id. The key alone is not enough, because a recreated store uses its keys again. */
+export interface Receipt { key: number; id: string }
+
+export interface Entry { key: number; staged: Staged }
+
+/** A place in the store. It is valid while `anchor` is still there. */
+export interface Position { after: number; anchor: Receipt }
+
+const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/;
+
+const stagedIn = (value: unknown): Staged | undefined => (value as Partial<StagedValue> | null | undefined)?.pocketBroker;
+
+/** Whether it is a staged record, of this format or a newer one. */
+function isStaged(key: IDBValidKey | undefined, value: unknown): boolean {
+  const { format, messageId, stagedAt, queue }: Partial<Staged> = stagedIn(value) ?? {};
+  if (typeof key !== "number" || typeof format !== "number") return false;
+  return format > FORMAT || (format === FORMAT && typeof messageId === "string" && UUID.test(messageId) && Number.isFinite(stagedAt) && typeof queue === "string");
+}
+
+function resultOf<T>(request: IDBRequest<T>): Promise<T> {
+  return new Promise((resolve, reject): void => {
+    request.onsuccess = (): void => resolve(request.result);
+    request.onerror = (): void => reject(request.error);
+  });
+}
+
+function readRange(store: IDBObjectStore, range: IDBKeyRange | null, limit?: number): Promise<[IDBValidKey[], unknown[]]> {
+  return Promise.all([resultOf(store.getAllKeys(range, limit)), resultOf(store.getAll(range, limit))]);
+}
+
+/** Deletes ascending keys, each run of consecutive ones with one request. */
+function deleteKeys(store: IDBObjectStore, keys: readonly number[]): void {
+  let first = keys[0];
+  for (const [index, key] of keys.entries()) {
+    if (keys[index + 1] === key + 1) continue;
+    store.delete(IDBKeyRange.bound(first, key));
+    first = keys[index + 1];
+  }
+}
+
+export class Source {
+  readonly #names: RelaySource;
+  #exists = false;
+  #database: IDBDatabase | undefined;
+
+  constructor(names: RelaySource) {
+    this.#names = names;
+  }
+
+  /** The oldest records, or those after `position`. undefined: the position is no longer valid. */
+  async read(position: Position | undefined, limit: number): Promise<Entry[] | undefined> {
+    const range = position === undefined ? null : IDBKeyRange.lowerBound(position.after, true);
+    for (;;) {
+      const [[keys, values], anchor] = await this.#transact("readonly", (store) =>
+        Promise.all([readRange(store, range, limit), position && resultOf(store.get(position.anchor.key))])) ?? [[[], []]];
+      if (stagedIn(anchor)?.messageId !== position?.anchor.id) return undefined;
+      if (values.every((value, index) => isStaged(keys[index], value))) {
+        return values.map((value, index) => ({ key: keys[index] as number, staged: stagedIn(value) as Staged }));
+      }
+      await this.#wrapForeign(range, limit);
+    }
+  }
+
+  /** Deletes the records of a batch, if they are still there. */
+  async delete(receipts: readonly Receipt[]): Promise<void> {
+    const [first, last] = [receipts[0], receipts.at(-1)];
+    if (first === undefined || last === undefined) return;
+    await this.#transact("readwrite", async (store): Promise<void> => {
+      // One record shows that this is still the store that the batch came from. That saves reading the others again.
+      if (stagedIn(await resultOf(store.get(last.key)))?.messageId === last.id) return deleteKeys(store, receipts.map(({ key }) => key));
+      const ids = new Set<string | undefined>(receipts.map(({ id }) => id));
+      const [keys, values] = await readRange(store, IDBKeyRange.bound(first.key, last.key));
+      deleteKeys(store, keys.filter((_, index) => ids.has(stagedIn(values[index])?.messageId)) as number[]);
+    });
+  }
+
+  /** Closes the connection once its transactions have ended. The next call opens another. */
+  readonly disconnect = (): void => {
+    this.#database?.close();
+    this.#database = undefined;
+  };
+
+  /** Stages each value that is no staged record as the body of one. That gives it an id, so it reaches the error queue exactly once. */
+  async #wrapForeign(range: IDBKeyRange | null, limit: number): Promise<void> {
+    await this.#transact("readwrite", async (store): Promise<void> => {
+      const [keys, values] = await readRange(store, range, limit);
+      for (const [index, key] of keys.entries()) {
+        if (isStaged(key, values[index])) continue;
+        const wrapped = stagedValue("", values[index], undefined);
+        wrapped.pocketBroker.isForeign = true;
+        store.add(wrapped);
+        store.delete(key);
+      }
+    });
+  }
+
+  /** Resolves after the commit. undefined: the database or the store does not exist. */
+  async #transact<T>(mode: IDBTransactionMode, work: (store: IDBObjectStore) => Promise<T>): Promise<T | undefined> {
+    const database = this.#database ?? await this.#open();
+    if (!database?.objectStoreNames.contains(this.#names.store)) return undefined;
+    // The next batch replaces the receipts, so a delete that a power failure undid would repeat messages.
+    const transaction = database.transaction(this.#names.store, mode, { durability: "strict" });
+    const store = transaction.objectStore(this.#names.store);
+    if (!store.autoIncrement) throw invalid("source.store", `names ${JSON.stringify(store.name)}, which has no auto-increment keys. Name the store that \`stage\` writes to`);
+    const committed = new Promise<unknown>((resolve, reject): void => {
+      transaction.oncomplete = resolve;
+      transaction.onabort = (): void => reject(transaction.error);
+    });
+    return (await Promise.all([work(store), committed]))[0];
+  }
+
+  async #open(): Promise<IDBDatabase | undefined> {
+    // Opening a missing database starts to create it. The abort below undoes that, but asking first is cheaper.
+    const listed = this.#exists ? undefined : await indexedDB.databases?.();
+    if (listed?.some(({ name }) => name === this.#names.database) === false) return undefined;
+    this.#exists = true;
+    const request = indexedDB.open(this.#names.database);
+    let isMissing = false;
+    request.onupgradeneeded = (): void => {
+      [isMissing, this.#exists] = [true, false];
+      request.transaction?.abort();
+    };
+    return new Promise((resolve, reject): void => {
+      request.onsuccess = (): void => {
+        this.#database = Object.assign(request.result, { onversionchange: this.disconnect, onclose: this.disconnect });
+        resolve(this.#database);
+      };
+      request.onerror = (event): void => {
+        // Firefox would report it as an uncaught error.
+        event.preventDefault();
+        if (isMissing) resolve(undefined);
+        else reject(request.error);
+      };
+    });
+  }
+}

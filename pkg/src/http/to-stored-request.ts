@@ -1,0 +1,57 @@
+// A request as data that can be stored. The entry `pocket-broker/outbox` has this too, so it must not import the main entry.
+import type { StoredRequest } from "../types/http.js";
+import { describe } from "../util/check.js";
+import { BrokerError, invalid } from "../util/errors.js";
+
+/** The settings of a request that are stored, with the defaults of `fetch`. */
+const DEFAULTS = { credentials: "same-origin", redirect: "follow", referrerPolicy: "", cache: "default" } as const;
+
+export type FetchSettings = Pick<StoredRequest, keyof typeof DEFAULTS>;
+
+/** From this size on, bytes are kept as a Blob, which need not be in memory. */
+const LARGE = 1024 * 1024;
+const TEXT = /^(text\/|application\/([\w.+-]+\+)?(json|xml)\b|application\/x-www-form-urlencoded\b)/i;
+
+/** The browser adds these headers itself, although a service worker sees them. */
+const OF_THE_BROWSER = /^(sec-.*|user-agent|upgrade-insecure-requests)$/;
+
+/**
+ * A request as data, to be stored: `enqueue(queue, await toStoredRequest(request))`. The request may still be used afterwards, but must not have been before: give a service worker's
+ * `event.request.clone()` to `fetch`. It keeps the URL, method, headers and body, and `credentials`, `redirect`, `referrerPolicy` and `cache` unless they have their defaults.
+ *
+ * Errors: InvalidArgument.
+ */
+export async function toStoredRequest(request: Request): Promise<StoredRequest> {
+  if (describe(request) !== "a Request") throw invalid("request", `must be a Request, not ${describe(request)}`);
+  if (request.bodyUsed) throw invalid("request", "has had its body read already. Pass `request.clone()` to the code that reads it first, such as `fetch`");
+  if (!/^https?:/.test(request.url)) throw invalid("request", `must be of http or https, not of ${request.url.split(":")[0]}`);
+  const headers = Object.fromEntries([...request.headers].filter(([name]) => !OF_THE_BROWSER.test(name)));
+  const stored = { url: request.url, method: request.method, headers, ...fetchSettingsOf(request) };
+  let bytes: ArrayBuffer;
+  try {
+    bytes = await request.clone().arrayBuffer();
+  } catch (cause) {
+    throw new BrokerError("InvalidArgument", `The body of \`request\` can't be read: ${cause}.`, { details: { argument: "request" }, cause });
+  }
+  if (bytes.byteLength === 0) return stored;
+  // A Blob without a type: the header says what it is.
+  if (bytes.byteLength >= LARGE) return { ...stored, body: new Blob([bytes]) };
+  return { ...stored, body: (TEXT.test(headers["content-type"] ?? "") ? asText(bytes) : undefined) ?? bytes };
+}
+
+/** undefined if encoding the text would not give the same bytes. */
+function asText(bytes: ArrayBuffer): string | undefined {
+  try {
+    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
+  } catch {
+    return undefined;
+  }
+}
+
+/** The settings that differ from the defaults. Leaving out the others lets a `fetch` of the application's supply its own. */
+export function fetchSettingsOf(request: Request | StoredRequest): FetchSettings {
+  const names = Object.keys(DEFAULTS) as (keyof typeof DEFAULTS)[];
+  // A navigation says "manual", because the browser follows its redirects outside of fetch.
+  const kept = names.filter((name) => (request[name] ?? DEFAULTS[name]) !== DEFAULTS[name] && !(name === "redirect" && (request as Request).mode === "navigate"));
+  return Object.fromEntries(kept.map((name) => [name, request[name]]));
+}

@@ -1,0 +1,66 @@
+import type { Definitions } from "../types/definitions.js";
+import type { BrokerErrorCode } from "../types/errors.js";
+import type { Outbox, OutboxOptions } from "../types/outbox.js";
+import type { MessageId } from "../types/verbs.js";
+import { BrokerError } from "../util/errors.js";
+import { OUTBOX_STORE, outboxDatabase } from "../util/staged.js";
+import { notify } from "./notify.js";
+import { check, checkOptions, recordOf } from "./record.js";
+
+const CODES: Record<string, BrokerErrorCode> = { QuotaExceededError: "QuotaExceeded", DataCloneError: "NotCloneable", VersionError: "VersionTooNew" };
+
+function refuse(cause: unknown): never {
+  const code = CODES[(cause as Error | null)?.name as string] ?? "StorageUnavailable";
+  throw new BrokerError(code, `The outbox failed: ${cause}`, { cause, retryable: code === "StorageUnavailable" });
+}
+
+/**
+ * Opens the staging store of the broker `name`, for pages without a database of their own. `broker.relay()` moves its messages into their queues, and
+ * `deleteBroker(name)` closes and deletes it.
+ *
+ * Errors: InvalidArgument, StorageUnavailable, VersionTooNew.
+ * @typeParam D The broker's definitions, as in `openOutbox<typeof shop>("shop")`.
+ */
+// biome-ignore lint/suspicious/noExplicitAny: `any` stands for no definitions, as in Broker
+export function openOutbox<D extends Definitions = any>(name: string, options?: OutboxOptions): Promise<Outbox<D>>;
+export async function openOutbox(name: string, options?: OutboxOptions): Promise<Outbox> {
+  check(name, "name", [(value) => typeof value === "string" && value !== "", "the broker's name"]);
+  const { durability = "strict" }: OutboxOptions = checkOptions(options, { durability: [(value) => value === "strict" || value === "relaxed", '"strict" or "relaxed"'] });
+  const database = await new Promise<IDBDatabase>((resolve, reject): void => {
+    const request = indexedDB.open(outboxDatabase(name), 1);
+    request.onupgradeneeded = (): unknown => request.result.createObjectStore(OUTBOX_STORE, { autoIncrement: true });
+    request.onsuccess = (): void => resolve(request.result);
+    request.onerror = (): void => reject(request.error);
+  }).catch(refuse);
+
+  let isClosed = false;
+  const close = (): void => {
+    isClosed = true;
+    database.close();
+  };
+  database.onversionchange = database.onclose = close;
+
+  /** Issues one request and its commit at once. */
+  const commit = <T>(mode: IDBTransactionMode, issue: (store: IDBObjectStore) => IDBRequest<T>): Promise<T> => {
+    if (isClosed) throw new BrokerError("Closed", "The outbox was closed or deleted. Open it again with openOutbox.");
+    return new Promise<T>((resolve, reject): void => {
+      const transaction = database.transaction(OUTBOX_STORE, mode, { durability });
+      const request = issue(transaction.objectStore(OUTBOX_STORE));
+      transaction.oncomplete = (): void => resolve(request.result);
+      transaction.onabort = (): void => reject(transaction.error);
+      transaction.commit();
+    }).catch(refuse);
+  };
+
+  return {
+    async enqueue(queue: unknown, body?: unknown, given?: unknown): Promise<MessageId> {
+      const record = recordOf(queue, body, given);
+      const committed = commit("readwrite", (store) => store.add(record));
+      notify();
+      await committed;
+      return record.pocketBroker.messageId;
+    },
+    count: async (): Promise<number> => commit("readonly", (store) => store.count()),
+    close,
+  };
+}

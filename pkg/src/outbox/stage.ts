@@ -1,0 +1,65 @@
+import type { Definitions } from "../types/definitions.js";
+import type { StageArguments, StagingStore } from "../types/outbox.js";
+import type { MessageId } from "../types/verbs.js";
+import { BrokerError, invalid } from "../util/errors.js";
+import { notify } from "./notify.js";
+import { recordOf } from "./record.js";
+
+/** What IndexedDB and `idb` show of a store, and what Dexie shows of a table. */
+type Known = Partial<Pick<IDBObjectStore, "autoIncrement" | "transaction"> & { schema: { primKey?: { auto?: boolean } } }>;
+
+/**
+ * Adds a message to the application's own object store, inside the application's own transaction. `broker.relay` moves it into its queue after the commit.
+ * The write is issued before the call returns, and awaiting the result keeps the transaction alive. `delay` and `timeToLive` count from this call.
+ *
+ * If it fails, it aborts the transaction, so that the change does not commit without its message. Dexie does that when the rejection is awaited.
+ *
+ * Errors: InvalidArgument, NotCloneable, and the store's own errors as they are.
+ * @typeParam D The broker's definitions, as in `stage<typeof shop>(…)`.
+ * @param store A store with auto-increment keys that holds nothing else.
+ * @param message The queue, the body and the options, as for `enqueue`.
+ * @returns The id that the message will have.
+ */
+// biome-ignore lint/suspicious/noExplicitAny: `any` stands for no definitions, as in Broker
+export function stage<D extends Definitions = any>(store: StagingStore, ...message: NoInfer<StageArguments<D>>): Promise<MessageId>;
+export function stage(store: StagingStore & Known, queue: unknown, body?: unknown, options?: unknown): Promise<MessageId> {
+  try {
+    if (typeof store?.add !== "function" || (store.autoIncrement ?? store.schema?.primKey?.auto) === false) {
+      throw invalid("store", "must be an object store or a Dexie table with auto-increment keys");
+    }
+    const record = cloneOf(recordOf(queue, body, options));
+    const { messageId } = record.pocketBroker;
+    const added = store.add(record) as Promise<unknown> | IDBRequest;
+    // Dexie's own `then` keeps the caller inside Dexie's transaction.
+    if ("then" in added) {
+      return added.then((): MessageId => {
+        notify();
+        return messageId;
+      });
+    }
+    notify();
+    const written = new Promise<MessageId>((resolve, reject): void => {
+      added.onsuccess = (): void => resolve(messageId);
+      added.onerror = (): void => reject(added.error);
+    });
+    // The transaction reports a failed request itself, so callers need not await this.
+    written.catch((): void => {});
+    return written;
+  } catch (error) {
+    try {
+      store.transaction?.abort();
+    } catch {
+      // There is no transaction, or it has ended.
+    }
+    return Promise.reject(error);
+  }
+}
+
+/** Dexie may write the record after the call has returned, when the caller has changed the body. */
+function cloneOf<T>(record: T): T {
+  try {
+    return structuredClone(record);
+  } catch (cause) {
+    throw new BrokerError("NotCloneable", `\`body\` can't be stored: ${cause}`, { cause });
+  }
+}

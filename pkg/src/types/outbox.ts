@@ -1,0 +1,61 @@
+import "./disposable.js";
+import type { Definitions } from "./definitions.js";
+import type { IsUntyped, NamesOf } from "./names.js";
+import type { EnqueueArguments } from "./sending.js";
+import type { EnqueueOptions, MessageId } from "./verbs.js";
+
+/** An object store with auto-increment keys: an IDBObjectStore, a store of `idb`, or a Dexie table. */
+export interface StagingStore {
+  /** Adds a record. Returns an IDBRequest or a promise. */
+  // biome-ignore lint/suspicious/noExplicitAny: a typed table must fit, whatever its row type
+  add(value: any): unknown;
+}
+
+/** The arguments of `stage` after the store: those of `enqueue`, for any queue of the definitions D. */
+export type StageArguments<D, Q = NamesOf<D>["lane"]> =
+  IsUntyped<D> extends true ? [queue: string, body?: unknown, options?: EnqueueOptions | undefined]
+  : Q extends unknown ? [queue: Q, ...message: EnqueueArguments<D, Q>] : never;
+
+/** Options of `openOutbox`. */
+export interface OutboxOptions {
+  /** As in `openBroker`. Default "strict". */
+  durability?: "strict" | "relaxed";
+}
+
+/**
+ * A staging store that belongs to a broker, for pages without a database of their own.
+ * @typeParam D The broker's definitions, as in `openOutbox<typeof shop>("shop")`.
+ */
+// biome-ignore lint/suspicious/noExplicitAny: `any` stands for no definitions, as in Broker
+export interface Outbox<D extends Definitions = any> {
+  /**
+   * Stages a message, and resolves with its id after the commit. The write and its commit are issued before the call returns, so it works in `pagehide`.
+   * Errors: InvalidArgument, NotCloneable, QuotaExceeded, StorageUnavailable, Closed.
+   */
+  enqueue<Q extends NamesOf<D>["lane"]>(queue: Q, ...message: EnqueueArguments<D, Q>): Promise<MessageId>;
+  /** The number of messages that are staged and not yet relayed. Errors: StorageUnavailable, Closed. */
+  count(): Promise<number>;
+  /** Closes the connection. Writes that were issued still commit. */
+  close(): void;
+}
+
+/** Where an application stages its messages. */
+export interface RelaySource {
+  /** The name of the IndexedDB database. */
+  database: string;
+  /** The name of the object store. */
+  store: string;
+}
+
+/** Moves staged records into their queues until it is stopped. */
+export interface Relay extends AsyncDisposable {
+  /**
+   * Resolves once everything staged before the call is in its queue and gone from the store. It waits for room in a full queue.
+   * Rejects if the relay's next attempt fails, or if the relay stops first.
+   */
+  idle(): Promise<void>;
+  /** Relays nothing more. Resolves when the running batch has finished. */
+  stop(): Promise<void>;
+  /** Resolves when stopped. Rejects when it can't go on: Closed, or InvalidArgument for a store without auto-increment keys. */
+  readonly done: Promise<void>;
+}

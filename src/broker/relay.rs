@@ -1,0 +1,38 @@
+//! The broker's side of the transactional outbox.
+
+use std::rc::Rc;
+
+use super::Broker;
+use crate::base::Result;
+use crate::runtime::call::Call;
+use crate::verbs::relay::{Relay, Relayed, StagedRecord};
+use crate::verbs::{Answer, Verb};
+
+impl Broker {
+    /// Enqueues a batch from the staging store named `source`, and stores its checkpoint in the same commit.
+    ///
+    /// Each record enters its queue exactly once and in order, with any number of relays, if each repeats these steps.
+    /// A relay starts with the default [`RelayCheckpoint`](crate::RelayCheckpoint).
+    ///
+    /// 1. Durably delete the records that the checkpoint has receipts for.
+    /// 2. Read the oldest records.
+    /// 3. Call this with the checkpoint's `revision`, and keep the checkpoint that it returns.
+    ///
+    /// A record that can't be enqueued goes to the error queue. The records of a full queue stay staged.
+    /// The cost of a batch grows faster than its number of keys, so give it at most about a hundred.
+    ///
+    /// # Errors
+    /// Storage errors, after which the relay repeats the steps.
+    pub async fn relay(&self, source: &str, revision: u64, records: Vec<StagedRecord>) -> Result<Relayed> {
+        self.commit_relay(Relay { source: Rc::from(source), revision, records, validated_by: None }).await
+    }
+
+    pub(crate) async fn commit_relay(&self, relay: Relay) -> Result<Relayed> {
+        // A record whose delay is over enters its queue directly. It must not overtake delayed messages that are due.
+        let now = self.core.host.clock.now();
+        if relay.records.iter().any(|record| record.options.delay.is_some_and(|by| by.due(record.staged_at) <= now)) {
+            self.poll_due().await?;
+        }
+        extract!(self.call(Call::Verb(Verb::Relay(relay)), None).await?, Answer::Relayed(relayed) => relayed)
+    }
+}

@@ -1,0 +1,54 @@
+//! The checkpoint of a relay: which records of an application's staging store the last batch has taken.
+//!
+//! It is one record of `meta` per staging store, under `["relay", source]`: the revision, then 24 bytes per receipt.
+//! It is never deleted and has no expiry, so it holds however long a relay is away.
+
+use uuid::Uuid;
+
+use crate::base::Value;
+use crate::model::record::{self, Fields, Read, Unreadable};
+use crate::store::Key;
+
+/// A staged record that the broker has taken. The relay deletes the record under `key` if it still has `id`.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Receipt {
+    /// The record's key in the staging store. A store that is recreated uses its keys again.
+    pub key: f64,
+    /// The id of the record's message.
+    pub id: Uuid,
+}
+
+/// What the broker knows about a staging store. The default is that of a store that has never been relayed.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct RelayCheckpoint {
+    /// The number of batches that have been committed.
+    pub revision: u64,
+    /// The records of the last batch, in staging order. They may still be in the staging store.
+    pub receipts: Vec<Receipt>,
+}
+
+impl RelayCheckpoint {
+    pub(crate) fn key(source: &str) -> Key {
+        Key::list(["relay".into(), source.into()])
+    }
+
+    pub(crate) fn record(&self) -> Value {
+        let mut bytes = Vec::new();
+        for receipt in &self.receipts {
+            bytes.extend_from_slice(&receipt.key.to_be_bytes());
+            bytes.extend_from_slice(receipt.id.as_bytes());
+        }
+        Value::list(vec![Value::from(1u32), record::value(self.revision), Value::from_bytes(&bytes)])
+    }
+
+    pub(crate) fn read(record: &Value) -> Read<Self> {
+        let mut fields = Fields::open(record)?;
+        let revision = fields.number()?;
+        let bytes = fields.any().bytes().ok_or(Unreadable::Field("the receipts are missing"))?;
+        let receipt = |bytes: &[u8]| {
+            let (key, id) = bytes.split_first_chunk()?;
+            Some(Receipt { key: f64::from_be_bytes(*key), id: Uuid::from_slice(id).ok()? })
+        };
+        Ok(Self { revision, receipts: bytes.chunks_exact(24).filter_map(receipt).collect() })
+    }
+}

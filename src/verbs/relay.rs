@@ -1,0 +1,216 @@
+//! `relay`: enqueues a batch of records from an application's staging store, exactly once.
+//!
+//! The staging store is in another database, so a relay can't delete a record in the commit that enqueues it. Instead
+//! that commit replaces the store's [`RelayCheckpoint`], and only if it has the revision that the relay expects. A relay
+//! deletes a checkpoint's records before it reads the next batch. So a batch with the current revision has no record
+//! that was taken before, and a relay that was killed, frozen or overtaken is refused and gets the current checkpoint.
+
+use std::rc::Rc;
+
+use crate::base::ids::text;
+use crate::base::{Error, ErrorCode, Instant, sort_by_key};
+use crate::model::relay::{Receipt, RelayCheckpoint};
+use crate::model::{Catalog, DEFAULT, Delay, FailedAt, NEVER, OutgoingMessage, QueueDefinition, Thrown, Unreadable};
+use crate::rules::error_queue;
+use crate::store::{Change, StoreName};
+use crate::verbs::send::row;
+use crate::verbs::{Enqueue, EnqueueOptions, PendingOptions, errors};
+use crate::work::{Interrupt, Outcome, Purpose, UnitOfWork, for_all};
+
+/// A record of a staging store: the arguments of one `enqueue`.
+#[derive(Clone, Debug)]
+pub struct StagedRecord {
+    /// Its key in the staging store.
+    pub key: f64,
+    /// When it was staged. A delay and a time to live count from then.
+    pub staged_at: Instant,
+    /// The queue.
+    pub queue: Rc<str>,
+    /// The message, which keeps its id.
+    pub message: OutgoingMessage,
+    /// As for [`Broker::enqueue_with`](crate::broker::Broker::enqueue_with).
+    pub options: EnqueueOptions,
+    /// As for [`Broker::enqueue_with`](crate::broker::Broker::enqueue_with).
+    pub pending: PendingOptions,
+    /// Why the relay has found it invalid. It goes to the error queue, and can't be redriven from there.
+    pub problem: Option<Thrown>,
+}
+
+/// The result of [`Broker::relay`](crate::broker::Broker::relay). In both cases the relay deletes the checkpoint's
+/// records before it reads again.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Relayed {
+    /// Another batch was committed since the given revision. Nothing has changed.
+    Stale(RelayCheckpoint),
+    /// The records are in their queues or in the error queue, except those without a receipt.
+    Committed {
+        /// The new checkpoint, or the old one if no record was taken.
+        checkpoint: RelayCheckpoint,
+        /// The queues that were full. No later record for them may be relayed before those that were left.
+        full: Vec<Rc<str>>,
+    },
+}
+
+#[derive(Debug)]
+pub(crate) struct Relay {
+    pub(crate) source: Rc<str>,
+    pub(crate) revision: u64,
+    pub(crate) records: Vec<StagedRecord>,
+    /// The catalog that the bodies were validated against, if they were validated.
+    pub(crate) validated_by: Option<Rc<Catalog>>,
+}
+
+impl Relay {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Relayed> {
+        work.after_others()?;
+        let before = self.checkpoint(work)?;
+        if before.revision != self.revision {
+            return Ok(Relayed::Stale(before));
+        }
+        work.purpose = Purpose::Relay;
+        // A migration of the application's database may have copied records to new keys before they were deleted.
+        let mut taken = before.receipts.clone();
+        sort_by_key(&mut taken, |receipt| receipt.id);
+        let is_taken = |record: &StagedRecord| taken.binary_search_by_key(&record.message.id, |known| known.id).is_ok();
+
+        let (catalog, mut receipts, mut full) = (Rc::clone(&work.catalog), Vec::new(), Vec::new());
+        let together = |a: &StagedRecord, b: &StagedRecord| a.goes_with(b, &catalog) && is_taken(a) == is_taken(b);
+        for_all(self.records.chunk_by(together), &mut |records| {
+            let Some(first) = records.first() else { return Ok(()) };
+            if is_taken(first) || self.take(work, first, records, &mut full)? {
+                receipts.extend(records.iter().map(|record| Receipt { key: record.key, id: record.message.id }));
+            }
+            Ok(())
+        })?;
+        if receipts.is_empty() {
+            return Ok(Relayed::Committed { checkpoint: before, full });
+        }
+        let checkpoint = RelayCheckpoint { revision: before.revision + 1, receipts };
+        work.write(Change::Put(StoreName::Meta, RelayCheckpoint::key(&self.source), checkpoint.record()));
+        Ok(Relayed::Committed { checkpoint, full })
+    }
+
+    fn checkpoint(&self, work: &mut UnitOfWork<'_>) -> Outcome<RelayCheckpoint> {
+        let key = RelayCheckpoint::key(&self.source);
+        match work.get(StoreName::Meta, key.clone())?.as_ref().map(RelayCheckpoint::read) {
+            Some(Err(newer @ Unreadable::Format(_))) => Err(newer.at(StoreName::Meta, &key).into()),
+            // A damaged checkpoint can repeat one batch. Refusing it would stop the relay for good.
+            read => Ok(read.and_then(Result::ok).unwrap_or_default()),
+        }
+    }
+
+    /// Enqueues or dead-letters records that go together. False: their queue is in `full`, and they stay staged.
+    fn take(
+        &self,
+        work: &mut UnitOfWork<'_>,
+        first: &StagedRecord,
+        records: &[StagedRecord],
+        full: &mut Vec<Rc<str>>,
+    ) -> Outcome<bool> {
+        if full.contains(&first.queue) {
+            return Ok(false);
+        }
+        let queue = match work.look_up(|catalog| catalog.queue(&first.queue)) {
+            Ok(queue) => self.check_validation(work, &queue).map(|()| Ok(queue))?,
+            Err(Interrupt::Failed(error)) if error.code() == ErrorCode::QueueNotFound => Err(error),
+            Err(interrupt) => return Err(interrupt),
+        };
+        let mut enqueue = first.enqueue(records);
+        if let Some(problem) = first.problem.clone().or_else(|| enqueue.check().err().as_ref().map(Thrown::from)) {
+            return dead_letter(work, &enqueue, &problem, false);
+        }
+        let outcome = queue.map_err(Interrupt::from).and_then(|queue| {
+            first.count_from_staging(&mut enqueue, &queue, work.now);
+            enqueue.run(work)
+        });
+        match outcome {
+            Ok(_) => Ok(true),
+            Err(Interrupt::Failed(error)) if error.code() == ErrorCode::QueueFull => {
+                full.push(Rc::clone(&first.queue));
+                Ok(false)
+            }
+            Err(Interrupt::Failed(error)) if is_refusal(&error) => {
+                dead_letter(work, &enqueue, &Thrown::from(&error), true)
+            }
+            Err(interrupt) => Err(interrupt),
+        }
+    }
+
+    /// Refuses the batch if its bodies were validated by other definitions of the queue, or by none.
+    fn check_validation(&self, work: &mut UnitOfWork<'_>, queue: &QueueDefinition) -> Outcome<()> {
+        work.queue(queue.number)?;
+        let is_current = |then: &Rc<Catalog>| then.queues.get(&queue.name).is_some_and(|then| then.body == queue.body);
+        if self.validated_by.as_ref().is_none_or(is_current) {
+            Ok(())
+        } else {
+            work.reject(errors::altered_since_validation(&queue.name))
+        }
+    }
+}
+
+impl StagedRecord {
+    /// Whether it needs no more than the object stores of an ordinary `enqueue`.
+    pub(crate) fn is_plain(&self) -> bool {
+        self.options.delay.is_none() && !self.pending.replace
+    }
+
+    /// Whether one `enqueue` of both has the result of one each.
+    fn goes_with(&self, next: &Self, catalog: &Catalog) -> bool {
+        let is_simple = |record: &Self| {
+            let has_own_limit = record.pending.time_to_live.is_some() || record.options.dedupe_id.is_some();
+            record.is_plain() && !has_own_limit && record.problem.is_none()
+        };
+        let has_no_limit = |queue: &QueueDefinition| queue.max_length == f64::INFINITY && queue.time_to_live == NEVER;
+        (&self.queue, &self.options) == (&next.queue, &next.options)
+            && is_simple(self)
+            && is_simple(next)
+            && catalog.queues.get(&self.queue).is_some_and(has_no_limit)
+    }
+
+    fn enqueue(&self, records: &[Self]) -> Enqueue {
+        Enqueue {
+            queue: Rc::clone(&self.queue),
+            messages: records.iter().map(|record| record.message.clone()).collect(),
+            options: self.options.clone(),
+            pending: self.pending,
+            validated_by: None,
+        }
+    }
+
+    /// Subtracts the time that the record was staged from its delay, then from its time to live. A delay that is over
+    /// is dropped, so that later records can't overtake this one.
+    fn count_from_staging(&self, enqueue: &mut Enqueue, queue: &QueueDefinition, now: Instant) {
+        // The clock may have been set back.
+        let staged_at = self.staged_at.min(now);
+        let ready_at = self.options.delay.map_or(staged_at, |delay| delay.due(staged_at).max(staged_at));
+        let time_to_live = self.pending.time_to_live.unwrap_or(queue.time_to_live);
+        enqueue.options.delay = (ready_at > now).then_some(Delay::At(ready_at));
+        enqueue.pending.time_to_live = Some(time_to_live - (now - ready_at).max(0.0));
+    }
+}
+
+/// Whether `enqueue` has refused the message itself, before any effect.
+fn is_refusal(error: &Error) -> bool {
+    matches!(error.code(), ErrorCode::QueueNotFound | ErrorCode::InvalidArgument | ErrorCode::NotSupported)
+}
+
+/// Moves the messages to the error queue. An invalid one is quarantined, because a redrive would skip its validation.
+fn dead_letter(work: &mut UnitOfWork<'_>, enqueue: &Enqueue, error: &Thrown, is_valid: bool) -> Outcome<bool> {
+    for message in &enqueue.messages {
+        let failed = FailedAt {
+            queue: Rc::clone(&enqueue.queue),
+            handle: "".into(),
+            lane: Some((enqueue.lane_key(message), enqueue.priority())),
+            sequence: 0,
+            attempts: is_valid.into(),
+            error: error.clone(),
+            stack: "".into(),
+            endpoint: Rc::clone(&work.context.host.name),
+            at: work.now,
+            was_delayed: true,
+        };
+        work.changes.notification.failed.push(failed.notification(text(message.id)));
+        error_queue::put(work, failed, row(work.now, DEFAULT.into(), message))?;
+    }
+    Ok(true)
+}
