@@ -1,4 +1,4 @@
-//! Pending messages: listing, cancelling, replacing, retrying, holding and expiring them.
+//! Pending messages: listing, cancelling, replacing, retrying, holding and expiring them, and relaying staged ones.
 
 mod cancel;
 mod costs;
@@ -8,6 +8,7 @@ mod hold;
 mod limits;
 mod list;
 mod races;
+mod relay;
 mod replace;
 mod upgrade;
 

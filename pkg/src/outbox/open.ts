@@ -46,7 +46,8 @@ export async function openOutbox(name: string, options?: OutboxOptions): Promise
     return new Promise<T>((resolve, reject): void => {
       const transaction = database.transaction(OUTBOX_STORE, mode, { durability });
       const request = issue(transaction.objectStore(OUTBOX_STORE));
-      transaction.oncomplete = (): void => resolve(request.result);
+      // After commit(), WebKit completes a transaction whose request has failed.
+      transaction.oncomplete = (): void => (request.error ? reject(request.error) : resolve(request.result));
       transaction.onabort = (): void => reject(transaction.error);
       transaction.commit();
     }).catch(refuse);

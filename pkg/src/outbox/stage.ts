@@ -21,7 +21,7 @@ type Known = Partial<Pick<IDBObjectStore, "autoIncrement" | "transaction"> & { s
  * @returns The id that the message will have.
  */
 // biome-ignore lint/suspicious/noExplicitAny: `any` stands for no definitions, as in Broker
-export function stage<D extends Definitions = any>(store: StagingStore, ...message: NoInfer<StageArguments<D>>): Promise<MessageId>;
+export function stage<D extends Definitions = any>(store: StagingStore, ...message: StageArguments<D>): Promise<MessageId>;
 export function stage(store: StagingStore & Known, queue: unknown, body?: unknown, options?: unknown): Promise<MessageId> {
   try {
     if (typeof store?.add !== "function" || (store.autoIncrement ?? store.schema?.primKey?.auto) === false) {

@@ -11,7 +11,7 @@ import { ROOT } from "../support/paths.mjs";
 import { serve } from "../support/server.mjs";
 
 const COLUMNS = ["pocket-broker", "workbox", "tanstack"];
-const OUTBOX = "/pkg/dist/outbox.js";
+const OUTBOX = "/pkg/dist/library.js";
 // A network error to `fetch`. Unlike a connection that is only closed, the browser does not retry it by itself.
 const GARBLED = "HTTP/1.1 200 OK\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n";
 
@@ -70,7 +70,8 @@ for (const [scenario, ...cells] of table("Behaviour")) {
 
 for (const [name, version, imported, size] of table("Size")) {
   test(`${name} is version ${version} and weighs ${size}`, async () => {
-    assert.equal(JSON.parse(read(`tests/js/node_modules/${name}/package.json`)).version, version);
+    const folder = name.startsWith("pocket-broker/") ? "pkg" : `tests/js/node_modules/${name}`;
+    assert.equal(JSON.parse(read(`${folder}/package.json`)).version, version);
     const kib = gzipSync(await bundle(`export { ${imported} } from "${name}";`, { minify: true }), { level: 9 }).length / 1024;
     assert.ok(Math.abs(kib - Number.parseInt(size, 10)) < 1, `${kib} KiB`);
   });

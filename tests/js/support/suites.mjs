@@ -38,7 +38,7 @@ export const SLOW = [
 ];
 
 /** What the quick suite runs in Firefox and WebKit: storage, locks, Blobs and the page lifecycle differ between engines. */
-const ENGINE_SPECIFIC = ["blobs", "commit", "contexts", "lifecycle", "waiting"];
+const ENGINE_SPECIFIC = ["blobs", "commit", "contexts", "lifecycle", "relay", "stage", "waiting"];
 
 /** What the quick suite runs without Web Locks, in Chromium. */
 const QUICK_WITHOUT_LOCKS = ["transaction", "waiting"];

@@ -7,6 +7,7 @@ import { is, type Equal } from "./exact";
 import type * as C from "./contract";
 import type * as P from "pocket-broker";
 import type * as H from "pocket-broker/http";
+import type * as O from "pocket-broker/outbox";
 import type * as W from "pocket-broker/service-worker";
 import type * as X from "pocket-broker/classic";
 import type * as T from "pocket-broker/testing";
@@ -36,7 +37,7 @@ interface Views extends Pick<C.Views, "select" | "count" | "pending" | "queues" 
 }
 interface Transaction extends Verbs, Views, Pick<C.Transaction, "signal" | "getConversationGroup"> {}
 type Events = Pick<C.BrokerEvents, "changed" | "message-enqueued" | "queue-disabled" | "message-dropped" | "message-failed" | "critical-error" | "conversation-changed" | "close">;
-interface Broker extends Verbs, Views, EventTarget, AsyncDisposable, Pick<C.Broker, "name" | "instanceId" | "alterQueue" | "dropQueue" | "alterService" | "dropService" | "activate" | "drain" | "request" | "cancel" | "retryNow" | "returnToSource" | "discardFailed" | "purgeArchive" | "poll" | "close" | "route" | "transmit" | "deliver"> {
+interface Broker extends Verbs, Views, EventTarget, AsyncDisposable, Pick<C.Broker, "name" | "instanceId" | "alterQueue" | "dropQueue" | "alterService" | "dropService" | "activate" | "drain" | "request" | "relay" | "cancel" | "retryNow" | "returnToSource" | "discardFailed" | "purgeArchive" | "poll" | "close" | "route" | "transmit" | "deliver"> {
   define(definitions: C.Definitions): Promise<Broker>;
   transaction<T>(work: (tx: Transaction) => Promise<T> | T, options?: { signal?: AbortSignal }): Promise<T>;
   addEventListener<K extends keyof Events>(type: K, listener: (event: CustomEvent<Events[K]>) => unknown, options?: AddEventListenerOptions | boolean): void;
@@ -158,6 +159,14 @@ is<Equal<Parameters<NonNullable<H.ReplayOptions["request"]>>, [Request, P.Messag
 is<Equal<ReturnType<typeof H.replay>, P.Handler<H.StoredRequest>>>();
 is<[ReturnType<typeof H.httpTransport>] extends [C.Transport] ? true : false>();
 
+// ── the outbox ──
+
+is<Mutual<Parameters<typeof O.stage<any>>, Parameters<typeof C.stage>>>();
+is<Mutual<Parameters<typeof O.openOutbox>, Parameters<typeof C.openOutbox>>>();
+is<Same<O.Outbox, C.Outbox>>();
+is<Same<P.Relay, C.Relay>>();
+is<Mutual<typeof O.toStoredRequest, typeof C.toStoredRequest>>();
+
 // ── in service workers ──
 
 is<[Parameters<typeof W.handleSync>[1]] extends [Parameters<typeof C.handleSync>[1]] ? true : false>();
@@ -165,7 +174,7 @@ is<Same<W.HandleSyncOptions, NonNullable<Parameters<typeof C.handleSync>[1]>>>()
 is<Mutual<ReturnType<typeof W.handleSync>, ReturnType<typeof C.handleSync>>>();
 is<Mutual<Parameters<typeof W.registerBackgroundSync>[2], Parameters<typeof C.registerBackgroundSync>[2]>>();
 is<Mutual<ReturnType<typeof W.registerBackgroundSync>, ReturnType<typeof C.registerBackgroundSync>>>();
-is<Equal<keyof typeof X, keyof typeof P | keyof typeof H | keyof typeof W>>();
+is<Equal<keyof typeof X, keyof typeof P | keyof typeof H | keyof typeof O | keyof typeof W>>();
 
 // ── functions and constants ──
 

@@ -20,7 +20,7 @@ after(() => rmSync(project, { recursive: true, force: true }));
 
 cpSync(join(ROOT, "tests/js/types"), project, { recursive: true });
 cpSync(packed, join(project, "node_modules/pocket-broker"), { recursive: true });
-for (const name of ["zod", "valibot", "arktype", "@types"]) symlinkSync(join(modules, name), join(project, "node_modules", name));
+for (const name of ["zod", "valibot", "arktype", "dexie", "idb", "@types"]) symlinkSync(join(modules, name), join(project, "node_modules", name));
 symlinkSync(join(ROOT, "pkg/node_modules/@nats-io"), join(project, "node_modules/@nats-io"));
 writeFileSync(join(project, "untyped-contract.ts"), read("untyped.ts").replaceAll('"pocket-broker"', '"./contract"'));
 // docs.test.mjs runs these pages, but without checking their types.

@@ -184,6 +184,7 @@ export interface Broker extends Verbs, Views, EventTarget, AsyncDisposable {
 
   request(dialog: BeginDialog & { timeout?: number; signal?: AbortSignal }, messageType: string, body?: unknown, options?: SendOptions): Promise<Message>;
 
+  relay(source?: { database: string; store: string }): Relay;
   cancel(queue: string, filter: PendingFilter): Promise<number>;
   retryNow(queue: string, filter?: PendingFilter): Promise<number>;
   returnToSource(filter?: FailedFilter): Promise<number>;
@@ -353,7 +354,12 @@ export interface StoredRequest {
 
 export function natsTransport(options: { connection: unknown; stream: string; subjectPrefix?: string }): Transport;
 
-export function handleSync(open: () => Promise<Broker>, options?: { tag?: string; queues?: Record<string, Handler>; recoverability?: Recoverability }): () => void;
+export function handleSync(open: () => Promise<Broker>, options?: { tag?: string; queues?: Record<string, Handler>; recoverability?: Recoverability; relay?: boolean | { database: string; store: string } }): () => void;
+
+export function stage(store: { add(value: any): unknown }, queue: string, body?: unknown, options?: EnqueueOptions): Promise<MessageId>;
+export function openOutbox(name: string, options?: { durability?: "strict" | "relaxed" }): Promise<Outbox>;
+export interface Outbox { enqueue(queue: string, body?: unknown, options?: EnqueueOptions): Promise<MessageId>; count(): Promise<number>; close(): void }
+export interface Relay extends AsyncDisposable { idle(): Promise<void>; stop(): Promise<void>; readonly done: Promise<void> }
 
 export function registerBackgroundSync(registration: object, broker: Broker, options?: { tag?: string; queues?: readonly string[] }): () => void;
 
@@ -389,7 +395,7 @@ export interface BrokerEvents {
 
   "message-failed": { messageId: MessageId; queue: string; conversationHandle: Handle; error: unknown; attempts: number; next: "immediate" | "delayed" | "error-queue" | "rollback" | "hold"; retryAt: Date | null };
   "message-transmitted": { messageId: MessageId; conversationHandle: Handle };
-  "critical-error": { source: "store" | "fetch" | "dispatch" | "recovery" | "transmission"; error: unknown };
+  "critical-error": { source: "store" | "fetch" | "dispatch" | "recovery" | "transmission" | "relay"; error: unknown };
   "conversation-changed": { handle: Handle; state: ConversationState };
   "transmission-failed": { conversationHandle: Handle; status: string };
   "close": { reason: "closed" | "deleted" | "upgraded-elsewhere" | "storage-lost" };

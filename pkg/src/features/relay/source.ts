@@ -45,7 +45,6 @@ function deleteKeys(store: IDBObjectStore, keys: readonly number[]): void {
 
 export class Source {
   readonly #names: RelaySource;
-  #exists = false;
   #database: IDBDatabase | undefined;
 
   constructor(names: RelaySource) {
@@ -115,14 +114,12 @@ export class Source {
   }
 
   async #open(): Promise<IDBDatabase | undefined> {
-    // Opening a missing database starts to create it. The abort below undoes that, but asking first is cheaper.
-    const listed = this.#exists ? undefined : await indexedDB.databases?.();
-    if (listed?.some(({ name }) => name === this.#names.database) === false) return undefined;
-    this.#exists = true;
+    // Opening a missing database starts to create it. The abort below undoes that, but WebKit goes on listing the name.
+    if ((await indexedDB.databases?.())?.some(({ name }) => name === this.#names.database) === false) return undefined;
     const request = indexedDB.open(this.#names.database);
     let isMissing = false;
     request.onupgradeneeded = (): void => {
-      [isMissing, this.#exists] = [true, false];
+      isMissing = true;
       request.transaction?.abort();
     };
     return new Promise((resolve, reject): void => {

@@ -1,0 +1,236 @@
+//! `relay`: the checkpoint, and what becomes of each kind of staged record.
+
+use pocket_broker::body::Value;
+use pocket_broker::clock::Clock;
+use pocket_broker::definitions::{Definitions, QueueLimits, QueueOptions};
+use pocket_broker::error::ErrorCode;
+use pocket_broker::store::{Fault, Key, Mode, Operation, StoreName};
+use pocket_broker::{FailedFilter, RelayCheckpoint, Relayed, RowFilter, StagedRecord, Thrown};
+
+use super::super::custom_store::delivery::settings;
+use super::super::support::shop::{Shop, keyed, refused};
+use super::super::support::transact;
+use super::*;
+
+mount! {
+    a_batch_is_one_commit_that_keeps_ids_and_order,
+    a_batch_of_an_old_revision_is_refused_however_late_it_comes,
+    of_two_relays_in_one_group_commit_only_the_first_succeeds,
+    the_checkpoint_commits_with_the_messages_or_not_at_all,
+    a_recreated_store_may_repeat_keys_and_a_copied_record_is_not_repeated,
+    a_full_queue_leaves_its_records_and_no_others,
+    a_record_for_an_unknown_queue_fails_alone_and_can_be_redriven,
+    an_invalid_record_fails_alone_and_is_never_redriven,
+    replace_and_dedupe_see_the_earlier_records_of_their_batch,
+    a_delay_and_a_time_to_live_count_from_staging,
+    a_record_whose_delay_is_over_keeps_its_place,
+    replace_fails_if_a_custom_store_cannot_list,
+    a_damaged_checkpoint_starts_over_and_a_newer_one_is_refused,
+}
+
+const SOURCE: &str = "app";
+
+fn staged(shop: &Shop, body: &str, options: impl Into<Options>) -> StagedRecord {
+    let (Options(options, pending), message) = (options.into(), shop.message("DEFAULT", body));
+    let staged_at = shop.clock().now();
+    StagedRecord { key: 0.0, staged_at, queue: QUEUE.into(), message, options, pending, problem: None }
+}
+
+fn to(queue: &str, record: StagedRecord) -> StagedRecord {
+    StagedRecord { queue: queue.into(), ..record }
+}
+
+/// Gives the records the keys 1, 2, 3 …
+fn numbered(records: impl IntoIterator<Item = StagedRecord>) -> Vec<StagedRecord> {
+    (1..).zip(records).map(|(key, record)| StagedRecord { key: f64::from(key), ..record }).collect()
+}
+
+fn batch(shop: &Shop, bodies: &[&str]) -> Vec<StagedRecord> {
+    numbered(bodies.iter().map(|body| staged(shop, body, EnqueueOptions::default())))
+}
+
+async fn commit(broker: &Broker, revision: u64, records: &[StagedRecord]) -> (RelayCheckpoint, Vec<Rc<str>>) {
+    match broker.relay(SOURCE, revision, records.to_vec()).await.expect("it can be stored") {
+        Relayed::Committed { checkpoint, full } => (checkpoint, full),
+        Relayed::Stale(checkpoint) => panic!("the revision is {}", checkpoint.revision),
+    }
+}
+
+fn keys(checkpoint: &RelayCheckpoint) -> Vec<f64> {
+    checkpoint.receipts.iter().map(|receipt| receipt.key).collect()
+}
+
+async fn errors(shop: &Shop) -> Vec<String> {
+    shop.messages("error", RowFilter::default()).await.iter().map(|message| show_body(&message.body)).collect()
+}
+
+async fn a_batch_is_one_commit_that_keeps_ids_and_order(shop: &Shop) {
+    let mut records = batch(shop, &["1", "2", "3"]);
+    records.push(StagedRecord { key: 7.0, ..staged(shop, "later", delayed("a", 5.0)) });
+    shop.faults.reset_counts();
+    let (checkpoint, _) = commit(&shop.broker, 0, &records).await;
+    assert_eq!(shop.faults.calls(Operation::Commit), 1);
+    assert_eq!((checkpoint.revision, keys(&checkpoint)), (1, vec![1.0, 2.0, 3.0, 7.0]));
+    let ids: Vec<_> = list(&shop.broker, &all()).await.iter().map(|message| message.message_id.to_string()).collect();
+    assert_eq!(ids, records.iter().map(|record| record.message.id.to_string()).collect::<Vec<_>>());
+    assert!(shop.broker.cancel(&ids[3]).await.expect("it can be cancelled"), "a delayed one is found by its id");
+    assert_eq!(drain(&shop.broker).await, ["1", "2", "3"]);
+}
+
+async fn a_batch_of_an_old_revision_is_refused_however_late_it_comes(shop: &Shop) {
+    let old = batch(shop, &["1", "2"]);
+    let (first, _) = commit(&shop.broker, 0, &old).await;
+    assert_eq!(drain(&shop.broker).await, ["1", "2"]);
+    shop.pass(400.0 * 86_400_000.0).await;
+    let tab = shop.another_tab().await;
+    assert_eq!(tab.relay(SOURCE, 0, old.clone()).await.ok(), Some(Relayed::Stale(first)));
+    let (second, _) = commit(&tab, 1, &batch(shop, &["3"])).await;
+    assert_eq!(shop.broker.relay(SOURCE, 0, old).await.ok(), Some(Relayed::Stale(second)));
+    let other = tab.relay("another store", 0, batch(shop, &["4"])).await;
+    assert!(matches!(other, Ok(Relayed::Committed { .. })), "each source has its own checkpoint");
+    assert_eq!(drain(&shop.broker).await, ["3", "4"]);
+    tab.close().await;
+}
+
+async fn of_two_relays_in_one_group_commit_only_the_first_succeeds(shop: &Shop) {
+    let records = batch(shop, &["once"]);
+    let relay = || shop.broker.relay(SOURCE, 0, records.clone());
+    let both = futures_util::future::join(relay(), relay()).await;
+    assert!(matches!(both, (Ok(Relayed::Committed { .. }), Ok(Relayed::Stale(_)))), "{both:?}");
+    assert_eq!(drain(&shop.broker).await, ["once"]);
+}
+
+async fn the_checkpoint_commits_with_the_messages_or_not_at_all(shop: &Shop) {
+    let records = batch(shop, &["once"]);
+    let full = pocket_broker::error::Error::new(ErrorCode::QuotaExceeded, "full");
+    shop.faults.plan(Operation::Commit, 1, Fault::Abort(full));
+    refused(shop.broker.relay(SOURCE, 0, records.clone()).await, ErrorCode::QuotaExceeded);
+    shop.faults.plan(Operation::Commit, 1, Fault::LoseAnswer);
+    refused(shop.broker.relay(SOURCE, 0, records.clone()).await, ErrorCode::StorageLost);
+    let again = shop.broker.relay(SOURCE, 0, records).await;
+    assert!(matches!(again, Ok(Relayed::Stale(checkpoint)) if keys(&checkpoint) == [1.0]));
+    assert_eq!(drain(&shop.broker).await, ["once"]);
+}
+
+async fn a_recreated_store_may_repeat_keys_and_a_copied_record_is_not_repeated(shop: &Shop) {
+    let before = batch(shop, &["1", "2"]);
+    commit(&shop.broker, 0, &before).await;
+    let after = numbered([before[1].clone(), staged(shop, "3", EnqueueOptions::default())]);
+    assert_eq!(keys(&commit(&shop.broker, 1, &after).await.0), [1.0, 2.0]);
+    assert_eq!(drain(&shop.broker).await, ["1", "2", "3"]);
+}
+
+async fn a_full_queue_leaves_its_records_and_no_others(shop: &Shop) {
+    let limits = QueueLimits { max_length: Some(2.0), ..QueueLimits::default() };
+    shop.broker.limit_queue(QUEUE, limits).await.expect("it can be set");
+    let plain = |body| staged(shop, body, keyed("a"));
+    // The replacement would fit, but must not pass the record that was left.
+    let replacement = staged(shop, "5", replacing(keyed("a")));
+    let records = numbered([plain("1"), plain("2"), plain("3"), to("counter", plain("4")), replacement]);
+    let (checkpoint, full) = commit(&shop.broker, 0, &records).await;
+    assert_eq!((keys(&checkpoint), full), (vec![1.0, 2.0, 4.0], vec![QUEUE.into()]));
+    shop.faults.reset_counts();
+    assert_eq!(commit(&shop.broker, 1, &records[2..3]).await.0, checkpoint);
+    assert_eq!(shop.faults.writes(), 0);
+    assert_eq!((drain(&shop.broker).await, errors(shop).await), (vec!["1".into(), "2".into()], vec![]));
+    assert_eq!(keys(&commit(&shop.broker, 1, &records[2..3]).await.0), [3.0]);
+}
+
+async fn a_record_for_an_unknown_queue_fails_alone_and_can_be_redriven(shop: &Shop) {
+    let records = numbered([to("new", staged(shop, "early", keyed("a"))), staged(shop, "fine", keyed("a"))]);
+    shop.notices();
+    assert_eq!(keys(&commit(&shop.broker, 0, &records).await.0), [1.0, 2.0]);
+    let failed: Vec<_> = shop.notices().into_iter().flat_map(|notice| notice.failed).collect();
+    assert_eq!((&*failed[0].queue, failed[0].error.code.as_deref()), ("new", Some("QueueNotFound")));
+    assert_eq!(drain(&shop.broker).await, ["fine"]);
+    let queues = vec![("new".into(), QueueOptions::default())];
+    shop.broker.define(Definitions { queues, ..Definitions::default() }).await.expect("it can be defined");
+    assert_eq!(shop.broker.return_to_source(&FailedFilter::default()).await.ok(), Some(1));
+    let returned = shop.broker.pending("new", &key("a"), None, Extent::All).await.expect("it can be listed");
+    assert_eq!(*returned.rows[0].message_id, records[0].message.id.to_string());
+}
+
+fn invalid(record: StagedRecord) -> StagedRecord {
+    let problem = Thrown { name: "BrokerError".into(), message: "no".into(), code: Some("ValidationFailed".into()) };
+    StagedRecord { problem: Some(problem), ..record }
+}
+
+async fn an_invalid_record_fails_alone_and_is_never_redriven(shop: &Shop) {
+    let urgent = EnqueueOptions { priority: 11.0, ..keyed("a") };
+    let record = |body| staged(shop, body, keyed("a"));
+    commit(&shop.broker, 0, &numbered([invalid(record("1")), record("2"), staged(shop, "3", urgent)])).await;
+    assert_eq!(shop.broker.return_to_source(&FailedFilter::default()).await.ok(), Some(0));
+    assert_eq!(retry_now(&shop.broker, &key("a")).await, 0);
+    assert_eq!(states(&shop.broker, &key("a")).await, ["1 failed", "3 failed", "2 ready"]);
+    assert_eq!(cancel(&shop.broker, &key("a")).await, 3);
+}
+
+async fn replace_and_dedupe_see_the_earlier_records_of_their_batch(shop: &Shop) {
+    one_in_each_state(shop, "a").await;
+    let once = || EnqueueOptions { dedupe_id: Some("x".into()), ..keyed("b") };
+    let records = numbered([
+        staged(shop, "a5", replacing(delayed("a", 5.0))),
+        invalid(staged(shop, "a6", keyed("a"))),
+        staged(shop, "b1", once()),
+        staged(shop, "a7", replacing(keyed("a"))),
+        staged(shop, "a8", replacing(delayed("a", 5.0))),
+        staged(shop, "b2", once()),
+    ]);
+    assert_eq!(commit(&shop.broker, 0, &records).await.0.receipts.len(), 6);
+    assert_eq!(states(&shop.broker, &all()).await, ["b1 ready", "a8 delayed"]);
+}
+
+async fn a_delay_and_a_time_to_live_count_from_staging(shop: &Shop) {
+    let limits = QueueLimits { time_to_live: Some(130.0), ..QueueLimits::default() };
+    shop.broker.limit_queue(QUEUE, limits).await.expect("it can be set");
+    let records = numbered([
+        staged(shop, "expired", expiring(100.0, keyed("a"))),
+        staged(shop, "default", keyed("b")),
+        staged(shop, "due", expiring(70.0, delayed("c", 50.0))),
+        staged(shop, "waiting", expiring(30.0, delayed("d", 110.0))),
+    ]);
+    shop.pass(100.0).await;
+    commit(&shop.broker, 0, &records).await;
+    shop.pass(9.0).await;
+    assert_eq!(states(&shop.broker, &all()).await, ["expired failed", "default ready", "due ready", "waiting delayed"]);
+    shop.pass(1.0).await;
+    assert_eq!(states(&shop.broker, &key("d")).await, ["waiting ready"]);
+    for (count, body) in [(2, "due"), (3, "default"), (4, "waiting")] {
+        shop.pass(9.0).await;
+        assert_eq!(errors(shop).await.len(), count - 1);
+        shop.pass(1.0).await;
+        assert_eq!(errors(shop).await[count - 1], body);
+    }
+}
+
+async fn a_record_whose_delay_is_over_keeps_its_place(shop: &Shop) {
+    commit(&shop.broker, 0, &numbered([staged(shop, "1", delayed("a", 10.0))])).await;
+    let second = staged(shop, "2", delayed("a", 10.0));
+    // No poll runs, as when all tabs were closed.
+    shop.clock().advance(60_000.0);
+    commit(&shop.broker, 1, &numbered([second, staged(shop, "3", keyed("a"))])).await;
+    assert_eq!(drain(&shop.broker).await, ["1", "2", "3"]);
+}
+
+async fn replace_fails_if_a_custom_store_cannot_list(shop: &Shop) {
+    let tab = shop.tab_with(settings(), &shop.elsewhere().without_views()).await;
+    commit(&tab, 0, &numbered([staged(shop, "1", replacing(keyed("a"))), staged(shop, "2", keyed("a"))])).await;
+    assert_eq!(states(&shop.broker, &all()).await, ["1 failed", "2 ready"]);
+    tab.close().await;
+}
+
+async fn a_damaged_checkpoint_starts_over_and_a_newer_one_is_refused(shop: &Shop) {
+    let store = async |record: Value| {
+        let key = Key::list(["relay".into(), SOURCE.into()]);
+        let put = transact(&*shop.store, &[StoreName::Meta], Mode::ReadWrite, async |tx| {
+            tx.put(StoreName::Meta, key.clone(), record.clone());
+            Ok(())
+        });
+        put.await.expect("it can be stored");
+    };
+    store(Value::list(vec![Value::from(2u32)])).await;
+    refused(shop.broker.relay(SOURCE, 0, batch(shop, &["1"])).await, ErrorCode::VersionTooNew);
+    store(Value::from("garbage")).await;
+    commit(&shop.broker, 0, &batch(shop, &["2"])).await;
+    assert_eq!(drain(&shop.broker).await, ["2"]);
+}
