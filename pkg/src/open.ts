@@ -87,9 +87,9 @@ export async function deleteBroker(name: string): Promise<void> {
   const glue = await load(undefined);
   // A deliberate deletion is not a loss. This comes first, because other tabs may reopen the broker at once.
   swapInstanceId(name);
-  // The outbox goes first. If the tab dies in between, a later broker of this name must not get the old messages.
-  await glue.deleteBroker(outboxDatabase(name)).catch(rethrow);
-  await glue.deleteBroker(name).catch(rethrow);
+  // Both requests go out at once: a later `openBroker` must not come between them, and a tab that dies must not leave old messages for the next broker.
+  const outbox = glue.deleteBroker(outboxDatabase(name));
+  for (const deleted of await Promise.allSettled([glue.deleteBroker(name), outbox])) if (deleted.status === "rejected") rethrow(deleted.reason);
 }
 
 /** A wrong key is refused before anything is written with it. */

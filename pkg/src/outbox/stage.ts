@@ -29,9 +29,9 @@ export function stage(store: StagingStore & Known, queue: unknown, body?: unknow
     }
     const record = cloneOf(recordOf(queue, body, options));
     const { messageId } = record.pocketBroker;
-    const added = store.add(record) as Promise<unknown> | IDBRequest;
+    const added = store.add(record) as Partial<Promise<unknown> & IDBRequest> | undefined;
     // Dexie's own `then` keeps the caller inside Dexie's transaction.
-    if ("then" in added) {
+    if (added?.then) {
       return added.then((): MessageId => {
         notify();
         return messageId;
@@ -39,8 +39,10 @@ export function stage(store: StagingStore & Known, queue: unknown, body?: unknow
     }
     notify();
     const written = new Promise<MessageId>((resolve, reject): void => {
-      added.onsuccess = (): void => resolve(messageId);
-      added.onerror = (): void => reject(added.error);
+      // A wrapper's `add` may return nothing to wait for.
+      if (!added?.addEventListener) resolve(messageId);
+      added?.addEventListener?.("success", (): void => resolve(messageId));
+      added?.addEventListener?.("error", (): void => reject(added.error));
     });
     // The transaction reports a failed request itself, so callers need not await this.
     written.catch((): void => {});

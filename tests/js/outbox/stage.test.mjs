@@ -77,6 +77,22 @@ for (const library of Object.keys(LIBRARIES)) {
   }
 }
 
+inStagingPage("a store may be any object with `add`", async (h, _, t) => {
+  const [broker, app] = [await t.openWith(), new t.App()];
+  const id = await app.write((store) => t.stage({ add(record) { store.add(record); } }, "mail"));
+  await t.relayOnce(broker, app.source);
+  h.equal((await broker.pending("mail").first()).messageId, id);
+});
+
+inStagingPage("a broker that is opened right after deleteBroker is called is new, and gets no old staged message", async (h, pb, t) => {
+  const { name, instanceId } = await t.openWith();
+  h.afterwards(() => pb.deleteBroker(name));
+  await (await t.openOutbox(name)).enqueue("mail");
+  const [, broker] = await Promise.all([pb.deleteBroker(name), t.openWith(undefined, {}, name)]);
+  await t.relayOnce(broker);
+  h.equal([broker.instanceId === instanceId, await broker.count("mail")], [false, 0]);
+});
+
 inStagingPage("bad arguments are refused with their name, and nothing is staged", async (h, pb, t) => {
   const broker = await t.openWith();
   const outbox = await t.openOutbox(broker.name);

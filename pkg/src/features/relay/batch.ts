@@ -1,6 +1,5 @@
 // Turns staged records into the arguments of the Rust verb: checks their options, then validates, measures and encodes their bodies.
 import { isCodecError } from "../../body/codec.js";
-import { idTexts } from "../../body/messages.js";
 import { type Body, columnsOf, takeClone } from "../../client/bodies.js";
 import { type Core, openRaw, reasonOf } from "../../client/core.js";
 import { enqueueOptions } from "../../client/outgoing.js";
@@ -9,10 +8,10 @@ import { keyText, text } from "../../util/check.js";
 import { BrokerError, fromRaw, safely } from "../../util/errors.js";
 import type { Staged } from "../../util/staged.js";
 import type { Headers, RawTarget } from "../../wasm/raw.js";
-import type { Entry, Receipt } from "./source.js";
+import type { Entry, Receipts } from "./source.js";
 
 /** The broker's record of the last batch from a source. */
-export interface Checkpoint { revision: number; receipts: readonly Receipt[] }
+export interface Checkpoint extends Receipts { revision: number }
 
 /** `isStale`: another relay was first, and nothing was stored. `size`: the bytes of the bodies. */
 export interface Relayed { checkpoint: Checkpoint; isStale: boolean; size: number }
@@ -46,10 +45,9 @@ export async function relayBatch(core: Core, source: string, known: Checkpoint, 
   if ([...validations].some(([queue, validation]) => openRaw(core).bodyOf(queue) !== validation)) return undefined;
 
   try {
-    const { revision, keys, ids, full } = await commit(core, source, known.revision, items);
+    const { full, ...checkpoint } = await commit(core, source, known.revision, items);
     for (const queue of full ?? []) blocked.set(queue, undefined);
-    const receipts = idTexts(ids).map((id, index) => ({ key: keys[index] as number, id }));
-    return { checkpoint: { revision, receipts }, isStale: full === null, size: items.reduce((sum, { body }) => sum + body.size, 0) };
+    return { checkpoint, isStale: full === null, size: items.reduce((sum, { body }) => sum + body.size, 0) };
   } catch (thrown) {
     const error = reasonOf(core, thrown) as BrokerError;
     if (error.code === "Conflict") return undefined;
@@ -60,9 +58,9 @@ export async function relayBatch(core: Core, source: string, known: Checkpoint, 
 function itemOf(core: Core, { key, staged }: Entry, check: ((body: unknown) => void) | undefined): Item {
   try {
     if (staged.isForeign) throw new BrokerError("InvalidArgument", FOREIGN);
-    const { raw, headers } = enqueueOptions(staged.options, false);
+    const given = staged.options === undefined ? undefined : enqueueOptions(staged.options, false);
     check?.(staged.body);
-    return { key, staged, target: { ...raw, queue: text(staged.queue, "queue") }, headers, body: takeClone(core, staged.body) };
+    return { key, staged, target: { queue: text(staged.queue, "queue"), ...given?.raw }, headers: given?.headers, body: takeClone(core, staged.body) };
   } catch (error) {
     const headers = safely(() => enqueueOptions(staged.options, false).headers);
     return { key, staged, target: failedTarget(staged, error), headers, body: takeClone({ ...core, maxMessageBytes: Infinity }, staged.body) };
@@ -97,7 +95,10 @@ function commit(core: Core, source: string, revision: number, items: readonly It
   const raw = openRaw(core);
   const skew = core.hasOwnClock ? raw.now() - Date.now() : 0;
   const numbers = new Float64Array(2 * items.length);
-  for (const [index, { key, staged }] of items.entries()) numbers.set([key, staged.stagedAt + skew], 2 * index);
+  items.forEach(({ key, staged }, index): void => {
+    numbers[2 * index] = key;
+    numbers[2 * index + 1] = staged.stagedAt + skew;
+  });
   const isBare = (item: Item | undefined, queue: string): boolean => item?.staged.queue === queue && item.staged.options === undefined && item.target.problem === undefined;
   const targets = items.map((item, index) => (isBare(item, item.staged.queue) && isBare(items[index - 1], item.staged.queue) ? undefined : item.target));
   const headers = items.some((item) => item.headers !== undefined) ? items.map((item) => item.headers) : undefined;

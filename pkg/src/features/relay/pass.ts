@@ -5,7 +5,7 @@ import { unlessAborted } from "../../util/abort.js";
 import { BrokerError, isBrokerError } from "../../util/errors.js";
 import { FORMAT } from "../../util/staged.js";
 import { type Blocked, type Checkpoint, relayBatch } from "./batch.js";
-import { type Entry, type Position, Source } from "./source.js";
+import { type Entry, type Position, type Receipts, Source } from "./source.js";
 
 /** Pages start small, because the size of the bodies is unknown until they are read. */
 const FIRST_PAGE = 16;
@@ -13,6 +13,8 @@ const MAX_PAGE = 2_048;
 /** Each key is a lane to read and write. More of them in one commit cost more per record, and keep other writers waiting. */
 const MAX_KEYS = 128;
 const PAGE_BYTES = 4 * 1024 * 1024;
+
+const NO_RECEIPTS: Receipts = { keys: [], ids: new Uint8Array() };
 
 /** What a pass has done. */
 export interface Passed {
@@ -27,7 +29,7 @@ export class Passes {
   readonly #core: Core;
   readonly #name: string;
   readonly #source: Source;
-  #checkpoint: Checkpoint = { revision: 0, receipts: [] };
+  #checkpoint: Checkpoint = { revision: 0, ...NO_RECEIPTS };
   /** The end of the last pass that left records, and their queues. While those stay blocked, a pass need not read them all again. */
   #left: { position: Position; queues: string[] } | undefined;
 
@@ -68,7 +70,7 @@ export class Passes {
       // The read may wait for the application's upgrade, and connect after the pass has ended.
       const page = await unlessAborted(this.#source.read(position, limit).finally(() => signal?.aborted && this.disconnect()), signal);
       if (page === undefined) return undefined;
-      const entries = batchOf(page);
+      const { entries, keys } = batchOf(page);
       const relayed = await relayBatch(this.#core, this.#name, this.#checkpoint, entries, blocked).catch((error: unknown) => {
         // Each record that is moved frees space for the next.
         if (isBrokerError(error, "QuotaExceeded") && entries.length > 1) return null;
@@ -82,7 +84,7 @@ export class Passes {
       const isNew = relayed.checkpoint.revision !== this.#checkpoint.revision;
       if (isNew) this.#checkpoint = relayed.checkpoint;
       if (relayed.isStale) return undefined;
-      const taken = new Set(this.#checkpoint.receipts.map(({ key }) => key));
+      const taken = new Set(this.#checkpoint.keys);
       await this.#deleteRelayed();
 
       const left = entries.filter(({ key }) => !taken.has(key));
@@ -93,24 +95,24 @@ export class Passes {
       if (page.length < limit && entries.length === page.length) break;
       const before = this.#left;
       if (position !== undefined && before !== undefined && before.position.after > last && before.queues.every((queue) => blocked.has(queue))) position = before.position;
-      const growth = limit < MAX_KEYS ? 8 : 2;
-      limit = Math.max(1, Math.min(entries.length < page.length ? entries.length : growth * limit, MAX_PAGE, Math.floor(entries.length * PAGE_BYTES / (relayed.size + 1))));
+      const growth = Math.min(8, MAX_KEYS / keys, PAGE_BYTES / (relayed.size + 1));
+      limit = Math.max(1, Math.min(MAX_PAGE, Math.floor(entries.length * growth)));
     }
     this.#left = position && { position, queues: [...blocked.keys()] };
     return { last, firstLeft, blocked };
   }
 
   async #deleteRelayed(): Promise<void> {
-    await this.#source.delete(this.#checkpoint.receipts);
-    this.#checkpoint = { ...this.#checkpoint, receipts: [] };
+    await this.#source.delete(this.#checkpoint);
+    this.#checkpoint = { ...this.#checkpoint, ...NO_RECEIPTS };
   }
 }
 
-/** The start of a page that one commit can take. A record of a newer format may be for any queue, so no later one may pass it. */
-function batchOf(page: Entry[]): Entry[] {
+/** The start of a page that one commit can take, and its number of keys. A record of a newer format may be for any queue, so no later one may pass it. */
+function batchOf(page: Entry[]): { entries: Entry[]; keys: number } {
   const keys = new Set<unknown>();
   const end = page.findIndex(({ staged }) => staged.format > FORMAT || keys.add((staged.options as { key?: unknown } | null | undefined)?.key).size > MAX_KEYS);
-  if (end !== 0) return end < 0 ? page : page.slice(0, end);
+  if (end !== 0) return { entries: end < 0 ? page : page.slice(0, end), keys: Math.min(keys.size, MAX_KEYS) };
   const format = page[0]?.staged.format;
   throw new BrokerError("VersionTooNew", `A staged record has format ${format}, which this build does not know. It stays staged for the newer build: reload the page.`, { details: { format } });
 }

@@ -1,15 +1,16 @@
 // The relay's access to a staging store. It is connected only during a pass, and gives way to any upgrade.
+import { idText, idTexts } from "../../body/messages.js";
 import type { RelaySource } from "../../types/outbox.js";
 import { invalid } from "../../util/errors.js";
 import { FORMAT, type Staged, type StagedValue, stagedValue } from "../../util/staged.js";
 
-/** A record by its key and message id. The key alone is not enough, because a recreated store uses its keys again. */
-export interface Receipt { key: number; id: string }
+/** Records by key and message id, 16 bytes of `ids` each. A key alone is not enough, because a recreated store uses its keys again. */
+export interface Receipts { keys: readonly number[]; ids: Uint8Array }
 
 export interface Entry { key: number; staged: Staged }
 
 /** A place in the store. It is valid while `anchor` is still there. */
-export interface Position { after: number; anchor: Receipt }
+export interface Position { after: number; anchor: { key: number; id: string } }
 
 const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/;
 
@@ -66,15 +67,15 @@ export class Source {
   }
 
   /** Deletes the records of a batch, if they are still there. */
-  async delete(receipts: readonly Receipt[]): Promise<void> {
-    const [first, last] = [receipts[0], receipts.at(-1)];
-    if (first === undefined || last === undefined) return;
+  async delete({ keys, ids }: Receipts): Promise<void> {
+    const last = keys.at(-1);
+    if (last === undefined) return;
     await this.#transact("readwrite", async (store): Promise<void> => {
       // One record shows that this is still the store that the batch came from. That saves reading the others again.
-      if (stagedIn(await resultOf(store.get(last.key)))?.messageId === last.id) return deleteKeys(store, receipts.map(({ key }) => key));
-      const ids = new Set<string | undefined>(receipts.map(({ id }) => id));
-      const [keys, values] = await readRange(store, IDBKeyRange.bound(first.key, last.key));
-      deleteKeys(store, keys.filter((_, index) => ids.has(stagedIn(values[index])?.messageId)) as number[]);
+      if (stagedIn(await resultOf(store.get(last)))?.messageId === idText(ids, keys.length - 1)) return deleteKeys(store, keys);
+      const relayed = new Set<string | undefined>(idTexts(ids));
+      const [found, values] = await readRange(store, IDBKeyRange.bound(keys[0], last));
+      deleteKeys(store, found.filter((_, index) => relayed.has(stagedIn(values[index])?.messageId)) as number[]);
     });
   }
 
