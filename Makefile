@@ -113,10 +113,10 @@ test-faults: build ## the whole fault matrix in BROWSER=chromium|firefox|webkit 
 	@.ci/tools npm-js $(or $(BROWSER:firefox=firefox-alone),chromium)
 	WHOLE=1 BROWSER=$(BROWSER) node --test --test-reporter=spec tests/js/resilience/fault-matrix.test.mjs
 
-test-packaging: build ## the tarball in fresh projects (bundlers, workers, CSP) and the examples, in Chromium (FILES=name narrows it down)
+test-packaging: build ## the tarball in fresh projects (bundlers, workers, CSP) and the examples, in Chromium (FILES="name …" narrows it down)
 	@.ci/tools npm-js npm-packaging chromium wasm-target wasm-bindgen
 	node --test --test-concurrency=1 --test-timeout=600000 --test-reporter=spec --test-reporter-destination=stdout \
-		--test-reporter=./tests/packaging/support/count.mjs --test-reporter-destination=stdout tests/packaging/*$(FILES)*.test.mjs
+		--test-reporter=./tests/packaging/support/count.mjs --test-reporter-destination=stdout $(if $(FILES),$(FILES:%=tests/packaging/*%*.test.mjs),tests/packaging/*.test.mjs)
 
 publish-check: build ## check what would go to npm and crates.io; uploads nothing
 	@.ci/tools npm-packaging wasm-target
