@@ -18,6 +18,7 @@ mod deploys;
 mod executor;
 mod explain;
 mod failing;
+mod faults;
 mod history;
 mod journal;
 mod lanes;
@@ -32,6 +33,7 @@ mod readers;
 mod run;
 mod running;
 mod sabotage;
+mod seeds;
 mod time;
 mod waiting;
 
@@ -50,14 +52,13 @@ mod conformance {
     }
 }
 
-use std::num::NonZero;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
 use self::origin::{Kind, Mix, Violation};
 use self::run::Summary;
 use self::sabotage::Sabotage;
+use self::seeds::check_seeds;
 
 /// Without a wish.
 const SEEDS: u64 = 2_000;
@@ -78,33 +79,8 @@ fn seeds_are_what_the_model_says() {
     if let Some(seed) = number("SEED") {
         return check(seed, true);
     }
-    let first = number("FROM").unwrap_or(1);
-    let step = number("STEP").unwrap_or(1);
     let usual = if number("QUICK") == Some(1) { QUICK_SEEDS } else { SEEDS };
-    let end = first + number("SEEDS").unwrap_or(usual) * step;
-    let next = AtomicU64::new(first);
-    let work = || {
-        loop {
-            let seed = next.fetch_add(step, Ordering::Relaxed);
-            if seed >= end {
-                return;
-            }
-            // When one has failed the others stop, too.
-            let outcome = catch_unwind(|| check(seed, false));
-            if let Err(panic) = outcome {
-                next.store(end, Ordering::Relaxed);
-                resume_unwind(panic);
-            }
-        }
-    };
-    thread::scope(|scope| {
-        let threads = thread::available_parallelism().map_or(1, NonZero::get);
-        let threads: Vec<_> = (0..threads).map(|_| scope.spawn(work)).collect();
-        let outcomes: Vec<_> = threads.into_iter().map(|thread| thread.join()).collect();
-        if let Some(panic) = outcomes.into_iter().find_map(Result::err) {
-            resume_unwind(panic);
-        }
-    });
+    check_seeds(usual, number("STEP").unwrap_or(1), |seed| check(seed, false));
 }
 
 #[test]

@@ -14,13 +14,12 @@ mod run;
 mod world;
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::thread;
 
 use self::broken::Sabotage;
 use self::run::{Summary, run};
 use crate::number;
 use crate::origin::{Kind, Violation};
+use crate::seeds::check_seeds;
 
 /// Without a wish.
 const SEEDS: u64 = 40;
@@ -39,30 +38,7 @@ fn brokers_hear_everything_once_and_in_order() {
     if let Some(seed) = number("SEED") {
         return check(seed, true);
     }
-    let first = number("FROM").unwrap_or(1);
-    let end = first + number("SEEDS").unwrap_or(SEEDS);
-    let next = AtomicU64::new(first);
-    let work = || {
-        loop {
-            let seed = next.fetch_add(1, Ordering::Relaxed);
-            if seed >= end {
-                return;
-            }
-            // When one has failed the others stop, too.
-            if let Err(panic) = catch_unwind(|| check(seed, false)) {
-                next.store(end, Ordering::Relaxed);
-                resume_unwind(panic);
-            }
-        }
-    };
-    thread::scope(|scope| {
-        let threads = thread::available_parallelism().map_or(1, std::num::NonZero::get);
-        let threads: Vec<_> = (0..threads).map(|_| scope.spawn(work)).collect();
-        let outcomes: Vec<_> = threads.into_iter().map(|thread| thread.join()).collect();
-        if let Some(panic) = outcomes.into_iter().find_map(Result::err) {
-            resume_unwind(panic);
-        }
-    });
+    check_seeds(SEEDS, 1, |seed| check(seed, false));
 }
 
 fn check(seed: u64, is_told: bool) {

@@ -1,10 +1,10 @@
 //! What happens to tabs that they have not asked for: they die, freeze, are robbed, come back, and their storage fails.
 
 use pocket_broker::clock::Clock;
-use pocket_broker::error::{Error, ErrorCode};
-use pocket_broker::store::{Fault, Operation};
+use pocket_broker::store::Fault;
 
 use super::{Run, Tab};
+use crate::faults::any_fault;
 use crate::sabotage::Sabotage;
 
 impl Run {
@@ -121,21 +121,7 @@ impl Run {
 
     fn break_something(&mut self, number: usize) {
         let origin = &self.origin;
-        let quota = || Error::new(ErrorCode::QuotaExceeded, "No space.");
-        let failed = || Error::new(ErrorCode::StorageUnavailable, "It failed.");
-        let read = [Operation::Get, Operation::GetRange, Operation::GetKeys][origin.below(3)];
-        let (operation, fault) = match origin.below(10) {
-            0 => (Operation::Begin, Fault::Fail(failed())),
-            1 => (Operation::Begin, Fault::Delay),
-            2 => (read, Fault::Fail(failed())),
-            3 => (read, Fault::Delay),
-            4 => (read, Fault::LoseAnswer),
-            5 => (Operation::Write, Fault::Abort(quota())),
-            6 => (Operation::Commit, Fault::Abort(quota())),
-            7 => (Operation::Commit, Fault::Delay),
-            8 => (Operation::Commit, Fault::LoseAnswer),
-            _ => (Operation::Commit, Fault::Lose),
-        };
+        let (operation, fault) = any_fault(|limit| origin.below(limit));
         let tab = &mut self.tabs[number];
         tab.is_doomed |= matches!(fault, Fault::Lose);
         origin.tell(|| format!("tab {}: {operation:?} will meet {fault:?}", tab.id));

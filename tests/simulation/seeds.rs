@@ -1,0 +1,35 @@
+//! Runs a range of seeds on all cores.
+
+use std::num::NonZero;
+use std::panic::{RefUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread;
+
+use crate::number;
+
+/// Checks `SEEDS` seeds (default: `usual`), `step` apart, starting at `FROM` (default: 1). The first panic stops all threads.
+pub(crate) fn check_seeds(usual: u64, step: u64, check: impl Fn(u64) + Sync + RefUnwindSafe) {
+    let first = number("FROM").unwrap_or(1);
+    let end = first + number("SEEDS").unwrap_or(usual) * step;
+    let next = AtomicU64::new(first);
+    let work = || {
+        loop {
+            let seed = next.fetch_add(step, Ordering::Relaxed);
+            if seed >= end {
+                return;
+            }
+            if let Err(panic) = catch_unwind(|| check(seed)) {
+                next.store(end, Ordering::Relaxed);
+                resume_unwind(panic);
+            }
+        }
+    };
+    thread::scope(|scope| {
+        let threads = thread::available_parallelism().map_or(1, NonZero::get);
+        let threads: Vec<_> = (0..threads).map(|_| scope.spawn(work)).collect();
+        let outcomes: Vec<_> = threads.into_iter().map(|thread| thread.join()).collect();
+        if let Some(panic) = outcomes.into_iter().find_map(Result::err) {
+            resume_unwind(panic);
+        }
+    });
+}
