@@ -78,9 +78,9 @@ test-native: ## the rules and the conformance suite without a browser, and the d
 	@.ci/tools rust
 	cargo test --no-fail-fast
 
-simulate: ## the simulation of several tabs, and that of several brokers, for a night (SEEDS=20000, FROM=1; one seed: SEED=17, which tells every call)
+simulate: ## the simulations of several tabs, of several brokers and of relays, for a night (SEEDS=20000, FROM=1; one seed: SEED=17, which tells every call)
 	@.ci/tools rust
-	SEEDS="$(or $(SEEDS),20000)" cargo test --profile optimized --test simulation -- seeds brokers_hear --nocapture
+	SEEDS="$(or $(SEEDS),20000)" cargo test --profile optimized --test simulation -- seeds brokers_hear relays_move --nocapture
 
 # Sanitizers need nightly Rust and would add little: the crate has no unsafe code. Overflow checks are on.
 FUZZ := cargo fuzz run --fuzz-dir tests/fuzz --target-dir $(TARGET)/fuzz --sanitizer none $(if $(DEV),--dev)

@@ -30,6 +30,7 @@ mod network;
 mod origin;
 mod pending;
 mod readers;
+mod relay;
 mod run;
 mod running;
 mod sabotage;

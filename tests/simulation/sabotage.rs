@@ -72,6 +72,18 @@ pub(crate) enum Sabotage {
     ShortLife,
     /// Messages do not expire.
     LongLife,
+    /// A relay's checkpoint is not written.
+    NoCheckpoint,
+    /// A relay that was refused does not delete the records of the checkpoint that it got.
+    SkipDelete,
+    /// A relay that was refused sends the same batch again, with the new revision.
+    Resend,
+    /// A relay deletes records by their keys, without comparing their ids.
+    DeleteByKey,
+    /// A relay goes on with later records of a queue that was full.
+    IgnoreFull,
+    /// The staging store keeps the records of an aborted transaction.
+    NoRollback,
 }
 
 impl Sabotage {
@@ -245,6 +257,9 @@ impl BrokenSession {
         if self.saboteur.strikes(Sabotage::Sleep) {
             changes.retain(|change| !is_put(change, StoreName::Due));
         }
+        if self.saboteur.strikes(Sabotage::NoCheckpoint) {
+            changes.retain(|change| !is_checkpoint(change));
+        }
         if self.saboteur.strikes(Sabotage::Undead) {
             changes.retain(|change| !matches!(change, Change::DeleteRange(StoreName::Delayed, _)));
         }
@@ -268,6 +283,10 @@ impl BrokenSession {
         }
         changes
     }
+}
+
+fn is_checkpoint(change: &Change) -> bool {
+    matches!(change, Change::Put(StoreName::Meta, Key::List(parts), _) if parts[0] == Key::from("relay"))
 }
 
 impl Session for BrokenSession {

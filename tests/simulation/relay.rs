@@ -1,0 +1,131 @@
+//! The simulation of the transactional outbox. Three tabs stage records in one staging store and relay them into one
+//! broker. Tabs die and freeze, both databases fail, the staging store is recreated, and the clock jumps by months.
+//! Each committed record must enter its queue exactly once and in staging order. The same seed is the same run.
+//!
+//! `SEED=17 cargo test --test simulation relays_move -- --nocapture` traces one seed.
+
+mod actor;
+mod batch;
+mod check;
+mod records;
+mod run;
+mod staging;
+mod world;
+
+use std::panic::{catch_unwind, resume_unwind};
+
+use self::check::Order;
+use self::run::run;
+use self::world::Coverage;
+use crate::number;
+use crate::origin::{Kind, Violation};
+use crate::sabotage::Sabotage;
+use crate::seeds::check_seeds;
+
+/// The default number of seeds, and the number with `QUICK=1`.
+const SEEDS: u64 = 300;
+const QUICK_SEEDS: u64 = 40;
+/// A sabotage must be noticed within this many seeds.
+const SABOTAGED: u64 = 100;
+
+/// Runs `test` for `SEED`, with a trace, or else for a range of seeds. `name` selects the calling test.
+fn for_seeds(name: &str, test: fn(u64, bool) -> Result<(), Violation>) {
+    let check = |seed, is_traced| {
+        let command = format!("SEED={seed} cargo test --test simulation {name} -- --nocapture");
+        match catch_unwind(|| test(seed, is_traced)) {
+            Ok(Ok(())) => {}
+            Ok(Err(Violation { kind, text })) => panic!("{kind:?} in seed {seed}. Again: {command}\n{text}"),
+            Err(panic) => {
+                println!("A panic in seed {seed}. Again: {command}");
+                resume_unwind(panic);
+            }
+        }
+    };
+    let usual = if number("QUICK") == Some(1) { QUICK_SEEDS } else { SEEDS };
+    match number("SEED") {
+        Some(seed) => check(seed, true),
+        None => check_seeds(usual, 1, |seed| check(seed, false)),
+    }
+}
+
+#[test]
+fn relays_move_each_committed_record_once_and_in_order() {
+    for_seeds("relays_move_each", |seed, is_traced| run(seed, Order::PerLane, None, is_traced).map(drop));
+}
+
+#[test]
+fn relays_move_a_batch_as_they_would_its_records_one_at_a_time() {
+    for_seeds("relays_move_a_batch", |seed, is_traced| batch::compare(seed, Order::PerLane, |_| {}, is_traced));
+}
+
+#[test]
+fn relays_move_records_in_order_across_the_keys_of_a_queue() {
+    for_seeds("relays_move_records", |seed, is_traced| {
+        batch::compare(seed, Order::PerQueue, |_| {}, is_traced)?;
+        run(seed, Order::PerQueue, None, is_traced).map(drop)
+    });
+}
+
+#[test]
+fn a_seed_of_relays_is_the_same_run_every_time() {
+    let [first, second] = [(); 2].map(|()| run(1, Order::PerLane, None, false).expect("the check passes"));
+    assert_eq!(first, second);
+}
+
+#[test]
+fn the_first_runs_reach_every_hard_case() {
+    let mut reached = Coverage::new();
+    let is_complete = (1..=QUICK_SEEDS).any(|seed| {
+        reached.extend(run(seed, Order::PerLane, None, false).expect("the check passes"));
+        reached.len() == world::Case::COUNT
+    });
+    assert!(is_complete, "only {reached:?}");
+}
+
+fn is_found(sabotage: Sabotage, kind: Kind) -> bool {
+    (1..=SABOTAGED)
+        .any(|seed| run(seed, Order::PerLane, Some(sabotage), false).is_err_and(|violation| violation.kind == kind))
+}
+
+#[test]
+fn a_checkpoint_that_is_not_written_is_noticed() {
+    assert!(is_found(Sabotage::NoCheckpoint, Kind::Twice));
+}
+
+#[test]
+fn a_relay_that_skips_the_delete_is_noticed() {
+    assert!(is_found(Sabotage::SkipDelete, Kind::Twice));
+}
+
+#[test]
+fn a_relay_that_resends_an_old_batch_is_noticed() {
+    assert!(is_found(Sabotage::Resend, Kind::Twice));
+}
+
+#[test]
+fn a_delete_that_ignores_ids_is_noticed() {
+    assert!(is_found(Sabotage::DeleteByKey, Kind::Lost));
+}
+
+#[test]
+fn a_relay_that_ignores_a_full_queue_is_noticed() {
+    assert!(is_found(Sabotage::IgnoreFull, Kind::OutOfOrder));
+}
+
+#[test]
+fn a_record_of_an_aborted_transaction_is_noticed() {
+    assert!(is_found(Sabotage::NoRollback, Kind::Revived));
+}
+
+#[test]
+fn a_batch_that_replaces_nothing_is_noticed() {
+    assert!(
+        (1..=SABOTAGED).any(|seed| batch::compare(
+            seed,
+            Order::PerLane,
+            |record| record.pending.replace = false,
+            false
+        )
+        .is_err())
+    );
+}
