@@ -16,10 +16,20 @@ const PLACES = {
   unrouted: ["transmission"],
   retain: [...both("counter received"), ...both("counter sent")],
   archive: [...both("archive received"), ...both("archive sent")],
+  stage: [...both("application"), ...both("done ready")],
+  abort: [],
 };
 const KINDS = Object.keys(PLACES);
 /** One sender's jobs of these kinds share a conversation or a lane. */
 const ORDERED = ["send", "enqueue", "large", "unread", "transmit"];
+
+/** The staged messages of all senders must have been handled in the order in which their application records were committed. */
+function auditStagingOrder(messages) {
+  const [committed, handled] = ["application", "done ready"].map((where) =>
+    messages.filter(({ kind, place }) => kind === "stage" && place === where).map(({ id, part }) => `${id}.${part}`));
+  const index = committed.findIndex((record, at) => record !== handled[at]);
+  return index < 0 ? [] : [`not in staging order: committed [${committed.slice(index, index + 6)}], but handled [${handled.slice(index, index + 6)}]`];
+}
 
 export class Ledger {
   /** By id. `outcome` is "accepted", "rejected" or "unknown": the sender died, or the broker said that it cannot tell. */
@@ -37,7 +47,7 @@ export class Ledger {
 
   /** Lists what is wrong with the result of `inspect`, to whose messages the server's effects have been added. */
   audit({ messages, counters, contradictions }) {
-    const found = [...contradictions];
+    const found = [...contradictions, ...auditStagingOrder(messages)];
     const places = this.jobs.map(() => []);
     const latest = new Map();
     for (const message of messages) {

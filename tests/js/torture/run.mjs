@@ -19,6 +19,9 @@ function checkTheAudit(ledger, state) {
   const { messages } = state;
   const one = messages.find(({ id, place }) => place === "server" && ledger.jobs[id].outcome === "accepted");
   const others = messages.filter((message) => message !== one);
+  const relayed = messages.find(({ kind, place }) => kind === "stage" && place === "done ready");
+  const notRelayed = messages.filter((message) => message !== relayed);
+  const aborted = ledger.jobs.find(({ body, outcome }) => body.kind === "abort" && outcome === "accepted").body;
   for (const [damage, finding] of [
     [{ messages: others }, /in \[done ready\] instead/],
     [{ messages: [...messages, one] }, /server,server/],
@@ -26,6 +29,10 @@ function checkTheAudit(ledger, state) {
     [{ messages: [...messages, { place: "done ready" }] }, /never sent/],
     [{ messages: messages.toReversed() }, /out of order/],
     [{ messages: messages.map((message) => ({ ...message, at: 0 })) }, /early/],
+    [{ messages: notRelayed }, /application 2,done ready 2\] instead/],
+    [{ messages: [...messages, relayed] }, /done ready 1,done ready 1/],
+    [{ messages: [...notRelayed, relayed] }, /not in staging order/],
+    [{ messages: [...messages, { ...relayed, ...aborted }] }, /in \[done ready 1\] instead of \[\]/],
     [{ counters: [{ ...state.counters[0], counter: -1 }] }, /the counter/],
   ]) assert.match(ledger.audit({ ...state, ...damage }).join(), finding);
 }
@@ -49,7 +56,8 @@ for (const browser of browsers) {
     }
     await rm(folder, { recursive: true, maxRetries: 10 });
     const jobs = ["accepted", "rejected", "unknown"].map((outcome) => `${ledger.count(outcome)} ${outcome}`).join(", ");
-    console.log(`${browser}: jobs: ${jobs}; ${state.messages.length} messages audited; ${state.repeats} requests repeated`);
+    const relayed = state.messages.filter(({ place }) => place === "application").length;
+    console.log(`${browser}: jobs: ${jobs}; ${state.messages.length} messages audited, ${relayed} of them relayed; ${state.repeats} requests repeated`);
     console.log(`torture ${browser}: 1 passed, 0 failed`);
   });
 }

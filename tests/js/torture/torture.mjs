@@ -179,6 +179,17 @@ export class Torture {
       await this.#until(`every context to have ${count} more`, () => this.#working.every((each) => each[count] > (before.get(each)?.[count] ?? 0)));
     }
     await this.#until("a transmission", () => this.#effects.length > effects);
+    for (const context of this.#working) await this.#awaitRelay(context);
+  }
+
+  /** One working relay would empty the staging store, so each is asked for a pass of its own. */
+  async #awaitRelay(context) {
+    let isIdle = false;
+    const ask = async () => {
+      while (!isIdle) isIdle = await context.call("relayAll");
+    };
+    ask();
+    await this.#until(`the relay of ${context.name} to complete a pass`, () => isIdle || context.isDead);
   }
 
   /** Browsers do not say which renderer hosts what, so a kill counts only if a context dies of it. */

@@ -3,6 +3,7 @@
 /** What the broker still has to do. It is read in the order in which messages move, so none slips between two reads. */
 async function backlog() {
   return {
+    staged: await application.countStaged(),
     delayed: (await broker.delayed.select({ before: Date.now() + YEAR / 2 }).toArray()).length,
     timers: (await broker.conversations({ service: "work" }).toArray()).filter(({ dialogTimer }) => dialogTimer !== null).length,
     transmissions: (await broker.transmissionQueue().toArray()).filter(({ toService }) => toService === "Server").length,
@@ -29,6 +30,7 @@ async function inspect() {
     compare(`${name}.retained`, retained, rows.filter(({ status }) => status === 0 || status === 3));
   }
   await collect("archive", broker.archive());
+  for (const body of await application.records()) messages.push({ ...body, place: "application" });
   const stats = await broker.stats();
   compare("delayed", stats.delayed, await collect("delayed", broker.delayed.select()));
   compare("transmissionQueued", stats.transmissionQueued, await collect("transmission", broker.transmissionQueue()));

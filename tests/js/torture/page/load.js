@@ -8,6 +8,8 @@ const YEAR = 365 * 86_400_000;
 const PADDING = "0123456789".repeat(8_000);
 
 let broker;
+let application;
+let relay;
 let handled = 0;
 /** What `begin` is at, for the report about a context that hangs. */
 let stage = "not begun";
@@ -37,6 +39,8 @@ const JOBS = {
   unrouted: async (body) => broker.send(await dialog(broker, "unread", "Nowhere", "shared"), "DEFAULT", body),
   retain: order,
   archive: order,
+  stage: (body) => application.change(parts(body), { aborts: false }),
+  abort: (body) => application.change(parts(body), { aborts: true }),
 };
 
 const HANDLERS = {
@@ -88,8 +92,14 @@ async function begin(name) {
   await broker.route({ service: "Server", transport: httpTransport({ url: "/messages" }) });
   const activations = HANDLED.map((queue) => broker.activate(queue, HANDLERS[queue], { maxReaders: 2, top: 4 }));
   for (const { done } of activations) done.catch((error) => problems.push(`an activation ended: ${describe(error)}`));
+  application = new ApplicationDatabase(`${name}-application`);
+  relay = broker.relay(application.source);
+  relay.done.catch((error) => problems.push(`the relay ended: ${describe(error)}`));
   return broker.instanceId;
 }
+
+/** Whether this context's relay completes a pass. A failure also raises `critical-error`, which is checked above. */
+const relayAll = () => relay.idle().then(() => true, () => false);
 
 const waiting = async () => (await broker.queues()).filter(({ name }) => HANDLED.includes(name)).reduce((sum, { ready }) => sum + ready, 0);
 

@@ -1,8 +1,8 @@
-importScripts("/pkg/dist/classic.js", "remote.js", "load.js");
+importScripts("/pkg/dist/classic.js", "remote.js", "outbox.js", "load.js");
 
 let isStarted = false;
 addEventListener("message", (event) => {
-  if (!isStarted) obey("worker", { begin, perform, ping });
+  if (!isStarted) obey("worker", { begin, perform, ping, relayAll });
   isStarted = true;
   event.waitUntil(new Promise((resolve) => { setTimeout(resolve, 5_000); }));
 });
