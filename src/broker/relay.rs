@@ -24,12 +24,14 @@ impl Broker {
     /// # Errors
     /// Storage errors, after which the relay repeats the steps.
     pub async fn relay(&self, source: &str, revision: u64, records: Vec<StagedRecord>) -> Result<Relayed> {
-        self.commit_relay(Relay { source: Rc::from(source), revision, records, validated_by: None }).await
+        self.commit_relay(Relay { source: Rc::from(source), revision, records, polled_at: 0.0, validated_by: None })
+            .await
     }
 
-    pub(crate) async fn commit_relay(&self, relay: Relay) -> Result<Relayed> {
+    pub(crate) async fn commit_relay(&self, mut relay: Relay) -> Result<Relayed> {
         // A record whose delay is over enters its queue directly. It must not overtake delayed messages that are due.
         let now = self.core.host.clock.now();
+        relay.polled_at = now;
         if relay.records.iter().any(|record| record.options.delay.is_some_and(|by| by.due(record.staged_at) <= now)) {
             self.poll_due().await?;
         }

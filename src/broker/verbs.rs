@@ -272,7 +272,7 @@ fn send(to: Vec<Rc<str>>, messages: Vec<OutgoingMessage>, delay: Option<Delay>) 
 }
 
 fn enqueue(queue: &str, messages: Vec<OutgoingMessage>, options: EnqueueOptions, pending: PendingOptions) -> Call {
-    Call::Verb(Verb::Enqueue(Enqueue { queue: queue.into(), messages, options, pending, validated_by: None }))
+    Call::Verb(Verb::Enqueue(Enqueue { queue: queue.into(), messages, options, pending, age: 0.0, validated_by: None }))
 }
 
 fn cancel(id: &str) -> Call {

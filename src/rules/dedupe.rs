@@ -2,6 +2,9 @@
 //!
 //! A record in the store `seen` holds the first message's id and the expiry time. Exactly one due row deletes it
 //! shortly after that. Queue number 0 is used for delayed-message tombstones and finished remote conversations.
+//!
+//! A relayed message has an *age*: the time since it was staged. Its window begins that much earlier, but its record
+//! expires as late as any other, so that the next batch still finds it.
 
 use std::rc::Rc;
 
@@ -11,6 +14,7 @@ use uuid::Uuid;
 use crate::base::{Instant, Value};
 use crate::model::{Due, DueKind, Fields, Read, Unreadable};
 use crate::store::{Change, Key, StoreName};
+use crate::work::change_set::DedupeRecord;
 use crate::work::{Outcome, UnitOfWork};
 
 /// Expired keys are deleted in batches, at multiples of this many milliseconds.
@@ -42,19 +46,20 @@ impl DedupeKey {
 
     /// The message that holds this key, unless the key has expired.
     pub(crate) fn find(&self, work: &mut UnitOfWork<'_>) -> Outcome<Option<Uuid>> {
-        let before = self.known(work)?;
-        Ok(before.filter(|(_, expires_at)| *expires_at > work.now).map(|(first, _)| first))
+        self.find_for(work, 0.0)
     }
 
-    /// The message and expiry time, including changes by this unit of work that are not stored yet.
-    fn known(&self, work: &mut UnitOfWork<'_>) -> Outcome<Option<(Uuid, Instant)>> {
-        match work.changes.seen.get(&(self.queue, Rc::clone(&self.id))) {
-            Some(noted) => Ok(*noted),
-            None => self.read(work),
+    /// The message that held this key `age` milliseconds ago.
+    pub(crate) fn find_for(&self, work: &mut UnitOfWork<'_>, age: f64) -> Outcome<Option<Uuid>> {
+        let holder = self.known(work)?;
+        Ok(holder.filter(|holder| holder.expires_at - holder.age > work.now - age).map(|holder| holder.message))
+    }
+
+    /// The record, including changes by this unit of work that are not stored yet.
+    fn known(&self, work: &mut UnitOfWork<'_>) -> Outcome<Option<DedupeRecord>> {
+        if let Some(noted) = work.changes.seen.get(&(self.queue, Rc::clone(&self.id))) {
+            return Ok(*noted);
         }
-    }
-
-    fn read(&self, work: &mut UnitOfWork<'_>) -> Outcome<Option<(Uuid, Instant)>> {
         let record = work.get(StoreName::Seen, self.key())?;
         Ok(record
             .map(|record| read(&record))
@@ -64,8 +69,8 @@ impl DedupeKey {
 
     /// Frees the key if `message` holds it.
     pub(crate) fn forget(&self, work: &mut UnitOfWork<'_>, message: Uuid) -> Outcome<()> {
-        let Some((_, expires_at)) = self.known(work)?.filter(|(first, _)| *first == message) else { return Ok(()) };
-        work.drop_due(&self.due(expires_at));
+        let Some(holder) = self.known(work)?.filter(|holder| holder.message == message) else { return Ok(()) };
+        work.drop_due(&self.due(holder.expires_at));
         work.write(Change::Delete(StoreName::Seen, self.key()));
         work.changes.note_dedupe_key((self.queue, Rc::clone(&self.id)), None);
         Ok(())
@@ -73,33 +78,45 @@ impl DedupeKey {
 
     /// Returns the message that already holds the key. If there is none, gives it to `message` for `window` milliseconds.
     pub(crate) fn take(&self, work: &mut UnitOfWork<'_>, message: Uuid, window: f64) -> Outcome<Option<Uuid>> {
-        if let Some(first) = self.find(work)? {
+        self.take_for(work, message, window, 0.0)
+    }
+
+    /// The same for a message of an age.
+    pub(crate) fn take_for(
+        &self,
+        work: &mut UnitOfWork<'_>,
+        message: Uuid,
+        window: f64,
+        age: f64,
+    ) -> Outcome<Option<Uuid>> {
+        if let Some(first) = self.find_for(work, age)? {
             return Ok(Some(first));
         }
-        if let Some((_, expired_at)) = self.read(work)? {
-            work.drop_due(&self.due(expired_at));
+        if let Some(expired) = self.known(work)? {
+            work.drop_due(&self.due(expired.expires_at));
         }
         let expires_at = work.now + window;
-        work.changes.note_dedupe_key((self.queue, Rc::clone(&self.id)), Some((message, expires_at)));
-        let record = vec![Value::from(1u32), Value::from_bytes(message.as_bytes()), Value::from(expires_at)];
+        work.changes
+            .note_dedupe_key((self.queue, Rc::clone(&self.id)), Some(DedupeRecord { message, expires_at, age }));
+        let mut record = vec![Value::from(1u32), Value::from_bytes(message.as_bytes()), Value::from(expires_at)];
+        record.extend((age > 0.0).then(|| Value::from(age)));
         work.write(Change::Put(StoreName::Seen, self.key(), Value::list(record)));
         work.put_due(&self.due(expires_at), Value::list(vec![Value::from(1u32)]));
         Ok(None)
     }
 }
 
-/// Parses a record into the first message's id and the expiry time.
-pub(crate) fn read(record: &Value) -> Read<(Uuid, Instant)> {
+pub(crate) fn read(record: &Value) -> Read<DedupeRecord> {
     let mut fields = Fields::open(record)?;
     let message = fields.any().bytes().and_then(|bytes| Uuid::from_slice(&bytes).ok());
-    Ok((message.ok_or(Unreadable::Field("the id of a message is missing"))?, fields.float()?))
+    let message = message.ok_or(Unreadable::Field("the id of a message is missing"))?;
+    Ok(DedupeRecord { message, expires_at: fields.float()?, age: fields.any().number().unwrap_or_default() })
 }
 
 /// The key of the due row that belongs to a record, for the audit.
 #[cfg(feature = "audit")]
 pub(crate) fn due_key(key: &Key, record: &Value) -> Option<Key> {
-    let (_, expires_at) = read(record).ok()?;
-    Some(DedupeKey::of(key)?.due(expires_at).key())
+    Some(DedupeKey::of(key)?.due(read(record).ok()?.expires_at).key())
 }
 
 /// Deletes the record of an expired key when its due row fires.

@@ -78,6 +78,8 @@ pub(crate) struct Enqueue {
     pub(crate) messages: Vec<OutgoingMessage>,
     pub(crate) options: EnqueueOptions,
     pub(crate) pending: PendingOptions,
+    /// How long a relayed message has been staged. Its dedupe window counts from then.
+    pub(crate) age: f64,
     /// The catalog that the bodies were validated against, if they were validated.
     pub(crate) validated_by: Option<Rc<Catalog>>,
 }
@@ -137,7 +139,7 @@ impl Enqueue {
         // An unreadable lane fails the verb here, before any effect.
         lane::read_ahead(work, shares.iter().map(|(lane, _)| lane))?;
         if let (Some(id), Some(message)) = (self.dedupe_key(queue.number), self.messages.first())
-            && let Some(first) = id.take(work, message.id, self.options.dedupe_window)?
+            && let Some(first) = id.take_for(work, message.id, self.options.dedupe_window, self.age)?
         {
             return Ok(Enqueued::Before(first));
         }
@@ -164,7 +166,7 @@ impl Enqueue {
         if work.is_dry_run() && (replaced.is_some() || dedupe.is_some()) {
             return Ok(());
         }
-        if dedupe.map(|id| id.find(work)).transpose()?.flatten().is_some() {
+        if dedupe.map(|id| id.find_for(work, self.age)).transpose()?.flatten().is_some() {
             return Ok(());
         }
         let ready = |work: &mut UnitOfWork<'_>| work.queue(queue.number).map(|queue| queue.total(|of| of.ready));
@@ -190,7 +192,7 @@ impl Enqueue {
     /// Schedules the messages, with a time to live. The dedupe key is recorded now, not when they are due.
     fn later(&self, work: &mut UnitOfWork<'_>, queue: u32, when: (Delay, f64)) -> Outcome<Enqueued> {
         let dedupe = self.dedupe_key(queue).filter(|_| !work.is_dry_run());
-        if let Some(first) = dedupe.as_ref().map(|id| id.find(work)).transpose()?.flatten() {
+        if let Some(first) = dedupe.as_ref().map(|id| id.find_for(work, self.age)).transpose()?.flatten() {
             return Ok(Enqueued::Before(first));
         }
         let (priority, message_type) = (self.priority(), Rc::from(DEFAULT));
@@ -207,7 +209,7 @@ impl Enqueue {
             ids.get_mut(index).into_iter().for_each(|place| *place = id);
         }
         if let (Some(id), Some(first)) = (dedupe, ids.first()) {
-            id.take(work, *first, self.options.dedupe_window)?;
+            id.take_for(work, *first, self.options.dedupe_window, self.age)?;
         }
         Ok(Enqueued::Later(ids))
     }

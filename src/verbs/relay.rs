@@ -8,7 +8,7 @@
 use std::rc::Rc;
 
 use crate::base::ids::text;
-use crate::base::{Error, ErrorCode, Instant, sort_by_key};
+use crate::base::{Error, ErrorCode, Instant};
 use crate::model::relay::{Receipt, RelayCheckpoint};
 use crate::model::{Catalog, DEFAULT, Delay, FailedAt, NEVER, OutgoingMessage, QueueDefinition, Thrown, Unreadable};
 use crate::rules::error_queue;
@@ -22,7 +22,7 @@ use crate::work::{Interrupt, Outcome, Purpose, UnitOfWork, for_all};
 pub struct StagedRecord {
     /// Its key in the staging store.
     pub key: f64,
-    /// When it was staged. A delay and a time to live count from then.
+    /// When it was staged. A delay, a time to live and a dedupe window count from then.
     pub staged_at: Instant,
     /// The queue.
     pub queue: Rc<str>,
@@ -56,6 +56,8 @@ pub(crate) struct Relay {
     pub(crate) source: Rc<str>,
     pub(crate) revision: u64,
     pub(crate) records: Vec<StagedRecord>,
+    /// Set just before the commit. The delayed messages that were due by then have been dispatched.
+    pub(crate) polled_at: Instant,
     /// The catalog that the bodies were validated against, if they were validated.
     pub(crate) validated_by: Option<Rc<Catalog>>,
 }
@@ -68,16 +70,11 @@ impl Relay {
             return Ok(Relayed::Stale(before));
         }
         work.purpose = Purpose::Relay;
-        // A migration of the application's database may have copied records to new keys before they were deleted.
-        let mut taken = before.receipts.clone();
-        sort_by_key(&mut taken, |receipt| receipt.id);
-        let is_taken = |record: &StagedRecord| taken.binary_search_by_key(&record.message.id, |known| known.id).is_ok();
-
         let (catalog, mut receipts, mut full) = (Rc::clone(&work.catalog), Vec::new(), Vec::new());
-        let together = |a: &StagedRecord, b: &StagedRecord| a.goes_with(b, &catalog) && is_taken(a) == is_taken(b);
+        let together = |a: &StagedRecord, b: &StagedRecord| a.goes_with(b, &catalog);
         for_all(self.records.chunk_by(together), &mut |records| {
             let Some(first) = records.first() else { return Ok(()) };
-            if is_taken(first) || self.take(work, first, records, &mut full)? {
+            if self.take(work, first, records, &mut full)? {
                 receipts.extend(records.iter().map(|record| Receipt { key: record.key, id: record.message.id }));
             }
             Ok(())
@@ -120,7 +117,7 @@ impl Relay {
             return dead_letter(work, &enqueue, &problem, false);
         }
         let outcome = queue.map_err(Interrupt::from).and_then(|queue| {
-            first.count_from_staging(&mut enqueue, &queue, work.now);
+            first.count_from_staging(&mut enqueue, &queue, work.now, self.polled_at);
             enqueue.run(work)
         });
         match outcome {
@@ -173,18 +170,21 @@ impl StagedRecord {
             messages: records.iter().map(|record| record.message.clone()).collect(),
             options: self.options.clone(),
             pending: self.pending,
+            age: 0.0,
             validated_by: None,
         }
     }
 
-    /// Subtracts the time that the record was staged from its delay, then from its time to live. A delay that is over
-    /// is dropped, so that later records can't overtake this one.
-    fn count_from_staging(&self, enqueue: &mut Enqueue, queue: &QueueDefinition, now: Instant) {
+    /// Subtracts the time that the record was staged from its delay, then from its time to live. A delay that was over
+    /// at `polled_at` is dropped, so that later records can't overtake this one.
+    fn count_from_staging(&self, enqueue: &mut Enqueue, queue: &QueueDefinition, now: Instant, polled_at: Instant) {
         // The clock may have been set back.
         let staged_at = self.staged_at.min(now);
         let ready_at = self.options.delay.map_or(staged_at, |delay| delay.due(staged_at).max(staged_at));
         let time_to_live = self.pending.time_to_live.unwrap_or(queue.time_to_live);
-        enqueue.options.delay = (ready_at > now).then_some(Delay::At(ready_at));
+        let is_delayed = self.options.delay.is_some() && ready_at > polled_at.min(now);
+        enqueue.options.delay = is_delayed.then_some(Delay::At(ready_at));
+        enqueue.age = now - staged_at;
         enqueue.pending.time_to_live = Some(time_to_live - (now - ready_at).max(0.0));
     }
 }

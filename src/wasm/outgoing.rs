@@ -99,7 +99,14 @@ pub(super) fn enqueue(
     let ids = ids(&messages);
     let (options, pending) = enqueue_options(options);
     (
-        Verb::Enqueue(Enqueue { queue: queue.into(), messages, options, pending, validated_by: Some(core.catalog()) }),
+        Verb::Enqueue(Enqueue {
+            queue: queue.into(),
+            messages,
+            options,
+            pending,
+            age: 0.0,
+            validated_by: Some(core.catalog()),
+        }),
         ids,
     )
 }

@@ -50,7 +50,13 @@ impl RawBroker {
         }
         let member = Rc::clone(&self.member);
         let revision = revision.to_u64().unwrap_or_default();
-        let relay = Relay { source: source.into(), revision, records, validated_by: Some(member.core.catalog()) };
+        let relay = Relay {
+            source: source.into(),
+            revision,
+            records,
+            polled_at: 0.0,
+            validated_by: Some(member.core.catalog()),
+        };
         promise(async move { Ok(relayed(member.commit_relay(relay).await?)) })
     }
 }

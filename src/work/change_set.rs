@@ -80,8 +80,17 @@ pub(crate) struct Taken {
     pub(crate) rows: u64,
 }
 
-/// The message that has a dedupe key, and when the key expires. `None`: the key was deleted.
-type Noted = Option<(Uuid, Instant)>;
+/// The message that has a dedupe key.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct DedupeRecord {
+    pub(crate) message: Uuid,
+    pub(crate) expires_at: Instant,
+    /// How long the message had been staged when it was enqueued.
+    pub(crate) age: f64,
+}
+
+/// `None`: the key was deleted.
+type Noted = Option<DedupeRecord>;
 
 /// What has been read and changed. A transaction keeps it from call to call; every other unit of work begins with an empty one.
 #[derive(Debug, Default)]
@@ -329,10 +338,12 @@ impl ChangeSet {
         }
     }
 
-    /// Adds pending rows, merged into the previous entry of their endpoint and class if they continue it.
-    pub(crate) fn append(&mut self, added: Pending) {
+    /// Adds pending rows, merged into the previous entry of their endpoint and class if they continue it. That puts
+    /// them ahead of rows that other endpoints got in between. With `keeps_order`, only the service's last entry is merged into.
+    pub(crate) fn append(&mut self, added: Pending, keeps_order: bool) {
+        let is_own = |pending: &Pending| pending.side == added.side && pending.class == added.class;
         let follows = |pending: &Pending| {
-            let same = pending.is_visible == added.is_visible && added.class != Class::System;
+            let same = is_own(pending) && pending.is_visible == added.is_visible && added.class != Class::System;
             same && pending.first + count(pending.rows.len()) == added.first
         };
         let last = self
@@ -340,7 +351,7 @@ impl ChangeSet {
             .iter_mut()
             .enumerate()
             .rev()
-            .find(|(_, pending)| pending.side == added.side && pending.class == added.class);
+            .find(|(_, pending)| is_own(pending) || (keeps_order && pending.service == added.service));
         match last.filter(|(_, pending)| follows(pending)) {
             Some((index, pending)) => {
                 self.undo.push(Undo::Rows(index, pending.rows.len()));

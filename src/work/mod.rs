@@ -293,7 +293,7 @@ impl UnitOfWork<'_> {
     pub(crate) fn append(&mut self, pending: Pending) {
         self.changes.effects += 1;
         if !self.is_dry_run() {
-            self.changes.append(pending);
+            self.changes.append(pending, self.purpose == Purpose::Relay);
         }
     }
 

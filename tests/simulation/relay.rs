@@ -14,7 +14,6 @@ mod world;
 
 use std::panic::{catch_unwind, resume_unwind};
 
-use self::check::Order;
 use self::run::run;
 use self::world::Coverage;
 use crate::number;
@@ -50,25 +49,17 @@ fn for_seeds(name: &str, test: fn(u64, bool) -> Result<(), Violation>) {
 
 #[test]
 fn relays_move_each_committed_record_once_and_in_order() {
-    for_seeds("relays_move_each", |seed, is_traced| run(seed, Order::PerLane, None, is_traced).map(drop));
+    for_seeds("relays_move_each", |seed, is_traced| run(seed, None, is_traced).map(drop));
 }
 
 #[test]
 fn relays_move_a_batch_as_they_would_its_records_one_at_a_time() {
-    for_seeds("relays_move_a_batch", |seed, is_traced| batch::compare(seed, Order::PerLane, |_| {}, is_traced));
-}
-
-#[test]
-fn relays_move_records_in_order_across_the_keys_of_a_queue() {
-    for_seeds("relays_move_records", |seed, is_traced| {
-        batch::compare(seed, Order::PerQueue, |_| {}, is_traced)?;
-        run(seed, Order::PerQueue, None, is_traced).map(drop)
-    });
+    for_seeds("relays_move_a_batch", |seed, is_traced| batch::compare(seed, |_| {}, is_traced));
 }
 
 #[test]
 fn a_seed_of_relays_is_the_same_run_every_time() {
-    let [first, second] = [(); 2].map(|()| run(1, Order::PerLane, None, false).expect("the check passes"));
+    let [first, second] = [(); 2].map(|()| run(1, None, false).expect("the check passes"));
     assert_eq!(first, second);
 }
 
@@ -76,15 +67,14 @@ fn a_seed_of_relays_is_the_same_run_every_time() {
 fn the_first_runs_reach_every_hard_case() {
     let mut reached = Coverage::new();
     let is_complete = (1..=QUICK_SEEDS).any(|seed| {
-        reached.extend(run(seed, Order::PerLane, None, false).expect("the check passes"));
+        reached.extend(run(seed, None, false).expect("the check passes"));
         reached.len() == world::Case::COUNT
     });
     assert!(is_complete, "only {reached:?}");
 }
 
 fn is_found(sabotage: Sabotage, kind: Kind) -> bool {
-    (1..=SABOTAGED)
-        .any(|seed| run(seed, Order::PerLane, Some(sabotage), false).is_err_and(|violation| violation.kind == kind))
+    (1..=SABOTAGED).any(|seed| run(seed, Some(sabotage), false).is_err_and(|violation| violation.kind == kind))
 }
 
 #[test]
@@ -119,13 +109,5 @@ fn a_record_of_an_aborted_transaction_is_noticed() {
 
 #[test]
 fn a_batch_that_replaces_nothing_is_noticed() {
-    assert!(
-        (1..=SABOTAGED).any(|seed| batch::compare(
-            seed,
-            Order::PerLane,
-            |record| record.pending.replace = false,
-            false
-        )
-        .is_err())
-    );
+    assert!((1..=SABOTAGED).any(|seed| batch::compare(seed, |record| record.pending.replace = false, false).is_err()));
 }

@@ -1,6 +1,6 @@
 // A request as data that can be stored. The entry `pocket-broker/outbox` has this too, so it must not import the main entry.
 import type { StoredRequest } from "../types/http.js";
-import { describe } from "../util/check.js";
+import { tagOf } from "../util/check.js";
 import { BrokerError, invalid } from "../util/errors.js";
 
 /** The settings of a request that are stored, with the defaults of `fetch`. */
@@ -22,7 +22,7 @@ const OF_THE_BROWSER = /^(sec-.*|user-agent|upgrade-insecure-requests)$/;
  * Errors: InvalidArgument.
  */
 export async function toStoredRequest(request: Request): Promise<StoredRequest> {
-  if (describe(request) !== "a Request") throw invalid("request", `must be a Request, not ${describe(request)}`);
+  if (tagOf(request) !== "Request") throw invalid("request", "must be a Request, such as `new Request(url, init)`");
   if (request.bodyUsed) throw invalid("request", "has had its body read already. Pass `request.clone()` to the code that reads it first, such as `fetch`");
   if (!/^https?:/.test(request.url)) throw invalid("request", `must be of http or https, not of ${request.url.split(":")[0]}`);
   const headers = Object.fromEntries([...request.headers].filter(([name]) => !OF_THE_BROWSER.test(name)));

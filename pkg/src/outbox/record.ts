@@ -1,14 +1,15 @@
 // Checks the arguments of `stage` and `outbox.enqueue`, and makes the record.
 // The checks of `client/outgoing.ts` would not fit this entry's size. The relay applies them too, so these only report mistakes early.
-import { describe } from "../util/check.js";
+import { tagOf } from "../util/check.js";
 import { invalid } from "../util/errors.js";
 import { type StagedValue, stagedValue } from "../util/staged.js";
 
 /** A test of a value, and what it expects, in words. */
 export type Rule = readonly [test: (value: unknown) => boolean, expected: string];
 
+const isA = (tag: string, value: unknown): boolean => tagOf(value as object) === tag;
 const isText = (value: unknown): boolean => typeof value === "string";
-const isObject = (value: unknown): boolean => describe(value) === "an object";
+const isObject = (value: unknown): boolean => isA("Object", value);
 const isShort = (value: unknown): boolean => isText(value) && [...(value as string)].length <= 1024;
 const isDuration = (value: unknown): boolean => typeof value === "number" && value >= 0;
 
@@ -19,17 +20,17 @@ const ENQUEUE: Record<string, Rule> = {
   replace: FLAG,
   ordered: FLAG,
   delay: DURATION,
-  deliverAt: [(value) => Number.isFinite(describe(value) === "a Date" ? Number(value) : value), "a Date or epoch milliseconds"],
+  deliverAt: [(value) => Number.isFinite(isA("Date", value) ? Number(value) : value), "a Date or epoch milliseconds"],
   timeToLive: [isDuration, "a number of milliseconds from 0 on"],
   dedupeId: [isShort, "a string of at most 1 024 characters"],
   dedupeWindow: DURATION,
   priority: [(value) => Number.isInteger(value) && (value as number) >= 1 && (value as number) <= 10, "a whole number from 1 to 10"],
-  headers: [(value) => isObject(value) && Object.values(value as object).every(isText), "an object of strings"],
-  signal: [(value) => describe(value) === "an AbortSignal", "an AbortSignal"],
+  headers: [(value) => isObject(value) && Object.values(value as object).every(isText), "an object whose values are strings"],
+  signal: [(value) => isA("AbortSignal", value), "an AbortSignal"],
 };
 
 export function check(value: unknown, argument: string, [test, expected]: Rule): void {
-  if (!test(value)) throw invalid(argument, `must be ${expected}, not ${typeof value === "number" ? value : describe(value)}`);
+  if (!test(value)) throw invalid(argument, `must be ${expected}`);
 }
 
 /** Returns a copy of the options. One that is undefined counts as absent. */

@@ -5,14 +5,19 @@ import { BrokerError, invalid } from "../util/errors.js";
 import { notify } from "./notify.js";
 import { recordOf } from "./record.js";
 
-/** What IndexedDB and `idb` show of a store, and what Dexie shows of a table. */
-type Known = Partial<Pick<IDBObjectStore, "autoIncrement" | "transaction"> & { schema: { primKey?: { auto?: boolean } } }>;
+/** What IndexedDB and `idb` show of a store, and what Dexie shows of a table. A database or transaction that was passed by mistake has the last two. */
+interface Known extends Partial<Pick<IDBObjectStore, "name" | "autoIncrement" | "transaction">> {
+  schema?: { primKey?: { auto?: boolean } };
+  db?: { constructor: { currentTransaction?: { abort(): void } } };
+  objectStoreNames?: unknown;
+  abort?(): void;
+}
 
 /**
  * Adds a message to the application's own object store, inside the application's own transaction. `broker.relay` moves it into its queue after the commit.
- * The write is issued before the call returns, and awaiting the result keeps the transaction alive. `delay` and `timeToLive` count from this call.
+ * The write is issued before the call returns, and awaiting the result keeps the transaction alive. `delay`, `timeToLive` and `dedupeWindow` count from this call.
  *
- * If it fails, it aborts the transaction, so that the change does not commit without its message. Dexie does that when the rejection is awaited.
+ * If it fails, it aborts the transaction, so that the change does not commit without its message.
  *
  * Errors: InvalidArgument, NotCloneable, and the store's own errors as they are.
  * @typeParam D The broker's definitions, as in `stage<typeof shop>(…)`.
@@ -24,9 +29,8 @@ type Known = Partial<Pick<IDBObjectStore, "autoIncrement" | "transaction"> & { s
 export function stage<D extends Definitions = any>(store: StagingStore, ...message: StageArguments<D>): Promise<MessageId>;
 export function stage(store: StagingStore & Known, queue: unknown, body?: unknown, options?: unknown): Promise<MessageId> {
   try {
-    if (typeof store?.add !== "function" || (store.autoIncrement ?? store.schema?.primKey?.auto) === false) {
-      throw invalid("store", "must be an object store or a Dexie table with auto-increment keys");
-    }
+    if (!store?.add || store.objectStoreNames) throw invalid("store", 'must be an object store, such as `tx.objectStore("outbox")`, or a Dexie table');
+    if ((store.autoIncrement ?? store.schema?.primKey?.auto) === false) throw invalid("store", `must have auto-increment keys, and "${store.name}" has none`);
     const record = cloneOf(recordOf(queue, body, options));
     const { messageId } = record.pocketBroker;
     const added = store.add(record) as Partial<Promise<unknown> & IDBRequest> | undefined;
@@ -49,7 +53,7 @@ export function stage(store: StagingStore & Known, queue: unknown, body?: unknow
     return written;
   } catch (error) {
     try {
-      store.transaction?.abort();
+      (store.transaction ?? store.db?.constructor.currentTransaction ?? store).abort?.();
     } catch {
       // There is no transaction, or it has ended.
     }

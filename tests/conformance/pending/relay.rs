@@ -8,6 +8,7 @@ use pocket_broker::store::{Fault, Key, Mode, Operation, StoreName};
 use pocket_broker::{FailedFilter, RelayCheckpoint, Relayed, RowFilter, StagedRecord, Thrown};
 
 use super::super::custom_store::delivery::settings;
+use super::super::support::host::tick;
 use super::super::support::shop::{Shop, keyed, refused};
 use super::super::support::transact;
 use super::*;
@@ -17,13 +18,15 @@ mount! {
     a_batch_of_an_old_revision_is_refused_however_late_it_comes,
     of_two_relays_in_one_group_commit_only_the_first_succeeds,
     the_checkpoint_commits_with_the_messages_or_not_at_all,
-    a_recreated_store_may_repeat_keys_and_a_copied_record_is_not_repeated,
+    records_keep_their_order_across_keys,
     a_full_queue_leaves_its_records_and_no_others,
     a_record_for_an_unknown_queue_fails_alone_and_can_be_redriven,
     an_invalid_record_fails_alone_and_is_never_redriven,
     replace_and_dedupe_see_the_earlier_records_of_their_batch,
     a_delay_and_a_time_to_live_count_from_staging,
+    a_dedupe_window_counts_from_staging,
     a_record_whose_delay_is_over_keeps_its_place,
+    a_delay_that_ends_during_the_commit_overtakes_nothing,
     replace_fails_if_a_custom_store_cannot_list,
     a_damaged_checkpoint_starts_over_and_a_newer_one_is_refused,
 }
@@ -112,12 +115,16 @@ async fn the_checkpoint_commits_with_the_messages_or_not_at_all(shop: &Shop) {
     assert_eq!(drain(&shop.broker).await, ["once"]);
 }
 
-async fn a_recreated_store_may_repeat_keys_and_a_copied_record_is_not_repeated(shop: &Shop) {
-    let before = batch(shop, &["1", "2"]);
-    commit(&shop.broker, 0, &before).await;
-    let after = numbered([before[1].clone(), staged(shop, "3", EnqueueOptions::default())]);
-    assert_eq!(keys(&commit(&shop.broker, 1, &after).await.0), [1.0, 2.0]);
-    assert_eq!(drain(&shop.broker).await, ["1", "2", "3"]);
+async fn records_keep_their_order_across_keys(shop: &Shop) {
+    let bodies = ["a1", "b1", "a2", "a3", "b2"];
+    commit(&shop.broker, 0, &numbered(bodies.map(|body| staged(shop, body, keyed(&body[..1]))))).await;
+    let mut received = Vec::new();
+    for _ in bodies {
+        let (handler, next) = handle(&shop.broker, 1).await;
+        handler.commit().await.expect("it commits");
+        received.extend(next);
+    }
+    assert_eq!(received, bodies);
 }
 
 async fn a_full_queue_leaves_its_records_and_no_others(shop: &Shop) {
@@ -203,6 +210,20 @@ async fn a_delay_and_a_time_to_live_count_from_staging(shop: &Shop) {
     }
 }
 
+async fn a_dedupe_window_counts_from_staging(shop: &Shop) {
+    let once = || EnqueueOptions { dedupe_id: Some("x".into()), dedupe_window: 100.0, ..keyed("a") };
+    let mut records = Vec::new();
+    for (body, wait) in [("0", 99.0), ("99", 1.0), ("100", 99.0), ("199", 3_600_000.0)] {
+        records.push(staged(shop, body, once()));
+        shop.pass(wait).await;
+    }
+    commit(&shop.broker, 0, &records[..3]).await;
+    shop.pass(1.0).await;
+    commit(&shop.broker, 1, &records[3..]).await;
+    enqueue(shop, "now", once()).await;
+    assert_eq!(drain(&shop.broker).await, ["0", "100", "now"]);
+}
+
 async fn a_record_whose_delay_is_over_keeps_its_place(shop: &Shop) {
     commit(&shop.broker, 0, &numbered([staged(shop, "1", delayed("a", 10.0))])).await;
     let second = staged(shop, "2", delayed("a", 10.0));
@@ -210,6 +231,24 @@ async fn a_record_whose_delay_is_over_keeps_its_place(shop: &Shop) {
     shop.clock().advance(60_000.0);
     commit(&shop.broker, 1, &numbered([second, staged(shop, "3", keyed("a"))])).await;
     assert_eq!(drain(&shop.broker).await, ["1", "2", "3"]);
+}
+
+async fn a_delay_that_ends_during_the_commit_overtakes_nothing(shop: &Shop) {
+    commit(&shop.broker, 0, &numbered([staged(shop, "1", delayed("a", 10.0))])).await;
+    let second = numbered([staged(shop, "2", expiring(100.0, delayed("a", 10.0)))]);
+    shop.faults.plan(Operation::Begin, 1, Fault::Delay);
+    let late = async {
+        shop.clock().advance(20.0);
+        while shop.faults.held() == 0 {
+            tick().await;
+        }
+        shop.faults.release();
+    };
+    futures_util::future::join(commit(&shop.broker, 1, &second), late).await;
+    shop.pass(89.0).await;
+    assert_eq!(states(&shop.broker, &all()).await, ["1 ready", "2 ready"]);
+    shop.pass(1.0).await;
+    assert_eq!(errors(shop).await, ["2"], "it expires 100 ms after its delay");
 }
 
 async fn replace_fails_if_a_custom_store_cannot_list(shop: &Shop) {

@@ -61,6 +61,27 @@ inStagingPage("a batch is deleted by id, also if the application has removed a p
   h.equal([await t.bodiesIn(broker), await app.keys()], [[1, 2, 3], []]);
 });
 
+inStagingPage("a batch is not repeated after a migration has copied its records to new keys", async (h, _, t) => {
+  const [broker, app] = [await t.openWith(), new t.App()];
+  const numbers = [...Array(60).keys()];
+  await app.stage(numbers);
+  // The first page is deleted, and the second is not.
+  let deletes = 0;
+  const restore = h.patch(IDBObjectStore.prototype, "delete", (original) => function (key) {
+    if (this.name === "outbox" && ++deletes > 1) throw new DOMException("The tab died.", "UnknownError");
+    return original.call(this, key);
+  });
+  await h.rejects(t.relayOnce(broker, app.source), { code: "StorageUnavailable" });
+  restore();
+  const records = await app.write((store) => h.done(store.getAll()));
+  h.equal([records.length, await broker.count("mail")], [44, 60]);
+  await app.alter();
+  await app.write((store) => records.map((record) => store.add(record)));
+  await app.stage([60]);
+  await t.relayOnce(broker, app.source);
+  h.equal([await t.bodiesIn(broker), await app.keys()], [[...numbers, 60], []]);
+});
+
 inStagingPage("a relay blocks no upgrade or deletion, idle or in a batch, and goes on afterwards", async (h, _, t) => {
   const { codec, frozen, wake } = t.freezingCodec(2);
   const [broker, app] = [await t.openWith(undefined, { codec }), new t.App()];

@@ -63,9 +63,13 @@ for (const library of Object.keys(LIBRARIES)) {
         await t.stage(store, "mail", "before a failed write");
         await save({ id: 1 });
       }));
-      h.ok(await isAborted(async (save, store) => {
+      h.equal(await transact(async (save, store) => {
         await save({ id: 3 });
         await t.stage(store, "mail", () => "not cloneable");
+      }).catch(({ code }) => code), "NotCloneable");
+      h.ok(await isAborted(async (save, store) => {
+        await save({ id: 4 });
+        t.stage(store, "mail", "not awaited", { kye: 1 }).catch(() => {});
       }));
       await t.relayOnce(broker, app.source);
       const messages = (await broker.pending("mail").toArray()).map(({ messageId, key, body, headers }) => [messageId, key, body.text, headers]);
@@ -107,7 +111,7 @@ inStagingPage("bad arguments are refused with their name, and nothing is staged"
     h.ok(pb.isBrokerError(own, "InvalidArgument"), JSON.stringify(options));
     h.equal(own.details.argument, brokers.details.argument, own.message);
   }
-  h.match((await errorOf(outbox.enqueue(5))).message, /^`queue` must be a string, not 5/);
+  h.match((await errorOf(outbox.enqueue(5))).message, /^`queue` must be a string/);
   h.equal((await errorOf(outbox.enqueue("mail", () => {}))).code, "NotCloneable");
   h.equal(await errorOf(outbox.enqueue("mail", 1, { signal: AbortSignal.abort("why") })), "why");
   h.equal(await outbox.count(), 0);
@@ -117,11 +121,15 @@ inStagingPage("bad arguments are refused with their name, and nothing is staged"
   const name = h.name();
   h.forget(name);
   const db = await h.raw(name, 1, (created) => created.createObjectStore("notes", { keyPath: "id" }));
-  const dexie = new (await import("/libraries.js")).Dexie("never opened");
+  const { Dexie, openDB } = await import("/libraries.js");
+  const [dexie, wrapped] = [new Dexie("never opened"), await openDB(name)];
   dexie.version(1).stores({ notes: "id" });
-  for (const store of [undefined, "outbox", db, db.transaction("notes", "readwrite").objectStore("notes"), dexie.notes]) {
-    h.match((await errorOf(t.stage(store, "mail"))).message, /^`store` must be .* auto-increment keys/);
-  }
+  for (const store of [undefined, "outbox", db, wrapped]) h.match((await errorOf(t.stage(store, "mail"))).message, /^`store` must be an object store/);
+  wrapped.close();
+  for (const store of [db.transaction("notes", "readwrite").objectStore("notes"), dexie.notes]) h.match((await errorOf(t.stage(store, "mail"))).message, /auto-increment keys, and "notes" has none/);
+  const transaction = db.transaction("notes", "readwrite");
+  await errorOf(t.stage(transaction, "mail"));
+  h.equal(await h.completed(transaction).catch(() => "aborted"), "aborted");
 });
 
 inPageAndWorkers("an outbox counts its messages until the broker's relay moves them, and goes with the broker", withStaging(async (h, pb, t) => {

@@ -8,7 +8,7 @@ use pocket_broker::clock::Clock;
 use pocket_broker::store::MemoryStore;
 use pocket_broker::{Broker, DelayedFilter, Extent, ReceiveOptions, RelayCheckpoint, Relayed, StagedRecord};
 
-use super::check::{Order, Rows, audit, number_of};
+use super::check::{Rows, audit, number_of};
 use super::records::{DAY, LIMITED, SOURCE, any_record, define, show};
 use crate::conformance::support::chance::Chance;
 use crate::conformance::support::host::{ManualClock, block_on, host};
@@ -18,7 +18,7 @@ use crate::origin::{Kind, Violation};
 const PAUSES: [f64; 4] = [0.0, 300.0, 15_000.0, 31.0 * DAY];
 
 /// `alter` changes the records of the whole batches only, to show that the comparison can fail.
-pub(super) fn compare(seed: u64, order: Order, alter: fn(&mut StagedRecord), is_traced: bool) -> Result<(), Violation> {
+pub(super) fn compare(seed: u64, alter: fn(&mut StagedRecord), is_traced: bool) -> Result<(), Violation> {
     block_on(async {
         let mut chance = Chance::new(seed);
         let (mut whole, mut single) = (Subject::open().await, Subject::open().await);
@@ -37,10 +37,10 @@ pub(super) fn compare(seed: u64, order: Order, alter: fn(&mut StagedRecord), is_
                     single.relay(vec![record]).await;
                 }
             }
-            same(&whole, &single, order).await?;
+            same(&whole, &single).await?;
             whole.wait(pause).await;
             single.wait(pause).await;
-            same(&whole, &single, order).await?;
+            same(&whole, &single).await?;
         }
         audit(&whole.store).await?;
         audit(&single.store).await
@@ -65,8 +65,8 @@ fn any_batch(chance: &mut Chance, first: usize, now: f64) -> Vec<StagedRecord> {
     batch
 }
 
-async fn same(whole: &Subject, single: &Subject, order: Order) -> Result<(), Violation> {
-    let lines = whole.describe(order).await.into_iter().zip(single.describe(order).await);
+async fn same(whole: &Subject, single: &Subject) -> Result<(), Violation> {
+    let lines = whole.describe().await.into_iter().zip(single.describe().await);
     lines.into_iter().find(|(a, b)| a != b).map_or(Ok(()), |(a, b)| {
         Err(Violation { kind: Kind::Unexplained, text: format!("as a batch:    {a}\none at a time: {b}") })
     })
@@ -113,10 +113,11 @@ impl Subject {
     }
 
     /// What an application can observe, one line per subject.
-    async fn describe(&self, order: Order) -> Vec<String> {
+    async fn describe(&self) -> Vec<String> {
         let mut lines = vec![format!("taken {:?}, full {:?}", self.taken, self.full)];
         for (queue, mut rows) in Rows::read(&self.broker).await.0 {
-            if order == Order::PerLane {
+            // The poller expires the lanes of one instant in any order.
+            if queue == "error" {
                 rows.sort_by_key(|row| (row.failed_queue.clone(), row.key.clone()));
             }
             let numbers: Vec<_> = rows.iter().map(number_of).collect();

@@ -16,15 +16,6 @@ use crate::origin::{Kind, Violation};
 
 const ERROR: &str = "error";
 
-/// Which records must keep their staging order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Order {
-    /// Those with the same queue and key.
-    PerLane,
-    /// Those with the same queue, whatever their keys.
-    PerQueue,
-}
-
 /// The rows of each queue and of the error queue, in queuing order.
 pub(super) struct Rows(pub(super) Vec<(&'static str, Vec<Message>)>);
 
@@ -54,7 +45,7 @@ pub(super) async fn audit(store: &MemoryStore) -> Result<(), Violation> {
     }
 }
 
-pub(super) fn check(history: &[(StagedRecord, Fate)], rows: &Rows, order: Order) -> Result<(), Violation> {
+pub(super) fn check(history: &[(StagedRecord, Fate)], rows: &Rows) -> Result<(), Violation> {
     let violation =
         |kind, number: usize, what: &str| Err(Violation { kind, text: format!("{} {what}", show(&history[number].0)) });
     let mut found = BTreeSet::new();
@@ -87,7 +78,7 @@ pub(super) fn check(history: &[(StagedRecord, Fate)], rows: &Rows, order: Order)
         let numbers: Vec<usize> = rows.iter().map(number_of).collect();
         for (index, ahead) in numbers.iter().enumerate() {
             let is_overtaken =
-                |behind: &&usize| *behind < ahead && keeps_order(&history[**behind].0, &history[*ahead].0, order);
+                |behind: &&usize| *behind < ahead && keeps_order(&history[**behind].0, &history[*ahead].0);
             if let Some(behind) = numbers[index..].iter().find(is_overtaken) {
                 return violation(Kind::OutOfOrder, *ahead, &format!("has overtaken {}", show(&history[*behind].0)));
             }
@@ -123,11 +114,11 @@ fn expected(history: &[(StagedRecord, Fate)], found: &BTreeSet<usize>) -> BTreeS
 
 /// Whether `first`, which was staged before `second`, must be ahead of it. A delayed record may be overtaken, except
 /// by a delayed record of its lane that is not due before it.
-fn keeps_order(first: &StagedRecord, second: &StagedRecord, order: Order) -> bool {
+fn keeps_order(first: &StagedRecord, second: &StagedRecord) -> bool {
     let is_same_key = first.options.key == second.options.key;
     first.queue == second.queue
         && match due(first).filter(|_| !is_refused(first)) {
-            None => is_same_key || order == Order::PerQueue,
+            None => true,
             Some(at) => is_same_key && due(second).is_some_and(|next| at <= next),
         }
 }

@@ -9,7 +9,7 @@ use pocket_broker::store::{Fault, FaultStore, Faults, MemoryStore, Store};
 use pocket_broker::{Broker, DelayedSettings, Host, Sharing};
 
 use super::actor::{Actor, Progress};
-use super::check::{Order, Rows, audit, check};
+use super::check::{Rows, audit, check};
 use super::records::{DAY, define};
 use super::world::{Case, Coverage, World};
 use crate::conformance::support::host::{block_on, host, ids};
@@ -45,7 +45,7 @@ struct Tab {
     is_doomed: bool,
 }
 
-pub(super) fn run(seed: u64, order: Order, sabotage: Option<Sabotage>, is_traced: bool) -> Result<Coverage, Violation> {
+pub(super) fn run(seed: u64, sabotage: Option<Sabotage>, is_traced: bool) -> Result<Coverage, Violation> {
     let (world, store) = (Rc::new(World::new(seed, sabotage, is_traced)), MemoryStore::new());
     with_broker(&store, START, define);
     let locks = (!seed.is_multiple_of(3)).then(OriginLocks::default);
@@ -60,7 +60,7 @@ pub(super) fn run(seed: u64, order: Order, sabotage: Option<Sabotage>, is_traced
         broker.poll().await.expect("the poll succeeds");
         Rows::read(broker).await
     });
-    check(&world.staging.borrow().history, &rows, order)?;
+    check(&world.staging.borrow().history, &rows)?;
     block_on(audit(&store))?;
     Ok(world.coverage.take())
 }

@@ -74,8 +74,13 @@ export class Source {
       // One record shows that this is still the store that the batch came from. That saves reading the others again.
       if (stagedIn(await resultOf(store.get(last)))?.messageId === idText(ids, keys.length - 1)) return deleteKeys(store, keys);
       const relayed = new Set<string | undefined>(idTexts(ids));
-      const [found, values] = await readRange(store, IDBKeyRange.bound(keys[0], last));
-      deleteKeys(store, found.filter((_, index) => relayed.has(stagedIn(values[index])?.messageId)) as number[]);
+      const isRelayed = (value: unknown): boolean => relayed.has(stagedIn(value)?.messageId);
+      // A migration may have copied the records to new keys. They are then the first ones of the store.
+      const isMoved = (await resultOf(store.getAll(null, 1))).some(isRelayed);
+      for (const range of isMoved ? [null, IDBKeyRange.bound(keys[0], last)] : [IDBKeyRange.bound(keys[0], last)]) {
+        const [found, values] = await readRange(store, range, range === null ? keys.length : undefined);
+        deleteKeys(store, found.filter((_, index) => isRelayed(values[index])) as number[]);
+      }
     });
   }
 
