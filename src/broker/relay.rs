@@ -19,7 +19,7 @@ impl Broker {
     /// 3. Call this with the checkpoint's `revision`, and keep the checkpoint that it returns.
     ///
     /// A record that can't be enqueued goes to the error queue. The records of a full queue stay staged.
-    /// The cost of a batch grows faster than its number of keys, so give it at most about a hundred.
+    /// The cost of a batch grows faster than its number of keys, so give it a few dozen at most.
     ///
     /// # Errors
     /// Storage errors, after which the relay repeats the steps.

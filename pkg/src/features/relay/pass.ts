@@ -1,6 +1,7 @@
 // One pass over a staging store: delete the last batch, read the next, commit it. `src/verbs/relay.rs` explains why that is exactly once.
 import { type Core, reasonOf } from "../../client/core.js";
 import type { RelaySource } from "../../types/outbox.js";
+import type { EnqueueOptions } from "../../types/verbs.js";
 import { unlessAborted } from "../../util/abort.js";
 import { BrokerError, isBrokerError } from "../../util/errors.js";
 import { FORMAT } from "../../util/staged.js";
@@ -12,6 +13,8 @@ const FIRST_PAGE = 16;
 const MAX_PAGE = 2_048;
 /** Each key is a lane to read and write. More of them in one commit cost more per record, and keep other writers waiting. */
 const MAX_KEYS = 128;
+/** `replace` also searches by key, so such a key counts as several. */
+const REPLACE_WEIGHT = 4;
 const PAGE_BYTES = 4 * 1024 * 1024;
 
 const NO_RECEIPTS: Receipts = { keys: [], ids: new Uint8Array() };
@@ -110,9 +113,15 @@ export class Passes {
 
 /** The start of a page that one commit can take, and its number of keys. A record of a newer format may be for any queue, so no later one may pass it. */
 function batchOf(page: Entry[]): { entries: Entry[]; keys: number } {
-  const keys = new Set<unknown>();
-  const end = page.findIndex(({ staged }) => staged.format > FORMAT || keys.add((staged.options as { key?: unknown } | null | undefined)?.key).size > MAX_KEYS);
-  if (end !== 0) return { entries: end < 0 ? page : page.slice(0, end), keys: Math.min(keys.size, MAX_KEYS) };
+  const [seen, replaced] = [new Set<unknown>(), new Set<unknown>()];
+  const keys = (): number => seen.size + (REPLACE_WEIGHT - 1) * replaced.size;
+  const end = page.findIndex(({ staged }): boolean => {
+    const { key, replace } = (staged.options ?? {}) as EnqueueOptions;
+    seen.add(key);
+    if (replace) replaced.add(key);
+    return staged.format > FORMAT || keys() > MAX_KEYS;
+  });
+  if (end !== 0) return { entries: end < 0 ? page : page.slice(0, end), keys: Math.min(keys(), MAX_KEYS) };
   const format = page[0]?.staged.format;
   throw new BrokerError("VersionTooNew", `A staged record has format ${format}, which this build does not know. It stays staged for the newer build: reload the page.`, { details: { format } });
 }
