@@ -4,17 +4,17 @@ import { CHANNEL } from "../util/staged.js";
 const INTERVAL = 50;
 
 let postedAt = 0;
-let timer: ReturnType<typeof globalThis.setTimeout> | undefined;
+let timer: ReturnType<typeof setTimeout> | undefined;
 
 /** Tells the relays of all tabs and workers to read. It may come before the commit, because IndexedDB makes their reads wait for the writing transaction. */
 export function notify(): void {
-  if (Math.abs(Date.now() - postedAt) < INTERVAL) timer ??= globalThis.setTimeout(post, INTERVAL);
+  if (Math.abs(Date.now() - postedAt) < INTERVAL) timer ??= setTimeout(post, INTERVAL);
   else post();
 }
 
 /** The channel is closed at once: an open one would keep Node running, and a message on it would evict the page from the back/forward cache. */
 function post(): void {
-  globalThis.clearTimeout(timer);
+  clearTimeout(timer);
   [postedAt, timer] = [Date.now(), undefined];
   try {
     const channel = new BroadcastChannel(CHANNEL);

@@ -77,7 +77,7 @@ export class RunningRelay implements Relay {
     };
     // A message to a page in the back/forward cache would evict it.
     const disconnect = (): void => {
-      this.#channel?.close();
+      safely(() => this.#channel?.close());
       this.#channel = undefined;
       this.#passes.disconnect();
     };

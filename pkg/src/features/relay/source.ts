@@ -1,7 +1,8 @@
 // The relay's access to a staging store. It is connected only during a pass, and gives way to any upgrade.
 import { idText, idTexts } from "../../body/messages.js";
 import type { RelaySource } from "../../types/outbox.js";
-import { invalid } from "../../util/errors.js";
+import { unlessAborted } from "../../util/abort.js";
+import { BrokerError, invalid, isBrokerError, safely, shown } from "../../util/errors.js";
 import { FORMAT, type Staged, type StagedValue, stagedValue } from "../../util/staged.js";
 
 /** Records by key and message id, 16 bytes of `ids` each. A key alone is not enough, because a recreated store uses its keys again. */
@@ -12,6 +13,8 @@ export interface Entry { key: number; staged: Staged }
 /** A place in the store. It is valid while `anchor` is still there. */
 export interface Position { after: number; anchor: { key: number; id: string } }
 
+/** Milliseconds to wait for a transaction. It may be behind one of the application's, or the browser may have lost it. */
+const TIMEOUT = 30_000;
 const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/;
 
 const stagedIn = (value: unknown): Staged | undefined => (value as Partial<StagedValue> | null | undefined)?.pocketBroker;
@@ -24,9 +27,19 @@ function isStaged(key: IDBValidKey | undefined, value: unknown): boolean {
 }
 
 function resultOf<T>(request: IDBRequest<T>): Promise<T> {
-  return new Promise((resolve, reject): void => {
+  const result = new Promise<T>((resolve, reject): void => {
     request.onsuccess = (): void => resolve(request.result);
     request.onerror = (): void => reject(request.error);
+  });
+  // If a later request throws, this one is never awaited.
+  result.catch((): void => {});
+  return result;
+}
+
+function completion(transaction: IDBTransaction): Promise<unknown> {
+  return new Promise((resolve, reject): void => {
+    transaction.oncomplete = resolve;
+    transaction.onabort = (): void => reject(transaction.error ?? new DOMException("the transaction was aborted", "AbortError"));
   });
 }
 
@@ -86,7 +99,7 @@ export class Source {
 
   /** Closes the connection once its transactions have ended. The next call opens another. */
   readonly disconnect = (): void => {
-    this.#database?.close();
+    safely(() => this.#database?.close());
     this.#database = undefined;
   };
 
@@ -106,17 +119,24 @@ export class Source {
 
   /** Resolves after the commit. undefined: the database or the store does not exist. */
   async #transact<T>(mode: IDBTransactionMode, work: (store: IDBObjectStore) => Promise<T>): Promise<T | undefined> {
-    const database = this.#database ?? await this.#open();
-    if (!database?.objectStoreNames.contains(this.#names.store)) return undefined;
-    // The next batch replaces the receipts, so a delete that a power failure undid would repeat messages.
-    const transaction = database.transaction(this.#names.store, mode, { durability: "strict" });
-    const store = transaction.objectStore(this.#names.store);
-    if (!store.autoIncrement) throw invalid("source.store", `names ${JSON.stringify(store.name)}, which has no auto-increment keys. Name the store that \`stage\` writes to`);
-    const committed = new Promise<unknown>((resolve, reject): void => {
-      transaction.oncomplete = resolve;
-      transaction.onabort = (): void => reject(transaction.error);
-    });
-    return (await Promise.all([work(store), committed]))[0];
+    const late = new AbortController();
+    const timer = setTimeout((): void => late.abort(new Error(`it gave no answer for ${TIMEOUT / 1_000} seconds`)), TIMEOUT);
+    let transaction: IDBTransaction | undefined;
+    try {
+      this.#database ??= await unlessAborted(this.#open(), late.signal, (database) => database?.close());
+      if (!this.#database?.objectStoreNames.contains(this.#names.store)) return undefined;
+      // The next batch replaces the receipts, so a delete that a power failure undid would repeat messages.
+      transaction = this.#database.transaction(this.#names.store, mode, { durability: "strict" });
+      const store = transaction.objectStore(this.#names.store);
+      if (!store.autoIncrement) throw invalid("source.store", `names ${JSON.stringify(store.name)}, which has no auto-increment keys. Name the store that \`stage\` writes to`);
+      return (await unlessAborted(Promise.all([work(store), completion(transaction)]), late.signal))[0];
+    } catch (cause) {
+      // Work that was cut short must not commit in part, or block the application.
+      safely(() => transaction?.abort());
+      throw isBrokerError(cause) ? cause : storageError(this.#names, cause, transaction !== undefined);
+    } finally {
+      clearTimeout(timer);
+    }
   }
 
   async #open(): Promise<IDBDatabase | undefined> {
@@ -129,10 +149,7 @@ export class Source {
       request.transaction?.abort();
     };
     return new Promise((resolve, reject): void => {
-      request.onsuccess = (): void => {
-        this.#database = Object.assign(request.result, { onversionchange: this.disconnect, onclose: this.disconnect });
-        resolve(this.#database);
-      };
+      request.onsuccess = (): void => resolve(Object.assign(request.result, { onversionchange: this.disconnect, onclose: this.disconnect }));
       request.onerror = (event): void => {
         // Firefox would report it as an uncaught error.
         event.preventDefault();
@@ -141,4 +158,11 @@ export class Source {
       };
     });
   }
+}
+
+function storageError({ database, store }: RelaySource, cause: unknown, hasBegun: boolean): BrokerError {
+  const { name, message } = shown(cause);
+  const code = name === "QuotaExceededError" ? "QuotaExceeded" : name === "AbortError" && hasBegun ? "StorageLost" : "StorageUnavailable";
+  const text = `The relay can't use the store ${JSON.stringify(store)} of the database ${JSON.stringify(database)} (${message}). Nothing is lost, and it tries again.`;
+  return new BrokerError(code, text, { details: { database, store }, retryable: true, cause });
 }
