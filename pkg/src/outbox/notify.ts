@@ -1,7 +1,7 @@
 import { CHANNEL } from "../util/staged.js";
 
 /** The least milliseconds between two notifications. Opening a channel costs about as much as a write. */
-const INTERVAL = 50;
+const INTERVAL = 100;
 
 let postedAt = 0;
 let timer: ReturnType<typeof setTimeout> | undefined;
