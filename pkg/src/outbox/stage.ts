@@ -5,10 +5,11 @@ import { BrokerError, invalid } from "../util/errors.js";
 import { notify } from "./notify.js";
 import { recordOf } from "./record.js";
 
-/** What IndexedDB and `idb` show of a store, and what Dexie shows of a table. A database or transaction that was passed by mistake has the last two. */
-interface Known extends Partial<Pick<IDBObjectStore, "name" | "autoIncrement" | "transaction">> {
+/** The fields that `stage` reads if they exist: those of an IndexedDB or `idb` store, and of a Dexie table. */
+interface StoreFields extends Partial<Pick<IDBObjectStore, "name" | "autoIncrement" | "transaction">> {
   schema?: { primKey?: { auto?: boolean } };
   db?: { constructor: { currentTransaction?: { abort(): void } } };
+  /** Only a database or a transaction has this, so it was passed by mistake. */
   objectStoreNames?: unknown;
   abort?(): void;
 }
@@ -27,7 +28,7 @@ interface Known extends Partial<Pick<IDBObjectStore, "name" | "autoIncrement" | 
  */
 // biome-ignore lint/suspicious/noExplicitAny: `any` stands for no definitions, as in Broker
 export function stage<D extends Definitions = any>(store: StagingStore, ...message: StageArguments<D>): Promise<MessageId>;
-export function stage(store: StagingStore & Known, queue: unknown, body?: unknown, options?: unknown): Promise<MessageId> {
+export function stage(store: StagingStore & StoreFields, queue: unknown, body?: unknown, options?: unknown): Promise<MessageId> {
   try {
     if (!store?.add || store.objectStoreNames) throw invalid("store", 'must be an object store, such as `tx.objectStore("outbox")`, or a Dexie table');
     if ((store.autoIncrement ?? store.schema?.primKey?.auto) === false) throw invalid("store", `must have auto-increment keys, and "${store.name}" has none`);

@@ -11,7 +11,7 @@ import { type Entry, type Position, type Receipts, Source } from "./source.js";
 /** Pages start small, because the size of the bodies is unknown until they are read. */
 const FIRST_PAGE = 16;
 const MAX_PAGE = 2_048;
-/** Each key is a lane to read and write. More of them in one commit cost more per record, and keep other writers waiting. */
+/** Each message key is a lane to read and write. More of them in one commit cost more per record, and keep other writers waiting. */
 const MAX_KEYS = 128;
 /** `replace` also searches by key, so such a key counts as several. */
 const REPLACE_WEIGHT = 4;
@@ -21,9 +21,9 @@ const NO_RECEIPTS: Receipts = { keys: [], ids: new Uint8Array() };
 
 /** What a pass has done. */
 export interface Passed {
-  /** The highest key that it saw. */
+  /** The highest store key that it saw. */
   last: number;
-  /** The lowest key that it left; Infinity if it left none. */
+  /** The lowest store key that it left; Infinity if it left none. */
   firstLeft: number;
   blocked: Blocked;
 }
@@ -84,18 +84,21 @@ export class Passes {
         limit = 1;
         continue;
       }
+      // With an unchanged revision, the broker has returned receipts whose records are already deleted.
       const isNew = relayed.checkpoint.revision !== this.#checkpoint.revision;
       if (isNew) this.#checkpoint = relayed.checkpoint;
       if (relayed.isStale) return undefined;
       const taken = new Set(this.#checkpoint.keys);
       await this.#deleteRelayed();
 
+      // Records of blocked queues stay in the store, so the next page starts after this one.
       const left = entries.filter(({ key }) => !taken.has(key));
       const lastLeft = left.at(-1);
       const anchor = lastLeft === undefined ? position?.anchor : { key: lastLeft.key, id: lastLeft.staged.messageId };
       [last, firstLeft] = [entries.at(-1)?.key ?? position?.after ?? last, Math.min(firstLeft, left[0]?.key ?? Infinity)];
       position = anchor && { after: last, anchor };
       if (page.length < limit && entries.length === page.length) break;
+      // Skip the records that the last pass left, if all their queues are still blocked.
       const before = this.#left;
       if (position !== undefined && before !== undefined && before.position.after > last && before.queues.every((queue) => blocked.has(queue))) position = before.position;
       const growth = Math.min(8, MAX_KEYS / keys, PAGE_BYTES / (relayed.size + 1));
@@ -111,7 +114,7 @@ export class Passes {
   }
 }
 
-/** The start of a page that one commit can take, and its number of keys. A record of a newer format may be for any queue, so no later one may pass it. */
+/** The start of a page that one commit can take, and its weighted number of message keys. A record of a newer format may be for any queue, so no later one may pass it. */
 function batchOf(page: Entry[]): { entries: Entry[]; keys: number } {
   const [seen, replaced] = [new Set<unknown>(), new Set<unknown>()];
   const keys = (): number => seen.size + (REPLACE_WEIGHT - 1) * replaced.size;
