@@ -3,6 +3,7 @@ import { init } from "pocket-broker";
 import { LINES as BLOCKING } from "./blocking.mjs";
 import { LINES as DELAYED } from "./delayed.mjs";
 import { LINES as GROWTH } from "./growth.mjs";
+import { LINES as HANDLERS } from "./handlers.mjs";
 import { LINES as AGAINST_BARE } from "./lines.mjs";
 import { LINES as OUTBOX } from "./outbox.mjs";
 import { LINES as PENDING } from "./pending.mjs";
@@ -12,7 +13,10 @@ import { LINES as TRANSMISSION } from "./transmission.mjs";
 
 export const ROUNDS = 11;
 export const QUICK_ROUNDS = 9;
-export const LINES = [...AGAINST_BARE, ...SCALE, ...DELAYED, ...TRANSMISSION, ...RIVALS, ...OUTBOX, ...GROWTH, ...PENDING, ...BLOCKING];
+const BROWSER = navigator.userAgent.includes("Firefox") ? "firefox" : "chromium";
+/** A line's target is a number, null, or a number for each browser. */
+export const LINES = [...HANDLERS, ...AGAINST_BARE, ...SCALE, ...DELAYED, ...TRANSMISSION, ...RIVALS, ...OUTBOX, ...GROWTH, ...PENDING, ...BLOCKING]
+  .map((line) => ({ ...line, target: line.target?.[BROWSER] ?? line.target }));
 
 /**
  * `largest`: how much the databases of the lines about growth and keys hold. `share`: how much of its target a line has to reach.

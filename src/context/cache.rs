@@ -6,59 +6,67 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use crate::base::{EndpointId, Map};
-use crate::model::message::count;
+use crate::model::message::{RUN_BYTES, count};
 use crate::model::{Lane, ReadyEntry, Run};
 
-/// Runs that a reader is partway through, or about to read. A run never changes and an endpoint never reuses a row
-/// number, so a cached run stays valid as long as its endpoint exists.
+/// For each of the endpoints that were read last, consecutive runs that a reader is partway through or about to read. A run
+/// never changes and an endpoint never reuses a row number, so a cached run stays valid as long as its endpoint exists.
 ///
 /// A body must not be handed out twice, so a rollback clears the cache.
 #[derive(Debug, Default)]
-pub(crate) struct Runs {
-    begun: RefCell<Map<EndpointId, Rc<Run>>>,
-    /// The last consecutive runs of one endpoint that RECEIVE read from the store.
-    stretch: RefCell<Vec<Rc<Run>>>,
+pub(crate) struct Runs(RefCell<Vec<Stretch>>);
+
+#[derive(Debug)]
+struct Stretch {
+    side: EndpointId,
+    runs: Vec<Rc<Run>>,
+    bytes: f64,
 }
 
-/// The most runs kept in each of the two fields. A run has at most 64 KiB.
+/// The most runs of one endpoint, the most endpoints, and the most bytes in all.
 const RUNS: usize = 16;
+const STRETCHES: usize = 64;
+const BYTES: f64 = 2_097_152.0;
 
 impl Runs {
     /// The cached run of `side` that contains row `number`.
     pub(crate) fn get(&self, side: EndpointId, number: u64) -> Option<Rc<Run>> {
-        let (begun, stretch) = (self.begun.borrow(), self.stretch.borrow());
-        let mut runs = begun.get(&side).into_iter().chain(&*stretch);
-        runs.find(|run| run.side == side && (run.first()..=run.last).contains(&number)).cloned()
+        let stretches = self.0.borrow();
+        let stretch = stretches.iter().rfind(|stretch| stretch.side == side)?;
+        stretch.runs.iter().find(|run| (run.first()..=run.last).contains(&number)).cloned()
     }
 
-    pub(crate) fn put(&self, run: Rc<Run>) {
-        let mut runs = self.begun.borrow_mut();
-        if runs.len() >= RUNS && !runs.contains_key(&run.side) {
-            runs.pop_first();
+    pub(crate) fn has(&self, side: EndpointId) -> bool {
+        self.0.borrow().iter().any(|stretch| stretch.side == side)
+    }
+
+    /// Replaces the cached runs of an endpoint with the last of `runs`.
+    pub(crate) fn put(&self, runs: &[Rc<Run>]) {
+        let runs = runs.get(runs.len().saturating_sub(RUNS)..).unwrap_or_default().to_vec();
+        let Some(side) = runs.first().map(|run| run.side) else { return };
+        let bytes = runs.iter().map(|run| run.columns.size.min(RUN_BYTES)).sum();
+        let mut stretches = self.0.borrow_mut();
+        stretches.retain(|stretch| stretch.side != side);
+        stretches.push(Stretch { side, runs, bytes });
+        while stretches.len() > STRETCHES || stretches.iter().map(|stretch| stretch.bytes).sum::<f64>() > BYTES {
+            stretches.remove(0);
         }
-        runs.insert(run.side, run);
     }
 
     /// How many runs to read, starting at row `number`. A sequential reader gets twice as many as last time, like a
     /// file system's read-ahead, which saves its next calls a read phase. Interleaved readers would only discard them.
     pub(crate) fn read_ahead(&self, side: EndpointId, number: u64) -> u64 {
-        let stretch = self.stretch.borrow();
-        let goes_on = stretch.last().is_some_and(|run| run.side == side && run.last + 1 == number);
-        if goes_on { count(RUNS.min(2 * stretch.len())) } else { 1 }
-    }
-
-    pub(crate) fn put_stretch(&self, runs: &VecDeque<Rc<Run>>) {
-        self.stretch.replace(runs.iter().skip(runs.len().saturating_sub(RUNS)).cloned().collect());
+        let goes_on =
+            |stretch: &&Stretch| stretch.side == side && stretch.runs.last().is_some_and(|run| run.last + 1 == number);
+        self.0.borrow().iter().find(goes_on).map_or(1, |stretch| count(RUNS.min(2 * stretch.runs.len())))
     }
 
     pub(crate) fn clear(&self) {
-        self.begun.borrow_mut().clear();
-        self.stretch.borrow_mut().clear();
+        self.0.borrow_mut().clear();
     }
 }
 
-/// Per queue: the first ready-index entries, valid while the version in the queue's record is unchanged, and a
-/// prediction of the next entry.
+/// Per queue: the first ready-index entries, and a prediction of the next entry.
 #[derive(Debug, Default)]
 pub(crate) struct Heads {
     first: RefCell<Map<u32, Head>>,
@@ -74,16 +82,56 @@ pub(crate) struct Expected {
     pub(crate) entries: VecDeque<ReadyEntry>,
 }
 
-/// A version of a queue's ready index, and its first entries at that version.
-type Head = (u64, Rc<Vec<ReadyEntry>>);
+/// The first entries of a queue's ready index. They are valid while the queue's record has this version.
+#[derive(Clone, Debug)]
+pub(crate) struct Head {
+    pub(crate) version: u64,
+    pub(crate) entries: Rc<Vec<ReadyEntry>>,
+    /// There are no others.
+    pub(crate) is_complete: bool,
+}
+
+/// The most entries of a [`Head`].
+pub(crate) const HEAD: usize = 256;
+
+/// An entry that was added to or removed from the ready index, which raised its version from `version` by one.
+#[derive(Debug)]
+pub(crate) struct IndexChange {
+    pub(crate) version: u64,
+    pub(crate) entry: ReadyEntry,
+    pub(crate) is_added: bool,
+}
 
 impl Heads {
-    pub(crate) fn get(&self, queue: u32, version: u64) -> Option<Rc<Vec<ReadyEntry>>> {
-        self.first.borrow().get(&queue).filter(|(known, _)| *known == version).map(|(_, entries)| Rc::clone(entries))
+    pub(crate) fn get(&self, queue: u32, version: u64) -> Option<Head> {
+        self.first.borrow().get(&queue).filter(|head| head.version == version).cloned()
     }
 
-    pub(crate) fn put(&self, queue: u32, version: u64, entries: Rc<Vec<ReadyEntry>>) {
-        self.first.borrow_mut().insert(queue, (version, entries));
+    /// The cached entries of whatever version, for predictions.
+    pub(crate) fn latest(&self, queue: u32) -> Rc<Vec<ReadyEntry>> {
+        self.first.borrow().get(&queue).map(|head| Rc::clone(&head.entries)).unwrap_or_default()
+    }
+
+    pub(crate) fn put(&self, queue: u32, head: Head) {
+        self.first.borrow_mut().insert(queue, head);
+    }
+
+    /// Applies this context's committed changes, so that it need not read the index again after each.
+    pub(crate) fn apply(&self, changes: Vec<IndexChange>) {
+        let mut heads = self.first.borrow_mut();
+        for IndexChange { version, entry, is_added } in changes {
+            let Some(head) = heads.get_mut(&entry.queue).filter(|head| head.version == version) else { continue };
+            head.version += 1;
+            let entries = Rc::make_mut(&mut head.entries);
+            let position = entries.partition_point(|other| other.place() < entry.place());
+            if !is_added {
+                entries.retain(|other| other.place() != entry.place());
+            } else if position < entries.len() || head.is_complete {
+                entries.insert(position, entry);
+                head.is_complete &= entries.len() <= HEAD;
+                entries.truncate(HEAD);
+            }
+        }
     }
 
     pub(crate) fn clear(&self) {

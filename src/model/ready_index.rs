@@ -37,6 +37,9 @@ pub(crate) struct ReadyEntry {
     pub(crate) is_shared: bool,
 }
 
+/// The position of a [`ReadyEntry`] in its queue.
+pub(crate) type Place = (u32, u64, EndpointId);
+
 /// The endpoint in an entry's key.
 pub(crate) fn side_of(key: &Key) -> Option<EndpointId> {
     let Key::List(parts) = key else { return None };
@@ -87,6 +90,11 @@ impl ReadyEntry {
             group: conversation.group(id.role),
             is_shared: side.group.is_some(),
         })
+    }
+
+    /// Sorts as its key does.
+    pub(crate) fn place(&self) -> Place {
+        (10u32.saturating_sub(self.priority), self.order, self.side)
     }
 
     pub(crate) fn key(&self) -> Key {

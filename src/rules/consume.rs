@@ -10,6 +10,7 @@ use crate::base::{EndpointId, Error, ErrorCode};
 use crate::model::{Class, EndpointRecord, Interval, System, message};
 use crate::rules::{poison, recoverability, sweep};
 use crate::store::{Change, StoreName};
+use crate::work::change_set::Taken;
 use crate::work::{Outcome, UnitOfWork};
 
 /// The rows received from one endpoint, up to its next gap.
@@ -51,6 +52,13 @@ impl Consume {
             to if to <= run.last => run.first_order + to.saturating_sub(run.first),
             _ => run.last_order + 1,
         })
+    }
+
+    /// Adds its rows to those that a transaction has received from the endpoint.
+    pub(crate) fn add_to(&self, taken: &mut Taken) {
+        taken.cursor = self.to;
+        taken.rows += self.count();
+        taken.system.extend(self.system.iter().copied());
     }
 
     fn has(&self, (class, number): (Class, u64)) -> bool {

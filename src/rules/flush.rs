@@ -1,6 +1,7 @@
 //! Turns a unit of work's changes into writes: runs, ready-index entries, conversations and queue records.
 
 use crate::base::{EndpointId, Map, Role};
+use crate::context::cache::IndexChange;
 use crate::model::record::{self, float};
 use crate::model::{Class, Conversation, Due, EndpointRecord, HeldEntry, Lane, OutgoingEntry, ReadyEntry, message};
 use crate::rules::delayed::pending::flush_delayed;
@@ -167,8 +168,14 @@ fn reconcile(work: &mut UnitOfWork<'_>, id: EndpointId, arrivals: &Map<EndpointI
         new.iter().for_each(|due| work.put_due(due, record::empty()));
     }
     if entries.0 != entries.1 {
-        for entry in [entries.0, entries.1].into_iter().flatten() {
-            work.change_queue(entry.queue, |queue| queue.index_version += 1);
+        for (entry, is_added) in [(entries.0, false), (entries.1, true)] {
+            let Some(entry) = entry else { continue };
+            let mut version = None;
+            work.change_queue(entry.queue, |queue| {
+                version = Some(queue.index_version);
+                queue.index_version += 1;
+            });
+            work.changes.index_changes.extend(version.map(|version| IndexChange { version, entry, is_added }));
         }
     }
 }

@@ -10,7 +10,7 @@ use crate::model::message::{self, count};
 use crate::model::{Class, Conversation, Owner, Row, Rows, Run, Status, System};
 use crate::rules::consume::{Consume, ConsumedRun};
 use crate::store::{Key, StoreName, Tx};
-use crate::work::{Expired, Interrupt, Outcome, UnitOfWork};
+use crate::work::{Expired, Interrupt, Outcome, ReadSet, UnitOfWork};
 
 /// The most rows and body bytes that RECEIVE returns without `top`. A single larger row is returned alone.
 const ROWS: u64 = 10_000;
@@ -89,7 +89,7 @@ fn find_first_order(work: &mut UnitOfWork<'_>, conversation: &Conversation, id: 
     if readable.from < readable.to {
         let run = match work.context.runs.get(id, readable.from) {
             Some(run) => run,
-            None => read_runs(work, (id, Class::Received), readable.from, 1)?
+            None => cache_runs(work, id, readable.from, work.context.runs.read_ahead(id, readable.from))?
                 .pop_front()
                 .ok_or_else(|| missing((id, Class::Received), readable.from))?,
         };
@@ -174,8 +174,7 @@ fn fill(
                 let rows_in_run = (unread / runs.max(1)).max(1);
                 let wanted = allowance.rows.min(readable.to - consume.to).div_ceil(rows_in_run);
                 let wanted = wanted.max(work.context.runs.read_ahead(id, consume.to)).min(RUNS);
-                ahead = read_runs(work, (id, Class::Received), consume.to, wanted)?;
-                work.context.runs.put_stretch(&ahead);
+                ahead = cache_runs(work, id, consume.to, wanted)?;
                 ahead.pop_front().ok_or_else(|| missing((id, Class::Received), consume.to))?
             }
         };
@@ -192,8 +191,10 @@ fn fill(
             }
             to += 1;
         }
+        if to < run.count && work.context.runs.get(id, first).is_none() {
+            work.context.runs.put(std::slice::from_ref(&run));
+        }
         if to == from {
-            work.context.runs.put(run);
             break;
         }
         // Rows before a missing body are still returned.
@@ -213,9 +214,6 @@ fn fill(
             first_order: run.first_order,
             last_order: run.last_order(),
         });
-        if to < run.count {
-            work.context.runs.put(run);
-        }
         if let Some((_, error)) = problem {
             return Err(error.into());
         }
@@ -298,6 +296,23 @@ pub(crate) fn read_row(
     let row = copy_row(&run, work, index)?;
     let sequence = run.sequence + if class == Class::System { 0 } else { count(index) };
     Ok((row, sequence, run))
+}
+
+/// Reads runs to receive as [`read_runs`] does, and caches them.
+pub(crate) fn cache_runs(
+    work: &mut UnitOfWork<'_>,
+    id: EndpointId,
+    from: u64,
+    limit: u64,
+) -> Outcome<VecDeque<Rc<Run>>> {
+    let mut runs = read_runs(work, (id, Class::Received), from, limit)?;
+    work.context.runs.put(runs.make_contiguous());
+    Ok(runs)
+}
+
+/// Requests what [`cache_runs`] reads.
+pub(crate) fn want_runs(reads: &mut ReadSet, id: EndpointId, from: u64, limit: u64) {
+    reads.want_range(StoreName::Messages, message::keys_between(id, Class::Received, from, END), limit.to_u32());
 }
 
 /// Reads runs of a class, starting with the one that holds `from` and stopping before an unreadable one.

@@ -29,6 +29,15 @@ pub(crate) enum Attempt {
     Refused,
     /// It ended for another reason: a storage failure, a lock, or the caller's abort.
     Withdrawn,
+    /// Like `Withdrawn`, but it was the first, and no handler got the messages.
+    Unused,
+}
+
+impl Attempt {
+    /// Whether it can't make the messages count as poison.
+    pub(crate) fn is_harmless(self) -> bool {
+        matches!(self, Self::Withdrawn | Self::Unused)
+    }
 }
 
 /// Counts an attempt. Returns whether the messages are poison, in which case the queue is off.
@@ -44,15 +53,18 @@ pub(crate) fn count(work: &mut UnitOfWork<'_>, id: EndpointId, attempt: Attempt)
     let mut attempt_counts = before;
     match attempt {
         Attempt::Begun => (attempt_counts.unfinished, attempt_counts.was_begun) = (attempt_counts.unfinished + 1, true),
-        Attempt::Failed | Attempt::Withdrawn => attempt_counts.unfinished = attempt_counts.unfinished.saturating_sub(1),
+        Attempt::Failed | Attempt::Withdrawn | Attempt::Unused => {
+            attempt_counts.unfinished = attempt_counts.unfinished.saturating_sub(1)
+        }
         Attempt::Refused => {}
     }
+    attempt_counts.was_begun &= attempt != Attempt::Unused;
     if matches!(attempt, Attempt::Failed | Attempt::Refused) {
         attempt_counts.rollbacks += 1;
         work.count(service, |counters| counters.tried(before.rollbacks, attempt_counts.rollbacks))?;
     }
-    let is_poison = attempt != Attempt::Withdrawn
-        && (attempt_counts.rollbacks >= ROLLBACKS || attempt_counts.unfinished > UNFINISHED);
+    let is_poison =
+        !attempt.is_harmless() && (attempt_counts.rollbacks >= ROLLBACKS || attempt_counts.unfinished > UNFINISHED);
     if is_poison && queue.poison_message_handling && queue.receive_enabled {
         if attempt == Attempt::Begun {
             // The attempt is refused, so it does not count.
@@ -63,7 +75,7 @@ pub(crate) fn count(work: &mut UnitOfWork<'_>, id: EndpointId, attempt: Attempt)
     side.attempt_counts = attempt_counts;
     let checkpoint = work.changes.notification.checkpoint();
     work.save(conversation);
-    if attempt == Attempt::Withdrawn {
+    if attempt.is_harmless() {
         // Nothing visible has changed, so publish no notification.
         work.changes.notification.back_to(checkpoint);
     }

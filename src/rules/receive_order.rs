@@ -8,15 +8,18 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use crate::base::{EndpointId, Error};
-use crate::context::cache::Expected;
+use crate::context::cache::{Expected, HEAD, Head};
 use crate::model::ReadyEntry;
 use crate::model::message::count;
+use crate::model::ready_index::Place;
 use crate::rules::message_reader::{first_order, readable};
 use crate::store::{Bound, Key, Range, StoreName};
 use crate::work::{Outcome, UnitOfWork, pass_over};
 
 /// Ready-index entries per page.
 const PAGE: u32 = 16;
+/// The same for readers that work through a backlog.
+const LONG_PAGE: u32 = 64;
 
 /// How many groups held by others are cached. The next receive asks for their locks in advance, because finding each
 /// one held would cost a storage transaction.
@@ -51,16 +54,9 @@ pub(crate) fn ready_members(work: &mut UnitOfWork<'_>, queue: u32, group: &str) 
     Ok(Sides { sides: entries.iter().map(|entry| entry.side).collect(), problem })
 }
 
-/// An entry's sort key.
-type Place = (u32, u64, EndpointId);
-
-fn place(entry: &ReadyEntry) -> Place {
-    (10u32.saturating_sub(entry.priority), entry.order, entry.side)
-}
-
 /// Inserts an entry in sort order.
 fn put(entries: &mut VecDeque<ReadyEntry>, entry: ReadyEntry) {
-    let position = entries.iter().position(|other| place(other) > place(&entry)).unwrap_or(entries.len());
+    let position = entries.partition_point(|other| other.place() <= entry.place());
     entries.insert(position, entry);
 }
 
@@ -185,41 +181,57 @@ impl ReceiveOrder {
     /// Reads pages until the first entry is certain. A corrected entry may belong after entries not read yet.
     fn read_on(&mut self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         while !self.is_complete
-            && self.entries.front().is_none_or(|front| self.end.is_none_or(|end| place(front) > end))
+            && self.entries.front().is_none_or(|front| self.end.is_none_or(|end| front.place() > end))
         {
-            self.read_page(work)?;
+            self.read_page(work, PAGE)?;
         }
         Ok(())
     }
 
-    /// Reads the next page. The first page is cached while the queue's `index_version` is unchanged.
-    fn read_page(&mut self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
+    /// Makes sure that the cache has the first `entries` entries.
+    pub(crate) fn read_ahead(mut self, work: &mut UnitOfWork<'_>, entries: usize) -> Outcome<()> {
+        while !self.is_complete && self.entries.len() <= entries.min(HEAD / 2) {
+            // If the cache is outdated, another context is changing the index and would outdate a long page too.
+            let limit = if self.last.is_none() { PAGE } else { LONG_PAGE };
+            self.read_page(work, limit)?;
+        }
+        Ok(())
+    }
+
+    /// Reads the next page. The first entries are cached while the queue's `index_version` is unchanged.
+    fn read_page(&mut self, work: &mut UnitOfWork<'_>, limit: u32) -> Outcome<()> {
         let version = work.queue(self.queue)?.index_version;
-        let is_first = self.last.is_none();
-        let known = is_first.then(|| work.context.heads.get(self.queue, version)).flatten();
-        let page = match known {
-            Some(entries) => Page {
-                count: count(entries.len()),
-                last: entries.last().map(ReadyEntry::key),
-                entries: entries.to_vec(),
-                problem: None,
-            },
+        let head = work.context.heads.get(self.queue, version);
+        let is_usable = |head: &&Head| self.last.is_none() && (head.is_complete || !head.entries.is_empty());
+        let entries = match head.as_ref().filter(is_usable) {
+            Some(head) => {
+                (self.is_complete, self.last) = (head.is_complete, head.entries.last().map(ReadyEntry::key));
+                head.entries.to_vec()
+            }
             None => {
                 let mut range = ReadyEntry::of_queue(self.queue);
                 if let Some(last) = &self.last {
                     range.lower = Bound::Excluding(last.clone());
                 }
-                let page = read_entries(work, range, Some(PAGE))?;
-                if is_first && page.problem.is_none() {
-                    work.context.heads.put(self.queue, version, Rc::new(page.entries.clone()));
+                let page = read_entries(work, range, Some(limit))?;
+                self.is_complete = page.count < u64::from(limit);
+                let mut entries = head.map(|head| head.entries).unwrap_or_default();
+                let continues = entries.last().map(ReadyEntry::key) == self.last;
+                if continues && page.problem.is_none() && entries.len() + page.entries.len() <= HEAD {
+                    Rc::make_mut(&mut entries).extend_from_slice(&page.entries);
+                    work.context.heads.put(self.queue, Head { version, entries, is_complete: self.is_complete });
                 }
-                page
+                self.last = page.last;
+                self.problem = self.problem.take().or(page.problem);
+                page.entries
             }
         };
-        (self.is_complete, self.last) = (page.count < u64::from(PAGE), page.last);
-        self.end = page.entries.last().map(place).or(self.end);
-        self.problem = self.problem.take().or(page.problem);
-        page.entries.into_iter().for_each(|entry| put(&mut self.entries, entry));
+        self.end = entries.last().map(ReadyEntry::place).or(self.end);
+        if self.entries.is_empty() {
+            self.entries = entries.into();
+        } else {
+            entries.into_iter().for_each(|entry| put(&mut self.entries, entry));
+        }
         Ok(())
     }
 }

@@ -46,7 +46,7 @@ pub(crate) struct Attempts {
     first: RefCell<Map<u32, EndpointId>>,
     /// The lanes in which it has marked rows as in flight, and the number that identifies it there.
     lanes: RefCell<Vec<EndpointId>>,
-    reader: u64,
+    pub(crate) reader: u64,
 }
 
 impl Attempts {
@@ -128,6 +128,12 @@ impl Attempts {
         Err(Error::new(ErrorCode::QueueDisabled, text).with("reason", "poison"))
     }
 
+    /// Records the attempt that a `ReceiveNext` on `queue` has stored.
+    pub(crate) fn begun_next(&self, queue: u32, consumes: &[Consume]) {
+        consumes.first().into_iter().for_each(|first| _ = self.first.borrow_mut().insert(queue, first.side));
+        self.lanes.borrow_mut().extend(consumes.iter().filter(|consume| consume.is_lane).map(|consume| consume.side));
+    }
+
     /// Forgets the attempts, because the transaction's commit has reset their counts.
     pub(crate) fn succeed(&self) {
         self.take();
@@ -145,8 +151,8 @@ impl Attempts {
     }
 
     /// Ends the attempts without counting them, because the application did not fail.
-    pub(crate) fn withdraw(&self, core: &Rc<Core>) {
-        if let Some(verb) = self.end(Attempt::Withdrawn) {
+    pub(crate) fn withdraw(&self, core: &Rc<Core>, attempt: Attempt) {
+        if let Some(verb) = self.end(attempt) {
             drop(core.commit(verb, Purpose::Commit, 0, None, None));
         }
     }

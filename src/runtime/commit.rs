@@ -14,11 +14,13 @@ use futures_util::FutureExt;
 
 use crate::base::{Error, ErrorCode, Notifier, Result};
 use crate::context::lease;
-use crate::model::{Catalog, Counts, Notification, Tally};
+use crate::model::{Catalog, Counts, Tally};
 use crate::rules::retention;
 use crate::runtime::core::Core;
 use crate::runtime::driver::Driver;
+use crate::runtime::forecast::lock_ahead;
 use crate::store::{Mode, StoreName, Tx, transact};
+use crate::verbs::receive_next::Forecast;
 use crate::verbs::{Answer, Verb};
 use crate::work::{ChangeSet, Interrupt, Outcome, Purpose, ReadSet};
 
@@ -50,8 +52,15 @@ struct Command {
     purpose: Purpose,
     call: u64,
     cancelled: Option<Cancelled>,
+    is_skipped: Cell<bool>,
     tally: Option<Rc<Tally>>,
     answer: oneshot::Sender<Outcome<Answer>>,
+}
+
+impl Command {
+    fn is_successor(&self) -> bool {
+        matches!(self.purpose, Purpose::Successor(_))
+    }
 }
 
 /// A command's outcome, and what it adds to the statistics once committed.
@@ -74,7 +83,11 @@ impl GroupCommit {
             size <= BYTES
         };
         let length = waiting.iter().take(VERBS).take_while(fits).count().max(1).min(waiting.len());
-        waiting.drain(..length).collect()
+        let mut batch: Vec<Command> = waiting.drain(..length).collect();
+        // Successors come last, so that each can have the group of any commit.
+        let successors: Vec<Command> = batch.extract_if(.., |command| command.is_successor()).collect();
+        batch.extend(successors);
+        batch
     }
 }
 
@@ -95,7 +108,15 @@ impl Core {
         tally: Option<Rc<Tally>>,
     ) -> impl Future<Output = Outcome<Answer>> + use<> {
         let (answer, outcome) = oneshot::channel();
-        self.commits.waiting.borrow_mut().push_back(Command { verb, purpose, call, cancelled, tally, answer });
+        self.commits.waiting.borrow_mut().push_back(Command {
+            verb,
+            purpose,
+            call,
+            cancelled,
+            is_skipped: Cell::new(false),
+            tally,
+            answer,
+        });
         if !self.commits.running.replace(true) {
             let core = Rc::clone(self);
             (self.host.spawn)(async move { core.commit_waiting().await }.boxed_local());
@@ -163,6 +184,11 @@ impl Core {
         if self.locks.are_asked_for_cheaply() {
             self.locks.ask_all(predicted.collect()).await;
         }
+        let mut forecasts = Vec::new();
+        if batch.last().is_some_and(Command::is_successor) {
+            let verbs: Vec<_> = batch.iter().map(|command| (&*command.verb, command.call)).collect();
+            forecasts = lock_ahead(self, &verbs).await;
+        }
         let is_plain = batch.iter().all(|command| command.verb.is_plain());
         loop {
             let scope: &[StoreName] = if is_plain && !is_stale { &PLAIN } else { &StoreName::ALL };
@@ -170,15 +196,21 @@ impl Core {
                 self.locks.assume();
             }
             let closings = self.gate.closings();
-            let attempt =
-                transact(&*self.host.store, scope, Mode::ReadWrite, async |tx| self.run_all(tx, batch, is_stale).await);
-            let outcome = attempt.await;
+            let run = async |tx: &Tx| self.run_all(tx, batch, &forecasts, is_stale).await;
+            let outcome = transact(&*self.host.store, scope, Mode::ReadWrite, run).await;
             let wanted = self.locks.assumed();
+            self.locks.forget_committing();
+            for command in batch.iter().filter(|_| outcome.is_err()) {
+                if let Purpose::Successor(transaction) = command.purpose {
+                    self.locks.release(transaction);
+                }
+            }
             match outcome {
-                Ok((outcomes, notification, catalog, block)) => {
+                Ok((outcomes, changes, catalog)) => {
                     self.keep_catalog(catalog);
-                    self.keep_block(block);
-                    self.announce(&notification);
+                    self.keep_block(changes.block);
+                    self.heads.apply(changes.index_changes);
+                    self.announce(&changes.notification);
                     crate::runtime::sweeper::after_commit(self);
                     return Ok(outcomes);
                 }
@@ -197,6 +229,9 @@ impl Core {
                 Err(Interrupt::Failed(error)) if !retried && error.is_rolled_back() => {
                     self.forget_uncommitted();
                     retried = true;
+                    // The successors' reads may be the cause, and must not fail the commits before them.
+                    forecasts.clear();
+                    batch.iter().for_each(|command| command.is_skipped.set(command.is_successor()));
                 }
                 Err(interrupt) => return Err(interrupt.into()),
             }
@@ -207,10 +242,12 @@ impl Core {
         self: &Rc<Self>,
         tx: &Tx,
         batch: &[Command],
+        forecasts: &[Forecast],
         is_stale: bool,
-    ) -> Outcome<(Vec<Done>, Notification, Rc<Catalog>, (u64, u64))> {
+    ) -> Outcome<(Vec<Done>, Box<ChangeSet>, Rc<Catalog>)> {
         self.check_database(tx).await?;
-        let (mut reads, mut changes) = (ReadSet::default(), ChangeSet::default());
+        let (mut reads, mut changes) = (ReadSet::default(), Box::<ChangeSet>::default());
+        forecasts.iter().for_each(|forecast| forecast.prefetch(&mut reads));
         for command in batch {
             command.verb.prefetch(self, &mut reads);
             if let Purpose::CommitOf(transaction) = command.purpose {
@@ -222,9 +259,23 @@ impl Core {
         if is_stale {
             driver.read_definitions().await?;
         }
+        for forecast in forecasts {
+            // A failure that matters comes again in the verbs.
+            match driver.run(Purpose::Commit, |work| forecast.read_ahead(work)).await {
+                Err(Interrupt::Failed(error)) if error.is_storage() => return Err(error.into()),
+                _ => {}
+            }
+        }
         let mut outcomes = Vec::with_capacity(batch.len());
+        // Consuming rows only leaves outdated entries in the stored ready index, which a successor skips. Anything else may add some.
+        let mut is_index_usable = true;
         for command in batch {
-            if command.cancelled.as_ref().is_some_and(|cancelled| cancelled()) {
+            if !command.is_successor() {
+                is_index_usable &= command.verb.consumes(&mut Vec::new());
+            } else if !std::mem::replace(&mut is_index_usable, true) {
+                driver.hand_over().await?;
+            }
+            if command.is_skipped.get() || command.cancelled.as_ref().is_some_and(|cancelled| cancelled()) {
                 outcomes.push((Err(aborted().into()), Counts::default()));
                 continue;
             }
@@ -248,8 +299,13 @@ impl Core {
                 // The verb failed after it had effects. Only rolling back the storage transaction undoes them.
                 Err(interrupt) if driver.changes.effects != effects => return Err(Error::from(interrupt).into()),
                 Err(Interrupt::Failed(error)) if error.is_storage() => return Err(error.into()),
-                outcome => outcomes.push((outcome, std::mem::take(&mut driver.changes.counts))),
+                _ => {}
             }
+            if let (Ok(_), Verb::All(..), Purpose::CommitOf(transaction)) = (&outcome, &*command.verb, command.purpose)
+            {
+                self.locks.set_committing(transaction);
+            }
+            outcomes.push((outcome, std::mem::take(&mut driver.changes.counts)));
         }
         if let Some(group) = self.locks.check_assumed(tx).await? {
             return Err(Interrupt::NeedsLock(group));
@@ -260,7 +316,7 @@ impl Core {
         }
         let catalog = driver.catalog;
         changes.notification.settle();
-        Ok((outcomes, changes.notification, catalog, changes.block))
+        Ok((outcomes, changes, catalog))
     }
 }
 

@@ -7,6 +7,7 @@ pub(crate) mod commit;
 pub(crate) mod core;
 pub(crate) mod driver;
 pub(crate) mod election;
+mod forecast;
 pub(crate) mod heartbeat;
 pub(crate) mod poller;
 pub(crate) mod repair;

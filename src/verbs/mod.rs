@@ -24,6 +24,7 @@ pub(crate) mod pending;
 pub(crate) mod poll;
 mod prefetch;
 pub(crate) mod receive;
+pub(crate) mod receive_next;
 mod receive_selection;
 pub(crate) mod redrive;
 pub(crate) mod relay;
@@ -66,6 +67,7 @@ use crate::verbs::get_conversation_group::get_conversation_group;
 use crate::verbs::group_state::GroupState;
 use crate::verbs::pending::ChangePending;
 use crate::verbs::receive::{Received, check_timeout, receive};
+use crate::verbs::receive_next::ReceiveNext;
 use crate::verbs::redrive::Redriven;
 use crate::verbs::relay::{Relay, Relayed, StagedRecord};
 use crate::work::{Interrupt, Outcome, UnitOfWork};
@@ -78,6 +80,7 @@ pub(crate) enum Verb {
     Enqueue(Enqueue),
     Relay(Relay),
     Receive(Rc<str>, ReceiveOptions),
+    ReceiveNext(ReceiveNext),
     /// The next group of a queue, and how long to wait for one.
     GetConversationGroup(Rc<str>, Option<f64>),
     /// Removes the rows that a transaction received.
@@ -222,6 +225,7 @@ impl Verb {
                 }
                 Ok(Answer::Received(rows, consumes))
             }
+            Self::ReceiveNext(next) => next.run(work).map(|found| Answer::Received(found.rows, found.consumes)),
             Self::GetConversationGroup(queue, _) => get_conversation_group(work, queue).map(Answer::Group),
             Self::Consume(consumes) => {
                 for consume in consumes {
@@ -274,6 +278,18 @@ impl Verb {
         }
     }
 
+    /// Adds the rows that it consumes to `found`. Returns whether it does nothing else.
+    pub(crate) fn consumes<'a>(&'a self, found: &mut Vec<&'a Consume>) -> bool {
+        match self {
+            Self::Consume(consumes) => {
+                found.extend(consumes);
+                true
+            }
+            Self::All(verbs, _) => verbs.iter().filter(|verb| !verb.consumes(found)).count() == 0,
+            _ => false,
+        }
+    }
+
     /// The queue and timeout of a verb that can wait for messages.
     pub(crate) fn wait(&self) -> Option<Wait> {
         let (queue, timeout) = match self {
@@ -303,7 +319,7 @@ impl Verb {
             Self::Relay(relay) => relay.records.iter().all(StagedRecord::is_plain),
             Self::Define(..) | Self::AlterQueue(..) | Self::AlterService(..) => false,
             Self::DropService(_) | Self::DropQueue(_) => false,
-            Self::Attempts(.., attempt) => *attempt == Attempt::Withdrawn,
+            Self::Attempts(.., attempt) => attempt.is_harmless(),
             Self::Recover(recover) => recover.policy.finally != Finally::Rollback,
             _ => true,
         }

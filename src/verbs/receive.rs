@@ -8,7 +8,7 @@ use crate::rules::consume::Consume;
 use crate::rules::recoverability;
 use crate::verbs::errors;
 use crate::verbs::receive_selection::select;
-use crate::work::{Outcome, UnitOfWork};
+use crate::work::{ChangeSet, Outcome, UnitOfWork};
 
 /// The options of RECEIVE.
 #[derive(Clone, Debug, Default)]
@@ -73,7 +73,7 @@ pub(crate) fn receive(work: &mut UnitOfWork<'_>, name: &str, options: &ReceiveOp
         add_history(work, &queue, &mut received)?;
     }
     if work.is_dry_run() {
-        received.consumes.iter().for_each(|consume| note_received(work, consume));
+        note_received(work.changes, &received.consumes);
     }
     Ok(received)
 }
@@ -106,12 +106,8 @@ fn add_history(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, received: &mu
 }
 
 /// Records what a transaction has received, so that its later calls do not get the same rows.
-fn note_received(work: &mut UnitOfWork<'_>, consume: &Consume) {
-    work.changes.taken.update(consume.side, |taken| {
-        taken.cursor = consume.to;
-        taken.rows += consume.count();
-        taken.system.extend(consume.system.iter().copied());
-    });
+pub(crate) fn note_received(changes: &mut ChangeSet, consumes: &[Consume]) {
+    consumes.iter().for_each(|consume| changes.taken.update(consume.side, |taken| consume.add_to(taken)));
 }
 
 fn own_queue(work: &mut UnitOfWork<'_>, handle: &str) -> Outcome<QueueDefinition> {

@@ -40,6 +40,22 @@ impl RawTransaction {
         self.call(Ok(Call::Verb(Verb::GetConversationGroup(queue.into(), timeout))), signal, JsValue::UNDEFINED)
     }
 
+    /// The first RECEIVE of an activation's transaction, called right after the `commit` of the reader's previous one.
+    #[wasm_bindgen(js_name = receiveAfter)]
+    pub fn receive_after(&self, previous: &Self, queue: String, top: f64) -> Promise {
+        let (transaction, previous) = (Rc::clone(&self.transaction), Rc::clone(&previous.transaction));
+        promise(async move {
+            let answer = transaction.receive_after(&previous, queue.into(), top).await?;
+            Ok(output::answer(answer, JsValue::UNDEFINED))
+        })
+    }
+
+    /// Rolls back before a handler has got the messages.
+    #[wasm_bindgen(js_name = putBack)]
+    pub fn put_back(&self) {
+        self.transaction.put_back();
+    }
+
     /// Commits.
     pub fn commit(&self) -> Promise {
         let transaction = Rc::clone(&self.transaction);

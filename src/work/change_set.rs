@@ -5,6 +5,7 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use crate::base::{Body, EndpointId, Error, Instant, Map, Role, Value};
+use crate::context::cache::IndexChange;
 use crate::model::columns::run_length;
 use crate::model::message::{self, count};
 use crate::model::{
@@ -117,6 +118,8 @@ pub(crate) struct ChangeSet {
     pub(crate) block: (u64, u64),
     /// Writes that concern no cached record.
     pub(crate) writes: Vec<Change>,
+    /// What the flushes have done to the ready index, for the cache.
+    pub(crate) index_changes: Vec<IndexChange>,
     pub(crate) notification: Notification,
     /// What the running verb adds to the statistics.
     pub(crate) counts: Counts,

@@ -33,7 +33,13 @@ impl UnitOfWork<'_> {
         if let Purpose::CommitOf(transaction) = self.purpose {
             return Ok(self.context.locks.keep(group, transaction));
         }
-        match self.context.locks.claim(group, self.caller()) {
+        let claim = match self.purpose {
+            Purpose::Successor(transaction) if self.may_inherit(group) => {
+                self.context.locks.inherit(group, transaction, self.now)
+            }
+            _ => self.context.locks.claim(group, self.caller(), self.now),
+        };
+        match claim {
             Claim::Ours => Ok(true),
             Claim::Held => Ok(false),
             Claim::Wanted => Err(Interrupt::NeedsLock(Rc::clone(group))),
@@ -64,7 +70,11 @@ impl UnitOfWork<'_> {
 
     /// Whether the group is free, or ours already, as far as is known.
     pub(crate) fn is_free(&self, group: &Rc<str>) -> bool {
-        self.context.locks.is_free(group, self.caller())
+        self.may_inherit(group) || self.context.locks.is_free(group, self.caller())
+    }
+
+    fn may_inherit(&self, group: &str) -> bool {
+        matches!(self.purpose, Purpose::Successor(_)) && self.context.locks.is_inheritable(group)
     }
 
     /// Whether the transaction holds the group already.
@@ -75,7 +85,9 @@ impl UnitOfWork<'_> {
     fn caller(&self) -> Caller {
         let transaction = match self.purpose {
             Purpose::Commit | Purpose::Relay => None,
-            Purpose::CommitOf(transaction) | Purpose::DryRun(transaction) => Some(transaction),
+            Purpose::CommitOf(transaction) | Purpose::DryRun(transaction) | Purpose::Successor(transaction) => {
+                Some(transaction)
+            }
         };
         Caller { call: self.call, transaction }
     }

@@ -43,6 +43,8 @@ pub(crate) enum Purpose {
     Relay,
     /// A call inside this transaction, or a view. Nothing is written.
     DryRun(u64),
+    /// The first receive of this transaction, in the storage transaction that commits its reader's previous one.
+    Successor(u64),
 }
 
 /// What one run of a verb reads and changes.

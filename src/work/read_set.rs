@@ -79,6 +79,11 @@ impl ReadSet {
         }
     }
 
+    /// Queues the read of a range.
+    pub(crate) fn want_range(&mut self, store: StoreName, range: Range, limit: Option<u32>) {
+        drop(self.answer(Request::Range(Source::Store(store), range, limit, Direction::Forward)));
+    }
+
     pub(crate) fn want_conversation(&mut self, number: u64) {
         if self.conversations.last() != Some(&number) && !self.conversations.contains(&number) {
             self.conversations.push(number);

@@ -3,7 +3,7 @@ import type { Attempt } from "./attempt.js";
 import { abortSignal, describe, options } from "../util/check.js";
 import { allDecoded } from "./codec-receive.js";
 import { openRaw, reasonOf, rethrowOf, type Core } from "./core.js";
-import { BrokerError, fromRaw, invalid, isBrokerError, reading } from "../util/errors.js";
+import { BrokerError, fromRaw, invalid, isBrokerError, reading, safely } from "../util/errors.js";
 import { Line } from "./line.js";
 import type { RawFailure, RawHistory, RawRecoverability, RawRecovered, RawTransaction, RawVerbs } from "../wasm/raw.js";
 import { release } from "../wasm/release.js";
@@ -121,7 +121,14 @@ export class UnitOfWork {
     return this.#raw.recover(failure, policy).catch(rethrowOf(this.#core));
   }
 
-  async commit(): Promise<void> {
+  /** Rolls back before a handler has got the messages. */
+  putBack(): void {
+    safely(() => this.#raw.putBack());
+    this.rollback(undefined);
+  }
+
+  /** Calls `requested` as soon as the commit is queued, so that its calls can share the storage transaction. */
+  async commit(requested?: (raw: RawTransaction) => void): Promise<void> {
     await Promise.race([this.stopped, this.#line.idle()]);
     const decoded = allDecoded(this.#raw);
     if (decoded !== undefined) await Promise.race([this.stopped, decoded]);
@@ -129,6 +136,7 @@ export class UnitOfWork {
     try {
       const committing = this.#raw.commit();
       this.#outcome = committing.then(() => {}, () => {});
+      safely(() => requested?.(this.#raw));
       await committing;
       this.#state = "committed";
     } catch (error) {

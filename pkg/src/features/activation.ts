@@ -1,17 +1,15 @@
-// Activation: readers start while there is work, one group and one transaction each. What a failure means is decided by the wasm side.
+// Activation: starts readers while there is work, up to `maxReaders`. readers.ts has what each of them does.
 import { unlisten } from "../util/abort.js";
 import { activationSettings, type Settings } from "./activation-settings.js";
 import { ONE_AT_A_TIME } from "../util/attempt-hook.js";
-import type { Attempt } from "../client/attempt.js";
 import { Backlog } from "./backlog.js";
 import { text } from "../util/check.js";
 import { openRaw, reasonOf, rethrowOf, type Core } from "../client/core.js";
-import { BrokerError, isBrokerError, isLoss, reading } from "../util/errors.js";
+import { isBrokerError, isLoss, reading } from "../util/errors.js";
 import { fire } from "../client/events.js";
-import { failureOf, thrown, workOf, type Work } from "./handlers.js";
-import { expand } from "../body/messages.js";
-import type { RawRecovered } from "../wasm/raw.js";
-import { UnitOfWork } from "../client/transaction.js";
+import { thrown, workOf, type Work } from "./handlers.js";
+import { Readers, type Taken } from "./readers.js";
+import type { UnitOfWork } from "../client/transaction.js";
 import type { Activation, ActivationOptions } from "../types/activation.js";
 import type { Views } from "../types/broker.js";
 import type { Message } from "../types/messages.js";
@@ -21,8 +19,6 @@ const SLOW = 15_000;
 const FIRST_PAUSE = 1_000;
 const LONGEST_PAUSE = 60_000;
 
-/** From so many rollbacks of one message on there is a pause before the next attempt. */
-const POISON = 5;
 const QUEUE_EVENTS = ["changed", "message-enqueued"];
 const asyncDispose: typeof Symbol.asyncDispose = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose");
 
@@ -46,22 +42,16 @@ export class ReaderPool implements Activation {
   readonly done: Promise<void>;
   readonly backlog: Backlog;
   readonly #owner: Owner;
-  readonly #work: Work;
+  readonly #readers: Readers;
   readonly #settings: Settings;
   /** Ends when there is nothing more, instead of waiting for it. */
   readonly #isDrain: boolean;
   readonly #idlers: (() => void)[] = [];
-  /** Transactions that received a body which the codec rejects. They fail as if the handler had, so that the queue moves on. */
-  readonly #damaged = new WeakMap<UnitOfWork, BrokerError>();
   #running = 0;
-  /** How many readers have ended: what a look found held meanwhile may be free. */
+  /** How many batches readers have finished: what a look found held meanwhile may be free. */
   #ended = 0;
   #stopping = false;
-  #handled = 0;
-  #failed = 0;
   #failures = 0;
-  /** How many of the next messages are taken one at a time, because another reader got a failed batch before it was split. */
-  #suspects = 0;
   /** Epoch milliseconds: the storage is left alone until then. */
   #troubledUntil = 0;
   /** Ends the present wait: for a message, a reader's end, a queue that is off. */
@@ -70,10 +60,18 @@ export class ReaderPool implements Activation {
   constructor(owner: Owner, queue: string, work: Work, settings: Settings, isDrain: boolean) {
     this.queue = queue;
     this.#owner = owner;
-    this.#work = work;
     this.#settings = settings;
     this.#isDrain = isDrain;
     this.backlog = new Backlog(owner.core, queue, owner.events, () => this.#wake());
+    this.#readers = new Readers({
+      core: owner.core, open: owner.open, queue, backlog: this.backlog, work, settings, isDrain,
+      isStopping: () => this.#stopping,
+      isPaused: () => this.#troubledUntil > Date.now(),
+      trouble: (error) => this.#trouble(error),
+      backOff: () => this.#backOff(),
+      succeeded: () => { this.#failures = 0; },
+      wentOn: () => this.#wentOn(),
+    });
     const notify = (event: Event): void => {
       const { detail } = event as CustomEvent<{ queue?: string; queues?: readonly string[] } | undefined>;
       if (detail?.queue !== queue && !detail?.queues?.includes?.(queue)) return;
@@ -115,7 +113,7 @@ export class ReaderPool implements Activation {
     await this.done;
     const { core } = this.#owner;
     const remaining = await openRaw(core).count(this.queue, { status: [1] }).catch(rethrowOf(core));
-    return { handled: this.#handled, failed: this.#failed, remaining };
+    return { handled: this.#readers.handled, failed: this.#readers.failed, remaining };
   }
 
   /** The broker is closed: it finds out at once. */
@@ -166,14 +164,14 @@ export class ReaderPool implements Activation {
 
   /** Starts a reader with what comes next. Gives whether to go on. */
   async #take(): Promise<boolean> {
-    const unit = this.#begin();
+    const unit = this.#readers.begin();
     let rows: Message[] = [];
     // Who asks from here on wants to know of a later look.
     const asking = this.#idlers.splice(0);
     const ended = this.#ended;
     try {
       const wasRestricted = this.backlog.isRestricted;
-      rows = await this.backlog.take((group) => this.#receive(unit, group === undefined ? {} : { group }, undefined));
+      rows = await this.backlog.take((group) => this.#readers.receive(unit, group === undefined ? {} : { group }));
       const { isRestricted } = this.backlog;
       const isOld = this.#ended !== ended || isRestricted !== wasRestricted || (isRestricted && this.backlog.hasNews);
       if (rows.length > 0 || this.#running > 0 || isOld) this.#idlers.push(...asking.splice(0));
@@ -193,14 +191,14 @@ export class ReaderPool implements Activation {
         }
         const sleeping = new AbortController();
         this.#wake = () => sleeping.abort();
-        rows = this.#stopping ? [] : await this.#receive(unit, { timeout: Infinity }, sleeping.signal);
+        rows = this.#stopping ? [] : await this.#readers.receive(unit, { timeout: Infinity }, sleeping.signal);
       }
     } catch (error) {
       return await this.#recoverFrom(error, asking);
     } finally {
-      if (rows.length === 0) this.#discard(unit);
+      if (rows.length === 0) this.#readers.discard(unit);
     }
-    if (rows.length > 0) this.#start(unit, rows);
+    if (rows.length > 0) this.#start({ unit, rows });
     return true;
   }
 
@@ -256,131 +254,19 @@ export class ReaderPool implements Activation {
     this.#failures = Math.min(this.#failures + 1, 16);
   }
 
-  #begin(): UnitOfWork {
-    const unit = new UnitOfWork(this.#owner.core);
-    this.#owner.open.add(unit);
-    return unit;
-  }
-
-  #discard(unit: UnitOfWork): void {
-    unit.attempt?.end();
-    unit.rollback(undefined);
-    this.#owner.open.delete(unit);
-    unit.release();
-  }
-
-  async #receive(unit: UnitOfWork, more: { timeout?: number; conversation?: string; group?: string; top?: number }, signal: AbortSignal | undefined): Promise<Message[]> {
-    const batches = await unit.raw.receive(this.queue, { top: this.#suspects > 0 ? 1 : this.#settings.top, activated: true, ...more }, signal);
-    const { codec } = this.#owner.core;
-    if (batches.length === 0) return [];
-    unit.history = batches[0]?.history;
-    const rows = codec === undefined ? expand(batches) : codec.batches(batches, (error) => this.#damaged.set(unit, error)).then(expand);
-    return Array.isArray(rows) ? rows : Promise.race([unit.stopped, rows]);
-  }
-
-  #start(unit: UnitOfWork, rows: Message[]): void {
+  #start(taken: Taken): void {
     this.#running += 1;
-    if (this.#suspects > 0) this.#suspects -= 1;
-    this.#owner.core.activations += 1;
-    void this.#read(unit, rows).catch((error: unknown) => { this.#trouble(reasonOf(this.#owner.core, error)); }).finally(() => {
-      this.#discard(unit);
-      this.backlog.released(rows[0] as Message);
+    void this.#readers.run(taken).finally(() => {
       this.#running -= 1;
       this.#ended += 1;
       this.#wake();
     });
   }
 
-  /** One batch, and what becomes of it. */
-  async #read(unit: UnitOfWork, rows: Message[]): Promise<void> {
-    const memo = rows.length > 1 ? new Map<string, unknown>() : undefined;
-    const failed = await this.#attempt(unit, rows, memo);
-    const [first] = rows;
-    if (failed === undefined || first === undefined || this.#isNobodys(unit, failed.reason)) return;
-    // Requests that were sent before the failure are to commit, even if the rest has to wait.
-    const hasProgressed = [...unit.attempt?.results.values() ?? []].some(({ isRetried }) => !isRetried);
-    if (rows.length > 1 && (hasProgressed || failureOf(failed.reason, first, this.queue, "").kind !== "later")) {
-      // Only the one that fails is to suffer.
-      unit.attempt?.end();
-      unit.rollback(failed.reason);
-      const counts = new Map<string, number>();
-      for (const { conversationHandle: handle } of rows) counts.set(handle, (counts.get(handle) ?? 0) + 1);
-      for (const [handle, count] of counts) await this.#singly(handle, count, memo);
-    } else if (await this.#isToBeTriedAgain(unit, first, failed.reason)) {
-      await this.#singly(first.conversationHandle, 1);
-    }
-  }
-
-  /** The next messages of a conversation, one at a time, up to one that has to wait. */
-  async #singly(conversation: string, count: number, memo?: Map<string, unknown>): Promise<void> {
-    for (let left = count; left > 0 && !this.#stopping;) {
-      const unit = this.#begin();
-      try {
-        const [message] = await this.#receive(unit, { conversation, top: 1 }, undefined);
-        // Tabs would otherwise pass the whole batch back and forth, and its failure would never be counted.
-        if (message === undefined) this.#suspects = Math.max(this.#suspects, left);
-        // Somebody else has it, or has failed with it.
-        if (message === undefined || message.retryAt !== null) return;
-        const failed = await this.#attempt(unit, [message], memo);
-        if (failed === undefined) left -= 1;
-        else if (this.#isNobodys(unit, failed.reason) || !await this.#isToBeTriedAgain(unit, message, failed.reason)) return;
-      } catch (error) {
-        const failure = reasonOf(this.#owner.core, error);
-        if (unit.isLost || isBrokerError(failure, "ConversationNotFound", "QueueDisabled", "QueueNotFound")) return;
-        throw error;
-      } finally {
-        this.#discard(unit);
-      }
-    }
-  }
-
-  /** Hands messages over and commits. Gives why it failed. */
-  async #attempt(unit: UnitOfWork, rows: Message[], memo: Map<string, unknown> | undefined): Promise<{ reason: unknown } | undefined> {
-    unit.attempt = this.backlog.begin(rows, unit.history, memo);
-    if (this.#damaged.has(unit)) return { reason: this.#damaged.get(unit) };
-    const { handlerTimeout } = this.#settings;
-    let timer: ReturnType<typeof setTimeout> | undefined;
-    try {
-      const contenders: unknown[] = [unit.stopped, (async () => this.#work(rows, unit.facade))()];
-      if (handlerTimeout !== undefined) {
-        contenders.push(new Promise((_, reject) => {
-          timer = setTimeout(() => reject(new BrokerError("Timeout", `The handler took longer than \`handlerTimeout\`, ${handlerTimeout} ms.`, { retryable: true })), handlerTimeout);
-        }));
-      }
-      await Promise.race(contenders);
-      clearTimeout(timer);
-      await unit.commit();
-      this.#handled += rows.length;
-      this.#failures = 0;
-      this.backlog.succeed(rows[0] as Message);
-      return undefined;
-    } catch (reason) {
-      return { reason };
-    } finally {
-      clearTimeout(timer);
-    }
-  }
-
-  /** Whether a failure is none that could be counted, whatever the reason: the transaction was taken away, or the storage could not commit it. */
-  #isNobodys(unit: UnitOfWork, reason: unknown): boolean {
-    if (unit.isLost) return true;
-    if (unit.isUnstored) this.#trouble(reason);
-    return unit.isUnstored;
-  }
-
-  /** Counts a failure. Gives whether the message is to be tried again at once. */
-  async #isToBeTriedAgain(unit: UnitOfWork, message: Message, reason: unknown): Promise<boolean> {
-    const attempt = unit.attempt as Attempt;
-    const failure = this.backlog.fail(attempt, message, failureOf(reason, message, this.queue, this.#owner.core.name), !this.#isDrain);
-    const recovered: RawRecovered | null = await unit.recover(failure, this.#settings.policy, reason);
-    // It was lost a moment ago.
-    if (recovered === null) return false;
-    if (recovered.next === "immediate") return true;
-    if (failure.kind === "later") this.backlog.postponed(attempt, message, recovered.handle);
-    // Where nothing switches the queue off, nothing else would ever make it pause.
-    if (recovered.next === "rollback" && recovered.attempts >= POISON) this.#backOff();
-    this.#failed += 1;
-    return false;
+  /** A reader may have released a group. A receive that waits for messages notices that by itself. */
+  #wentOn(): void {
+    this.#ended += 1;
+    if (this.#isDrain || this.backlog.isRestricted) this.#wake();
   }
 }
 

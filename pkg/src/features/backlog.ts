@@ -87,6 +87,11 @@ export class Backlog {
   /** Whether some messages must be passed over. */
   get isRestricted(): boolean { return this.#blocked().length > 0; }
 
+  /** Whether no destination is failing or paused, so that the next message in order may be taken without `take`. */
+  get isHealthy(): boolean {
+    return this.#resuming === undefined && !this.isRestricted && ![...this.backoffs.all.values()].some(({ isFailing }) => isFailing);
+  }
+
   /** A change counts only when there is nothing else to take, so that handling many messages does not read the queue after each. */
   get hasNews(): boolean {
     if (this.#hasNews || !this.#hasChanged) return this.#hasNews;

@@ -10,6 +10,7 @@
 //! A commit must not rely on these locks, because a frozen tab may have lost them. See `rules::consume`.
 
 pub(crate) mod origin;
+mod succession;
 pub(crate) mod takeovers;
 
 use std::cell::{Cell, RefCell};
@@ -52,6 +53,11 @@ struct Holders {
     since: Instant,
     /// A lease for it is stored.
     has_lease: bool,
+    /// The committing transaction that `transaction` has inherited the group from.
+    predecessor: Option<u64>,
+    /// When the first transaction claimed the group, by the broker's clock, and how many have inherited it since.
+    claimed_at: Instant,
+    successors: u32,
 }
 
 /// The groups that one call found held.
@@ -78,6 +84,8 @@ pub(crate) struct GroupLocks {
     calls: RefCell<Map<u64, Contention>>,
     /// What the running batch has claimed without a lock: see [`GroupLocks::assume`].
     assumed: RefCell<Option<Vec<Assumed>>>,
+    /// The transactions whose commits have succeeded in the running storage transaction.
+    committing: RefCell<Vec<u64>>,
     waiting: Notifier,
     pub(crate) takeovers: Takeovers,
     /// Counts the calls of [`GroupLocks::wake`].
@@ -91,7 +99,7 @@ impl GroupLocks {
     }
 
     /// Claims a group for the caller. A transaction that gets it holds it until it ends.
-    pub(crate) fn claim(&self, group: &Rc<str>, caller: Caller) -> Claim {
+    pub(crate) fn claim(&self, group: &Rc<str>, caller: Caller, now: Instant) -> Claim {
         let mut groups = self.groups.borrow_mut();
         if let Some(holders) = groups.get_mut(&**group) {
             if holders.transaction.is_some() && holders.transaction != caller.transaction {
@@ -100,7 +108,9 @@ impl GroupLocks {
                 return Claim::Held;
             }
             if caller.transaction.is_some() {
-                holders.transaction = caller.transaction;
+                if holders.transaction.is_none() {
+                    (holders.transaction, holders.claimed_at, holders.successors) = (caller.transaction, now, 0);
+                }
             } else if !holders.calls.contains(&caller.call) {
                 holders.calls.push(caller.call);
             }
@@ -122,7 +132,10 @@ impl GroupLocks {
             };
         }
         if caller.transaction.is_some() {
-            groups.insert(Rc::clone(group), Holders { transaction: caller.transaction, ..Holders::default() });
+            groups.insert(
+                Rc::clone(group),
+                Holders { transaction: caller.transaction, claimed_at: now, ..Holders::default() },
+            );
         }
         Claim::Ours
     }
@@ -214,6 +227,14 @@ impl GroupLocks {
         self.calls.borrow().get(&call).map(|contention| contention.elsewhere.clone()).unwrap_or_default()
     }
 
+    /// Tells `calls` which groups `call` found held by other contexts.
+    pub(crate) fn share_contention(&self, call: u64, calls: &[u64]) {
+        let elsewhere = self.elsewhere(call);
+        for other in calls.iter().filter(|other| **other != call && !elsewhere.is_empty()) {
+            self.calls.borrow_mut().update(*other, |contention| contention.elsewhere.extend_from_slice(&elsewhere));
+        }
+    }
+
     /// Forgets which groups a call found held.
     pub(crate) fn look_again(&self, call: u64) {
         self.calls.borrow_mut().remove(&call);
@@ -227,9 +248,14 @@ impl GroupLocks {
         self.release_where(|holders| holders.calls.retain(|other| *other != call));
     }
 
-    /// Releases the groups of a transaction and wakes the waiters.
+    /// Releases the groups of a transaction and wakes the waiters. A predecessor that has not ended gets its group back.
     pub(crate) fn release(&self, transaction: u64) {
-        self.release_where(|holders| _ = holders.transaction.take_if(|holder| *holder == transaction));
+        self.release_where(|holders| {
+            holders.predecessor.take_if(|holder| *holder == transaction);
+            if holders.transaction == Some(transaction) {
+                holders.transaction = holders.predecessor.take();
+            }
+        });
         self.wake();
     }
 

@@ -208,7 +208,7 @@ impl Transaction {
         if self.state.take().is_some_and(|state| !state.done.is_empty()) {
             self.count_rollback();
         }
-        self.attempts.withdraw(&self.core);
+        self.attempts.withdraw(&self.core, Attempt::Withdrawn);
         self.core.locks.release(self.number);
         self.core.wake.notify_all();
         self.waiting.take().into_iter().for_each(|waiter| _ = waiter.send(()));

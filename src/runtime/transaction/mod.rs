@@ -9,6 +9,7 @@
 //! The public verb methods are in `broker/verbs.rs`. This module must not use `features` or any later layer.
 
 mod ending;
+mod successor;
 
 use std::cell::{Cell, RefCell};
 use std::fmt;
@@ -19,6 +20,7 @@ use futures_channel::oneshot;
 use crate::base::{EndpointId, Error, ErrorCode, Result};
 use crate::context::group_locks::Caller;
 use crate::model::{Class, Loss, Tally};
+use crate::rules::poison::Attempt;
 use crate::runtime::attempts::{Attempts, lock_next_ready};
 use crate::runtime::call::{Call, with_groups};
 use crate::runtime::commit::Cancelled;
@@ -64,6 +66,8 @@ pub struct Transaction {
     attempts: Attempts,
     /// The first row received: the one that [`Self::recover`] counts a failure against.
     first: RefCell<Option<(EndpointId, (Class, u64))>>,
+    /// It has received messages that no handler has had before. Only a successor knows.
+    is_first_attempt: Cell<bool>,
     on_lost: RefCell<Option<OnLost>>,
 }
 
@@ -100,6 +104,7 @@ impl Transaction {
             state: RefCell::new(Some(State::default())),
             waiting: RefCell::default(),
             first: RefCell::default(),
+            is_first_attempt: Cell::new(false),
             on_lost: RefCell::default(),
         }
     }
@@ -148,7 +153,10 @@ impl Transaction {
                     lock_next_ready(&self.core, queue, Caller { call, transaction: Some(self.number) }).await;
                 }
                 self.check_open()?;
-                let outcome = self.attempt(&verb, call, changes).await;
+                let outcome = match &*verb {
+                    Verb::ReceiveNext(_) => self.attempt_next(&verb, call, cancelled.clone(), changes).await,
+                    _ => self.attempt(&verb, call, changes).await,
+                };
                 // Not after the call: it may have locked one group and now wait for another.
                 self.core.ensure_heartbeat();
                 outcome
@@ -252,7 +260,7 @@ impl Transaction {
             self.attempts.begun(&self.core, begun)?;
         }
         if !self.is_open() {
-            self.attempts.withdraw(&self.core);
+            self.attempts.withdraw(&self.core, Attempt::Withdrawn);
         }
         Ok(answer)
     }

@@ -1,0 +1,61 @@
+//! A transaction that follows another of the same reader. Its first receive joins the group commit, behind that one's commit.
+
+use std::cell::Cell;
+use std::rc::Rc;
+
+use super::Transaction;
+use crate::base::Result;
+use crate::rules::poison::Attempt;
+use crate::runtime::call::Call;
+use crate::runtime::commit::Cancelled;
+use crate::verbs::receive::note_received;
+use crate::verbs::receive_next::ReceiveNext;
+use crate::verbs::{Answer, ReceiveOptions, Verb};
+use crate::work::{ChangeSet, Interrupt, Outcome, Purpose};
+
+impl Transaction {
+    /// Receives an activation's next messages. It must be this transaction's first call, and be made right after the commit
+    /// of `previous` was requested. It receives nothing unless that commit succeeds in the same storage transaction.
+    pub(crate) async fn receive_after(self: &Rc<Self>, previous: &Self, queue: Rc<str>, top: f64) -> Result<Answer> {
+        let options = ReceiveOptions { top: Some(top), activated: true, ..ReceiveOptions::default() };
+        options.check()?;
+        let next =
+            ReceiveNext { queue, options, after: Cell::new(Some(previous.number)), reader: self.attempts.reader };
+        let this = Rc::clone(self);
+        self.call(Call::Verb(Verb::ReceiveNext(next)), Some(Rc::new(move || !this.is_open()))).await
+    }
+
+    pub(super) async fn attempt_next(
+        &self,
+        verb: &Rc<Verb>,
+        call: u64,
+        cancelled: Option<Cancelled>,
+        changes: &mut ChangeSet,
+    ) -> Outcome<Answer> {
+        let outcome = self.core.commit(Rc::clone(verb), Purpose::Successor(self.number), call, cancelled, None).await;
+        let Verb::ReceiveNext(next) = &**verb else { return outcome };
+        match &outcome {
+            Ok(Answer::Received(rows, consumes)) => {
+                let queue = self.core.catalog().queues.get(&next.queue).map_or(0, |queue| queue.number);
+                note_received(changes, consumes);
+                self.attempts.begun_next(queue, consumes);
+                self.is_first_attempt
+                    .set(rows.first().is_some_and(|rows| rows.history.as_ref().is_none_or(|past| past.sent == 0)));
+                if !self.is_open() {
+                    self.put_back();
+                }
+            }
+            // It gets this far only behind a successful commit, so it may run again by itself.
+            Err(Interrupt::NeedsLock(_) | Interrupt::Expired(_)) => next.after.set(None),
+            _ => {}
+        }
+        outcome
+    }
+
+    /// Rolls back before a handler has got the messages, so that the next attempt does not count as a repetition.
+    pub(crate) fn put_back(&self) {
+        let attempt = if self.is_first_attempt.get() { Attempt::Unused } else { Attempt::Withdrawn };
+        self.attempts.withdraw(&self.core, attempt);
+        self.rollback();
+    }
+}

@@ -1,0 +1,125 @@
+//! The RECEIVE with which a reader goes on after a commit. It shares the commit's storage transaction, so a handled message
+//! costs one storage transaction, or a share of one if several readers finish together.
+//!
+//! It consumes nothing. Like a transaction's first receive, it reads the rows, locks their group and stores the start of an
+//! attempt. If it returns nothing, the reader ends and an ordinary RECEIVE looks again.
+
+use std::cell::Cell;
+use std::rc::Rc;
+
+use crate::base::{EndpointId, sort_by_key};
+use crate::context::Context;
+use crate::context::group_locks::Caller;
+use crate::rules::consume::Consume;
+use crate::rules::poison::{self, Attempt, ROLLBACKS};
+use crate::rules::receive_order::ReceiveOrder;
+use crate::rules::{message_reader, removal};
+use crate::verbs::receive::{ReceiveOptions, Received, receive};
+use crate::work::change_set::Taken;
+use crate::work::{Outcome, ReadSet, UnitOfWork, pass_over};
+
+/// The first receive of a transaction that follows another.
+#[derive(Debug)]
+pub(crate) struct ReceiveNext {
+    pub(crate) queue: Rc<str>,
+    pub(crate) options: ReceiveOptions,
+    /// The transaction whose commit must succeed first. `None` once it has.
+    pub(crate) after: Cell<Option<u64>>,
+    /// Identifies the new transaction in the marks on lanes.
+    pub(crate) reader: u64,
+}
+
+impl ReceiveNext {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Received> {
+        // A reader whose commit fails has to deal with that message first.
+        if self.after.get().is_some_and(|previous| !work.context.locks.is_committing(previous)) {
+            return Ok(Received::default());
+        }
+        let received = receive(work, &self.queue, &self.options)?;
+        let Some(first) = received.consumes.first().map(|consume| consume.side) else { return Ok(received) };
+        let conversation = work.conversation(first.conversation)?;
+        let counts = conversation.and_then(|conversation| Some(conversation.side(first.role)?.attempt_counts));
+        // The messages may be poison. An ordinary RECEIVE decides that, because it can switch the queue off.
+        if counts.is_some_and(|counts| counts.rollbacks + counts.unfinished >= ROLLBACKS) {
+            return Ok(Received::default());
+        }
+        poison::count(work, first, Attempt::Begun)?;
+        for lane in received.consumes.iter().filter(|consume| consume.is_lane) {
+            let mut taken = Taken::default();
+            received.consumes.iter().filter(|of| of.side == lane.side).for_each(|consume| consume.add_to(&mut taken));
+            removal::mark(work, lane.side, &taken, self.reader)?;
+        }
+        Ok(received)
+    }
+}
+
+/// An endpoint that a reader will probably receive from.
+#[derive(Debug)]
+pub(crate) struct Candidate {
+    side: EndpointId,
+    pub(crate) group: Rc<str>,
+    /// The first row and the number of the runs to read, unless they are cached.
+    runs: Option<(u64, u64)>,
+}
+
+/// What the readers of one queue will probably receive in a storage transaction, by the cached ready index.
+#[derive(Debug)]
+pub(crate) struct Forecast {
+    queue: u32,
+    pub(crate) candidates: Vec<Candidate>,
+    /// How many entries the ready index must have cached for the storage transaction after this one.
+    entries: usize,
+}
+
+impl Forecast {
+    /// `consumes` are committed before the `readers` receive.
+    pub(crate) fn new(context: &Context, queue: u32, consumes: &[&Consume], readers: usize, call: u64) -> Self {
+        let (mut candidates, mut ranked, mut skipped) = (Vec::new(), Vec::new(), 0);
+        for entry in context.heads.latest(queue).iter() {
+            let (side, group) = (entry.side, Rc::clone(&entry.group));
+            let rank = |order: u64| (10u32.saturating_sub(entry.priority), order);
+            match consumes.iter().rfind(|consume| consume.side == side) {
+                None if context.locks.is_held_by_another(&group, Caller { call, transaction: None }) => skipped += 1,
+                None => {
+                    let runs = (!context.runs.has(side)).then_some((0, 1));
+                    ranked.push((rank(entry.order), Candidate { side, group, runs }));
+                }
+                Some(consume) if consume.left.is_none() => skipped += 1,
+                Some(consume) => match context.runs.get(side, consume.to) {
+                    Some(run) => {
+                        let order = run.first_order + consume.to.saturating_sub(run.first());
+                        ranked.push((rank(order), Candidate { side, group, runs: None }));
+                    }
+                    // Its place is unknown until its next run is read, so it does not count as a reader's choice.
+                    None => {
+                        let runs = Some((consume.to, context.runs.read_ahead(side, consume.to)));
+                        candidates.push(Candidate { side, group, runs });
+                    }
+                },
+            }
+        }
+        sort_by_key(&mut ranked, |(rank, _)| *rank);
+        candidates.extend(ranked.into_iter().take(readers).map(|(_, candidate)| candidate));
+        Self { queue, entries: skipped + candidates.len() + 2 * readers, candidates }
+    }
+
+    /// Requests the candidates' records, so that they are read together with those of the commits.
+    pub(crate) fn prefetch(&self, reads: &mut ReadSet) {
+        reads.want_queue(self.queue);
+        for Candidate { side, runs, .. } in &self.candidates {
+            reads.want_conversation(side.conversation);
+            runs.iter().for_each(|(from, count)| message_reader::want_runs(reads, *side, *from, *count));
+        }
+    }
+
+    /// Caches the runs that [`Self::prefetch`] has requested, and more of the ready index if it is running out.
+    pub(crate) fn read_ahead(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
+        ReceiveOrder::of(self.queue).read_ahead(work, self.entries)?;
+        for Candidate { side, runs, .. } in &self.candidates {
+            if let Some((from, count)) = runs {
+                pass_over(message_reader::cache_runs(work, *side, *from, *count), &mut None)?;
+            }
+        }
+        Ok(())
+    }
+}
