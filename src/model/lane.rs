@@ -128,6 +128,11 @@ pub(crate) fn named(record: &Value) -> Read<u64> {
 }
 
 impl Conversation {
+    /// Whether it is a lane for messages whose order does not matter.
+    pub(crate) fn is_unordered(&self) -> bool {
+        self.lane.as_ref().is_some_and(|lane| lane.key.is_unordered())
+    }
+
     /// Where its message failed, if this is the lane of a dead-lettered message.
     pub(crate) fn failed(&self) -> Option<&Rc<FailedAt>> {
         self.lane.as_ref()?.failed.as_ref()

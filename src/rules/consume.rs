@@ -31,6 +31,8 @@ pub(crate) struct Consume {
     pub(crate) left: Option<u64>,
     /// The rows are in a lane, so they can be cancelled unless they are marked as in flight.
     pub(crate) is_lane: bool,
+    /// The lane is one of those for messages whose order does not matter.
+    pub(crate) is_unordered: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -149,10 +151,11 @@ impl Consume {
             gone.iter().map(|run| (run.first, run.last)).collect()
         };
         for (from, to) in ranges {
-            work.write(Change::DeleteRange(
-                StoreName::Messages,
-                message::keys_between(self.side, Class::Received, from, to),
-            ));
+            work.write(if gone.len() == 1 {
+                Change::Delete(StoreName::Messages, message::key(self.side, Class::Received, to))
+            } else {
+                Change::DeleteRange(StoreName::Messages, message::keys_between(self.side, Class::Received, from, to))
+            });
             if side.has_bodies {
                 work.write(Change::DeleteRange(
                     StoreName::Bodies,

@@ -70,6 +70,7 @@ impl Unread {
                 .collect(),
             left: None,
             is_lane: conversation.lane.is_some(),
+            is_unordered: false,
         };
         consume.run(work)
     }

@@ -134,7 +134,9 @@ impl ReceiveOrder {
             self.read_on(work)?;
             // The key's order is a lower bound. The exact order matters only if the next entry has the same priority.
             let rival = self.entries.front().filter(|rival| rival.priority == entry.priority).map(|rival| rival.order);
-            if let Some(rival) = rival {
+            // A reader stays with an unordered lane while it may keep the lock. Moving on costs a lock and three writes.
+            let stays = conversation.is_unordered() && work.may_inherit(&entry.group);
+            if let Some(rival) = rival.filter(|_| !stays) {
                 let order = first_order(work, &conversation, entry.side);
                 let Some(order) = pass_over(order, &mut self.problem)? else { continue };
                 if order > rival {

@@ -68,8 +68,7 @@ impl Recover {
         store_pause(work, side.service, report)?;
         retry.error = Some(Rc::clone(&self.failure.error.message));
         let (mut next, mut wait) = self.decide(&mut retry);
-        let is_unordered =
-            self.row.0 == Class::Received && conversation.lane.as_ref().is_some_and(|lane| lane.key.is_unordered());
+        let is_unordered = self.row.0 == Class::Received && conversation.is_unordered();
         work.save(conversation);
         let mut moved = None;
         if next == Next::ErrorQueue || (is_unordered && wait.is_some()) {

@@ -11,6 +11,7 @@ use std::rc::Rc;
 
 use futures_channel::oneshot;
 use futures_util::FutureExt;
+use futures_util::future::LocalBoxFuture;
 
 use crate::base::{Error, ErrorCode, Notifier, Result};
 use crate::context::lease;
@@ -44,6 +45,9 @@ const PLAIN: [StoreName; 9] = [
 /// Returns whether the caller has cancelled the call.
 pub type Cancelled = Rc<dyn Fn() -> bool>;
 
+/// Resolves in a later task of the event loop, after the microtasks that are due.
+pub(crate) type NextTask = Box<dyn FnOnce() -> LocalBoxFuture<'static, ()>>;
+
 /// How often a batch as a whole requests locks that were not predicted. After that, each call requests its own.
 const ASKS: u32 = 4;
 
@@ -72,6 +76,8 @@ pub(crate) struct GroupCommit {
     waiting: RefCell<VecDeque<Command>>,
     running: Cell<bool>,
     idle: Notifier,
+    /// Set by the readers that use `receive_after`.
+    pub(crate) next_task: Cell<Option<NextTask>>,
 }
 
 impl GroupCommit {
@@ -138,7 +144,13 @@ impl Core {
             if batch.is_empty() {
                 break;
             }
+            let has_readers = batch.last().is_some_and(Command::is_successor);
             self.commit_together(batch).await;
+            // Other readers are waiting. If these finish at once, they join them instead of taking turns with them for good.
+            let are_split = has_readers && self.commits.waiting.borrow().iter().any(Command::is_successor);
+            if are_split && let Some(next_task) = self.commits.next_task.take() {
+                next_task().await;
+            }
         }
         self.commits.running.set(false);
         self.commits.idle.notify();

@@ -75,6 +75,7 @@ impl Forecast {
     /// `consumes` are committed before the `readers` receive.
     pub(crate) fn new(context: &Context, queue: u32, consumes: &[&Consume], readers: usize, call: u64) -> Self {
         let (mut candidates, mut ranked, mut skipped) = (Vec::new(), Vec::new(), 0);
+        let next_runs = |consume: &Consume| (consume.to, context.runs.read_ahead(consume.side, consume.to));
         for entry in context.heads.latest(queue).iter() {
             let (side, group) = (entry.side, Rc::clone(&entry.group));
             let rank = |order: u64| (10u32.saturating_sub(entry.priority), order);
@@ -85,16 +86,17 @@ impl Forecast {
                     ranked.push((rank(entry.order), Candidate { side, group, runs }));
                 }
                 Some(consume) if consume.left.is_none() => skipped += 1,
+                Some(consume) if consume.is_unordered => {
+                    let runs = context.runs.get(side, consume.to).is_none().then(|| next_runs(consume));
+                    ranked.push((rank(entry.order), Candidate { side, group, runs }));
+                }
                 Some(consume) => match context.runs.get(side, consume.to) {
                     Some(run) => {
                         let order = run.first_order + consume.to.saturating_sub(run.first());
                         ranked.push((rank(order), Candidate { side, group, runs: None }));
                     }
                     // Its place is unknown until its next run is read, so it does not count as a reader's choice.
-                    None => {
-                        let runs = Some((consume.to, context.runs.read_ahead(side, consume.to)));
-                        candidates.push(Candidate { side, group, runs });
-                    }
+                    None => candidates.push(Candidate { side, group, runs: Some(next_runs(consume)) }),
                 },
             }
         }

@@ -2,8 +2,10 @@
 
 use std::rc::Rc;
 
+use futures_util::FutureExt;
 use js_sys::{Function, Promise};
 use wasm_bindgen::prelude::*;
+use wasm_bindgen_futures::JsFuture;
 use web_sys::AbortSignal;
 
 use super::error::{promise, to_js};
@@ -42,10 +44,15 @@ impl RawTransaction {
 
     /// The first RECEIVE of an activation's transaction, called right after the `commit` of the reader's previous one.
     #[wasm_bindgen(js_name = receiveAfter)]
-    pub fn receive_after(&self, previous: &Self, queue: String, top: f64) -> Promise {
+    pub fn receive_after(&self, previous: &Self, queue: String, top: f64, next_task: Function) -> Promise {
         let (transaction, previous) = (Rc::clone(&self.transaction), Rc::clone(&previous.transaction));
         promise(async move {
-            let answer = transaction.receive_after(&previous, queue.into(), top).await?;
+            // The package's function returns a promise, and never fails.
+            let next_task = move || {
+                let next = Promise::resolve(&next_task.call0(&JsValue::UNDEFINED).unwrap_or_default());
+                JsFuture::from(next).map(drop).boxed_local()
+            };
+            let answer = transaction.receive_after(&previous, queue.into(), top, Box::new(next_task)).await?;
             Ok(output::answer(answer, JsValue::UNDEFINED))
         })
     }

@@ -73,7 +73,8 @@ impl UnitOfWork<'_> {
         self.may_inherit(group) || self.context.locks.is_free(group, self.caller())
     }
 
-    fn may_inherit(&self, group: &str) -> bool {
+    /// Whether the group's holder commits in this storage transaction, and the caller is a successor.
+    pub(crate) fn may_inherit(&self, group: &str) -> bool {
         matches!(self.purpose, Purpose::Successor(_)) && self.context.locks.is_inheritable(group)
     }
 

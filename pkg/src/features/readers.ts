@@ -4,6 +4,7 @@ import { reasonOf, type Core } from "../client/core.js";
 import { UnitOfWork } from "../client/transaction.js";
 import { expand } from "../body/messages.js";
 import { BrokerError, isBrokerError } from "../util/errors.js";
+import { nextTurn } from "../util/turns.js";
 import type { Batch, RawTransaction } from "../wasm/raw.js";
 import type { Message } from "../types/messages.js";
 import type { Settings } from "./activation-settings.js";
@@ -102,7 +103,7 @@ export class Readers {
     if (isStopping() || isPaused() || this.#suspects > 0 || !backlog.isHealthy || core.closed !== undefined) return undefined;
     const unit = this.begin();
     // The pool's own receive meets the same error, and knows what to do about it.
-    return { unit, batches: unit.raw.receiveAfter(committing, queue, settings.top).catch(() => []) };
+    return { unit, batches: unit.raw.receiveAfter(committing, queue, settings.top, nextTurn).catch(() => []) };
   }
 
   async #takeOver({ unit, batches }: Successor): Promise<Taken | undefined> {

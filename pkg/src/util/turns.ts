@@ -10,7 +10,7 @@ let last: Promise<unknown> | undefined;
 export const allMade = (): Promise<unknown> | undefined => last;
 
 /** By a message, since a hidden page's timers may be a minute late. */
-function nextTurn(): Promise<void> {
+export function nextTurn(): Promise<void> {
   return new Promise((resolve) => {
     try {
       const { port1, port2 } = new MessageChannel();

@@ -218,7 +218,7 @@ export interface RawVerbs {
 export interface RawTransaction extends RawVerbs {
   getConversationGroup(queue: string, timeout: number | undefined, signal: AbortSignal | undefined): Promise<string | null>;
   /** A reader's next messages, in the storage transaction that commits `previous`. Call it right after that `commit`. Gives none if the commit fails. */
-  receiveAfter(previous: RawTransaction, queue: string, top: number): Promise<Batch[]>;
+  receiveAfter(previous: RawTransaction, queue: string, top: number, nextTask: () => Promise<void>): Promise<Batch[]>;
   /** Rolls back before a handler has got the messages. */
   putBack(): void;
   commit(): Promise<void>;

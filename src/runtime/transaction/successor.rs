@@ -7,7 +7,7 @@ use super::Transaction;
 use crate::base::Result;
 use crate::rules::poison::Attempt;
 use crate::runtime::call::Call;
-use crate::runtime::commit::Cancelled;
+use crate::runtime::commit::{Cancelled, NextTask};
 use crate::verbs::receive::note_received;
 use crate::verbs::receive_next::ReceiveNext;
 use crate::verbs::{Answer, ReceiveOptions, Verb};
@@ -16,7 +16,14 @@ use crate::work::{ChangeSet, Interrupt, Outcome, Purpose};
 impl Transaction {
     /// Receives an activation's next messages. It must be this transaction's first call, and be made right after the commit
     /// of `previous` was requested. It receives nothing unless that commit succeeds in the same storage transaction.
-    pub(crate) async fn receive_after(self: &Rc<Self>, previous: &Self, queue: Rc<str>, top: f64) -> Result<Answer> {
+    pub(crate) async fn receive_after(
+        self: &Rc<Self>,
+        previous: &Self,
+        queue: Rc<str>,
+        top: f64,
+        next_task: NextTask,
+    ) -> Result<Answer> {
+        self.core.commits.next_task.set(Some(next_task));
         let options = ReceiveOptions { top: Some(top), activated: true, ..ReceiveOptions::default() };
         options.check()?;
         let next =
