@@ -138,7 +138,7 @@ pub use model::transmission::envelope::{Acknowledgement, MessageEnvelope};
 pub use model::transmission::inbound::{GivenBody, GivenEnvelope};
 pub use model::transmission::transport::{Refusal, Reply, SendResult, Transport};
 pub use model::{conversation, definitions, message};
-pub use runtime::commit::Cancelled;
+pub use runtime::batch::Cancelled;
 pub use runtime::core::Listener;
 pub use runtime::transaction::Transaction;
 pub use verbs::begin_dialog::{BeginDialog, ConversationInfo};

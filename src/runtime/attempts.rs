@@ -96,6 +96,7 @@ impl Attempts {
         };
         let counted = driver.run(Purpose::Commit, begin).await?;
         driver.hand_over().await?;
+        reader.core.speculation.forget();
         self.lanes.borrow_mut().extend(lanes());
         let Some((queue, is_poison)) = counted else { return Ok(None) };
         let catalog = driver.catalog;

@@ -14,16 +14,13 @@ use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 
 use crate::base::{Error, ErrorCode, Notifier, Result};
-use crate::context::lease;
-use crate::model::{Catalog, Counts, Tally};
-use crate::rules::retention;
+use crate::model::Tally;
+use crate::runtime::batch::{Cancelled, Command, Done};
 use crate::runtime::core::Core;
-use crate::runtime::driver::Driver;
 use crate::runtime::forecast::lock_ahead;
 use crate::store::{Mode, StoreName, Tx, transact};
-use crate::verbs::receive_next::Forecast;
 use crate::verbs::{Answer, Verb};
-use crate::work::{ChangeSet, Interrupt, Outcome, Purpose, ReadSet};
+use crate::work::{Interrupt, Outcome, Purpose};
 
 /// The most verbs, and bytes of bodies, in one storage transaction.
 const VERBS: usize = 4_096;
@@ -42,33 +39,11 @@ const PLAIN: [StoreName; 9] = [
     StoreName::Seen,
 ];
 
-/// Returns whether the caller has cancelled the call.
-pub type Cancelled = Rc<dyn Fn() -> bool>;
-
 /// Resolves in a later task of the event loop, after the microtasks that are due.
 pub(crate) type NextTask = Box<dyn FnOnce() -> LocalBoxFuture<'static, ()>>;
 
 /// How often a batch as a whole requests locks that were not predicted. After that, each call requests its own.
 const ASKS: u32 = 4;
-
-struct Command {
-    verb: Rc<Verb>,
-    purpose: Purpose,
-    call: u64,
-    cancelled: Option<Cancelled>,
-    is_skipped: Cell<bool>,
-    tally: Option<Rc<Tally>>,
-    answer: oneshot::Sender<Outcome<Answer>>,
-}
-
-impl Command {
-    fn is_successor(&self) -> bool {
-        matches!(self.purpose, Purpose::Successor(_))
-    }
-}
-
-/// A command's outcome, and what it adds to the statistics once committed.
-type Done = (Outcome<Answer>, Counts);
 
 /// The waiting commands, and whether a task is committing them.
 #[derive(Default)]
@@ -208,7 +183,7 @@ impl Core {
                 self.locks.assume();
             }
             let closings = self.gate.closings();
-            let run = async |tx: &Tx| self.run_all(tx, batch, &forecasts, is_stale).await;
+            let run = async |tx: &Tx| self.run_batch(tx, batch, &forecasts, is_stale).await;
             let outcome = transact(&*self.host.store, scope, Mode::ReadWrite, run).await;
             let wanted = self.locks.assumed();
             self.locks.forget_committing();
@@ -221,8 +196,9 @@ impl Core {
                 Ok((outcomes, changes, catalog)) => {
                     self.keep_catalog(catalog);
                     self.keep_block(changes.block);
-                    self.heads.apply(changes.index_changes);
                     self.announce(&changes.notification);
+                    self.speculation.keep(&changes);
+                    self.heads.apply(changes.index_changes);
                     crate::runtime::sweeper::after_commit(self);
                     return Ok(outcomes);
                 }
@@ -231,6 +207,10 @@ impl Core {
                     self.forget_uncommitted();
                     asks = asks.saturating_sub(1);
                     self.locks.ask_all(wanted).await;
+                }
+                Err(Interrupt::StaleRecords) => {
+                    self.forget_uncommitted();
+                    self.speculation.missed();
                 }
                 Err(Interrupt::StaleCatalog) if !is_stale => {
                     self.forget_uncommitted();
@@ -249,90 +229,4 @@ impl Core {
             }
         }
     }
-
-    async fn run_all(
-        self: &Rc<Self>,
-        tx: &Tx,
-        batch: &[Command],
-        forecasts: &[Forecast],
-        is_stale: bool,
-    ) -> Outcome<(Vec<Done>, Box<ChangeSet>, Rc<Catalog>)> {
-        self.check_database(tx).await?;
-        let (mut reads, mut changes) = (ReadSet::default(), Box::<ChangeSet>::default());
-        forecasts.iter().for_each(|forecast| forecast.prefetch(&mut reads));
-        for command in batch {
-            command.verb.prefetch(self, &mut reads);
-            if let Purpose::CommitOf(transaction) = command.purpose {
-                let leased = self.locks.leases_of(transaction);
-                leased.iter().for_each(|(group, _)| reads.want(StoreName::Meta, lease::key(group)));
-            }
-        }
-        let mut driver = Driver::new(self, tx, &mut reads, &mut changes);
-        if is_stale {
-            driver.read_definitions().await?;
-        }
-        for forecast in forecasts {
-            // A failure that matters comes again in the verbs.
-            match driver.run(Purpose::Commit, |work| forecast.read_ahead(work)).await {
-                Err(Interrupt::Failed(error)) if error.is_storage() => return Err(error.into()),
-                _ => {}
-            }
-        }
-        let mut outcomes = Vec::with_capacity(batch.len());
-        // Consuming rows only leaves outdated entries in the stored ready index, which a successor skips. Anything else may add some.
-        let mut is_index_usable = true;
-        for command in batch {
-            if !command.is_successor() {
-                is_index_usable &= command.verb.consumes(&mut Vec::new());
-            } else if !std::mem::replace(&mut is_index_usable, true) {
-                driver.hand_over().await?;
-            }
-            if command.is_skipped.get() || command.cancelled.as_ref().is_some_and(|cancelled| cancelled()) {
-                outcomes.push((Err(aborted().into()), Counts::default()));
-                continue;
-            }
-            driver.call = command.call;
-            let mut effects = driver.changes.effects;
-            let mut outcome = driver.run(command.purpose, |work| command.verb.run(work)).await;
-            if matches!(outcome, Err(Interrupt::NeedsFlush)) {
-                driver.hand_over().await?;
-                effects = driver.changes.effects;
-                outcome = driver.run(command.purpose, |work| command.verb.run(work)).await;
-            }
-            while let Ok(Answer::More(next)) = &outcome {
-                let next = Rc::clone(next);
-                driver.hand_over().await?;
-                driver.changes.forget_flushed();
-                // Earlier pages are written, so a failure must roll back the storage transaction.
-                outcome = Ok(driver.run(command.purpose, |work| next.run(work)).await?);
-            }
-            match outcome {
-                Err(Interrupt::StaleCatalog) => return Err(Interrupt::StaleCatalog),
-                // The verb failed after it had effects. Only rolling back the storage transaction undoes them.
-                Err(interrupt) if driver.changes.effects != effects => return Err(Error::from(interrupt).into()),
-                Err(Interrupt::Failed(error)) if error.is_storage() => return Err(error.into()),
-                _ => {}
-            }
-            if let (Ok(_), Verb::All(..), Purpose::CommitOf(transaction)) = (&outcome, &*command.verb, command.purpose)
-            {
-                self.locks.set_committing(transaction);
-            }
-            outcomes.push((outcome, std::mem::take(&mut driver.changes.counts)));
-        }
-        if let Some(group) = self.locks.check_assumed(tx).await? {
-            return Err(Interrupt::NeedsLock(group));
-        }
-        driver.hand_over().await?;
-        if driver.run(Purpose::Commit, retention::bound).await? {
-            driver.hand_over().await?;
-        }
-        let catalog = driver.catalog;
-        changes.notification.settle();
-        Ok((outcomes, changes, catalog))
-    }
-}
-
-/// The caller gave up before the storage transaction began.
-pub(crate) fn aborted() -> Error {
-    Error::new(ErrorCode::Timeout, "The call was aborted before anything was stored.").with("aborted", true)
 }

@@ -14,6 +14,7 @@ use crate::rules::definitions::load;
 use crate::rules::upgrade;
 use crate::runtime::commit::GroupCommit;
 use crate::runtime::poller::{Poller, first_due};
+use crate::runtime::speculation::Speculation;
 use crate::runtime::store_poller::StorePoller;
 use crate::runtime::transaction::Transaction;
 use crate::runtime::wait_for::QueueNotifier;
@@ -37,6 +38,7 @@ pub(crate) struct Core {
     pub(crate) next_heartbeat: Cell<Option<futures_channel::oneshot::Sender<()>>>,
     pub(crate) wake: QueueNotifier,
     pub(crate) commits: GroupCommit,
+    pub(crate) speculation: Speculation,
     pub(crate) poller: Poller,
     /// The poller of a custom delayed message store.
     pub(crate) store_poller: StorePoller,
@@ -83,6 +85,7 @@ impl Core {
             next_heartbeat: Cell::new(None),
             wake: QueueNotifier::default(),
             commits: GroupCommit::default(),
+            speculation: Speculation::default(),
             poller: Poller::default(),
             store_poller: StorePoller::default(),
             brokers: Cell::new(0),
@@ -187,6 +190,7 @@ impl Core {
 
     /// Delivers a notification to this context's waiting readers and listeners.
     pub(crate) fn publish_locally(&self, notification: &Notification) {
+        self.speculation.forget();
         self.wake.notify(&notification.queues);
         // A copy: a listener may open or close brokers.
         let listeners = self.listeners.borrow().clone();

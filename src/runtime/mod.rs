@@ -2,6 +2,7 @@
 //! heartbeats and elections. It must not use `features` or any later layer; it only wakes their tasks.
 
 pub(crate) mod attempts;
+pub(crate) mod batch;
 pub(crate) mod call;
 pub(crate) mod commit;
 pub(crate) mod core;
@@ -11,6 +12,7 @@ mod forecast;
 pub(crate) mod heartbeat;
 pub(crate) mod poller;
 pub(crate) mod repair;
+mod speculation;
 pub(crate) mod store_poller;
 pub(crate) mod suspend;
 pub(crate) mod sweeper;

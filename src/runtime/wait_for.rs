@@ -8,7 +8,7 @@ use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 
 use crate::base::{Result, first_of};
-use crate::runtime::commit::{Cancelled, aborted};
+use crate::runtime::batch::{Cancelled, aborted};
 use crate::runtime::core::Core;
 use crate::verbs::{MaybeNothing, Wait};
 

@@ -99,7 +99,8 @@ impl Tx {
         self.changes.borrow_mut().push(change);
     }
 
-    fn flush(&self) -> Result<()> {
+    /// Issues the writes now, instead of before the next read or the commit.
+    pub(crate) fn flush(&self) -> Result<()> {
         let changes = self.changes.take();
         changes.into_iter().try_for_each(|change| self.session.write(change))
     }

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use wasm_bindgen::prelude::*;
 use web_sys::AbortSignal;
 
-use crate::runtime::commit::Cancelled;
+use crate::runtime::batch::Cancelled;
 
 /// Listens to a signal until dropped.
 struct Listening {

@@ -18,6 +18,8 @@ pub(crate) enum Interrupt {
     /// The definitions changed in another context. They are read, and the verb runs again with them. Once is enough,
     /// because both happen in one storage transaction.
     StaleCatalog,
+    /// The batch ran against cached records that have changed. It runs again after reading them.
+    StaleRecords,
     /// Another transaction holds this group. The call waits for a release, for up to `lockTimeout`.
     GroupHeld(Rc<str>),
     /// The origin-wide lock of this group is needed. It is requested outside the storage transaction, and the verb runs
@@ -48,7 +50,7 @@ impl From<Interrupt> for Error {
         match interrupt {
             Interrupt::Failed(error) => error,
             // The definitions were read in the same storage transaction.
-            Interrupt::StaleCatalog | Interrupt::NeedsFlush | Interrupt::NeedsRead | Interrupt::Expired(_) => Self::new(
+            Interrupt::StaleCatalog | Interrupt::StaleRecords | Interrupt::NeedsFlush | Interrupt::NeedsRead | Interrupt::Expired(_) => Self::new(
                 ErrorCode::StorageCorrupt,
                 "A record of the object store \"queues\" is missing, or does not belong to the definitions that are stored beside it. It was left as it is. Delete the broker with deleteBroker to begin anew.",
             )

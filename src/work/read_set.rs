@@ -42,6 +42,8 @@ pub(crate) struct ReadSet {
     gets: Map<(StoreName, Key), ()>,
     requests: Vec<Request>,
     conversations: Vec<u64>,
+    /// A ranged read has not found the queued conversations.
+    has_tried_span: bool,
     queues: Vec<u32>,
 }
 
@@ -117,37 +119,55 @@ impl ReadSet {
         self.requests.is_empty() && self.gets.is_empty() && self.conversations.is_empty() && self.queues.is_empty()
     }
 
+    /// The conversations and queues that are queued, unless anything else is.
+    pub(crate) fn only_records(&self) -> Option<(&[u64], &[u32])> {
+        (self.requests.is_empty() && self.gets.is_empty()).then_some((&self.conversations, &self.queues))
+    }
+
     /// Fetches all queued requests concurrently.
     pub(crate) async fn fetch(&mut self, tx: &Tx, changes: &mut ChangeSet) -> Result<()> {
+        while !self.is_complete() {
+            self.fetch_once(tx, changes).await?;
+        }
+        Ok(())
+    }
+
+    /// One read phase. It leaves conversations queued that a ranged read has not found.
+    pub(crate) async fn fetch_once(&mut self, tx: &Tx, changes: &mut ChangeSet) -> Result<()> {
         let mut conversations = std::mem::take(&mut self.conversations);
-        if conversations.len() >= MANY {
-            read_neighbours(tx, &conversations, changes).await?;
-            conversations.retain(|number| !changes.has_read(*number));
+        let span = if std::mem::take(&mut self.has_tried_span) { None } else { dense_span(&conversations) };
+        if span.is_some() {
+            self.conversations = std::mem::take(&mut conversations);
         }
-        let queues = std::mem::take(&mut self.queues);
-        let requests = std::mem::take(&mut self.requests);
-        let wanted = std::mem::take(&mut self.gets);
-        let gets = conversations.iter().map(|number| Request::Get(StoreName::Conversations, Key::from(float(*number))));
-        let gets = gets.chain(queues.iter().map(|number| Request::Get(StoreName::Queues, Key::from(*number))));
-        let gets = gets.chain(wanted.keys().map(|(store, key)| Request::Get(*store, key.clone())));
-        let all: Vec<Request> = gets.chain(requests).collect();
+        let (queues, wanted) = (std::mem::take(&mut self.queues), std::mem::take(&mut self.gets));
+        let mut all = std::mem::take(&mut self.requests);
+        let others = all.len();
+        all.extend(span.map(|span| Request::Range(StoreName::Conversations.into(), span, None, Direction::Forward)));
+        let spans = all.len() - others;
+        conversations.iter().for_each(|number| all.push(Request::Get(StoreName::Conversations, float(*number).into())));
+        queues.iter().for_each(|number| all.push(Request::Get(StoreName::Queues, Key::from(*number))));
+        wanted.keys().for_each(|(store, key)| all.push(Request::Get(*store, key.clone())));
         let mut answers = try_join_all(all.iter().map(|request| ask(tx, request))).await?.into_iter();
-        for number in &conversations {
-            let record = answers.next().and_then(|answer| answer.first().cloned());
-            changes.read_conversation(*number, record.as_ref());
+        let mut next = || answers.next().unwrap_or_default();
+        for request in all.into_iter().take(others) {
+            self.answers.push((request, next().into()));
         }
-        for number in &queues {
-            let record = answers.next().and_then(|answer| answer.first().cloned());
-            changes
-                .queues
-                .insert(*number, Cached::read(record.map(|record| Queue::from_record(*number, &record)).transpose()?));
+        if spans > 0 {
+            for record in next() {
+                // A record without a readable number is read again by key, so that the error can name it.
+                let number = record.item(1).number().and_then(|number| number.to_u64());
+                if let Some(index) = self.conversations.iter().position(|wanted| Some(*wanted) == number) {
+                    changes.read_conversation(self.conversations.remove(index), Some(&record));
+                }
+            }
+            self.has_tried_span = !self.conversations.is_empty();
         }
-        for place in wanted.keys() {
-            let value = answers.next().and_then(|answer| answer.into_iter().next());
-            self.values.insert(place.clone(), value);
+        conversations.iter().for_each(|number| changes.read_conversation(*number, next().first()));
+        for number in queues {
+            let queue = next().first().map(|record| Queue::from_record(number, record)).transpose()?;
+            changes.queues.insert(number, Cached::read(queue));
         }
-        let others = all.into_iter().skip(conversations.len() + queues.len() + wanted.len());
-        self.answers.extend(others.zip(answers.map(Rc::from)));
+        wanted.keys().for_each(|place| _ = self.values.insert(place.clone(), next().pop()));
         Ok(())
     }
 }
@@ -221,19 +241,9 @@ async fn walk(tx: &Tx, passes: bool, see: &mut dyn FnMut(&Conversation, Role, &E
     }
 }
 
-/// Reads the conversations with one ranged read if their numbers are dense, as when they were begun in a row.
-async fn read_neighbours(tx: &Tx, numbers: &[u64], changes: &mut ChangeSet) -> Result<()> {
-    let (Some(first), Some(last)) = (numbers.iter().min(), numbers.iter().max()) else { return Ok(()) };
-    if last - first >= count(numbers.len()) * 4 {
-        return Ok(());
-    }
-    let range = Range::between(float(*first).into(), float(*last).into());
-    for record in tx.get_range(StoreName::Conversations, &range, None, Direction::Forward).await? {
-        // A record without a readable number is read again by key, so that the error can name it.
-        let Some(number) = record.item(1).number().and_then(|number| number.to_u64()) else { continue };
-        if !changes.has_read(number) {
-            changes.read_conversation(number, Some(&record));
-        }
-    }
-    Ok(())
+/// The range of these conversations, if one ranged read is cheaper than a read each, as when they were begun in a row.
+fn dense_span(numbers: &[u64]) -> Option<Range> {
+    let (first, last) = (numbers.iter().min()?, numbers.iter().max()?);
+    let is_dense = numbers.len() >= MANY && last - first < count(numbers.len()) * 4;
+    is_dense.then(|| Range::between(float(*first).into(), float(*last).into()))
 }

@@ -83,6 +83,12 @@ impl Requests {
         self.add(request, transaction, Purpose::Commit);
     }
 
+    /// The last unanswered request of a transaction.
+    pub(super) fn last_of(&self, transaction: &Rc<Running>) -> Option<IdbRequest> {
+        let pending = self.pending.borrow();
+        pending.iter().rfind(|pending| Rc::ptr_eq(&pending.transaction, transaction)).map(|last| last.request.clone())
+    }
+
     /// Forgets the requests of a transaction: their events find no handler.
     pub(super) fn forget(&self, transaction: &Rc<Running>) {
         self.pending.borrow_mut().retain(|pending| {

@@ -198,7 +198,10 @@ impl Session for IndexedDbSession {
         }
         match self.request_write(change) {
             Ok(request) => {
-                self.wrote.set(true);
+                if !self.wrote.replace(true) {
+                    // The work may still have to check what an earlier read finds.
+                    self.connection.requests.last_of(&self.running).iter().for_each(stall::guard);
+                }
                 if self.connection.commits_late {
                     self.last_write.replace(Some(request));
                 }

@@ -15,7 +15,7 @@ thread_local! {
     static LISTENERS: [Closure<dyn Fn(Event)>; 2] = [Closure::new(probe), Closure::new(check)];
 }
 
-/// For a read that follows a write.
+/// For a read that is answered after a write was issued.
 pub(super) fn guard(request: &IdbRequest) {
     LISTENERS.with(|listeners| {
         for listener in listeners {

@@ -1,0 +1,161 @@
+//! Runs the verbs of a group commit in one storage transaction.
+
+use std::cell::Cell;
+use std::rc::Rc;
+
+use futures_channel::oneshot;
+use futures_util::future::join;
+
+use crate::base::{Error, ErrorCode};
+use crate::context::lease;
+use crate::model::{Catalog, Counts, Tally};
+use crate::rules::retention;
+use crate::runtime::core::Core;
+use crate::runtime::driver::Driver;
+use crate::store::{StoreName, Tx};
+use crate::verbs::receive_next::Forecast;
+use crate::verbs::{Answer, Verb};
+use crate::work::{ChangeSet, Interrupt, Outcome, Purpose, ReadSet};
+
+/// Returns whether the caller has cancelled the call.
+pub type Cancelled = Rc<dyn Fn() -> bool>;
+
+/// A verb that waits for its commit.
+pub(super) struct Command {
+    pub(super) verb: Rc<Verb>,
+    pub(super) purpose: Purpose,
+    pub(super) call: u64,
+    pub(super) cancelled: Option<Cancelled>,
+    /// It is answered as if it were cancelled.
+    pub(super) is_skipped: Cell<bool>,
+    pub(super) tally: Option<Rc<Tally>>,
+    pub(super) answer: oneshot::Sender<Outcome<Answer>>,
+}
+
+impl Command {
+    pub(super) fn is_successor(&self) -> bool {
+        matches!(self.purpose, Purpose::Successor(_))
+    }
+}
+
+/// A command's outcome, and what it adds to the statistics once committed.
+pub(super) type Done = (Outcome<Answer>, Counts);
+
+impl Core {
+    /// `is_stale`: the definitions must be read first.
+    pub(super) async fn run_batch(
+        &self,
+        tx: &Tx,
+        batch: &[Command],
+        forecasts: &[Forecast],
+        is_stale: bool,
+    ) -> Outcome<(Vec<Done>, Box<ChangeSet>, Rc<Catalog>)> {
+        self.check_database(tx).await?;
+        let (mut reads, mut changes) = (ReadSet::default(), Box::<ChangeSet>::default());
+        forecasts.iter().for_each(|forecast| forecast.prefetch(&mut reads));
+        for command in batch {
+            command.verb.prefetch(self, &mut reads);
+            if let Purpose::CommitOf(transaction) = command.purpose {
+                let leased = self.locks.leases_of(transaction);
+                leased.iter().for_each(|(group, _)| reads.want(StoreName::Meta, lease::key(group)));
+            }
+        }
+        let bytes = batch.iter().map(|command| command.verb.size()).sum();
+        let assumed = self.speculation.assume(&reads, bytes, &mut changes);
+        let assumed = assumed.map(|records| (records, std::mem::take(&mut reads)));
+        let check = async {
+            match assumed {
+                Some((records, reads)) => records.are_stored(tx, reads).await,
+                None => Ok(true),
+            }
+        };
+        let mut driver = Driver::new(self, tx, &mut reads, &mut changes);
+        let (is_current, outcomes) = join(check, run_verbs(&mut driver, batch, forecasts, is_stale)).await;
+        match is_current {
+            Ok(true) => {}
+            Err(error) if !error.is_corrupt() => return Err(error.into()),
+            _ => return Err(Interrupt::StaleRecords),
+        }
+        let catalog = driver.catalog;
+        changes.notification.settle();
+        Ok((outcomes?, changes, catalog))
+    }
+}
+
+async fn run_verbs(
+    driver: &mut Driver<'_>,
+    batch: &[Command],
+    forecasts: &[Forecast],
+    is_stale: bool,
+) -> Outcome<Vec<Done>> {
+    let (locks, tx) = (&driver.core.locks, driver.tx);
+    if is_stale {
+        driver.read_definitions().await?;
+    }
+    for forecast in forecasts {
+        // Any other failure that matters comes again in the verbs.
+        match driver.run(Purpose::Commit, |work| forecast.read_ahead(work)).await {
+            Err(Interrupt::Failed(error)) if error.is_storage() => return Err(error.into()),
+            _ => {}
+        }
+    }
+    let mut outcomes = Vec::with_capacity(batch.len());
+    // Consuming rows leaves outdated entries in the stored ready index, which a successor skips. Other verbs may add entries.
+    let mut is_index_usable = true;
+    for command in batch {
+        if !command.is_successor() {
+            is_index_usable &= command.verb.consumes(&mut Vec::new());
+        } else if !std::mem::replace(&mut is_index_usable, true) {
+            driver.hand_over().await?;
+        }
+        let outcome = run_verb(driver, command).await?;
+        if let (Ok(_), Verb::All(..), Purpose::CommitOf(transaction)) = (&outcome, &*command.verb, command.purpose) {
+            locks.set_committing(transaction);
+        }
+        outcomes.push((outcome, std::mem::take(&mut driver.changes.counts)));
+    }
+    if let Some(group) = locks.check_assumed(tx).await? {
+        return Err(Interrupt::NeedsLock(group));
+    }
+    driver.hand_over().await?;
+    if driver.run(Purpose::Commit, retention::bound).await? {
+        driver.hand_over().await?;
+    }
+    tx.flush()?;
+    Ok(outcomes)
+}
+
+/// The inner outcome is the verb's own. The outer one ends the storage transaction.
+async fn run_verb(driver: &mut Driver<'_>, command: &Command) -> Outcome<Outcome<Answer>> {
+    if command.is_skipped.get() || command.cancelled.as_ref().is_some_and(|cancelled| cancelled()) {
+        return Ok(Err(aborted().into()));
+    }
+    driver.call = command.call;
+    let (mut verb, mut is_flushed, mut has_pages) = (Rc::clone(&command.verb), false, false);
+    loop {
+        let effects = driver.changes.effects;
+        match driver.run(command.purpose, |work| verb.run(work)).await {
+            Ok(Answer::More(next)) => {
+                driver.hand_over().await?;
+                driver.changes.forget_flushed();
+                (verb, has_pages) = (next, true);
+            }
+            // Earlier pages are written, so a failure must roll back the storage transaction.
+            Err(interrupt) if has_pages => return Err(interrupt),
+            Err(Interrupt::NeedsFlush) if !is_flushed => {
+                driver.hand_over().await?;
+                is_flushed = true;
+            }
+            Err(Interrupt::StaleCatalog) => return Err(Interrupt::StaleCatalog),
+            // The verb failed after it had effects. Only rolling back the storage transaction undoes them.
+            Err(interrupt) if driver.changes.effects != effects => return Err(Error::from(interrupt).into()),
+            Err(Interrupt::Failed(error)) if error.is_storage() => return Err(error.into()),
+            outcome => return Ok(outcome),
+        }
+    }
+}
+
+/// The caller gave up before the storage transaction began.
+pub(crate) fn aborted() -> Error {
+    Error::new(ErrorCode::Timeout, "The call was aborted before anything was stored.").with("aborted", true)
+}

@@ -1,0 +1,91 @@
+//! Saves a storage transaction its read phase if it needs only records that the previous one has read or written.
+//!
+//! The verbs run against the cached records at once. The reads are still made, ahead of the writes, and the storage
+//! transaction commits only if their results equal the cache. Otherwise it is rolled back, and runs again without the cache.
+
+use std::cell::Cell;
+
+use crate::base::{Map, Result};
+use crate::model::{Conversation, Queue};
+use crate::store::Tx;
+use crate::work::{Cached, ChangeSet, ReadSet};
+
+/// The most conversations that are cached, and the most bytes of bodies that a rollback may waste.
+const CONVERSATIONS: usize = 32;
+const BYTES: f64 = 262_144.0;
+/// After a rollback, so many storage transactions read first. Another context is probably working on the same records.
+const PAUSE: u32 = 64;
+
+/// Records as the last commit has left them.
+#[derive(Clone, Default, PartialEq)]
+pub(crate) struct Records {
+    conversations: Map<u64, Box<Conversation>>,
+    queues: Map<u32, Queue>,
+}
+
+impl Records {
+    fn of(changes: &ChangeSet) -> Self {
+        let mut records = Self::default();
+        for (number, cached) in changes.conversations.iter() {
+            cached.stored.iter().for_each(|stored| _ = records.conversations.insert(*number, stored.clone()));
+        }
+        for (number, cached) in changes.queues.iter() {
+            cached.stored.iter().for_each(|stored| _ = records.queues.insert(*number, stored.clone()));
+        }
+        records
+    }
+
+    /// Makes `reads`, and returns whether the store has exactly these records. Must be polled before the first write.
+    pub(crate) async fn are_stored(&self, tx: &Tx, mut reads: ReadSet) -> Result<bool> {
+        let mut stored = ChangeSet::default();
+        reads.fetch_once(tx, &mut stored).await?;
+        Ok(Self::of(&stored) == *self)
+    }
+}
+
+/// The cache of one context.
+#[derive(Default)]
+pub(crate) struct Speculation {
+    records: Cell<Records>,
+    pause: Cell<u32>,
+}
+
+impl Speculation {
+    /// Caches the records of a commit.
+    pub(crate) fn keep(&self, changes: &ChangeSet) {
+        self.pause.set(self.pause.get().saturating_sub(1));
+        if self.pause.get() == 0 && changes.conversations.len() <= CONVERSATIONS {
+            self.records.set(Records::of(changes));
+        }
+    }
+
+    /// Something else has changed the database.
+    pub(crate) fn forget(&self) {
+        self.records.take();
+    }
+
+    /// The cache was outdated.
+    pub(crate) fn missed(&self) {
+        self.pause.set(PAUSE);
+    }
+
+    /// If the cache has everything that `reads` asks for, puts that into `changes` and returns it. Empties the cache.
+    pub(crate) fn assume(&self, reads: &ReadSet, bytes: f64, changes: &mut ChangeSet) -> Option<Records> {
+        let mut records = self.records.take();
+        let (conversations, queues) = reads.only_records().filter(|_| bytes <= BYTES)?;
+        records.conversations.retain(|number, _| conversations.contains(number));
+        records.queues.retain(|number, _| queues.contains(number));
+        if queues.is_empty()
+            || (records.conversations.len(), records.queues.len()) != (conversations.len(), queues.len())
+        {
+            return None;
+        }
+        for (number, conversation) in records.conversations.iter() {
+            changes.conversations.insert(*number, Cached::read(Some(conversation.clone())));
+        }
+        for (number, queue) in records.queues.iter() {
+            changes.queues.insert(*number, Cached::read(Some(queue.clone())));
+        }
+        Some(records)
+    }
+}
