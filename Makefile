@@ -30,8 +30,11 @@ TS_SOURCES := $(wildcard pkg/*.mjs pkg/package.json pkg/package-lock.json pkg/ts
 
 # What rustc's wasm32-unknown-unknown and wasm-bindgen use by themselves, in every browser since 2022; wasm-opt is to add no more.
 WASM_FEATURES := mutable-globals sign-ext nontrapping-float-to-int bulk-memory multivalue reference-types
-# In the order of their names the copies of a generic function lie side by side, where gzip finds them.
-WASM_OPT := -O1 --reorder-functions-by-name $(WASM_FEATURES:%=--enable-%) --strip-debug --strip-producers --strip-target-features
+WASM_OPT := pkg/node_modules/.bin/wasm-opt $(WASM_FEATURES:%=--enable-%)
+# Inlining and merging make the file smaller, but its gzip larger. The lowest KiB of the memory is the far end of the stack.
+WASM_PASSES := -Oz --one-caller-inline-max-function-size 20 --skip-pass=merge-similar-functions --skip-pass=local-cse --low-memory-unused
+# Small stack frames repeat their offsets, and one `memory.copy` is shorter than a row of loads and stores. Both help gzip.
+LLVM_ARGS := -inline-max-stacksize=16 -max-store-memcpy=1 -max-store-memmove=1
 # Panic locations of dependencies are absolute paths, which would publish the builder's home directory.
 REMAP = --remap-path-prefix=$(CARGO_BIN:/bin=)=cargo --remap-path-prefix=$(shell PATH="$(PATH)" rustc --print sysroot 2>/dev/null)=rust
 
@@ -51,14 +54,17 @@ test-all: ## every test in every browser, and the long and the timed ones
 build: $(DIST) ## the wasm and the npm package, in pkg/
 
 # The package says itself where its wasm is (pkg/src/wasm/load.ts): a second place in the glue would make bundlers copy the file twice.
-$(WASM): $(RUST_SOURCES)
+# Cargo does no link-time optimization while it also builds the rlib, so this asks for the cdylib alone.
+$(WASM): $(RUST_SOURCES) .ci/order-functions.mjs
 	@.ci/tools wasm-target wasm-bindgen npm-pkg
-	RUSTFLAGS="$(RUSTFLAGS) $(REMAP)" cargo build --locked --lib --profile npm --target $(WASM32)
+	RUSTFLAGS="$(RUSTFLAGS) $(REMAP)" cargo rustc --locked --lib --crate-type cdylib --profile npm --target $(WASM32) -- $(LLVM_ARGS:%=-Cllvm-args=%)
 	wasm-bindgen --target web --no-typescript --omit-default-module-path --remove-producers-section --out-dir $(TARGET)/bindgen \
 		$(TARGET)/$(WASM32)/npm/pocket_broker.wasm
 	mkdir -p pkg/wasm
 	cp $(TARGET)/bindgen/pocket_broker.js pkg/wasm/
-	pkg/node_modules/.bin/wasm-opt $(WASM_OPT) $(TARGET)/bindgen/pocket_broker_bg.wasm -o $@
+	$(WASM_OPT) $(WASM_PASSES) --strip-debug --strip-producers --strip-target-features $(TARGET)/bindgen/pocket_broker_bg.wasm -o $(TARGET)/bindgen/optimized.wasm
+	node .ci/order-functions.mjs $(TARGET)/bindgen/optimized.wasm
+	$(WASM_OPT) --reorder-functions-by-name --strip-debug $(TARGET)/bindgen/optimized.wasm -o $@
 
 $(DIST): $(WASM) $(TS_SOURCES)
 	@.ci/tools npm-pkg
