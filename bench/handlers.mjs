@@ -20,6 +20,15 @@ async function dexieLoop(table, readers, handler) {
   }
 }
 
+async function fill(broker, count, options, isSingly = false) {
+  const calls = [];
+  for (let n = 0; n < count; n += 1) {
+    calls.push(broker.enqueue("rows", body(n), options(n)));
+    if (isSingly) await calls[n];
+  }
+  await Promise.all(calls);
+}
+
 function draining(broker, operations, maxReaders, fill) {
   let handled;
   return {
@@ -43,7 +52,8 @@ async function withBroker(work) {
   }
 }
 
-function line({ readers, options, operations, ...shown }) {
+/** `isSingly`: each message has a commit of its own, and so a record that its handler's commit must delete. */
+function line({ readers, options, operations, isSingly = false, ...shown }) {
   const run = ({ rounds }, tell) => withDurability("strict", () => withBroker(async (broker) => {
     const db = new Dexie(`${broker.name}-dexie`);
     db.version(1).stores({ rows: "++id" });
@@ -54,8 +64,7 @@ function line({ readers, options, operations, ...shown }) {
         work: () => dexieLoop(db.rows, readers, () => {}),
         after: async () => check(await db.rows.count(), 0, "rows left"),
       },
-      // One commit for each message, as an application enqueues them. Messages that were enqueued together are cheaper to handle.
-      [OURS]: draining(broker, operations, readers, async () => { for (const n of numbers) await broker.enqueue("rows", body(n), options(n)); }),
+      [OURS]: draining(broker, operations, readers, () => fill(broker, operations, options, isSingly)),
     };
     return race({ rounds, operations, sides, rivals: ["Dexie"] }, tell).finally(() => db.delete());
   }));
