@@ -157,12 +157,12 @@ test-site: site ## the built documentation in Chromium: axe-core in light and da
 	@.ci/tools npm-js chromium
 	node --test --test-reporter=spec site/site.test.mjs
 
-bench: build ## speed, as ratios to bare IndexedDB, to other libraries or to less of the same
+bench: build ## speed, as ratios to Dexie, to bare IndexedDB or to less of the same
 	@.ci/tools npm-js chromium firefox-alone
 	node bench/run.mjs --json $(TARGET)/bench.json
 
 # Lines that take seconds and reach their targets in both browsers.
-GATED := retention depth activate dispatch next-of-many growth-messages growth-delayed growth-retained
+GATED := handle-keys-8 handle-unordered-8 retention depth dispatch next-of-many growth-messages growth-delayed growth-retained
 bench-gates: build ## the quick lines of the bench that guard against a slowdown: each fails 20 % under its target
 	@.ci/tools npm-js chromium firefox-alone
 	node bench/run.mjs --quick --gate $(GATED:%=--line %)

@@ -33,19 +33,6 @@ export class Bare {
     return completed(transaction);
   }
 
-  /** The requests of a send: two records are read, then written with the value. */
-  putAfterReading(value) {
-    const transaction = this.#write();
-    const store = transaction.objectStore("rows");
-    store.get("queue");
-    store.get("conversation").onsuccess = () => {
-      store.put(value, this.#next++);
-      for (const key of ["queue", "conversation"]) store.put([this.#next], key);
-      transaction.commit();
-    };
-    return completed(transaction);
-  }
-
   /** Many puts in one transaction. */
   putAll(values) {
     const transaction = this.#write();
@@ -70,13 +57,6 @@ export class Bare {
 
   count() {
     return promised(this.#db.transaction("rows").objectStore("rows").count());
-  }
-
-  clear() {
-    const transaction = this.#write();
-    transaction.objectStore("rows").clear();
-    this.#next = 0;
-    return completed(transaction);
   }
 
   close() {

@@ -1,10 +1,10 @@
-/** Runs in the page: all lines, or those asked for. A line below its target is run once more, and the second run decides. */
+/** Runs in the page: the lines that are asked for. A line below its target is run once more, and the second run decides. */
 import { init } from "pocket-broker";
 import { LINES as BLOCKING } from "./blocking.mjs";
-import { LINES as DELAYED } from "./delayed.mjs";
+import { GROWTH_LINES as MANY_DELAYED, LINES as DELAYED } from "./delayed.mjs";
 import { LINES as GROWTH } from "./growth.mjs";
-import { LINES as HANDLERS } from "./handlers.mjs";
-import { LINES as AGAINST_BARE } from "./lines.mjs";
+import { BACKLOG_LINES, LINES as HANDLERS } from "./handlers.mjs";
+import { LINES as AGAINST_ITSELF } from "./lines.mjs";
 import { LINES as OUTBOX } from "./outbox.mjs";
 import { LINES as PENDING } from "./pending.mjs";
 import { LINES as RIVALS } from "./rivals.mjs";
@@ -14,15 +14,16 @@ import { LINES as TRANSMISSION } from "./transmission.mjs";
 export const ROUNDS = 11;
 export const QUICK_ROUNDS = 9;
 const BROWSER = navigator.userAgent.includes("Firefox") ? "firefox" : "chromium";
-/** A line's target is a number, null, or a number for each browser. */
-export const LINES = [...HANDLERS, ...AGAINST_BARE, ...SCALE, ...DELAYED, ...TRANSMISSION, ...RIVALS, ...OUTBOX, ...GROWTH, ...PENDING, ...BLOCKING]
-  .map((line) => ({ ...line, target: line.target?.[BROWSER] ?? line.target }));
+const ON_REQUEST = [...GROWTH, ...MANY_DELAYED, ...PENDING];
+const ALL = [...HANDLERS, ...RIVALS, ...OUTBOX, ...TRANSMISSION, ...BACKLOG_LINES, ...SCALE, ...AGAINST_ITSELF, ...DELAYED, ...BLOCKING, ...ON_REQUEST];
+/** What applications do most comes first. A line's target is a number, null, or a number for each browser. Lines about growth run only on request. */
+export const LINES = ALL.map((line) => ({ ...line, target: line.target?.[BROWSER] ?? line.target, isDefault: !ON_REQUEST.includes(line) }));
 
 /**
  * `largest`: how much the databases of the lines about growth and keys hold. `share`: how much of its target a line has to reach.
  * Consecutive lines with the same `shared` use one setup, which is released after the last. `next`: the line that the caller's next call begins with.
  */
-export async function runBench({ quick = false, largest = quick ? 20_000 : 100_000, share = 1, lines = LINES.map((line) => line.id), next, tell = () => {} } = {}) {
+export async function runBench({ quick = false, largest = quick ? 20_000 : 100_000, share = 1, lines, next, tell = () => {} } = {}) {
   await init();
   const results = [];
   const chosen = LINES.filter((each) => lines.includes(each.id));

@@ -75,6 +75,36 @@ export const LINES = [
     }),
   },
   {
+    id: "lateness",
+    title: "a delay of 100 ms, in a page that is idle and visible",
+    against: "100 ms (the last two columns: how long it took, and what it should have)",
+    target: null,
+    run: async ({ rounds }, tell) => {
+      const name = `bench-${crypto.randomUUID()}`;
+      const broker = await openBroker(name, { definitions, durability: "strict" });
+      try {
+        const took = [];
+        for (let round = 0; round < rounds; round += 1) {
+          const arrived = new Promise((resolve) => broker.addEventListener("message-enqueued", resolve, { once: true }));
+          await broker.enqueue("small-queue", body(round), { delay: 100 });
+          const begun = performance.now();
+          await arrived;
+          took.push(performance.now() - begun);
+          check((await broker.receive("small-queue")).length, 1, "messages that came");
+          tell(round + 1, rounds);
+        }
+        const ratios = took.map((ms) => 100 / ms);
+        return { ratio: median(ratios), lowest: Math.min(...ratios), highest: Math.max(...ratios), rounds: ratios.length, bareMs: 100, oursMs: median(took) };
+      } finally {
+        await broker.close();
+        await deleteBroker(name);
+      }
+    },
+  },
+];
+
+export const GROWTH_LINES = [
+  {
     id: "due-of-many",
     title: "10 are due of many that wait",
     against: "10 of 10",
@@ -105,32 +135,5 @@ export const LINES = [
       const each = (name) => ({ work: async () => { await (await frozen(name)).broker.close(); } });
       return interleave({ rounds: settings.rounds, operations: 1, bare: each(names[0]), ours: each(names[1]) }, tell);
     }),
-  },
-  {
-    id: "lateness",
-    title: "a delay of 100 ms, in a page that is idle and visible",
-    against: "100 ms (the last two columns: how long it took, and what it should have)",
-    target: null,
-    run: async ({ rounds }, tell) => {
-      const name = `bench-${crypto.randomUUID()}`;
-      const broker = await openBroker(name, { definitions, durability: "strict" });
-      try {
-        const took = [];
-        for (let round = 0; round < rounds; round += 1) {
-          const arrived = new Promise((resolve) => broker.addEventListener("message-enqueued", resolve, { once: true }));
-          await broker.enqueue("small-queue", body(round), { delay: 100 });
-          const begun = performance.now();
-          await arrived;
-          took.push(performance.now() - begun);
-          check((await broker.receive("small-queue")).length, 1, "messages that came");
-          tell(round + 1, rounds);
-        }
-        const ratios = took.map((ms) => 100 / ms);
-        return { ratio: median(ratios), lowest: Math.min(...ratios), highest: Math.max(...ratios), rounds: ratios.length, bareMs: 100, oursMs: median(took) };
-      } finally {
-        await broker.close();
-        await deleteBroker(name);
-      }
-    },
   },
 ];

@@ -1,8 +1,8 @@
 /** What an application runs all day: one message per handler call, against the loop that it would write with Dexie instead. */
 import { deleteBroker, openBroker } from "pocket-broker";
 import { withDurability } from "./libraries.mjs";
-import { body } from "./lines.mjs";
-import { check, OURS, race } from "./measure.mjs";
+import { body, withBroker } from "./lines.mjs";
+import { askWorker, check, once, OURS, race } from "./measure.mjs";
 import { Dexie } from "./peers/dexie.js";
 
 const definitions = { queues: { rows: {} } };
@@ -41,17 +41,6 @@ function draining(broker, operations, maxReaders, fill) {
   };
 }
 
-async function withBroker(work) {
-  const name = `bench-${crypto.randomUUID()}`;
-  const broker = await openBroker(name, { definitions, durability: "strict" });
-  try {
-    return await work(broker);
-  } finally {
-    await broker.close();
-    await deleteBroker(name);
-  }
-}
-
 /** `isSingly`: each message has a commit of its own, and so a record that its handler's commit must delete. */
 function line({ readers, options, operations, isSingly = false, ...shown }) {
   const run = ({ rounds }, tell) => withDurability("strict", () => withBroker(async (broker) => {
@@ -67,9 +56,48 @@ function line({ readers, options, operations, isSingly = false, ...shown }) {
       [OURS]: draining(broker, operations, readers, () => fill(broker, operations, options, isSingly)),
     };
     return race({ rounds, operations, sides, rivals: ["Dexie"] }, tell).finally(() => db.delete());
-  }));
+  }, { definitions }));
   return { ...shown, against: "a Dexie loop that deletes each row after its handler", run };
 }
+
+/** Drains 1 000 keys to warm up, 1 000, 10 000 and 1 000 again in a new worker. Its memory does not include that of filling the queues. */
+async function drainBacklogs() {
+  const [sizes, names] = [[1_000, 1_000, 10_000, 1_000], []];
+  try {
+    for (const size of sizes) {
+      const broker = await openBroker(`bench-${crypto.randomUUID()}`, { definitions });
+      names.push(broker.name);
+      await fill(broker, size, ownKey).finally(() => broker.close());
+    }
+    const results = await askWorker("./drain-worker.mjs", names);
+    check(results.map(({ handled }) => handled).join(), sizes.join(), "messages handled");
+    const [, before, large, after] = results;
+    return { time: once((before.ms + after.ms) / 2, large.ms), memory: once(before.mib, large.mib) };
+  } finally {
+    for (const name of names) await deleteBroker(name);
+  }
+}
+
+/** One run serves the lines for time and memory. */
+const backlogs = { results: undefined, release() { this.results = undefined; } };
+
+const backlogLine = (figure, shown) => ({
+  ...shown,
+  against: "1 000 keys",
+  shared: backlogs,
+  async run() {
+    // A line that is run again needs a new figure.
+    if (backlogs.results?.[figure] === undefined) backlogs.results = await drainBacklogs();
+    const result = backlogs.results[figure];
+    backlogs.results[figure] = undefined;
+    return result;
+  },
+});
+
+export const BACKLOG_LINES = [
+  backlogLine("time", { id: "backlog", title: "handle 10 000 keys with 8 readers, per message", target: 0.8 }),
+  backlogLine("memory", { id: "backlog-memory", title: "WebAssembly memory after handling 10 000 keys, in MiB", target: 0.9 }),
+];
 
 export const LINES = [
   line({ id: "handle-one-key", title: "handle one key with one reader", readers: 1, options: () => ({ key: "row" }), operations: 100, target: { chromium: 0.7, firefox: 0.9 } }),

@@ -28,8 +28,8 @@ const singly = ({ add, shift, ...rest }) => ({
 });
 
 export const LIBRARIES = {
-  async [OURS](name, durability) {
-    const broker = await openBroker(name, { durability, definitions: { queues: { rows: {} } } });
+  async [OURS](name) {
+    const broker = await openBroker(name, { definitions: { queues: { rows: {} } } });
     return {
       add: (value) => broker.enqueue("rows", value),
       addMany: (values) => broker.enqueueMany("rows", values),

@@ -43,6 +43,22 @@ export async function race({ rounds, warmUp = WARM_UP, operations, sides, ours =
 /** The same for two sides. */
 export const interleave = ({ bare, ours, ...rest }, tell) => race({ ...rest, sides: { baseline: bare, [OURS]: ours }, rivals: ["baseline"] }, tell);
 
+/** The result of a line that has one figure for each side. */
+export function once(bareMs, oursMs) {
+  const ratio = bareMs / oursMs;
+  return { ratio, lowest: ratio, highest: ratio, rounds: 1, bareMs, oursMs };
+}
+
+/** Starts a worker, and resolves to its answer to `question`. */
+export function askWorker(file, question) {
+  const worker = new Worker(new URL(file, import.meta.url), { type: "module" });
+  worker.postMessage(question);
+  return new Promise((resolve, reject) => {
+    worker.onmessage = ({ data }) => resolve(data);
+    worker.onerror = ({ message }) => reject(new Error(message));
+  }).finally(() => worker.terminate());
+}
+
 export function check(actual, expected, what) {
   if (actual !== expected) throw new Error(`the work was not done: ${what} is ${actual}, not ${expected}`);
 }

@@ -3,7 +3,7 @@ import { deleteBroker, openBroker } from "pocket-broker";
 import { openOutbox } from "../pkg/dist/outbox.js";
 import { BARE, LIBRARIES, withDurability } from "./libraries.mjs";
 import { body } from "./lines.mjs";
-import { check, OURS, race } from "./measure.mjs";
+import { askWorker, check, once, OURS, race } from "./measure.mjs";
 import { coldStart } from "./rivals.mjs";
 import { Staging } from "./staging.mjs";
 
@@ -59,14 +59,7 @@ function relayLine({ operations, optionsOf, ...shown }) {
 }
 
 /** The MiB of WebAssembly memory in a new worker after it has relayed a backlog. That memory never shrinks, so this is its peak. */
-function memoryFor(records) {
-  const worker = new Worker(new URL("./relay-memory.mjs", import.meta.url), { type: "module" });
-  worker.postMessage(records);
-  return new Promise((resolve, reject) => {
-    worker.onmessage = ({ data }) => resolve(data / 2 ** 20);
-    worker.onerror = ({ message }) => reject(new Error(message));
-  }).finally(() => worker.terminate());
-}
+const memoryFor = async (records) => await askWorker("./relay-memory.mjs", records) / 2 ** 20;
 
 export const LINES = [
   enqueueLine("outbox", BARE, 0.9),
@@ -85,9 +78,6 @@ export const LINES = [
     title: "WebAssembly memory after relaying a large backlog, in MiB",
     against: "a backlog of 10 000",
     target: 0.9,
-    run: async ({ largest }) => {
-      const [bareMs, oursMs] = [await memoryFor(10_000), await memoryFor(largest)];
-      return { ratio: bareMs / oursMs, lowest: bareMs / oursMs, highest: bareMs / oursMs, rounds: 1, bareMs, oursMs };
-    },
+    run: async ({ largest }) => once(await memoryFor(10_000), await memoryFor(largest)),
   },
 ];

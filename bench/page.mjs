@@ -12,10 +12,10 @@ const cell = (row, text, kind = "number") => {
   made.textContent = text;
   return made;
 };
-for (const { id, title, against, target } of LINES) {
+for (const { id, title, against, target, isDefault } of LINES) {
   const row = table.insertRow();
   row.id = id;
-  const pick = Object.assign(document.createElement("input"), { type: "checkbox", checked: true, name: id });
+  const pick = Object.assign(document.createElement("input"), { type: "checkbox", checked: isDefault, name: id });
   pick.setAttribute("aria-label", title);
   row.insertCell().append(pick);
   const work = cell(row, title, "");
@@ -69,4 +69,4 @@ form.addEventListener("submit", async (event) => {
   }
 });
 
-globalThis.bench = { run: (options) => runBench({ ...options, tell }), lines: LINES.map(({ id }) => id) };
+globalThis.bench = { run: (options) => runBench({ ...options, tell }), lines: LINES.map(({ id, isDefault }) => ({ id, isDefault })) };

@@ -2,22 +2,13 @@
 import { deleteBroker, openBroker } from "../pkg/dist/index.js";
 import { check } from "./measure.mjs";
 import { Staging } from "./staging.mjs";
-
-let memory;
-for (const name of ["instantiate", "instantiateStreaming"]) {
-  const instantiate = WebAssembly[name];
-  WebAssembly[name] = async (...given) => {
-    const made = await instantiate(...given);
-    memory = (made.instance ?? made).exports.memory;
-    return made;
-  };
-}
+import { wasmBytes } from "./wasm-memory.mjs";
 
 globalThis.onmessage = async ({ data: records }) => {
   const staging = await Staging.filled(records, (n) => `${n}`.padEnd(200));
   const broker = await openBroker(`bench-${crypto.randomUUID()}`, { definitions: { queues: { rows: {} } } });
   await broker.relay(staging.source).idle();
-  const bytes = memory.buffer.byteLength;
+  const bytes = wasmBytes();
   check(await broker.count("rows"), records, "the number of messages");
   await Promise.all([deleteBroker(broker.name), staging.delete()]);
   postMessage(bytes);

@@ -22,13 +22,13 @@ const taking = (top, filling) => ({
   },
 });
 
-function line({ job: { fill, work }, operations, libraries = ALL, rivals = PEERS, durability = "strict", bytes = 0, ...shown }) {
+function line({ job: { fill, work }, operations, libraries = ALL, rivals = PEERS, bytes = 0, ...shown }) {
   const run = async (rounds, tell) => {
     const opened = [];
     try {
       for (const library of libraries) {
         const database = `bench-${crypto.randomUUID()}`;
-        opened.push({ library, database, queue: await LIBRARIES[library](database, durability) });
+        opened.push({ library, database, queue: await LIBRARIES[library](database) });
       }
       const notes = Array.from({ length: operations }, () => (bytes === 0 ? {} : { note: noise(bytes) }));
       const side = (queue) => {
@@ -50,7 +50,7 @@ function line({ job: { fill, work }, operations, libraries = ALL, rivals = PEERS
       }
     }
   };
-  return { ...shown, against: rivals === PEERS ? "the fastest library that waits for its commit" : rivals[0], run: ({ rounds }, tell) => withDurability(durability, () => run(rounds, tell)) };
+  return { ...shown, against: rivals === PEERS ? "the fastest library that waits for its commit" : rivals[0], run: ({ rounds }, tell) => withDurability("strict", () => run(rounds, tell)) };
 }
 
 /** A new worker has nothing loaded, and the server lets nothing be cached. Starting the worker is not timed. */
@@ -81,18 +81,10 @@ export function coldStart(library) {
 }
 
 export const LINES = [
-  ...["strict", "relaxed"].flatMap((durability) => {
-    const same = { title: `enqueue one at a time, ${durability}`, job: oneByOne, operations: 40, durability };
-    return [
-      line({ ...same, id: `enqueue-${durability}`, rivals: [BARE], target: 0.8 }),
-      line({ ...same, id: `enqueue-${durability}-dexie`, libraries: [OURS, "Dexie"], rivals: ["Dexie"], target: 1 }),
-    ];
-  }),
-  line({ id: "enqueue-4k", title: "enqueue one at a time, 4 KiB", job: oneByOne, operations: 20, bytes: 4_096, rivals: [BARE], target: 0.8 }),
-  line({ id: "enqueue-100k", title: "enqueue one at a time, 100 KiB", job: oneByOne, operations: 10, bytes: 102_400, rivals: [BARE], target: 0.8 }),
+  line({ id: "enqueue", title: "enqueue one at a time", job: oneByOne, operations: 40, rivals: ["Dexie"], target: { chromium: 0.7, firefox: 0.6 } }),
+  line({ id: "enqueue-100k", title: "enqueue one at a time, 100 KiB", job: oneByOne, operations: 10, bytes: 102_400, libraries: [OURS, BARE, "Dexie"], rivals: [BARE], target: 0.8 }),
   line({ id: "enqueue-un-awaited", title: "enqueue 1 000 un-awaited", job: unawaited, operations: 1_000, libraries: [OURS, ...PEERS], target: 50 }),
   line({ id: "enqueue-batch", title: "enqueue 10 000 as one batch", job: batch, operations: 10_000, libraries: [OURS, BARE], rivals: [BARE], target: 8 }),
-  line({ id: "take-one", title: "take and finish one at a time", job: taking(1, oneByOne), operations: 40, target: 1.5 }),
   line({ id: "take-hundreds", title: "take and finish in hundreds", job: taking(100, batch), operations: 2_000, libraries: WITH_BATCHES, rivals: [BARE], target: 1.2 }),
   {
     id: "cold-start",

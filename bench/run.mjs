@@ -48,13 +48,14 @@ async function bench(name, server, { quick, gate, line, largest }) {
     const version = await browser.version();
     const page = await openPage(browser, new URL("bench.html", server.url).href);
     await page.waitForFunction("Boolean(globalThis.bench)");
-    const known = await page.evaluate("bench.lines");
+    const lines = await page.evaluate("bench.lines");
+    const known = lines.map(({ id }) => id);
     const unknown = (line ?? []).filter((id) => !known.includes(id));
     if (unknown.length > 0) throw new Error(`no line is called ${unknown.join(", ")}: ${known.join(", ")}`);
     console.log(`\n${name} (${version})`);
     row("line", "target", "ratio", "range", "ms/op", "baseline", "seconds");
     const results = [];
-    const ids = line ?? known;
+    const ids = line ?? lines.filter(({ isDefault }) => isDefault).map(({ id }) => id);
     for (const [index, id] of ids.entries()) {
       const begun = Date.now();
       const settings = { quick, lines: [id], next: ids[index + 1], ...(gate && { share: GATE }), ...(largest && { largest: Number(largest) }) };

@@ -1,25 +1,13 @@
-/** Lines of transmission: messages leave about as fast as a loop over fetch could send them, and sending while nobody is there costs what sending costs. */
-import { deleteBroker, openBroker } from "pocket-broker";
+/** Lines of transmission: messages leave about as fast as a loop over fetch could send them. */
 import { httpTransport } from "pocket-broker/http";
 import { withDurability } from "./libraries.mjs";
-import { body, definitions, dialog, messages } from "./lines.mjs";
+import { body, dialog, messages, withBroker } from "./lines.mjs";
 import { check, interleave } from "./measure.mjs";
 import { Queue } from "./peers/workbox.js";
 
 /** What the bench's server answers with 200, whatever it is. */
 const ACCEPT = new URL("/bench-accept", globalThis.location?.href ?? "http://localhost/").href;
 const CONVERSATIONS = 4;
-
-async function withBroker(work) {
-  const name = `bench-${crypto.randomUUID()}`;
-  const broker = await openBroker(name, { definitions, durability: "strict" });
-  try {
-    return await work(broker);
-  } finally {
-    await broker.close();
-    await deleteBroker(name);
-  }
-}
 
 /** Resolves when so many messages more have been acknowledged. */
 function transmitted(broker, count) {
@@ -95,23 +83,6 @@ export const LINES = [
       };
       // Relaxed, as Workbox is by itself.
       return withDurability("relaxed", () => interleave({ rounds, operations, bare, ours: overHttp(broker, [conversation], operations) }, tell));
-    }),
-  },
-  {
-    id: "offline",
-    title: "one awaited send to a far service that can't be reached",
-    against: "one awaited send within the broker",
-    target: 0.8,
-    run: ({ rounds, quick }, tell) => withBroker(async (broker) => {
-      const operations = quick ? 40 : 100;
-      const [near, far] = [await dialog(broker, "plain"), await dialog(broker, "Nowhere")];
-      const sends = (conversation) => async () => { for (let n = 0; n < operations; n += 1) await conversation.send("DEFAULT", body(n)); };
-      let sent = 0;
-      return interleave({
-        rounds, operations,
-        bare: { work: sends(near), after: async () => { check((await broker.receive("plain-queue", { top: operations })).length, operations, "messages that came"); } },
-        ours: { work: sends(far), after: async () => { check((await broker.stats()).transmissionQueued, sent += operations, "messages that wait"); } },
-      }, tell);
     }),
   },
 ];

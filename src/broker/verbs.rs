@@ -221,6 +221,18 @@ impl Broker {
 }
 
 impl Transaction {
+    /// The `RECEIVE` of a reader that goes from one transaction to the next, as `activate` does. It shares the storage
+    /// transaction of the commit of `previous`, so poll the two together: `join(previous.commit(), next.receive_after(…))`.
+    ///
+    /// It must be this transaction's first call. It does not wait, and returns nothing unless that commit succeeds. After an
+    /// empty result, roll back and use [`Self::receive`], which may still find messages.
+    ///
+    /// # Errors
+    /// As [`Self::receive`] with `activated`.
+    pub async fn receive_after(self: &Rc<Self>, previous: &Self, queue: &str, top: Option<f64>) -> Result<Vec<Rows>> {
+        extract!(self.call_after(previous, queue, top).await?, Answer::Received(rows, _) => rows)
+    }
+
     /// Puts messages into a queue without a dialog. They are invisible until the commit, which checks the `dedupe_id`
     /// and silently drops a duplicate.
     ///

@@ -51,7 +51,7 @@ pub(crate) struct GroupCommit {
     waiting: RefCell<VecDeque<Command>>,
     running: Cell<bool>,
     idle: Notifier,
-    /// Set by the readers that use `receive_after`.
+    /// The package's readers set it. Without it, readers are not brought together.
     pub(crate) next_task: Cell<Option<NextTask>>,
 }
 

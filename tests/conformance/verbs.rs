@@ -20,6 +20,8 @@ mod retention;
 mod retention_bounds;
 mod reuse;
 mod send;
+mod speculation;
+mod successor;
 mod sweep;
 mod timers;
 mod transactions;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use futures_util::FutureExt;
+use futures_util::future::join;
 
 use pocket_broker::clock::{Clock, Timer};
 use pocket_broker::error::{Error, ErrorCode};
@@ -21,6 +22,7 @@ use crate::history::{Outcome, outcome_of};
 use crate::origin::{Kind, Origin};
 use crate::pending::Which;
 use crate::sabotage::Sabotage;
+use crate::successor::Open;
 use crate::time::TabTimer;
 
 /// One of the tasks of a tab.
@@ -37,7 +39,7 @@ impl Actor {
             self.origin.pass_gate().await;
             match self.origin.below(10) {
                 0 => self.pause(&[1.0, 100.0, 6_000.0]).await,
-                1..=4 => self.transact().await,
+                1..=4 => self.read_on().await,
                 _ => {
                     let call = Call::think_up(&self.origin).filter(|call| !matches!(call, Call::GetGroup(_)));
                     if let Some(call) = call {
@@ -109,14 +111,13 @@ impl Actor {
         answer.ok()
     }
 
-    async fn transact(&self) {
+    /// Returns the transaction that follows, if its commit has received the next messages.
+    pub(crate) async fn transact(&self, Open { transaction, number, mut done }: Open) -> Option<Open> {
         let origin = &*self.origin;
-        let Ok(transaction) = self.broker.begin() else { return };
-        let number = origin.readers.begin();
-        let watcher = Rc::clone(&self.origin);
-        transaction.on_lost(move |_| watcher.release(number));
-        let mut done: Vec<Done> = Vec::new();
-        for step in 0..1 + origin.below(4) {
+        // Most handlers make no calls of their own.
+        let steps = if done.is_empty() { 1 + origin.below(4) } else { origin.below(6).saturating_sub(3) };
+        let mut next = None;
+        for step in done.len()..done.len() + steps {
             origin.pass_gate().await;
             if origin.one_in(4) {
                 self.pause(&[0.0, 50.0, 3_000.0, 40_000.0]).await;
@@ -178,7 +179,10 @@ impl Actor {
             }
             _ => {
                 let commit = async { transaction.commit().await.map(|()| Answer::Done) };
-                let committed = self.note(Call::Commit(done.clone()), commit).await;
+                let queue = first_of(&done).map(|(queue, _)| queue).filter(|_| !origin.one_in(4));
+                let committed;
+                (committed, next) =
+                    join(self.note(Call::Commit(done.clone()), commit), self.follow(&transaction, queue)).await;
                 if committed.is_some() {
                     let later = done
                         .iter()
@@ -190,14 +194,20 @@ impl Actor {
                 }
             }
         }
+        next
     }
 
     /// A call of a transaction. What it receives is running from then on.
     async fn call_in(&self, transaction: &Transaction, number: u64, call: &Call) -> Result<Answer, Error> {
         let origin = &*self.origin;
         let Call::Receive(queue, ..) = call else { return call.make_in(origin, transaction).await };
-        let reading =
-            origin.readers.readings.begin((self.tab, origin.tasks.current()), number, *queue, origin.journal.len());
+        let reading = origin.readers.readings.begin(
+            (self.tab, origin.tasks.current()),
+            number,
+            *queue,
+            origin.journal.len(),
+            false,
+        );
         let answer = call.make_in(origin, transaction).await;
         let bodies = match &answer {
             Ok(Answer::Received(messages)) => Some(messages.iter().filter_map(|message| message.body.text()).collect()),
@@ -300,7 +310,7 @@ impl Actor {
     }
 
     /// The transaction has got what it has got.
-    fn enter(&self, transaction: u64, call: &Call, answer: &Answer) {
+    pub(crate) fn enter(&self, transaction: u64, call: &Call, answer: &Answer) {
         if let (Call::Receive(queue, ..), Answer::Received(messages)) = (call, answer) {
             self.origin.learn_lanes(*queue, messages);
         }

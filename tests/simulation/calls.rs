@@ -272,7 +272,7 @@ fn state(state: Option<Body>) -> Answer {
     Answer::State(state.and_then(|state| state.value.value().text()))
 }
 
-fn received(rows: Vec<Rows>) -> Answer {
+pub(crate) fn received(rows: Vec<Rows>) -> Answer {
     Answer::Received(rows.iter().flat_map(Rows::messages).collect())
 }
 

@@ -35,6 +35,7 @@ mod run;
 mod running;
 mod sabotage;
 mod seeds;
+mod successor;
 mod time;
 mod waiting;
 

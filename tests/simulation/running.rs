@@ -20,6 +20,8 @@ struct Reading {
     task: TaskId,
     transaction: u64,
     queue: usize,
+    /// It stores its mark in a group commit of its tab.
+    is_successor: bool,
     /// What the transaction has received so far. `None`: this receive has no answer, and may have marked any rows.
     bodies: Option<Bodies>,
     /// While the receive was under way.
@@ -45,10 +47,27 @@ pub(crate) struct Running {
 
 impl Readings {
     /// A receive begins. Returns its number.
-    pub(crate) fn begin(&self, (tab, task): (TabId, TaskId), transaction: u64, queue: usize, commits: usize) -> usize {
+    pub(crate) fn begin(
+        &self,
+        (tab, task): (TabId, TaskId),
+        transaction: u64,
+        queue: usize,
+        commits: usize,
+        is_successor: bool,
+    ) -> usize {
         let mut readings = self.0.borrow_mut();
         let (call, certain) = (commits..usize::MAX, 0..0);
-        readings.push(Reading { tab, task, transaction, queue, bodies: None, call, certain, cleared: usize::MAX });
+        readings.push(Reading {
+            tab,
+            task,
+            transaction,
+            queue,
+            is_successor,
+            bodies: None,
+            call,
+            certain,
+            cleared: usize::MAX,
+        });
         readings.len() - 1
     }
 
@@ -99,7 +118,8 @@ impl Readings {
         for reading in self.0.borrow().iter().filter(|reading| (reading.call.start..reading.cleared).contains(&number))
         {
             let during = &events[reading.call.start..reading.call.end.min(number)];
-            let has_marked = during.iter().any(|event| event.marked_by == Some(reading.task));
+            let is_shared = |event: &Event| reading.is_successor && event.tab == reading.tab && event.wrote;
+            let has_marked = during.iter().any(|event| event.marked_by == Some(reading.task) || is_shared(event));
             let Some(bodies) = &reading.bodies else {
                 running.unanswered.extend(has_marked.then_some(reading.queue));
                 continue;

@@ -4,33 +4,30 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use super::Transaction;
-use crate::base::Result;
+use crate::base::{Error, Result};
 use crate::rules::poison::Attempt;
 use crate::runtime::batch::Cancelled;
 use crate::runtime::call::Call;
-use crate::runtime::commit::NextTask;
 use crate::verbs::receive::note_received;
 use crate::verbs::receive_next::ReceiveNext;
 use crate::verbs::{Answer, ReceiveOptions, Verb};
 use crate::work::{ChangeSet, Interrupt, Outcome, Purpose};
 
 impl Transaction {
-    /// Receives an activation's next messages. It must be this transaction's first call, and be made right after the commit
-    /// of `previous` was requested. It receives nothing unless that commit succeeds in the same storage transaction.
-    pub(crate) async fn receive_after(
-        self: &Rc<Self>,
-        previous: &Self,
-        queue: Rc<str>,
-        top: f64,
-        next_task: NextTask,
-    ) -> Result<Answer> {
-        self.core.commits.next_task.set(Some(next_task));
-        let options = ReceiveOptions { top: Some(top), activated: true, ..ReceiveOptions::default() };
+    /// See [`Self::receive_after`].
+    pub(crate) async fn call_after(self: &Rc<Self>, previous: &Self, queue: &str, top: Option<f64>) -> Result<Answer> {
+        let options = ReceiveOptions { top, activated: true, ..ReceiveOptions::default() };
         options.check()?;
-        let next =
-            ReceiveNext { queue, options, after: Cell::new(Some(previous.number)), reader: self.attempts.reader };
+        if !Rc::ptr_eq(&self.core, &previous.core) {
+            return Err(Error::invalid_argument("previous", "is a transaction of another database"));
+        }
+        if self.is_open() && self.state.borrow().as_ref().is_none_or(|state| !state.done.is_empty()) {
+            return Err(Error::invalid_argument("previous", "can be followed only by a transaction's first call"));
+        }
+        let (after, reader) = (Cell::new(Some(previous.number)), self.attempts.reader);
+        let next = Verb::ReceiveNext(ReceiveNext { queue: queue.into(), options, after, reader });
         let this = Rc::clone(self);
-        self.call(Call::Verb(Verb::ReceiveNext(next)), Some(Rc::new(move || !this.is_open()))).await
+        self.call(Call::Verb(next), Some(Rc::new(move || !this.is_open()))).await
     }
 
     pub(super) async fn attempt_next(
@@ -60,8 +57,9 @@ impl Transaction {
         outcome
     }
 
-    /// Rolls back before a handler has got the messages, so that the next attempt does not count as a repetition.
-    pub(crate) fn put_back(&self) {
+    /// Rolls back what [`Self::receive_after`] has received and no handler has seen, so that the next attempt does not
+    /// count as a repetition.
+    pub fn put_back(&self) {
         let attempt = if self.is_first_attempt.get() { Attempt::Unused } else { Attempt::Withdrawn };
         self.attempts.withdraw(&self.core, attempt);
         self.rollback();

@@ -8,7 +8,7 @@ use super::super::support::shop::{Shop, keyed};
 use super::*;
 
 mount_with_locks! {
-    a_plain_enqueue_and_a_plain_handler_cost_what_they_did_in_format_1,
+    a_plain_enqueue_and_a_plain_handler_cost_no_more_than_in_format_1,
     a_call_with_a_key_costs_the_same_among_many_keys,
 }
 
@@ -19,7 +19,7 @@ async fn cost<T>(shop: &Shop, call: impl Future<Output = T>) -> (u32, u32, u32) 
     (shop.faults.calls(Operation::Begin), shop.faults.reads(), shop.faults.writes())
 }
 
-async fn a_plain_enqueue_and_a_plain_handler_cost_what_they_did_in_format_1(shop: &Shop) {
+async fn a_plain_enqueue_and_a_plain_handler_cost_no_more_than_in_format_1(shop: &Shop) {
     let handled = async || handle(&shop.broker, 1).await.0.commit().await.expect("it commits");
     shop.enqueue_key(QUEUE, "warm", "m").await;
     handled().await;
@@ -29,7 +29,7 @@ async fn a_plain_enqueue_and_a_plain_handler_cost_what_they_did_in_format_1(shop
         cost(shop, handled()).await,
         cost(shop, handled()).await,
     ];
-    assert_eq!(costs, [(1, 2, 5), (1, 2, 3), (3, 8, 4), (2, 5, 6)]);
+    assert_eq!(costs, [(1, 2, 5), (1, 2, 3), (3, 7, 4), (2, 5, 6)]);
 }
 
 async fn a_call_with_a_key_costs_the_same_among_many_keys(shop: &Shop) {

@@ -63,10 +63,10 @@ inPageAndWorkers("b107: a DialogTimer starts a reader", async (h, pb) => {
 inPage("one handler for each message type: EndDialog and Error without one are answered with END", async (h) => {
   const broker = await h.openShop();
   const seen = [];
-  const activation = broker.activate("kitchen", { Order: (message, tx) => { seen.push([message.body.n, typeof tx.send]); } });
   const [first, second] = [await h.order(broker, 2), await h.order(broker, 1)];
   await first.end();
   await second.end({ error: { code: 7, description: "no" } });
+  const activation = broker.activate("kitchen", { Order: (message, tx) => { seen.push([message.body.n, typeof tx.send]); } });
   await activation.idle();
   h.equal(seen, [[0, "function"], [1, "function"]], "an Error comes before what is unread, which goes with END");
   h.equal(await broker.conversations().toArray(), []);

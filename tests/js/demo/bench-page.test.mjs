@@ -12,11 +12,11 @@ test("bench.html runs the chosen line, plots each side and is accessible", async
   const browser = await launch("chromium");
   context.after(() => browser.close().then(() => server.close()));
   const page = await openPage(browser, `${server.url}bench.html`);
-  await page.$$eval("#lines input", (boxes) => boxes.forEach((box) => { box.checked = box.name === "enqueue-4k"; }));
+  await page.$$eval("#lines input", (boxes) => boxes.forEach((box) => { box.checked = box.name === "enqueue"; }));
   await page.click("button");
   await page.waitForFunction(() => /^(Done|Stopped)/.test(document.querySelector("#status").textContent), { timeout: 180_000 });
   assert.match(await page.$eval("#status", (status) => status.textContent), /^Done/);
-  assert.equal((await page.$$("#enqueue-4k .bar")).length, 7);
+  assert.equal((await page.$$("#enqueue .bar")).length, 7);
   for (const value of ["light", "dark"]) {
     await page.emulateMediaFeatures([{ name: "prefers-color-scheme", value }]);
     assert.deepEqual(await violations(page), [], value);

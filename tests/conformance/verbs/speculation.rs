@@ -1,0 +1,54 @@
+//! A commit that runs against cached records, and checks them before it commits.
+
+use pocket_broker::definitions::QueueLimits;
+use pocket_broker::store::{Fault, Operation};
+
+use super::super::support::host::tick;
+use super::super::support::shop::{Shop, keyed};
+
+mount_with_locks! {
+    writes_do_not_wait_for_reads_of_cached_records,
+    a_change_by_another_tab_is_not_overwritten,
+    a_refusal_by_an_outdated_record_is_not_reported,
+}
+
+const QUEUE: &str = "kitchen";
+
+async fn writes_do_not_wait_for_reads_of_cached_records(shop: &Shop) {
+    shop.enqueue_key(QUEUE, "a", "1").await;
+    shop.faults.reset_counts();
+    shop.faults.plan(Operation::Get, 1, Fault::Delay);
+    let watch = async {
+        while shop.faults.held() == 0 {
+            tick().await;
+        }
+        assert_eq!((shop.faults.writes(), shop.faults.calls(Operation::Commit)), (3, 0));
+        shop.faults.release();
+    };
+    futures_util::future::join(shop.enqueue_key(QUEUE, "a", "2"), watch).await;
+}
+
+async fn a_change_by_another_tab_is_not_overwritten(shop: &Shop) {
+    let other = shop.another_tab().await;
+    shop.enqueue_key(QUEUE, "a", "first").await;
+    shop.faults.reset_counts();
+    for _ in 0..10 {
+        other.enqueue(QUEUE, vec![shop.message("DEFAULT", "theirs")], keyed("a"), None).await.expect("it is stored");
+        shop.enqueue_key(QUEUE, "a", "ours").await;
+    }
+    assert_eq!(shop.faults.calls(Operation::Begin), 22, "each tab rolls back once, and then reads first");
+    assert_eq!(shop.receive(QUEUE).await.len(), 21);
+    other.close().await;
+}
+
+async fn a_refusal_by_an_outdated_record_is_not_reported(shop: &Shop) {
+    let limits = QueueLimits { max_length: Some(2.0), ..QueueLimits::default() };
+    shop.broker.limit_queue(QUEUE, limits).await.expect("the queue exists");
+    let other = shop.another_tab().await;
+    shop.enqueue_key(QUEUE, "a", "1").await;
+    shop.enqueue_key(QUEUE, "a", "2").await;
+    other.receive(QUEUE, Default::default(), None).await.expect("the queue is on");
+    shop.enqueue_key(QUEUE, "a", "there is room again").await;
+    assert_eq!(shop.receive(QUEUE).await.len(), 1);
+    other.close().await;
+}
