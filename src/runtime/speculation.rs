@@ -1,4 +1,4 @@
-//! Saves a storage transaction its read phase if it needs only records that the previous one has read or written.
+//! Saves a storage transaction its read phase if it needs only records that the last ones have read or written.
 //!
 //! The verbs run against the cached records at once. The reads are still made, ahead of the writes, and the storage
 //! transaction commits only if their results equal the cache. Otherwise it is rolled back, and runs again without the cache.
@@ -11,12 +11,12 @@ use crate::store::Tx;
 use crate::work::{Cached, ChangeSet, ReadSet};
 
 /// The most conversations that are cached, and the most bytes of bodies that a rollback may waste.
-const CONVERSATIONS: usize = 32;
+const CONVERSATIONS: usize = 48;
 const BYTES: f64 = 262_144.0;
 /// After a rollback, so many storage transactions read first. Another context is probably working on the same records.
 const PAUSE: u32 = 64;
 
-/// Records as the last commit has left them.
+/// Records as the last commits have left them.
 #[derive(Clone, Default, PartialEq)]
 pub(crate) struct Records {
     conversations: Map<u64, Box<Conversation>>,
@@ -24,22 +24,22 @@ pub(crate) struct Records {
 }
 
 impl Records {
-    fn of(changes: &ChangeSet) -> Self {
-        let mut records = Self::default();
+    /// Adds the stored records of `changes`.
+    fn with(mut self, changes: &ChangeSet) -> Self {
         for (number, cached) in changes.conversations.iter() {
-            cached.stored.iter().for_each(|stored| _ = records.conversations.insert(*number, stored.clone()));
+            cached.stored.iter().for_each(|stored| _ = self.conversations.insert(*number, stored.clone()));
         }
         for (number, cached) in changes.queues.iter() {
-            cached.stored.iter().for_each(|stored| _ = records.queues.insert(*number, stored.clone()));
+            cached.stored.iter().for_each(|stored| _ = self.queues.insert(*number, stored.clone()));
         }
-        records
+        self
     }
 
     /// Makes `reads`, and returns whether the store has exactly these records. Must be polled before the first write.
     pub(crate) async fn are_stored(&self, tx: &Tx, mut reads: ReadSet) -> Result<bool> {
         let mut stored = ChangeSet::default();
         reads.fetch_once(tx, &mut stored).await?;
-        Ok(Self::of(&stored) == *self)
+        Ok(Self::default().with(&stored) == *self)
     }
 }
 
@@ -47,6 +47,8 @@ impl Records {
 #[derive(Default)]
 pub(crate) struct Speculation {
     records: Cell<Records>,
+    /// The cached conversations that the running storage transaction does not need.
+    spare: Cell<Map<u64, Box<Conversation>>>,
     pause: Cell<u32>,
 }
 
@@ -54,8 +56,10 @@ impl Speculation {
     /// Caches the records of a commit.
     pub(crate) fn keep(&self, changes: &ChangeSet) {
         self.pause.set(self.pause.get().saturating_sub(1));
-        if self.pause.get() == 0 && changes.conversations.len() <= CONVERSATIONS {
-            self.records.set(Records::of(changes));
+        let mut conversations = self.spare.take();
+        conversations.retain(|number, _| !changes.has_read(*number));
+        if self.pause.get() == 0 && conversations.len() + changes.conversations.len() <= CONVERSATIONS {
+            self.records.set(Records { conversations, ..Records::default() }.with(changes));
         }
     }
 
@@ -71,15 +75,17 @@ impl Speculation {
 
     /// If the cache has everything that `reads` asks for, puts that into `changes` and returns it. Empties the cache.
     pub(crate) fn assume(&self, reads: &ReadSet, bytes: f64, changes: &mut ChangeSet) -> Option<Records> {
-        let mut records = self.records.take();
-        let (conversations, queues) = reads.only_records().filter(|_| bytes <= BYTES)?;
-        records.conversations.retain(|number, _| conversations.contains(number));
-        records.queues.retain(|number, _| queues.contains(number));
-        if queues.is_empty()
-            || (records.conversations.len(), records.queues.len()) != (conversations.len(), queues.len())
-        {
-            return None;
+        let (mut cached, mut records) = (self.records.take(), Records::default());
+        self.spare.take();
+        let (conversations, queues) =
+            reads.only_records().filter(|(_, queues)| !queues.is_empty() && bytes <= BYTES)?;
+        for number in conversations {
+            records.conversations.insert(*number, cached.conversations.remove(number)?);
         }
+        for number in queues {
+            records.queues.insert(*number, cached.queues.remove(number)?);
+        }
+        self.spare.set(cached.conversations);
         for (number, conversation) in records.conversations.iter() {
             changes.conversations.insert(*number, Cached::read(Some(conversation.clone())));
         }

@@ -11,7 +11,7 @@ pub const VERSION: u32 = 2;
 /// An object store of the broker's database. `docs/storage-format.md` lists the keys and values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum StoreName {
-    /// Reserved and empty. A journal of commits was not fast enough to keep: `docs/performance.md` has the figures.
+    /// Reserved and empty.
     Journal,
     /// The instance id, sequences, pending sweeps and leases.
     Meta,

@@ -53,6 +53,9 @@ impl ReceiveNext {
     }
 }
 
+/// For how many further endpoints a forecast reads ahead.
+const LATER: usize = 16;
+
 /// An endpoint that a reader will probably receive from.
 #[derive(Debug)]
 pub(crate) struct Candidate {
@@ -67,6 +70,8 @@ pub(crate) struct Candidate {
 pub(crate) struct Forecast {
     queue: u32,
     pub(crate) candidates: Vec<Candidate>,
+    /// The endpoints after those, if their records are read now so that the next storage transactions need not wait for reads.
+    later: Vec<Candidate>,
     /// How many entries the ready index must have cached for the storage transaction after this one.
     entries: usize,
 }
@@ -101,14 +106,17 @@ impl Forecast {
             }
         }
         sort_by_key(&mut ranked, |(rank, _)| *rank);
-        candidates.extend(ranked.into_iter().take(readers).map(|(_, candidate)| candidate));
-        Self { queue, entries: skipped + candidates.len() + 2 * readers, candidates }
+        let mut ranked = ranked.into_iter().map(|(_, candidate)| candidate);
+        candidates.extend(ranked.by_ref().take(readers));
+        let has_new = candidates.iter().any(|candidate| !context.runs.has(candidate.side));
+        let later = ranked.take(if has_new { LATER } else { 0 }).collect();
+        Self { queue, entries: skipped + candidates.len() + 2 * readers + LATER, candidates, later }
     }
 
     /// Requests the candidates' records, so that they are read together with those of the commits.
     pub(crate) fn prefetch(&self, reads: &mut ReadSet) {
         reads.want_queue(self.queue);
-        for Candidate { side, runs, .. } in &self.candidates {
+        for Candidate { side, runs, .. } in self.candidates.iter().chain(&self.later) {
             reads.want_conversation(side.conversation);
             runs.iter().for_each(|(from, count)| message_reader::want_runs(reads, *side, *from, *count));
         }
@@ -117,7 +125,7 @@ impl Forecast {
     /// Caches the runs that [`Self::prefetch`] has requested, and more of the ready index if it is running out.
     pub(crate) fn read_ahead(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         ReceiveOrder::of(self.queue).read_ahead(work, self.entries)?;
-        for Candidate { side, runs, .. } in &self.candidates {
+        for Candidate { side, runs, .. } in self.candidates.iter().chain(&self.later) {
             if let Some((from, count)) = runs {
                 pass_over(message_reader::cache_runs(work, *side, *from, *count), &mut None)?;
             }

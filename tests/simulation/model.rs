@@ -174,7 +174,14 @@ impl Model {
                 }
                 names.group_of(&self.world, other)
             }
-            Goal::New(group) => Rc::clone(group),
+            Goal::New(group) => {
+                // Another service may have begun a dialog in it since a transaction chose it.
+                let is_foreign = |other: &Side| other.group.as_ref() == Some(group) && other.home != side.home;
+                if self.world.sides.values().any(is_foreign) {
+                    return Err(ErrorCode::GroupInvalid);
+                }
+                Rc::clone(group)
+            }
         };
         if side.state == "DO" {
             return Err(ErrorCode::InvalidState);
