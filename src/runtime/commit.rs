@@ -4,7 +4,7 @@
 //! a handful. A refused verb fails alone. If the shared transaction fails and the storage itself is intact (a full
 //! quota, a value that cannot be stored), the batch is split until the failing verbs are isolated. Order is kept.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::VecDeque;
 use std::fmt;
 use std::rc::Rc;
@@ -17,7 +17,7 @@ use crate::base::{Error, ErrorCode, Notifier, Result};
 use crate::model::Tally;
 use crate::runtime::batch::{Cancelled, Command, Done};
 use crate::runtime::core::Core;
-use crate::runtime::forecast::lock_ahead;
+use crate::runtime::forecast::{lock_ahead, lock_further};
 use crate::store::{Mode, StoreName, Tx, transact};
 use crate::verbs::{Answer, Verb};
 use crate::work::{Interrupt, Outcome, Purpose};
@@ -40,7 +40,7 @@ const PLAIN: [StoreName; 9] = [
 ];
 
 /// Resolves in a later task of the event loop, after the microtasks that are due.
-pub(crate) type NextTask = Box<dyn FnOnce() -> LocalBoxFuture<'static, ()>>;
+pub(crate) type NextTask = Rc<dyn Fn() -> LocalBoxFuture<'static, ()>>;
 
 /// How often a batch as a whole requests locks that were not predicted. After that, each call requests its own.
 const ASKS: u32 = 4;
@@ -51,8 +51,8 @@ pub(crate) struct GroupCommit {
     waiting: RefCell<VecDeque<Command>>,
     running: Cell<bool>,
     idle: Notifier,
-    /// The package's readers set it. Without it, readers are not brought together.
-    pub(crate) next_task: Cell<Option<NextTask>>,
+    /// The package's readers set it. Without it, readers are not brought together and no locks are requested in advance.
+    pub(crate) next_task: OnceCell<NextTask>,
 }
 
 impl GroupCommit {
@@ -123,7 +123,7 @@ impl Core {
             self.commit_together(batch).await;
             // Other readers are waiting. If these finish at once, they join them instead of taking turns with them for good.
             let are_split = has_readers && self.commits.waiting.borrow().iter().any(Command::is_successor);
-            if are_split && let Some(next_task) = self.commits.next_task.take() {
+            if are_split && let Some(next_task) = self.commits.next_task.get() {
                 next_task().await;
             }
         }
@@ -176,6 +176,7 @@ impl Core {
             let verbs: Vec<_> = batch.iter().map(|command| (&*command.verb, command.call)).collect();
             forecasts = lock_ahead(self, &verbs).await;
         }
+        let _further = lock_further(self, &forecasts);
         let is_plain = batch.iter().all(|command| command.verb.is_plain());
         loop {
             let scope: &[StoreName] = if is_plain && !is_stale { &PLAIN } else { &StoreName::ALL };

@@ -2,8 +2,12 @@
 
 use std::rc::Rc;
 
+use futures_channel::oneshot;
+use futures_util::FutureExt;
+
 use crate::base::Map;
 use crate::context::group_locks::Caller;
+use crate::context::locks::Sharing;
 use crate::runtime::core::Core;
 use crate::verbs::Verb;
 use crate::verbs::receive_next::Forecast;
@@ -30,6 +34,7 @@ pub(crate) async fn lock_ahead(core: &Core, verbs: &[(&Verb, u64)]) -> Vec<Forec
             let is_wanted = |group: &&Rc<str>| core.locks.is_wanted(group, Caller { call, transaction: None });
             let wanted: Vec<_> = groups.filter(is_wanted).filter(|group| !asked.contains(group)).cloned().collect();
             if wanted.is_empty() || !core.locks.are_asked_for_cheaply() {
+                forecast.candidates.iter().for_each(|candidate| core.locks.share(&candidate.group, call));
                 forecasts.push(forecast);
                 break;
             }
@@ -40,4 +45,22 @@ pub(crate) async fn lock_ahead(core: &Core, verbs: &[(&Verb, u64)]) -> Vec<Forec
         core.locks.share_contention(call, calls);
     }
     forecasts
+}
+
+/// While a storage transaction runs, requests the locks for the one after it. They are released in the task after the
+/// result is dropped, so only readers whose handlers finish at once get them, and no group waits for a slow handler.
+pub(crate) fn lock_further(core: &Rc<Core>, forecasts: &[Forecast]) -> Option<oneshot::Sender<()>> {
+    let groups: Vec<Rc<str>> = forecasts.iter().flat_map(|forecast| forecast.next_groups.iter().cloned()).collect();
+    let is_useful = !groups.is_empty() && matches!(core.host.sharing, Sharing::Locks(_));
+    let next_task = core.commits.next_task.get().filter(|_| is_useful).cloned()?;
+    let ((running, ended), this) = (oneshot::channel(), Rc::clone(core));
+    let hold = async move {
+        let locking = this.locking();
+        this.locks.ask_all(groups.into_iter().map(|group| (group, locking.call)).collect()).await;
+        // The sender is only ever dropped.
+        let _ = ended.await;
+        next_task().await;
+    };
+    (core.host.spawn)(hold.boxed_local());
+    Some(running)
 }

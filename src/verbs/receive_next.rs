@@ -72,6 +72,8 @@ pub(crate) struct Forecast {
     pub(crate) candidates: Vec<Candidate>,
     /// The endpoints after those, if their records are read now so that the next storage transactions need not wait for reads.
     later: Vec<Candidate>,
+    /// The groups that the storage transaction after this one will probably need, if as many readers change groups again.
+    pub(crate) next_groups: Vec<Rc<str>>,
     /// How many entries the ready index must have cached for the storage transaction after this one.
     entries: usize,
 }
@@ -82,6 +84,9 @@ impl Forecast {
         let (mut candidates, mut ranked, mut skipped) = (Vec::new(), Vec::new(), 0);
         let next_runs = |consume: &Consume| (consume.to, context.runs.read_ahead(consume.side, consume.to));
         for entry in context.heads.latest(queue).iter() {
+            if ranked.len() >= readers + LATER.max(readers) {
+                break;
+            }
             let (side, group) = (entry.side, Rc::clone(&entry.group));
             let rank = |order: u64| (10u32.saturating_sub(entry.priority), order);
             match consumes.iter().rfind(|consume| consume.side == side) {
@@ -109,8 +114,11 @@ impl Forecast {
         let mut ranked = ranked.into_iter().map(|(_, candidate)| candidate);
         candidates.extend(ranked.by_ref().take(readers));
         let has_new = candidates.iter().any(|candidate| !context.runs.has(candidate.side));
-        let later = ranked.take(if has_new { LATER } else { 0 }).collect();
-        Self { queue, entries: skipped + candidates.len() + 2 * readers + LATER, candidates, later }
+        let mut later: Vec<Candidate> = ranked.collect();
+        let new = candidates.iter().filter(|candidate| consumes.iter().all(|consume| consume.side != candidate.side));
+        let next_groups = later.iter().take(new.count()).map(|candidate| Rc::clone(&candidate.group)).collect();
+        later.truncate(if has_new { LATER } else { 0 });
+        Self { queue, entries: skipped + candidates.len() + 2 * readers + LATER, candidates, later, next_groups }
     }
 
     /// Requests the candidates' records, so that they are read together with those of the commits.
@@ -124,7 +132,11 @@ impl Forecast {
 
     /// Caches the runs that [`Self::prefetch`] has requested, and more of the ready index if it is running out.
     pub(crate) fn read_ahead(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
-        ReceiveOrder::of(self.queue).read_ahead(work, self.entries)?;
+        let version = work.queue(self.queue)?.index_version;
+        let head = work.context.heads.get(self.queue, version);
+        if !head.is_some_and(|head| head.is_complete || head.entries.len() > self.entries) {
+            ReceiveOrder::of(self.queue).read_ahead(work, self.entries)?;
+        }
         for Candidate { side, runs, .. } in self.candidates.iter().chain(&self.later) {
             if let Some((from, count)) = runs {
                 pass_over(message_reader::cache_runs(work, *side, *from, *count), &mut None)?;

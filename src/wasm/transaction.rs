@@ -52,7 +52,7 @@ impl RawTransaction {
                 let next = Promise::resolve(&next_task.call0(&JsValue::UNDEFINED).unwrap_or_default());
                 JsFuture::from(next).map(drop).boxed_local()
             };
-            transaction.core.commits.next_task.set(Some(Box::new(next_task)));
+            transaction.core.commits.next_task.get_or_init(|| Rc::new(next_task));
             let answer = transaction.call_after(&previous, &queue, Some(top)).await?;
             Ok(output::answer(answer, JsValue::UNDEFINED))
         })

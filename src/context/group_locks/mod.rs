@@ -140,6 +140,14 @@ impl GroupLocks {
         Claim::Ours
     }
 
+    /// Keeps a group that only calls of this context hold from being released before `call` ends.
+    pub(crate) fn share(&self, group: &str, call: u64) {
+        let mut groups = self.groups.borrow_mut();
+        let holders =
+            groups.get_mut(group).filter(|holders| holders.transaction.is_none() && !holders.calls.contains(&call));
+        holders.into_iter().for_each(|holders| holders.calls.push(call));
+    }
+
     /// Claims a group for a committing transaction, without the origin-wide lock. Either it held the group all along,
     /// or the commit's own checks find out that it did not.
     pub(crate) fn keep(&self, group: &Rc<str>, transaction: u64) -> bool {
