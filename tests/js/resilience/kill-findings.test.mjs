@@ -26,8 +26,9 @@ withPages("two tabs do not pass a failing batch back and forth", 2, async (pages
   }), ["poison"]);
 }, { locks: true });
 
-inFreshPage("a storage transaction does not commit half of its work when microtasks stall, as in Firefox during window.open", async (h) => {
+async function stallAtFirstWrite(h, _, isCached) {
   const broker = await h.open({ definitions: { queues: { work: {}, other: {} } } });
+  if (isCached) await broker.enqueue("work", "caches the lane");
   let stalled;
   let ended;
   h.patch(globalThis, "queueMicrotask", (original) => (task) => (stalled ? stalled.push(task) : original(task)));
@@ -43,10 +44,13 @@ inFreshPage("a storage transaction does not commit half of its work when microta
     }
     return original.apply(this, given);
   });
-  // They share a storage transaction, in which the receive reads after the enqueue has written.
-  await Promise.all([broker.enqueue("work", "once"), broker.receive("other")]);
-  h.equal([ended, await broker.count("work")], ["abort", 1]);
-});
+  // The receive shares the storage transaction, and reads after the enqueue has written. With a cached lane, the enqueue's own reads end later.
+  await Promise.all([broker.enqueue("work", "once"), isCached || broker.receive("other")]);
+  h.equal([ended, await broker.count("work")], ["abort", isCached ? 2 : 1]);
+}
+
+inFreshPage("a storage transaction does not commit half of its work when microtasks stall, as in Firefox during window.open", stallAtFirstWrite, { argument: false });
+inFreshPage("a storage transaction does not commit before it has checked its cached records when microtasks stall", stallAtFirstWrite, { argument: true });
 
 inFreshPage("a commit that WebKit's dying network process leaves unanswered is not repeated", async (h) => {
   const broker = await h.open({ definitions: { queues: { work: {} } } });
