@@ -1,4 +1,4 @@
-//! Sorting and joining with erased types. Generic versions would be compiled once per type and enlarge the wasm.
+//! Sorting, joining and clamping in little code. The usual versions are compiled once per type, or bring more with them.
 
 use std::cmp::Ordering;
 use std::future::poll_fn;
@@ -7,6 +7,11 @@ use std::task::Poll;
 
 use futures_util::future::{LocalBoxFuture, maybe_done};
 use futures_util::{FutureExt, future};
+
+/// [`f64::clamp`] without its panic, whose message would link the formatting of floats. NaN stays NaN.
+pub(crate) fn clamp(number: f64, least: f64, most: f64) -> f64 {
+    if number.is_nan() { number } else { number.max(least).min(most) }
+}
 
 /// A stable sort by a key. Keys are numbers that are never NaN.
 pub(crate) fn sort_by_key<T, K: PartialOrd>(items: &mut [T], key: impl Fn(&T) -> K) {

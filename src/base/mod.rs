@@ -14,8 +14,8 @@ pub(crate) mod key;
 pub(crate) mod map;
 pub(crate) mod notifier;
 
-pub(crate) use algorithms::{first_of, join_all, sort_by_key};
-pub(crate) use body::{Body, LARGE_BODY, Part, Value};
+pub(crate) use algorithms::{clamp, first_of, join_all, sort_by_key};
+pub(crate) use body::{Body, LARGE_BODY, Part, Value, decimal};
 pub(crate) use circuit_breaker::{BreakerState, CircuitBreaker, FailureRate};
 pub(crate) use clock::{BLUR, Clock, Instant, RealTime, Timer};
 pub(crate) use error::{Error, ErrorCode, Result};

@@ -201,7 +201,7 @@ impl Arriving {
         if !is_local(work, &conversation)? {
             return Ok(None);
         }
-        let limit = side.runs.clamp(1, *left);
+        let limit = side.runs.max(1).min(*left);
         *left -= limit;
         let runs = read_runs(work, (id, Class::Sent), outgoing.acknowledged, limit)?;
         let (mut rows, mut next, mut is_missing, mut problem) = (Vec::new(), outgoing.acknowledged, false, None);

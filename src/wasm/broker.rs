@@ -10,10 +10,9 @@ use super::error::{promise, to_js};
 use super::registry::{self, Callbacks, Member};
 use super::settings::{Given, GivenClock, Settings};
 use super::transaction::RawTransaction;
-use super::{BrowserBroker, given, input, output};
+use super::{BrowserBroker, definitions, given, input, output};
 use crate::features::views::{Extent, QueryResult, View};
 use crate::model::Thrown;
-use crate::runtime::call::Call;
 use crate::verbs::Verb;
 
 /// Deletes a database. Its brokers close first, in every context.
@@ -52,7 +51,7 @@ impl RawBroker {
             let clock = GivenClock { now: given::method(&options, "now"), sleep: given::method(&options, "sleep") };
             let store = Reflect::get(&options, &"store".into()).ok().filter(JsValue::is_object).map(GivenStore);
             let given = Given { clock, store, codec: input::field(&options, "codec") };
-            let settings: Settings = input::options(options)?;
+            let settings = Settings::read(&options);
             let member = registry::join(&name, &settings, given, Callbacks { on_notification, on_close }).await?;
             Ok(Self { member }.into())
         })
@@ -93,16 +92,13 @@ impl RawBroker {
     pub fn define(&self, definitions: JsValue) -> Promise {
         let queues = input::field(&definitions, "queues").items();
         let limits = queues.iter().map(|queue| input::queue_limits(&queue.item(1).0)).collect();
-        let call = input::options(definitions).map(|definitions| Call::Verb(Verb::Define(definitions, limits)));
-        self.call(call, None, JsValue::UNDEFINED)
+        self.verb(Verb::Define(definitions::all(&definitions), limits))
     }
 
     /// ALTER QUEUE.
     #[wasm_bindgen(js_name = alterQueue)]
     pub fn alter_queue(&self, name: String, options: JsValue) -> Promise {
-        let limits = input::queue_limits(&options);
-        let call = input::options(options).map(|options| Call::Verb(Verb::AlterQueue(name.into(), options, limits)));
-        self.call(call, None, JsValue::UNDEFINED)
+        self.verb(Verb::AlterQueue(name.into(), definitions::queue(&options), input::queue_limits(&options)))
     }
 
     /// DROP QUEUE.

@@ -4,10 +4,9 @@ use std::rc::Rc;
 
 use js_sys::Array;
 use num_traits::ToPrimitive;
-use serde::de::DeserializeOwned;
 use wasm_bindgen::prelude::*;
 
-use crate::base::{Body, Error, ErrorCode, Result, Value};
+use crate::base::{Body, Value};
 use crate::context::host::Host;
 use crate::features::views::endpoints::EndpointFilter;
 use crate::model::{
@@ -15,13 +14,9 @@ use crate::model::{
     ServiceChange, Thrown,
 };
 use crate::verbs::end_conversation::EndError;
-use crate::verbs::{BeginTimer, Destination, End, EndOptions, FailedFilter, Move, ReceiveOptions, TimerOptions, Verb};
-
-/// Deserializes options that the package has already checked.
-pub(super) fn options<T: DeserializeOwned>(options: JsValue) -> Result<T> {
-    serde_wasm_bindgen::from_value(options)
-        .map_err(|problem| Error::new(ErrorCode::InvalidArgument, format!("The options can't be read: {problem}.")))
-}
+use crate::verbs::{
+    BeginDialog, BeginTimer, Destination, End, EndOptions, FailedFilter, Move, ReceiveOptions, TimerOptions, Verb,
+};
 
 pub(super) fn names(names: &Array) -> Vec<Rc<str>> {
     names.iter().filter_map(|name| name.as_string()).map(Rc::from).collect()
@@ -61,6 +56,20 @@ pub(super) fn whole(options: &JsValue, name: &'static str) -> Option<u64> {
 
 pub(super) fn flag(options: &JsValue, name: &'static str) -> Option<bool> {
     field(options, name).boolean()
+}
+
+pub(super) fn begin_dialog(options: &JsValue) -> BeginDialog {
+    let text = |name: &'static str| field(options, name).text();
+    BeginDialog {
+        from: text("from").unwrap_or_default(),
+        to: text("to").unwrap_or_default(),
+        contract: text("contract"),
+        to_broker: text("toBroker"),
+        related_conversation: text("relatedConversation"),
+        related_group: text("relatedGroup"),
+        lifetime: number(options, "lifetime"),
+        reuse: text("reuse"),
+    }
 }
 
 pub(super) fn receive(options: &JsValue) -> ReceiveOptions {

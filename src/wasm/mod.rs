@@ -13,6 +13,7 @@
 mod broker;
 mod browser_broker;
 mod codec;
+mod definitions;
 mod delayed_store;
 mod deliver;
 mod error;

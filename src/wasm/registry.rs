@@ -40,7 +40,7 @@ pub(super) struct Callbacks {
 #[derive(Debug)]
 pub(super) struct Connection {
     name: String,
-    durability: String,
+    durability: Rc<str>,
     given: Given,
     host: Host,
     root: Broker,
@@ -79,7 +79,7 @@ fn with<T>(work: impl FnOnce(&mut Map<String, Entry>) -> T) -> T {
 
 /// Opens a broker on the connection with this name, first opening the connection if there is none.
 pub(super) async fn join(name: &str, settings: &Settings, given: Given, callbacks: Callbacks) -> Result<Rc<Member>> {
-    if settings.storage == "memory" {
+    if &*settings.storage == "memory" {
         let connection = Rc::new(Connection::open(name, settings, given).await?);
         return connection.join(settings, callbacks).await;
     }
@@ -141,15 +141,15 @@ pub(super) fn close_all(name: &str, reason: &str) {
 
 impl Connection {
     async fn open(name: &str, settings: &Settings, given: Given) -> Result<Self> {
-        let store: Rc<dyn Store> = if settings.storage == "memory" {
+        let store: Rc<dyn Store> = if &*settings.storage == "memory" {
             Rc::new(MemoryStore::new())
         } else {
-            let durability = if settings.durability == "relaxed" { Durability::Relaxed } else { Durability::Strict };
+            let durability = if &*settings.durability == "relaxed" { Durability::Relaxed } else { Durability::Strict };
             let database = name.to_owned();
             let on_close = Rc::new(move |reason| close_all(&database, reason_name(reason)));
             Rc::new(IndexedDbStore::open(name, IndexedDbOptions { durability, on_close: Some(on_close) }).await?)
         };
-        let is_shared = settings.storage != "memory";
+        let is_shared = &*settings.storage != "memory";
         let database = name.to_owned();
         let wake = Rc::new(RefCell::new(is_shared.then(|| open_channel(name))));
         let notified = Rc::clone(&wake);
@@ -169,7 +169,7 @@ impl Connection {
                 None => Sharing::Leases,
             },
             pulse: RealTime { clock: Rc::new(WebClock { now: None }), timer: Rc::new(WebTimer { clock: None }) },
-            delayed: settings.delayed.settings(),
+            delayed: settings.delayed.clone(),
             delayed_store,
             is_hidden: Rc::new(crate::web::lifecycle::is_hidden),
             spawn: Rc::new(spawn_local),
@@ -215,7 +215,7 @@ impl Connection {
             Some("clock")
         } else if self.given.store != given.store {
             Some("delayedDelivery.store")
-        } else if self.host.delayed != settings.delayed.settings() {
+        } else if self.host.delayed != settings.delayed {
             Some("delayedDelivery")
         } else {
             None

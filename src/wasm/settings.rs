@@ -1,68 +1,60 @@
 //! The options of `openBroker`, as the package passes them.
 
+use std::rc::Rc;
+
 use js_sys::Function;
 use num_traits::ToPrimitive;
-use serde::Deserialize;
+use wasm_bindgen::JsValue;
 
 use super::delayed_store::GivenStore;
+use super::input::{field, number, text};
 use crate::base::Value;
 use crate::model::{DelayedSettings, TransactionMode};
 
 /// The plain-data options. `durability` and `delayed` must be the same for all brokers on one connection.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug)]
 pub(super) struct Settings {
-    pub(super) durability: String,
-    pub(super) storage: String,
+    pub(super) durability: Rc<str>,
+    pub(super) storage: Rc<str>,
     pub(super) lock_timeout: f64,
-    pub(super) delayed: DelayedOptions,
+    pub(super) delayed: DelayedSettings,
 }
 
 impl Default for Settings {
     fn default() -> Self {
-        let delayed = DelayedSettings::default();
         Self {
             durability: "strict".into(),
             storage: "indexeddb".into(),
             lock_timeout: crate::broker::LOCK_TIMEOUT,
-            delayed: DelayedOptions {
-                transaction_mode: delayed.mode.name().into(),
-                number_of_retries: delayed.number_of_retries.to_f64().unwrap_or_default(),
-                time_to_trigger_store_circuit_breaker: delayed.store_breaker,
-                time_to_trigger_fetch_circuit_breaker: delayed.fetch_breaker,
-                time_to_trigger_dispatch_circuit_breaker: delayed.dispatch_breaker,
-                maximum_recovery_failures_per_second: delayed.recovery_failures,
-                error_queue: delayed.error_queue.to_string(),
-            },
+            delayed: DelayedSettings::default(),
         }
     }
 }
 
-/// Settings of delayed delivery.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct DelayedOptions {
-    transaction_mode: String,
-    number_of_retries: f64,
-    time_to_trigger_store_circuit_breaker: f64,
-    time_to_trigger_fetch_circuit_breaker: f64,
-    time_to_trigger_dispatch_circuit_breaker: f64,
-    maximum_recovery_failures_per_second: f64,
-    error_queue: String,
+impl Settings {
+    /// Reads options that the package has already checked.
+    pub(super) fn read(options: &JsValue) -> Self {
+        let default = Self::default();
+        Self {
+            durability: text(options, "durability").unwrap_or(default.durability),
+            storage: text(options, "storage").unwrap_or(default.storage),
+            lock_timeout: number(options, "lockTimeout").unwrap_or(default.lock_timeout),
+            delayed: delayed(&field(options, "delayed").0, default.delayed),
+        }
+    }
 }
 
-impl DelayedOptions {
-    pub(super) fn settings(&self) -> DelayedSettings {
-        let mode = TransactionMode::ALL.into_iter().find(|mode| mode.name() == self.transaction_mode);
-        DelayedSettings {
-            mode: mode.unwrap_or_default(),
-            number_of_retries: self.number_of_retries.to_u64().unwrap_or(u64::MAX),
-            store_breaker: self.time_to_trigger_store_circuit_breaker,
-            fetch_breaker: self.time_to_trigger_fetch_circuit_breaker,
-            dispatch_breaker: self.time_to_trigger_dispatch_circuit_breaker,
-            recovery_failures: self.maximum_recovery_failures_per_second,
-            error_queue: self.error_queue.as_str().into(),
-        }
+fn delayed(options: &JsValue, default: DelayedSettings) -> DelayedSettings {
+    let mode = text(options, "transactionMode").unwrap_or_default();
+    let retries = number(options, "numberOfRetries");
+    DelayedSettings {
+        mode: TransactionMode::ALL.into_iter().find(|known| known.name() == &*mode).unwrap_or(default.mode),
+        number_of_retries: retries.map_or(default.number_of_retries, |retries| retries.to_u64().unwrap_or(u64::MAX)),
+        store_breaker: number(options, "timeToTriggerStoreCircuitBreaker").unwrap_or(default.store_breaker),
+        fetch_breaker: number(options, "timeToTriggerFetchCircuitBreaker").unwrap_or(default.fetch_breaker),
+        dispatch_breaker: number(options, "timeToTriggerDispatchCircuitBreaker").unwrap_or(default.dispatch_breaker),
+        recovery_failures: number(options, "maximumRecoveryFailuresPerSecond").unwrap_or(default.recovery_failures),
+        error_queue: text(options, "errorQueue").unwrap_or(default.error_queue),
     }
 }
 

@@ -39,7 +39,7 @@ impl RawTransaction {
     /// GET CONVERSATION GROUP. Resolves to null if there is none.
     #[wasm_bindgen(js_name = getConversationGroup)]
     pub fn get_conversation_group(&self, queue: String, timeout: Option<f64>, signal: Option<AbortSignal>) -> Promise {
-        self.call(Ok(Call::Verb(Verb::GetConversationGroup(queue.into(), timeout))), signal, JsValue::UNDEFINED)
+        self.call(Call::Verb(Verb::GetConversationGroup(queue.into(), timeout)), signal, JsValue::UNDEFINED)
     }
 
     /// The first RECEIVE of an activation's transaction, called right after the `commit` of the reader's previous one.

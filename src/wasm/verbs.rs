@@ -11,7 +11,6 @@ use web_sys::AbortSignal;
 use super::error::promise;
 use super::outgoing::{self, Columns};
 use super::{RawBroker, RawTransaction, input, output, signal};
-use crate::base::Result;
 use crate::runtime::call::Call;
 use crate::verbs::Verb;
 
@@ -21,18 +20,18 @@ macro_rules! shared_verbs {
     ($class:ident, $inner:ident $(, $signal:ident)?) => {
         impl $class {
             /// Runs a verb. The promise resolves to `done` if the verb has no result of its own.
-            pub(super) fn call(&self, call: Result<Call>, signal: Option<AbortSignal>, done: JsValue) -> Promise {
+            pub(super) fn call(&self, call: Call, signal: Option<AbortSignal>, done: JsValue) -> Promise {
                 let inner = Rc::clone(&self.$inner);
                 promise(async move {
                     let nudged = Rc::clone(&inner);
                     let cancelled = signal::cancelled(signal, move || nudged.nudge());
-                    let answer = inner.call(call?, cancelled).await?;
+                    let answer = inner.call(call, cancelled).await?;
                     Ok(output::answer(answer, done))
                 })
             }
 
             pub(super) fn verb(&self, verb: Verb) -> Promise {
-                self.call(Ok(Call::Verb(verb)), None, JsValue::UNDEFINED)
+                self.call(Call::Verb(verb), None, JsValue::UNDEFINED)
             }
         }
 
@@ -41,7 +40,7 @@ macro_rules! shared_verbs {
             /// BEGIN DIALOG.
             #[wasm_bindgen(js_name = beginDialog)]
             pub fn begin_dialog(&self, options: JsValue) -> Promise {
-                self.call(input::options(options).map(Call::Begin), None, JsValue::UNDEFINED)
+                self.call(Call::Begin(input::begin_dialog(&options)), None, JsValue::UNDEFINED)
             }
 
             /// SEND of one message on one or several conversations.
@@ -59,7 +58,7 @@ macro_rules! shared_verbs {
             ) -> Promise {
                 let body = input::body(body, packing, size);
                 let (send, ids) = outgoing::send(&self.$inner.core, &handles, &message_type, body, headers, when);
-                self.call(Ok(Call::Verb(send)), None$(.or($signal))?, ids)
+                self.call(Call::Verb(send), None$(.or($signal))?, ids)
             }
 
             /// SEND of many messages on one conversation.
@@ -78,7 +77,7 @@ macro_rules! shared_verbs {
             ) -> Promise {
                 let columns = Columns { types, bodies, packings, sizes, headers };
                 let (send, ids) = outgoing::send_many(&self.$inner.core, handle, columns, when);
-                self.call(Ok(Call::Verb(send)), None$(.or($signal))?, ids)
+                self.call(Call::Verb(send), None$(.or($signal))?, ids)
             }
 
             /// `enqueue` of one or many messages, with the same headers.
@@ -95,13 +94,13 @@ macro_rules! shared_verbs {
             ) -> Promise {
                 let columns = Columns { types: "DEFAULT".into(), bodies, packings, sizes, headers: None };
                 let (enqueue, ids) = outgoing::enqueue(&self.$inner.core, queue, columns, headers, options);
-                self.call(Ok(Call::Verb(enqueue)), None$(.or($signal))?, ids)
+                self.call(Call::Verb(enqueue), None$(.or($signal))?, ids)
             }
 
             /// RECEIVE.
             pub fn receive(&self, queue: String, options: JsValue, signal: Option<AbortSignal>) -> Promise {
                 let receive = Verb::Receive(queue.into(), input::receive(&options));
-                self.call(Ok(Call::Verb(receive)), signal, JsValue::UNDEFINED)
+                self.call(Call::Verb(receive), signal, JsValue::UNDEFINED)
             }
 
             /// BEGIN CONVERSATION TIMER. Without `timeout`, cancels the timer.

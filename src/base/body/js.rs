@@ -17,6 +17,9 @@ pub struct Value(pub JsValue);
 extern "C" {
     #[wasm_bindgen(js_name = structuredClone, catch)]
     fn structured_clone(value: &JsValue) -> std::result::Result<JsValue, JsValue>;
+
+    #[wasm_bindgen(js_name = String)]
+    fn to_text(number: f64) -> String;
 }
 
 /// A field name as a cached JavaScript string. Decoding the name would cost more than the rest of reading the field.
@@ -32,6 +35,20 @@ fn interned(name: &'static str) -> JsValue {
             text
         })
     })
+}
+
+/// A number as `Display` writes it. JavaScript finds the digits, because Rust's code for that is large.
+pub(crate) fn decimal(number: f64) -> String {
+    let sign = if number.is_sign_negative() && !number.is_nan() { "-" } else { "" };
+    let text = if number.is_infinite() { "inf".into() } else { to_text(number.abs()) };
+    let Some((mantissa, exponent)) = text.split_once('e') else { return format!("{sign}{text}") };
+    let digits: String = mantissa.chars().filter(char::is_ascii_digit).collect();
+    let places = exponent.get(1..).and_then(|places| places.parse().ok()).unwrap_or(1_usize);
+    if number.abs() < 1.0 {
+        format!("{sign}0.{digits:0>width$}", width = places - 1 + digits.len())
+    } else {
+        format!("{sign}{digits:0<width$}", width = places + 1)
+    }
 }
 
 impl Value {

@@ -12,6 +12,7 @@ mod value;
 mod value;
 
 pub use value::Value;
+pub(crate) use value::decimal;
 
 use std::rc::Rc;
 

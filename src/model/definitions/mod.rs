@@ -67,7 +67,7 @@ impl Validation {
         }
     }
 
-    fn from_letter(letter: &str) -> Option<Self> {
+    pub(crate) fn from_letter(letter: &str) -> Option<Self> {
         [Self::None, Self::Empty, Self::Json, Self::Schema].into_iter().find(|validation| validation.letter() == letter)
     }
 }
@@ -103,7 +103,7 @@ impl SentBy {
         }
     }
 
-    fn from_name(name: &str) -> Option<Self> {
+    pub(crate) fn from_name(name: &str) -> Option<Self> {
         [Self::Initiator, Self::Target, Self::Any].into_iter().find(|sent_by| sent_by.name() == name)
     }
 }
