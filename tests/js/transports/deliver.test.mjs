@@ -55,6 +55,7 @@ inPage("whatever is handed in is refused by name: nothing is thrown, nothing sta
     [Object.defineProperty(envelope(0), "contract", { get() { throw odd; } }), "malformed: reading it threw something that can't be shown"],
     [Object.defineProperty(envelope(0), "contract", { get() { throw undefined; } }), "malformed: reading it threw undefined"],
     [envelope(0, { v: 2 }), "unknown version"], [envelope(0, { kind: "letter" }), "unknown kind"], [envelope(0, { sequence: "0" }), "malformed: `sequence`"], [envelope(0, { sequence: 2 ** 53 }), "malformed: `sequence`"],
+    ...[[-1.5, "-1.5"], [2.5e21, "2500000000000000000000"], [1.25e-7, "0.000000125"], [Infinity, "inf"]].map(([v, shown]) => [envelope(0, { v }), `unknown version: \`v\` is ${shown},`]),
     [envelope(0, { sequence: { valueOf: () => 0 } }), "malformed: `sequence`"], [envelope(0, { toService: "Kitchen\uD800" }), "malformed: `toService` holds a lone surrogate"],
     [envelope(0, { fromService: "x".repeat(129) }), "malformed: `fromService`"], [envelope(0, { messageType: "" }), "malformed: `messageType`"], [envelope(0, { conversationId: "constructor" }), "malformed: `conversationId`"],
     [envelope(0, { headers: null }), "malformed: `headers`"], [envelope(0, { headers: [] }), "malformed: `headers`"], [envelope(0, { headers: { a: 1 } }), "malformed: `headers`"], [envelope(0, { headers: new Map() }), "malformed: `headers`"],
