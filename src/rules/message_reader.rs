@@ -188,7 +188,7 @@ fn fill(
         while to < run.count && first + count(to) < readable.to && allowance.take(run.size_of(to)) {
             if run.expires_at(to) <= work.now {
                 let (number, is_locked) = (first + count(to), work.holds(&owner.group_id));
-                return Err(Interrupt::Expired(Expired { side: id, number, is_locked }));
+                return Err(Interrupt::Expired(Box::new(Expired { side: id, number, is_locked })));
             }
             to += 1;
         }

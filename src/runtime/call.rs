@@ -63,7 +63,7 @@ pub(crate) async fn with_groups<T>(
                 continue;
             }
             Interrupt::Expired(row) => {
-                let expire = Rc::new(Verb::Expire(Expire(*row)));
+                let expire = Rc::new(Verb::Expire(Expire(**row)));
                 match core.commit(expire, Purpose::Commit, call, None, None).await {
                     Err(Interrupt::NeedsLock(group)) => core.locks.ask(&group, call).await,
                     Err(Interrupt::Failed(error)) if core.repair(&error, &mut repaired).await? => {}

@@ -26,7 +26,8 @@ pub(crate) enum Interrupt {
     /// again.
     NeedsLock(Rc<str>),
     /// RECEIVE has met an expired message. It is moved to the error queue in a commit of its own, and the verb runs again.
-    Expired(Expired),
+    // In a box, because every `?` of a verb copies an interrupt.
+    Expired(Box<Expired>),
 }
 
 /// The expired row that a reader has met.
