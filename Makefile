@@ -22,6 +22,7 @@ export QUICK
 WASM32 := wasm32-unknown-unknown
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 WASM := pkg/wasm/pocket_broker_bg.wasm
+TRIMMED := $(TARGET)/trimmed/pocket_broker_bg.wasm
 DIST := pkg/dist/index.js
 
 # Folders are among the sources because a deleted file changes nothing else.
@@ -55,16 +56,17 @@ build: $(DIST) ## the wasm and the npm package, in pkg/
 
 # The package says itself where its wasm is (pkg/src/wasm/load.ts): a second place in the glue would make bundlers copy the file twice.
 # Cargo does no link-time optimization while it also builds the rlib, so this asks for the cdylib alone.
-$(WASM): $(RUST_SOURCES) .ci/order-functions.mjs
+$(WASM): $(RUST_SOURCES) pkg/trim-wasm.mjs pkg/order-wasm.mjs
 	@.ci/tools wasm-target wasm-bindgen npm-pkg
 	RUSTFLAGS="$(RUSTFLAGS) $(REMAP)" cargo rustc --locked --lib --crate-type cdylib --profile npm --target $(WASM32) -- $(LLVM_ARGS:%=-Cllvm-args=%)
 	wasm-bindgen --target web --no-typescript --omit-default-module-path --remove-producers-section --out-dir $(TARGET)/bindgen \
 		$(TARGET)/$(WASM32)/npm/pocket_broker.wasm
+	node pkg/trim-wasm.mjs $(TARGET)/bindgen $(TARGET)/trimmed
+	$(WASM_OPT) $(WASM_PASSES) --strip-debug --strip-producers --strip-target-features $(TRIMMED) -o $(TRIMMED)
+	node pkg/order-wasm.mjs $(TRIMMED)
 	mkdir -p pkg/wasm
-	cp $(TARGET)/bindgen/pocket_broker.js pkg/wasm/
-	$(WASM_OPT) $(WASM_PASSES) --strip-debug --strip-producers --strip-target-features $(TARGET)/bindgen/pocket_broker_bg.wasm -o $(TARGET)/bindgen/optimized.wasm
-	node .ci/order-functions.mjs $(TARGET)/bindgen/optimized.wasm
-	$(WASM_OPT) --reorder-functions-by-name --strip-debug $(TARGET)/bindgen/optimized.wasm -o $@
+	cp $(TARGET)/trimmed/pocket_broker.js pkg/wasm/
+	$(WASM_OPT) --reorder-functions-by-name --strip-debug $(TRIMMED) -o $@
 
 $(DIST): $(WASM) $(TS_SOURCES)
 	@.ci/tools npm-pkg

@@ -3,6 +3,7 @@ import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { gzipSync } from "node:zlib";
 import { build } from "esbuild";
+import { minify } from "terser";
 import { thirdPartyLicenses } from "./licenses.mjs";
 
 /** Turns imports of src/index.ts into imports of a file in dist/, so that there is one wasm instance and one class BrokerError. */
@@ -73,6 +74,10 @@ const results = await Promise.all(Object.entries(ENTRIES).map(([name, options]) 
   ...options,
   plugins: [trapGuard, ...options.plugins ?? []],
 })));
+
+// Every page downloads this file, and terser takes another 3 % off its gzip. `reduce_funcs` would create functions in hot loops.
+const { code } = await minify(readFileSync("dist/shared.js", "utf8"), { module: true, ecma: 2022, compress: { passes: 2, reduce_funcs: false } });
+writeFileSync("dist/shared.js", code);
 
 // index.d.ts describes these entries.
 rmSync("dist/entries", { recursive: true, force: true });

@@ -1,6 +1,6 @@
 // Orders the functions of a wasm file so that similar ones are near each other: gzip finds repeats only within 32 KiB.
 // It only names each function after its place. `wasm-opt --reorder-functions-by-name` then moves them.
-//   node .ci/order-functions.mjs FILE     changes FILE, which must have no names yet
+//   node pkg/order-wasm.mjs FILE     changes FILE, which must have no names yet
 import { appendFileSync, readFileSync } from "node:fs";
 
 /** Functions are compared by their pieces of this many bytes. */
