@@ -3,10 +3,9 @@
 use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::future::Future;
-use std::pin::pin;
 use std::task::Poll;
 
-use futures_util::future::poll_fn;
+use futures_util::future::{LocalBoxFuture, poll_fn};
 
 use super::{Change, Direction, Key, Mode, Range, Session, Source, Store, StoreName};
 use crate::base::body::Value;
@@ -140,28 +139,48 @@ pub async fn transact<T, E: From<Error>>(
     mode: Mode,
     work: impl AsyncFnOnce(&Tx) -> Result<T, E>,
 ) -> Result<T, E> {
+    let mut task = Task { work: Some(work), outcome: None };
+    run(store, scope, mode, &mut task).await?;
+    task.outcome.unwrap_or_else(|| Err(Error::foreign_await().into()))
+}
+
+/// The closure of a [`transact`], and then its result.
+struct Task<F, R> {
+    work: Option<F>,
+    outcome: Option<R>,
+}
+
+/// A [`Task`] without its types, so that [`run`] is compiled once.
+trait Work {
+    /// Resolves to whether the closure succeeded.
+    fn start<'a>(&'a mut self, tx: &'a Tx) -> LocalBoxFuture<'a, bool>;
+}
+
+impl<T, E, F: AsyncFnOnce(&Tx) -> Result<T, E>> Work for Task<F, Result<T, E>> {
+    fn start<'a>(&'a mut self, tx: &'a Tx) -> LocalBoxFuture<'a, bool> {
+        Box::pin(async move {
+            let Some(work) = self.work.take() else { return false };
+            self.outcome.insert(work(tx).await).is_ok()
+        })
+    }
+}
+
+/// Commits if `work` succeeds. It rolls back if `work` fails, or leaves it unfinished at a foreign await.
+async fn run(store: &dyn Store, scope: &[StoreName], mode: Mode, work: &mut dyn Work) -> Result<()> {
     let session = store.begin(scope, mode).await?;
     let tx = Tx { session, changes: RefCell::default(), outstanding: Cell::new(0) };
-    let outcome = {
-        let mut work = pin!(work(&tx));
+    let has_succeeded = {
+        let mut work = work.start(&tx);
         poll_fn(|context| match work.as_mut().poll(context) {
-            Poll::Pending if tx.outstanding.get() == 0 => Poll::Ready(Err(Error::foreign_await().into())),
+            Poll::Pending if tx.outstanding.get() == 0 => Poll::Ready(false),
             poll => poll,
         })
         .await
     };
-    let outcome = outcome.and_then(|value| {
-        tx.flush()?;
-        Ok(value)
-    });
-    match outcome {
-        Ok(value) => {
-            tx.session.commit().await?;
-            Ok(value)
-        }
-        Err(error) => {
-            tx.session.abort().await;
-            Err(error)
-        }
+    let flushed = if has_succeeded { tx.flush() } else { Ok(()) };
+    if has_succeeded && flushed.is_ok() {
+        return tx.session.commit().await;
     }
+    tx.session.abort().await;
+    flushed
 }

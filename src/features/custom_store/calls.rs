@@ -1,8 +1,9 @@
 //! Calls to the custom store, which may fail or never answer.
 
+use std::pin::Pin;
 use std::rc::Rc;
 
-use futures_util::future::{Either, LocalBoxFuture, select};
+use futures_util::future::{Either, LocalBoxFuture, maybe_done, select};
 
 use crate::base::{Error, ErrorCode, Result};
 use crate::runtime::core::Core;
@@ -14,15 +15,24 @@ use crate::work::Purpose;
 /// The timeout of a call, in milliseconds of real time.
 const LIMIT: f64 = 60_000.0;
 
+/// A call that keeps its own answer, so that the code that waits for it is compiled once.
+type Call<'a> = &'a mut (dyn Future<Output = ()> + Unpin);
+
 /// Awaits a call. Abandons it when the last broker closes or the page is suspended.
 pub(crate) async fn ask<T>(core: &Rc<Core>, method: &str, call: LocalBoxFuture<'static, Result<T>>) -> Result<T> {
+    let mut call = maybe_done(call);
+    until_closed(core, method, &mut call).await?;
+    Pin::new(&mut call).take_output().unwrap_or_else(|| Err(Error::closed()))
+}
+
+async fn until_closed(core: &Rc<Core>, method: &str, call: Call<'_>) -> Result<()> {
     if core.store_poller.calls.is_closed.get() {
         return Err(Error::closed());
     }
     let closed = core.store_poller.calls.closing.listen();
     match select(closed, Box::pin(limited(core, method, call))).await {
         Either::Left(_) => Err(Error::closed()),
-        Either::Right((answer, _)) => answer,
+        Either::Right((answered, _)) => answered,
     }
 }
 
@@ -35,15 +45,15 @@ pub(crate) async fn ask_to_the_end<T>(
     if core.gate.is_closed() {
         return Err(Error::closed());
     }
-    let lasting = Lasting::new(&core.store_poller.calls);
-    let answer = limited(core, method, call).await;
-    drop(lasting);
-    answer
+    let _lasting = Lasting::new(&core.store_poller.calls);
+    let mut call = maybe_done(call);
+    limited(core, method, &mut call).await?;
+    Pin::new(&mut call).take_output().unwrap_or_else(|| Err(Error::closed()))
 }
 
-async fn limited<T>(core: &Rc<Core>, method: &str, call: LocalBoxFuture<'static, Result<T>>) -> Result<T> {
+async fn limited(core: &Rc<Core>, method: &str, call: Call<'_>) -> Result<()> {
     match select(call, core.host.pulse.timer.sleep(LIMIT)).await {
-        Either::Left((answer, _)) => answer,
+        Either::Left(_) => Ok(()),
         Either::Right(_) => {
             let text =
                 format!("The delayed message store has not answered `{method}` for 60 s. Nothing is lost by that.");
