@@ -33,7 +33,7 @@ TS_SOURCES := $(wildcard pkg/*.mjs pkg/package.json pkg/package-lock.json pkg/ts
 WASM_FEATURES := mutable-globals sign-ext nontrapping-float-to-int bulk-memory multivalue reference-types
 WASM_OPT := pkg/node_modules/.bin/wasm-opt $(WASM_FEATURES:%=--enable-%)
 # Inlining and merging make the file smaller, but its gzip larger. The lowest KiB of the memory is the far end of the stack.
-WASM_PASSES := -Oz --one-caller-inline-max-function-size 20 --skip-pass=merge-similar-functions --skip-pass=local-cse --low-memory-unused
+WASM_PASSES := -Oz --one-caller-inline-max-function-size 20 --skip-pass=merge-similar-functions --skip-pass=local-cse --skip-pass=memory-packing --low-memory-unused
 # Small stack frames repeat their offsets, and one `memory.copy` is shorter than a row of loads and stores. Both help gzip.
 LLVM_ARGS := -inline-max-stacksize=16 -max-store-memcpy=1 -max-store-memmove=1
 # Panic locations of dependencies are absolute paths, which would publish the builder's home directory.

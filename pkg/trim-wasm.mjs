@@ -1,4 +1,4 @@
-// Takes out of wasm-bindgen's output what nobody reads: the messages of panics, and the hashes in the names of imports and exports.
+// Takes out of wasm-bindgen's output what nobody reads: the messages and locations of panics, and the long names of imports and exports.
 //   node pkg/trim-wasm.mjs FROM TO     reads the wasm and its glue in the folder FROM, and writes both into the folder TO
 import { createHash } from "node:crypto";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -17,13 +17,28 @@ const PANICS = new RegExp(`^(${[
   "alloc::raw_vec::(handle_error|capacity_overflow)",
   "std::thread::local::panic_access_error",
 ].join("|")})`);
-const HASH = /_h?[0-9a-f]{16}(_\d+)?$/;
+const HASH = /_[0-9a-f]{16}$/;
+/** The exports behind methods and closures, which only the glue calls. */
+const INTERNAL = /^(rawbroker_|rawtransaction_|wasm_bindgen__)/;
+
+/** Zeroes each panic's `Location` among the constants: the address and the length of a path that ends in ".rs\0", a line and a column. */
+function clearLocations(bytes, { offset, data }) {
+  const constants = Buffer.from(data);
+  const start = bytes.indexOf(constants);
+  for (let at = 0; at + 16 <= constants.length; at += 4) {
+    const [address, length, line, column] = [0, 4, 8, 12].map((field) => constants.readUInt32LE(at + field));
+    const path = address - offset;
+    if (path < 0 || length > 300 || line === 0 || line > 100_000 || column === 0 || column > 1_000) continue;
+    if (!/^[\w./+-]+\.rs\0$/.test(constants.toString("latin1", path, path + length + 1))) continue;
+    bytes.fill(0, start + at, start + at + 16).fill(0, start + path, start + path + length);
+  }
+}
 
 const [from, to] = process.argv.slice(2);
 const wasm = binaryen.readBinary(readFileSync(join(from, WASM)));
 const functions = Array.from({ length: wasm.getNumFunctions() }, (_, index) => wasm.getFunctionByIndex(index));
 const imports = functions.map(binaryen.getFunctionInfo).filter(({ base }) => HASH.test(base));
-const exports = Array.from({ length: wasm.getNumExports() }, (_, index) => binaryen.getExportInfo(wasm.getExportByIndex(index))).filter(({ name }) => HASH.test(name));
+const exports = Array.from({ length: wasm.getNumExports() }, (_, index) => binaryen.getExportInfo(wasm.getExportByIndex(index))).filter(({ name }) => INTERNAL.test(name));
 
 // They trap at once, so that wasm-opt can drop the code that prepares their arguments.
 for (const each of functions) {
@@ -31,13 +46,14 @@ for (const each of functions) {
 }
 
 const long = [...imports.map(({ base }) => base), ...exports.map(({ name }) => name)];
-const short = new Map();
+const short = new Map(exports.map(({ name }, index) => [name, `_${index}`]));
+// An import keeps the name of its function: tests find it by that.
 const taken = new Set();
-for (const name of long) {
-  let shorter = name.replace(HASH, "_");
-  while (taken.has(shorter)) shorter += "_";
-  taken.add(shorter);
-  short.set(name, shorter);
+for (const { base } of imports) {
+  let name = base.replace(HASH, "_");
+  while (taken.has(name)) name += "_";
+  taken.add(name);
+  short.set(base, name);
 }
 // One hash stands for all, so that the wasm of another version still fails to link.
 short.set(long[0], short.get(long[0]) + createHash("sha256").update(long.join()).digest("hex").slice(0, 16));
@@ -51,6 +67,9 @@ for (const { name, value } of exports) {
   wasm.addFunctionExport(value, short.get(name));
 }
 
+const bytes = Buffer.from(wasm.emitBinary());
+clearLocations(bytes, wasm.getDataSegmentInfo(wasm.getDataSegmentByIndex(0)));
+
 mkdirSync(to, { recursive: true });
-writeFileSync(join(to, WASM), wasm.emitBinary());
+writeFileSync(join(to, WASM), bytes);
 writeFileSync(join(to, GLUE), readFileSync(join(from, GLUE), "utf8").replace(/\w+/g, (word) => short.get(word) ?? word));

@@ -1,4 +1,4 @@
-import * as generated from "../../wasm/pocket_broker.js";
+import instantiate, { RawBroker, deleteBroker } from "../../wasm/pocket_broker.js";
 import { describe, tagOf } from "../util/check.js";
 import { BrokerError, invalid, isOwn, safely, withName } from "../util/errors.js";
 import type { Glue } from "./raw.js";
@@ -10,7 +10,7 @@ const ALLOW_IT = "Add 'wasm-unsafe-eval' to script-src in the Content-Security-P
 const REPLACE_IT = "The file is damaged or belongs to another version of pocket-broker. "
   + "Serve wasm/pocket_broker_bg.wasm of the installed package, and clear any cached copy.";
 
-const glue = generated as unknown as Glue;
+const glue: Glue = { default: instantiate, RawBroker, deleteBroker };
 let loading: Promise<Glue> | undefined;
 /** Set by the entry point before it calls anything that loads. */
 let locate: () => WasmSource;
