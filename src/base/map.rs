@@ -63,14 +63,22 @@ impl<K: Ord, V> Map<K, V> {
     where
         V: Default,
     {
-        match self.get_mut(&key) {
-            Some(value) => change(value),
-            None => {
-                let mut value = V::default();
-                change(&mut value);
-                self.insert(key, value);
-            }
+        if let Some(value) = self.get_or_default(key) {
+            change(value);
         }
+    }
+
+    // Apart from `update`, which is compiled once per closure.
+    #[inline(never)]
+    fn get_or_default(&mut self, key: K) -> Option<&mut V>
+    where
+        V: Default,
+    {
+        let index = self.find(&key).unwrap_or_else(|index| {
+            self.0.insert(index, (key, V::default()));
+            index
+        });
+        self.0.get_mut(index).map(|(_, value)| value)
     }
 
     pub(crate) fn remove<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<V>

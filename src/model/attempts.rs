@@ -45,7 +45,7 @@ impl AttemptCounts {
         let mut attempt_counts = [self.epoch, self.rollbacks, self.unfinished].map(record::value).to_vec();
         attempt_counts.push(Value::from(self.was_begun));
         let InFlight { received, returned, reader } = self.in_flight;
-        attempt_counts.extend([received, returned, reader].map(record::value));
+        attempt_counts.extend(record::values(&[received, returned, reader]));
         Value::list(attempt_counts)
     }
 

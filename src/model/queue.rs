@@ -40,13 +40,13 @@ pub(crate) struct Counters {
 impl Counters {
     pub(crate) fn record(&self, service: u32) -> Value {
         let mut record = vec![Value::from(service)];
-        record.extend([self.ready, self.kept, self.copies, self.parked, self.held, self.outgoing].map(record::value));
+        record.extend(record::values(&[self.ready, self.kept, self.copies, self.parked, self.held, self.outgoing]));
         record.extend(self.states.map(record::value));
         let pairs = self.trials.iter().flat_map(|(rollbacks, sides)| [*rollbacks, *sides].map(record::value));
         record.push(Value::list(pairs.collect()));
         record.push(record::value(self.epoch));
         if self.from_outside + self.failed > 0 {
-            record.extend([self.from_outside, self.failed].map(record::value));
+            record.extend(record::values(&[self.from_outside, self.failed]));
         }
         Value::list(record)
     }
@@ -208,7 +208,7 @@ impl Queue {
 
     pub(crate) fn record(&self) -> Value {
         let mut record = vec![Value::from(1u32), Value::from(self.number)];
-        record.extend([self.stamp, self.next_order, self.end_of_orders, self.index_version].map(record::value));
+        record.extend(record::values(&[self.stamp, self.next_order, self.end_of_orders, self.index_version]));
         record.push(Value::list(self.services.iter().map(|(service, counters)| counters.record(*service)).collect()));
         record.push(self.oldest_due.map_or_else(Value::null, Value::from));
         if !self.pauses.is_empty() {

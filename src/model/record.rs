@@ -17,6 +17,11 @@ pub(crate) fn value(number: u64) -> Value {
     Value::from(float(number))
 }
 
+/// Numbers as values.
+pub(crate) fn values(numbers: &[u64]) -> impl Iterator<Item = Value> {
+    numbers.iter().copied().map(value)
+}
+
 /// The value of a lookup. All of its data is in its key.
 pub(crate) fn empty() -> Value {
     Value::list(vec![Value::from(1u32)])

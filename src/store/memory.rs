@@ -98,20 +98,32 @@ impl MemorySession {
         source: Source,
         work: impl FnOnce(&Tables) -> Result<T> + 'static,
     ) -> LocalBoxFuture<'static, Result<T>> {
+        let answer = Rc::new(Cell::new(None));
+        let place = Rc::clone(&answer);
+        let done = self.request(source, Box::new(move |tables| place.set(Some(work(tables)))));
+        async move {
+            done.await?;
+            answer.take().unwrap_or_else(|| Err(finished()))
+        }
+        .boxed_local()
+    }
+
+    /// Resolves when `work` has run. Without a result type, it is compiled once.
+    fn request(&self, source: Source, work: Box<dyn FnOnce(&Tables)>) -> LocalBoxFuture<'static, Result<()>> {
         if let Err(error) = self.check(source.store()) {
             return future::ready(Err(error)).boxed_local();
         }
-        let (sender, answer) = oneshot::channel();
+        let (sender, done) = oneshot::channel();
         let outstanding = Outstanding::new(&self.engine, self.number);
         let request = move |tables: &mut Tables, _: &mut _| {
+            work(tables);
             // The receiver is gone if its future was dropped.
-            let _ = sender.send(work(tables));
+            let _ = sender.send(());
         };
         self.engine.request(self.number, Box::new(request));
         async move {
             later().await;
-            let answer = outstanding.engine.wait(outstanding.number, answer).await;
-            answer.unwrap_or_else(|| Err(finished()))
+            outstanding.engine.wait(outstanding.number, done).await.ok_or_else(finished)
         }
         .boxed_local()
     }

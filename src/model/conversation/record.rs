@@ -179,7 +179,7 @@ impl EndpointRecord {
                 .map_or_else(Value::null, |held| Value::list(vec![record::value(held.from), Value::from(held.ends)])),
         );
         side.push(optional(self.held_entry));
-        side.extend([self.fence, self.runs, self.first_order, self.last_order].map(record::value));
+        side.extend(record::values(&[self.fence, self.runs, self.first_order, self.last_order]));
         side.extend([Value::from(self.has_bodies), Value::from(self.has_group_state)]);
         side.push(self.outgoing.as_ref().map_or_else(Value::null, Outgoing::record));
         side.push(Value::list(self.timers.iter().map(Timer::record).collect()));
