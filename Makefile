@@ -34,8 +34,9 @@ WASM_FEATURES := mutable-globals sign-ext nontrapping-float-to-int bulk-memory m
 WASM_OPT := pkg/node_modules/.bin/wasm-opt $(WASM_FEATURES:%=--enable-%)
 # Inlining and merging make the file smaller, but its gzip larger. The lowest KiB of the memory is the far end of the stack.
 WASM_PASSES := -Oz --one-caller-inline-max-function-size 20 --skip-pass=merge-similar-functions --skip-pass=local-cse --skip-pass=memory-packing --low-memory-unused
-# Small stack frames repeat their offsets, and one `memory.copy` is shorter than a row of loads and stores. Both help gzip.
-LLVM_ARGS := -inline-max-stacksize=16 -max-store-memcpy=1 -max-store-memmove=1
+# For gzip: small stack frames repeat their offsets, one `memory.copy` is shorter than a row of loads and stores, and a repeated
+# expression costs less than a local. The browser's compiler shares and hoists expressions by itself.
+LLVM_ARGS := -inline-max-stacksize=16 -max-store-memcpy=1 -max-store-memmove=1 -disable-machine-cse -disable-machine-licm
 # Panic locations of dependencies are absolute paths, which would publish the builder's home directory.
 REMAP = --remap-path-prefix=$(CARGO_BIN:/bin=)=cargo --remap-path-prefix=$(shell PATH="$(PATH)" rustc --print sysroot 2>/dev/null)=rust
 
