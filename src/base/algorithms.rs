@@ -6,7 +6,8 @@ use std::pin::Pin;
 use std::task::Poll;
 
 use futures_util::future::{LocalBoxFuture, maybe_done};
-use futures_util::{FutureExt, future};
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
 
 /// [`f64::clamp`] without its panic, whose message would link the formatting of floats. NaN stays NaN.
 pub(crate) fn clamp(number: f64, least: f64, most: f64) -> f64 {
@@ -42,9 +43,30 @@ fn swaps(length: usize, compare: &dyn Fn(usize, usize) -> Option<Ordering>) -> V
 /// Runs futures concurrently, starting them in order, and returns their outputs in that order.
 pub(crate) async fn join_all<F: Future>(futures: impl IntoIterator<Item = F>) -> Vec<F::Output> {
     let mut slots: Vec<_> = futures.into_iter().map(|future| Box::pin(maybe_done(future))).collect();
-    let waits: Vec<_> = slots.iter_mut().map(|slot| -> Pin<&mut dyn Future<Output = ()>> { slot.as_mut() }).collect();
-    future::join_all(waits).await;
+    let waits = slots.iter_mut().map(|slot| -> Pin<&mut dyn Future<Output = ()>> { slot.as_mut() });
+    let mut waits: FuturesUnordered<_> = waits.collect();
+    while waits.next().await.is_some() {}
+    drop(waits);
     slots.iter_mut().filter_map(|slot| slot.as_mut().take_output()).collect()
+}
+
+/// Starts all futures, then awaits them in order up to the first error. For storage requests, which are answered in order.
+pub(crate) async fn pipeline<T, E>(
+    futures: impl Iterator<Item = impl Future<Output = Result<T, E>>>,
+) -> Result<Vec<T>, E> {
+    let mut slots = Vec::new();
+    for future in futures {
+        let mut slot = Box::pin(maybe_done(future));
+        // The await below registers the task.
+        let _ = slot.as_mut().now_or_never();
+        slots.push(slot);
+    }
+    let mut outputs = Vec::with_capacity(slots.len());
+    for mut slot in slots {
+        slot.as_mut().await;
+        outputs.extend(slot.as_mut().take_output().transpose()?);
+    }
+    Ok(outputs)
 }
 
 /// The output of the first future to finish. The others are dropped.

@@ -1,4 +1,4 @@
-//! Browser helpers that `store` and `web` share: closing without exceptions, and sleeping.
+//! Browser helpers that `store` and `web` share: closing without exceptions, searching texts, and sleeping.
 
 use std::time::Duration;
 
@@ -18,6 +18,11 @@ pub(crate) fn close(closable: &JsValue) {
     // web-sys would let an exception unwind through Rust, past the tasks that wait for the close. An object that fails
     // to close is left to the garbage collector.
     let _ = closable.unchecked_ref::<Closable>().close();
+}
+
+/// [`str::contains`], whose search is large, by JavaScript.
+pub(crate) fn includes(text: &str, part: &str) -> bool {
+    js_sys::JsString::from(text).includes(part, 0)
 }
 
 /// `setTimeout` takes 31 bits of milliseconds; a longer wait would end at once.

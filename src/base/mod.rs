@@ -14,7 +14,7 @@ pub(crate) mod key;
 pub(crate) mod map;
 pub(crate) mod notifier;
 
-pub(crate) use algorithms::{clamp, first_of, join_all, sort_by_key};
+pub(crate) use algorithms::{clamp, first_of, join_all, pipeline, sort_by_key};
 pub(crate) use body::{Body, LARGE_BODY, Part, Value, decimal};
 pub(crate) use circuit_breaker::{BreakerState, CircuitBreaker, FailureRate};
 pub(crate) use clock::{BLUR, Clock, Instant, RealTime, Timer};

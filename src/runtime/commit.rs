@@ -64,7 +64,7 @@ impl GroupCommit {
             size <= BYTES
         };
         let length = waiting.iter().take(VERBS).take_while(fits).count().max(1).min(waiting.len());
-        let mut batch: Vec<Command> = waiting.drain(..length).collect();
+        let mut batch: Vec<Command> = (0..length).map_while(|_| waiting.pop_front()).collect();
         // Successors come last, so that each can have the group of any commit.
         let successors: Vec<Command> = batch.extract_if(.., |command| command.is_successor()).collect();
         batch.extend(successors);

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use crate::base::ids::is_id;
 use crate::base::{Bits, Decoded, EndpointId, Error, Result, Role};
@@ -40,7 +40,8 @@ pub struct BeginDialog {
 }
 
 /// A conversation as it was begun.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct ConversationInfo {
     /// Names this end.
     pub handle: Rc<str>,

@@ -14,7 +14,7 @@ use crate::features::views::{QueryResult, View};
 use crate::model::columns::Column;
 use crate::model::record::{optional, value};
 use crate::model::{DelayedMessage, FailedAt, PendingMessage, Recovered, Rows, State};
-use crate::verbs::{Answer, ConversationInfo};
+use crate::verbs::Answer;
 
 /// Epoch milliseconds, or null.
 pub(super) fn instant(time: Option<f64>) -> Value {
@@ -29,7 +29,8 @@ pub(super) fn answer(answer: Answer, done: JsValue) -> JsValue {
         Answer::Duplicate(first) => Value::from_bytes(first.as_bytes()).0,
         Answer::Delayed(delayed) => ids(delayed.into_iter()),
         Answer::Was(was) => was.into(),
-        Answer::Conversation(info) | Answer::Reused(info) => conversation(&info),
+        // Texts and a boolean always serialize.
+        Answer::Conversation(info) | Answer::Reused(info) => serde_wasm_bindgen::to_value(&info).unwrap_or_default(),
         Answer::Received(batches, _) => list(&batches, rows),
         Answer::Ended(result) => {
             Value::object(vec![("discarded", value(result.discarded)), ("archived", value(result.archived))]).0
@@ -82,19 +83,6 @@ fn page<T>(rows: &[T], next: Option<&[f64]>, convert: fn(&T) -> Value) -> JsValu
     let next =
         next.map_or_else(Value::null, |next| Value::list(next.iter().map(|number| Value::from(*number)).collect()));
     Value::object(vec![("rows", Value(list(rows, convert))), ("next", next)]).0
-}
-
-fn conversation(info: &ConversationInfo) -> JsValue {
-    let conversation = Value::object(vec![
-        ("handle", Value::from(&*info.handle)),
-        ("conversationId", Value::from(&*info.conversation_id)),
-        ("groupId", Value::from(&*info.group_id)),
-        ("isInitiator", Value::from(info.is_initiator)),
-        ("service", Value::from(&*info.service)),
-        ("farService", Value::from(&*info.far_service)),
-        ("contract", Value::from(&*info.contract)),
-    ]);
-    conversation.0
 }
 
 /// Consecutive rows as one object of columns, which is cheaper to pass than one object per row. The package expands it.

@@ -303,18 +303,19 @@ impl ChangeSet {
     }
 
     pub(crate) fn change_queue(&mut self, number: u32, change: impl FnOnce(&mut Queue)) {
-        self.effects += 1;
-        if let Some(cached) = self.queues.get_mut(&number) {
-            let is_noted =
-                self.undo.iter().any(|undo| matches!(undo, Undo::Queue { number: noted, .. } if *noted == number));
-            if !is_noted {
-                self.undo.push(Undo::Queue { number, current: cached.current.clone(), dirty: cached.dirty });
-            }
-            cached.dirty = true;
-            if let Some(queue) = &mut cached.current {
-                change(queue);
-            }
+        if let Some(queue) = self.queue_to_change(number) {
+            change(queue);
         }
+    }
+
+    fn queue_to_change(&mut self, number: u32) -> Option<&mut Queue> {
+        self.effects += 1;
+        let cached = self.queues.get_mut(&number)?;
+        if !self.undo.iter().any(|undo| matches!(undo, Undo::Queue { number: noted, .. } if *noted == number)) {
+            self.undo.push(Undo::Queue { number, current: cached.current.clone(), dirty: cached.dirty });
+        }
+        cached.dirty = true;
+        cached.current.as_mut()
     }
 
     /// Records a new lane.

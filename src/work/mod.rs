@@ -260,10 +260,16 @@ impl UnitOfWork<'_> {
 
     /// Changes the counters of a service in its queue's record.
     pub(crate) fn count(&mut self, service: u32, change: impl FnOnce(&mut Counters)) -> Outcome<()> {
+        let queue = self.touch_queue_of(service)?;
+        self.change_queue(queue, |record| record.count(service, change));
+        Ok(())
+    }
+
+    /// Reports a change of a service's queue, and returns the queue's number.
+    fn touch_queue_of(&mut self, service: u32) -> Outcome<u32> {
         let queue = self.queue_of(service)?;
         self.changes.notification.touch(&queue.name);
-        self.change_queue(queue.number, |record| record.count(service, change));
-        Ok(())
+        Ok(queue.number)
     }
 
     /// Changes a queue's record that has been read.

@@ -2,10 +2,9 @@
 
 use std::rc::Rc;
 
-use futures_util::future::try_join_all;
 use num_traits::ToPrimitive;
 
-use crate::base::{Map, Result, Role, Value};
+use crate::base::{Map, Result, Role, Value, pipeline};
 use crate::model::message::count;
 use crate::model::record::{float, value};
 use crate::model::{Conversation, Counters, EndpointRecord, Queue};
@@ -147,7 +146,7 @@ impl ReadSet {
         conversations.iter().for_each(|number| all.push(Request::Get(StoreName::Conversations, float(*number).into())));
         queues.iter().for_each(|number| all.push(Request::Get(StoreName::Queues, Key::from(*number))));
         wanted.keys().for_each(|(store, key)| all.push(Request::Get(*store, key.clone())));
-        let mut answers = try_join_all(all.iter().map(|request| ask(tx, request))).await?.into_iter();
+        let mut answers = pipeline(all.iter().map(|request| ask(tx, request))).await?.into_iter();
         let mut next = || answers.next().unwrap_or_default();
         for request in all.into_iter().take(others) {
             self.answers.push((request, next().into()));

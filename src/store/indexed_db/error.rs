@@ -6,6 +6,7 @@ use web_sys::IdbTransaction;
 
 use super::super::failure::{connection_lost, outcome_unknown, refused};
 use crate::base::body::Value;
+use crate::base::browser::includes;
 use crate::base::error::{Error, ErrorCode};
 
 /// WebKit's error for running transactions when its network process dies. A committing one may have committed.
@@ -19,7 +20,7 @@ pub(super) fn from_exception(exception: JsValue) -> Error {
     let text = string(&exception, "message");
     let error = match name.as_str() {
         // Browsers disagree about the name, not about the words.
-        _ if text.contains("too large") || text.contains("out of memory") => {
+        _ if includes(&text, "too large") || includes(&text, "out of memory") => {
             Error::new(ErrorCode::MessageTooLarge, format!("The browser can't store a value of this size: {text}"))
         }
         "QuotaExceededError" => Error::new(
@@ -47,7 +48,7 @@ pub(super) fn from_opening(database: &str, exception: JsValue) -> Error {
     if error.code() != ErrorCode::StorageUnavailable {
         return error.with("name", database);
     }
-    let needs_reload = text.contains(SERVER_LOST);
+    let needs_reload = includes(&text, SERVER_LOST);
     let advice = if needs_reload {
         "Reload the page; what was stored is still there"
     } else {
@@ -127,7 +128,7 @@ pub(super) fn is_over(exception: &JsValue) -> bool {
 /// Whether the exception only means that the connection was lost with its transaction. Only the browser aborts that way.
 pub(super) fn is_loss(exception: &JsValue) -> bool {
     let text = string(exception, "message");
-    string(exception, "name") == "AbortError" || text.contains(SERVER_DIED) || text.contains(SERVER_LOST)
+    string(exception, "name") == "AbortError" || includes(&text, SERVER_DIED) || includes(&text, SERVER_LOST)
 }
 
 fn string(object: &JsValue, name: &str) -> String {

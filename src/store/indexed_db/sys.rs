@@ -5,6 +5,7 @@ use wasm_bindgen::prelude::*;
 use web_sys::{IdbDatabase, IdbTransaction};
 
 use super::super::{Durability, Mode};
+use crate::base::browser::includes;
 
 #[wasm_bindgen]
 extern "C" {
@@ -123,8 +124,8 @@ pub(super) fn commits_late() -> bool {
         .unwrap_or_default();
     // `InternalError` identifies Firefox even when its user agent is spoofed.
     has(&global, "InternalError")
-        || !agent.contains("AppleWebKit")
-        || (has(&global, "WorkerGlobalScope") && !agent.contains("Chrome"))
+        || !includes(&agent, "AppleWebKit")
+        || (has(&global, "WorkerGlobalScope") && !includes(&agent, "Chrome"))
 }
 
 fn set(object: &Object, name: &str, value: &JsValue) {

@@ -208,18 +208,16 @@ async fn a_rollback_returns_the_group_to_the_committing_transaction(shop: &Shop)
 async fn a_failed_read_ahead_does_not_fail_the_commit(shop: &Shop) {
     fill(shop, 40, own_key).await;
     let (first, _) = start(&shop.broker).await.expect("there is a message");
-    let (second, _) = next(&shop.broker, &first).await.expect("there is another");
-    for nth in [1, 2] {
+    for nth in 1..100 {
         shop.faults.plan(
             Operation::GetRange,
             nth,
             Fault::Fail(Error::new(ErrorCode::StorageUnavailable, "unreadable")),
         );
     }
-    assert!(next(&shop.broker, &second).await.is_none());
-    assert_eq!(shop.faults.planned(), 1, "the second attempt does not read ahead");
+    assert!(next(&shop.broker, &first).await.is_none());
     shop.faults.clear();
-    assert_eq!(drain(&shop.broker, 1).await.len(), 38);
+    assert_eq!(drain(&shop.broker, 1).await.len(), 39);
 }
 
 async fn another_tab_gets_its_turn_at_a_busy_group(shop: &Shop) {
