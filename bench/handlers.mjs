@@ -100,7 +100,8 @@ export const BACKLOG_LINES = [
 ];
 
 export const LINES = [
-  line({ id: "handle-one-key", title: "handle one key with one reader", readers: 1, options: () => ({ key: "row" }), operations: 100, target: { chromium: 0.7, firefox: 0.9 } }),
+  line({ id: "handle-one-key", title: "handle one key with one reader", readers: 1, options: () => ({ key: "row" }), operations: 200, target: { chromium: 0.7, firefox: 0.9 } }),
+  line({ id: "handle-singly", title: "the same, if each message was enqueued by itself", readers: 1, options: () => ({ key: "row" }), operations: 100, isSingly: true, target: null }),
   line({ id: "handle-keys", title: "handle a key per message with one reader", readers: 1, options: ownKey, operations: 100, target: { chromium: 0.33, firefox: 0.6 } }),
   line({ id: "handle-keys-8", title: "handle a key per message with 8 readers", readers: 8, options: ownKey, operations: 200, target: { chromium: 0.4, firefox: 0.9 } }),
   line({ id: "handle-unordered-8", title: "handle unordered messages with 8 readers", readers: 8, options: () => ({ ordered: false }), operations: 200, target: { chromium: 0.8, firefox: 1 } }),

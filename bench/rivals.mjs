@@ -81,7 +81,7 @@ export function coldStart(library) {
 }
 
 export const LINES = [
-  line({ id: "enqueue", title: "enqueue one at a time", job: oneByOne, operations: 40, rivals: ["Dexie"], target: { chromium: 0.7, firefox: 0.6 } }),
+  line({ id: "enqueue", title: "enqueue one at a time", job: oneByOne, operations: 100, rivals: ["Dexie"], target: { chromium: 0.7, firefox: 0.6 } }),
   line({ id: "enqueue-100k", title: "enqueue one at a time, 100 KiB", job: oneByOne, operations: 10, bytes: 102_400, libraries: [OURS, BARE, "Dexie"], rivals: [BARE], target: 0.8 }),
   line({ id: "enqueue-un-awaited", title: "enqueue 1 000 un-awaited", job: unawaited, operations: 1_000, libraries: [OURS, ...PEERS], target: 50 }),
   line({ id: "enqueue-batch", title: "enqueue 10 000 as one batch", job: batch, operations: 10_000, libraries: [OURS, BARE], rivals: [BARE], target: 8 }),

@@ -1,6 +1,7 @@
 //! Sorting, joining and clamping in little code. The usual versions are compiled once per type, or bring more with them.
 
 use std::cmp::Ordering;
+use std::collections::BinaryHeap;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::task::Poll;
@@ -22,10 +23,34 @@ pub(crate) fn sort_by_key<T, K: PartialOrd>(items: &mut [T], key: impl Fn(&T) ->
     }
 }
 
+/// An index that sorts as its item does, and otherwise as a number.
+struct Position<'a>(usize, &'a dyn Fn(usize, usize) -> Option<Ordering>);
+
+impl Ord for Position<'_> {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.1(self.0, other.0).unwrap_or(Ordering::Equal).then(self.0.cmp(&other.0))
+    }
+}
+
+impl PartialOrd for Position<'_> {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for Position<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        self.0 == other.0
+    }
+}
+
+impl Eq for Position<'_> {}
+
 /// The swaps that sort `length` items.
 fn swaps(length: usize, compare: &dyn Fn(usize, usize) -> Option<Ordering>) -> Vec<(usize, usize)> {
-    let mut sources: Vec<usize> = (0..length).collect();
-    sources.sort_unstable_by(|one, other| compare(*one, *other).unwrap_or(Ordering::Equal).then(one.cmp(other)));
+    // The standard heap sort is a fifth of the size of `sort_unstable_by`.
+    let heap: BinaryHeap<Position<'_>> = (0..length).map(|index| Position(index, compare)).collect();
+    let mut sources: Vec<usize> = heap.into_sorted_vec().iter().map(|position| position.0).collect();
     let mut swaps = Vec::new();
     // Follows each cycle of the permutation once. A finished position becomes its own source.
     for start in 0..length {

@@ -77,12 +77,9 @@ pub(super) fn exception_of(error: idb::Error) -> Option<JsValue> {
     use idb::Error as E;
     match error {
         E::ClearFailed(cause)
-        | E::CountFailed(cause)
         | E::CursorContinueFailed(cause)
         | E::CursorValueNotFound(cause)
         | E::DeleteFailed(cause)
-        | E::GetAllFailed(cause)
-        | E::GetAllKeysFailed(cause)
         | E::GetFailed(cause)
         | E::IndexCreateFailed(cause)
         | E::IndexedDbDeleteFailed(cause)
@@ -91,7 +88,6 @@ pub(super) fn exception_of(error: idb::Error) -> Option<JsValue> {
         | E::KeyRangeCreateFailed(cause)
         | E::ObjectStoreCreateFailed(cause)
         | E::ObjectStoreNotFound(cause)
-        | E::OpenCursorFailed(cause)
         | E::UpdateFailed(cause) => Some(cause),
         _ => None,
     }

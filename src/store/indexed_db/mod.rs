@@ -16,7 +16,6 @@ mod error;
 mod keys;
 mod open;
 mod request;
-mod rows;
 mod session;
 mod stall;
 mod sys;

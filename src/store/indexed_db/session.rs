@@ -9,14 +9,14 @@ use futures_util::future::LocalBoxFuture;
 use idb::ObjectStore;
 use js_sys::Array;
 use wasm_bindgen::prelude::*;
-use web_sys::IdbRequest;
+use web_sys::{IdbIndex, IdbObjectStore, IdbRequest};
 
 use super::super::failure::{connection_lost, finished, outcome_unknown};
 use super::super::{Change, Direction, Key, Mode, ORDER_INDEX, Range, Session, Source, StoreName};
 use super::connection::Connection;
 use super::error::{from_exception, from_idb, is_over};
 use super::request::Answer;
-use super::rows::Rows;
+use super::sys::Readable;
 use super::transaction::{Outcome, Running};
 use super::{keys, stall, sys};
 use crate::base::body::Value;
@@ -71,12 +71,14 @@ impl IndexedDbSession {
         Ok(store)
     }
 
-    fn rows(&self, source: Source) -> Result<Rows> {
+    /// The object store or index to read, and the range as its requests take it.
+    fn rows(&self, source: Source, range: &Range) -> Result<(Readable, JsValue)> {
         let store = self.store(source.store())?;
-        match source {
-            Source::Store(_) => Ok(Rows::Store(store)),
-            Source::Order => store.index(ORDER_INDEX).map(Rows::Index).map_err(from_idb),
-        }
+        let rows = match source {
+            Source::Store(_) => IdbObjectStore::from(store).unchecked_into(),
+            Source::Order => IdbIndex::from(store.index(ORDER_INDEX).map_err(from_idb)?).unchecked_into(),
+        };
+        Ok((rows, keys::query(range)?.map_or(JsValue::UNDEFINED, Into::into)))
     }
 
     /// A read: `ask` makes the request and says how to understand the result.
@@ -140,25 +142,25 @@ impl Session for IndexedDbSession {
             return future::ready(Ok(Vec::new())).boxed_local();
         }
         self.read(|| {
-            let (rows, query) = (self.rows(source)?, keys::query(range)?);
+            let (rows, query) = self.rows(source, range)?;
             let understand: fn(JsValue) -> Result<Vec<Value>>;
             let answer = match (direction, limit) {
                 (Direction::Forward, _) => {
                     understand = values;
-                    self.result(rows.get_all(query, limit)?)
+                    self.result(rows.get_all(&query, limit).map_err(from_exception)?)
                 }
                 (Direction::Backward, None) => {
                     understand = values_backward;
-                    self.result(rows.get_all(query, None)?)
+                    self.result(rows.get_all(&query, None).map_err(from_exception)?)
                 }
-                (Direction::Backward, Some(limit)) => match rows.get_all_backward(query.as_ref(), limit) {
+                (Direction::Backward, Some(limit)) => match sys::get_all_backward(&rows, &query, limit) {
                     Some(request) => {
                         understand = values_of_records;
-                        self.result(request?)
+                        self.result(request.map_err(from_exception)?)
                     }
                     None => {
                         understand = values;
-                        let request = self.guarded(rows.open_cursor_backward(query)?);
+                        let request = self.guarded(rows.open_cursor(&query, "prev").map_err(from_exception)?);
                         self.connection.requests.walk(request, &self.running, limit)
                     }
                 },
@@ -177,7 +179,8 @@ impl Session for IndexedDbSession {
             return future::ready(Ok(Vec::new())).boxed_local();
         }
         self.read(|| {
-            let request = self.rows(source)?.get_all_keys(keys::query(range)?, limit)?;
+            let (rows, query) = self.rows(source, range)?;
+            let request = rows.get_all_keys(&query, limit).map_err(from_exception)?;
             Ok((self.result(request), move |found: JsValue| keys::list_from_js(source.store().name(), &found)))
         })
     }
@@ -187,7 +190,8 @@ impl Session for IndexedDbSession {
             return future::ready(Ok(0)).boxed_local();
         }
         self.read(|| {
-            let request = self.rows(source)?.count(keys::query(range)?)?;
+            let (rows, query) = self.rows(source, range)?;
+            let request = rows.count(&query).map_err(from_exception)?;
             Ok((self.result(request), |count: JsValue| Ok(sys::count(&count))))
         })
     }

@@ -2,7 +2,7 @@
 
 use js_sys::{Array, Object, Reflect};
 use wasm_bindgen::prelude::*;
-use web_sys::{IdbDatabase, IdbTransaction};
+use web_sys::{IdbDatabase, IdbRequest, IdbTransaction};
 
 use super::super::{Durability, Mode};
 use crate::base::browser::includes;
@@ -26,11 +26,23 @@ extern "C" {
     #[wasm_bindgen(method, getter)]
     fn mode(this: &Begun) -> JsValue;
 
-    /// An `IDBObjectStore` or `IDBIndex`, for reading backwards.
-    type Readable;
+    /// An `IDBObjectStore` or `IDBIndex`. A `query` of undefined means all keys.
+    pub(super) type Readable;
+
+    #[wasm_bindgen(method, catch, js_name = getAll)]
+    pub(super) fn get_all(this: &Readable, query: &JsValue, limit: Option<u32>) -> Result<IdbRequest, JsValue>;
+
+    #[wasm_bindgen(method, catch, js_name = getAllKeys)]
+    pub(super) fn get_all_keys(this: &Readable, query: &JsValue, limit: Option<u32>) -> Result<IdbRequest, JsValue>;
+
+    #[wasm_bindgen(method, catch)]
+    pub(super) fn count(this: &Readable, query: &JsValue) -> Result<IdbRequest, JsValue>;
+
+    #[wasm_bindgen(method, catch, js_name = openCursor)]
+    pub(super) fn open_cursor(this: &Readable, query: &JsValue, direction: &str) -> Result<IdbRequest, JsValue>;
 
     #[wasm_bindgen(method, catch, js_name = getAllRecords)]
-    fn get_all_records(this: &Readable, options: &Object) -> Result<web_sys::IdbRequest, JsValue>;
+    fn get_all_records(this: &Readable, options: &Object) -> Result<IdbRequest, JsValue>;
 
     /// An `IDBRecord`.
     type Record;
@@ -84,11 +96,7 @@ impl TransactionArguments {
 }
 
 /// `getAllRecords` in descending order, where it exists.
-pub(super) fn get_all_backward(
-    source: &JsValue,
-    query: &JsValue,
-    limit: u32,
-) -> Option<Result<web_sys::IdbRequest, JsValue>> {
+pub(super) fn get_all_backward(source: &Readable, query: &JsValue, limit: u32) -> Option<Result<IdbRequest, JsValue>> {
     if !has(source, "getAllRecords") {
         return None;
     }
@@ -96,7 +104,7 @@ pub(super) fn get_all_backward(
     set(&options, "query", query);
     set(&options, "count", &limit.into());
     set(&options, "direction", &"prev".into());
-    Some(source.unchecked_ref::<Readable>().get_all_records(&options))
+    Some(source.get_all_records(&options))
 }
 
 /// The value of an item of what [`get_all_backward`] gives.
