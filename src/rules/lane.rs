@@ -116,7 +116,7 @@ pub(crate) fn remove(work: &mut UnitOfWork<'_>, mut conversation: Box<Conversati
         touch_source(work, failed);
         work.count(side.service, |counters| counters.failed = counters.failed.saturating_sub(1))?;
     }
-    work.changes.drop_rows(|pending| pending.side == id);
+    work.changes.drop_rows(&|pending| pending.side == id);
     sweep::remove(work, id, &side);
     work.write(Change::Delete(StoreName::Members, lane.name()));
     conversation.target = None;

@@ -312,7 +312,7 @@ pub(crate) fn drop_outgoing(
     let (service, next) = (side.service, side.next_send);
     let Some(outgoing) = side.outgoing.take() else { return Ok(()) };
     let waiting = next.saturating_sub(outgoing.acknowledged);
-    work.changes.drop_rows(|pending| pending.side == id && pending.class == Class::Sent);
+    work.changes.drop_rows(&|pending| pending.side == id && pending.class == Class::Sent);
     sweep::remove(work, id, side);
     if outgoing.entry.is_some() {
         work.count(service, |counters| counters.outgoing = counters.outgoing.saturating_sub(waiting))?;

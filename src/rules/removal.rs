@@ -144,7 +144,7 @@ fn remove_received(
     delete_unneeded_runs(work, id, side, from, to)?;
     delete(work, StoreName::Bodies, (id, side), from, to - 1);
     // Rows that the same transaction has enqueued are not stored yet.
-    work.changes.drop_rows(|new| new.side == id && new.class == Class::Received && (from..to).contains(&new.first));
+    work.changes.drop_rows(&|new| new.side == id && new.class == Class::Received && (from..to).contains(&new.first));
     sweep::note(work, side.service, side.first_order, side.last_order, side.runs.min(removed));
     Ok(())
 }

@@ -141,7 +141,7 @@ pub(crate) fn append_last_word(
         let copied: Vec<_> = side.copied_intervals.iter().map(|interval| (interval.from, interval.to)).collect();
         let is_copied = |number: u64| copied.iter().any(|(from, to)| (*from..*to).contains(&number));
         work.changes
-            .drop_rows(|pending| pending.side == id && pending.class == Class::Sent && !is_copied(pending.first));
+            .drop_rows(&|pending| pending.side == id && pending.class == Class::Sent && !is_copied(pending.first));
         // Delete the gaps between copies, but not number `next`, which the Error takes.
         let mut from = 0;
         for (copy, end) in copied.iter().copied().chain([(next, next)]) {

@@ -64,10 +64,12 @@ impl GroupCommit {
             size <= BYTES
         };
         let length = waiting.iter().take(VERBS).take_while(fits).count().max(1).min(waiting.len());
-        let mut batch: Vec<Command> = (0..length).map_while(|_| waiting.pop_front()).collect();
         // Successors come last, so that each can have the group of any commit.
-        let successors: Vec<Command> = batch.extract_if(.., |command| command.is_successor()).collect();
-        batch.extend(successors);
+        let (mut batch, mut successors) = (Vec::new(), Vec::new());
+        for command in (0..length).map_while(|_| waiting.pop_front()) {
+            if command.is_successor() { &mut successors } else { &mut batch }.push(command);
+        }
+        batch.append(&mut successors);
         batch
     }
 }

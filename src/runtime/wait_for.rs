@@ -30,14 +30,14 @@ impl QueueNotifier {
     }
 
     pub(crate) fn notify(&self, queues: &[Rc<str>]) {
-        self.wake(|queue| queue.is_empty() || queues.contains(queue));
+        self.wake(&|queue| queue.is_empty() || queues.contains(queue));
     }
 
     pub(crate) fn notify_all(&self) {
-        self.wake(|_| true);
+        self.wake(&|_| true);
     }
 
-    fn wake(&self, is_meant: impl Fn(&Rc<str>) -> bool) {
+    fn wake(&self, is_meant: &dyn Fn(&Rc<str>) -> bool) {
         let (woken, others) = self.0.take().into_iter().partition(|(queue, _)| is_meant(queue));
         self.0.replace(others);
         let woken: Vec<(Rc<str>, oneshot::Sender<()>)> = woken;

@@ -211,7 +211,7 @@ fn remove_rows(
         counters.held = counters.held.saturating_sub(held);
     })?;
     let transmits = conversation.transmits(role);
-    work.changes.drop_rows(|pending| pending.side == id && !(transmits && pending.class == Class::Sent));
+    work.changes.drop_rows(&|pending| pending.side == id && !(transmits && pending.class == Class::Sent));
     remove_runs(work, id, side, transmits);
     if let Some(left) = conversation.side_mut(role) {
         // Keep an empty endpoint in the same group, with the sequence numbers that must not be reused.
@@ -260,12 +260,12 @@ fn drop_held(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, peer: R
         work.write(Change::DeleteRange(StoreName::Bodies, range.clone()));
         work.write(Change::DeleteRange(StoreName::Messages, range));
         work.changes
-            .drop_rows(|pending| pending.side == id && pending.class == Class::Received && pending.first >= held.from);
+            .drop_rows(&|pending| pending.side == id && pending.class == Class::Received && pending.first >= held.from);
     }
     for row in side.system.iter().filter(|row| row.held && !row.own) {
         work.write(Change::Delete(StoreName::Messages, message::key(id, Class::System, row.number)));
         work.changes
-            .drop_rows(|pending| pending.side == id && pending.class == Class::System && pending.first == row.number);
+            .drop_rows(&|pending| pending.side == id && pending.class == Class::System && pending.first == row.number);
     }
     side.system.retain(|row| !row.held || row.own);
     let service = side.service;

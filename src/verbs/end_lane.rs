@@ -117,7 +117,7 @@ fn delete_received(
         }
     }
     let stays = |number: u64| returned.iter().any(|row| row.number == number);
-    work.changes.drop_rows(|pending| pending.side == id && pending.class == Class::System && !stays(pending.first));
+    work.changes.drop_rows(&|pending| pending.side == id && pending.class == Class::System && !stays(pending.first));
     if side.kept > 0 {
         sweep::note(work, side.service, side.first_order, side.last_order, side.kept.div_ceil(256));
     }

@@ -366,7 +366,7 @@ impl ChangeSet {
     }
 
     /// Discards pending rows. The emptied entries stay, because the undo log refers to entries by index.
-    pub(crate) fn drop_rows(&mut self, is_dropped: impl Fn(&Pending) -> bool) {
+    pub(crate) fn drop_rows(&mut self, is_dropped: &dyn Fn(&Pending) -> bool) {
         for (index, pending) in self.pending.iter_mut().enumerate().filter(|(_, pending)| is_dropped(pending)) {
             self.undo.push(Undo::Dropped(index, std::mem::take(&mut pending.rows)));
         }

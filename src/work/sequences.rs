@@ -77,13 +77,15 @@ impl UnitOfWork<'_> {
         if self.is_dry_run() {
             return Ok(T::default());
         }
-        self.numbers()?;
-        self.changes.effects += 1;
-        let numbers = self.changes.numbers.get_or_insert_default();
-        let changed = change(numbers);
-        let record = numbers.record();
-        self.changes.writes.push(Change::Put(StoreName::Meta, Numbers::key(), record));
+        let mut numbers = self.numbers()?;
+        let changed = change(&mut numbers);
+        self.save_numbers(numbers);
         Ok(changed)
+    }
+
+    fn save_numbers(&mut self, numbers: Numbers) {
+        self.changes.numbers = Some(numbers);
+        self.write(Change::Put(StoreName::Meta, Numbers::key(), numbers.record()));
     }
 
     /// The [`Numbers`] record, with this unit of work's changes.

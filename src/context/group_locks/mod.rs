@@ -253,12 +253,12 @@ impl GroupLocks {
     /// Ends a call, and releases the groups that only this call held.
     pub(crate) fn finish(&self, call: u64) {
         self.calls.borrow_mut().remove(&call);
-        self.release_where(|holders| holders.calls.retain(|other| *other != call));
+        self.release_where(&|holders| holders.calls.retain(|other| *other != call));
     }
 
     /// Releases the groups of a transaction and wakes the waiters. A predecessor that has not ended gets its group back.
     pub(crate) fn release(&self, transaction: u64) {
-        self.release_where(|holders| {
+        self.release_where(&|holders| {
             holders.predecessor.take_if(|holder| *holder == transaction);
             if holders.transaction == Some(transaction) {
                 holders.transaction = holders.predecessor.take();
@@ -267,7 +267,7 @@ impl GroupLocks {
         self.wake();
     }
 
-    fn release_where(&self, change: impl Fn(&mut Holders)) {
+    fn release_where(&self, change: &dyn Fn(&mut Holders)) {
         let (mut free, mut leased, mut is_waited_for) = (Vec::new(), Vec::new(), false);
         let mut groups = self.groups.borrow_mut();
         groups.retain(|group, holders| {
@@ -291,7 +291,7 @@ impl GroupLocks {
 
     /// Releases every group and wakes the waiters.
     pub(crate) fn release_all(&self) {
-        self.release_where(|holders| {
+        self.release_where(&|holders| {
             holders.transaction = None;
             holders.calls.clear();
         });

@@ -10,7 +10,7 @@ use crate::base::Instant;
 
 /// After so many milliseconds or successors the lock is released, so that other contexts and waiting calls get their turn.
 const LONGEST: f64 = 250.0;
-const MOST: u32 = 64;
+const MOST: u32 = 256;
 
 impl GroupLocks {
     /// Records that the commit of a transaction has succeeded in the running storage transaction.

@@ -178,7 +178,7 @@ pub(crate) fn drop_parked(work: &mut UnitOfWork<'_>, conversation: &mut Conversa
     let (service, parked) = (side.service, std::mem::take(&mut side.parked));
     let Some(first) = side.ahead.parked.first().map(|first| first.from) else { return Ok(()) };
     side.ahead = crate::model::Ahead::default();
-    work.changes.drop_rows(|pending| pending.side == id && pending.class == Class::Parked);
+    work.changes.drop_rows(&|pending| pending.side == id && pending.class == Class::Parked);
     let range = message::keys_between(id, Class::Parked, 0, END);
     work.write(Change::DeleteRange(StoreName::Bodies, range.clone()));
     work.write(Change::DeleteRange(StoreName::Messages, range));

@@ -222,8 +222,8 @@ async fn a_failed_read_ahead_does_not_fail_the_commit(shop: &Shop) {
 
 async fn another_tab_gets_its_turn_at_a_busy_group(shop: &Shop) {
     // With a clock that stands still, the number of successors is the limit.
-    for (handler_ms, handled) in [(100.0, 3), (0.0, 65)] {
-        fill(shop, 80, |_| keyed("a")).await;
+    for (handler_ms, handled) in [(100.0, 3), (0.0, 257)] {
+        fill(shop, 260, |_| keyed("a")).await;
         let other = shop.another_tab().await;
         let mut reader = start(&shop.broker).await;
         let waiter = other.begin().expect("the broker is open");
