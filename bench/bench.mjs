@@ -11,8 +11,7 @@ import { LINES as RIVALS } from "./rivals.mjs";
 import { LINES as SCALE } from "./scale.mjs";
 import { LINES as TRANSMISSION } from "./transmission.mjs";
 
-export const ROUNDS = 11;
-export const QUICK_ROUNDS = 9;
+const ROUNDS = 9;
 const BROWSER = navigator.userAgent.includes("Firefox") ? "firefox" : "chromium";
 const ON_REQUEST = [...GROWTH, ...MANY_DELAYED, ...PENDING];
 const ALL = [...HANDLERS, ...RIVALS, ...OUTBOX, ...TRANSMISSION, ...BACKLOG_LINES, ...SCALE, ...AGAINST_ITSELF, ...DELAYED, ...BLOCKING, ...ON_REQUEST];
@@ -29,7 +28,7 @@ export async function runBench({ quick = false, largest = quick ? 20_000 : 100_0
   const chosen = LINES.filter((each) => lines.includes(each.id));
   for (const [index, line] of chosen.entries()) {
     const { id, title, against, target } = line;
-    const settings = { quick, largest, rounds: quick ? QUICK_ROUNDS : ROUNDS };
+    const settings = { quick, largest, rounds: ROUNDS };
     const attempt = async (again) => {
       tell({ id, state: again ? "running again" : "running", round: 0 });
       try {

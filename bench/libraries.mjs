@@ -13,7 +13,7 @@ import { QueueStore } from "./peers/workbox.js";
 
 export const BARE = "bare IndexedDB";
 /** Its `add` resolves on the request's success, before the commit: it is shown, but is not the one to beat. */
-export const UNCOMMITTED = "TanStack outbox";
+const UNCOMMITTED = "TanStack outbox";
 
 /** For libraries that have one value per call. */
 const singly = ({ add, shift, ...rest }) => ({

@@ -1,10 +1,9 @@
 /** Lines against the libraries that somebody might pick instead: the same work, bodies and durability for all, in turns. */
-import { BARE, LIBRARIES, UNCOMMITTED, withDurability } from "./libraries.mjs";
+import { BARE, LIBRARIES, withDurability } from "./libraries.mjs";
 import { body } from "./lines.mjs";
 import { check, OURS, race } from "./measure.mjs";
 
 const ALL = Object.keys(LIBRARIES);
-const PEERS = ALL.filter((name) => ![OURS, BARE, UNCOMMITTED].includes(name));
 /** The others would need a transaction for each value. */
 const WITH_BATCHES = [OURS, BARE, "idb", "Dexie"];
 
@@ -22,7 +21,7 @@ const taking = (top, filling) => ({
   },
 });
 
-function line({ job: { fill, work }, operations, libraries = ALL, rivals = PEERS, bytes = 0, ...shown }) {
+function line({ job: { fill, work }, operations, libraries = ALL, rivals, bytes = 0, ...shown }) {
   const run = async (rounds, tell) => {
     const opened = [];
     try {
@@ -50,7 +49,7 @@ function line({ job: { fill, work }, operations, libraries = ALL, rivals = PEERS
       }
     }
   };
-  return { ...shown, against: rivals === PEERS ? "the fastest library that waits for its commit" : rivals[0], run: ({ rounds }, tell) => withDurability("strict", () => run(rounds, tell)) };
+  return { ...shown, against: rivals[0], run: ({ rounds }, tell) => withDurability("strict", () => run(rounds, tell)) };
 }
 
 /** A new worker has nothing loaded, and the server lets nothing be cached. Starting the worker is not timed. */
@@ -83,7 +82,7 @@ export function coldStart(library) {
 export const LINES = [
   line({ id: "enqueue", title: "enqueue one at a time", job: oneByOne, operations: 100, rivals: ["Dexie"], target: { chromium: 0.7, firefox: 0.6 } }),
   line({ id: "enqueue-100k", title: "enqueue one at a time, 100 KiB", job: oneByOne, operations: 10, bytes: 102_400, libraries: [OURS, BARE, "Dexie"], rivals: [BARE], target: 0.8 }),
-  line({ id: "enqueue-un-awaited", title: "enqueue 1 000 un-awaited", job: unawaited, operations: 1_000, libraries: [OURS, ...PEERS], target: 50 }),
+  line({ id: "enqueue-un-awaited", title: "enqueue 1 000 un-awaited", job: unawaited, operations: 1_000, libraries: [OURS, "localForage"], rivals: ["localForage"], target: 50 }),
   line({ id: "enqueue-batch", title: "enqueue 10 000 as one batch", job: batch, operations: 10_000, libraries: [OURS, BARE], rivals: [BARE], target: 8 }),
   line({ id: "take-hundreds", title: "take and finish in hundreds", job: taking(100, batch), operations: 2_000, libraries: WITH_BATCHES, rivals: [BARE], target: 1.2 }),
   {

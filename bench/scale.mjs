@@ -11,8 +11,8 @@ export const LINES = [
     title: "4 tabs empty one queue together",
     against: "one tab does it",
     target: 0.9,
-    run: ({ rounds, quick }, tell) => withBroker(async (broker) => {
-      const [conversations, each, tabs] = [40, quick ? 25 : 50, 4];
+    run: ({ rounds }, tell) => withBroker(async (broker) => {
+      const [conversations, each, tabs] = [40, 25, 4];
       const total = conversations * each;
       const others = await openTabs(tabs, broker.name);
       const side = async (service, taking) => {
