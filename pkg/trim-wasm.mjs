@@ -1,4 +1,4 @@
-// Takes out of wasm-bindgen's output what nobody reads: the messages and locations of panics, and the long names of imports and exports.
+// Removes unused text from wasm-bindgen's output: the messages and locations of panics, and the long names of imports and exports.
 //   node pkg/trim-wasm.mjs FROM TO     reads the wasm and its glue in the folder FROM, and writes both into the folder TO
 import { createHash } from "node:crypto";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";

@@ -75,7 +75,7 @@ pub(crate) async fn join_all<F: Future>(futures: impl IntoIterator<Item = F>) ->
     slots.iter_mut().filter_map(|slot| slot.as_mut().take_output()).collect()
 }
 
-/// Starts all futures, then awaits them in order up to the first error. For storage requests, which are answered in order.
+/// Starts the futures, then awaits them in order, both up to the first error. For storage requests, which are answered in order.
 pub(crate) async fn pipeline<T, E>(
     futures: impl Iterator<Item = impl Future<Output = Result<T, E>>>,
 ) -> Result<Vec<T>, E> {
@@ -84,7 +84,11 @@ pub(crate) async fn pipeline<T, E>(
         let mut slot = Box::pin(maybe_done(future));
         // The await below registers the task.
         let _ = slot.as_mut().now_or_never();
+        let has_failed = matches!(slot.as_mut().output_mut(), Some(Err(_)));
         slots.push(slot);
+        if has_failed {
+            break;
+        }
     }
     let mut outputs = Vec::with_capacity(slots.len());
     for mut slot in slots {

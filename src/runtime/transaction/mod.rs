@@ -4,8 +4,8 @@
 //! anything between two calls. Each call is a dry run in a read-only storage transaction, against the committed state
 //! plus the transaction's own changes. The exceptions are the first receive from a queue and each from a lane: they
 //! store the attempt's mark, in a read-write one with relaxed durability or, for a `successor`, in the previous commit.
-//! The commit runs all verbs again in one read-write storage transaction, which rechecks
-//! every precondition. A group is held from the first call that needs it until the transaction ends.
+//! The commit runs all verbs again in one read-write storage transaction, which rechecks every precondition. A group is
+//! held from the first call that needs it until the transaction ends.
 //!
 //! The public verb methods are in `broker/verbs.rs`. This module must not use `features` or any later layer.
 
