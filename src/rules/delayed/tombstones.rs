@@ -3,7 +3,7 @@
 //! | object store | key | meaning |
 //! |---|---|---|
 //! | delayed | ["gone", message id] | the custom store has yet to remove it; holds a [`Removal`] and the due time |
-//! | seen | queue 0, message id | the custom store has removed it; expires after [`KNOWN`] |
+//! | seen | queue 0, message id | the custom store has removed it; expires after [`KNOWN`] or [`KNOWN_CANCELLED`] |
 
 use std::rc::Rc;
 
@@ -18,6 +18,8 @@ use crate::work::{Outcome, UnitOfWork};
 
 /// How long a tombstone lasts after the removal or the due time, whichever is later, in milliseconds.
 const KNOWN: f64 = 1_800_000.0;
+/// The same for a cancelled message. A slow `store` call may arrive after `remove`, and the app may then stay closed for days.
+const KNOWN_CANCELLED: f64 = 30.0 * 86_400_000.0;
 
 /// What became of a message that the custom store may still have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -118,8 +120,9 @@ impl Removed {
         for id in &self.0 {
             let Some(Known::Gone(removal, time)) = recall(work, *id)? else { continue };
             forget(work, *id);
-            let window = (time - work.now).max(0.0) + KNOWN;
-            let message = if removal == Removal::Dispatched { *id } else { Uuid::nil() };
+            let (message, known) =
+                if removal == Removal::Dispatched { (*id, KNOWN) } else { (Uuid::nil(), KNOWN_CANCELLED) };
+            let window = (time - work.now).max(0.0) + known;
             dedupe_key(*id).take(work, message, window)?;
         }
         Ok(())

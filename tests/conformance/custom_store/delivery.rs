@@ -26,6 +26,7 @@ mount! {
     l06_a_remove_that_fails_delivers_nothing_twice,
     l06_a_remove_whose_answer_is_lost_delivers_nothing_twice,
     l06_it_is_known_for_half_an_hour_more,
+    a_cancelled_message_that_reaches_the_store_late_is_not_delivered_days_later,
     l06_a_tab_that_dies_after_the_dispatch_delivers_nothing_twice,
     l06_the_lower_modes_keep_no_memory,
     l08_a_poll_does_not_wait_for_a_store_that_hangs,
@@ -235,6 +236,20 @@ async fn l06_it_is_known_for_half_an_hour_more(shop: &Shop) {
     shop.assert_sound().await;
     elsewhere.plant(Fetched::Message(again));
     assert_eq!(pass(shop, &tab, 1_000.0).await, 1, "nobody knows it any more");
+    tab.close().await;
+}
+
+async fn a_cancelled_message_that_reaches_the_store_late_is_not_delivered_days_later(shop: &Shop) {
+    let (tab, elsewhere) = open(shop).await;
+    let id = enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
+    settle().await;
+    let late = elsewhere.messages().remove(0);
+    assert!(tab.cancel(&id).await.expect("it can be cancelled"));
+    settle().await;
+    pass(shop, &tab, 29.0 * 86_400_000.0).await;
+    elsewhere.plant(Fetched::Message(late));
+    assert_eq!(pass(shop, &tab, 1_000.0).await, 0);
+    assert!(arrived(shop).await.is_empty());
     tab.close().await;
 }
 
