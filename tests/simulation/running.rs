@@ -24,6 +24,8 @@ struct Reading {
     is_successor: bool,
     /// What the transaction has received so far. `None`: this receive has no answer, and may have marked any rows.
     bodies: Option<Bodies>,
+    /// What this receive alone has returned. Its mark says nothing of an earlier receive that went without one.
+    own: Bodies,
     /// While the receive was under way.
     call: Range<usize>,
     certain: Range<usize>,
@@ -64,6 +66,7 @@ impl Readings {
             queue,
             is_successor,
             bodies: None,
+            own: Bodies::new(),
             call,
             certain,
             cleared: usize::MAX,
@@ -82,6 +85,7 @@ impl Readings {
         if bodies.is_some() {
             reading.certain = commits..usize::MAX;
         }
+        reading.own = bodies.clone().unwrap_or_default();
         reading.bodies = bodies.map(|bodies| &bodies | &earlier);
     }
 
@@ -125,7 +129,7 @@ impl Readings {
                 continue;
             };
             if reading.certain.contains(&number) && (has_marked || !has_faults) {
-                running.certain.extend(bodies.iter().cloned());
+                running.certain.extend(reading.own.iter().cloned());
             } else if !bodies.is_empty() {
                 running.possible.push(bodies.clone());
             }

@@ -323,7 +323,20 @@ impl Run {
         let tabs: Vec<_> = self.world.places.iter().flat_map(|place| place.tabs.borrow().clone()).collect();
         let is_held = tabs.iter().any(|tab| tab.faults.held() > 0);
         tabs.iter().for_each(|tab| tab.faults.release());
-        is_held
+        is_held || self.replace_doomed()
+    }
+
+    /// Closes and reopens the tabs that may wait for ever. Returns whether there were any.
+    fn replace_doomed(&mut self) -> bool {
+        let crashes = self.crashes;
+        for place in 0..self.world.places.len() {
+            let doomed = |world: &World| world.places[place].tabs.borrow().iter().position(|tab| tab.is_doomed.get());
+            while let Some(number) = doomed(&self.world) {
+                self.crash(place, number);
+                self.open_tab(place);
+            }
+        }
+        self.crashes > crashes
     }
 
     /// Nothing fails from now on. Tabs that wait for ever are closed, and come again.
@@ -335,12 +348,8 @@ impl Run {
                 tab.faults.clear();
                 tab.faults.release();
             });
-            let doomed = |world: &World| world.places[place].tabs.borrow().iter().position(|tab| tab.is_doomed.get());
-            while let Some(number) = doomed(&self.world) {
-                self.crash(place, number);
-                self.open_tab(place);
-            }
         }
+        self.replace_doomed();
         self.world.check()
     }
 }
