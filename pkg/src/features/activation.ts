@@ -18,6 +18,8 @@ import type { Message } from "../types/messages.js";
 const SLOW = 15_000;
 const FIRST_PAUSE = 1_000;
 const LONGEST_PAUSE = 60_000;
+/** While the readers stay in their groups and no other group is free, the pool looks for one this often, in milliseconds. */
+const DEFERRAL = 250;
 
 const QUEUE_EVENTS = ["changed", "message-enqueued"];
 const asyncDispose: typeof Symbol.asyncDispose = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose");
@@ -50,6 +52,10 @@ export class ReaderPool implements Activation {
   #running = 0;
   /** How many batches readers have finished: what a look found held meanwhile may be free. */
   #ended = 0;
+  /** The last look has found nothing so far, and nothing was enqueued or released here since it began. */
+  #isExhausted = false;
+  /** The next look waits, because one after each commit would double the storage transactions. */
+  #isDeferred = false;
   #stopping = false;
   #failures = 0;
   /** Epoch milliseconds: the storage is left alone until then. */
@@ -70,12 +76,14 @@ export class ReaderPool implements Activation {
       trouble: (error) => this.#trouble(error),
       backOff: () => this.#backOff(),
       succeeded: () => { this.#failures = 0; },
-      wentOn: () => this.#wentOn(),
+      wentOn: (hasKeptGroup) => this.#wentOn(hasKeptGroup),
     });
     const notify = (event: Event): void => {
       const { detail } = event as CustomEvent<{ queue?: string; queues?: readonly string[] } | undefined>;
       if (detail?.queue !== queue && !detail?.queues?.includes?.(queue)) return;
-      this.backlog.notify(event.type === "message-enqueued");
+      const isEnqueued = event.type === "message-enqueued";
+      this.backlog.notify(isEnqueued);
+      if (isEnqueued) this.#endDeferral();
       if (this.backlog.isRestricted && this.backlog.hasNews) this.#wake();
     };
     for (const type of QUEUE_EVENTS) owner.events.addEventListener(type, notify);
@@ -154,6 +162,7 @@ export class ReaderPool implements Activation {
         if (trouble > 0 && this.#isDrain) break;
         if (trouble > 0) await this.#pause(trouble);
         else if (this.#running >= this.#settings.maxReaders) await this.#pause(undefined);
+        else if (this.#isDeferred) await this.#pause(DEFERRAL).then(() => { this.#isDeferred = false; });
         else if (!await this.#take()) break;
       }
     } finally {
@@ -169,13 +178,14 @@ export class ReaderPool implements Activation {
     // Who asks from here on wants to know of a later look.
     const asking = this.#idlers.splice(0);
     const ended = this.#ended;
+    this.#isExhausted = true;
     try {
       const wasRestricted = this.backlog.isRestricted;
       rows = await this.backlog.take((group) => this.#readers.receive(unit, group === undefined ? {} : { group }));
       const { isRestricted } = this.backlog;
       const isOld = this.#ended !== ended || isRestricted !== wasRestricted || (isRestricted && this.backlog.hasNews);
       if (rows.length > 0 || this.#running > 0 || isOld) this.#idlers.push(...asking.splice(0));
-      if (rows.length === 0 && isOld) return true;
+      if (rows.length === 0 && (isOld || this.#isDeferred)) return true;
       if (rows.length === 0) {
         this.#rest(asking);
         if (this.#isDrain) {
@@ -256,17 +266,31 @@ export class ReaderPool implements Activation {
 
   #start(taken: Taken): void {
     this.#running += 1;
+    this.#endDeferral();
     void this.#readers.run(taken).finally(() => {
       this.#running -= 1;
       this.#ended += 1;
+      this.#endDeferral();
       this.#wake();
     });
   }
 
-  /** A reader may have released a group. A receive that waits for messages notices that by itself. */
-  #wentOn(): void {
-    this.#ended += 1;
-    if (this.#isDrain || this.backlog.isRestricted) this.#wake();
+  #wentOn(hasKeptGroup: boolean): void {
+    if (!hasKeptGroup || this.backlog.isRestricted) {
+      this.#ended += 1;
+      this.#endDeferral();
+      // A receive that waits for messages notices the released group by itself.
+      if (this.#isDrain || this.backlog.isRestricted) this.#wake();
+    } else if (!this.#isDeferred) {
+      this.#isDeferred = this.#isExhausted;
+      this.#wake();
+    }
+  }
+
+  /** A look may find something now. */
+  #endDeferral(): void {
+    if (this.#isDeferred) this.#wake();
+    this.#isExhausted = this.#isDeferred = false;
   }
 }
 

@@ -32,7 +32,7 @@ export interface Pool {
   backOff(): void;
   succeeded(): void;
   /** A reader has finished one batch and has the next. */
-  wentOn(): void;
+  wentOn(hasKeptGroup: boolean): void;
 }
 
 /** A transaction and the messages that it has received. */
@@ -77,7 +77,9 @@ export class Readers {
   async run(first: Taken): Promise<void> {
     const pool = this.#pool;
     for (let taken: Taken | undefined = first; taken !== undefined;) {
-      const { unit, rows } = taken;
+      const { unit, rows }: Taken = taken;
+      // The handler starts in this same microtask, so none starts after `stop`.
+      if (pool.isStopping()) return this.#putBack(unit);
       let successor = undefined as Successor | undefined;
       if (this.#suspects > 0) this.#suspects -= 1;
       pool.core.activations += 1;
@@ -85,7 +87,7 @@ export class Readers {
       this.discard(unit);
       pool.backlog.released(rows[0] as Message);
       taken = successor && await this.#takeOver(successor);
-      if (taken !== undefined) pool.wentOn();
+      if (taken !== undefined) pool.wentOn(taken.rows[0]?.conversationGroupId === rows[0]?.conversationGroupId);
     }
   }
 
@@ -109,13 +111,17 @@ export class Readers {
   async #takeOver({ unit, batches }: Successor): Promise<Taken | undefined> {
     try {
       const rows = await this.#decode(unit, await batches);
-      if (rows.length > 0 && !this.#pool.isStopping() && !unit.isLost) return { unit, rows };
+      if (rows.length > 0 && !unit.isLost) return { unit, rows };
     } catch {
       // As in `#follow`.
     }
+    this.#putBack(unit);
+    return undefined;
+  }
+
+  #putBack(unit: UnitOfWork): void {
     unit.putBack();
     this.discard(unit);
-    return undefined;
   }
 
   /** Handles one batch. If it fails, its messages are tried one at a time. */
@@ -147,6 +153,7 @@ export class Readers {
         if (message === undefined) this.#suspects = Math.max(this.#suspects, left);
         // Another reader has it, or has failed with it.
         if (message === undefined || message.retryAt !== null) return;
+        if (this.#pool.isStopping()) return unit.putBack();
         const failed = await this.#attempt(unit, [message], memo);
         if (failed === undefined) left -= 1;
         else if (this.#isUncounted(unit, failed.reason) || !await this.#isToBeTriedAgain(unit, message, failed.reason)) return;

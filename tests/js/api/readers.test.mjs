@@ -20,6 +20,56 @@ inPage("a handled message costs one storage transaction with one reader, and a s
   }
 });
 
+inPage("spare readers do not look for work after each commit of a busy key, but start at once for a new key", async (h) => {
+  const broker = await h.open({ definitions: { queues: { jobs: {} } }, clock: { now: () => 1e12 } });
+  let transactions = 0;
+  h.patch(IDBDatabase.prototype, "transaction", (original) => function (...given) {
+    transactions += 1;
+    return original.apply(this, given);
+  });
+  // The pool's own timer never fires, so the count does not depend on the machine's speed.
+  h.patch(globalThis, "setTimeout", (original) => (callback, ms, ...rest) => original(ms === 250 ? () => {} : callback, ms, ...rest));
+  const activate = async (...given) => {
+    const activation = broker.activate(...given);
+    await activation.idle();
+    await activation.stop();
+  };
+  for (const run of [activate, (...given) => broker.drain(...given)]) {
+    await broker.enqueueMany("jobs", Array.from({ length: 400 }, (_, n) => n), { key: "busy" });
+    const other = Promise.withResolvers();
+    transactions = 0;
+    await run("jobs", async ([{ body }]) => {
+      if (body === "other") other.resolve();
+      if (body === 100) await Promise.all([broker.enqueue("jobs", "other", { key: "new" }), other.promise]);
+    }, { maxReaders: 8 });
+    h.ok(transactions / 400 <= 1.1, `${transactions} storage transactions`);
+    h.equal(await broker.count("jobs"), 0);
+  }
+});
+
+inPage("no handler starts after stop, however many readers have received", async (h) => {
+  const broker = await h.open({ definitions: { queues: { jobs: {} } } });
+  await Promise.all(Array.from({ length: 1_000 }, (_, n) => broker.enqueue("jobs", n, { key: n % 10 })));
+  let handled = 0;
+  for (const schedule of [(stop) => stop(), setTimeout]) {
+    for (let last = 1; last <= 10; last += 1) {
+      let [calls, late, isStopped] = [0, 0, false];
+      const stop = () => {
+        isStopped = true;
+        activation.stop();
+      };
+      const activation = broker.activate("jobs", () => {
+        if (isStopped) late += 1;
+        if (++calls === last) schedule(stop);
+      }, { maxReaders: 8 });
+      await activation.done;
+      h.equal(late, 0);
+      handled += calls;
+    }
+  }
+  h.equal((await broker.pending("jobs").toArray()).map(({ attempts }) => attempts), Array(1_000 - handled).fill(0));
+});
+
 inPage("a slow handler delays no other reader", async (h) => {
   const broker = await h.open({ definitions: { queues: { jobs: {} } } });
   await Promise.all(Array.from({ length: 40 }, (_, n) => broker.enqueue("jobs", n, { key: n })));
