@@ -75,9 +75,9 @@ impl Delay {
     }
 }
 
-/// By how much a requested time is in the past. Such a time means now, so this is added to the time to live.
-pub(crate) fn overdue(at: Instant, now: Instant) -> f64 {
-    (now - at).ceil().max(0.0)
+/// When a message that is due `at` expires. A time in the past means now.
+pub(crate) fn expires(at: Instant, now: Instant, time_to_live: f64) -> Instant {
+    at.max(now.ceil()) + time_to_live
 }
 
 /// Where a message goes.
@@ -180,7 +180,9 @@ pub(crate) struct Delayed {
     pub(crate) time: Instant,
     /// How often the dispatch was postponed.
     pub(crate) waits: u64,
-    /// Milliseconds from `time` until it expires; infinity if it does not.
+    /// When it expires; infinity if it does not.
+    pub(crate) expires: Instant,
+    /// The milliseconds that it was given to live. Rescheduling counts them from the new time.
     pub(crate) time_to_live: f64,
     /// The dedupe key that `enqueue` was given.
     pub(crate) seen: Option<Rc<str>>,
@@ -210,7 +212,7 @@ impl Delayed {
 
     /// The message with another delivery time, as requested at `now`.
     pub(crate) fn rescheduled(self, at: Instant, now: Instant) -> Self {
-        Self { time: at, waits: 0, time_to_live: self.time_to_live + overdue(at, now), ..self }
+        Self { time: at, waits: 0, expires: expires(at, now, self.time_to_live), ..self }
     }
 
     pub(crate) fn row(&self, time: Instant) -> Row {
@@ -218,7 +220,7 @@ impl Delayed {
             message_type: Rc::clone(&self.message_type),
             id: self.id,
             time,
-            expires: self.time + self.time_to_live,
+            expires: self.expires,
             headers: self.headers.clone(),
             body: self.body.clone(),
         }

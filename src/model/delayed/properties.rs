@@ -21,6 +21,7 @@ const ORDERED: &str = "ordered";
 const DEDUPE_ID: &str = "dedupeId";
 /// In epoch milliseconds. Not a duration, because the store moves a message's time after a failed dispatch.
 const EXPIRES_AT: &str = "expiresAt";
+const TIME_TO_LIVE: &str = "timeToLive";
 
 impl From<Delayed> for DelayedMessage {
     fn from(delayed: Delayed) -> Self {
@@ -35,7 +36,9 @@ impl From<Delayed> for DelayedMessage {
             }
         };
         properties.extend(delayed.seen.as_ref().map(|id| (DEDUPE_ID, Rc::clone(id))));
-        properties.extend((delayed.time + delayed.time_to_live).to_u64().map(|at| (EXPIRES_AT, at.to_string().into())));
+        for (name, ms) in [(EXPIRES_AT, delayed.expires), (TIME_TO_LIVE, delayed.time_to_live)] {
+            properties.extend(ms.to_u64().map(|ms| (name, ms.to_string().into())));
+        }
         Self {
             message_id: text(delayed.id),
             destination,
@@ -51,7 +54,7 @@ impl From<Delayed> for DelayedMessage {
 
 impl DelayedMessage {
     /// A property by name. Every message has `messageType`. One for a queue also has `priority`, and may have `key`,
-    /// `ordered`, `dedupeId` and `expiresAt`.
+    /// `ordered`, `dedupeId`, `expiresAt` and `timeToLive`.
     pub fn property(&self, name: &str) -> Option<&Rc<str>> {
         self.properties.iter().find(|(other, _)| &**other == name).map(|(_, value)| value)
     }
@@ -85,6 +88,8 @@ impl DelayedMessage {
             }
             Some(_) => return Err("its property `priority` is no number from 1 to 10"),
         };
+        let ms = |name: &str, default: f64| self.property(name).and_then(|ms| ms.parse().ok()).map_or(default, float);
+        let expires = ms(EXPIRES_AT, NEVER);
         Ok(Delayed {
             place: Place { at: self.time, stamp: 0 },
             to,
@@ -95,7 +100,8 @@ impl DelayedMessage {
             body: self.body.clone(),
             time: self.time,
             waits: self.number_of_retries,
-            time_to_live: self.property(EXPIRES_AT).and_then(|at| at.parse().ok()).map_or(NEVER, float) - self.time,
+            expires,
+            time_to_live: ms(TIME_TO_LIVE, expires - self.time),
             seen: self.property(DEDUPE_ID).cloned(),
             handoff: None,
         })

@@ -122,7 +122,9 @@ impl Run {
         let columns = Columns::read(std::array::from_fn(|_| fields.any()))?;
         let (time, waits) = (fields.float()?, fields.number()?);
         let (stamps, seen) = (read_stamps(key, &fields.any())?, fields.optional_text()?);
-        let time_to_live = fields.any().number().unwrap_or(NEVER);
+        let until_expiry = fields.any().number().unwrap_or(NEVER);
+        // Older records end here.
+        let time_to_live = fields.any().number().unwrap_or(until_expiry);
         columns.check(stamps.len())?;
         if to.side() != key.side {
             return Err(Unreadable::Field("it does not go where its key says"));
@@ -137,6 +139,7 @@ impl Run {
             body: row.body,
             time,
             waits,
+            expires: time + until_expiry,
             time_to_live,
             seen: seen.clone(),
             handoff: None,
@@ -187,6 +190,7 @@ pub(crate) fn record(messages: &[Rc<Delayed>]) -> Value {
         record::value(first.waits),
         if follow { Value::null() } else { stamps() },
         record::optional(first.seen.as_deref()),
+        Value::from(first.expires - first.time),
         Value::from(first.time_to_live),
     ])
 }

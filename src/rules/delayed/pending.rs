@@ -86,7 +86,7 @@ fn length(messages: &[Rc<Delayed>]) -> usize {
         delayed.place == Place { stamp: *stamp, ..first.place }
             && delayed.to == first.to
             && (delayed.is_named, delayed.time, delayed.waits) == (first.is_named, first.time, first.waits)
-            && delayed.time_to_live == first.time_to_live
+            && (delayed.expires, delayed.time_to_live) == (first.expires, first.time_to_live)
             && delayed.seen.is_none()
     };
     let alike = messages.iter().zip(first.place.stamp..).take_while(is_like_first);

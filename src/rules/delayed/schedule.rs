@@ -8,7 +8,7 @@ use super::handoff;
 use super::runs::delete_marked;
 use crate::base::{EndpointId, Error, ErrorCode, Value};
 use crate::model::delayed::run::Mark;
-use crate::model::delayed::{Place, marks_of, overdue};
+use crate::model::delayed::{Place, expires, marks_of};
 use crate::model::message::count;
 use crate::model::{Conversation, Delay, Delayed, EndpointRecord, Handoff, Number, OutgoingMessage, RunKey, To};
 use crate::store::{Change, Key, StoreName};
@@ -45,7 +45,8 @@ pub(crate) fn schedule(
             body: message.body.clone(),
             time: at,
             waits: 0,
-            time_to_live: time_to_live + overdue(at, work.now),
+            expires: expires(at, work.now, time_to_live),
+            time_to_live,
             seen: seen.cloned(),
             handoff: (!is_built_in).then(Handoff::default),
         };

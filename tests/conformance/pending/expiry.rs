@@ -5,6 +5,8 @@ use pocket_broker::definitions::{QueueLimits, QueueOptions};
 use pocket_broker::store::StoreName;
 use pocket_broker::{Delay, EnqueueOptions, FailureKind, Next, Report};
 
+use super::super::custom_store::delivery::settings;
+use super::super::support::custom_store::settle;
 use super::super::support::shop::{Shop, keyed, show_all, top_of};
 use super::*;
 
@@ -16,6 +18,7 @@ mount! {
     expiry_ends_a_hold_and_a_retry_wait,
     a_running_message_expires_only_if_its_handler_fails,
     a_delayed_message_lives_from_its_due_time,
+    a_rescheduled_message_lives_from_its_new_time,
     the_queue_gives_the_default,
     a_handled_message_leaves_no_due_row,
     many_lanes_expire_in_one_poll,
@@ -145,6 +148,32 @@ async fn a_delayed_message_lives_from_its_due_time(shop: &Shop) {
     assert_eq!(drain(&shop.broker).await, ["in time"]);
     shop.pass(1_001.0).await;
     assert_eq!(states(&shop.broker, &all()).await, ["nobody was there failed"]);
+}
+
+async fn a_rescheduled_message_lives_from_its_new_time(shop: &Shop) {
+    let store = shop.elsewhere();
+    for is_custom in [false, true] {
+        let tab = if is_custom { shop.tab_with(settings(), &store).await } else { shop.another_tab().await };
+        // Its first time is in the past. Setting the clock back keeps it from being dispatched.
+        let options = EnqueueOptions { delay: Some(Delay::At(shop.clock().now() - 5_000.0)), ..keyed("a") };
+        let transaction = tab.begin().expect("it is open");
+        let ids = enqueue_in(&transaction, shop.message("DEFAULT", "m"), expiring(100.0, options)).await;
+        let id = ids.expect("it is accepted")[0].to_string();
+        transaction.commit().await.expect("it commits");
+        shop.clock().advance(-6_000.0);
+        settle().await;
+        assert_eq!(store.bodies().len(), usize::from(is_custom));
+        assert!(tab.reschedule(&id, shop.clock().now() + 1_000.0).await.expect("it can be rescheduled"));
+        for (ms, state) in [(1_099.0, "m ready"), (1.0, "m failed")] {
+            settle().await;
+            shop.clock().advance(ms);
+            tab.poll().await.expect("it can poll");
+            settle().await;
+            assert_eq!(states(&tab, &all()).await, [state]);
+        }
+        cancel(&tab, &all()).await;
+        tab.close().await;
+    }
 }
 
 async fn the_queue_gives_the_default(shop: &Shop) {
