@@ -69,11 +69,7 @@ impl Redrive {
         work.after_others()?;
         let queues = error_queue::queues(work)?;
         let (numbers, next) = match &self.key {
-            Some(key) => {
-                let mut lanes = by_key::lanes(work, None, key)?;
-                sort_by_key(&mut lanes, |lane| lane.side(ROLE).map_or(0, |side| side.last_order));
-                (lanes.iter().map(|lane| lane.number).collect(), None)
-            }
+            Some(key) => (by_key::lanes(work, None, key)?.iter().map(|lane| lane.number).collect(), None),
             None => self.page(work, queues)?,
         };
         let mut count = 0;
@@ -116,7 +112,8 @@ impl Redrive {
     }
 }
 
-/// The readable messages of these lanes that match the filter. Their records and destinations are read together.
+/// The readable messages of these lanes that match the filter, in the order in which they failed. Their records and
+/// destinations are read together.
 pub(super) fn candidates(
     work: &mut UnitOfWork<'_>,
     numbers: &[u64],
@@ -130,6 +127,8 @@ pub(super) fn candidates(
             .map(|found| candidates.extend(found.flatten()))
     })?;
     read_targets_ahead(work, &candidates)?;
+    // Lane numbers do not give that order: each context has its own block of them.
+    sort_by_key(&mut candidates, |candidate| candidate.order);
     Ok(candidates)
 }
 
@@ -137,6 +136,7 @@ pub(super) fn candidates(
 pub(super) struct Candidate {
     /// The number of its lane in the error queue.
     number: u64,
+    order: u64,
     failed: Rc<FailedAt>,
     row: Row,
 }
@@ -144,17 +144,17 @@ pub(super) struct Candidate {
 impl Candidate {
     fn read(work: &mut UnitOfWork<'_>, number: u64, filter: &FailedFilter, discard: bool) -> Outcome<Option<Self>> {
         let Some(conversation) = work.conversation(number)? else { return Ok(None) };
-        let unread = conversation.side(ROLE).filter(|side| side.cursor < side.visible_end()).map(|side| side.cursor);
+        let unread = conversation.side(ROLE).filter(|side| side.cursor < side.visible_end());
         let failed = conversation.failed().filter(|failed| filter.has(failed) && (discard || !failed.is_quarantined()));
-        let (Some(failed), Some(first)) = (failed.cloned(), unread) else { return Ok(None) };
-        let unread = Unread::read(work, conversation.id_of(ROLE), (Class::Received, first))?;
+        let (Some(failed), Some(side)) = (failed.cloned(), unread) else { return Ok(None) };
+        let unread = Unread::read(work, conversation.id_of(ROLE), (Class::Received, side.cursor))?;
         let is_meant = filter.message_id.as_ref().is_none_or(|wanted| **wanted == *text(unread.row.id));
-        Ok(is_meant.then_some(Self { number, failed, row: unread.row }))
+        Ok(is_meant.then_some(Self { number, order: side.first_order, failed, row: unread.row }))
     }
 
     /// Returns the message to where it failed. False: that endpoint or queue is gone, and the message stays.
     pub(super) fn give_back(self, work: &mut UnitOfWork<'_>) -> Outcome<bool> {
-        let Self { number, failed, row } = self;
+        let Self { number, failed, row, .. } = self;
         let Some(conversation) = work.conversation(number)? else { return Ok(false) };
         let Some((mut target, role)) = source(work, &failed)? else {
             work.changes.notification.failed.push(failed.notification(text(row.id)));

@@ -4,7 +4,7 @@
 use std::rc::Rc;
 
 use super::{PAGE, Part, Scope, after_key, page};
-use crate::base::{EndpointId, sort_by_key};
+use crate::base::EndpointId;
 use crate::model::lane::ROLE;
 use crate::model::{Class, Conversation, Due, Retry, RowAddress};
 use crate::rules::{by_key, removal, resume};
@@ -36,8 +36,7 @@ pub(super) fn end_pauses(work: &mut UnitOfWork<'_>, scope: &Scope<'_>) -> Outcom
 }
 
 /// Redrives the messages of those lanes that failed in the queue, in the order in which they failed.
-fn give_back(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, mut lanes: Vec<Conversation>) -> Outcome<u64> {
-    sort_by_key(&mut lanes, |lane| lane.side(ROLE).map_or(0, |side| side.last_order));
+fn give_back(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, lanes: Vec<Conversation>) -> Outcome<u64> {
     let mut numbers = Vec::new();
     for lane in lanes.iter().filter(|lane| scope.has_failed(lane)) {
         let cursor = lane.side(ROLE).map_or(0, |side| side.cursor);

@@ -19,6 +19,7 @@ mount! {
     d31_a_message_moves_and_its_conversation_goes_on,
     d31_discarding_deletes,
     d31_filters_and_limits,
+    messages_come_back_in_the_order_in_which_they_failed,
     d31_system_messages_never_move,
     d31_what_comes_back_is_first_and_may_fail_again,
     d31_what_else_its_lane_has_goes_along,
@@ -89,6 +90,23 @@ async fn d31_what_comes_back_is_first_and_may_fail_again(shop: &Shop) {
     back(shop).await;
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1", "0 Note 1 m2", "0 Note 2 m3"]);
     shop.end(&dialog.target).await;
+}
+
+async fn messages_come_back_in_the_order_in_which_they_failed(shop: &Shop) {
+    let tab = shop.another_tab().await;
+    for body in ["1", "2", "3"] {
+        shop.enqueue_key("kitchen", "a", body).await;
+    }
+    for broker in [&shop.broker, &tab, &shop.broker] {
+        let transaction = broker.begin().expect("the broker is open");
+        transaction.receive("kitchen", top_of(1)).await.expect("the queue is on");
+        let failure = failure(FailureKind::Unrecoverable);
+        transaction.recover(failure, Recoverability::default()).await.expect("it can be stored");
+    }
+    assert_eq!(shop.broker.return_to_source(&FailedFilter::default()).await.expect("it works"), 3);
+    let rows = shop.broker.receive("kitchen", top_of(3), None).await.expect("the queue is on");
+    assert_eq!(show_all(&rows), ["0 DEFAULT 0 1", "0 DEFAULT 1 2", "0 DEFAULT 2 3"]);
+    tab.close().await;
 }
 
 async fn d31_system_messages_never_move(shop: &Shop) {

@@ -41,10 +41,7 @@ impl Search<'_> {
                     after.unbury(&ends, unbury.discard);
                     (after, None)
                 };
-                let chosen = counts.flat_map(|count| subsets(&buried, count));
-                // They go in the order of their numbers. Where several tabs dispatch at a time, these are of blocks that each of them has.
-                let in_order = |ends| if model.is_elsewhere { orders(ends) } else { vec![ends] };
-                chosen.flat_map(in_order).map(taken).collect()
+                counts.flat_map(|count| subsets(&buried, count)).map(taken).collect()
             }
             (Call::Begin(begin), None) if model.reused(begin).is_none() => {
                 let unborn = self.names.services.iter().filter(|(id, services)| {
