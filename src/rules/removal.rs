@@ -10,7 +10,7 @@ use std::rc::Rc;
 use crate::base::{EndpointId, Value};
 use crate::model::lane::ROLE;
 use crate::model::message::{self, count};
-use crate::model::{Class, Conversation, EndpointRecord, InFlight, RUN_ROWS, System, SystemRow};
+use crate::model::{AttemptCounts, Class, Conversation, EndpointRecord, InFlight, RUN_ROWS, System, SystemRow};
 use crate::rules::{poison, recoverability, sweep};
 use crate::store::{Change, StoreName};
 use crate::work::change_set::Taken;
@@ -88,9 +88,14 @@ pub(crate) fn remove(work: &mut UnitOfWork<'_>, id: EndpointId, class: Class, fr
         }
         recoverability::forget(work, id, side);
     }
-    if is_removed(first) && !has_marked_rows(side) {
+    if is_removed(first) {
+        let (counts, is_marked) = (side.attempt_counts, has_marked_rows(side));
         // The attempts were at this message, and must not count against the next.
         poison::settle(work, side)?;
+        if is_marked {
+            // A handler has got other rows too, and may still be running.
+            side.attempt_counts = AttemptCounts { rollbacks: 0, unfinished: 0, ..counts };
+        }
     }
     let left = side.unread + side.held_count() + side.kept;
     // Each remaining run has at least one of the remaining rows.

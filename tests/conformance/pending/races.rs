@@ -20,6 +20,7 @@ mount! {
 
 mount_with_locks! {
     the_message_of_a_dead_tab_can_be_cancelled_and_its_commit_is_refused,
+    cancel_ends_the_rollbacks_of_a_message_that_a_dead_tab_had,
     cancel_asks_for_locks_only_once,
     a_reader_that_ends_late_leaves_the_next_one_protected,
 }
@@ -122,6 +123,18 @@ async fn the_message_of_a_dead_tab_can_be_cancelled_and_its_commit_is_refused(sh
     assert_eq!(cancel(&shop.broker, &id_of(&shop.broker, "1").await).await, 1);
     refused(frozen.commit().await, ErrorCode::TransactionClosed);
     assert_eq!(drain(&shop.broker).await, ["0", "2"]);
+    tab.close().await;
+}
+
+async fn cancel_ends_the_rollbacks_of_a_message_that_a_dead_tab_had(shop: &Shop) {
+    let tab = shop.another_tab().await;
+    enqueue_many(shop, 0..2, keyed("a")).await;
+    handle(&shop.broker, 1).await.0.fail(None).await;
+    let (_dead, _) = handle(&tab, 2).await;
+    shop.host_locks().of_tab(2).slip();
+    assert_eq!(shop.queue(QUEUE).await.consecutive_rollbacks, 1);
+    assert_eq!(cancel(&shop.broker, &id_of(&shop.broker, "0").await).await, 1);
+    assert_eq!(shop.queue(QUEUE).await.consecutive_rollbacks, 0);
     tab.close().await;
 }
 
