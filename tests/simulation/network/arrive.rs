@@ -58,6 +58,9 @@ async fn arrive(world: Rc<World>, tab: Rc<Tab>, broker: Rc<Broker>, packet: Pack
 impl World {
     /// What a message has come to. `is_asked`: somebody waits for it.
     fn take(&self, from: usize, to: usize, envelope: MessageEnvelope, delivery: Delivery, is_asked: bool) -> Answer {
+        if matches!(delivery, Delivery::Stored(_)) {
+            self.places[to].stored.update(|stored| stored + 1);
+        }
         match delivery {
             Delivery::Stored(acknowledgement) | Delivery::Repeated(acknowledgement) if is_asked => {
                 self.note(&envelope, acknowledgement.as_ref());

@@ -77,7 +77,10 @@ impl Run {
         // What was seen before is not what is.
         world.places.iter().for_each(|place| _ = place.seen.take());
         loop {
-            let is_over = |place: &super::world::Place| place.seen.borrow().as_ref().is_some_and(&is_right);
+            // A look says nothing of the messages that have arrived since it began.
+            let is_over = |place: &super::world::Place| {
+                place.seen.borrow().as_ref().is_some_and(|seen| seen.stored == place.stored.get() && is_right(seen))
+            };
             if world.net.is_empty() && world.places.iter().all(is_over) {
                 return Ok(());
             }
@@ -156,6 +159,7 @@ async fn look(world: Rc<World>, tab: Rc<Tab>) {
     }
     give_routes(&world, &tab, &broker);
     while !broker.is_closed() {
+        let stored = world.places[tab.place].stored.get();
         let received = actor.drain().await;
         // What was to be sent later, and came too late.
         if let Err(error) = broker.discard_failed(&FailedFilter::default()).await {
@@ -181,7 +185,7 @@ async fn look(world: Rc<World>, tab: Rc<Tab>) {
         for (handle, _) in &to_end {
             actor.end_plainly(handle).await;
         }
-        let seen = Seen { received: received + to_end.len(), outside: outside.collect(), ends };
+        let seen = Seen { stored, received: received + to_end.len(), outside: outside.collect(), ends };
         world.places[tab.place].seen.replace(Some(seen));
         world.sleep(id, LOOK).await;
     }

@@ -79,6 +79,7 @@ fn place(chance: &mut Chance, seed: u64, number: usize, brokers: usize, actions:
         id,
         tabs: Vec::new().into(),
         left: Cell::new(actions),
+        stored: Cell::new(0),
         seen: None.into(),
     }
 }

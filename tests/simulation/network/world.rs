@@ -62,6 +62,8 @@ pub(crate) struct Place {
     pub(crate) tabs: RefCell<Vec<Rc<Tab>>>,
     /// So much its applications have still to do.
     pub(crate) left: Cell<usize>,
+    /// How many messages of other brokers it has stored.
+    pub(crate) stored: Cell<u64>,
     /// What was seen last, once it is calm.
     pub(crate) seen: RefCell<Option<Seen>>,
 }
@@ -69,6 +71,8 @@ pub(crate) struct Place {
 /// What there is in a broker at rest.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Seen {
+    /// [`Place::stored`] when the look began.
+    pub(crate) stored: u64,
     /// Messages that were received meanwhile.
     pub(crate) received: usize,
     /// What waits to be transmitted, and why.
