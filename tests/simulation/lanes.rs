@@ -164,6 +164,7 @@ impl Model {
         let first = waiting().filter(|row| !row.is_system()).map(|row| row.number).min();
         let base = first.unwrap_or(side.next_expected);
         self.failures.remove(end);
+        self.removed.remove(end);
         let Some(side) = self.world.sides.get_mut(end) else { return counts };
         side.rows.retain(|row| row.status == 1 && row.kind != "DialogTimer");
         side.held.retain(|row| row.kind != "DialogTimer");
@@ -180,6 +181,7 @@ impl Model {
     pub(crate) fn remove_lane(&mut self, end: &End) {
         let side = self.world.sides.remove(end);
         self.failures.remove(end);
+        self.removed.remove(end);
         self.spent.extend(side.and_then(|side| side.lane?.handle));
     }
 
@@ -213,17 +215,20 @@ impl Model {
         if self.spent.contains(handle) {
             return end.clone();
         }
-        let fits = |also: &dyn Fn(&Side) -> bool| {
-            let found = self.world.sides.iter().find(|(_, side)| hint.fits(side) && also(side));
+        let fits = |also: &dyn Fn(&End, &Side) -> bool| {
+            let found = self.world.sides.iter().find(|(end, side)| hint.fits(side) && also(end, side));
             found.map(|(end, _)| end.clone())
         };
         // Another reader may have got what was seen.
-        let is_named = |side: &Side| {
+        let is_named = |_: &End, side: &Side| {
             side.lane.as_ref().is_some_and(|lane| {
                 matches!(lane.key, LaneKey::Text(_)) || (lane.key == LaneKey::Plain && hint.is_plain(names))
             })
         };
-        let found = fits(&|side| hint.has_seen(side)).or_else(|| fits(&is_named));
+        let has_had = |end: &End, _: &Side| {
+            self.removed.get(end).is_some_and(|removed| hint.bodies.iter().any(|body| removed.contains(body)))
+        };
+        let found = fits(&|_, side| hint.has_seen(side)).or_else(|| fits(&is_named)).or_else(|| fits(&has_had));
         let Some(found) = found else { return end.clone() };
         self.bind(&found, handle);
         found

@@ -81,6 +81,8 @@ pub(crate) struct Model {
     pub(crate) seen: BTreeMap<(usize, &'static str), (f64, String)>,
     /// Handles of lanes that are gone.
     pub(crate) spent: BTreeSet<Rc<str>>,
+    /// Messages that were cancelled or have expired, by the lane that they left. Whoever saw one there knows its handle.
+    pub(crate) removed: BTreeMap<End, Bodies>,
     pub(crate) has_bin: bool,
     /// What is delayed, in the order in which it will go.
     pub(crate) delayed: Vec<Delayed>,

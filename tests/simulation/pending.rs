@@ -122,6 +122,7 @@ impl Model {
         side.retry.take_if(|retry| retry.row == *row);
         side.rows.retain(|other| other != row);
         side.held.retain(|other| other != row);
+        self.removed.entry(end.clone()).or_default().insert(row.body.clone());
         self.expiries.remove(&row.body);
     }
 
