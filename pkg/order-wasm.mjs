@@ -6,11 +6,11 @@ import { appendFileSync, readFileSync } from "node:fs";
 /** Functions are compared by their pieces of this many bytes. */
 const PIECE = 6;
 /** The bytes of code that count as near. */
-const WINDOW = 16_000;
+const WINDOW = 18_000;
 /** A piece that more functions have says little, and costs time. */
 const COMMON = 300;
 /** Below 1, a long function with many matches goes before a short one with few. Found by trial. */
-const LENGTH_EXPONENT = 0.9;
+const LENGTH_EXPONENT = 0.91;
 
 const CODE_SECTION = 10;
 
