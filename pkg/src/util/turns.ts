@@ -9,19 +9,26 @@ let last: Promise<unknown> | undefined;
 /** Settles once the results that are being made now are complete. */
 export const allMade = (): Promise<unknown> | undefined => last;
 
-/** By a message, since a hidden page's timers may be a minute late. */
+/** How long a lost message delays the next turn, in milliseconds. */
+const LOST = 50;
+
+/** By a message, since a hidden page's timers may be a minute late. WebKit loses the message if its network process dies. */
 export function nextTurn(): Promise<void> {
   return new Promise((resolve) => {
+    let ports: MessagePort[] = [];
+    const end = (): void => {
+      clearTimeout(timer);
+      for (const port of ports) port.close();
+      resolve();
+    };
+    const timer = setTimeout(end, LOST);
     try {
       const { port1, port2 } = new MessageChannel();
-      port1.onmessage = () => {
-        port1.close();
-        port2.close();
-        resolve();
-      };
+      ports = [port1, port2];
+      port1.onmessage = end;
       port2.postMessage(null);
     } catch {
-      setTimeout(resolve);
+      setTimeout(end);
     }
   });
 }

@@ -1,6 +1,6 @@
 /** Defects that the kill test (torture/) found by chance, each reproduced on purpose. */
 import assert from "node:assert/strict";
-import { inFreshPage, withPages } from "../fixtures/harness.mjs";
+import { inPage, inFreshPage, withPages } from "../fixtures/harness.mjs";
 
 withPages("two tabs do not pass a failing batch back and forth", 2, async (pages) => {
   const name = `batch-${crypto.randomUUID()}`;
@@ -69,4 +69,18 @@ inFreshPage("a commit that WebKit's dying network process leaves unanswered is n
   });
   const { code, details } = await broker.enqueue("work", "once").catch((error) => error);
   h.equal([code, details?.outcome, await broker.count("work")], ["StorageLost", "unknown", 1]);
+});
+
+inPage("messages of a MessageChannel that WebKit's dying network process loses stop neither commits nor a large receive", async (h) => {
+  const broker = await h.open({ definitions: { queues: { work: {} } } });
+  let lost = 0;
+  h.patch(MessagePort.prototype, "postMessage", (original) => function (message, ...rest) {
+    if (message === null) lost += 1;
+    else original.call(this, message, ...rest);
+  });
+  await Promise.all(Array.from({ length: 24 }, (_, n) => broker.enqueue("work", n, { key: n })));
+  h.equal((await broker.drain("work", () => {}, { maxReaders: 4 })).handled, 24);
+  h.ok(lost > 0, "the readers use a MessageChannel");
+  await broker.enqueueMany("work", Array(300).fill("row"));
+  h.equal((await broker.receive("work")).length, 300);
 });
