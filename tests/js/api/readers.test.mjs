@@ -5,28 +5,20 @@ import { inPage, withPages } from "../fixtures/harness.mjs";
 inPage("a handled message costs one storage transaction with one reader, and a share of one with eight", async (h) => {
   // A reader releases a busy key four times a second, which a clock that stands still leaves out of the count.
   const broker = await h.open({ definitions: { queues: { jobs: {} } }, clock: { now: () => 1e12 } });
-  let transactions = 0;
-  h.patch(IDBDatabase.prototype, "transaction", (original) => function (...given) {
-    transactions += 1;
-    return original.apply(this, given);
-  });
+  const { transactions } = h.spy();
   const ownKey = (n) => ({ key: n });
   const cases = [[1, () => ({ key: "a" }), 1.1], [1, ownKey, 1.1], [8, ownKey, 0.35], [8, () => ({ ordered: false }), 0.35]];
   for (const [maxReaders, options, most] of cases) {
     await Promise.all(Array.from({ length: 400 }, (_, n) => broker.enqueue("jobs", n, options(n))));
-    transactions = 0;
+    transactions.length = 0;
     h.equal((await broker.drain("jobs", () => {}, { maxReaders })).handled, 400);
-    h.ok(transactions / 400 <= most, `${transactions} storage transactions with ${maxReaders} readers and ${options}`);
+    h.ok(transactions.length / 400 <= most, `${transactions.length} storage transactions with ${maxReaders} readers and ${options}`);
   }
 });
 
 inPage("spare readers do not look for work after each commit of a busy key, but start at once for a new key", async (h) => {
   const broker = await h.open({ definitions: { queues: { jobs: {} } }, clock: { now: () => 1e12 } });
-  let transactions = 0;
-  h.patch(IDBDatabase.prototype, "transaction", (original) => function (...given) {
-    transactions += 1;
-    return original.apply(this, given);
-  });
+  const { transactions } = h.spy();
   // The pool's own timer never fires, so the count does not depend on the machine's speed.
   h.patch(globalThis, "setTimeout", (original) => (callback, ms, ...rest) => original(ms === 250 ? () => {} : callback, ms, ...rest));
   const activate = async (...given) => {
@@ -37,12 +29,12 @@ inPage("spare readers do not look for work after each commit of a busy key, but 
   for (const run of [activate, (...given) => broker.drain(...given)]) {
     await broker.enqueueMany("jobs", Array.from({ length: 400 }, (_, n) => n), { key: "busy" });
     const other = Promise.withResolvers();
-    transactions = 0;
+    transactions.length = 0;
     await run("jobs", async ([{ body }]) => {
       if (body === "other") other.resolve();
       if (body === 100) await Promise.all([broker.enqueue("jobs", "other", { key: "new" }), other.promise]);
     }, { maxReaders: 8 });
-    h.ok(transactions / 400 <= 1.1, `${transactions} storage transactions`);
+    h.ok(transactions.length / 400 <= 1.1, `${transactions.length} storage transactions`);
     h.equal(await broker.count("jobs"), 0);
   }
 });
