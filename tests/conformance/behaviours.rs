@@ -1,122 +1,121 @@
-//! `docs/behaviours.md` says where each behaviour is shown. Whether that is so.
+//! Checks that the numbered rows of `docs/behaviours.md` and the numbers that tests carry agree.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// A row of one of the page's tables, with those below it that go on with it.
+/// A letter and a number: ('b', 34) is behaviour 34, ('l', 9) is L9.
+type Id = (char, usize);
+
+/// The page's tables in order, each with its letter and its last number.
+const TABLES: [Id; 4] = [('b', 109), ('d', 40), ('l', 19), ('p', 75)];
+
+/// The calls that register a test in JavaScript. `test.skip(` and `test.todo(` are not among them.
+const REGISTERS: [&str; 4] = ["inPage(", "inPageAndWorkers(", "withPages(", "test("];
+
 struct Row {
-    /// "b" for a behaviour, "d" for a decision, "l" for a rule of delayed delivery, "p" for a behaviour of a delayed message store.
-    letter: char,
-    number: usize,
-    /// Where it is shown, or why not.
-    shown: String,
+    id: Id,
+    needs_test: bool,
+}
+
+struct Test {
+    /// The file and line.
+    place: String,
+    /// The numbers in its name and in the comment above it.
+    ids: Vec<Id>,
+    runs: bool,
 }
 
 #[test]
-fn every_number_is_on_the_page_and_every_test_on_it_is_there() {
+fn every_row_has_a_test_and_every_numbered_test_has_a_row() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let page = fs::read_to_string(root.join("docs/behaviours.md")).expect("the page");
-    let sources = sources(&root.join("tests/conformance"));
-    let rows = rows(&page);
+    let rows: Vec<Row> = page.lines().filter_map(row).collect();
+    let files = ["src", "tests/conformance", "tests/js"].into_iter().flat_map(|folder| files(&root.join(folder)));
+    let tests: Vec<Test> = files.flat_map(|file| tests_in(&file)).collect();
+
     let mut problems = Vec::new();
-    for (letter, last) in [('b', 109), ('d', 40), ('l', 19), ('p', 75)] {
-        let numbers: Vec<usize> = rows.iter().filter(|row| row.letter == letter).map(|row| row.number).collect();
+    for (letter, last) in TABLES {
+        let numbers: Vec<usize> = rows.iter().filter(|row| row.id.0 == letter).map(|row| row.id.1).collect();
         if numbers != (1..=last).collect::<Vec<_>>() {
             problems.push(format!("{letter}1 to {letter}{last} should have a row each, in order: {numbers:?}"));
         }
     }
-    for row in &rows {
-        let Row { letter, number, shown } = row;
-        let links: Vec<(&str, &str)> = shown.split('[').filter_map(link).collect();
-        let excuse = ["Not there yet: ", "No meaning here: "].into_iter().find(|excuse| shown.starts_with(excuse));
-        if links.is_empty() && excuse.is_none() {
-            problems.push(format!("{letter}{number} names no test, and does not say why"));
+    let tested: BTreeSet<&Id> = tests.iter().filter(|test| test.runs).flat_map(|test| &test.ids).collect();
+    for Row { id: (letter, number), .. } in rows.iter().filter(|row| row.needs_test && !tested.contains(&row.id)) {
+        problems.push(format!("{letter}{number} has no test that runs, and is not marked \"Not applicable\""));
+    }
+    for Test { place, ids, .. } in &tests {
+        for (letter, number) in ids.iter().filter(|id| rows.iter().all(|row| row.id != **id)) {
+            problems.push(format!("{place} carries {letter}{number}, which has no row"));
         }
-        for (name, target) in &links {
-            if let Err(problem) = shows(root, row, name, target) {
-                problems.push(format!("{letter}{number}: {problem}"));
-            }
-        }
-        let names =
-            sources.iter().flat_map(|source| source.split("fn ").skip(1)).filter_map(|rest| rest.split('(').next());
-        let forgotten = names.filter(|name| carries(name, row) && links.iter().all(|(link, _)| link != name));
-        problems.extend(forgotten.map(|name| format!("{letter}{number} does not name {name}")));
     }
     assert!(problems.is_empty(), "docs/behaviours.md:\n{}", problems.join("\n"));
 }
 
-/// The rows of all tables. One whose first two cells are empty, "| | | [`…`](…) |", goes on with the row above it.
-fn rows(page: &str) -> Vec<Row> {
-    let mut rows: Vec<Row> = Vec::new();
-    for line in page.lines() {
-        if let Some(more) = line.strip_prefix("| | | ") {
-            let last = rows.last_mut().expect("a row to go on with");
-            last.shown.push_str(more);
-        } else {
-            rows.extend(row(line));
-        }
-    }
-    rows
-}
-
-/// "| 34 | What it is. | Where it is shown. |", with a D, an L or a P in front of the number of what is no behaviour of Service Broker.
+/// Reads "| 34 | Text. |" or "| L9 | Text. |".
 fn row(line: &str) -> Option<Row> {
-    let mut cells = line.strip_prefix("| ")?.strip_suffix(" |")?.split(" | ");
-    let (number, _, shown) = (cells.next()?, cells.next()?, cells.next()?);
-    let (letter, number) = match number.split_at_checked(1) {
-        Some(("D", number)) => ('d', number),
-        Some(("L", number)) => ('l', number),
-        Some(("P", number)) => ('p', number),
-        _ => ('b', number),
-    };
-    let number = number.parse().ok()?;
-    assert!(cells.next().is_none(), "a row has three cells: {line}");
-    Some(Row { letter, number, shown: shown.to_owned() })
+    let (number, text) = line.strip_prefix("| ")?.split_once(" | ")?;
+    let id = number.parse().ok().map(|number| ('b', number)).or_else(|| id(number))?;
+    Some(Row { id, needs_test: !text.starts_with("Not applicable: ") })
 }
 
-/// The name and the target of a link, after its "[".
-fn link(text: &str) -> Option<(&str, &str)> {
-    let (name, rest) = text.split_once("](../")?;
-    Some((name.trim_matches(['`', '“', '”']), rest.split_once(')')?.0))
+/// Reads a word such as "l09" or "L9".
+fn id(word: &str) -> Option<Id> {
+    let mut characters = word.chars();
+    let letter = characters.next()?.to_ascii_lowercase();
+    let number = characters.as_str().parse().ok()?;
+    TABLES.iter().any(|table| table.0 == letter).then_some((letter, number))
 }
 
-/// What registers a test in JavaScript. Whatever else a line begins with, as one that is skipped does, is none.
-const ACTIVE: [&str; 4] = ["inPage(", "inPageAndWorkers(", "withPages(", "test("];
-
-/// A test has to carry the row's number, in its name or in the comment before it.
-fn shows(root: &Path, row: &Row, name: &str, target: &str) -> Result<(), String> {
-    let source = fs::read_to_string(root.join(target)).map_err(|problem| format!("{target}: {problem}"))?;
-    let lines: Vec<&str> = source.lines().map(str::trim_start).collect();
-    // Some are made for several cases, which stand behind the title.
-    let (titles, is_script) = ([format!("\"{name}\","), format!("`{name} (${{")], target.ends_with(".mjs"));
-    let is_it = |line: &&str| {
-        if is_script {
-            ACTIVE.iter().any(|call| {
-                line.strip_prefix(call).is_some_and(|rest| titles.iter().any(|title| rest.starts_with(title)))
-            })
-        } else {
-            line.split_once("fn ").is_some_and(|(_, rest)| rest.split('(').next() == Some(name))
-        }
-    };
-    let place = lines.iter().position(is_it).ok_or_else(|| format!("{target} has no test {name:?} that runs"))?;
-    let comment = lines[..place].iter().rev().take_while(|line| line.starts_with("//"));
-    if carries(&name.to_lowercase(), row) || comment.clone().any(|line| carries(&line.to_lowercase(), row)) {
-        return Ok(());
+/// The tests of a Rust file or of a JavaScript test file.
+fn tests_in(file: &Path) -> Vec<Test> {
+    let path = file.to_string_lossy();
+    let is_script = path.ends_with(".test.mjs");
+    if !is_script && !path.ends_with(".rs") {
+        return Vec::new();
     }
-    Err(format!("{name} in {target} carries the number neither in its name nor in the comment before it"))
+    let source = fs::read_to_string(file).expect("a source file");
+    let lines: Vec<&str> = source.lines().map(str::trim_start).collect();
+    let mounted = mounted(&lines);
+    let test_at = |index: usize| {
+        let is_preamble = |line: &&str| line.starts_with("//") || line.starts_with("#[") || *line == "async_test! {";
+        let above: Vec<&str> = lines[..index].iter().rev().copied().take_while(is_preamble).collect();
+        let (name, runs) =
+            if is_script { script_test(lines[index])? } else { rust_test(lines[index], &above, &mounted)? };
+        let words =
+            above.iter().chain([&name]).flat_map(|text| text.split(|letter: char| !letter.is_ascii_alphanumeric()));
+        Some(Test { place: format!("{path}:{}", index + 1), ids: words.filter_map(id).collect(), runs })
+    };
+    (0..lines.len()).filter_map(test_at).collect()
 }
 
-/// Whether a text has the number among its words: b7, b07.
-fn carries(text: &str, row: &Row) -> bool {
-    text.split(|character: char| !character.is_ascii_alphanumeric())
-        .filter_map(|word| word.strip_prefix(row.letter))
-        .any(|digits| digits.parse() == Ok(row.number))
+/// The title of the test that a line registers, and whether it runs.
+fn script_test(line: &str) -> Option<(&str, bool)> {
+    let arguments = REGISTERS.iter().find_map(|call| line.strip_prefix(call))?;
+    let quote = ["\"", "`", "'"].into_iter().find(|quote| arguments.starts_with(quote))?;
+    let (title, rest) = arguments[1..].split_once(&format!("{quote},"))?;
+    Some((title, !["skip: true", "skip: \"", "todo:"].iter().any(|option| rest.contains(option))))
 }
 
-/// What the files of a folder, and of those in it, say.
-fn sources(folder: &Path) -> Vec<String> {
+/// The name of the test that a line declares, and whether it runs. A helper is no test, whatever its comment cites.
+fn rust_test<'a>(line: &'a str, above: &[&str], mounted: &[&str]) -> Option<(&'a str, bool)> {
+    let name = line.split_once("fn ").filter(|_| !line.starts_with("//"))?.1.split('(').next()?;
+    let is_marked = above.iter().chain([&line]).any(|line| *line == "#[test]" || line.starts_with("async_test! {"));
+    let is_test = is_marked || mounted.contains(&name);
+    is_test.then(|| (name, !above.iter().any(|line| line.starts_with("#[ignore"))))
+}
+
+/// The names that a file lists in `mount!` and its variants.
+fn mounted<'a>(lines: &[&'a str]) -> Vec<&'a str> {
+    let starts = (0..lines.len()).filter(|index| lines[*index].starts_with("mount") && lines[*index].ends_with("! {"));
+    let listed = starts.flat_map(|start| lines[start + 1..].iter().take_while(|line| **line != "}"));
+    listed.filter_map(|line| line.strip_suffix(',')).collect()
+}
+
+/// The files in a folder and below it, without installed packages.
+fn files(folder: &Path) -> Vec<PathBuf> {
     let paths = fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("an entry").path());
-    let of =
-        |path: PathBuf| if path.is_dir() { sources(&path) } else { vec![fs::read_to_string(&path).expect("a file")] };
-    paths.flat_map(of).collect()
+    let own = paths.filter(|path| !path.ends_with("node_modules"));
+    own.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
 }
