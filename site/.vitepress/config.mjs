@@ -34,9 +34,9 @@ export default defineConfig({
     search: { provider: "local", options: { detailedView: true } },
     notFound: { quote: "Try the search, or start from the first page." },
     outline: [2, 3],
-    nav: [{ text: "Guide", link: "/docs/quick-start", activeMatch: "^/docs/" }, typescript, rust],
+    nav: [{ text: "Guide", link: "/", activeMatch: "^/($|docs/)" }, typescript, rust],
     sidebar: {
-      "/": guide,
+      "/": [{ text: "Start", items: [{ text: "Quick start", link: "/" }] }, ...guide],
       "/api/": [
         { text: "Entry points", items: ENTRIES.map(({ name }) => ({ text: name, link: `/api/${name}/` })) },
         { text: "Main interfaces", items: interfaces.map((name) => ({ text: name, link: `/api/pocket-broker/interfaces/${name}` })) },

@@ -50,6 +50,12 @@ test("the quick start is ten lines at most, and the same in the package", () => 
   assert.equal(first("pkg/README.md"), first("README.md"));
 });
 
+test("the README's other programs are ten lines at most, too", () => {
+  const { programs } = plan(read("README.md"));
+  assert.ok(programs.length > 1);
+  for (const { code } of programs) assert.ok(code.trim().split("\n").length <= 10, code);
+});
+
 test("the errors page is what `node site/errors.mjs` generates", () => assert.equal(read("docs/errors.md"), errorsPage()));
 
 /** Rows of the fault tables that cite no test, and citations that are not part of a test's title. */
