@@ -15,6 +15,7 @@ const ROWS = 100;
 const TICK = 250;
 /** A breaker that is not at rest. */
 const ALARMED = '.breakers .chip:not([data-state="disarmed"])';
+const BREAKER = { disarmed: "OK", armed: "failing", triggered: "triggered" };
 
 /** @param {Broker} broker @param {string} queue */
 async function rowsOf(broker, queue) {
@@ -57,12 +58,12 @@ function show({ queues, waiting, count, arrived, failed, stats }, now) {
   setText(byId("waiting-more"), more > 0 ? `And ${counted(more, "more", "more")}.` : "");
   const take = byId("take");
   take.hidden = arrived.length === 0 && document.activeElement !== take;
-  setText(byId("stats"), `${count} waiting. Since this clock was started: ${stats.delayedDispatched} delivered by this tab.`);
-  showPart("reminders", queues.some(({ name }) => name === REMINDERS), ["there", "dropped"], ["Drop the queue", "Define it again"]);
+  setText(byId("stats"), `${counted(count, "message")} waiting, ${stats.delayedDispatched} delivered by this tab on this clock.`);
+  showPart("reminders", queues.some(({ name }) => name === REMINDERS), ["exists", "dropped"], ["Drop the queue", "Create it again"]);
   showPart("desk", queues.some(({ name, isReceiveEnabled }) => name === DESK.queue && isReceiveEnabled), ["on", "off"], ["Switch it off", "Switch it on"]);
   for (const [name, state] of Object.entries(stats.breakers)) {
     const chip = byId(`breaker-${name}`);
-    setText(chip, state);
+    setText(chip, BREAKER[state]);
     chip.dataset.state = state;
   }
 }
@@ -133,7 +134,7 @@ function createFailed({ messageId, body, failedQueue, exceptionMessage, attempts
   return el("tr", { role: "row", "data-what": what, "data-message": messageId },
     named(what, failedQueue),
     cell("t-why", exceptionMessage, ...(attempts > 1 ? [" ", el("span", { class: "t-to" }, `tried ${counted(attempts, "time")}`)] : [])),
-    cell("t-do", ...buttons(what, [["return", "Return to source"], ["discard", "Discard"]])));
+    cell("t-do", ...buttons(what, [["return", "Retry"], ["discard", "Discard"]])));
 }
 
 /**

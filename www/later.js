@@ -102,8 +102,8 @@ function wireClock() {
     byId("jumps").hidden = !clock;
     reopen(() => clock);
     void act("Switch the clock", async () => log(clock
-      ? "The clock stands still in this tab, until you let it jump. Other tabs keep their own."
-      : "The wall clock again. What came while the clock was ahead stays where it is."));
+      ? "The clock stands still in this tab until you press a Jump button."
+      : "Back on the real clock. Delivered messages stay delivered."));
   });
   byId("jumps").addEventListener("click", (event) => {
     const jump = JUMPS[pressed(event).action ?? ""];
@@ -136,8 +136,8 @@ function wireStore() {
     mendParts();
     reopen((clock) => clock);
     void act("Switch the store", async () => log(usesStore()
-      ? "What is scheduled from now on waits in another database."
-      : "What is scheduled from now on waits in the broker’s own database. What the other one has stays there until it is used again."));
+      ? "New messages wait in the custom store."
+      : "New messages wait in the broker’s own database. Those in the custom store stay there until you use it again."));
   };
   isOwn.addEventListener("change", () => {
     chooseStore(isOwn.checked);
@@ -156,27 +156,27 @@ const FAULTS = {
   fetch: {
     fail: failFetching,
     states: ["works", "fails"],
-    broken: "This tab can’t read what is due any more. See the breaker once something is; a second tab delivers it.",
-    mended: "This tab can read what is due again, and does so within 10 s.",
+    broken: "This tab can’t read due messages now. Schedule one, and watch the circuit breakers.",
+    mended: "This tab can read due messages again, and retries within 10 s.",
   },
   store: {
     fail: failStore,
     states: ["works", "fails"],
-    broken: "This tab can’t write to the other database any more. What is scheduled waits in the broker’s own until that can.",
-    mended: "The other database works again, and is tried within 10 s.",
+    broken: "This tab can’t write to the custom store now. New messages wait in the broker’s own database.",
+    mended: "The custom store works again, and is retried within 10 s.",
   },
   deliver: {
     fail: failDelivering,
     states: ["works", "fails"],
-    broken: "This tab has no room for what is delivered any more. It is tried again and again, and then it is in the error queue.",
-    mended: "There is room again. What is in the error queue can be returned.",
+    broken: "This tab simulates a full disk. Due messages are retried, then move to the error queue.",
+    mended: "The disk has room again. You can retry the messages in the error queue.",
   },
 };
 
 /** @param {keyof typeof FAULTS} name @param {boolean} isWhole */
 function setFault(name, isWhole) {
   FAULTS[name].fail(!isWhole);
-  showPart(name, isWhole, FAULTS[name].states, ["Let it fail", "Let it work"]);
+  showPart(name, isWhole, FAULTS[name].states, ["Make it fail", "Repair it"]);
 }
 
 const mendParts = () => FAULT_NAMES.forEach((name) => setFault(name, true));
@@ -187,24 +187,24 @@ function wireBreaking() {
   onPress("reminders-switch", "The queue reminders", async ({ broker }) => {
     if (isMending("reminders-switch")) {
       await later.defineReminders(broker);
-      log("reminders is there again. What failed can return to it.");
+      log("The queue reminders exists again. You can retry its failed messages.");
     } else {
       const unread = await later.dropReminders(broker);
       const along = unread === 0 ? "" : ` with ${counted(unread, "message")} that nobody had received`;
-      log(`reminders was dropped${along}. What is due for it has nowhere to go, and comes into the error queue.`, { kind: "refused" });
+      log(`The queue reminders was dropped${along}. Messages for it move to the error queue when they are due.`);
     }
   });
   onPress("desk-switch", "The queue desk", async ({ broker }) => {
     const isOn = isMending("desk-switch");
     await later.switchDesk(broker, isOn);
-    log(isOn ? "desk is on. What waits to be sent is tried again." : "desk is off: nothing can be sent from it. What is due on the conversation is tried again and again.", { kind: isOn ? "done" : "refused" });
+    log(isOn ? "The queue desk is on." : "The queue desk is off. Due messages of the conversation are retried until it is on.");
   });
   for (const name of FAULT_NAMES) {
     const part = `${name}-switch`;
-    onPress(part, "What this tab pretends", async () => {
+    onPress(part, "Simulate a fault", async () => {
       const isWhole = isMending(part);
       setFault(name, isWhole);
-      log(isWhole ? FAULTS[name].mended : FAULTS[name].broken, { kind: isWhole ? "done" : "refused" });
+      log(isWhole ? FAULTS[name].mended : FAULTS[name].broken);
     });
   }
   byId("failed").addEventListener("click", (event) => {
@@ -212,9 +212,9 @@ function wireBreaking() {
     const messageId = row?.dataset.message;
     if (!row || !messageId) return;
     const what = `“${row.dataset.what}”`;
-    void act(`${action} ${what}`, async ({ broker }) => {
+    void act(`${action === "return" ? "Retry" : "Discard"} ${what}`, async ({ broker }) => {
       if (action === "return") {
-        log(await broker.returnToSource({ messageId }) === 1 ? `${what} went where it was to go.` : `${what} has still nowhere to go: it stays in the error queue.`);
+        log(await broker.returnToSource({ messageId }) === 1 ? `${what} was delivered.` : `${what} stays in the error queue: its destination is still missing.`);
       } else {
         await broker.discardFailed({ messageId });
         log(`${what} was discarded.`);
@@ -231,11 +231,11 @@ async function open(clock) {
   const view = liveLater(broker, () => clock ? clock.now() : Date.now(), (error) => logRefusal("Reading the queues", error));
   broker.addEventListener("message-failed", ({ detail }) => {
     const error = /** @type {{ message?: string }} */ (detail.error);
-    log(`A message could not be delivered. ${error?.message}`, { kind: "refused" });
+    log(`A message could not be delivered. ${error?.message}`, { kind: "note" });
   });
   broker.addEventListener("critical-error", ({ detail }) => {
     const error = /** @type {{ message?: string }} */ (detail.error);
-    log(`The breaker “${detail.source}” has triggered: what is due fails all the time. ${error?.message}`, { kind: "refused" });
+    log(`The breaker “${detail.source}” has triggered after 10 s of failures. ${error?.message}`, { kind: "note" });
     view.refresh();
   });
   broker.addEventListener("message-dropped", ({ detail }) => log(`${detail.reason}`, { kind: "refused" }));
@@ -265,7 +265,7 @@ async function start() {
     });
     const count = await broker.delayed.count();
     if (count > 0) log(`${counted(count, "message was", "messages were")} still waiting from an earlier visit.`, { kind: "note" });
-    setText(byId("state"), "Open.");
+    setText(byId("state"), "");
     const panels = byId("panels");
     panels.inert = false;
     panels.removeAttribute("aria-busy");

@@ -7,7 +7,7 @@ import * as shop from "./shop.js";
 import { liveView } from "./view.js";
 import { log, logRefusal } from "./view-log.js";
 import { chooseOnTray, clearTray, wireTray } from "./view-tray.js";
-import { counted, reason, received, shortId, sideOf } from "./words.js";
+import { counted, reason, received, shortId } from "./words.js";
 
 /** @typedef {import("./broker.js").Broker} Broker */
 /** @typedef {import("./broker.js").EndResult} EndResult */
@@ -28,7 +28,7 @@ async function firstOrder(broker) {
     return;
   }
   await shop.playFirstOrder(broker);
-  log("The database was empty, so one order was played: placed, received, confirmed, and the confirmation received. The conversation is still open.", { kind: "note" });
+  log("The database was empty, so the page placed and confirmed one example order. Its conversation is still open.", { kind: "note" });
 }
 
 /** Runs one action and says what came of it. @param {string} what @param {() => Promise<void>} action */
@@ -43,7 +43,7 @@ async function act(what, action) {
 /** @param {EndResult} result */
 function ended({ discarded, archived }) {
   const parts = [];
-  if (archived > 0) parts.push(`${counted(archived, "row")} archived`);
+  if (archived > 0) parts.push(`${counted(archived, "message")} archived`);
   if (discarded > 0) parts.push(`${counted(discarded, "message")} discarded unread`);
   return parts.length > 0 ? ` (${parts.join(", ")})` : "";
 }
@@ -60,21 +60,21 @@ function wireCounter(broker) {
     void act("Place the order", async () => {
       const handle = await shop.placeOrder(broker, order, String(fields.get("conversation")));
       const info = await broker.conversation(handle).info();
-      log(`The counter sent an order on ${shortId(info?.conversationId ?? handle)}: ${order.count} × ${order.dish}.`);
+      log(`The counter sent an order in conversation ${shortId(info?.conversationId ?? handle)}: ${order.count} × ${order.dish}.`);
     });
   });
 
   byId("counter-receive").addEventListener("click", () => void act("Receive the next answer", async () => {
     const answer = await shop.receiveAnswer(broker);
     if (answer) log(received(answer, "The counter"));
-    else log("Nothing is ready for the counter.", { kind: "note" });
+    else log("Nothing is ready for the counter. Confirm an order in the kitchen first.", { kind: "note" });
   }));
 
   wireConversations("counter-talks", {
-    end: async (handle, id) => log(`The counter ended ${id}${ended(await shop.end(broker, handle, { archive: archiveCopy() }))}. Its rows are gone; the kitchen’s are untouched.`),
+    end: async (handle, id) => log(`The counter ended conversation ${id}${ended(await shop.end(broker, handle, { archive: archiveCopy() }))}. Its messages are deleted; the kitchen keeps its own.`),
     undo: async (handle, id) => {
       const { steps, ...result } = await shop.undoOrders(broker, handle, archiveCopy());
-      log(`The counter undid ${id}, newest row first, and ended it with an error${ended(result)}.`, { steps: steps.length > 0 ? steps : ["no rows were kept: retention was off"] });
+      log(`The counter undid conversation ${id}, newest message first, and ended it with an error${ended(result)}.`, { steps: steps.length > 0 ? steps : ["nothing to undo: retention was off"] });
     },
   });
 }
@@ -85,11 +85,11 @@ function wireKitchen(broker) {
   const receive = byId("kitchen-receive");
   receive.addEventListener("click", () => {
     if (receive.getAttribute("aria-disabled") === "true") return;
-    void act("The kitchen’s transaction, rolled back", async () => {
+    void act("The kitchen’s transaction", async () => {
       try {
         const { choice, message } = await shop.takeOrder(broker, chooseOnTray);
-        if (!message) log("Nothing is ready for the kitchen.", { kind: "note" });
-        else if (choice === "drop") log("The tray was dropped: rolled back. The row is ready again.", { kind: "back" });
+        if (!message) log("Nothing is ready for the kitchen. Place an order at the counter first.", { kind: "note" });
+        else if (choice === "drop") log("The transaction was rolled back. The message can be received again.");
         else log(`${received(message, "The kitchen")} ${{ confirm: "Confirmed", reject: "Rejected: ended with an error", end: "Ended", nothing: "" }[choice]}, committed.`);
       } finally {
         clearTray();
@@ -97,10 +97,16 @@ function wireKitchen(broker) {
     });
   });
 
+  /** @param {string} handle @param {string} id @param {boolean} rejected */
+  async function end(handle, id, rejected) {
+    if (await shop.isHeld(broker, handle)) log(`Conversation ${id} is in an open transaction. It ends after you commit or roll back.`, { kind: "note" });
+    const result = await shop.end(broker, handle, { rejected });
+    log(`The kitchen ended conversation ${id}${rejected ? " with an error" : ""}${ended(result)}. Its messages are deleted; the counter keeps its own.`);
+  }
   wireConversations("kitchen-talks", {
-    ready: async (handle, id) => { await shop.sayReady(broker, handle); log(`The kitchen sent Ready on ${id}.`); },
-    end: async (handle, id) => log(`The kitchen ended ${id}${ended(await shop.end(broker, handle))}. Its rows are gone; the counter’s are untouched.`),
-    reject: async (handle, id) => log(`The kitchen ended ${id} with an error${ended(await shop.end(broker, handle, { rejected: true }))}.`),
+    ready: async (handle, id) => { await shop.sayReady(broker, handle); log(`The kitchen sent Ready in conversation ${id}.`); },
+    end: (handle, id) => end(handle, id, false),
+    reject: (handle, id) => end(handle, id, true),
   });
 }
 
@@ -124,7 +130,7 @@ function wireQueue(broker, id, queue, refresh) {
   retention.addEventListener("change", () => void act(`Retention of ${queue}`, async () => {
     const on = retention.checked;
     await broker.alterQueue(queue, { retention: on });
-    log(on ? `${queue} keeps messages from now on.` : `${queue} keeps no further messages; rows already kept stay until this side ends.`);
+    log(on ? `${queue} keeps messages from now on.` : `${queue} keeps no further messages; those already kept stay until this side ends.`);
   }).finally(refresh));
   byId(`${id}-off`).querySelector("button")?.addEventListener("click", () => void act(`Switch ${queue} on`, async () => {
     await broker.alterQueue(queue, { status: "on" });
@@ -136,7 +142,7 @@ function wireQueue(broker, id, queue, refresh) {
 function wirePage(broker) {
   byId("purge").addEventListener("click", () => void act("Empty the archive", async () => {
     const gone = await broker.purgeArchive(Date.now() + 1);
-    log(`${counted(gone, "row")} deleted from the archive.`);
+    log(`${counted(gone, "message")} deleted from the archive.`);
   }));
   byId("start-over").addEventListener("click", () => void act("Start over", async () => {
     await broker.close();
@@ -144,7 +150,7 @@ function wirePage(broker) {
     location.reload();
   }));
   broker.addEventListener("message-dropped", ({ detail }) => log(`A message was dropped: ${detail.reason}.`, { kind: "note" }));
-  broker.addEventListener("queue-disabled", ({ detail }) => log(`${detail.queue} was switched off (${detail.reason}). ${sideOf(detail.queue)}: switch it on again above its rows.`, { kind: "note" }));
+  broker.addEventListener("queue-disabled", ({ detail }) => log(`${detail.queue} was switched off after five rollbacks in a row. The button above its messages switches it on.`, { kind: "note" }));
   broker.addEventListener("close", ({ detail }) => {
     byId("panels").inert = true;
     setText(byId("state"), `The broker was closed (${detail.reason}). Reload the page to go on.`);
@@ -163,7 +169,7 @@ async function start() {
     await firstOrder(broker);
     await view.showNow();
     setText(byId("facts"), `Everything on this page is kept in the IndexedDB database “${broker.name}” (broker instance ${broker.instanceId}).`);
-    setText(byId("state"), "Open. Both queues are read live.");
+    setText(byId("state"), "");
     const panels = byId("panels");
     panels.inert = false;
     panels.removeAttribute("aria-busy");

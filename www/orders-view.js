@@ -20,6 +20,12 @@ const tables = new Map();
 /** @param {string} handle */
 export const tableOf = (handle) => tables.get(handle) ?? "A table";
 
+/** The broker's reason is for developers: a browser can't tell it why a request failed, so it lists every cause. This page knows. @param {string} status */
+export function whyWaiting(status) {
+  if (!/can't be reached|is offline/.test(status)) return status;
+  return document.documentElement.dataset.network === "off" ? "The network is off." : "The server did not answer.";
+}
+
 /** @param {Broker} broker */
 async function firstWaiting(broker) {
   /** @type {TransmissionRow[]} */
@@ -78,7 +84,7 @@ function updateWaiting(row, { attempts, nextAttempt, transmissionStatus }) {
   row.dataset.time = String(nextAttempt?.getTime() ?? 0);
   row.dataset.attempts = String(attempts);
   setText(row.querySelector(".value"), times(attempts, "not yet"));
-  setText(row.querySelector(".t-why"), transmissionStatus);
+  setText(row.querySelector(".t-why"), whyWaiting(transmissionStatus));
   countdown(row);
 }
 
@@ -100,18 +106,18 @@ function createFailed({ messageId, body, exceptionMessage }) {
   const what = orderName(body);
   const button = (/** @type {string} */ action, /** @type {string} */ label) => el("button", { type: "button", class: "small", "data-action": action, "aria-label": `${label}: ${what}` }, label);
   return el("tr", { role: "row", "data-what": what, "data-message": messageId },
-    named("", body), cell("t-why", exceptionMessage), cell("t-do", button("return", "Return to source"), button("discard", "Discard")));
+    named("", body), cell("t-why", exceptionMessage), cell("t-do", button("return", "Retry"), button("discard", "Discard")));
 }
 
 // ── the server's side ──
 
 /** @type {Record<string, string>} */
-const ANSWERS = { "at work": "at work", lost: "answer lost", 200: "200: receipt", 409: "409: at work", 422: "422: refused", 429: "429: busy" };
+const ANSWERS = { "at work": "processing", lost: "answer lost", 200: "receipt", 409: "processing", 422: "refused", 429: "busy" };
 
 /** @param {OfferedOrder} order */
 function createOffered(order) {
   return el("tr", { role: "row", class: "fresh", "data-what": orderName(order), "data-table": String(order.table) },
-    named(`, no. ${order.key.slice(order.key.lastIndexOf("/") + 1)}`, order), labelled("offered"), labelled("accepted"),
+    named(`, no. ${order.key.slice(order.key.lastIndexOf("/") + 1)}`, order), labelled("received"), labelled("accepted"),
     cell("t-answer", el("span", { class: "chip" }), " ", el("span", { class: "t-to" })));
 }
 
@@ -120,8 +126,8 @@ function updateOffered(row, { offered, accepted, answer, tab }) {
   Object.assign(row.dataset, { offered: String(offered), accepted: String(accepted), answer, tab });
   const [asked, taken] = row.querySelectorAll(".value");
   setText(asked ?? null, times(offered, "no"));
-  setText(taken ?? null, times(accepted, "no"));
-  setText(row.querySelector(".chip"), ANSWERS[answer] ?? answer);
+  setText(taken ?? null, times(accepted, "never"));
+  setText(row.querySelector(".chip"), ANSWERS[answer] ?? `HTTP ${answer}`);
   setText(row.querySelector(".t-answer .t-to"), tab === "" ? "" : `to tab ${tab}`);
 }
 
@@ -130,11 +136,11 @@ export function showBoard({ network, behaviour, cut, count, offered, accepted, o
   /** @type {HTMLInputElement} */ (byId("network")).checked = network;
   const chosen = /** @type {HTMLSelectElement} */ (byId("behaviour"));
   if (chosen.value !== behaviour) chosen.value = behaviour;
-  setText(byId("network-is"), network ? "" : "is cut");
+  setText(byId("network-is"), network ? "is on" : "is off");
   document.documentElement.dataset.network = network ? "on" : "off";
   fillTable("offered", orders, { key: ({ key }) => key, create: createOffered, update: updateOffered, rest: byId("offered-title") });
-  setText(byId("sum"), count === 0 ? "" : `${counted(count, "order")}, offered ${times(offered, "never")}, accepted ${times(accepted, "never")}.`);
-  setText(byId("cut"), cut === 0 ? "" : `${counted(cut, "request was", "requests were")} cut off before the server heard of them.`);
+  setText(byId("sum"), count === 0 ? "" : `${counted(count, "order")}, received ${times(offered, "never")}, accepted ${times(accepted, "never")}.`);
+  setText(byId("cut"), cut === 0 ? "" : `${counted(cut, "request")} did not arrive while the network was off.`);
 }
 
 /**

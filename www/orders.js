@@ -3,7 +3,7 @@
 import { byId, setText } from "./dom.js";
 import * as book from "./orders-book.js";
 import { watchBoard } from "./orders-server.js";
-import { liveBook, showBoard, tableOf } from "./orders-view.js";
+import { liveBook, showBoard, tableOf, whyWaiting } from "./orders-view.js";
 import { log, logRefusal } from "./view-log.js";
 import { counted, reason } from "./words.js";
 
@@ -35,7 +35,7 @@ const valueOf = (id) => /** @type {HTMLInputElement | HTMLSelectElement} */ (byI
 
 function showTransmitter() {
   const name = localStorage.getItem(TRANSMITTER);
-  setText(byId("transmitter"), name === null ? "" : `Of all tabs one transmits. The last attempt was made by tab ${name}${name === tab ? ", this one" : ""}.`);
+  setText(byId("transmitter"), name === null ? "" : `Only one tab sends. The last attempt was made by tab ${name}${name === tab ? ", this one" : ""}.`);
 }
 
 function toldOfAttempt() {
@@ -48,7 +48,7 @@ function toldOfAttempt() {
 /** @param {Broker} broker */
 async function attempt(broker) {
   const { sent, remaining } = await broker.transmit();
-  log(`Tried: ${counted(sent, "order")} left, ${counted(remaining, "order waits", "orders wait")}.`);
+  log(`${counted(sent, "order")} sent, ${remaining} still waiting.`);
 }
 
 /** @param {Broker} broker */
@@ -58,7 +58,7 @@ function wireBook(broker) {
     const order = { table: valueOf("table"), dish: valueOf("dish"), count: Number(valueOf("portions")) };
     void act("Place the order", async () => {
       await book.placeOrder(broker, order);
-      log(`${book.orderName(order)} for ${order.table} is stored. It leaves when the server can be reached.`);
+      log(`${book.orderName(order)} for ${order.table} is stored.`);
     });
   });
   onPress("attempt", "Try now", () => attempt(broker));
@@ -86,14 +86,14 @@ function wireEvents(broker) {
   broker.addEventListener("message-transmitted", () => {
     left += 1;
     if (left === 1) setTimeout(() => {
-      log(`${counted(left, "order has", "orders have")} left: the server has acknowledged ${left === 1 ? "it" : "them"}.`);
+      log(`The server acknowledged ${counted(left, "order")}.`);
       left = 0;
     }, TOGETHER);
   });
-  broker.addEventListener("transmission-failed", ({ detail }) => log(`${tableOf(detail.conversationHandle)} waits: ${detail.status}`, { kind: "refused" }));
+  broker.addEventListener("transmission-failed", ({ detail }) => log(`${tableOf(detail.conversationHandle)} is waiting. ${whyWaiting(detail.status)}`, { kind: "note" }));
   broker.addEventListener("message-failed", ({ detail }) => {
     const error = /** @type {{ message?: string }} */ (detail.error);
-    log(`An order was refused, and is in the error queue. ${error?.message}`, { kind: "refused" });
+    log(`An order was refused, and is in the error queue. ${error?.message}`, { kind: "note" });
   });
   broker.addEventListener("message-dropped", ({ detail }) => log(detail.reason, { kind: "refused" }));
   broker.addEventListener("close", ({ detail }) => {
@@ -110,23 +110,22 @@ function wireServer(broker, board) {
   network.addEventListener("change", () => void act("The network", async () => {
     const isOn = network.checked;
     await board.change({ network: isOn });
-    log(isOn ? "The network is back." : "The network is cut.");
+    log(isOn ? "The network is on." : "The network is off. New orders wait in this browser.");
     // As the broker does by itself when the browser says “online”.
-    if (isOn) await attempt(broker);
+    if (isOn) await broker.transmit();
   }).finally(board.refresh));
   byId("behaviour").addEventListener("change", () => void act("The server", async () => {
     const { value, selectedOptions } = /** @type {HTMLSelectElement} */ (byId("behaviour"));
     const what = selectedOptions[0]?.textContent;
     await board.change({ behaviour: value });
-    log(`When an order comes, the server ${what}.`);
+    log(`When an order arrives, the server ${what}.`);
   }).finally(board.refresh));
 }
 
-/** @param {unknown} error */
-function showNoServer(error) {
+function showNoServer() {
   const notice = byId("no-server");
   notice.hidden = false;
-  setText(notice, `The server’s side of this page can’t be reached (${error instanceof Error ? error.message : String(error)}). It is part of “make demo”: start that again. Orders wait meanwhile.`);
+  setText(notice, "The demo server can’t be reached. Run “make demo” again. Orders wait until then.");
 }
 
 async function start() {
@@ -137,7 +136,9 @@ async function start() {
     const view = liveBook(broker, (error) => logRefusal("Reading the order book", error));
     const board = watchBoard((found) => {
       byId("no-server").hidden = true;
+      const { network } = outcome;
       showBoard(found);
+      if (outcome.network !== network) view.refresh();
     }, showNoServer);
     wireBook(broker);
     wireEvents(broker);
@@ -153,9 +154,10 @@ async function start() {
     });
     const { transmissionQueued } = await broker.stats();
     if (transmissionQueued > 0) log(`${counted(transmissionQueued, "order was", "orders were")} still waiting from an earlier visit.`, { kind: "note" });
-    await Promise.all([view.showNow(), board.refresh()]);
+    await board.refresh();
+    await view.showNow();
     await book.routeOrders(broker, tab, toldOfAttempt);
-    setText(byId("state"), "Open.");
+    setText(byId("state"), "");
     const panels = byId("panels");
     panels.inert = false;
     panels.removeAttribute("aria-busy");

@@ -110,6 +110,16 @@ export function sayReady(broker, handle) {
   return broker.send(handle, READY);
 }
 
+/**
+ * Whether an open transaction, in any tab, holds this side of a conversation. Ending it waits for that transaction.
+ * @param {Broker} broker
+ * @param {string} handle
+ */
+export async function isHeld(broker, handle) {
+  const [info, groups] = await Promise.all([broker.conversation(handle).info(), broker.groups().toArray()]);
+  return groups.some(({ conversationGroupId, heldBy }) => heldBy && conversationGroupId === info?.conversationGroupId);
+}
+
 // ── both ──
 
 /**

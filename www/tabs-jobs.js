@@ -86,7 +86,7 @@ export function work(broker, { tab, maxReaders, pause, fails, told }) {
     const what = nameOf(message);
     told(what, true);
     try {
-      if (message.body?.isBad && fails()) throw new Error(`${what} can’t be done by this tab`);
+      if (message.body?.isBad && fails()) throw new Error(`Simulated failure`);
       await wait(pause(), tx.signal);
       await tx.enqueue(DONE, { what, by: tab });
     } finally {
@@ -110,7 +110,7 @@ function wait(ms, signal) {
 /** What a message of the jobs' queue is called. @param {Message} message */
 export function nameOf({ messageTypeName, body }) {
   if (messageTypeName === SystemMessage.DialogTimer) return `Timer of ${body?.body?.seconds} s`;
-  return `${body?.lane} ${body?.number}${body?.isBad ? " (bad)" : ""}`;
+  return `${body?.lane} #${body?.number}${body?.isBad ? " (failing)" : ""}`;
 }
 
 /** Takes away what is written in the list of what was done. @param {Broker} broker */

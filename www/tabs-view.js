@@ -3,7 +3,7 @@
 import { byId, cell, el, fillTable, setText } from "./dom.js";
 import { keepLooking } from "./live.js";
 import { CLOCK, DONE, FRAGILE, JOBS, LANES, nameOf } from "./tabs-jobs.js";
-import { clock } from "./words.js";
+import { clock, counted, remaining } from "./words.js";
 
 /** @typedef {import("./broker.js").Broker} Broker */
 /** @typedef {import("./broker.js").Message} Message */
@@ -29,7 +29,7 @@ async function read(broker) {
   const lanes = [...LANES, TIMERS].map((name) => {
     const talk = talks.find(({ key, service }) => name === TIMERS ? service === CLOCK : service === JOBS && key === name);
     const group = groups.find(({ conversationGroupId }) => conversationGroupId === talk?.conversationGroupId);
-    return { name, group: group?.conversationGroupId, ready: group?.ready ?? 0, heldBy: group?.heldBy ?? null, timer: talk?.dialogTimer ?? null };
+    return { name, ready: group?.ready ?? 0, heldBy: group?.heldBy ?? null, timer: talk?.dialogTimer ?? null };
   });
   return { queues, lanes, rows, done, failed, stats };
 }
@@ -45,7 +45,7 @@ function show({ queues, lanes, rows, done, failed, stats }) {
   forget.hidden = done.length === 0 && document.activeElement !== forget;
   const jobs = queues.find(({ name }) => name === JOBS);
   /** @type {HTMLInputElement} */ (byId("paused")).checked = jobs?.isActivationEnabled === false;
-  setText(byId("stats"), `Readers at work here: ${jobs?.readers ?? 0}. Since this tab was opened: ${stats.receives} received, ${stats.timers} timers fired, ${stats.rollbacks} rolled back.`);
+  setText(byId("stats"), `Since this tab opened: ${counted(stats.receives, "message")} received, ${counted(stats.timers, "timer")} fired, ${counted(stats.rollbacks, "rollback")}.`);
   showPoison(queues.find(({ name }) => name === FRAGILE));
 }
 
@@ -63,24 +63,18 @@ function showPoison(queue) {
 }
 
 /** @param {Found["lanes"][number]} lane */
-const createLane = ({ name }) => el("tr", { role: "row" }, el("th", { role: "rowheader", scope: "row", class: "t-name" }, name), cell("t-count"), cell("t-held", el("span", { class: "chip" })), cell("t-group"));
+const createLane = ({ name }) => el("tr", { role: "row" }, el("th", { role: "rowheader", scope: "row", class: "t-name" }, name), cell("t-count"), cell("t-held", el("span", { class: "chip" })), cell("t-timer"));
 
-const HELD = { this: "this tab", other: "another tab", nobody: "nobody" };
+const HELD = { this: "this tab", other: "another tab", nobody: "no tab" };
 
 /** @param {HTMLElement} row @param {Found["lanes"][number]} lane */
-function updateLane(row, { group, ready, heldBy, timer }) {
+function updateLane(row, { ready, heldBy, timer }) {
   row.dataset.held = heldBy ?? "nobody";
   setText(row.querySelector(".t-count"), String(ready));
   const chip = /** @type {HTMLElement} */ (row.querySelector(".chip"));
   chip.dataset.held = heldBy ?? "nobody";
   setText(chip, HELD[heldBy ?? "nobody"]);
-  const cell = /** @type {HTMLElement} */ (row.querySelector(".t-group"));
-  cell.title = group ? `Conversation group ${group}` : "";
-  if (timer) countdown(cell, timer, "next in", "due");
-  else {
-    delete cell.dataset.until;
-    setText(cell, group ? `group ${group.slice(-4)}` : "no group now");
-  }
+  setText(row.querySelector(".t-timer"), timer ? remaining(timer.getTime() - Date.now()) : "");
 }
 
 /** @param {Message} row */
@@ -89,12 +83,7 @@ const createRow = (row) => el("tr", { role: "row", "data-what": nameOf(row) }, c
 /** @param {HTMLElement} element @param {Message} row */
 function updateRow(element, { attempts, retryAt, lastError }) {
   setText(element.querySelector(".t-count"), attempts === 0 ? "not tried" : `${attempts} failed`);
-  const next = /** @type {HTMLElement} */ (element.querySelector(".t-next"));
-  if (retryAt) countdown(next, retryAt, "again in", "again now");
-  else {
-    delete next.dataset.until;
-    setText(next, "ready");
-  }
+  setText(element.querySelector(".t-next"), retryAt ? `retry ${remaining(retryAt.getTime() - Date.now())}` : "ready");
   setText(element.querySelector(".t-why"), lastError ?? "");
 }
 
@@ -114,15 +103,8 @@ function createFailed(row) {
   return el("tr", { role: "row", "data-what": what, "data-message": row.messageId },
     cell("t-name", what),
     cell("t-count", `${row.retries + 1} attempts`),
-    cell("t-why", `${row.exceptionType}: ${row.exceptionMessage}`),
-    cell("t-do", button("return", "Return to source"), button("discard", "Discard")));
-}
-
-/** @param {HTMLElement} element @param {Date} until @param {string} before @param {string} over */
-function countdown(element, until, before, over) {
-  element.dataset.until = String(until.getTime());
-  const seconds = Math.ceil((until.getTime() - Date.now()) / 1_000);
-  setText(element, seconds > 0 ? `${before} ${seconds} s` : over);
+    cell("t-why", row.exceptionMessage),
+    cell("t-do", button("return", "Retry"), button("discard", "Discard")));
 }
 
 /**

@@ -29,6 +29,12 @@ async function act(what, action) {
 /** @param {string} id @param {string} what @param {() => Promise<void>} action */
 const onPress = (id, what, action) => byId(id).addEventListener("click", () => void act(what, action));
 
+/** Why new work will not start here, if it won't. */
+function idleHint() {
+  if (input("paused").checked) return " Nothing runs until you switch “Pause every tab” off.";
+  return input("working").checked ? "" : " This tab runs nothing until you switch “Work here” on.";
+}
+
 /** @param {Broker} broker */
 function wireJobs(broker) {
   const form = /** @type {HTMLFormElement} */ (byId("jobs-form"));
@@ -39,18 +45,19 @@ function wireJobs(broker) {
       const lane = /** @type {HTMLSelectElement} */ (byId("lane")).value;
       const lanes = lane ? [lane] : jobs.LANES;
       for (const each of lanes) await jobs.addJobs(broker, each, count, false);
-      log(`${counted(count * lanes.length, "job")} added: ${count} for ${lanes.join(", ")}.`);
+      log(`${counted(count * lanes.length, "job")} added to ${lanes.join(", ")}.${idleHint()}`);
     });
   });
-  onPress("add-bad", "Add a bad job", async () => {
+  onPress("add-bad", "Add a failing job", async () => {
     const lane = /** @type {HTMLSelectElement} */ (byId("lane")).value || jobs.LANES[0] || "";
     await jobs.addJobs(broker, lane, 1, true);
-    log(`A bad job was added for ${lane}.`);
+    log(`A failing job was added to ${lane}.${idleHint()}`);
   });
   onPress("set-timer", "Set a timer", async () => {
+    if (!input("seconds").reportValidity()) return;
     const seconds = numberIn("seconds");
     await jobs.setTimer(broker, seconds);
-    log(`A timer was set: ${seconds} s. Whichever tab works then handles its message.`);
+    log(`A timer was set. In ${seconds} s it adds a job, which any tab can run.${idleHint()}`);
   });
   onPress("forget", "Empty the list", () => jobs.forgetDone(broker));
 }
@@ -82,38 +89,33 @@ function wireWork(broker, refresh) {
     });
     activation.done.catch((error) => {
       isOn.checked = false;
-      readers.disabled = false;
-      logRefusal("Working here", error);
+      logRefusal("Work here", error);
     });
-    readers.disabled = true;
-    log(`This tab works, with at most ${counted(Number(readers.value), "reader")}.`);
+    log(`This tab runs jobs, ${readers.value} at a time.`);
   }
 
-  async function stop() {
-    await activation?.stop();
-    activation = undefined;
-    readers.disabled = false;
-    log("This tab has stopped working. What it had in hand it has finished.");
-  }
-
-  // One after the other: a switch that is flicked twice ends as it stands.
+  // One change after the other, so that the last one wins.
   let last = Promise.resolve();
-  isOn.addEventListener("change", () => {
+  function restart() {
     last = last.then(() => act("Work here", async () => {
-      if (isOn.checked && !activation) start();
-      else if (!isOn.checked && activation) await stop();
+      await activation?.stop();
+      activation = undefined;
+      if (isOn.checked) start();
+      else log("This tab runs no jobs until you switch “Work here” on.");
     })).finally(refresh);
-  });
+  }
+  for (const control of [isOn, readers]) control.addEventListener("change", restart);
   input("paused").addEventListener("change", () => void act("Pause every tab", async () => {
     const isPaused = input("paused").checked;
     await broker.alterQueue(jobs.JOBS, { activation: isPaused ? "off" : "on" });
-    log(isPaused ? "Paused in every tab, until it is switched back." : "No longer paused.");
+    log(isPaused ? "Paused in every tab." : "No longer paused.");
   }).finally(refresh));
   broker.addEventListener("message-failed", ({ detail }) => {
     const error = /** @type {{ message?: string }} */ (detail.error);
-    const next = { immediate: "Again at once.", delayed: "Its lane waits; the others go on.", "error-queue": "It goes to the error queue.", rollback: "" }[detail.next];
-    if (detail.queue === jobs.JOBS) log(`Attempt ${detail.attempts} failed: ${error?.message}. ${next}`, { kind: "refused" });
+    const next = { immediate: "The job is retried at once.", delayed: "Its lane waits; the others go on.", "error-queue": "The job moves to the error queue.", rollback: "", hold: "" }[detail.next];
+    if (detail.queue === jobs.JOBS) log(`Attempt ${detail.attempts}: ${error?.message}. ${next}`, { kind: "note" });
   });
+  start();
 }
 
 /** @param {Broker} broker */
@@ -143,13 +145,13 @@ function wirePoison(broker) {
   });
   onPress("succeed", "Receive and commit", async () => {
     const count = await jobs.succeedOnce(broker);
-    log(count === 0 ? `Nothing is ready in ${jobs.FRAGILE}: roll back once, and there is.` : "Received and committed: the counter is back at 0.");
+    log(count === 0 ? `The queue ${jobs.FRAGILE} is empty. “Roll back once” adds a message.` : "Received and committed: the counter is back at 0.");
   });
   onPress("fragile-on", "Switch the queue on", async () => {
     await broker.alterQueue(jobs.FRAGILE, { status: "on" });
-    log(`${jobs.FRAGILE} is on again, and its counter is back at 0.`);
+    log(`The queue ${jobs.FRAGILE} is on again, and its counter is back at 0.`);
   });
-  broker.addEventListener("queue-disabled", ({ detail }) => log(`${detail.queue} was switched off (${detail.reason}).`, { kind: "refused" }));
+  broker.addEventListener("queue-disabled", ({ detail }) => log(`The queue ${detail.queue} was switched off after five rollbacks in a row.`, { kind: "note" }));
 }
 
 /** @param {Broker} broker */
@@ -176,7 +178,7 @@ async function start() {
     wirePoison(broker);
     wirePage(broker);
     await view.showNow();
-    setText(byId("state"), "Open.");
+    setText(byId("state"), "");
     const panels = byId("panels");
     panels.inert = false;
     panels.removeAttribute("aria-busy");

@@ -34,7 +34,7 @@ function createRow(endpoint, actions) {
     el("button", { type: "button", class: "small", "data-action": name, "aria-label": `${says}, conversation ${short}`, title: says }, label));
   return el("tr", { role: "row", "data-handle": endpoint.conversationHandle, "data-conversation": endpoint.conversationId },
     el("th", { scope: "row", role: "rowheader", class: "c-talk" }, conversationMark(endpoint.conversationId, short)),
-    el("td", { role: "cell", class: "c-state" }, el("span", { class: "chip state-chip" }), " ", el("span", { class: "state-name" })),
+    el("td", { role: "cell", class: "c-state" }),
     el("td", { role: "cell", class: "c-orders" }),
     el("td", { role: "cell", class: "c-do" }, ...buttons));
 }
@@ -42,11 +42,10 @@ function createRow(endpoint, actions) {
 /** @param {HTMLElement} element @param {Endpoint} endpoint @param {readonly Message[]} rows */
 function updateRow(element, { conversationHandle, state, sendSequence, receiveSequence }, rows) {
   element.dataset.state = state;
-  setText(element.querySelector(".state-chip"), state);
-  setText(element.querySelector(".state-name"), stateName(state));
+  setText(element.querySelector(".c-state"), stateName(state));
   element.title = `Next to send: ${sendSequence}. Next to receive: ${receiveSequence}.`;
   const orders = rows.filter((row) => row.conversationHandle === conversationHandle && row.messageTypeName === ORDER).map((row) => portions(row.body));
-  setText(element.querySelector(".c-orders"), orders.length > 0 ? orders.reverse().join(", ") : "no rows kept");
+  setText(element.querySelector(".c-orders"), orders.length > 0 ? orders.reverse().join(", ") : "none retained");
 }
 
 /**
@@ -56,7 +55,7 @@ function updateRow(element, { conversationHandle, state, sendSequence, receiveSe
 export function showChoices(endpoints) {
   const select = /** @type {HTMLSelectElement} */ (byId("conversation"));
   const items = [{ handle: "", text: "a new one" }, ...endpoints.map(({ conversationHandle, conversationId, state }) =>
-    ({ handle: conversationHandle, text: `${shortId(conversationId)} (${state}, ${stateName(state)})` }))];
+    ({ handle: conversationHandle, text: `${shortId(conversationId)} (${stateName(state)})` }))];
   const chosen = select.value;
   keyed(select, items, {
     key: ({ handle }) => handle,

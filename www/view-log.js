@@ -1,13 +1,20 @@
 // @ts-check
 // What happened, newest first. Screen readers are told politely.
+import { isBrokerError } from "./broker.js";
 import { byId, el } from "./dom.js";
 import { clock, reason } from "./words.js";
 
 const KEPT = 100;
+/** Refusals that the pages invite the visitor to cause. They are not shown as errors. @type {Record<string, string>} */
+const EXPECTED = {
+  InvalidState: "The conversation has ended.",
+  QueueDisabled: "The queue is off. Switch it on first.",
+  QueueNotFound: "The queue has been dropped. Create it again first.",
+};
 
 /**
  * @param {string} text
- * @param {{ kind?: "done" | "note" | "refused" | "back", steps?: readonly string[] }} [how]
+ * @param {{ kind?: "done" | "note" | "refused", steps?: readonly string[] }} [how]
  */
 export function log(text, { kind = "done", steps = [] } = {}) {
   const list = byId("log");
@@ -21,5 +28,6 @@ export function log(text, { kind = "done", steps = [] } = {}) {
 
 /** @param {string} what was tried @param {unknown} error */
 export function logRefusal(what, error) {
-  log(`${what}: refused. ${reason(error)}`, { kind: "refused" });
+  const expected = isBrokerError(error) && EXPECTED[error.code];
+  log(`${what}: refused. ${expected || reason(error)}`, { kind: expected ? "note" : "refused" });
 }

@@ -39,7 +39,7 @@ function createRow(row, time, fresh) {
   },
     el("td", { role: "cell", class: "c-status" }, el("span", { class: "chip" })),
     el("td", { role: "cell", class: "c-talk" }, conversationMark(row.conversationId, shortId(row.conversationId))),
-    el("td", { role: "cell", class: "c-seq" }, el("span", { class: "stacked-label", "aria-hidden": "true" }, "no. "), String(row.messageSequenceNumber)),
+    el("td", { role: "cell", class: "c-seq" }, `#${row.messageSequenceNumber}`),
     el("td", { role: "cell", class: "c-type", title: row.messageTypeName }, type),
     el("td", { role: "cell", class: "c-body" }, summary(row)),
     el("td", { role: "cell", class: "c-time" }, el("time", { datetime: time.toISOString() }, clock(time))));

@@ -1,11 +1,11 @@
 // @ts-check
 // Messages, states and errors in words. Whatever a message says is only ever returned as text.
 import { isBrokerError, SystemMessage } from "./broker.js";
-import { CONFIRMATION, ORDER, READY, COUNTER } from "./names.js";
+import { CONFIRMATION, ORDER, READY } from "./names.js";
 
 /** @typedef {import("./broker.js").Message} Message */
 
-const STATUS = ["0 received", "1 ready", "2 incomplete", "3 sent"];
+const STATUS = ["received", "ready", "incomplete", "sent"];
 const STATUS_MEANS = [
   "Retained: has been received, kept until this side ends",
   "Ready: waits to be received",
@@ -16,7 +16,7 @@ const STATUS_MEANS = [
 const STATE = {
   SO: "begun",
   SI: "beginning",
-  CO: "conversing",
+  CO: "open",
   DI: "other side ended",
   DO: "ended here",
   ER: "ended with an error",
@@ -28,7 +28,7 @@ export const statusName = (status) => STATUS[status] ?? String(status);
 /** @param {number} status */
 export const statusMeans = (status) => STATUS_MEANS[status] ?? "";
 /** @param {string} state */
-export const stateName = (state) => STATE[state] ?? "";
+export const stateName = (state) => STATE[state] ?? state;
 
 /** The end of an id is enough to tell a few conversations apart. @param {string} id */
 export const shortId = (id) => id.slice(-4);
@@ -40,7 +40,7 @@ export const typeName = (type) => Object.values(SystemMessage).some((name) => na
 export function summary({ messageTypeName, body }) {
   if (messageTypeName === ORDER) return portions(body);
   if (messageTypeName === CONFIRMATION) return `${portions(body)}, in ${body?.minutes} minutes`;
-  if (messageTypeName === SystemMessage.Error) return `${body?.code}: ${body?.description}`;
+  if (messageTypeName === SystemMessage.Error) return `${body?.description} (error code ${body?.code})`;
   return body === undefined ? "no body" : shortened(JSON.stringify(body) ?? String(body));
 }
 
@@ -52,7 +52,7 @@ const shortened = (text) => text.length > 120 ? `${text.slice(0, 119)}…` : tex
 
 /** What undoing this row means. @param {Message} row */
 export function undoing(row) {
-  const name = `${typeName(row.messageTypeName)} ${row.messageSequenceNumber}`;
+  const name = `${typeName(row.messageTypeName)} #${row.messageSequenceNumber}`;
   if (row.status === 1) return `${name}: never received, nothing to undo`;
   if (row.messageTypeName === ORDER) return `${name}: ${portions(row.body)} off the bill`;
   if (row.messageTypeName === CONFIRMATION) return `${name}: ${portions(row.body)} no longer expected`;
@@ -62,10 +62,9 @@ export function undoing(row) {
 
 /** What was received, for the log. @param {Message} message @param {string} by */
 export function received(message, by) {
-  const id = shortId(message.conversationId);
-  if (message.messageTypeName === SystemMessage.EndDialog) return `${by} received EndDialog on ${id}: the other side has ended. End this side too.`;
-  if (message.messageTypeName === SystemMessage.Error) return `${by} received Error on ${id} (${summary(message)}). End this side too.`;
-  return `${by} received ${typeName(message.messageTypeName)} ${message.messageSequenceNumber} on ${id}: ${summary(message)}.`;
+  const what = `${by} received ${typeName(message.messageTypeName)} in conversation ${shortId(message.conversationId)}`;
+  if (message.messageTypeName === SystemMessage.EndDialog) return `${what}: the other side has ended it.`;
+  return message.body === undefined ? `${what}.` : `${what}: ${summary(message)}.`;
 }
 
 /** @param {number} number @param {string} one @param {string} [many] */
@@ -73,7 +72,7 @@ export const counted = (number, one, many = `${one}s`) => `${number} ${number ==
 
 /** @param {unknown} error */
 export function reason(error) {
-  if (isBrokerError(error)) return `${error.code}${error.number === undefined ? "" : ` (${error.number})`}: ${error.message}`;
+  if (isBrokerError(error)) return `${error.message} (${error.code})`;
   return error instanceof Error ? `${error.name}: ${error.message}` : String(error);
 }
 
@@ -99,6 +98,3 @@ export function remaining(ms) {
   if (hours < 24) return `in ${hours} h ${minutes % 60} min`;
   return `in ${Math.floor(hours / 24)} d ${hours % 24} h`;
 }
-
-/** @param {string} queue */
-export const sideOf = (queue) => queue === COUNTER.queue ? "Counter" : "Kitchen";

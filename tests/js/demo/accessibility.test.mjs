@@ -1,14 +1,22 @@
-/** axe-core on the inspector and the demo pages, light and dark. Chromium only: its driver can switch the colour scheme. */
+/** Layout and axe-core on the inspector and the demo pages, light and dark. Chromium only: its driver can switch the colour scheme. */
 import assert from "node:assert/strict";
 import { violations } from "../support/axe.mjs";
 import { resize } from "../support/browsers.mjs";
 import { driver, inspect, inspectorTests, openShop, VIEWS } from "../support/inspector.mjs";
-import { press, until } from "../support/on-page.mjs";
+import { press, sticksOut, until } from "../support/on-page.mjs";
 import { orderServer } from "../support/orders.mjs";
 
 const orders = orderServer();
 process.once("exit", orders.close);
 const { onPage, opened } = inspectorTests(orders.handle);
+
+async function visit(page, path) {
+  await page.goto(new URL(path, page.url()).href);
+  await until(page, () => Object.values(document.documentElement.dataset).includes("done"));
+}
+
+const boxOf = (page, selector) => page.$eval(selector, (element) => element.getBoundingClientRect().toJSON());
+const overlap = (one, other) => Math.min(one.right, other.right) - Math.max(one.left, other.left) > 0.5 && Math.min(one.bottom, other.bottom) - Math.max(one.top, other.top) > 0.5;
 
 async function audit(page, what) {
   for (const scheme of ["light", "dark"]) {
@@ -53,18 +61,41 @@ for (const width of [1280, 360]) {
 
 for (const path of ["index.html", "tabs.html", "later.html", "orders.html"]) {
   onPage(`${path} in use, and its link to the inspector`, async (page) => {
-    await page.goto(new URL(path, page.url()).href);
-    await until(page, () => Object.values(document.documentElement.dataset).includes("done"));
+    await visit(page, path);
     const log = await page.$eval("#log", (list) => list.textContent);
-    await press(page, "form button[type=submit]");
+    await press(page, "button[type=submit]");
     await until(page, (before) => document.querySelector("#log").textContent !== before, log);
     await audit(page, path);
 
-    await page.goto(await page.$eval("a[href*=inspector]", (link) => link.href));
+    await page.goto(await page.$eval("a[href*='?db=']", (link) => link.href));
     await opened(page);
     await (await driver(page)).says(".figures", /Ready/);
   });
+
+  onPage(`${path}: the log is always in view and covers nothing`, async (page) => {
+    await visit(page, path);
+    for (const [width, height] of [[1280, 800], [1024, 768], [375, 700]]) {
+      await resize(page, width, height);
+      for (const end of ["#pages", ".foot"]) {
+        await page.$eval(end, (element) => element.scrollIntoView());
+        const [log, where] = [await boxOf(page, ".log"), `${width} pixels wide, at ${end}`];
+        assert.ok(log.top > -1 && log.bottom < height + 1, where);
+        assert.equal(overlap(log, await boxOf(page, ".page")), false, where);
+        assert.deepEqual(await sticksOut(page), [], where);
+      }
+    }
+  });
 }
+
+onPage("at 1280 × 800 the first screen shows the rows of both queues", async (page) => {
+  await resize(page, 1280, 800);
+  await visit(page, "index.html");
+  for (const table of ["#counter-rows", "#kitchen-rows"]) {
+    const box = await boxOf(page, table);
+    assert.ok(box.height > 0 && box.bottom <= 800, `${table} ends at ${box.bottom}`);
+    assert.equal(overlap(box, await boxOf(page, ".log")), false, table);
+  }
+});
 
 onPage("the list of brokers", async (page) => {
   await openShop(page);

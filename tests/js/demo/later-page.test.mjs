@@ -1,7 +1,7 @@
 /** The page of delayed delivery, driven as a person would: by the wall clock and by one that jumps; what is broken, and comes back. */
 import assert from "node:assert/strict";
 import { resize } from "../support/browsers.mjs";
-import { isHidden, isVisible, logged, MARKUP, pageTests, press, shows, showsMarkupAsText, sticksOut, stopClock, until } from "../support/on-page.mjs";
+import { alarms, isHidden, isVisible, logged, MARKUP, pageTests, press, shows, showsMarkupAsText, sticksOut, stopClock, until } from "../support/on-page.mjs";
 
 const { onPage, opened } = pageTests({ path: "later.html", outcome: "opened" });
 
@@ -38,7 +38,7 @@ async function jump(page, by) {
 
 async function ownStore(page) {
   await press(page, "#own-store");
-  await logged(page, "waits in another database");
+  await logged(page, "wait in the custom store");
 }
 
 /** What the other database has. */
@@ -123,7 +123,7 @@ onPage("a clock of one's own stands still and jumps, and every message comes whe
   await press(page, ofMessage("late", "now"));
   await showsNames(page, "arrived", ["late", "day", "hour", "minute"]);
   await press(page, "#own-clock");
-  await logged(page, "The wall clock again");
+  await logged(page, "Back on the real clock");
   await until(page, isHidden, "#jumps");
   await press(page, "#take");
   await logged(page, "4 messages received");
@@ -142,15 +142,16 @@ onPage("without its queue a message is in the error queue with the reason, and r
   await jump(page, "hour");
   for (const each of [page, other]) await showsNames(each, "failed", ["lost"]);
   assert.match(await textOf(page, "#failed .t-why"), /There is no queue "reminders"/);
+  assert.deepEqual(await alarms(page), []);
   await press(other, ofMessage("lost", "return"));
-  await until(other, () => document.querySelector("#log").textContent.includes("still nowhere to go"));
+  await until(other, () => document.querySelector("#log").textContent.includes("destination is still missing"));
   await page.reload();
   await opened(page);
   await showsText(page, "#reminders-state", "dropped");
   await press(page, "#reminders-switch");
-  await showsText(other, "#reminders-state", "there");
+  await showsText(other, "#reminders-state", "exists");
   await press(other, ofMessage("lost", "return"));
-  await logged(other, "went where it was to go");
+  await logged(other, "was delivered");
   await until(other, () => document.activeElement.id === "failed-title");
   await showsNames(page, "arrived", ["lost"]);
   await showsNames(page, "failed", []);
@@ -172,13 +173,13 @@ onPage("while the sender's queue is off a message is tried again and again, and 
 });
 
 onPage("a breaker is armed while what is due can't be read, triggers, and is disarmed when it can; a second tab delivers meanwhile", async (page, open) => {
-  await showsText(page, "#breaker-fetch", "disarmed");
+  await showsText(page, "#breaker-fetch", "OK");
   await ownClock(page);
   await press(page, "#fetch-switch");
   await showsText(page, "#fetch-state", "fails");
   await schedule(page, "stuck", IN_A_MINUTE);
   await jump(page, "minute");
-  await showsText(page, "#breaker-fetch", "armed");
+  await showsText(page, "#breaker-fetch", "failing");
   await jump(page, "minute");
   await showsText(page, "#breaker-fetch", "triggered");
   await until(page, () => document.querySelector("#log").textContent.includes("has triggered"));
@@ -190,14 +191,14 @@ onPage("a breaker is armed while what is due can't be read, triggers, and is dis
   await press(page, "#fetch-switch");
   await showsText(page, "#fetch-state", "works");
   await jump(page, "minute");
-  await showsText(page, "#breaker-fetch", "disarmed");
+  await showsText(page, "#breaker-fetch", "OK");
 });
 
 onPage("in a store of one's own messages wait in another database, for all tabs, over reloads", async (page, open) => {
   const other = await open();
   await schedule(page, "here", IN_AN_HOUR);
   await ownStore(page);
-  await logged(other, "waits in another database"); // it has heard of it
+  await logged(other, "wait in the custom store"); // it has heard of it
   await schedule(page, "there", IN_A_DAY, "conversation");
   await schedule(other, "there, too", IN_30_DAYS);
   await shows(() => elsewhere(page), ["there", "there, too"], "what the other database has");
@@ -211,7 +212,7 @@ onPage("in a store of one's own messages wait in another database, for all tabs,
   await logged(other, "is cancelled");
   await shows(() => elsewhere(page), [], "what the other database has");
   await press(other, "#own-store");
-  await logged(page, "waits in the broker’s own database");
+  await logged(page, "wait in the broker’s own database");
   await schedule(page, "here, too", IN_A_DAY);
   assert.deepEqual(await elsewhere(page), []);
   await showsNames(other, "waiting", ["here", "here, too"]);
@@ -225,7 +226,7 @@ onPage("what the other database does not take waits here, and what it does not g
   await press(page, "#store-switch");
   await showsText(page, "#store-state", "fails");
   await schedule(page, "here", IN_A_MINUTE);
-  await showsText(page, "#breaker-store", "armed");
+  await showsText(page, "#breaker-store", "failing");
   await jump(page, "minute");
   await showsText(page, "#breaker-store", "triggered");
   await jump(page, "minute");
@@ -235,7 +236,7 @@ onPage("what the other database does not take waits here, and what it does not g
   await press(page, "#store-switch");
   await showsText(page, "#store-state", "works");
   await jump(page, "minute");
-  for (const breaker of ["store", "fetch"]) await showsText(page, `#breaker-${breaker}`, "disarmed");
+  for (const breaker of ["store", "fetch"]) await showsText(page, `#breaker-${breaker}`, "OK");
   await shows(async () => (await names(page, "arrived")).sort(), ["here", "there"], "what arrived");
   assert.deepEqual(await elsewhere(page), []);
 });
@@ -248,7 +249,7 @@ onPage("what can't be delivered is tried again, then it is in the error queue, a
   await showsText(page, "#deliver-state", "fails");
   await jump(page, "minute");
   await shows(() => triesOf(page, "heavy"), "tried 1 time", "how often it was tried");
-  await showsText(page, "#breaker-dispatch", "armed");
+  await showsText(page, "#breaker-dispatch", "failing");
   await jump(page, "minute");
   await showsNames(page, "failed", ["heavy"]);
   await showsNames(page, "waiting", []);
@@ -260,7 +261,7 @@ onPage("what can't be delivered is tried again, then it is in the error queue, a
   await press(page, "#deliver-switch");
   await showsText(page, "#deliver-state", "works");
   await press(page, ofMessage("heavy", "return"));
-  await logged(page, "went where it was to go");
+  await logged(page, "was delivered");
   await showsNames(page, "arrived", ["heavy"]);
   await showsNames(page, "failed", []);
   assert.deepEqual(await elsewhere(page), []);

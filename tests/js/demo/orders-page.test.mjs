@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { afterEach, beforeEach } from "node:test";
 import { resize } from "../support/browsers.mjs";
-import { isHidden, isVisible, MARKUP, pageTests, press, shows, showsMarkupAsText, sticksOut, stopClock, until } from "../support/on-page.mjs";
+import { alarms, isHidden, isVisible, MARKUP, pageTests, press, shows, showsMarkupAsText, sticksOut, stopClock, until } from "../support/on-page.mjs";
 import { orderServer } from "../support/orders.mjs";
 
 /** The server's side: each test has its own. */
@@ -54,7 +54,7 @@ async function place(page, dish, table = "Table 1", portions = 1) {
 async function network(page, isOn) {
   await press(page, "#network");
   await until(page, (state) => document.documentElement.dataset.network === state, isOn ? "on" : "off");
-  await told(page, isOn ? "The network is back" : "The network is cut");
+  await told(page, isOn ? "The network is on" : "The network is off");
 }
 
 async function behave(page, behaviour) {
@@ -73,22 +73,24 @@ onPage("offline orders wait with their reason, over a reload; when the network i
   await place(page, "Apple tart", "Table 1");
   await shows(async () => (await names(page, "waiting")).sort(), ["Table 1: 1 × Apple tart", "Table 1: 2 × Soup", "Table 2: 1 × Coffee"], "what waits");
   await triedAtLeast(page, 2);
-  for (const reason of await page.$$eval("#waiting .t-why", (all) => all.map((why) => why.textContent))) assert.match(reason, /the server can't be reached|before it/);
+  await shows(() => page.$$eval("#waiting .t-why", (all) => all.map((why) => why.textContent)), Array(3).fill("The network is off."), "the reasons");
+  assert.deepEqual(await alarms(page), []);
   await until(page, () => /^in [1-9] s$/.test(document.querySelector("#waiting .countdown").textContent));
   await showsTaken(page, []);
-  await until(page, () => /requests were cut off before the server heard of them/.test(document.querySelector("#cut").textContent));
+  await until(page, () => /requests did not arrive/.test(document.querySelector("#cut").textContent));
   await page.reload();
   await opened(page);
   await told(page, "3 orders were still waiting");
   assert.equal(await page.$eval("#network", (network) => network.checked), false, "the page knows how the network is");
   assert.equal((await names(page, "waiting")).length, 3);
+  assert.equal(await textOf(page, "#waiting .t-why"), "The network is off.");
   await network(page, true);
   await showsNames(page, "waiting", []);
   await until(page, () => document.querySelector("#waiting + .empty").checkVisibility());
   await shows(async () => (await taken(page)).sort(), ["Table 1: 1 × Apple tart: 1, 200", "Table 1: 2 × Soup: 1, 200", "Table 2: 1 × Coffee: 1, 200"], "what the server has");
   const ofTable = (await taken(page)).filter((row) => row.startsWith("Table 1"));
   assert.match(ofTable[0], /Soup/, "each table's in its order");
-  assert.match(await textOf(page, "#sum"), /^3 orders, offered \d times, accepted 3 times\.$/);
+  assert.match(await textOf(page, "#sum"), /^3 orders, received \d times, accepted 3 times\.$/);
   await shows(async () => (await names(page, "receipts")).length, 3, "an answer is a message");
   await press(page, "#take");
   await told(page, "3 receipts received");
@@ -102,6 +104,8 @@ onPage("an answer that gets lost: the order is offered again, and is accepted on
   await showsTaken(page, ["Table 3: 4 × Dumplings: 1, lost"]);
   await until(page, () => Number(document.querySelector("#offered tbody tr").dataset.offered) >= 2);
   await showsNames(page, "waiting", ["Table 3: 4 × Dumplings"]);
+  assert.equal(await textOf(page, "#waiting .t-why"), "The server did not answer.");
+  assert.deepEqual(await alarms(page), []);
   await showsNames(page, "receipts", []);
   await page.focus("#attempt"); // so it stays, even if the order leaves by itself first
   await behave(page, "takes");
@@ -221,7 +225,7 @@ onPage("320 pixels wide nothing sticks out, and Tab comes to everything", async 
   await until(page, () => document.querySelectorAll("#receipts tbody tr").length === 1);
   await page.focus("#network");
   await page.keyboard.press(" ");
-  await told(page, "The network is cut");
+  await told(page, "The network is off");
   await place(page, "Dumplings filled with everything that there is", "Table 2", 12);
   await triedAtLeast(page, 1);
   assert.deepEqual(await sticksOut(page), []);

@@ -27,7 +27,7 @@ async function order(page, dish, count, { conversation } = {}) {
   }, dish, count);
   const value = conversation === undefined ? "" : await page.$$eval("#conversation option", (all, n) => all[n + 1].value, conversation);
   await page.select("#conversation", value);
-  await press(page, "#order-form button");
+  await press(page, "#place");
   await logged(page, "The counter sent an order");
 }
 
@@ -54,6 +54,23 @@ onPage("the first visit plays one order and keeps its rows on both sides", async
   await showsStates(page, "kitchen", ["CO"]);
 });
 
+onPage("statuses and states are words, without codes that read as counts", async (page) => {
+  const texts = (selector) => page.$$eval(selector, (all) => all.map((found) => found.textContent));
+  await order(page, "Coffee", 1);
+  await shows(() => texts("#kitchen-rows .chip"), ["ready", "sent", "received"], "statuses");
+  assert.deepEqual(await texts(".legend .chip"), ["ready", "received", "sent"]);
+  assert.deepEqual(await texts("#kitchen-talks .c-state"), ["open", "open"]);
+});
+
+onPage("ending a conversation that an open transaction holds says what it waits for", async (page) => {
+  await order(page, "Coffee", 1, { conversation: 0 });
+  await onTray(page);
+  await press(page, '#kitchen-talks [data-action="end"]');
+  await logged(page, "It ends after you commit or roll back");
+  await choose(page, "drop");
+  await showsStates(page, "kitchen", []);
+});
+
 onPage("a dropped tray rolls back, a confirmed one commits, and the answer comes back", async (page) => {
   await order(page, "Dumplings", 3);
   await showsRows(page, "kitchen-rows", ["1 Order 0 3 × Dumplings", ...FIRST_KITCHEN]);
@@ -70,7 +87,7 @@ onPage("a dropped tray rolls back, a confirmed one commits, and the answer comes
   await showsRows(page, "counter-rows", ["1 Confirmation 0 3 × Dumplings, in 10 minutes", "3 Order 0 3 × Dumplings", ...FIRST_COUNTER]);
 
   await press(page, "#counter-receive");
-  await logged(page, "The counter received Confirmation 0");
+  await logged(page, "The counter received Confirmation");
   await showsRows(page, "counter-rows", ["0 Confirmation 0 3 × Dumplings, in 10 minutes", "3 Order 0 3 × Dumplings", ...FIRST_COUNTER]);
   await press(page, "#counter-receive");
   await logged(page, "Nothing is ready for the counter");
@@ -93,7 +110,7 @@ onPage("a reload with an order on the tray: rows, states and the order are still
 onPage("archive and end: this side's rows go, the other side's stay, the copy survives a reload", async (page) => {
   await press(page, "#archive-copy");
   await press(page, '#counter-talks [data-action="end"]');
-  await logged(page, "2 rows archived");
+  await logged(page, "2 messages archived");
   await showsRows(page, "counter-rows", []);
   await showsStates(page, "counter", []);
   assert.equal(await focused(page), "counter-talks-title", "the focus went to the heading, not away");
@@ -111,7 +128,7 @@ onPage("archive and end: this side's rows go, the other side's stay, the copy su
   await showsRows(page, "kitchen-rows", []);
   await showsStates(page, "kitchen", []);
   await press(page, "#purge");
-  await logged(page, "2 rows deleted from the archive");
+  await logged(page, "2 messages deleted from the archive");
   await showsRows(page, "archive-rows", []);
 });
 
@@ -121,9 +138,9 @@ onPage("an order in a conversation that the kitchen has ended is refused, and th
   await showsRows(page, "kitchen-rows", []);
   const handle = await page.$$eval("#conversation option", (all) => all[1].value);
   await page.select("#conversation", handle);
-  await press(page, "#order-form button");
-  await logged(page, "InvalidState");
-  assert.equal(await page.$eval("#log > li", (entry) => entry.dataset.kind), "refused");
+  await press(page, "#place");
+  await logged(page, "refused. The conversation has ended.");
+  assert.equal(await page.$eval("#log > li", (entry) => entry.dataset.kind), "note");
   await showsRows(page, "counter-rows", ["1 EndDialog 1 no body", ...FIRST_COUNTER]);
 });
 
@@ -131,16 +148,16 @@ onPage("undo walks the kept rows newest first and ends with an error", async (pa
   await order(page, "Apple tart", 4, { conversation: 0 });
   await showsRows(page, "counter-rows", ["3 Order 1 4 × Apple tart", ...FIRST_COUNTER]);
   await press(page, '#counter-talks [data-action="undo"]');
-  await logged(page, "newest row first");
+  await logged(page, "newest message first");
   assert.deepEqual(await page.$$eval("#log > li:first-child .steps li", (all) => all.map((step) => step.textContent)), [
-    "Order 1: 4 × Apple tart off the bill",
-    "Confirmation 0: 2 × Soup no longer expected",
-    "Order 0: 2 × Soup off the bill",
+    "Order #1: 4 × Apple tart off the bill",
+    "Confirmation #0: 2 × Soup no longer expected",
+    "Order #0: 2 × Soup off the bill",
   ]);
   await showsRows(page, "counter-rows", []);
   await showsStates(page, "kitchen", ["ER"]);
   await shows(async () => (await rows(page, "kitchen-rows")).filter((row) => row.startsWith("1 Error")).length, 1, "the Error row");
-  assert.match(await onTray(page), /^Error: 1: The counter took the orders back/, "the Error comes before the order");
+  assert.match(await onTray(page), /^Error: The counter took the orders back/, "the Error comes before the order");
   await choose(page, "end");
   await showsRows(page, "kitchen-rows", []);
 });
@@ -153,7 +170,7 @@ onPage("a rejected order reaches the counter as an Error", async (page) => {
   await showsRows(page, "kitchen-rows", FIRST_KITCHEN);
   await showsStates(page, "counter", ["ER", "CO"]);
   await press(page, "#counter-receive");
-  await logged(page, "86: The kitchen can’t make it.");
+  await logged(page, "The kitchen can’t make it. (error code 86)");
 });
 
 onPage("with retention off a received message is gone; the switch survives a reload", async (page) => {
@@ -179,7 +196,7 @@ onPage("what a message says is text, never HTML", async (page) => {
   await press(page, "#counter-receive");
   await logged(page, dish);
   assert.equal(await page.$$eval("main img, main b, main script", (all) => all.length), 0);
-  assert.match(await page.title(), /counter and a kitchen/);
+  assert.match(await page.title(), /^Conversations/);
 });
 
 onPage("one order with the keyboard alone", async (page) => {
@@ -241,7 +258,7 @@ onPage("320 pixels wide: nothing sticks out, and everything can be reached", asy
   await choose(page, "reject");
   await press(page, "#archive-copy");
   await press(page, '#counter-talks [data-action="undo"]');
-  await logged(page, "newest row first");
+  await logged(page, "newest message first");
   await fits("with a list of steps in the log and rows in the archive");
 }, { skip: isWebKit && "its driver sizes windows, not viewports" });
 

@@ -1,9 +1,12 @@
 /** The page of the tabs, driven as a person would in two of them: shared work, the error queue, a timer, the poison counter. */
 import assert from "node:assert/strict";
 import { resize } from "../support/browsers.mjs";
-import { isHidden, isVisible, logged, MARKUP, pageTests, press, shows, showsMarkupAsText, sticksOut, stopClock, until } from "../support/on-page.mjs";
+import { alarms, isHidden, isVisible, logged, MARKUP, pageTests, press, shows, showsMarkupAsText, sticksOut, stopClock, until } from "../support/on-page.mjs";
 
-const { onPage } = pageTests({ path: "tabs.html", outcome: "opened" });
+const { onPage: onWorkingPage } = pageTests({ path: "tabs.html", outcome: "opened" });
+
+/** A test whose tabs begin with "Work here" off. */
+const onPage = (name, body) => onWorkingPage(name, async (page, open) => body(await stop(page), async () => stop(await open())));
 
 // ── what the page shows ──
 
@@ -35,15 +38,37 @@ async function addJobs(page, count, lane = "") {
 async function work(page, { pace = "200", readers = "1" } = {}) {
   await fill(page, { pace, readers });
   await press(page, "#working");
-  await until(page, () => document.querySelector("#readers").disabled);
 }
 
 async function stop(page) {
   await press(page, "#working");
-  await until(page, () => !document.querySelector("#readers").disabled);
+  await logged(page, "This tab runs no jobs");
+  return page;
 }
 
 // ── tests ──
+
+onWorkingPage("on a fresh page, added jobs run without any further step", async (page) => {
+  await addJobs(page, 1, "Amber");
+  await showsNames(page, "done", ["Amber #1"]);
+});
+
+onWorkingPage("the number of jobs at a time can be changed while the tab works", async (page) => {
+  await page.select("#readers", "3");
+  await logged(page, "3 at a time");
+  await fill(page, { pace: "3000" });
+  await addJobs(page, 1);
+  await until(page, () => document.querySelectorAll('#groups tr[data-held="this"]').length === 3);
+});
+
+onPage("jobs that will not run say which switch holds them", async (page) => {
+  await addJobs(page, 1);
+  await logged(page, "until you switch “Work here” on");
+  await press(page, "#paused");
+  await logged(page, "Paused in every tab");
+  await addJobs(page, 1);
+  await logged(page, "until you switch “Pause every tab” off");
+});
 
 onPage("two tabs share the work: each job is done once, in its lane's order, and each tab sees who holds what", async (page, open) => {
   const other = await open();
@@ -90,19 +115,20 @@ onPage("a bad job waits while other lanes go on, comes into the error queue, goe
   const other = await open();
   await fill(page, { lane: "Amber" });
   await press(page, "#add-bad");
-  await logged(page, "bad job");
+  await logged(page, "failing job");
   const [bad] = await queued(page, 1);
   await addJobs(page, 1, "Amber");
   await addJobs(page, 1, "Birch");
   const [, next, free] = await queued(page, 3);
   const startClocks = [await stopClock(page), await stopClock(other)];
   await work(page);
-  await until(page, () => /^again in/.test(document.querySelector("#rows .t-next").textContent));
+  await until(page, () => /^retry in/.test(document.querySelector("#rows .t-next").textContent));
   await until(other, (bad) => document.querySelector(`#rows tr[data-what="${bad}"]`)?.innerText.includes("2 failed"), bad);
-  assert.match(await page.$eval("#rows .t-why", (why) => why.textContent), /can’t be done by this tab/);
+  assert.match(await page.$eval("#rows .t-why", (why) => why.textContent), /Simulated failure/);
   await until(page, (free) => document.querySelector(`#done tr[data-what="${free}"]`) !== null, free);
   for (const start of startClocks) await start();
   await showsNames(other, "failed", [bad]);
+  assert.deepEqual(await alarms(page), []);
   assert.match(await other.$eval("#failed tbody", (body) => body.innerText), /4 attempts/);
   await until(page, (next) => document.querySelector("#done tbody tr").dataset.what === next, next);
 
@@ -137,9 +163,10 @@ onPage("the poison counter climbs over both tabs, switches the queue off, and on
     await shows(() => rollbacks(page), `${count} of 5`, "and there");
   }
   await until(page, isVisible, "#fragile-off");
-  await logged(page, "fragile was switched off (poison)");
+  await logged(page, "fragile was switched off after five rollbacks");
   await press(page, "#succeed");
-  await logged(page, "QueueDisabled");
+  await logged(page, "The queue is off. Switch it on first.");
+  assert.deepEqual(await alarms(page), []);
   await press(other, "#fragile-on");
   await until(page, isHidden, "#fragile-off");
   await shows(() => rollbacks(page), "0 of 5", "on again");

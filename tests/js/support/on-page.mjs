@@ -144,7 +144,7 @@ function aim(selector, { text, within, block }) {
  * @param {object} [where]
  * @param {string} [where.text] a part of the element's text
  * @param {string} [where.within] the name of a global that holds the shadow root to look in
- * @param {ScrollLogicalPosition} [where.block] where it is scrolled to; the centre is clear of the log that sticks to the bottom
+ * @param {ScrollLogicalPosition} [where.block] where it is scrolled to
  */
 export async function press(page, selector, { text = "", within, block = "center" } = {}) {
   await page.bringToFront(); // a tab behind another gets no frames
@@ -170,9 +170,20 @@ export async function stopClock(page) {
 }
 
 /** What is wider than its box, in words: nothing should be. */
-export const sticksOut = (page) => page.$$eval("html, .scroll, #log", (boxes) => boxes
+export const sticksOut = (page) => page.$$eval("html, .page, .scroll, #log", (boxes) => boxes
   .filter((box) => box.scrollWidth > box.clientWidth)
   .map((box) => `${box.id || box.firstElementChild.id || box.localName}: ${box.scrollWidth} in ${box.clientWidth}`));
+
+/** Visible texts that look like a fault of the page: in the warning colour, or with a browser's raw error. Badges that name a state don't count. */
+export const alarms = (page) => page.evaluate(() => {
+  const probe = document.body.appendChild(document.createElement("span"));
+  probe.style.color = "var(--warn)";
+  const warning = getComputedStyle(probe).color;
+  probe.remove();
+  return [...document.querySelectorAll("p, td")]
+    .filter((element) => element.checkVisibility() && (getComputedStyle(element).color === warning || /TypeError|CORS/.test(element.textContent)))
+    .map((element) => element.textContent);
+});
 
 /** Makes an element and a failing request if a page takes it for HTML. It has no double quote, so it fits in a selector. */
 export const MARKUP = "'><img class=injected src=/nothing>";
