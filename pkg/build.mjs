@@ -54,7 +54,8 @@ const ENTRIES = {
   inspector: inspector("./index.js"),
   "inspector-inline": inspector("./inline.js"),
   nats: beside("@nats-io/jetstream"),
-  outbox: {},
+  // It has no room for the timers' fallback, and needs none.
+  outbox: { inject: [] },
   react: beside("react"),
   "service-worker": beside(),
   testing: beside(),
@@ -75,9 +76,12 @@ const results = await Promise.all(Object.entries(ENTRIES).map(([name, options]) 
   plugins: [trapGuard, ...options.plugins ?? []],
 })));
 
-// Every page downloads this file, and terser takes another 3 % off its gzip. `reduce_funcs` would create functions in hot loops.
-const { code } = await minify(readFileSync("dist/shared.js", "utf8"), { module: true, ecma: 2022, compress: { passes: 2, reduce_funcs: false } });
-writeFileSync("dist/shared.js", code);
+// Every page downloads these files, and terser takes another 3 % off their gzip. `reduce_funcs` would create functions in hot loops.
+for (const file of ["dist/shared.js", "dist/outbox.js"]) {
+  const compress = { passes: 2, hoist_funs: true, unsafe_arrows: true, lhs_constants: false, reduce_funcs: file === "dist/outbox.js" };
+  const { code } = await minify(readFileSync(file, "utf8"), { module: true, ecma: 2022, compress });
+  writeFileSync(file, code);
+}
 
 // index.d.ts describes these entries.
 rmSync("dist/entries", { recursive: true, force: true });

@@ -1,6 +1,7 @@
 import { unlessAborted } from "./util/abort.js";
 import { activate, type Drained, type Owner } from "./features/activation.js";
 import { resumeEverywhere } from "./client/backoff.js";
+import { bindMembers } from "./util/bind.js";
 import { abortSignal, instant, options, plain, text } from "./util/check.js";
 import type { Watched } from "./util/clock-hook.js";
 import { refuseClone } from "./client/conversation.js";
@@ -8,6 +9,7 @@ import { closedError, openRaw, rethrowOf, type Core } from "./client/core.js";
 import { DelayedCalls } from "./client/delayed.js";
 import { deliver } from "./features/deliver.js";
 import { normalise, queueOptions, serviceChange } from "./client/definitions.js";
+import { asyncDispose } from "./util/dispose.js";
 import { fromRaw, reading } from "./util/errors.js";
 import { announce, fire } from "./client/events.js";
 import { swapInstanceId } from "./util/eviction.js";
@@ -34,14 +36,13 @@ import type { Delivery, Route } from "./types/transmission.js";
 import type { BrokerStats, ConversationEndpoint, ConversationGroup, FailedFilter, Message, QueueInfo, RowFilter, Rows } from "./types/messages.js";
 import type { Relay, RelaySource } from "./types/outbox.js";
 import type { PendingFilter, PendingMessage } from "./types/pending.js";
-import type { BeginDialog, Conversation, ConversationRef, EndOptions, EndResult, EnqueueOptions, GroupRef, MessageId, OutgoingMessage, ReceiveOptions, SendOptions, TimerOptions } from "./types/verbs.js";
+import type { BeginDialog, Conversation, ConversationRef, EndOptions, EndResult, EnqueueOptions, GroupRef, Instant, MessageId, OutgoingMessage, ReceiveOptions, SendOptions, TimerOptions } from "./types/verbs.js";
 import { bodyKey } from "./client/validation.js";
 import { VerbCalls } from "./client/verbs.js";
 import { ViewCalls } from "./client/views.js";
 
 // The import must work where there is neither (on a server); opening a broker needs both.
 const Target = (globalThis.EventTarget ?? Object) as typeof EventTarget;
-const asyncDispose: typeof Symbol.asyncDispose = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose");
 
 /** A broker of its own over the context's one connection. */
 export class PocketBroker extends Target implements Broker {
@@ -91,6 +92,7 @@ export class PocketBroker extends Target implements Broker {
     }));
     globalThis.addEventListener?.("online", this.#resume);
     onTrap.add(this.#terminate);
+    bindMembers(this);
     refuseClone(this);
   }
 
@@ -189,7 +191,7 @@ export class PocketBroker extends Target implements Broker {
     return this.#inTurn((raw) => raw.unbury(which, true));
   }
 
-  async purgeArchive(before: Date | number): Promise<number> {
+  async purgeArchive(before: Instant): Promise<number> {
     const time = reading(() => instant(before, "before"));
     return this.#inTurn((raw) => raw.purgeArchive(time));
   }

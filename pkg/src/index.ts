@@ -36,6 +36,6 @@ export type { Received, Selected, SystemMessages } from "./types/receiving.js";
 export type { BodyOf, QueueBodyOf, Sends } from "./types/sending.js";
 export type { Acknowledgement, Delivery, Envelope, MessageEnvelope, Route, SendResult, Transport } from "./types/transmission.js";
 export type {
-  BeginDialog, Conversation, ConversationRef, EndOptions, EndResult, EnqueueOptions, GroupId, GroupRef, Handle, MessageId, OutgoingMessage, ReceiveOptions, SendOptions, TimerOptions,
+  BeginDialog, Conversation, ConversationRef, EndOptions, EndResult, EnqueueOptions, GroupId, GroupRef, Handle, Instant, MessageId, OutgoingMessage, ReceiveOptions, SendOptions, TimerOptions,
   Verbs,
 } from "./types/verbs.js";

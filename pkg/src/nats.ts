@@ -119,7 +119,8 @@ function until<T>(signal: AbortSignal, work: Promise<T>): Promise<T> {
 
 function readOptions(options: NatsOptions): { connection: NatsOptions["connection"]; stream: string; prefix: string; onError: NatsOptions["onError"] } {
   if (typeof options !== "object" || options === null) throw wrong("options", "must be an object", options);
-  const { connection, stream, subjectPrefix = "pocket-broker", onError, ...rest } = options;
+  const { connection, stream, subjectPrefix: prefix, onError: listener, ...rest } = options;
+  const [subjectPrefix, onError] = [prefix ?? "pocket-broker", listener ?? undefined];
   const unknown = Object.keys(rest)[0];
   if (unknown !== undefined) throw wrong(unknown, "is no option of natsTransport: it has connection, stream, subjectPrefix and onError", undefined);
   const given = connection as Partial<NatsConnection> & Partial<PromiseLike<unknown>> | null | undefined;

@@ -1,4 +1,4 @@
-import { abortSignal, amount, describe, number, oneOf, options, text, whole } from "./util/check.js";
+import { abortSignal, describe, finiteMilliseconds, milliseconds, number, oneOf, options, positiveMilliseconds, text, whole } from "./util/check.js";
 import { PocketBroker } from "./broker.js";
 import { hookOf, type ClockHook } from "./util/clock-hook.js";
 import { Codec } from "./body/codec.js";
@@ -38,7 +38,7 @@ export async function openBroker(name: string, openOptions?: OpenOptions): Promi
       durability: (value, argument) => oneOf(value, argument, DURABILITIES),
       storage: (value, argument) => oneOf(value, argument, STORAGES),
       clock: readClock,
-      lockTimeout: (value, argument) => amount(value, argument, 0),
+      lockTimeout: milliseconds,
       maxMessageBytes: positive,
       wasm: asGiven<OpenOptions["wasm"]>,
       signal: abortSignal,
@@ -137,10 +137,7 @@ function delayedStore(value: unknown, argument: string): DelayedMessageStore {
 }
 
 function delayedDelivery(value: unknown, argument: string): DelayedDeliverySettings {
-  const duration = (ms: unknown, name: string): number => {
-    if (!(Number.isFinite(number(ms, name)) && (ms as number) > 0)) throw invalid(name, `must be a finite number of milliseconds above 0, not ${String(ms)}`);
-    return ms as number;
-  };
+  const duration = (ms: unknown, name: string): number => finiteMilliseconds(positiveMilliseconds(ms, name), name);
   const least = (count: number) => (given: unknown, name: string): number => whole(given, name, count);
   return options(value, argument, {
     store: delayedStore,

@@ -3,11 +3,13 @@
  *
  * @packageDocumentation
  */
-import { abortSignal, describe, instant, number } from "./util/check.js";
+import { abortSignal, describe, duration, instant } from "./util/check.js";
 import { checked } from "./checked.js";
 import { withHook, type Watched } from "./util/clock-hook.js";
+import { nextTurn } from "./util/turns.js";
 import { BrokerError } from "./index.js";
 import type { Clock } from "./types/broker.js";
+import type { Instant } from "./types/verbs.js";
 
 export { checkDelayedMessageStore } from "./testing/store-kit.js";
 
@@ -28,11 +30,11 @@ interface Sleeper { readonly at: number; wake(): void }
 
 /**
  * Makes a clock that stands still.
- * @param start What it shows first: a Date, or epoch milliseconds. Default: the present.
+ * @param start What it shows first. Default: the present.
  */
-export function testClock(start: Date | number = Date.now()): TestClock {
-  let now = checked(() => instant(start, "start"));
-  if (!(Math.abs(now) <= LATEST)) throw refused("start", "a Date or epoch milliseconds", start);
+export function testClock(start?: Instant): TestClock {
+  let now = checked(() => instant(start ?? Date.now(), "start"));
+  if (!(Math.abs(now) <= LATEST)) throw refused("start", "an instant that a Date can hold", start);
   const brokers = new Set<Watched>();
   const own = new Set<Sleeper>();
   const others = new Set<Sleeper>();
@@ -40,7 +42,7 @@ export function testClock(start: Date | number = Date.now()): TestClock {
   let last: Promise<unknown> = Promise.resolve();
 
   const sleepIn = (sleepers: Set<Sleeper>) => (ms: number, signal?: AbortSignal): Promise<void> => new Promise((resolve, reject) => {
-    checked(() => [number(ms, "ms"), signal === undefined || abortSignal(signal)]);
+    checked(() => [duration(ms, "ms"), signal === undefined || abortSignal(signal)]);
     if (signal?.aborted) {
       reject(signal.reason as Error);
       return;
@@ -75,11 +77,11 @@ export function testClock(start: Date | number = Date.now()): TestClock {
 
   /** Until the handlers have nothing to do, or one of them sleeps by this clock. */
   const rest = async (): Promise<void> => {
-    await turn();
+    await nextTurn();
     const idle = Promise.all(open().map((broker) => broker.idle()));
     const stirred = new Promise<void>((resolve) => { stir = resolve; });
     if (others.size === 0) await Promise.race([idle, stirred]);
-    else await Promise.race([idle, stirred, turn()]);
+    else await Promise.race([idle, stirred, nextTurn()]);
     idle.catch(() => {});
   };
 
@@ -124,11 +126,6 @@ export function testClock(start: Date | number = Date.now()): TestClock {
     },
   };
   return withHook(clock, { sleep: sleepIn(own), watch: (broker) => void brokers.add(broker) });
-}
-
-/** What has been asked for by now gets its turn. */
-function turn(): Promise<void> {
-  return new Promise((resolve) => { setTimeout(resolve, 0); });
 }
 
 function refused(argument: string, wanted: string, given: unknown): BrokerError {

@@ -1,4 +1,4 @@
-//! Browser helpers that `store` and `web` share: closing without exceptions, searching texts, and sleeping.
+//! Browser helpers that `store` and `web` share: casting across realms, closing without exceptions, searching texts, and sleeping.
 
 use std::time::Duration;
 
@@ -18,6 +18,15 @@ pub(crate) fn close(closable: &JsValue) {
     // web-sys would let an exception unwind through Rust, past the tasks that wait for the close. An object that fails
     // to close is left to the garbage collector.
     let _ = closable.unchecked_ref::<Closable>().close();
+}
+
+/// `dyn_ref` that also takes a value of another realm, such as jsdom's, by its `Symbol.toStringTag`.
+pub(crate) fn cast<'a, T: JsCast>(value: &'a JsValue, tag: &str) -> Option<&'a T> {
+    (value.is_instance_of::<T>() || has_tag(value, tag)).then(|| value.unchecked_ref())
+}
+
+fn has_tag(value: &JsValue, tag: &str) -> bool {
+    value.is_object() && js_sys::Reflect::get(value, &js_sys::Symbol::to_string_tag()).is_ok_and(|own| own == tag)
 }
 
 /// [`str::contains`], whose search is large, by JavaScript.

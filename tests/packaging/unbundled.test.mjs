@@ -45,7 +45,7 @@ test("Node.js: importing reads no browser global and adds none", async () => {
   assert.equal((await run(folder, `node import-all.js ${entries.join(" ")}`)).stdout, "[]\n");
 });
 
-test("Node.js: ./inline runs in memory, and the main entry's error points to it", async () => {
+test("Node.js: ./inline runs in memory, and before Node 20.16 the main entry's error points to it", async () => {
   assert.equal((await run(folder, "node in-node.js")).stdout, "1\n");
-  await assert.rejects(run(folder, `node -e 'import("pocket-broker").then(({ init }) => init())'`), /from file:.*"pocket-broker\/inline"/);
+  await assert.rejects(run(folder, `node -e 'delete process.getBuiltinModule; import("pocket-broker").then(({ init }) => init())'`), /from file:.*"pocket-broker\/inline"/);
 });

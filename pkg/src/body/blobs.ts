@@ -1,5 +1,6 @@
 // Where the store refuses Blobs, their bytes are stored, and they are made anew when the body is read.
 import { BrokerError } from "../util/errors.js";
+import { tagOf } from "../util/tag.js";
 import { notCloneable } from "./uncloneable.js";
 import { pathOf, places, root } from "./walk.js";
 
@@ -23,13 +24,22 @@ export async function packBlobs(clone: unknown, blobs: readonly Blob[], name: st
 async function standFor(blob: Blob, clone: unknown, name: string): Promise<Stand> {
   try {
     const { type } = blob;
-    const bytes = await blob.arrayBuffer();
+    const bytes = await bytesOf(blob);
     return isFile(blob) ? { bytes, type, name: blob.name, lastModified: blob.lastModified } : { bytes, type };
   } catch (cause) {
     let path = name;
     for (const place of places(root(clone, name))) if (place.value === blob) path = pathOf(place);
     throw notCloneable(path, "can't be read any more: the file behind it has changed or gone", { kind: "Blob" }, cause);
   }
+}
+
+/** jsdom's Blob can be read only by a FileReader. */
+export function bytesOf(blob: Blob): Promise<ArrayBuffer> {
+  return blob.arrayBuffer?.() ?? new Promise((resolve, reject): void => {
+    const reader = new FileReader();
+    reader.onloadend = (): void => (reader.error ? reject(reader.error) : resolve(reader.result as ArrayBuffer));
+    reader.readAsArrayBuffer(blob);
+  });
 }
 
 function isFile(blob: Blob): blob is File {
@@ -50,18 +60,21 @@ function blobFrom({ bytes, type, name, lastModified }: Stand): Blob {
   return name === undefined ? new Blob([bytes], { type }) : new File([bytes], name, { type, lastModified: lastModified ?? 0 });
 }
 
+const isMap = (value: unknown): value is Map<unknown, unknown> => tagOf(value) === "Map";
+const isSet = (value: unknown): value is Set<unknown> => tagOf(value) === "Set";
+
 /** Puts other objects in the places of some, everywhere in a value that is ours alone. */
-function replaceAll(value: unknown, others: ReadonlyMap<object, object>): unknown {
+export function replaceAll(value: unknown, others: ReadonlyMap<unknown, object>): unknown {
   const other = (one: unknown): unknown => others.get(one as object) ?? one;
   for (const place of places(root(value, ""), (at) => !others.has(at.value as object))) {
     const holder = place.value;
     if (typeof holder !== "object" || holder === null || others.has(holder) || ArrayBuffer.isView(holder)) continue;
-    if (holder instanceof Map) {
+    if (isMap(holder)) {
       const entries = [...holder];
       if (!entries.some((entry) => entry.some((one) => others.has(one)))) continue;
       holder.clear();
       for (const [key, item] of entries) holder.set(other(key), other(item));
-    } else if (holder instanceof Set) {
+    } else if (isSet(holder)) {
       const items = [...holder];
       if (!items.some((item) => others.has(item))) continue;
       holder.clear();

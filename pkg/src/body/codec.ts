@@ -1,6 +1,7 @@
 // The application's codec. The wasm side carries encoded bodies like any others: they are encoded before it sees them, and decoded after.
 import { AS_IS, ENCODED } from "./blobs.js";
-import { describe, tagOf, text } from "../util/check.js";
+import { describe, text } from "../util/check.js";
+import { tagOf } from "../util/tag.js";
 import { BrokerError, invalid, isBrokerError, shown } from "../util/errors.js";
 import { idText } from "./messages.js";
 import type { Batch } from "../wasm/raw.js";

@@ -1,11 +1,14 @@
 // Bodies as JSON-safe fields: what stores and transports of an application's own keep and send.
 import { parse, stringify } from "devalue";
 import { decodeBytes, encodeBytes } from "../util/base64.js";
-import { describe, member, oneOf, plain, tagOf } from "../util/check.js";
+import { describe, member, oneOf, plain } from "../util/check.js";
+import { tagOf } from "../util/tag.js";
 import { BrokerError, invalid, reading } from "../util/errors.js";
+import { bytesOf } from "./blobs.js";
+import { cloneBody } from "./clone.js";
 import { jsonProblem } from "./json.js";
 import type { EncodedBody } from "../types/messages.js";
-import { cloneFailure, notCloneable } from "./uncloneable.js";
+import { notCloneable } from "./uncloneable.js";
 import { inside, pathOf, root, type Place } from "./walk.js";
 
 const ENCODINGS = ["none", "json", "devalue", "base64"] as const;
@@ -27,12 +30,7 @@ const ERRORS = [EvalError, RangeError, ReferenceError, SyntaxError, TypeError, U
  */
 export async function encodeBody(body: unknown): Promise<EncodedBody> {
   if (body === undefined) return { bodyEncoding: "none" };
-  let clone: unknown;
-  try {
-    clone = structuredClone(body);
-  } catch (thrown) {
-    throw cloneFailure(body, "body", thrown);
-  }
+  const clone = cloneBody(body, "body").value;
   const bodyType = typeof clone === "object" && clone !== null ? tagOf(clone) : "";
   if (bodyType === "ArrayBuffer" || VIEW.test(bodyType)) {
     if (bodyType === "ArrayBuffer" || tagOf((clone as ArrayBufferView).buffer) === "ArrayBuffer") return { bodyEncoding: "base64", bodyType, body: encodeBytes(clone as ArrayBuffer | ArrayBufferView) };
@@ -167,7 +165,7 @@ interface BlobStand { type: string; bytes: ArrayBuffer; name?: string; lastModif
 async function readBlob(place: Place): Promise<BlobStand> {
   const blob = place.value as Blob & Partial<File>;
   try {
-    const stand: BlobStand = { type: blob.type, bytes: await blob.arrayBuffer() };
+    const stand: BlobStand = { type: blob.type, bytes: await bytesOf(blob) };
     return tagOf(blob) === "File" ? { ...stand, name: blob.name as string, lastModified: blob.lastModified as number } : stand;
   } catch (cause) {
     throw notCloneable(pathOf(place), "can't be read any more: the file behind it has changed or gone", { kind: "Blob" }, cause);
@@ -210,7 +208,7 @@ const isText = (value: unknown): boolean => typeof value === "string";
 
 function blobFrom(stand: unknown, kind: "Blob" | "File"): Blob {
   const type = part<string>(stand, "type", isText);
-  const bytes = part<ArrayBuffer>(stand, "bytes", (value) => value instanceof ArrayBuffer);
+  const bytes = part<ArrayBuffer>(stand, "bytes", (value) => tagOf(value) === "ArrayBuffer");
   if (kind === "Blob") return new Blob([bytes], { type });
   return new File([bytes], part<string>(stand, "name", isText), { type, lastModified: part<number>(stand, "lastModified", Number.isSafeInteger) });
 }

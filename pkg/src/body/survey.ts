@@ -1,4 +1,5 @@
-import { tagOf } from "../util/check.js";
+import { VUE_REF } from "../util/snapshot.js";
+import { tagOf } from "../util/tag.js";
 
 /** What a look through a cloned body tells. */
 export interface Survey {
@@ -10,6 +11,8 @@ export interface Survey {
   blobs: Blob[] | undefined;
   /** Holds something that structuredClone passes and IndexedDB refuses. */
   refused: boolean;
+  /** Holds what may be the wrong clone of a reactive value: a Vue ref's internals, or the empty Map or Set that an Immer draft gives. */
+  mayBeReactive?: true;
 }
 
 /** What structuredClone passes, in one browser or another, and IndexedDB refuses. */
@@ -70,6 +73,7 @@ export class Surveyor {
   #keys(value: object): void {
     for (const key of Object.keys(value)) {
       this.#found.size += 2 * key.length;
+      if (key === VUE_REF) this.#found.mayBeReactive = true;
       this.#see((value as Record<string, unknown>)[key]);
     }
   }
@@ -92,6 +96,7 @@ export class Surveyor {
     if (ArrayBuffer.isView(value)) return this.#see(value.buffer);
     const found = this.#found;
     const tag = tagOf(value);
+    if ((tag === "Map" || tag === "Set") && (value as Set<unknown>).size === 0) found.mayBeReactive = true;
     switch (tag) {
       case "Array": return this.#items(value as unknown[]);
       case "Date": case "Boolean": case "Number": return;

@@ -1,5 +1,6 @@
 // Why a body can't be stored: which part of it, and what to send instead.
-import { describe, isPlain, tagOf } from "../util/check.js";
+import { describe, isPlain } from "../util/check.js";
+import { tagOf } from "../util/tag.js";
 import { BrokerError, safely, withName } from "../util/errors.js";
 import { REFUSED } from "./survey.js";
 import { inside, pathOf, places, root, type Place } from "./walk.js";
@@ -151,7 +152,7 @@ function proxyIn(first: Place): Fault {
       }
     });
   }
-  return { place, problem: "looks like a Proxy (a reactive object of Vue, MobX or the like)", kind: "proxy", advice: "send the plain object behind it, as Vue's toRaw() gives it" };
+  return { place, problem: "looks like a Proxy of something other than plain data", kind: "proxy", advice: "send the object behind it" };
 }
 
 /** How deep it is nested; or what in it can't be read. */

@@ -1,5 +1,6 @@
 // Walking through bodies: always with a stack of our own, since a body may be nested as deeply as its sender likes.
-import { member, tagOf } from "../util/check.js";
+import { member } from "../util/check.js";
+import { tagOf } from "../util/tag.js";
 
 /** A place in a body: its value, and how it was reached. */
 export interface Place {

@@ -1,10 +1,13 @@
 // A body on its way in: cloned at the call, measured, and checked for what the store would refuse.
 import { AS_IS, ENCODED, packBlobs, WITH_BYTES } from "../body/blobs.js";
+import { cloneBody } from "../body/clone.js";
+import { hasEmulatedBlobs } from "../body/emulated-blobs.js";
 import type { Core } from "./core.js";
 import { BrokerError, isOwn } from "../util/errors.js";
 import { SystemMessage } from "../types/messages.js";
 import { Surveyor, type Survey } from "../body/survey.js";
-import { cloneFailure, storeFailure } from "../body/uncloneable.js";
+import { storeFailure } from "../body/uncloneable.js";
+import type { Headers } from "../wasm/raw.js";
 
 export interface Body {
   value: unknown;
@@ -16,16 +19,18 @@ export interface Body {
 
 /** Clones and measures a body. `name` is what errors call it. */
 export function takeBody(core: Core, body: unknown, name: string): Body {
-  if (body === undefined) return { value: undefined, packing: AS_IS, size: 0 };
-  let value = body;
-  if ((typeof body === "object" && body !== null) || typeof body === "function" || typeof body === "symbol") {
-    try {
-      value = structuredClone(body);
-    } catch (thrown) {
-      throw cloneFailure(body, name, thrown);
-    }
-  }
-  return surveyed(core, value, new Surveyor().look(value), () => name);
+  const { value, survey } = cloneBody(body, name);
+  return surveyed(core, value, survey, () => name);
+}
+
+/** Throws MessageTooLarge if a body and its headers together exceed `maxMessageBytes`. `name` is what errors call the body. */
+export function checkSize(core: Core, bodySize: number, headers: Headers | undefined, name: () => string): void {
+  let size = bodySize;
+  if (headers !== undefined) for (const [key, value] of Object.entries(headers)) size += 2 * (key.length + String(value).length);
+  if (size <= core.maxMessageBytes) return;
+  const subject = size === bodySize ? `\`${name()}\` takes` : `\`${name()}\` and its headers take`;
+  throw new BrokerError("MessageTooLarge", `${subject} about ${size} bytes, more than maxMessageBytes (${core.maxMessageBytes}). Send it in parts, or raise maxMessageBytes in openBroker.`,
+    { number: 8459, details: { size, max: core.maxMessageBytes } });
 }
 
 /** Measures a body that is already a clone, because it was read from storage. */
@@ -43,6 +48,7 @@ export function takeIncoming(core: Core, messageType: unknown, body: unknown): B
 /** Clones and measures bodies: together, which costs a fraction of one by one. */
 export function takeBodies(core: Core, bodies: readonly unknown[], name: (index: number) => string): Body[] {
   const oneByOne = (): Body[] => bodies.map((body, index) => takeBody(core, body, name(index)));
+  if (hasEmulatedBlobs()) return oneByOne();
   let values: unknown[];
   try {
     values = structuredClone(bodies) as unknown[];
@@ -52,7 +58,7 @@ export function takeBodies(core: Core, bodies: readonly unknown[], name: (index:
   const surveyor = new Surveyor();
   const surveys = values.map((value) => surveyor.look(value));
   // What two of them have in common would be one object to whoever receives both.
-  if (surveyor.shares) return oneByOne();
+  if (surveyor.shares || surveys.some(({ mayBeReactive }) => mayBeReactive)) return oneByOne();
   return values.map((value, index) => surveyed(core, value, surveys[index] as Survey, () => name(index)));
 }
 
@@ -62,10 +68,7 @@ function surveyed(core: Core, value: unknown, { size, blobs, refused }: Survey, 
     const failure = storeFailure(value, name());
     if (failure !== undefined) throw failure;
   }
-  if (size > core.maxMessageBytes) {
-    throw new BrokerError("MessageTooLarge", `\`${name()}\` takes about ${size} bytes, more than maxMessageBytes (${core.maxMessageBytes}). Send it in parts, or raise maxMessageBytes in openBroker.`,
-      { number: 8459, details: { size, max: core.maxMessageBytes } });
-  }
+  checkSize(core, size, undefined, name);
   const taken: Body = { value, packing: AS_IS, size };
   if (core.codec !== undefined) {
     // The size stays that of the plain body, so that limits are the same with any codec.
@@ -79,7 +82,7 @@ function surveyed(core: Core, value: unknown, { size, blobs, refused }: Survey, 
 }
 
 async function settleBlobs(core: Core, taken: Body, blobs: readonly Blob[], name: string): Promise<void> {
-  core.storesBlobs ??= await core.raw.canStoreBlobs();
+  core.storesBlobs ??= !hasEmulatedBlobs() && await core.raw.canStoreBlobs();
   if (core.storesBlobs) return;
   taken.value = await packBlobs(taken.value, blobs, name);
   taken.packing = WITH_BYTES;

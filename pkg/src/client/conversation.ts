@@ -1,3 +1,4 @@
+import { bindMembers } from "../util/bind.js";
 import type { RawConversation } from "../wasm/raw.js";
 import type { ConversationEndpoint, Message } from "../types/messages.js";
 import type { Conversation, EndOptions, EndResult, GroupRef, MessageId, OutgoingMessage, ReceiveOptions, SendOptions, TimerOptions } from "../types/verbs.js";
@@ -14,6 +15,7 @@ export class SpokenConversation implements Omit<Conversation, "conversationId" |
     this.handle = handle;
     this.#verbs = verbs;
     this.#views = views;
+    bindMembers(this);
     refuseClone(this);
   }
 
@@ -70,7 +72,7 @@ export class BegunConversation extends SpokenConversation implements Conversatio
   }
 }
 
-/** A clone would be a dead copy. structuredClone refuses what has a function as an own property, so the object gets one. */
+/** A clone would be a dead copy. structuredClone refuses what has a function as an enumerable own property, so the object gets one. */
 export function refuseClone(live: { send: unknown }): void {
-  live.send = live.send; // from the prototype to the object itself
+  Object.defineProperty(live, "send", { value: live.send, enumerable: true, writable: true, configurable: true });
 }

@@ -1,5 +1,5 @@
 // The user's definitions, as the lists that the wasm side takes.
-import { amount, describe, flag, items, member, milliseconds, oneOf, options, plain, text, whole } from "../util/check.js";
+import { describe, flag, items, member, milliseconds, oneOf, options, plain, text, whole } from "../util/check.js";
 import { invalid } from "../util/errors.js";
 import type { RawDefinitions, RawPriority, RawQueueOptions, RawService, RawServiceChange, RawValidation } from "../wasm/raw.js";
 import type { Consistent } from "../types/consistent.js";
@@ -22,7 +22,7 @@ const ON_OFF = ["on", "off"] as const;
 
 export function normalise(value: unknown): Normalised {
   const validators = new Map<string, StandardSchemaV1>();
-  if (value === undefined) throw invalid("definitions", "must be an object, not undefined");
+  plain(value, "definitions");
   const sections = options(value, "definitions", {
     messageTypes: named((validation, path, name): RawValidation => {
       return validationLetter(validation, path, (schema) => validators.set(name, schema));
@@ -80,7 +80,7 @@ export function queueOptions(value: unknown, path: string, found: (schema: Stand
 function retentionOptions(value: unknown, path: string): { retention: boolean; maxRows?: number; maxAge?: number } {
   if (typeof value === "boolean") return { retention: value };
   if (typeof value !== "object" || value === null) throw invalid(path, `must be true, false or { maxRows, maxAge }, not ${typeof value === "string" ? JSON.stringify(value) : describe(value)}`);
-  const bounds = options(value, path, { maxRows: (rows, at) => whole(rows, at, 0), maxAge: (age, at) => amount(age, at, 0) });
+  const bounds = options(value, path, { maxRows: (rows, at) => whole(rows, at, 0), maxAge: milliseconds });
   return { retention: true, ...bounds };
 }
 

@@ -1,8 +1,9 @@
+import { bindMembers } from "../util/bind.js";
 import { instant, text } from "../util/check.js";
 import { refuse } from "../util/errors.js";
 import type { Rows } from "../types/messages.js";
 import type { DelayedFilter, DelayedMessage, DelayedMessages } from "../types/delayed.js";
-import type { MessageId } from "../types/verbs.js";
+import type { Instant, MessageId } from "../types/verbs.js";
 import type { VerbCalls } from "./verbs.js";
 import type { ViewCalls } from "./views.js";
 
@@ -14,6 +15,7 @@ export class DelayedCalls implements DelayedMessages {
   constructor(views: ViewCalls, verbs: VerbCalls) {
     this.#views = views;
     this.#verbs = verbs;
+    bindMembers(this);
   }
 
   select(filter?: DelayedFilter): Rows<DelayedMessage> { return this.#views.delayed(filter); }
@@ -29,7 +31,7 @@ export class DelayedCalls implements DelayedMessages {
     }
   }
 
-  reschedule(id: MessageId, to: Date | number): Promise<boolean> {
+  reschedule(id: MessageId, to: Instant): Promise<boolean> {
     try {
       const message = text(id, "id");
       const time = instant(to, "to");

@@ -46,9 +46,8 @@ export function failedFilter(value: unknown): RawFailedFilter {
   return options(value, "filter", { messageId: text, key: keyText, failedQueue: text, failedBefore: instant, limit: ROW.limit });
 }
 
-/** `key` may be null, as in a pending message that has none. */
 export function pendingFilter(value: unknown): RawPendingFilter {
-  return options(value, "filter", { key: (key, argument) => (key === null ? undefined : keyText(key, argument)), messageId: text });
+  return options(value, "filter", { key: keyText, messageId: text });
 }
 
 /** For calls that change messages: a variable without a value is a mistake, and must not select them all. */
@@ -67,9 +66,11 @@ export function cancelFilter(value: unknown): RawPendingFilter {
   return retryFilter(value);
 }
 
-/** The filter of `returnToSource` and `discardFailed`. Released programs may pass undefined for every field but `key`. */
+/** The filter of `returnToSource` and `discardFailed`. Released programs may pass undefined, but not null, for every field but `key`. */
 export function redriveFilter(value: unknown): RawFailedFilter {
-  return refuseUnset(failedFilter(value), value, ["key"]);
+  const filter = failedFilter(value);
+  const nulls = Object.entries(value ?? {}).filter(([, given]) => given === null).map(([name]) => name);
+  return refuseUnset(filter, value, ["key", ...nulls]);
 }
 
 export function delayedFilter(value: unknown): RawDelayedFilter {

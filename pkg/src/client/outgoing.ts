@@ -1,5 +1,5 @@
 // The arguments of the verbs, read once at the call.
-import { abortSignal, amount, describe, flag, instant, isWellFormed, items, keyText, milliseconds, number, options, plain, text, whole } from "../util/check.js";
+import { abortSignal, anyValue, describe, duration, finiteMilliseconds, flag, instant, isWellFormed, items, keyText, milliseconds, options, plain, text, whole } from "../util/check.js";
 import { BrokerError, invalid } from "../util/errors.js";
 import type { Headers, RawBeginDialog, RawEnd, RawEnqueue, RawReceive, RawWhen } from "../wasm/raw.js";
 import { conversationHandle } from "./refs.js";
@@ -13,17 +13,12 @@ function headers(value: unknown, argument: string): Headers {
     const at = `${argument}[${JSON.stringify(name)}]`;
     text(name, at);
     if (RESERVED.test(name)) throw invalid(at, "is a header that the error queue writes itself: choose another name");
-    return [name, text(given[name], at)];
+    return [name, keyText(given[name], at)];
   });
   return Object.fromEntries(entries);
 }
 
-function wait(ms: unknown, argument: string): number {
-  if (!(Number.isFinite(number(ms, argument)) && (ms as number) >= 0)) throw invalid(argument, `must be a finite number of milliseconds from 0 on, not ${String(ms)}`);
-  return ms as number;
-}
-
-const sending = { signal: abortSignal, delay: wait, deliverAt: instant };
+const sending = { signal: abortSignal, delay: finiteMilliseconds, deliverAt: instant };
 
 export interface Sending { headers?: Headers | undefined; signal?: AbortSignal | undefined; when?: RawWhen | undefined }
 const NOTHING: Sending = {};
@@ -57,9 +52,9 @@ export function enqueueOptions(value: unknown, many: boolean): Enqueuing {
     ordered: flag, priority: (priority: unknown, argument: string) => whole(priority, argument, 1, 10),
     dedupeId: (id: unknown, argument: string): string => {
       if (many) throw invalid(argument, "is for one message: give each its own with enqueue");
-      return text(id, argument);
+      return keyText(id, argument);
     },
-    dedupeWindow: (ms: unknown, argument: string) => amount(ms, argument, 0),
+    dedupeWindow: milliseconds,
   });
   when(raw);
   if (raw.replace && raw.key === undefined) throw invalid("replace", "needs `key`, which says what to replace");
@@ -75,8 +70,8 @@ export function outgoing(value: unknown): Outgoing[] {
 }
 
 function one(message: unknown, name: string): Outgoing {
-  if (message === undefined) throw invalid(name, "must be an object, not undefined");
-  const { messageType = "DEFAULT", body, headers: own } = options(message, name, { messageType: text, body: (given: unknown) => given, headers });
+  if (message === undefined || message === null) throw invalid(name, `must be an object, not ${message}`);
+  const { messageType = "DEFAULT", body, headers: own } = options(message, name, { messageType: text, body: anyValue, headers });
   return { messageType, body, headers: own };
 }
 
@@ -96,7 +91,7 @@ function usual(message: unknown): Outgoing | undefined {
 export function dialogOptions(value: unknown): RawBeginDialog {
   if (value === undefined) throw invalid("options", "must be an object with `from` and `to`, not undefined");
   const dialog = options(value, "options", {
-    from: text, to: text, contract: text, toBroker: text, relatedConversation: conversationHandle, relatedGroup: text, lifetime: number,
+    from: text, to: text, contract: text, toBroker: text, relatedConversation: conversationHandle, relatedGroup: text, lifetime: duration,
     reuse: text,
   });
   if (dialog.from === undefined) throw invalid("from", "is missing: the service that begins the dialog");
@@ -107,17 +102,12 @@ export function dialogOptions(value: unknown): RawBeginDialog {
 
 const receiving = {
   top: (top: unknown, argument: string) => whole(top, argument, 1, 0xffff_ffff),
-  timeout: waiting,
+  timeout: milliseconds,
   signal: abortSignal,
 };
 
-function waiting(timeout: unknown, argument: string): number {
-  if (!(number(timeout, argument) >= 0)) throw invalid(argument, `must be 0 or more milliseconds, or Infinity, not ${String(timeout)}`);
-  return timeout as number;
-}
-
 export function groupOptions(value: unknown): { timeout?: number; signal?: AbortSignal } {
-  return options(value, "options", { timeout: waiting, signal: abortSignal });
+  return options(value, "options", { timeout: milliseconds, signal: abortSignal });
 }
 
 export interface Receiving { raw: RawReceive; signal: AbortSignal | undefined }
@@ -137,12 +127,12 @@ export function receiveOwnOptions(value: unknown, conversation: string): Receivi
 /** undefined for null, which cancels. */
 export function timerTimeout(value: unknown): number | undefined {
   if (value === null) return undefined;
-  if (!Number.isFinite(amount(value, "timeout", 0))) throw invalid("timeout", "must be a finite number of milliseconds, or null to cancel the timer");
+  if (milliseconds(value, "timeout") === Infinity) throw invalid("timeout", "must be a finite number of milliseconds, or null to cancel the timer");
   return value as number;
 }
 
 export function timerOptions(value: unknown): { name?: string; body?: unknown } {
-  return options(value, "options", { name: text, body: (body: unknown) => body });
+  return options(value, "options", { name: text, body: anyValue });
 }
 
 export function endOptions(value: unknown): RawEnd {
@@ -151,14 +141,12 @@ export function endOptions(value: unknown): RawEnd {
 
 function endError(value: unknown, argument: string): { code: number; description: string } {
   const { code, description } = plain(value, argument);
-  options(value, argument, { code: known, description: known });
+  options(value, argument, { code: anyValue, description: anyValue });
   if (code == null && description == null) throw endRefused(argument, 8424, "must have a `code` and a `description`");
   if (typeof code !== "number" || !Number.isInteger(code)) throw endRefused(`${argument}.code`, 8419, `must be a whole number above 0, not ${typeof code === "number" ? code : describe(code)}`);
   if (typeof description !== "string") throw endRefused(`${argument}.description`, 8422, `must be a text of 1 to 3 000 characters, not ${describe(description)}`);
   return { code, description: text(description, `${argument}.description`) };
 }
-
-const known = (value: unknown): unknown => value;
 
 function endRefused(argument: string, number: number, problem: string): BrokerError {
   return new BrokerError("InvalidEndError", `\`${argument}\` ${problem}.`, { number, details: { argument } });

@@ -1,3 +1,4 @@
+import { bindMembers } from "../util/bind.js";
 import type { Page, Token } from "../wasm/raw.js";
 import type { Rows } from "../types/messages.js";
 
@@ -10,6 +11,7 @@ export class RowPages<R> implements Rows<R> {
 
   constructor(read: ReadPage<R>) {
     this.#read = read;
+    bindMembers(this);
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<R, void, undefined> {

@@ -1,5 +1,5 @@
 // What `activate` and `drain` are given beside the handler.
-import { abortSignal, amount, oneOf, options, whole } from "../util/check.js";
+import { abortSignal, duration, milliseconds, oneOf, options, whole } from "../util/check.js";
 import { invalid } from "../util/errors.js";
 import type { RawRecoverability } from "../wasm/raw.js";
 
@@ -14,7 +14,7 @@ const POLICY = {
   immediateRetries: count,
   delayedRetries: count,
   timeIncrease: (ms: unknown, name: string): number => {
-    if (amount(ms, name, 0) > 86_400_000) throw invalid(name, "must be at most 86 400 000, a day");
+    if (milliseconds(ms, name) > 86_400_000) throw invalid(name, "must be at most 86 400 000, a day");
     return ms as number;
   },
   finally: (word: unknown, name: string) => oneOf(word, name, FINALLY),
@@ -28,7 +28,7 @@ export function activationSettings(given: unknown): Settings {
   const { maxReaders = 1, top = 1, handlerTimeout, recoverability = {}, signal } = options(given, "options", {
     maxReaders: (value: unknown, name: string) => whole(value, name, 1, 32_767),
     top: (value: unknown, name: string) => whole(value, name, 1),
-    handlerTimeout: (value: unknown, name: string) => whole(value, name, 1, 2 ** 31 - 1),
+    handlerTimeout: (value: unknown, name: string) => whole(duration(value, name), name, 1, 2 ** 31 - 1),
     recoverability: policy,
     signal: abortSignal,
   });

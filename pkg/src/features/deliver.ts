@@ -1,5 +1,5 @@
 // Envelopes from outside. Anything may be in them: each is read once, into an object of our own, and what throws meanwhile is what is wrong with it.
-import { takeIncoming, type Body } from "../client/bodies.js";
+import { checkSize, takeIncoming, type Body } from "../client/bodies.js";
 import { describe, isWellFormed, items, options, plain, text } from "../util/check.js";
 import { isCodecError } from "../body/codec.js";
 import { openRaw, rethrowOf, type Core } from "../client/core.js";
@@ -107,6 +107,7 @@ async function readBody(core: Core, fields: Record<string, unknown>, encoded: En
   let taken: Body;
   try {
     taken = takeIncoming(core, fields["messageType"], body);
+    checkSize(core, taken.size, Object(fields["headers"]), () => "body");
   } catch (error) {
     if (error instanceof BrokerError && error.code === "MessageTooLarge") return { fields, verdict: "large", size: Number(error.details["size"]) };
     throw error;

@@ -1,5 +1,5 @@
 // `request`: a dialog for one question and its answer.
-import { amount, abortSignal, plain } from "../util/check.js";
+import { abortSignal, milliseconds, plain } from "../util/check.js";
 import { isCodecError } from "../body/codec.js";
 import type { Core } from "../client/core.js";
 import { BrokerError, isLoss, reading } from "../util/errors.js";
@@ -13,10 +13,10 @@ const TIMEOUT = 30_000;
 /** Begins a dialog, sends one message, waits for the first answer and ENDs. */
 export async function request(core: Core, open: Set<UnitOfWork>, dialog: unknown, messageType: string, body: unknown, options: SendOptions | undefined): Promise<Message> {
   const { timeout, signal, begin } = reading(() => {
-    const { timeout: ms = TIMEOUT, signal: abort, ...rest } = plain(dialog, "dialog");
+    const { timeout: ms, signal: abort, ...rest } = plain(dialog, "dialog");
     return {
-      timeout: amount(ms, "dialog.timeout", 0),
-      signal: abort === undefined ? undefined : abortSignal(abort, "dialog.signal"),
+      timeout: milliseconds(ms ?? TIMEOUT, "dialog.timeout"),
+      signal: abort === undefined || abort === null ? undefined : abortSignal(abort, "dialog.signal"),
       begin: rest as unknown as BeginDialog,
     };
   });

@@ -1,7 +1,8 @@
 // The options of the HTTP entry, read once.
-import { describe, number, oneOf, options } from "../util/check.js";
+import { describe, oneOf, options, positiveMilliseconds } from "../util/check.js";
 import { checked } from "../checked.js";
 import { invalid, shown } from "../util/errors.js";
+import { tagOf } from "../util/tag.js";
 import type { HttpOptions, HttpTransportOptions, ReplayOptions } from "../types/http.js";
 
 const TIMEOUT = 30_000;
@@ -33,7 +34,7 @@ export interface TransportSettings extends RequestSettings {
   readonly onRefused: "error-queue" | "end";
 }
 
-const READERS = { headers: readHeaders, timeout: readTimeout, fetch: readFunction<typeof fetch>, idempotencyKey: readIdempotencyKey };
+const READERS = { headers: readHeaders, timeout: positiveMilliseconds, fetch: readFunction<typeof fetch>, idempotencyKey: readIdempotencyKey };
 
 export function transportOptions(given: HttpTransportOptions): TransportSettings {
   return checked(() => {
@@ -77,12 +78,12 @@ function requestSettings({ headers, timeout, fetch: own, idempotencyKey }: HttpO
 }
 
 function readUrl(value: unknown, argument: string): string {
-  const isUrl = typeof value === "string" || value instanceof URL;
+  const isUrl = typeof value === "string" || tagOf(value) === "URL";
   if (!isUrl) throw invalid(argument, `must be a string or a URL, not ${describe(value)}`);
   const base = globalThis.document?.baseURI ?? globalThis.location?.href;
   let url: URL;
   try {
-    url = new URL(value, base);
+    url = new URL(value as string, base);
   } catch {
     throw invalid(argument, `must be a URL, absolute or relative to ${base ?? "a page, which there is none of here"}, not ${JSON.stringify(String(value))}`);
   }
@@ -99,11 +100,6 @@ function readHeaders(value: unknown, argument: string): NonNullable<HttpOptions[
   } catch (error) {
     throw invalid(argument, `must be what Headers takes, or a function that gives it (${shown(error).message})`);
   }
-}
-
-function readTimeout(value: unknown, argument: string): number {
-  if (!(number(value, argument) > 0)) throw invalid(argument, `must be above 0, not ${String(value)}`);
-  return value as number;
 }
 
 function readIdempotencyKey(value: unknown, argument: string): NonNullable<HttpOptions["idempotencyKey"]> {

@@ -5,6 +5,7 @@ import { readUpTo, text, type Arrived } from "./answer.js";
 import { attempt, standaloneHook, unprepared, type Outcome } from "./attempt.js";
 import { limited, originOf, textOf, type Call } from "./call.js";
 import { KEY_HEADER, newKey, setKey } from "./key.js";
+import { tagOf } from "../util/tag.js";
 import type { TransportSettings } from "./options.js";
 import { decodeBody, SystemMessage } from "../index.js";
 import { jsonProblem } from "../body/json.js";
@@ -186,7 +187,7 @@ function contentOf(envelope: MessageEnvelope): { body: BodyInit; type: string } 
     throw new Unsendable(`The message's body can't be read: ${textOf(error)}`);
   }
   if (body === undefined) return undefined;
-  if (body instanceof ArrayBuffer || ArrayBuffer.isView(body)) return { body: body as ArrayBuffer, type: "application/octet-stream" };
+  if (tagOf(body) === "ArrayBuffer" || ArrayBuffer.isView(body)) return { body: body as ArrayBuffer, type: "application/octet-stream" };
   if (body instanceof Blob) return { body, type: body.type === "" ? "application/octet-stream" : body.type };
   const problem = jsonProblem(body, "body");
   if (problem !== undefined) {

@@ -1,5 +1,6 @@
 // A stored request as the arguments of `fetch`.
 import { describe } from "../util/check.js";
+import { tagOf } from "../util/tag.js";
 import { textOf } from "./call.js";
 import { fetchSettingsOf } from "./to-stored-request.js";
 import { UnrecoverableError } from "../index.js";
@@ -12,7 +13,7 @@ export function fromStoredRequest(stored: StoredRequest): { url: string; init: R
   const { url, method, headers, body } = stored;
   if (typeof url !== "string" || typeof method !== "string") throw wrong("url and method must be strings");
   if (!/^https?:/i.test(url)) throw wrong("its url must be an absolute one, of http or https");
-  const isBody = body === undefined || typeof body === "string" || body instanceof ArrayBuffer || body instanceof Blob;
+  const isBody = body === undefined || typeof body === "string" || tagOf(body) === "ArrayBuffer" || body instanceof Blob;
   if (!isBody) throw wrong(`its body must be a string, an ArrayBuffer or a Blob, not ${describe(body)}`);
   try {
     const init = { method, headers: new Headers(headers), ...fetchSettingsOf(stored), ...(stored.cache === "only-if-cached" && { mode: "same-origin" as const }) };

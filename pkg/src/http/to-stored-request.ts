@@ -1,6 +1,6 @@
 // A request as data that can be stored. The entry `pocket-broker/outbox` has this too, so it must not import the main entry.
 import type { StoredRequest } from "../types/http.js";
-import { tagOf } from "../util/check.js";
+import { tagOf } from "../util/tag.js";
 import { BrokerError, invalid } from "../util/errors.js";
 
 /** The settings of a request that are stored, with the defaults of `fetch`. */
@@ -10,7 +10,7 @@ export type FetchSettings = Pick<StoredRequest, keyof typeof DEFAULTS>;
 
 /** From this size on, bytes are kept as a Blob, which need not be in memory. */
 const LARGE = 1024 * 1024;
-const TEXT = /^(text\/|application\/([\w.+-]+\+)?(json|xml)\b|application\/x-www-form-urlencoded\b)/i;
+const TEXT = /^(text\/|application\/(([\w.+-]+\+)?(json|xml)|x-www-form-urlencoded)\b)/i;
 
 /** The browser adds these headers itself, although a service worker sees them. */
 const OF_THE_BROWSER = /^(sec-.*|user-agent|upgrade-insecure-requests)$/;
@@ -22,16 +22,16 @@ const OF_THE_BROWSER = /^(sec-.*|user-agent|upgrade-insecure-requests)$/;
  * Errors: InvalidArgument.
  */
 export async function toStoredRequest(request: Request): Promise<StoredRequest> {
-  if (tagOf(request) !== "Request") throw invalid("request", "must be a Request, such as `new Request(url, init)`");
-  if (request.bodyUsed) throw invalid("request", "has had its body read already. Pass `request.clone()` to the code that reads it first, such as `fetch`");
-  if (!/^https?:/.test(request.url)) throw invalid("request", `must be of http or https, not of ${request.url.split(":")[0]}`);
+  if (tagOf(request) !== "Request") throw invalid("request", "must be a Request");
+  if (request.bodyUsed) throw invalid("request", "has been read already: pass `request.clone()` to `fetch`");
+  if (!/^https?:/.test(request.url)) throw invalid("request", "must have an http or https URL");
   const headers = Object.fromEntries([...request.headers].filter(([name]) => !OF_THE_BROWSER.test(name)));
   const stored = { url: request.url, method: request.method, headers, ...fetchSettingsOf(request) };
   let bytes: ArrayBuffer;
   try {
     bytes = await request.clone().arrayBuffer();
   } catch (cause) {
-    throw new BrokerError("InvalidArgument", `The body of \`request\` can't be read: ${cause}.`, { details: { argument: "request" }, cause });
+    throw new BrokerError("InvalidArgument", `\`request\` can't be read: ${cause}.`, { details: { argument: "request" }, cause });
   }
   if (bytes.byteLength === 0) return stored;
   // A Blob without a type: the header says what it is.

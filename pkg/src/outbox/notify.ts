@@ -8,8 +8,12 @@ let timer: ReturnType<typeof setTimeout> | undefined;
 
 /** Tells the relays of all tabs and workers to read. It may come before the commit, because IndexedDB makes their reads wait for the writing transaction. */
 export function notify(): void {
-  if (Math.abs(Date.now() - postedAt) < INTERVAL) timer ??= setTimeout(post, INTERVAL);
-  else post();
+  try {
+    if (Math.abs(Date.now() - postedAt) < INTERVAL) timer ??= setTimeout(post, INTERVAL);
+    else post();
+  } catch {
+    // A sandbox may refuse timers. Relays poll as well.
+  }
 }
 
 /** The channel is closed at once: an open one would keep Node running, and a message on it would evict the page from the back/forward cache. */

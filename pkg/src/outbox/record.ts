@@ -1,45 +1,53 @@
 // Checks the arguments of `stage` and `outbox.enqueue`, and makes the record.
 // The checks of `client/outgoing.ts` would not fit this entry's size. The relay applies them too, so these only report mistakes early.
-import { tagOf } from "../util/check.js";
 import { invalid } from "../util/errors.js";
+import { epochOf, INSTANT } from "../util/instant.js";
+import { snapshot } from "../util/snapshot.js";
 import { type StagedValue, stagedValue } from "../util/staged.js";
+import { tagOf } from "../util/tag.js";
 
-/** A test of a value, and what it expects, in words. */
-export type Rule = readonly [test: (value: unknown) => boolean, expected: string];
+/** A test of a value, what it expects in words, and a conversion to apply first. A staged record holds only the converted forms. */
+export type Rule = readonly [test: (value: unknown) => boolean, expected: string, convert?: (value: unknown) => unknown];
 
-const isA = (tag: string, value: unknown): boolean => tagOf(value as object) === tag;
 const isText = (value: unknown): boolean => typeof value === "string";
-const isObject = (value: unknown): boolean => isA("Object", value);
-const isShort = (value: unknown): boolean => isText(value) && [...(value as string)].length <= 1024;
+const isObject = (value: unknown): boolean => tagOf(value) === "Object";
 const isDuration = (value: unknown): boolean => typeof value === "number" && value >= 0;
+const asText = (value: unknown): unknown => (Number.isFinite(value) ? String(value) : value);
 
 const FLAG: Rule = [(value) => typeof value === "boolean", "true or false"];
+const KEY: Rule = [(value) => isText(value) && [...(value as string)].length <= 1024, "a string of at most 1 024 characters or a finite number", asText];
 const DURATION: Rule = [(value) => isDuration(value) && value !== Infinity, "a finite number of milliseconds from 0 on"];
 const ENQUEUE: Record<string, Rule> = {
-  key: [(value) => isShort(value) || Number.isFinite(value), "a string of at most 1 024 characters or a finite number"],
+  key: KEY,
   replace: FLAG,
   ordered: FLAG,
   delay: DURATION,
-  deliverAt: [(value) => Number.isFinite(isA("Date", value) ? Number(value) : value), "a Date or epoch milliseconds"],
+  deliverAt: [Number.isFinite, INSTANT, epochOf],
   timeToLive: [isDuration, "a number of milliseconds from 0 on"],
-  dedupeId: [isShort, "a string of at most 1 024 characters"],
+  dedupeId: KEY,
   dedupeWindow: DURATION,
   priority: [(value) => Number.isInteger(value) && (value as number) >= 1 && (value as number) <= 10, "a whole number from 1 to 10"],
-  headers: [(value) => isObject(value) && Object.values(value as object).every(isText), "an object whose values are strings"],
-  signal: [(value) => isA("AbortSignal", value), "an AbortSignal"],
+  headers: [
+    (value) => isObject(value) && Object.values(value as object).every(isText),
+    "an object of strings or numbers",
+    (value) => isObject(value) && Object.fromEntries(Object.entries(value as object).map(([name, text]) => [name, asText(text)])),
+  ],
+  signal: [(value) => tagOf(value) === "AbortSignal", "an AbortSignal"],
 };
 
-export function check(value: unknown, argument: string, [test, expected]: Rule): void {
+/** Returns the converted value. */
+export function check(given: unknown, argument: string, [test, expected, convert]: Rule): unknown {
+  const value = convert ? convert(given) : given;
   if (!test(value)) throw invalid(argument, `must be ${expected}`);
+  return value;
 }
 
-/** Returns a copy of the options. One that is undefined counts as absent. */
+/** Returns the converted options. undefined and null count as absent. */
 export function checkOptions(options: unknown, rules: Record<string, Rule>): Record<string, unknown> {
-  if (options !== undefined) check(options, "options", [isObject, "an object"]);
-  const copy: Record<string, unknown> = { ...options as object };
-  for (const [name, value] of Object.entries(copy)) {
+  const copy: Record<string, unknown> = {};
+  for (const [name, value] of Object.entries(check(options ?? {}, "options", [isObject, "an object"]) as object)) {
     if (!Object.hasOwn(rules, name)) throw invalid(name, `is not an option here. Options: ${Object.keys(rules).join(", ")}`);
-    if (value !== undefined) check(value, name, rules[name] as Rule);
+    if (value != null) copy[name] = check(value, name, rules[name] as Rule);
   }
   return copy;
 }
@@ -52,5 +60,5 @@ export function recordOf(queue: unknown, body: unknown, given: unknown): StagedV
     throw options["key"] === undefined ? invalid("replace", "needs `key`") : invalid("key", "and `ordered: false` exclude each other");
   }
   if (options["delay"] !== undefined && options["deliverAt"] !== undefined) throw invalid("deliverAt", "and `delay` exclude each other");
-  return stagedValue(queue as string, body, given && options);
+  return stagedValue(queue as string, snapshot(body, "body"), given ? options : undefined);
 }

@@ -30,7 +30,7 @@ interface StoreFields extends Partial<Pick<IDBObjectStore, "name" | "autoIncreme
 export function stage<D extends Definitions = any>(store: StagingStore, ...message: StageArguments<D>): Promise<MessageId>;
 export function stage(store: StagingStore & StoreFields, queue: unknown, body?: unknown, options?: unknown): Promise<MessageId> {
   try {
-    if (!store?.add || store.objectStoreNames) throw invalid("store", 'must be an object store, such as `tx.objectStore("outbox")`, or a Dexie table');
+    if (!store?.add || store.objectStoreNames) throw invalid("store", "must be an object store or a Dexie table");
     if ((store.autoIncrement ?? store.schema?.primKey?.auto) === false) throw invalid("store", `must have auto-increment keys, and "${store.name}" has none`);
     const record = cloneOf(recordOf(queue, body, options));
     const { messageId } = record.pocketBroker;
@@ -45,9 +45,10 @@ export function stage(store: StagingStore & StoreFields, queue: unknown, body?: 
     notify();
     const written = new Promise<MessageId>((resolve, reject): void => {
       // A wrapper's `add` may return nothing to wait for.
-      if (!added?.addEventListener) resolve(messageId);
-      added?.addEventListener?.("success", (): void => resolve(messageId));
-      added?.addEventListener?.("error", (): void => reject(added.error));
+      if (added?.readyState) {
+        added.onsuccess = (): void => resolve(messageId);
+        added.onerror = (): void => reject(added.error);
+      } else resolve(messageId);
     });
     // The transaction reports a failed request itself, so callers need not await this.
     written.catch((): void => {});

@@ -1,5 +1,6 @@
 // Comparing what came back with what was given, by what structuredClone keeps.
-import { member, tagOf } from "../util/check.js";
+import { member } from "../util/check.js";
+import { tagOf } from "../util/tag.js";
 
 /** The path of the first difference; undefined when there is none. */
 export function difference(actual: unknown, wanted: unknown, path: string, seen = new Map<object, object>()): string | undefined {

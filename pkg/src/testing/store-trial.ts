@@ -1,5 +1,6 @@
 // What the checks of a delayed message store work with: two instances at one endpoint, messages that are cleaned up, and sentences about what went wrong.
-import { describe, tagOf } from "../util/check.js";
+import { describe } from "../util/check.js";
+import { tagOf } from "../util/tag.js";
 import type { DelayedMessage, DelayedMessageStore, TransactionMode } from "../types/delayed.js";
 
 /** What a store does that the contract does not allow. */

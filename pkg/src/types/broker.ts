@@ -11,7 +11,7 @@ import type { PendingFilter, PendingMessage } from "./pending.js";
 import type { Inferred, Received, Reply, Selected } from "./receiving.js";
 import type { DefaultContract, DialogOptions, Sendable, SendArguments, Sends, SendsOn } from "./sending.js";
 import type { Delivery, Route } from "./transmission.js";
-import type { Conversation, ConversationRef, GroupId, Verbs } from "./verbs.js";
+import type { Conversation, ConversationRef, GroupId, Instant, Verbs } from "./verbs.js";
 
 /** Where the wasm comes from: its address, a response, its bytes, or a module that is compiled already. */
 export type WasmSource = URL | string | Response | Promise<Response> | BufferSource | WebAssembly.Module;
@@ -35,7 +35,7 @@ export interface OpenOptions<D extends Definitions = Definitions> {
   clock?: Clock;
   /** Milliseconds that a verb waits for a group held by another before GroupLocked; Infinity: as long as it takes. Default 5 000. */
   lockTimeout?: number;
-  /** The largest body, in bytes as estimated at the call. Default 128 MiB. */
+  /** The largest message, body and headers together, in bytes as estimated at the call. Default 128 MiB. */
   maxMessageBytes?: number;
   /** Encodes bodies and group state before they are stored, for encryption at rest. Fixed when the database is created. Default: none. */
   codec?: BodyCodec;
@@ -100,7 +100,7 @@ export interface Views<D extends Definitions = any> {
     /** Both sides of this conversation, as far as they are here. */
     conversationId?: string;
     /** Begun before this instant: a Date, or epoch milliseconds. */
-    createdBefore?: Date | number;
+    createdBefore?: Instant;
   }): Rows<ConversationEndpoint>;
   /** Conversation groups and who holds them. Those that conversations were put into come first. */
   groups(filter?: {
@@ -268,7 +268,7 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
   /** Deletes messages from the error queue; {} means all. Resolves with their number. */
   discardFailed(filter: FailedFilter): Promise<number>;
   /** Deletes archive rows older than `before`; resolves with their number. */
-  purgeArchive(before: Date | number): Promise<number>;
+  purgeArchive(before: Instant): Promise<number>;
 
   /**
    * Where messages for far services go: those for `service`, or with "*" those for every one without a route of its own. Nothing of a route is stored: give

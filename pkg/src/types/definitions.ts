@@ -45,7 +45,7 @@ export type Validation = "none" | "empty" | "json" | StandardSchemaV1;
 
 /** Options of CREATE QUEUE and ALTER QUEUE. What is absent keeps its value, or gets the default when the queue is made. */
 export interface QueueOptions {
-  /** Default "on". "off": nothing is enqueued, nothing received. `define` sets it only when it makes the queue. */
+  /** Default "on". "off": nothing is received, and new messages wait in the transmission queue. `define` sets it only when it makes the queue. */
   status?: "on" | "off";
   /**
    * Message retention. Default false. true: received messages (status 0) and copies of sent ones (status 3) stay until this side ENDs

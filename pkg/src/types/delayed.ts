@@ -1,5 +1,5 @@
 import type { Rows } from "./messages.js";
-import type { MessageId } from "./verbs.js";
+import type { Instant, MessageId } from "./verbs.js";
 
 /** A message that waits for its time. */
 export interface DelayedMessage {
@@ -24,7 +24,7 @@ export interface DelayedFilter {
   /** For this queue, or on the conversation with this handle. */
   destination?: string;
   /** To be delivered before this instant: a Date, or epoch milliseconds. */
-  before?: Date | number;
+  before?: Instant;
   /** At most so many. */
   limit?: number;
 }
@@ -43,7 +43,7 @@ export interface DelayedMessages {
    */
   cancel(id: MessageId): Promise<boolean>;
   /** Delivers it at this instant instead. false: it does not wait any more. In a transaction as `cancel`. Errors: InvalidArgument, TimerBeyondLifetime. */
-  reschedule(id: MessageId, to: Date | number): Promise<boolean>;
+  reschedule(id: MessageId, to: Instant): Promise<boolean>;
 }
 
 /**

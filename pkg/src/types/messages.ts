@@ -1,5 +1,5 @@
 import type { Key } from "./pending.js";
-import type { ConversationRef, GroupId, Handle, MessageId } from "./verbs.js";
+import type { ConversationRef, GroupId, Handle, Instant, MessageId } from "./verbs.js";
 
 /** The message types of the broker itself. They can't be sent or defined. */
 export const SystemMessage = {
@@ -101,7 +101,7 @@ export interface FailedFilter {
   /** Those that failed in this queue; of delayed messages those that were to go there. */
   failedQueue?: string;
   /** Those that failed before this instant: a Date, or epoch milliseconds. */
-  failedBefore?: Date | number;
+  failedBefore?: Instant;
   /** At most this many. Default: all. */
   limit?: number;
 }
@@ -198,7 +198,7 @@ export interface BrokerStats {
   enqueued: number;
   /** Delayed messages whose time came. */
   delayedDispatched: number;
-  /** Messages that other brokers have acknowledged. 0 in this release. */
+  /** Messages that other brokers have acknowledged. */
   transmitted: number;
   /** Transactions that were rolled back after they had received, sent or changed something. */
   rollbacks: number;

@@ -146,17 +146,23 @@ export interface BeginDialog<From extends string = string, Contract extends stri
   reuse?: string;
 }
 
+/**
+ * A point in time: a Date, epoch milliseconds, ISO 8601 text with `Z` or an offset, or a Temporal value that has `epochMilliseconds`. Text without an
+ * offset is refused.
+ */
+export type Instant = Date | number | string | { readonly epochMilliseconds: number };
+
 /** Options of `send`, and without `headers` of `sendMany`. */
 export interface SendOptions {
-  /** Text by name; kept with the message. The names that the error queue uses itself (`ExceptionInfo.…`, `FailedQ`, `TimeOfFailure`, `ProcessingEndpoint`, `Retries`) are refused. */
-  headers?: Record<string, string>;
+  /** Text by name, kept with the message; a number is stored as its decimal text. Headers count toward `maxMessageBytes`. The names that the error queue uses itself (`ExceptionInfo.…`, `FailedQ`, `TimeOfFailure`, `ProcessingEndpoint`, `Retries`) are refused. */
+  headers?: Record<string, string | number>;
   /**
    * Milliseconds from the commit until it is sent, or comes into the queue; 0 is once the call has resolved. It takes its number then, as if sent then. What
    * can't go where it was to go then is in the error queue.
    */
   delay?: number;
-  /** The same as an instant: a Date, or epoch milliseconds; one in the past is as good as now. At most one of the two. */
-  deliverAt?: Date | number;
+  /** When to send it, in place of `delay`. An instant in the past means now. */
+  deliverAt?: Instant;
   /** Aborts until the storage transaction is issued: the call then rejects with the signal's reason. */
   signal?: AbortSignal;
 }
@@ -175,7 +181,7 @@ export interface EnqueueOptions extends SendOptions {
   /** Default true. false: any order, side by side in sixteen lanes of the broker's own choosing. Not together with `key`. */
   ordered?: boolean;
   /** At most 1 024 characters. Of one queue, whatever the key. */
-  dedupeId?: string;
+  dedupeId?: Key;
   /** Milliseconds from the commit, whether the message has been received or not. Default 300 000. */
   dedupeWindow?: number;
   /** 1 to 10, higher first, default 5. Each priority of a key is a lane of its own. */
@@ -189,7 +195,7 @@ export interface OutgoingMessage {
   /** Any structured-clone value that the message type's validation accepts. Default: no body. */
   body?: unknown;
   /** As in {@link SendOptions}. */
-  headers?: Record<string, string>;
+  headers?: Record<string, string | number>;
 }
 
 /** Options of `receive`. */

@@ -1,5 +1,7 @@
 // What every argument goes through: strings that survive the wasm boundary, plain objects, options without misspelt keys.
 import { BrokerError, invalid } from "./errors.js";
+import { epochOf, INSTANT } from "./instant.js";
+import { tagOf } from "./tag.js";
 
 const surrogate = /\p{Surrogate}/u;
 
@@ -32,11 +34,6 @@ function className(value: object): string {
   return typeof constructor === "function" && constructor.name !== "" ? constructor.name : "another class";
 }
 
-/** `Map` for a Map, of any realm. */
-export function tagOf(value: object): string {
-  return Object.prototype.toString.call(value).slice(8, -1);
-}
-
 /** Whether the prototype is Object.prototype, of any realm, or null. */
 export function isPlain(value: object): boolean {
   const prototype: object | null = Object.getPrototypeOf(value);
@@ -56,18 +53,39 @@ export function text(value: unknown, argument: string): string {
   return value;
 }
 
-/** A key. A number stands for its decimal text. */
+/** A key, a dedupe id or a header's value. A number stands for its decimal text. */
 export function keyText(value: unknown, argument: string): string {
   if (typeof value === "string") return text(value, argument);
   if (Number.isFinite(value)) return String(value);
   throw invalid(argument, `must be a string or a finite number, not ${typeof value === "number" ? value : describe(value)}`);
 }
 
+/** A duration whose range the caller checks. */
+export function duration(value: unknown, argument: string): number {
+  if (typeof value !== "number") throw invalid(argument, `must be a number of milliseconds, not ${describe(value)}`);
+  return value;
+}
+
 /** A duration of 0 or more, including Infinity. */
 export function milliseconds(value: unknown, argument: string): number {
-  if (typeof value === "number" && value >= 0) return value;
-  throw invalid(argument, `must be a number of milliseconds from 0 on, not ${typeof value === "number" ? value : describe(value)}`);
+  if (duration(value, argument) >= 0) return value as number;
+  throw invalid(argument, `must be a number of milliseconds from 0 on, not ${value}`);
 }
+
+/** The same, without Infinity. */
+export function finiteMilliseconds(value: unknown, argument: string): number {
+  if (milliseconds(value, argument) === Infinity) throw invalid(argument, "must be a finite number of milliseconds, not Infinity");
+  return value as number;
+}
+
+/** A duration above 0, including Infinity. */
+export function positiveMilliseconds(value: unknown, argument: string): number {
+  if (duration(value, argument) > 0) return value as number;
+  throw invalid(argument, `must be a number of milliseconds above 0, not ${value}`);
+}
+
+/** Any value. It is the one reader for which null is a value. */
+export const anyValue = (value: unknown): unknown => value;
 
 export function flag(value: unknown, argument: string): boolean {
   if (typeof value !== "boolean") throw invalid(argument, `must be true or false, not ${describe(value)}`);
@@ -96,18 +114,18 @@ export function whole(value: unknown, argument: string, least: number, most = Nu
 export function oneOf<T extends string>(value: unknown, argument: string, words: readonly T[]): T {
   if (!words.includes(value as T)) {
     const given = typeof value === "string" ? JSON.stringify(value) : describe(value);
-    throw invalid(argument, `must be ${words.map((word) => `"${word}"`).join(" or ")}, not ${given}`);
+    const choices = words.map((word) => `"${word}"`).join(", ").replace(/, (?=[^,]*$)/, " or ");
+    throw invalid(argument, `must be ${choices}, not ${given}`);
   }
   return value as T;
 }
 
 /** An instant as epoch milliseconds. */
 export function instant(value: unknown, argument: string): number {
-  const time = value instanceof Date || (typeof value === "object" && value !== null && tagOf(value) === "Date") ? Number(value) : value;
-  if (typeof time !== "number" || Number.isNaN(time)) {
-    throw invalid(argument, `must be a Date or epoch milliseconds, not ${typeof time === "number" ? "an invalid one" : describe(value)}`);
-  }
-  return time;
+  const time = epochOf(value);
+  if (!Number.isNaN(time)) return time;
+  if (typeof value === "string") throw invalid(argument, `must be ${INSTANT}, such as "2027-01-31T09:00+01:00", not ${JSON.stringify(value.slice(0, 50))}`);
+  throw invalid(argument, `must be ${INSTANT}, not ${typeof value === "number" || tagOf(value) === "Date" ? "an invalid one" : describe(value)}`);
 }
 
 export function abortSignal(value: unknown, argument = "signal"): AbortSignal {
@@ -149,10 +167,10 @@ type Readers = Readonly<Record<string, (value: unknown, argument: string) => unk
 /** What was read: the options that were given. */
 export type Read<R extends Readers> = { -readonly [K in keyof R]?: Exclude<ReturnType<R[K]>, undefined> };
 
-/** Reads options once. An option that is undefined counts as absent; one that nobody knows is an error, so that a slip is never silent. */
+/** Reads options once. undefined and null count as absent. An unknown option is an error, so that a misspelt one is never silent. */
 export function options<R extends Readers>(value: unknown, argument: string, readers: R): Read<R> {
   const read: Record<string, unknown> = {};
-  if (value === undefined) return read as Read<R>;
+  if (value === undefined || value === null) return read as Read<R>;
   const given = plain(value, argument);
   for (const key of Object.keys(given)) {
     const name = argument === "options" ? member("", key) : member(argument, key);
@@ -160,7 +178,7 @@ export function options<R extends Readers>(value: unknown, argument: string, rea
       throw new BrokerError("InvalidArgument", `\`${name}\` is not an option here. Options: ${Object.keys(readers).join(", ")}.`, { details: { argument: name, option: key } });
     }
     const one = given[key];
-    if (one !== undefined) {
+    if (one !== undefined && (one !== null || readers[key] === anyValue)) {
       const result = (readers as Readers)[key]?.(one, name);
       if (result !== undefined) read[key] = result;
     }

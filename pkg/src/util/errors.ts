@@ -1,4 +1,5 @@
 import type { BrokerErrorCode } from "../types/errors.js";
+import { tagOf } from "./tag.js";
 
 /** What a {@link BrokerError} carries beside its code and text. */
 export interface BrokerErrorInit {
@@ -17,11 +18,11 @@ export class BrokerError extends Error {
   /** What {@link isBrokerError} goes by, so that it works over realms and copies of the package. */
   declare readonly name: "BrokerError";
   /** What went wrong, for programs. */
-  readonly code: BrokerErrorCode;
+  declare readonly code: BrokerErrorCode;
   /** The particulars: names, limits, states, paths. */
-  readonly details: Record<string, any>;
+  declare readonly details: Record<string, any>;
   /** The same call may work later. */
-  readonly retryable: boolean;
+  declare readonly retryable: boolean;
   /** SQL Server's number for the same condition, where there is one. */
   declare readonly number?: number;
   /** What the browser, a validator or a getter of the caller's threw, where that was the cause. */
@@ -62,6 +63,11 @@ export function safely<T>(look: () => T): T | undefined {
   }
 }
 
+/** Whether the value is an Error of any realm. */
+function isError(value: unknown): value is Error {
+  return value instanceof Error || /^(Error|DOMException)$/.test(tagOf(value));
+}
+
 /** Whether this copy of the package made the error. */
 export function isOwn(error: unknown): error is BrokerError {
   return isBrokerError(error) && safely(() => error instanceof BrokerError) === true;
@@ -80,7 +86,7 @@ export function invalid(argument: string, problem: string, details: Record<strin
 /** What was thrown, for people. It may be anything, and even throw when it is looked at. No `name`: it is no Error. */
 export function shown(thrown: unknown): { message: string; name?: string; code?: string } {
   try {
-    if (!(thrown instanceof Error)) return { message: String(thrown) };
+    if (!isError(thrown)) return { message: String(thrown) };
     const { name, message } = thrown;
     return { name: `${name}`, message: message === "" ? `${name}` : `${message}`, ...(isBrokerError(thrown) && { code: thrown.code }) };
   } catch {
@@ -99,12 +105,12 @@ export function fromRaw(error: unknown): BrokerError {
   if (error instanceof BrokerError) return error;
   if (typeof error === "object" && error !== null) {
     const { code, message, details, retryable, number, cause } = error as Partial<BrokerError>;
-    if (typeof code === "string" && typeof message === "string" && !(error instanceof Error)) {
+    if (typeof code === "string" && typeof message === "string" && !isError(error)) {
       return new BrokerError(code, message, { details: details ?? {}, retryable: retryable === true, cause, ...(number != null && { number }) });
     }
   }
   const text = withName(error);
-  if (error instanceof Error && error.name === "RuntimeError") {
+  if (isError(error) && error.name === "RuntimeError") {
     return new BrokerError("Terminated", `The WebAssembly instance has stopped (${text}). What was committed is safe. Reload the page or restart the worker.`, { cause: error });
   }
   return new BrokerError("StorageUnavailable", `The call failed in the browser (${text}). Try again, or open the broker again.`, { retryable: true, cause: error });

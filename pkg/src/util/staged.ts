@@ -32,11 +32,8 @@ export function stagedValue(queue: string, body: unknown, options: unknown): Sta
   return { pocketBroker: { format: FORMAT, messageId: crypto.randomUUID?.() ?? uuid(), stagedAt: Date.now(), queue, body, options } };
 }
 
-/** A random UUID, for pages on plain HTTP, which have no `crypto.randomUUID`. */
+/** A random UUID. Pages on plain HTTP have no `crypto.randomUUID`. */
 function uuid(): string {
-  const random = crypto.getRandomValues(new Uint8Array(36));
-  return "xxxxxxxx-xxxx-4xxx-yxxx-xxxxxxxxxxxx".replace(/[xy]/g, (digit: string, at: number): string => {
-    const bits = (random[at] as number) & 15;
-    return (digit === "x" ? bits : 8 | (bits & 3)).toString(16);
-  });
+  // Each 0 becomes any digit, and the 8 one of 8 to b.
+  return "00000000-0000-4000-8000-000000000000".replace(/[08]/g, (digit: string): string => (+digit | (crypto.getRandomValues(new Uint8Array(1))[0] as number) & (15 >> +digit / 4)).toString(16));
 }

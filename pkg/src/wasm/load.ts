@@ -1,5 +1,6 @@
 import instantiate, { RawBroker, deleteBroker } from "../../wasm/pocket_broker.js";
-import { describe, tagOf } from "../util/check.js";
+import { describe } from "../util/check.js";
+import { tagOf } from "../util/tag.js";
 import { BrokerError, invalid, isOwn, safely, withName } from "../util/errors.js";
 import type { Glue } from "./raw.js";
 import type { WasmSource } from "../types/broker.js";
@@ -29,7 +30,7 @@ export function wasmIsAt(source: () => WasmSource): void {
  * @param wasm - A URL, a Response or a promise of one, the bytes, or a compiled module. Default: the package's own copy.
  */
 export async function init(wasm?: WasmSource): Promise<void> {
-  await load(wasm);
+  await load(wasm ?? undefined);
 }
 
 /** The wasm side, loaded once however many ask; a failure is forgotten, so that the next call tries again. */
@@ -55,7 +56,7 @@ async function start(source: WasmSource | undefined): Promise<Glue> {
     let given: unknown = source ?? locate();
     if (typeof given === "string" || tagOf(given as object) === "URL") {
       from = String(given);
-      given = fetch(given as URL | string);
+      given = readInNode(from) ?? fetch(given as URL | string);
     }
     given = await given;
     const module = await compile(given, from);
@@ -68,6 +69,15 @@ async function start(source: WasmSource | undefined): Promise<Glue> {
   } catch (cause) {
     throw isOwn(cause) ? cause : failed(from, withName(cause).replace(/\.$/, ""), cause);
   }
+}
+
+interface NodeProcess { getBuiltinModule?(name: string): { readFileSync(path: string): Uint8Array; fileURLToPath(url: string): string } }
+
+/** The bytes of a `file:` URL in Node, whose `fetch` refuses those. An import of `node:fs` would break bundlers. */
+function readInNode(url: string): Uint8Array | undefined {
+  const { process } = globalThis as { process?: NodeProcess };
+  if (!url.startsWith("file:")) return undefined;
+  return process?.getBuiltinModule?.("node:fs").readFileSync(process.getBuiltinModule("node:url").fileURLToPath(url));
 }
 
 async function compile(given: unknown, from: string): Promise<WebAssembly.Module> {

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use js_sys::{Array, Object, Reflect, Uint8Array};
 use wasm_bindgen::prelude::*;
 
+use crate::base::browser::cast;
 use crate::base::error::{Error, ErrorCode, Result};
 use crate::base::map::Map;
 
@@ -118,18 +119,18 @@ impl Value {
 
     /// The bytes, if it is a `Uint8Array`.
     pub fn bytes(&self) -> Option<Vec<u8>> {
-        self.0.dyn_ref::<Uint8Array>().map(Uint8Array::to_vec)
+        self.byte_array().map(Uint8Array::to_vec)
     }
 
     /// The number of bytes of a `Uint8Array`; 0 for anything else.
     pub fn byte_length(&self) -> usize {
-        self.0.dyn_ref::<Uint8Array>().map_or(0, |bytes| usize::try_from(bytes.length()).unwrap_or(0))
+        self.byte_array().map_or(0, |bytes| usize::try_from(bytes.length()).unwrap_or(0))
     }
 
     /// A part of a `Uint8Array`.
     #[must_use]
     pub fn byte_slice(&self, from: usize, to: usize) -> Self {
-        match (self.0.dyn_ref::<Uint8Array>(), u32::try_from(from), u32::try_from(to)) {
+        match (self.byte_array(), u32::try_from(from), u32::try_from(to)) {
             (Some(bytes), Ok(from), Ok(to)) => Self(bytes.subarray(from, to).into()),
             _ => Self::undefined(),
         }
@@ -193,13 +194,13 @@ impl Value {
     /// An object with the fields of this one, if it is an object, and more.
     #[must_use]
     pub(crate) fn merged(&self, more: &Self) -> Self {
-        let objects = [self, more].into_iter().filter_map(|value| value.0.dyn_ref::<Object>());
+        let objects = [self, more].into_iter().filter_map(Self::as_object);
         Self(objects.fold(Object::new(), |all, fields| Object::assign(&all, fields)).into())
     }
 
     /// The fields of a plain object; `None` for anything else.
     pub(crate) fn entries(&self) -> Option<Vec<(Rc<str>, Self)>> {
-        let object = self.0.dyn_ref::<Object>().filter(|_| !self.is_list() && !self.0.is_function())?;
+        let object = self.as_object().filter(|_| !self.is_list())?;
         let entries = Self(Object::entries(object).into()).items();
         let entry = |entry: &Self| (entry.item(0).text().unwrap_or_default().into(), entry.item(1));
         Some(entries.iter().map(entry).collect())
@@ -214,6 +215,15 @@ impl Value {
             Error::new(ErrorCode::NotCloneable, "The value can't be stored: structured clone refuses it.")
                 .caused_by(Self(cause))
         })
+    }
+
+    fn byte_array(&self) -> Option<&Uint8Array> {
+        cast(&self.0, "Uint8Array")
+    }
+
+    fn as_object(&self) -> Option<&Object> {
+        // `instanceof Object` is false for an object of another realm.
+        self.0.is_object().then(|| self.0.unchecked_ref())
     }
 
     fn array(&self) -> Option<&Array> {

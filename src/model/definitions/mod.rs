@@ -67,6 +67,16 @@ impl Validation {
         }
     }
 
+    /// As an application writes it in its definitions.
+    pub(crate) fn words(self) -> &'static str {
+        match self {
+            Self::None => "\"none\"",
+            Self::Empty => "\"empty\"",
+            Self::Json => "\"json\"",
+            Self::Schema => "a validator",
+        }
+    }
+
     pub(crate) fn from_letter(letter: &str) -> Option<Self> {
         [Self::None, Self::Empty, Self::Json, Self::Schema].into_iter().find(|validation| validation.letter() == letter)
     }

@@ -71,8 +71,7 @@ impl Defining {
         match self.catalog.message_types.get(name) {
             Some(known) if known.validation == validation => Ok(()),
             Some(known) => {
-                let difference =
-                    format!("its validation is \"{}\", not \"{}\"", known.validation.letter(), validation.letter());
+                let difference = format!("its validation is {}, not {}", known.validation.words(), validation.words());
                 Err(conflict("message type", name, &difference))
             }
             None => {

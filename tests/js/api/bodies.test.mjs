@@ -105,7 +105,7 @@ for (const storage of ["indexeddb", "memory"]) {
     const detached = new ArrayBuffer(8);
     structuredClone(detached, { transfer: [detached] });
     const bad = {
-      function: () => 1, method: { run() {} }.run, symbol: Symbol("s"), proxy: new Proxy({}, {}), promise: Promise.resolve(1), weakMap: new WeakMap(), weakSet: new WeakSet(), generator: (function* () {})(), window,
+      function: () => 1, method: { run() {} }.run, symbol: Symbol("s"), proxy: new Proxy(new Date(), {}), promise: Promise.resolve(1), weakMap: new WeakMap(), weakSet: new WeakSet(), generator: (function* () {})(), window,
       element: document.createElement("p"), event: new Event("x"), memory: new WebAssembly.Memory({ initial: 1 }), module: wasm, conversation: counter, view: broker.conversation(counter), broker, detached, class: class {},
     };
     if (storage === "memory") delete bad.module; // Structured clone takes it; only IndexedDB refuses it.

@@ -121,7 +121,7 @@ inPage("what can't be cloned or encoded is refused, and the path is named", asyn
   await refused({ items: [1, { callback() {} }] }, "body.items[1].callback", "function");
   await refused(new Map([["k", Symbol("s")]]), 'body.get("k")', "symbol");
   await refused({ link: new URL("https://example.com") }, "body.link", "URL");
-  await refused({ deep: new Proxy({}, {}) }, "body.deep", "proxy");
+  await refused({ deep: new Proxy({ run() {} }, {}) }, "body.deep.run", "function");
   await refused({ get broken() { throw new Error("no"); } }, "body.broken", "getter");
   await refused({ picture: new ImageData(1, 1) }, "body.picture", "ImageData");
   await refused({ list: Object.assign([1n], { more: 1 }) }, "body.list.more", "named");

@@ -79,11 +79,11 @@ inPage("a backing store that will not open is reported, and never deleted", asyn
   h.equal(h.bodies(await (await h.reopen(broker)).receive("kitchen")), ["precious"]);
 });
 
-// Reports: dexie/Dexie.js#1237, vuejs/core#1970, redux-offline/redux-offline#396
-inPage("FormData, reactive proxies and other live objects are refused with advice", async (h) => {
+// Reports: redux-offline/redux-offline#396
+inPage("FormData and other live objects are refused with advice", async (h) => {
   const broker = await h.openShop();
   for (const [value, advice] of [
-    [new FormData(), /\.\.\.formData/], [new Proxy({}, {}), /toRaw/], [new Request("/"), /method/], [new Headers(), /fromEntries/],
+    [new FormData(), /\.\.\.formData/], [new Request("/"), /method/], [new Headers(), /fromEntries/],
     [new URL(location.href), /href/], [new AbortController().signal, /AbortSignal/], [new ReadableStream(), /ReadableStream/],
   ]) {
     h.match((await h.rejects(broker.enqueue("kitchen", { value }), { code: "NotCloneable", details: { path: "body.value" } })).message, advice);

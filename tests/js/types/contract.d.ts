@@ -85,12 +85,13 @@ export interface BeginDialog {
   lifetime?: number;
   reuse?: string;
 }
-export interface SendOptions { delay?: number; deliverAt?: Date | number; headers?: Record<string, string>; signal?: AbortSignal }
-export interface OutgoingMessage { messageType?: string; body?: unknown; headers?: Record<string, string> }
+export type Instant = Date | number | string | { readonly epochMilliseconds: number };
+export interface SendOptions { delay?: number; deliverAt?: Instant; headers?: Record<string, string | number>; signal?: AbortSignal }
+export interface OutgoingMessage { messageType?: string; body?: unknown; headers?: Record<string, string | number> }
 export interface EnqueueOptions extends SendOptions {
   key?: Key; replace?: boolean; timeToLive?: number;
   ordered?: boolean;
-  dedupeId?: string; dedupeWindow?: number;
+  dedupeId?: Key; dedupeWindow?: number;
   priority?: number;
 }
 export interface ReceiveOptions {
@@ -148,7 +149,7 @@ export interface Views {
   queues(): Promise<QueueInfo[]>;
 
   conversation(conversation: ConversationRef): Pick<Conversation, "handle" | "send" | "sendMany" | "receive" | "beginTimer" | "moveTo" | "end" | "info">;
-  conversations(filter?: { service?: string; state?: ConversationState; group?: GroupId; conversationId?: string; createdBefore?: Date | number }): Rows<ConversationEndpoint>;
+  conversations(filter?: { service?: string; state?: ConversationState; group?: GroupId; conversationId?: string; createdBefore?: Instant }): Rows<ConversationEndpoint>;
   groups(filter?: { service?: string }): Rows<ConversationGroup>;
   transmissionQueue(filter?: { conversation?: ConversationRef }): Rows<TransmissionRow>;
 
@@ -189,7 +190,7 @@ export interface Broker extends Verbs, Views, EventTarget, AsyncDisposable {
   retryNow(queue: string, filter?: PendingFilter): Promise<number>;
   returnToSource(filter?: FailedFilter): Promise<number>;
   discardFailed(filter: FailedFilter): Promise<number>;
-  purgeArchive(before: Date | number): Promise<number>;
+  purgeArchive(before: Instant): Promise<number>;
 
   route(route: Route): Promise<AsyncDisposable & { remove(): Promise<void> }>;
 
@@ -214,7 +215,7 @@ export interface PendingMessage<B> {
   messageId: MessageId; key: string | null; body: B; headers: Record<string, string>;
   state: "ready" | "delayed" | "retrying" | "failed"; attempts: number; lastError: string | null; dueAt: Date | null;
 }
-export interface FailedFilter { messageId?: MessageId; key?: Key; failedQueue?: string; failedBefore?: Date | number; limit?: number }
+export interface FailedFilter { messageId?: MessageId; key?: Key; failedQueue?: string; failedBefore?: Instant; limit?: number }
 export interface Rows<R> extends AsyncIterable<R> { toArray(): Promise<R[]>; first(): Promise<R | undefined> }
 export type FailedMessage = Message & { failedQueue: string; exceptionType: string; exceptionMessage: string; stackTrace: string; timeOfFailure: Date; retries: number };
 
@@ -299,11 +300,11 @@ export interface DelayedMessageStore {
   select?(filter: { destination?: string; before?: Date; limit?: number }, signal: AbortSignal): Promise<DelayedMessage[]>; count?(signal: AbortSignal): Promise<number>;
 }
 export interface DelayedMessages {
-  select(filter?: { destination?: string; before?: Date | number; limit?: number }): Rows<DelayedMessage>;
+  select(filter?: { destination?: string; before?: Instant; limit?: number }): Rows<DelayedMessage>;
   count(): Promise<number>;
   next(): Promise<Date | null>;
   cancel(id: MessageId): Promise<boolean>;
-  reschedule(id: MessageId, to: Date | number): Promise<boolean>;
+  reschedule(id: MessageId, to: Instant): Promise<boolean>;
 }
 
 export function encodeBody(body: unknown): Promise<EncodedBody>;
@@ -363,7 +364,7 @@ export interface Relay extends AsyncDisposable { idle(): Promise<void>; stop(): 
 
 export function registerBackgroundSync(registration: object, broker: Broker, options?: { tag?: string; queues?: readonly string[] }): () => void;
 
-export function testClock(start?: Date | number): Required<Clock> & { advance(ms: number): Promise<void> };
+export function testClock(start?: Instant): Required<Clock> & { advance(ms: number): Promise<void> };
 
 export function checkDelayedMessageStore(make: () => DelayedMessageStore | Promise<DelayedMessageStore>): Promise<void>;
 

@@ -1,6 +1,6 @@
 // Turns staged records into the arguments of the Rust verb: checks their options, then validates, measures and encodes their bodies.
 import { isCodecError } from "../../body/codec.js";
-import { type Body, columnsOf, takeClone } from "../../client/bodies.js";
+import { type Body, checkSize, columnsOf, takeClone } from "../../client/bodies.js";
 import { type Core, openRaw, reasonOf } from "../../client/core.js";
 import { enqueueOptions } from "../../client/outgoing.js";
 import { queueCheck } from "../../client/validation.js";
@@ -60,7 +60,9 @@ function itemOf(core: Core, { key, staged }: Entry, check: ((body: unknown) => v
     if (staged.isForeign) throw new BrokerError("InvalidArgument", FOREIGN);
     const given = staged.options === undefined ? undefined : enqueueOptions(staged.options, false);
     check?.(staged.body);
-    return { key, staged, target: { queue: text(staged.queue, "queue"), ...given?.raw }, headers: given?.headers, body: takeClone(core, staged.body) };
+    const body = takeClone(core, staged.body);
+    checkSize(core, body.size, given?.headers, () => "body");
+    return { key, staged, target: { queue: text(staged.queue, "queue"), ...given?.raw }, headers: given?.headers, body };
   } catch (error) {
     const headers = safely(() => enqueueOptions(staged.options, false).headers);
     return { key, staged, target: failedTarget(staged, error), headers, body: takeClone({ ...core, maxMessageBytes: Infinity }, staged.body) };

@@ -18,7 +18,7 @@ interface Waiter { resolve: () => void; reject: (error: unknown) => void; last?:
 
 /** Checks the argument of `relay`. */
 export function relaySource(value: unknown, broker: string): RelaySource {
-  if (value === undefined) return { database: outboxDatabase(broker), store: OUTBOX_STORE };
+  if (value === undefined || value === null) return { database: outboxDatabase(broker), store: OUTBOX_STORE };
   const { database, store } = options(value, "source", { database: text, store: text });
   if (database === undefined) throw invalid("source.database", "is missing: the name of the application's IndexedDB database");
   if (store === undefined) throw invalid("source.store", "is missing: the name of the object store that `stage` writes to");

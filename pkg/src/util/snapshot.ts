@@ -1,0 +1,27 @@
+// Plain copies of reactive data, which structuredClone refuses. The entry `pocket-broker/outbox` has this file too, so it is kept small.
+import { invalid } from "./errors.js";
+import { tagOf } from "./tag.js";
+
+/** The property by which Vue marks a ref. */
+export const VUE_REF = "__v_isRef";
+
+/**
+ * Copies objects, arrays, Maps and Sets through their public interface, so that a proxy gives the data behind it. The result is for structuredClone,
+ * and shares all other values with the original. Throws InvalidArgument for a Vue ref, whose clone would hold Vue's internals.
+ * @param name What that error calls the value.
+ * @param copies What takes the place of each object.
+ */
+// biome-ignore lint/suspicious/noExplicitAny: the tag tells the type
+export function snapshot(value: any, name: string, copies = new Map<unknown, unknown>()): unknown {
+  const tag = tagOf(value);
+  if (copies.has(value)) return copies.get(value);
+  if (!/^(Object|Array|Map|Set)$/.test(tag)) return value;
+  if (value[VUE_REF] && "value" in value) throw invalid(name, "has a Vue ref: pass its `.value`");
+  // Without a prototype, `__proto__` is a key like any other.
+  const copy = tag === "Map" ? new Map() : tag === "Set" ? new Set() : tag === "Array" ? Array(value.length) : Object.create(null);
+  copies.set(value, copy);
+  if (tag === "Map") for (const [key, item] of value) copy.set(snapshot(key, name, copies), snapshot(item, name, copies));
+  else if (tag === "Set") for (const item of value) copy.add(snapshot(item, name, copies));
+  else for (const [key, item] of Object.entries(value)) copy[key] = snapshot(item, name, copies);
+  return copy;
+}
