@@ -5,7 +5,8 @@ import { takeBody } from "../client/bodies.js";
 import { describe, items } from "../util/check.js";
 import { isCodecError, type Codec } from "../body/codec.js";
 import type { Core } from "../client/core.js";
-import { safely, shown } from "../util/errors.js";
+import { shown } from "../util/errors.js";
+import { kindOf } from "../util/retry-later.js";
 import { delayedMessage } from "../body/messages.js";
 import type { RawBroker, RawDelayed, RawDelayedStore, RawFetched, RawGivenDelayed } from "../wasm/raw.js";
 import type { DelayedMessage, DelayedMessageStore, TransactionMode } from "../types/delayed.js";
@@ -118,7 +119,7 @@ async function asked<T>(signal: AbortSignal, call: () => Promise<T>): Promise<T>
     return await call();
   } catch (cause) {
     // What the wasm side reads; nobody else sees it.
-    throw { message: shown(cause).message, unrecoverable: safely(() => (cause as Error).name) === "UnrecoverableError", cause };
+    throw { message: shown(cause).message, unrecoverable: kindOf(cause) === "unrecoverable", cause };
   }
 }
 

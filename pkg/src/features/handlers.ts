@@ -2,12 +2,12 @@
 import { describe, isPlain } from "../util/check.js";
 import { invalid, isBrokerError, safely } from "../util/errors.js";
 import type { RawFailure } from "../wasm/raw.js";
-import { waitOf } from "../util/retry-later.js";
+import { kindOf, waitOf } from "../util/retry-later.js";
 import type { Handler } from "../types/activation.js";
 import type { Transaction } from "../types/broker.js";
 import { SystemMessage, type Message } from "../types/messages.js";
 
-/** Thrown by a handler: no retry, straight to the error queue. Recognised by its name. */
+/** Thrown by a handler: no retry, straight to the error queue. Recognised by its name or that of a base class. */
 export class UnrecoverableError extends Error {
   static {
     Object.defineProperty(this.prototype, "name", { value: "UnrecoverableError", configurable: true, writable: true });
@@ -16,16 +16,21 @@ export class UnrecoverableError extends Error {
 
 /**
  * Thrown by a handler: not now (offline, signed out, asked to come back later). Rolls back; the conversation waits and others go on; it is not
- * counted as a failure. With the event `online` in any page of the origin it is tried at once. Recognised by its name.
+ * counted as a failure. With the event `online` in any page of the origin it is tried at once. Recognised by its name or that of a base class.
  * After five different messages in a row without `after`, the whole backlog waits, and one message at a time probes.
  */
 export class RetryLater extends Error {
   /** Milliseconds, or an instant. Default: up to one second, doubling up to a minute each time in a row. */
   readonly after: number | Date | undefined;
 
-  constructor(after?: number | Date, message = "The message was put off.", options?: ErrorOptions) {
-    super(message, options);
-    this.after = after;
+  /** With a reason, and the default wait. */
+  constructor(message: string, options?: ErrorOptions);
+  /** With a wait. */
+  constructor(after?: number | Date, message?: string, options?: ErrorOptions);
+  constructor(after?: number | Date | string, message?: string | ErrorOptions, options?: ErrorOptions) {
+    if (typeof after === "string" && typeof message !== "string") [after, message, options] = [undefined, after, message ?? options];
+    super(message as string | undefined ?? "The message was put off.", options);
+    this.after = after as number | Date | undefined;
   }
 
   static {
@@ -67,7 +72,7 @@ async function each(own: ReadonlyMap<string, (message: Message, tx: Transaction)
 /** What was thrown, for the rules. */
 export function failureOf(reason: unknown, message: Message, queue: string, endpoint: string): RawFailure {
   const { name, message: text, stack, after } = parts(reason);
-  const kind = name === "UnrecoverableError" ? "unrecoverable" : name === "RetryLater" ? "later" : "ordinary";
+  const kind = kindOf(reason);
   const wait = kind === "later" ? safely(() => waitOf(after)) : undefined;
   return {
     kind, name, message: text, messageId: message.messageId, queue, stack, endpoint,

@@ -1,6 +1,7 @@
 // An outbox without services: the handler that sends stored requests.
 import { attemptHookOf, ONE_AT_A_TIME, type AttemptHook, type AttemptResult } from "../util/attempt-hook.js";
 import { describe } from "../util/check.js";
+import { kindOf } from "../util/retry-later.js";
 import { attempt, standaloneHook, unprepared, type Outcome } from "./attempt.js";
 import { limited, type Call } from "./call.js";
 import { KEY_HEADER, newKey, setKey } from "./key.js";
@@ -99,7 +100,7 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
   try {
     call = await limited(settings.timeout, tx.signal, "Making the request", () => callFor(settings, message, tx));
   } catch (error) {
-    if (error instanceof UnrecoverableError) throw error;
+    if (kindOf(error) === "unrecoverable") throw error;
     tx.signal.throwIfAborted();
     return unprepared(hook, messageId, destination, error);
   }

@@ -1,8 +1,24 @@
 // What activation, routes and the HTTP entry all need to know when a message has to wait.
+import { instant } from "./check.js";
+import { safely } from "./errors.js";
+
+/**
+ * Whether an error is an `UnrecoverableError` or a `RetryLater`. Goes by name, which works across realms and copies of the package,
+ * and by the names of its prototypes, because a subclass may have its own.
+ */
+export function kindOf(error: unknown): "unrecoverable" | "later" | "ordinary" {
+  // The chain of a proxy may have no end.
+  for (let link = error, depth = 0; link && depth < 32; link = safely(() => Object.getPrototypeOf(link)), depth += 1) {
+    const name = safely(() => (link as Error).name);
+    if (name === "UnrecoverableError") return "unrecoverable";
+    if (name === "RetryLater") return "later";
+  }
+  return "ordinary";
+}
 
 /** The milliseconds that the `after` of a `RetryLater` stands for; undefined if it names no time. */
 export function waitOf(after: unknown): number | undefined {
-  const ms = after instanceof Date ? Number(after) - Date.now() : after;
+  const ms = typeof after === "object" ? safely(() => instant(after, "after") - Date.now()) : after;
   return typeof ms === "number" && Number.isFinite(ms) ? Math.max(0, ms) : undefined;
 }
 

@@ -81,7 +81,7 @@ inPage("l11: what a store gives in place of a message goes to the error queue, a
 
 inPage("l12: what a store throws is said with its cause, and one that never takes a message says so", async (h, pb, make) => {
   const store = eval(make);
-  const refusal = new pb.UnrecoverableError("too long");
+  const refusal = new (class extends pb.UnrecoverableError { name = "TooLong"; })("too long");
   store.store = async () => { throw refusal; };
   const broker = await h.openShop({}, { delayedDelivery: { store } });
   const failures = h.collect(broker, "message-failed");
