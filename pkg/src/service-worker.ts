@@ -25,7 +25,7 @@ const TAG = "pocket-broker";
  * activation is off or they are on hold) the event fails, and the browser sends another one later. Nothing is given up at the last one (`lastChance`): what is left waits for the next event, or a page.
  *
  * The broker is this function's: it stays open from the first event on, as long as the browser lets the worker live, and `open` is called again after it was closed.
- * What `open` throws, and errors of the store, fail the event; the latter are told by `critical-error`, too.
+ * What `open` throws fails the event and is logged on the console. Errors of the store fail it too, and fire `critical-error`.
  *
  * Errors: InvalidArgument.
  * @param open Opens the broker and gives it its routes. Called at the first event, not before.

@@ -1,9 +1,12 @@
+import { kindOf } from "../util/retry-later.js";
+import { counting, reportUnlessHeard, type Source } from "./failure-events.js";
 import type { Notice, RawThrown } from "../wasm/raw.js";
 import type { BrokerEvents } from "../types/events.js";
 import type { Message } from "../types/messages.js";
 
 /** Sends a commit's events. Listeners never run inside of a call of the wasm side. */
-export function announce(target: EventTarget, notice: Notice): void {
+export function announce(target: Source, notice: Notice): void {
+  const originals = notice.failed.length > 0 ? new Map(counting) : counting;
   queueMicrotask(() => {
     const { queues, conversations, delayed, transmission, archive } = notice;
     if (queues.length > 0 || conversations || delayed || transmission || archive) fire(target, "changed", { queues, conversations, delayed, transmission, archive });
@@ -14,16 +17,33 @@ export function announce(target: EventTarget, notice: Notice): void {
     }
     for (const { error, retryAt, ...rest } of notice.failed) {
       fire(target, "message-failed", { ...rest, error: thrown(error), retryAt: retryAt === null ? null : new Date(retryAt) });
+      const isOwn = originals.has(rest.messageId);
+      const original = isOwn ? originals.get(rest.messageId) : line(error);
+      // Attempts are reported where the handler runs. What ends in the error queue is reported everywhere: no handler may have seen it.
+      if (isOwn ? kindOf(original) === "later" : rest.next !== "error-queue") continue;
+      // A message that never arrived has a handle for a queue, and each would count as another cause.
+      const subject = rest.queue === rest.conversationHandle ? "A message of a conversation failed" : `A message of the queue "${rest.queue}" failed`;
+      reportUnlessHeard(target, "message-failed", subject, original);
     }
     for (const [messageId, conversationHandle] of notice.transmitted) fire(target, "message-transmitted", { messageId, conversationHandle });
     for (const [conversationHandle, status] of notice.unsent) fire(target, "transmission-failed", { conversationHandle, status });
-    for (const { source, error } of notice.critical) fire(target, "critical-error", { source, error: thrown(error) });
+    for (const { source, error } of notice.critical) fireCritical(target, source, thrown(error), line(error));
     for (const { queue, reason } of notice.disabled) fire(target, "queue-disabled", { queue, reason });
   });
 }
 
 export function fire<K extends keyof BrokerEvents>(target: EventTarget, type: K, detail: BrokerEvents[K]): void {
   target.dispatchEvent(new CustomEvent(type, { detail }));
+}
+
+export function fireCritical(target: Source, source: BrokerEvents["critical-error"]["source"], error: unknown, logged: unknown = error): void {
+  fire(target, "critical-error", { source, error });
+  reportUnlessHeard(target, "critical-error", `A critical error (${source}) occurred`, logged);
+}
+
+/** For the console, which would fold an object and cut its text. */
+function line({ name, message }: RawThrown): string {
+  return `${name}: ${message}`;
 }
 
 /** Without a code if it had none. */

@@ -6,7 +6,9 @@ import { Backlog } from "./backlog.js";
 import { text } from "../util/check.js";
 import { openRaw, reasonOf, rethrowOf, type Core } from "../client/core.js";
 import { isBrokerError, isLoss, reading } from "../util/errors.js";
-import { fire } from "../client/events.js";
+import { fireCritical } from "../client/events.js";
+import type { Source } from "../client/failure-events.js";
+import { doneOf } from "../util/unheard.js";
 import { thrown, workOf, type Work } from "./handlers.js";
 import { Readers, type Taken } from "./readers.js";
 import type { UnitOfWork } from "../client/transaction.js";
@@ -30,7 +32,7 @@ export interface Owner {
   /** Transactions that are open: `close` ends them. */
   readonly open: Set<UnitOfWork>;
   /** Where events come from and go to. */
-  readonly events: EventTarget & Pick<Views, "select">;
+  readonly events: Source & Pick<Views, "select">;
   /** Activations that run. */
   readonly activations: Set<ReaderPool>;
 }
@@ -43,6 +45,9 @@ export class ReaderPool implements Activation {
   readonly queue: string;
   readonly done: Promise<void>;
   readonly backlog: Backlog;
+  declare readonly readers: number;
+  /** Settles as `done` does. Waiting for it does not count as handling its failure. */
+  readonly #finished: Promise<void>;
   readonly #owner: Owner;
   readonly #readers: Readers;
   readonly #settings: Settings;
@@ -91,29 +96,27 @@ export class ReaderPool implements Activation {
     const stop = (): void => this.#stop();
     settings.signal?.addEventListener("abort", stop, { once: true });
     if (settings.signal?.aborted) this.#stopping = true;
-    this.done = this.#run().finally(() => {
+    this.#finished = this.#run().finally(() => {
       unlisten(settings.signal, stop);
       for (const type of QUEUE_EVENTS) owner.events.removeEventListener(type, notify);
       this.backlog.close();
       owner.activations.delete(this);
     });
-    this.done.catch(() => {});
+    this.done = doneOf(this.#finished, `The activation of the queue "${queue}"`);
+    // The public members are bound, because a reactive proxy as `this` has no private fields.
+    Object.defineProperty(this, "readers", { get: () => this.#running });
   }
 
-  get readers(): number { return this.#running; }
+  readonly idle = (): Promise<void> => new Promise((resolve, reject) => {
+    this.#idlers.push(resolve);
+    this.#finished.then(resolve, reject);
+    this.#wake();
+  });
 
-  idle(): Promise<void> {
-    return new Promise((resolve, reject) => {
-      this.#idlers.push(resolve);
-      this.done.then(resolve, reject);
-      this.#wake();
-    });
-  }
-
-  async stop(): Promise<void> {
+  readonly stop = async (): Promise<void> => {
     this.#stop();
-    await this.done.catch(() => {});
-  }
+    await this.#finished.catch(() => {});
+  };
 
   [asyncDispose](): Promise<void> { return this.stop(); }
 
@@ -254,7 +257,7 @@ export class ReaderPool implements Activation {
       core.raw.warn("recovery", name, message, code);
     } catch {
       // The instance has stopped: only this broker can still be told.
-      fire(events, "critical-error", { source: "recovery", error: { name, message, code } });
+      fireCritical(events, "recovery", { name, message, code });
     }
     this.#backOff();
   }

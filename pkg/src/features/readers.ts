@@ -1,6 +1,7 @@
 // What a reader of an activation does with the messages that it has received: it calls the handler, then commits or counts the failure.
 import type { Attempt } from "../client/attempt.js";
 import { reasonOf, type Core } from "../client/core.js";
+import { counting } from "../client/failure-events.js";
 import { UnitOfWork } from "../client/transaction.js";
 import { expand } from "../body/messages.js";
 import { BrokerError, isBrokerError } from "../util/errors.js";
@@ -206,7 +207,8 @@ export class Readers {
     const { core, queue, backlog, settings, isDrain } = this.#pool;
     const attempt = unit.attempt as Attempt;
     const failure = backlog.fail(attempt, message, failureOf(reason, message, queue, core.name), !isDrain);
-    const recovered = await unit.recover(failure, settings.policy, reason);
+    counting.set(message.messageId, reason);
+    const recovered = await unit.recover(failure, settings.policy, reason).finally(() => counting.delete(message.messageId));
     // It was lost a moment ago.
     if (recovered === null) return false;
     if (recovered.next === "immediate") return true;

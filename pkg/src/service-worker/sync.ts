@@ -2,6 +2,7 @@
 import { describe } from "../util/check.js";
 import { BrokerError, isBrokerError } from "../index.js";
 import { syncHookOf } from "../util/sync-hook.js";
+import { report } from "../util/unheard.js";
 import type { Handler, Recoverability } from "../types/activation.js";
 import type { Broker } from "../types/broker.js";
 import type { RelaySource } from "../types/outbox.js";
@@ -86,7 +87,11 @@ export class SyncAttempts {
       broker.addEventListener("close", () => { if (this.#broker === opening) this.#broker = undefined; }, { once: true });
       return broker;
     })();
-    opening.catch(() => { if (this.#broker === opening) this.#broker = undefined; });
+    opening.catch((error: unknown) => {
+      if (this.#broker === opening) this.#broker = undefined;
+      // There is no broker to fire an event, and the browser does not show why a `sync` event failed.
+      report("handleSync could not open the broker", error, "The next `sync` event calls `open` again.");
+    });
     return opening;
   }
 

@@ -70,6 +70,9 @@ export interface Activation extends AsyncDisposable {
   idle(): Promise<void>;
   /** Takes nothing more. Resolves when the running handlers have settled. */
   stop(): Promise<void>;
-  /** Resolves when stopped; rejects when it can't go on (QueueNotFound, Closed). */
+  /**
+   * Resolves when stopped; rejects when it can't go on (QueueNotFound, Closed). A rejection that nothing awaits or catches is logged on the console,
+   * unless `close` or `deleteBroker` caused it.
+   */
   readonly done: Promise<void>;
 }

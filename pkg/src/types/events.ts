@@ -57,7 +57,10 @@ export interface BrokerEvents {
     /** Why, in a sentence. */
     status: string;
   };
-  /** An attempt of a handler failed, or a message expired. */
+  /**
+   * An attempt of a handler failed, or a message expired. A window or worker without a listener logs each cause once on the console: the failures
+   * of its own handlers, except `RetryLater`, and whatever moves to the error queue.
+   */
   "message-failed": {
     /** The message. */
     messageId: MessageId;
@@ -74,7 +77,7 @@ export interface BrokerEvents {
     /** When, if it is later. */
     retryAt: Date | null;
   };
-  /** Something is wrong that is no message's fault. It is tried again after a pause, which grows. */
+  /** Something is wrong that is no message's fault. It is tried again after a pause, which grows. A window or worker without a listener logs each cause once on the console. */
   "critical-error": {
     /** What was being done. "recovery": messages were received, handled or counted. "fetch": what was due was looked for. "transmission": a route. "relay": staged records were moved. */
     source: "store" | "fetch" | "dispatch" | "recovery" | "transmission" | "relay";
