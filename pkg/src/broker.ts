@@ -11,7 +11,8 @@ import { deliver } from "./features/deliver.js";
 import { normalise, queueOptions, serviceChange } from "./client/definitions.js";
 import { asyncDispose } from "./util/dispose.js";
 import { fromRaw, reading } from "./util/errors.js";
-import { announce, fire } from "./client/events.js";
+import { announce, fire, fireCritical } from "./client/events.js";
+import { noting } from "./client/failure-events.js";
 import { swapInstanceId } from "./util/eviction.js";
 import { cancelFilter, redriveFilter, retryFilter } from "./client/filters.js";
 import { thrown } from "./features/handlers.js";
@@ -67,7 +68,7 @@ export class PocketBroker extends Target implements Broker {
   /** In a microtask, because closing runs the application's listeners. */
   readonly #terminate = (error: unknown): void => queueMicrotask(() => {
     this.closed("closed");
-    fire(this, "critical-error", { source: "store", error });
+    fireCritical(this, "store", error);
   });
   #lastInstanceId: (() => string | null) | undefined;
   #closing: Promise<void> | undefined;
@@ -106,12 +107,16 @@ export class PocketBroker extends Target implements Broker {
 
   // A loss predates `openBroker`, so the check waits for the first listener. However late that is added, it cannot miss the event.
   override addEventListener(type: string, listener: any, options?: AddEventListenerOptions | boolean): void {
-    super.addEventListener(type, listener, options);
+    super.addEventListener(type, noting(type, listener), options);
     if (type !== "storage-lost" || this.#core.closed !== undefined) return;
     const { instanceId } = this;
     const lostInstanceId = this.#lastInstanceId?.() ?? instanceId;
     this.#lastInstanceId = undefined;
     if (lostInstanceId !== instanceId) queueMicrotask(() => fire(this, "storage-lost", { lostInstanceId, instanceId }));
+  }
+
+  override removeEventListener(type: string, listener: any, options?: EventListenerOptions | boolean): void {
+    super.removeEventListener(type, noting(type, listener), options);
   }
 
   async define(definitions: Definitions): Promise<Broker> {
