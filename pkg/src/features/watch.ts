@@ -1,5 +1,6 @@
 import { describe } from "../util/check.js";
 import { invalid, isBrokerError, reading } from "../util/errors.js";
+import { report } from "../util/unheard.js";
 import type { Broker, Views } from "../types/broker.js";
 import type { Definitions } from "../types/definitions.js";
 import type { Live } from "../types/live.js";
@@ -7,7 +8,7 @@ import { Footprint, tracked, type Changed } from "./watch-views.js";
 
 /**
  * A live value: runs `read`, and runs it again after each commit of any tab that touches what it read through `views`. Commits that come
- * during a read cause one more read, however many they are. Fits React's `useSyncExternalStore`.
+ * during a read cause one more read, however many they are. It is a Svelte store, and fits React's `useSyncExternalStore`.
  *
  * Nothing is read until the value is first asked for. Errors: throws InvalidArgument; what `read` rejects with is in {@link Live.error}.
  */
@@ -32,7 +33,9 @@ function listenTo(broker: Broker): Heard {
   return heard;
 }
 
+/** The public members are bound, because a reactive proxy as `this` has no private fields. */
 class Watch<T> implements Live<T> {
+  declare readonly error: unknown;
   readonly #broker: Broker;
   readonly #read: (views: Views) => Promise<T>;
   readonly #heard: Heard;
@@ -43,15 +46,19 @@ class Watch<T> implements Live<T> {
   #reading: Promise<void> | undefined;
   #snapshot: { value: T } | undefined;
   #failure: { error: unknown } | undefined;
+  /** The application has read `error`, or iterates and gets it thrown, so failures need no report. */
+  #isChecked = false;
 
   constructor(broker: Broker, read: (views: Views) => Promise<T>) {
     this.#broker = broker;
     this.#read = read;
     this.#heard = heardOf.get(broker) ?? listenTo(broker);
-  }
-
-  get error(): unknown {
-    return this.#failure?.error;
+    Object.defineProperty(this, "error", {
+      get: () => {
+        this.#isChecked = true;
+        return this.#failure?.error;
+      },
+    });
   }
 
   readonly getSnapshot = (): T | undefined => {
@@ -59,9 +66,13 @@ class Watch<T> implements Live<T> {
     return this.#snapshot?.value;
   };
 
-  readonly subscribe = (listener: () => void): (() => void) => {
+  readonly subscribe = (listener: (value: T | undefined) => void): (() => void) => {
     if (typeof listener !== "function") throw invalid("listener", `must be a function, not ${describe(listener)}`);
-    const subscriber = { listener };
+    // Only a listener that asks for the value gets Svelte's store contract: others would take the first call for a change.
+    // The `resolve` of a promise has a parameter too, but waits for a change.
+    const isStore = listener.length > 0 && !String(listener).includes("[native code]");
+    const subscriber = { listener: isStore ? () => listener(this.#snapshot?.value) : listener as () => void };
+    if (isStore) subscriber.listener();
     this.#subscribers.add(subscriber);
     if (!this.#heard.isClosed) this.#listen("addEventListener");
     this.#catchUp();
@@ -71,7 +82,10 @@ class Watch<T> implements Live<T> {
     };
   };
 
-  async *[Symbol.asyncIterator](): AsyncGenerator<T, void, undefined> {
+  readonly [Symbol.asyncIterator] = (): AsyncGenerator<T, void, undefined> => this.#values();
+
+  async *#values(): AsyncGenerator<T, void, undefined> {
+    this.#isChecked = true;
     let wake = (): void => {};
     const changed = (): void => wake();
     const unsubscribe = this.subscribe(changed);
@@ -145,5 +159,9 @@ class Watch<T> implements Live<T> {
   #tell(): void {
     // Each in a microtask of its own: one that throws is reported as uncaught, and stops no other.
     for (const subscriber of this.#subscribers) queueMicrotask(() => { if (this.#subscribers.has(subscriber)) subscriber.listener(); });
+    queueMicrotask(() => {
+      const failure = this.#failure;
+      if (failure && !this.#isChecked && !isBrokerError(failure.error, "Closed")) report("A watch failed to read", failure.error, "To handle this, check its `error`.");
+    });
   }
 }

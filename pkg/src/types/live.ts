@@ -9,6 +9,14 @@ export interface Live<T> extends AsyncIterable<T> {
   getSnapshot(): T | undefined;
   /** Calls `listener` whenever the snapshot or `error` has changed. Returns the function that unsubscribes. Needs no `this`. */
   subscribe(listener: () => void): () => void;
-  /** What the last read rejected with; undefined if it succeeded. The snapshot stays as it was, and the next commit tries again. */
+  /**
+   * Svelte's store contract: a listener that declares a parameter gets the snapshot, synchronously at first and then after each change.
+   * A built-in or bound function, such as the `resolve` of a promise, counts as having no parameter.
+   */
+  subscribe(listener: (value: T | undefined) => void): () => void;
+  /**
+   * What the last read rejected with; undefined if it succeeded. The snapshot stays as it was, and the next commit tries again.
+   * If the application never reads this property, a failure is logged on the console.
+   */
   readonly error: unknown;
 }

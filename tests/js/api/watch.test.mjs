@@ -17,6 +17,45 @@ inPageAndWorkers("it follows commits, and its functions need no `this`", async (
   h.ok(getSnapshot() === getSnapshot());
 });
 
+inPage("a listener with a parameter gets the value at once and then each new one, as from a Svelte store", async (h, { watch }) => {
+  const broker = await h.openShop();
+  const live = watch(broker, (views) => views.count("kitchen"));
+  const [early, late] = [[], []];
+  const unsubscribe = live.subscribe((count) => early.push(count), undefined);
+  h.equal(early, [undefined]);
+  await h.until(() => early.length === 2);
+  live.subscribe((count) => late.push(count));
+  h.equal(late, [0]);
+  unsubscribe();
+  await broker.enqueue("kitchen");
+  await h.until(() => late.length === 2);
+  h.equal([early, late], [[undefined, 0], [0, 1]]);
+});
+
+inPage("other listeners are called only after a change, and without an argument", async (h, { watch }) => {
+  const broker = await h.openShop();
+  const live = watch(broker, (views) => views.count("kitchen"));
+  const calls = [];
+  live.subscribe((...given) => calls.push([live.getSnapshot(), given]));
+  h.equal([await new Promise((resolve) => live.subscribe(resolve)), live.getSnapshot()], [undefined, 0]);
+  const changed = new Promise((resolve) => live.subscribe(resolve)).then(live.getSnapshot);
+  await broker.enqueue("kitchen");
+  h.equal([await changed, calls], [1, [[0, []], [1, []]]]);
+});
+
+inPage("a live value and an activation work behind a proxy", async (h, { watch }) => {
+  const broker = await h.openShop();
+  const live = new Proxy(watch(broker, (views) => views.count("kitchen")), {});
+  for await (const count of live) if (count === 0) break;
+  live.subscribe(() => {})();
+  h.equal([live.getSnapshot(), live.error], [0, undefined]);
+  const activation = new Proxy(broker.activate("kitchen", () => {}), {});
+  await activation.idle();
+  h.equal([activation.queue, activation.readers], ["kitchen", 0]);
+  await activation[Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose")]();
+  await activation.done;
+});
+
 inPage("it reads again only for what it has read, and only while somebody wants it", async (h, { watch }) => {
   const broker = await h.openShop();
   let reads = 0;

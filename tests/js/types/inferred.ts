@@ -124,6 +124,8 @@ is<Equal<typeof opened, Broker<Shop>>>();
 
 const live = watch(broker, async (views) => (await views.select("mail").first())?.body);
 is<Equal<typeof live, Live<Mail | undefined>>>();
+live.subscribe((mail) => is<Equal<typeof mail, Mail | undefined>>());
+await new Promise<void>((resolve) => live.subscribe(resolve));
 watch<number>(broker, (views) => views.count("mail"));
 watch(broker, (views: Views) => views.stats());
 const outbox = await openBroker("outbox", { definitions: { queues: { requests: { body: type<StoredRequest>() } } } });
