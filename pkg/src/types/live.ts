@@ -7,13 +7,13 @@
 export interface Live<T> extends AsyncIterable<T> {
   /** The last value that was read, the same object until there is another; undefined before the first. Needs no `this`. */
   getSnapshot(): T | undefined;
-  /** Calls `listener` whenever the snapshot or `error` has changed. Returns the function that unsubscribes. Needs no `this`. */
-  subscribe(listener: () => void): () => void;
   /**
-   * Svelte's store contract: a listener that declares a parameter gets the snapshot, synchronously at first and then after each change.
+   * Calls `listener` whenever the snapshot or `error` has changed. Returns the function that unsubscribes. Needs no `this`.
+   *
+   * A listener that declares a parameter gets the snapshot, and is also called at once: that is Svelte's store contract.
    * A built-in or bound function, such as the `resolve` of a promise, counts as having no parameter.
    */
-  subscribe(listener: (value: T | undefined) => void): () => void;
+  subscribe(listener: ((value: T | undefined) => void) | (() => void)): () => void;
   /**
    * What the last read rejected with; undefined if it succeeded. The snapshot stays as it was, and the next commit tries again.
    * If the application never reads this property, a failure is logged on the console.

@@ -268,7 +268,7 @@ export interface BrokerStats {
 }
 
 export function watch<T>(broker: Broker, read: (views: Views) => Promise<T>): Live<T>;
-export interface Live<T> extends AsyncIterable<T> { getSnapshot(): T | undefined; subscribe(listener: () => void): () => void; subscribe(listener: (value: T | undefined) => void): () => void; readonly error: unknown }
+export interface Live<T> extends AsyncIterable<T> { getSnapshot(): T | undefined; subscribe(listener: ((value: T | undefined) => void) | (() => void)): () => void; readonly error: unknown }
 
 export type TransactionMode = "none" | "receive-only" | "sends-atomic-with-receive" | "transaction-scope";
 export interface DelayedDeliverySettings {

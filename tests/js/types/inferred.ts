@@ -125,6 +125,10 @@ is<Equal<typeof opened, Broker<Shop>>>();
 const live = watch(broker, async (views) => (await views.select("mail").first())?.body);
 is<Equal<typeof live, Live<Mail | undefined>>>();
 live.subscribe((mail) => is<Equal<typeof mail, Mail | undefined>>());
+// How Svelte's tools type `$live`.
+declare function storeValue<T>(store: { subscribe: (run: (value: T) => unknown, invalidate?: unknown) => unknown }): T;
+const $live = storeValue(live);
+is<Equal<typeof $live, Mail | undefined>>();
 await new Promise<void>((resolve) => live.subscribe(resolve));
 watch<number>(broker, (views) => views.count("mail"));
 watch(broker, (views: Views) => views.stats());
