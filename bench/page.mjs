@@ -58,6 +58,10 @@ form.addEventListener("submit", async (event) => {
   button.disabled = true;
   try {
     const lines = LINES.map((line) => line.id).filter((id) => table.querySelector(`input[name="${id}"]`).checked);
+    if (lines.length === 0) {
+      status.textContent = "Choose at least one line to run.";
+      return;
+    }
     const results = await runBench({ quick: form.elements.quick.checked, lines, tell });
     const missed = results.filter((result) => !result.reached).length;
     status.textContent = missed === 0 ? "Done: every line reaches its target." : `Done: ${missed} below the target.`;

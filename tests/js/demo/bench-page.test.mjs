@@ -16,6 +16,9 @@ test("bench.html runs the chosen line, plots each side and is accessible", async
   const browser = await launch("chromium");
   context.after(() => browser.close().then(() => server.close()));
   const page = await openPage(browser, `${server.url}bench.html`);
+  await page.$$eval("#lines input", (boxes) => boxes.forEach((box) => { box.checked = false; }));
+  await page.click("button");
+  await page.waitForFunction(() => document.querySelector("#status").textContent === "Choose at least one line to run.");
   await page.$$eval("#lines input", (boxes) => boxes.forEach((box) => { box.checked = box.name === "enqueue"; }));
   await page.click("button");
   await page.waitForFunction(() => /^(Done|Stopped)/.test(document.querySelector("#status").textContent), { timeout: 180_000 });
