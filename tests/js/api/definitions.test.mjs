@@ -131,7 +131,7 @@ inPage("definitions may grow, never change: DefinitionConflict names the differe
     const error = await h.rejects(broker.define(definitions), { code: "DefinitionConflict" }, word);
     h.match(`${error.message} ${JSON.stringify(error.details)}`, new RegExp(word), word);
   }
-  await h.rejects(broker.define({ messageTypes: { Order: "empty" } }), { code: "DefinitionConflict" });
+  h.match((await h.rejects(broker.define({ messageTypes: { Order: "empty" } }), { code: "DefinitionConflict" })).message, /is "none", not "empty"/);
   const order = await h.order(broker);
   const kitchen = await h.farSide(broker, order);
   await kitchen.send("Extra", "grown");
