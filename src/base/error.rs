@@ -246,6 +246,17 @@ impl Error {
         self.details().iter().any(|(name, _)| *name == "timeout")
     }
 
+    /// The same error, for work that has met a lost value. The store replaces that, so the work should run again.
+    #[cfg(target_arch = "wasm32")]
+    pub(crate) fn marked_to_repeat(self) -> Self {
+        self.with("repeat", true)
+    }
+
+    /// Whether the store asks for the work to run again.
+    pub(crate) fn is_to_repeat(&self) -> bool {
+        self.details().iter().any(|(name, _)| *name == "repeat")
+    }
+
     /// The same error with what caused it.
     #[must_use]
     pub fn caused_by(mut self, cause: Value) -> Self {

@@ -186,7 +186,7 @@ impl Broker {
         let mut result = loop {
             let closings = self.core.gate.closings();
             match query(&self.core, view, position, extent).await {
-                Err(error) if self.core.was_suspended(&error, closings) => {}
+                Err(error) if self.core.was_cut_off(&error, closings) => {}
                 result => break result?,
             }
         };

@@ -19,7 +19,7 @@ use futures_util::future::{Either, LocalBoxFuture, select};
 use crate::base::{Notifier, Result};
 use crate::context::host::Host;
 use crate::context::locks::{Guard, Locks, Sharing};
-use crate::store::{Mode, Session, Store, StoreName};
+use crate::store::{Key, Mode, Session, Store, StoreName};
 
 /// Closed while the page is suspended.
 #[derive(Debug, Default)]
@@ -106,6 +106,10 @@ impl Store for Gated<dyn Store> {
 
     fn connections(&self) -> u64 {
         self.port.connections()
+    }
+
+    fn take_lost(&self) -> Vec<(StoreName, Key)> {
+        self.port.take_lost()
     }
 
     fn close(&self) {

@@ -203,7 +203,10 @@ impl Run {
     /// Reads a record of the store `messages`.
     pub(crate) fn read(record: &Value) -> Read<Self> {
         let head = Value::list(["v", "c", "k", "l", "n", "q", "o"].map(|name| record.field(name)).into());
-        let mut head = Fields::open(&head)?;
+        let mut head = Fields::open(&head).map_err(|problem| match problem {
+            Unreadable::Field(problem) => Unreadable::shape(record, problem),
+            newer => newer,
+        })?;
         let side = EndpointId::from_number(head.number()?);
         let class = head.small()?;
         let run = Self {

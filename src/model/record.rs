@@ -5,7 +5,7 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 
 use crate::base::{Error, ErrorCode, Value};
-use crate::store::{Key, StoreName};
+use crate::store::{Key, LOST, StoreName};
 
 /// Converts a number for a value or a key. Exact, because all stored numbers stay below 2^53.
 pub(crate) fn float(number: u64) -> f64 {
@@ -42,6 +42,11 @@ pub(crate) enum Unreadable {
 }
 
 impl Unreadable {
+    /// For a record of the wrong shape, which may be the store's stand-in for a lost one.
+    pub(crate) fn shape(record: &Value, problem: &'static str) -> Self {
+        Self::Field(if record.text().as_deref() == Some(LOST) { LOST } else { problem })
+    }
+
     /// The error, naming the store and the key.
     pub(crate) fn at(self, store: StoreName, key: &Key) -> Error {
         match self {
@@ -82,7 +87,7 @@ impl Fields {
     /// Opens a list inside a record.
     pub(crate) fn part(list: &Value) -> Read<Self> {
         if !list.is_list() {
-            return Err(Unreadable::Field("it is not a list"));
+            return Err(Unreadable::shape(list, "it is not a list"));
         }
         Ok(Self { items: list.items().into_iter() })
     }

@@ -219,7 +219,7 @@ impl Core {
                     self.forget_uncommitted();
                     is_stale = true;
                 }
-                Err(Interrupt::Failed(error)) if self.was_suspended(&error, closings) => self.forget_uncommitted(),
+                Err(Interrupt::Failed(error)) if self.was_cut_off(&error, closings) => self.forget_uncommitted(),
                 // Nothing was written and the cause may be transient, so retry once (D27).
                 Err(Interrupt::Failed(error)) if !retried && error.is_rolled_back() => {
                     self.forget_uncommitted();

@@ -31,6 +31,8 @@ pub(crate) struct Driver<'a> {
     pub(crate) catalog: Rc<Catalog>,
     /// The catalogue was read in this very storage transaction.
     pub(crate) is_fresh: bool,
+    /// A view leaves out rows that are unreadable, because their repair has to wait.
+    pub(crate) omits_unreadable: bool,
     pub(crate) reads: &'a mut ReadSet,
     pub(crate) changes: &'a mut ChangeSet,
 }
@@ -38,7 +40,7 @@ pub(crate) struct Driver<'a> {
 impl<'a> Driver<'a> {
     /// Starts with the cached catalogue and no call.
     pub(crate) fn new(core: &'a Core, tx: &'a Tx, reads: &'a mut ReadSet, changes: &'a mut ChangeSet) -> Self {
-        Self { core, tx, call: 0, catalog: core.catalog(), is_fresh: false, reads, changes }
+        Self { core, tx, call: 0, catalog: core.catalog(), is_fresh: false, omits_unreadable: false, reads, changes }
     }
 
     /// Reads the definitions. They stay current until the storage transaction ends, whatever other contexts do.

@@ -9,7 +9,7 @@ use crate::base::{Error, Result};
 use crate::rules::repair::{RecordAddress, RepairOutcome, place_of};
 use crate::runtime::core::Core;
 use crate::verbs::{Answer, Verb};
-use crate::work::Purpose;
+use crate::work::{Outcome, Purpose};
 
 impl Core {
     /// Returns whether the call should run again: not if the record cannot be repaired, or is `last`, the one repaired
@@ -20,8 +20,17 @@ impl Core {
         last: &'a mut Option<RecordAddress>,
     ) -> LocalBoxFuture<'a, Result<bool>> {
         let place = place_of(error).filter(|place| last.as_ref() != Some(place));
+        let is_to_repeat = error.is_to_repeat();
         // Boxed, so that the many futures that may await it stay small.
         async move {
+            if is_to_repeat {
+                if let Some(last) = self.repair_lost() {
+                    // What could not be repaired fails the call when it runs again.
+                    let _ = last.await;
+                }
+                self.forget_uncommitted();
+                return Ok(true);
+            }
             let Some(place) = place else { return Ok(false) };
             *last = Some(place.clone());
             let (mut met, mut next) = (vec![place.clone()], place.clone());
@@ -48,8 +57,18 @@ impl Core {
         .boxed_local()
     }
 
-    /// Repairs in the background a record that a verb skipped.
+    /// Queues the repair of the values that the store has found lost, and returns the last of these commits.
+    fn repair_lost(self: &Rc<Self>) -> Option<impl Future<Output = Outcome<Answer>> + use<>> {
+        let mut last = None;
+        for place in self.host.store.take_lost() {
+            last = Some(self.commit(Rc::new(Verb::Repair(place)), Purpose::Commit, 0, None, None));
+        }
+        last
+    }
+
+    /// Repairs in the background a record that a verb skipped, and those that the store has found lost.
     pub(crate) fn repair_skipped(self: &Rc<Self>) {
+        drop(self.repair_lost());
         if let Some(place) = self.passed_over.take().as_ref().and_then(place_of) {
             drop(self.commit(Rc::new(Verb::Repair(place)), Purpose::Commit, 0, None, None));
         }

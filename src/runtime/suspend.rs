@@ -6,12 +6,13 @@ use crate::runtime::core::Core;
 use crate::store::{Mode, StoreName, Tx, transact};
 
 impl Core {
-    /// Whether a suspension caused the error, so that the work can be repeated. `closings`: the gate's count before it began.
-    pub(crate) fn was_suspended(&self, error: &Error, closings: u64) -> bool {
-        error.is_rolled_back() && self.gate.closings() != closings
+    /// Whether a suspension or a lost value caused the error, so that the work can be repeated. `closings`: the gate's
+    /// count before it began.
+    pub(crate) fn was_cut_off(&self, error: &Error, closings: u64) -> bool {
+        error.is_to_repeat() || (error.is_rolled_back() && self.gate.closings() != closings)
     }
 
-    /// Runs a storage transaction, and repeats it if a suspension cut it off.
+    /// Runs a storage transaction, and repeats it if it was cut off.
     pub(crate) async fn transact<T>(
         &self,
         scope: &[StoreName],
@@ -21,7 +22,7 @@ impl Core {
         loop {
             let closings = self.gate.closings();
             match transact(&*self.host.store, scope, mode, &work).await {
-                Err(error) if self.was_suspended(&error, closings) => {}
+                Err(error) if self.was_cut_off(&error, closings) => {}
                 outcome => return outcome,
             }
         }

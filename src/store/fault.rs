@@ -71,6 +71,10 @@ impl Store for FaultStore {
         self.inner.connections()
     }
 
+    fn take_lost(&self) -> Vec<(StoreName, Key)> {
+        self.inner.take_lost()
+    }
+
     fn close(&self) {
         self.inner.close();
     }

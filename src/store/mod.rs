@@ -25,6 +25,9 @@ use futures_util::future::LocalBoxFuture;
 use crate::base::body::Value;
 use crate::base::error::Result;
 
+/// What a store puts in place of a record that the browser has lost. It decodes as no kind of record.
+pub(crate) const LOST: &str = "the browser has lost the file that held it";
+
 /// Whether a storage transaction may write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
@@ -118,6 +121,11 @@ pub trait Store {
     /// How many connections there have been. One that was opened because the last was lost may lead to another database.
     fn connections(&self) -> u64 {
         1
+    }
+
+    /// The places of the values that it has found lost and replaced since the last call. They need repair.
+    fn take_lost(&self) -> Vec<(StoreName, Key)> {
+        Vec::new()
     }
 }
 

@@ -7,6 +7,7 @@ use super::poller::{again_at, back_off, pause};
 use crate::base::{Error, ErrorCode, Instant, Result};
 use crate::model::message::count;
 use crate::model::{Delayed, DelayedMessage, DelayedMessageStore, delayed};
+use crate::rules::delayed::dispatch::body_lost;
 use crate::rules::delayed::handoff::{behind, read, rows, shown, stamp_of, whole};
 use crate::runtime::core::Core;
 use crate::runtime::store_poller::Waiting;
@@ -175,6 +176,9 @@ async fn give(
     handoff: delayed::Handoff,
     claimed: &mut Option<Claimed>,
 ) -> Result<bool> {
+    if delayed.lacks_body() {
+        return Err(body_lost().with("unrecoverable", true));
+    }
     let message = shown(delayed);
     if !handoff.replaces {
         // The store may have it already, if the commit that recorded that was lost.

@@ -10,6 +10,7 @@ use crate::model::message::count;
 use crate::model::record::float;
 use crate::model::{Delayed, DelayedFilter, DelayedMessage, NEVER, To};
 use crate::rules::delayed::dispatch::LONGEST_WAIT as LONGEST;
+use crate::rules::delayed::handoff::whole;
 use crate::runtime::driver::Driver;
 use crate::store::{Bound, Direction, Key, Range, StoreName};
 use crate::work::Outcome;
@@ -66,7 +67,7 @@ pub(crate) async fn select_delayed(
                 if is_meant(&delayed) {
                     if delayed.is_large() {
                         let body = driver.tx.get(StoreName::Bodies, &place.body()).await?;
-                        delayed.body.value = body.unwrap_or_default().into();
+                        delayed = whole(delayed, body);
                     }
                     bytes += delayed.body.size;
                     left -= 1;

@@ -111,22 +111,30 @@ pub(crate) async fn query(
 }
 
 /// Answers in one read-only storage transaction. If it meets a corrupt record, repairs that and tries again.
+/// Messages whose repair has to wait are left out.
 pub(crate) async fn query_database(
     core: &Rc<Core>,
     view: &View,
     position: Option<&[f64]>,
     extent: Extent,
 ) -> Result<QueryResult> {
-    let mut repaired = None;
+    let (mut repaired, mut omits) = (None, false);
     loop {
-        match query_once(core, view, position, extent).await {
+        match query_once(core, view, position, extent, omits).await {
             Err(error) if core.repair(&error, &mut repaired).await? => {}
+            Err(error) if error.is_corrupt() && !omits => omits = true,
             result => return result,
         }
     }
 }
 
-async fn query_once(core: &Rc<Core>, view: &View, position: Option<&[f64]>, extent: Extent) -> Result<QueryResult> {
+async fn query_once(
+    core: &Rc<Core>,
+    view: &View,
+    position: Option<&[f64]>,
+    extent: Extent,
+    omits_unreadable: bool,
+) -> Result<QueryResult> {
     if let View::Select(_, filter) | View::SelectFailed(filter) | View::Count(_, filter) | View::Archive(filter) = view
     {
         filter.check()?;
@@ -146,7 +154,7 @@ async fn query_once(core: &Rc<Core>, view: &View, position: Option<&[f64]>, exte
     let result = transact(&*core.host.store, scope, Mode::ReadOnly, async |tx| {
         core.check_database(tx).await?;
         let (mut reads, mut changes) = (ReadSet::default(), ChangeSet::default());
-        let mut driver = Driver::new(core, tx, &mut reads, &mut changes);
+        let mut driver = Driver { omits_unreadable, ..Driver::new(core, tx, &mut reads, &mut changes) };
         match answer(&mut driver, view, position, extent).await {
             Err(Interrupt::StaleCatalog) => {
                 driver.read_definitions().await?;

@@ -12,6 +12,7 @@ use super::{Extent, Page};
 use crate::base::sort_by_key;
 use crate::model::{DelayedFilter, DelayedMessage, PendingFilter, PendingMessage, RowFilter, RowQuery};
 use crate::rules::by_key;
+use crate::rules::delayed::handoff::whole;
 use crate::rules::delayed::tombstones::recall;
 use crate::runtime::driver::Driver;
 use crate::store::StoreName;
@@ -101,7 +102,8 @@ fn delayed_of_key(work: &mut UnitOfWork<'_>, queue: &Rc<str>, key: &Rc<str>) -> 
     let mut found = Vec::new();
     for_all(by_key::delayed(work, queue, key)?.into_iter().flat_map(|run| run.messages), &mut |mut delayed| {
         if delayed.is_large() {
-            delayed.body.value = work.get(StoreName::Bodies, delayed.body_key())?.unwrap_or_default().into();
+            let body = work.get(StoreName::Bodies, delayed.body_key())?;
+            delayed = whole(delayed, body);
         }
         found.push(delayed.into());
         Ok(())

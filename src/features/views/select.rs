@@ -12,6 +12,7 @@ use crate::model::visibility::segments;
 use crate::model::{Conversation, Owner, RowQuery, Rows, Run, Status};
 use crate::rules::message_reader::with_large_bodies;
 use crate::runtime::driver::Driver;
+use crate::store::StoreName;
 use crate::work::Outcome;
 
 /// Whose rows to select.
@@ -59,7 +60,11 @@ pub(crate) async fn select(
         let Some(run) = streams.get(index).and_then(|stream| stream.runs.front()) else { return Ok(page) };
         let cached = driver.changes.conversations.get(&run.side.conversation);
         if let Some(conversation) = cached.and_then(|cached| cached.current.as_ref()) {
-            for stretch in wanted(filter, conversation, run, last, selection.shows_held) {
+            let mut lost = Vec::new();
+            for index in run.large_between(0, if driver.omits_unreadable { run.count } else { 0 }) {
+                lost.extend(driver.tx.get(StoreName::Bodies, &run.body_key(index)).await?.is_none().then_some(index));
+            }
+            for stretch in wanted(filter, conversation, (run, &lost), last, selection.shows_held) {
                 let (from, to, status) = filter.limited(stretch, left);
                 if from >= to {
                     return Ok(page);
@@ -100,11 +105,11 @@ fn position_after(streams: &[Stream], reached: Option<u64>, left: u64, filter: &
     position
 }
 
-/// The stretches of a run that are asked for, in the direction that is asked for.
+/// The stretches of a run that are asked for, in the direction that is asked for. They leave out the rows in `lost`.
 fn wanted(
     filter: &RowQuery,
     conversation: &Conversation,
-    run: &Run,
+    (run, lost): (&Run, &[usize]),
     last: Option<u64>,
     shows_held: bool,
 ) -> Vec<(usize, usize, Status)> {
@@ -119,10 +124,15 @@ fn wanted(
     if filter.group.as_ref().is_some_and(is_other) || !filter.has_key(conversation.lane.as_ref()) {
         return Vec::new();
     }
-    let mut stretches: Vec<_> = segments(released.as_ref().unwrap_or(side), run)
-        .into_iter()
-        .flat_map(|(from, to, status)| filter.cut(run, from, to, status, last))
-        .collect();
+    let mut stretches = Vec::new();
+    for (mut from, end, status) in segments(released.as_ref().unwrap_or(side), run) {
+        for to in lost.iter().copied().filter(|index| *index < end).chain([end]) {
+            if from < to {
+                stretches.extend(filter.cut(run, from, to, status, last));
+            }
+            from = from.max(to + 1);
+        }
+    }
     if filter.reverse {
         stretches.reverse();
     }

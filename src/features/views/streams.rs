@@ -8,8 +8,9 @@ use super::select::Selection;
 use crate::base::{EndpointId, Error, Result};
 use crate::model::lane::ROLE;
 use crate::model::message::{self, count};
-use crate::model::record::{float, read_all};
+use crate::model::record::float;
 use crate::model::{Class, Due, EndpointRecord, RUN_ROWS, ReadyEntry, RowQuery, Run, Unreadable};
+use crate::rules::repair::place_of;
 use crate::rules::{by_key, error_queue};
 use crate::runtime::driver::Driver;
 use crate::store::{Bound, Direction, Key, Range, Source, StoreName};
@@ -39,19 +40,29 @@ impl Stream {
 
     /// The first order of the next run, which stays in the stream.
     pub(super) async fn peek(&mut self, driver: &mut Driver<'_>, direction: Direction) -> Outcome<Option<u64>> {
-        if self.runs.is_empty() && !self.is_complete {
+        while self.runs.is_empty() && !self.is_complete {
             let batch = std::mem::replace(&mut self.batch, RUNS);
             let records = driver.tx.get_range(self.source, &self.range, Some(batch), direction).await?;
             self.is_complete = count(records.len()) < u64::from(batch);
-            self.runs = match read_all(&records, Run::read) {
-                Ok(runs) => runs.into(),
-                Err((index, problem)) => return Err(self.unreadable(driver, direction, index, problem).await?.into()),
-            };
-            if let Some(last) = self.runs.back() {
-                let key = match self.source {
-                    Source::Order => order_key(last.service.unwrap_or_default(), last.first_order),
-                    Source::Store(_) => last.key(),
-                };
+            let mut omitted = None;
+            for (index, record) in records.iter().enumerate() {
+                match Run::read(record) {
+                    Ok(run) => self.runs.push_back(run),
+                    Err(problem) => {
+                        let error = self.unreadable(driver, direction, index, problem).await?;
+                        // In the index, a primary key does not say where to go on.
+                        let place =
+                            place_of(&error).filter(|_| driver.omits_unreadable && self.source != Source::Order);
+                        (omitted, self.is_complete) = (Some(place.ok_or(error)?.1), false);
+                        break;
+                    }
+                }
+            }
+            let last = self.runs.back().map(|last| match self.source {
+                Source::Order => order_key(last.service.unwrap_or_default(), last.first_order),
+                Source::Store(_) => last.key(),
+            });
+            if let Some(key) = omitted.or(last) {
                 match direction {
                     Direction::Forward => self.range.lower = Bound::Excluding(key),
                     Direction::Backward => self.range.upper = Bound::Excluding(key),

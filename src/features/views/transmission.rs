@@ -189,7 +189,9 @@ fn read(work: &mut UnitOfWork<'_>, part: u64, from: u64, room: Room) -> Outcome<
         }
         if run.large_between(index, index + 1).next().is_some() {
             match work.get(StoreName::Bodies, message::key(id, class, number)) {
-                Ok(body) => row.body = body.unwrap_or(row.body),
+                Ok(Some(body)) => row.body = body,
+                // A lost body is undefined, with nothing to decode.
+                Ok(None) => row.packing = 0.0,
                 // The missing bodies are read together.
                 Err(Interrupt::NeedsRead) => is_missing = true,
                 Err(interrupt) => return Err(interrupt),

@@ -200,6 +200,11 @@ impl Delayed {
         self.body.is_large()
     }
 
+    /// Whether its large body was not found. Meaningful only after that has been read.
+    pub(crate) fn lacks_body(&self) -> bool {
+        self.is_large() && self.body.value.value().is_undefined()
+    }
+
     /// The endpoint that it is sent by.
     pub(crate) fn side(&self) -> Option<EndpointId> {
         self.to.side()

@@ -3,11 +3,12 @@
 use std::rc::Rc;
 
 use crate::base::ids::text;
-use crate::base::{EndpointId, Error, ErrorCode};
+use crate::base::{Body, EndpointId, Error, ErrorCode};
 use crate::model::delayed::Place;
 use crate::model::lane::ROLE;
 use crate::model::message::count;
 use crate::model::{Delayed, FailedAt, Lane, Row, State, Thrown, To, due};
+use crate::rules::repair::NO_BODY;
 use crate::rules::send::send;
 use crate::rules::{arrival, clock_skew, error_queue, lane};
 use crate::work::{Interrupt, Outcome, UnitOfWork};
@@ -125,7 +126,17 @@ pub(crate) fn fail(work: &mut UnitOfWork<'_>, run: &[Delayed], error: &Error) ->
     Ok(0)
 }
 
+/// The error for a message whose large body is missing.
+pub(crate) fn body_lost() -> Error {
+    Error::new(ErrorCode::StorageCorrupt, NO_BODY)
+}
+
 pub(crate) fn fail_one(work: &mut UnitOfWork<'_>, delayed: &Delayed, error: &Error, attempts: u64) -> Outcome<()> {
+    let (mut row, mut attempts) = (delayed.row(work.now), attempts);
+    if delayed.lacks_body() {
+        // With 0 attempts, it can be discarded but not redriven.
+        (row.body, attempts) = (Body::none(), 0);
+    }
     let (queue, handle, lane) = match &delayed.to {
         To::Lane { queue, key, priority } => (Rc::clone(queue), "".into(), Some((key.clone(), *priority))),
         To::Conversation(handle) => (Rc::clone(handle), Rc::clone(handle), None),
@@ -146,7 +157,6 @@ pub(crate) fn fail_one(work: &mut UnitOfWork<'_>, delayed: &Delayed, error: &Err
         at: work.now,
         was_delayed: true,
     };
-    let row = delayed.row(work.now);
     work.changes.notification.failed.push(failed.notification(text(row.id)));
     error_queue::put(work, failed, row)
 }

@@ -1,6 +1,6 @@
 //! Reads a batch of due messages from the built-in store, deletes them and dispatches them.
 
-use super::dispatch::{dispatch, fail, lane_of, leave};
+use super::dispatch::{body_lost, dispatch, fail, lane_of, leave};
 use super::runs::{delete_marked, marked_bodies};
 use crate::base::{EndpointId, Error, Instant, Map, Value};
 use crate::model::delayed::run::{Mark, Run, read_ids};
@@ -225,9 +225,8 @@ impl Due {
         self.messages.iter().chain(&self.bodiless).for_each(|delayed| forget(work, delayed));
         self.unreadable.into_iter().try_for_each(|remains| remains.quarantine(work))?;
         for delayed in &self.bodiless {
-            let error = Error::corrupt(StoreName::Bodies.name(), &delayed.body_key(), "it is not there");
             leave(work, delayed.side(), 1)?;
-            fail(work, std::slice::from_ref(delayed), &error)?;
+            fail(work, std::slice::from_ref(delayed), &body_lost())?;
         }
         let mut moved = 0;
         for together in self.messages.chunk_by(|one, other| one.to == other.to) {

@@ -253,10 +253,14 @@ pub(crate) fn behind(stamp: u64) -> Range {
     Range { lower: Bound::Excluding(key(stamp)), ..rows() }
 }
 
-/// Attaches a large body that was read separately.
+/// Attaches a large body that was read separately. A missing one is undefined, with nothing to decode.
 pub(crate) fn whole(delayed: Delayed, body: Option<Value>) -> Delayed {
     let mut delayed = delayed;
-    body.into_iter().for_each(|body| delayed.body.value = body.into());
+    match body {
+        Some(body) => delayed.body.value = body.into(),
+        None if delayed.is_large() => delayed.body.packing = 0,
+        None => {}
+    }
     delayed
 }
 

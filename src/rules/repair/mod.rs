@@ -9,6 +9,7 @@
 
 pub(crate) mod conversations;
 pub(crate) mod delayed;
+mod lanes;
 pub(crate) mod others;
 pub(crate) mod rows;
 pub(crate) mod sequences;
@@ -27,6 +28,10 @@ use crate::rules::dropped::shared_columns;
 use crate::rules::{arrival, error_queue};
 use crate::store::{Change, Key, StoreName};
 use crate::work::{Outcome, UnitOfWork};
+
+/// Why a message without its large body is in the error queue.
+pub(crate) const NO_BODY: &str =
+    "The body of the message is missing: the browser has lost it. Send the message again, and discard this one.";
 
 pub(crate) type RecordAddress = (StoreName, Key);
 

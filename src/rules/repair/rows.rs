@@ -1,7 +1,8 @@
-//! Repairs unreadable or missing runs, and missing bodies. Unread rows are taken out only once the cursor has reached
-//! them, because a cursor cannot leave a gap.
+//! Repairs unreadable or missing runs, and missing bodies. Unread rows of a dialog are taken out only once the cursor
+//! has reached them, because it cannot leave a gap.
 
-use super::{Lost, lost_in, problem_of, raw_row, read_key};
+use super::lanes::cut_out;
+use super::{Lost, NO_BODY, lost_in, problem_of, raw_row, read_key};
 use crate::base::{Body, EndpointId, Role, Value};
 use crate::model::message::{self, count, system};
 use crate::model::{Class, Conversation, Dropped, EndpointRecord, RUN_ROWS, Read, Row, Run, State, System, Unreadable};
@@ -16,11 +17,11 @@ const REMOVED: i32 = -9672;
 const END: u64 = 1 << 53;
 
 /// Rows to remove from an endpoint: numbers `from..to` of one class.
-struct Rows {
-    id: EndpointId,
-    class: Class,
-    from: u64,
-    to: u64,
+pub(super) struct Rows {
+    pub(super) id: EndpointId,
+    pub(super) class: Class,
+    pub(super) from: u64,
+    pub(super) to: u64,
 }
 
 /// Repairs a run, given its key or the number of a row that it should hold.
@@ -53,6 +54,12 @@ pub(crate) fn repair_run(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> 
         Err(problem) => problem_of(problem, (StoreName::Messages, &found))?,
     };
     let Some(rows) = Rows::of(work, &found)? else { return Ok(false) };
+    let bodies = rows.bodies(work)?;
+    if let Some(count) = cut_out(work, &conversation, &rows)? {
+        work.write(Change::Delete(StoreName::Messages, found.clone()));
+        let row = raw_row(work, StoreName::Messages, &found, record, bodies);
+        return rows.lost(&conversation, count).quarantine(work, row, &problem).map(|()| true);
+    }
     take_out(work, &rows, Some((&found, record, &problem))).map(|taken| taken.is_some())
 }
 
@@ -136,6 +143,12 @@ pub(crate) fn repair_body(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool>
     };
     let Some(conversation) = work.conversation(id.conversation)? else { return Ok(false) };
     let Some(side) = conversation.side(id.role) else { return Ok(false) };
+    let (rows, row) = (Rows { id, class, from: number, to: number + 1 }, run.row_with(index, Body::none()));
+    match cut_out(work, &conversation, &rows)? {
+        Some(0) => return Ok(true),
+        Some(_) => return rows.lost(&conversation, 1).quarantine(work, row, NO_BODY).map(|()| true),
+        None => {}
+    }
     let next = match class {
         Class::Received => side.cursor,
         Class::Sent => side.outgoing.as_ref().map_or(number, |outgoing| outgoing.acknowledged),
@@ -156,12 +169,10 @@ pub(crate) fn repair_body(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool>
         }
         return Ok(taken.is_some());
     }
-    let rows = Rows { id, class, from: number, to: number + 1 };
-    let row = run.row_with(index, Body::none());
     let taken = take_out(work, &rows, None)?;
     if taken.is_some_and(|taken| taken > 0) {
         delete_unneeded(work, &run)?;
-        rows.lost(&conversation, 1).quarantine(work, row, "The body of the message is missing.")?;
+        rows.lost(&conversation, 1).quarantine(work, row, NO_BODY)?;
     }
     Ok(taken.is_some())
 }
@@ -334,7 +345,7 @@ impl Rows {
         Ok(keys.iter().zip(bodies).map(|(key, body)| Value::list(vec![key.item(2), body])).collect())
     }
 
-    fn lost<'a>(&self, conversation: &'a Conversation, rows: u64) -> Lost<'a> {
+    pub(super) fn lost<'a>(&self, conversation: &'a Conversation, rows: u64) -> Lost<'a> {
         let role = self.id.role;
         let is_own = self.class == Class::Sent || conversation.lane.is_some();
         Lost {

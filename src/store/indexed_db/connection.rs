@@ -10,7 +10,8 @@ use web_sys::{Event, IdbTransaction, IdbVersionChangeEvent};
 
 use super::super::failure::connection_lost;
 use super::super::{Mode, StoreName};
-use super::error::{from_exception, is_over};
+use super::error::{from_exception, is_over, is_server_gone, is_unknown};
+use super::lost::Losses;
 use super::open::{Database, open};
 use super::request::Requests;
 use super::sys::{self, TransactionArguments};
@@ -39,6 +40,7 @@ pub(super) struct Connection {
     pub(super) requests: Rc<Requests>,
     pub(super) transactions: Rc<Transactions>,
     pub(super) watchdog: Watchdog,
+    pub(super) losses: Losses,
     /// Whether a commit has to be asked for from a success handler.
     pub(super) commits_late: bool,
     arguments: TransactionArguments,
@@ -96,6 +98,7 @@ impl Connection {
             requests,
             transactions,
             watchdog: Watchdog::default(),
+            losses: Losses::default(),
             commits_late: sys::commits_late(),
             arguments: TransactionArguments::new(options.durability),
             scopes: RefCell::default(),
@@ -114,13 +117,19 @@ impl Connection {
     /// Begins a transaction. This is also where a connection that closed without an event is detected.
     pub(super) fn begin(&self, scope: &[StoreName], mode: Mode) -> Result<IdbTransaction> {
         self.arguments.begin(&self.database, &self.scope(scope), mode).map_err(|exception| {
-            if is_over(&exception) {
+            let is_closed = is_over(&exception);
+            if is_closed || is_unknown(&exception) {
                 lose(&self.fate);
-                connection_lost()
-            } else {
-                from_exception(exception)
             }
+            if is_closed { connection_lost() } else { from_exception(exception) }
         })
+    }
+
+    /// Has the connection replaced if a transaction failed because its server is gone. The `close` event may never come.
+    pub(super) fn note_failure(&self, running: &Running) {
+        if running.transaction().error().is_some_and(|exception| is_server_gone(&exception)) {
+            lose(&self.fate);
+        }
     }
 
     /// Releases the connection. Running transactions are rolled back without waiting, unless they are committing.

@@ -14,6 +14,27 @@ const SERVER_DIED: &str = "internal error was encountered in the Indexed Databas
 /// WebKit's error from then on, until the page is reloaded.
 const SERVER_LOST: &str = "Database server lost";
 
+/// Chromium's error for a value whose file it can't read.
+const LARGE_VALUE: &str = "read large IndexedDB value";
+
+/// Why the browser could not read a value that it keeps in a file.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ReadFailure {
+    /// The file is gone.
+    Lost,
+    /// The cause may pass.
+    Doubtful,
+}
+
+/// A missing file is a `NotReadableError` from Chromium 132 on, and a `NotFoundError` in 130 and 131. Older versions don't tell.
+pub(super) fn read_failure(error: &Error) -> Option<ReadFailure> {
+    let Value(exception) = error.cause()?;
+    match (&*string(exception, "name"), includes(&string(exception, "message"), LARGE_VALUE)) {
+        ("NotReadableError", _) | ("NotFoundError", true) => Some(ReadFailure::Lost),
+        (_, is_large) => is_large.then_some(ReadFailure::Doubtful),
+    }
+}
+
 /// What an exception means. It goes along as the cause.
 pub(super) fn from_exception(exception: JsValue) -> Error {
     let name = string(&exception, "name");
@@ -121,10 +142,20 @@ pub(super) fn is_over(exception: &JsValue) -> bool {
     string(exception, "name") == "InvalidStateError"
 }
 
+/// Whether the exception of `transaction()` may be the connection's fault. Safari's throws it for good once its server is lost.
+pub(super) fn is_unknown(exception: &JsValue) -> bool {
+    string(exception, "name") == "UnknownError"
+}
+
 /// Whether the exception only means that the connection was lost with its transaction. Only the browser aborts that way.
 pub(super) fn is_loss(exception: &JsValue) -> bool {
+    string(exception, "name") == "AbortError" || is_server_gone(exception)
+}
+
+/// Whether the exception says that the process behind the connection is gone.
+pub(super) fn is_server_gone(exception: &JsValue) -> bool {
     let text = string(exception, "message");
-    string(exception, "name") == "AbortError" || includes(&text, SERVER_DIED) || includes(&text, SERVER_LOST)
+    includes(&text, SERVER_DIED) || includes(&text, SERVER_LOST)
 }
 
 fn string(object: &JsValue, name: &str) -> String {

@@ -14,6 +14,7 @@
 mod connection;
 mod error;
 mod keys;
+mod lost;
 mod open;
 mod request;
 mod session;
@@ -33,7 +34,7 @@ use futures_util::future::LocalBoxFuture;
 use self::connection::{Connection, Fate};
 pub use self::open::delete_database;
 use self::session::IndexedDbSession;
-use super::{Durability, Mode, Session, Store, StoreName};
+use super::{Durability, Key, Mode, Session, Store, StoreName};
 use crate::base::error::{Error, ErrorCode, Result};
 
 /// Why a connection was closed from outside.
@@ -190,6 +191,10 @@ impl Store for IndexedDbStore {
 
     fn connections(&self) -> u64 {
         self.connections.get()
+    }
+
+    fn take_lost(&self) -> Vec<(StoreName, Key)> {
+        self.connection.borrow().losses.replaced.take()
     }
 
     fn close(&self) {

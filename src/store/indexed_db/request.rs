@@ -9,7 +9,8 @@ use js_sys::Array;
 use wasm_bindgen::prelude::*;
 use web_sys::{Event, IdbRequest};
 
-use super::error::{from_exception, from_idb, is_loss};
+use super::error::{from_exception, from_idb, is_loss, read_failure};
+use super::lost::Read;
 use super::transaction::Running;
 use crate::base::error::Result;
 
@@ -29,6 +30,8 @@ struct Pending {
     request: IdbRequest,
     transaction: Rc<Running>,
     purpose: Purpose,
+    /// Set if it asks for values.
+    read: Option<Read>,
 }
 
 #[derive(Debug)]
@@ -78,6 +81,13 @@ impl Requests {
         receiver
     }
 
+    /// Notes which values the latest request asks for.
+    pub(super) fn describe_last(&self, read: Option<Read>) {
+        if let Some(last) = self.pending.borrow_mut().last_mut() {
+            last.read = read;
+        }
+    }
+
     /// Commits once the request has succeeded.
     pub(super) fn commit_after(&self, request: IdbRequest, transaction: &Rc<Running>) {
         self.add(request, transaction, Purpose::Commit);
@@ -124,7 +134,7 @@ impl Requests {
     fn add(&self, request: IdbRequest, transaction: &Rc<Running>, purpose: Purpose) {
         request.set_onsuccess(Some(self.on_success.as_ref().unchecked_ref()));
         request.set_onerror(Some(self.on_error.as_ref().unchecked_ref()));
-        self.pending.borrow_mut().push(Pending { request, transaction: Rc::clone(transaction), purpose });
+        self.pending.borrow_mut().push(Pending { request, transaction: Rc::clone(transaction), purpose, read: None });
     }
 }
 
@@ -140,14 +150,14 @@ fn take(pending: &RefCell<Vec<Pending>>, event: &Event) -> Option<Pending> {
 impl Pending {
     /// Delivers the result, or returns the request if more is to come. The receiver is gone if its future was dropped.
     fn succeed(self) -> Option<Self> {
-        let Self { request, transaction, purpose } = self;
+        let Self { request, transaction, purpose, read } = self;
         transaction.silence.set(0);
         match purpose {
             Purpose::Result(answer) => drop(answer.send(request.result().map_err(from_exception))),
             Purpose::Walk { answer, values, left } => match step(&request, &values, left) {
                 Ok(false) => {
                     let purpose = Purpose::Walk { answer, values, left: left.saturating_sub(1) };
-                    return Some(Self { request, transaction, purpose });
+                    return Some(Self { request, transaction, purpose, read });
                 }
                 Ok(true) => drop(answer.send(Ok(values.into()))),
                 Err(error) => drop(answer.send(Err(error))),
@@ -160,7 +170,13 @@ impl Pending {
     /// Hands on the error. It is left to abort the transaction too.
     fn fail(self) {
         let error = match self.request.error() {
-            Ok(Some(exception)) if !is_loss(&exception) => from_exception(exception.into()),
+            Ok(Some(exception)) if !is_loss(&exception) => {
+                let error = from_exception(exception.into());
+                if read_failure(&error).is_some() {
+                    self.transaction.failed_read.replace(self.read);
+                }
+                error
+            }
             _ => self.transaction.cause_of_abort(),
         };
         self.purpose.answer(Err(error));

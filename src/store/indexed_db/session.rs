@@ -15,12 +15,13 @@ use super::super::failure::{connection_lost, finished, outcome_unknown};
 use super::super::{Change, Direction, Key, Mode, ORDER_INDEX, Range, Session, Source, StoreName};
 use super::connection::Connection;
 use super::error::{from_exception, from_idb, is_over};
+use super::lost::Read;
 use super::request::Answer;
 use super::sys::Readable;
 use super::transaction::{Outcome, Running};
 use super::{keys, stall, sys};
 use crate::base::body::Value;
-use crate::base::error::Result;
+use crate::base::error::{Error, Result};
 
 pub(super) struct IndexedDbSession {
     connection: Rc<Connection>,
@@ -81,8 +82,12 @@ impl IndexedDbSession {
         Ok((rows, keys::query(range)?.map_or(JsValue::UNDEFINED, Into::into)))
     }
 
-    /// A read: `ask` makes the request and says how to understand the result.
-    fn read<T, U>(&self, ask: impl FnOnce() -> Result<(Answer, U)>) -> LocalBoxFuture<'static, Result<T>>
+    /// A read: `ask` makes the request and says how to understand the result. `values`: those that it asks for.
+    fn read<T, U>(
+        &self,
+        values: Option<Read>,
+        ask: impl FnOnce() -> Result<(Answer, U)>,
+    ) -> LocalBoxFuture<'_, Result<T>>
     where
         T: 'static,
         U: FnOnce(JsValue) -> Result<T> + 'static,
@@ -90,11 +95,21 @@ impl IndexedDbSession {
         self.last_write.take();
         match ask() {
             Ok((answer, understand)) => {
-                async move { understand(answer.await.unwrap_or_else(|_| Err(connection_lost()))?) }.boxed_local()
+                self.connection.requests.describe_last(values);
+                async move {
+                    let answer = answer.await.unwrap_or_else(|_| Err(connection_lost()));
+                    understand(answer.map_err(|error| self.failed(error))?)
+                }
+                .boxed_local()
             }
             // If the transaction has aborted, its cause says more than the refusal.
             Err(error) => future::ready(Err(self.running.failure().unwrap_or(error))).boxed_local(),
         }
+    }
+
+    /// The error of a read. A lost value fails all pending reads, and any of them may be the one that is reported.
+    fn failed(&self, error: Error) -> Error {
+        if self.running.failed_read.borrow().is_some() { self.connection.repeatable(error) } else { error }
     }
 
     fn result(&self, request: IdbRequest) -> Answer {
@@ -124,7 +139,8 @@ impl IndexedDbSession {
 
 impl Session for IndexedDbSession {
     fn get<'a>(&'a self, store: StoreName, key: &Key) -> LocalBoxFuture<'a, Result<Option<Value>>> {
-        self.read(|| {
+        let read = Read(store.into(), Range::between(key.clone(), key.clone()), None, Direction::Forward);
+        self.read(Some(read), || {
             let request = self.store(store)?.get(keys::to_js(key)).map_err(from_idb)?;
             let understand = |value: JsValue| Ok((!value.is_undefined()).then_some(Value(value)));
             Ok((self.result(request.into()), understand))
@@ -141,7 +157,7 @@ impl Session for IndexedDbSession {
         if is_nothing(range, limit) {
             return future::ready(Ok(Vec::new())).boxed_local();
         }
-        self.read(|| {
+        self.read(Some(Read(source, range.clone(), limit, direction)), || {
             let (rows, query) = self.rows(source, range)?;
             let understand: fn(JsValue) -> Result<Vec<Value>>;
             let answer = match (direction, limit) {
@@ -178,7 +194,7 @@ impl Session for IndexedDbSession {
         if is_nothing(range, limit) {
             return future::ready(Ok(Vec::new())).boxed_local();
         }
-        self.read(|| {
+        self.read(None, || {
             let (rows, query) = self.rows(source, range)?;
             let request = rows.get_all_keys(&query, limit).map_err(from_exception)?;
             Ok((self.result(request), move |found: JsValue| keys::list_from_js(source.store().name(), &found)))
@@ -189,7 +205,7 @@ impl Session for IndexedDbSession {
         if range.is_empty() {
             return future::ready(Ok(0)).boxed_local();
         }
-        self.read(|| {
+        self.read(None, || {
             let (rows, query) = self.rows(source, range)?;
             let request = rows.count(&query).map_err(from_exception)?;
             Ok((self.result(request), |count: JsValue| Ok(sys::count(&count))))
@@ -231,9 +247,12 @@ impl Session for IndexedDbSession {
         }
         async move {
             // Dropping it would stop following the transaction.
-            let _session = self;
+            let session = self;
             match outcome {
-                Some(outcome) => outcome.await.unwrap_or_else(|_| Err(outcome_unknown())),
+                Some(outcome) => {
+                    let outcome = outcome.await.unwrap_or_else(|_| Err(outcome_unknown()));
+                    outcome.inspect_err(|_| session.connection.note_failure(&session.running))
+                }
                 // Nothing was written, so nothing can go wrong; and some engines never complete an empty transaction.
                 None => Ok(()),
             }
@@ -247,6 +266,13 @@ impl Session for IndexedDbSession {
             if let Some(outcome) = self.outcome.take() {
                 // That it aborted is what was wanted.
                 let _ = outcome.await;
+            }
+            self.connection.note_failure(&self.running);
+            let (connection, read) = (Rc::clone(&self.connection), self.running.failed_read.take());
+            drop(self);
+            if let Some(read) = read {
+                // The caller already has the error of its read. The next one tries this again.
+                let _ = connection.replace_lost(read).await;
             }
         }
         .boxed_local()

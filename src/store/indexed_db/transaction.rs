@@ -8,6 +8,7 @@ use wasm_bindgen::prelude::*;
 use web_sys::{Event, IdbTransaction};
 
 use super::error::{cause_of_abort, lost, unanswered};
+use super::lost::Read;
 use crate::base::error::{Error, Result};
 
 /// What comes of a transaction.
@@ -29,6 +30,8 @@ pub(super) struct Running {
     committing: Cell<bool>,
     /// Ticks of the watchdog since the last answer.
     pub(super) silence: Cell<u32>,
+    /// The read that has met a lost value.
+    pub(super) failed_read: RefCell<Option<Read>>,
     /// Why it can't commit, or did not.
     failure: RefCell<Option<Error>>,
     outcome: RefCell<Option<oneshot::Sender<Result<()>>>>,
@@ -99,8 +102,8 @@ fn take(running: &RefCell<Vec<Rc<Running>>>, is_it: impl Fn(&Rc<Running>) -> boo
 impl Running {
     /// A transaction whose events are not followed.
     pub(super) fn new(transaction: IdbTransaction) -> Self {
-        let (committing, silence, failure, outcome) = Default::default();
-        Self { transaction, committing, silence, failure, outcome }
+        let (committing, silence, failed_read, failure, outcome) = Default::default();
+        Self { transaction, committing, silence, failed_read, failure, outcome }
     }
 
     pub(super) fn transaction(&self) -> &IdbTransaction {

@@ -57,6 +57,10 @@ impl Connection {
 
     fn tick(self: &Rc<Self>) {
         self.watchdog.timer.take();
+        if self.watchdog.watched.borrow().is_empty() {
+            self.losses.repeats.set(0);
+        }
+        self.check_doubtful();
         // Time spent queued behind an active transaction of this connection does not count.
         let mut is_queued = false;
         for running in self.watchdog.watched.take() {

@@ -29,6 +29,7 @@ mount! {
     l11_what_is_no_message_goes_to_the_error_queue_once,
     l11_a_row_of_the_hop_that_can_not_be_read_goes_to_the_error_queue,
     l11_what_leads_to_a_message_is_made_anew,
+    a_message_without_its_body_is_not_given_to_the_store,
     l12_a_call_that_is_never_answered_has_an_end,
     a_store_that_gives_what_is_not_due_delivers_nothing_early,
     a_store_that_removes_nothing_delivers_nothing_twice,
@@ -113,6 +114,26 @@ async fn l05_what_the_store_refuses_for_good_goes_to_the_error_queue(shop: &Shop
     assert_eq!(breakers(&tab).await[0], BreakerState::Disarmed);
     shop.assert_sound().await;
     assert_eq!(pass(shop, &tab, 1_000.0).await, 1);
+    tab.close().await;
+}
+
+async fn a_message_without_its_body_is_not_given_to_the_store(shop: &Shop) {
+    let (tab, elsewhere) = open(shop, settings()).await;
+    elsewhere.once("store", Trouble::Fails);
+    let dialog = shop.order("m0").await;
+    let message = shop.message_of("Note", Body { size: 70_000.0, ..Body::small("large".into()) });
+    tab.send_later(vec![dialog.initiator], vec![message], at(MINUTE), None).await.expect("it can be sent later");
+    settle().await;
+    transact(&*shop.store, &[StoreName::Bodies], Mode::ReadWrite, async |tx| {
+        tx.delete_range(StoreName::Bodies, Range::all());
+        Ok::<_, Error>(())
+    })
+    .await
+    .expect("it can be lost");
+    for _ in 0..3 {
+        wake(shop, 1_000.0).await;
+    }
+    assert_eq!((elsewhere.bodies().len(), shop.rows("error").await.len()), (0, 1));
     tab.close().await;
 }
 

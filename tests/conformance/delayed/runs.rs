@@ -272,6 +272,7 @@ async fn l09_a_body_that_is_missing_is_the_trouble_of_its_message(shop: &Shop) {
     assert_eq!((shop.pass(1_000.0).await, count(shop).await), (2, 0));
     assert_eq!(shop.receive("kitchen").await, ["0 Note 1 a", "0 Note 2 c"]);
     assert_eq!(shop.rows("error").await.len(), 1);
+    assert_eq!(shop.broker.return_to_source(&Default::default()).await.expect("it works"), 0, "it has no body to send");
 }
 
 /// Replaces the first record of the delayed store.

@@ -3,16 +3,18 @@
 use pocket_broker::body::{Body, Value};
 use pocket_broker::definitions::{Definitions, ServiceOptions};
 use pocket_broker::store::{Key, Mode, Range, StoreName};
-use pocket_broker::{Extent, RowFilter};
+use pocket_broker::{Extent, FailedFilter, PendingFilter, RowFilter};
 
-use super::super::support::shop::{Shop, begin, dialog_of, receive};
+use super::super::support::shop::{Shop, begin, dialog_of, keyed, receive};
 use super::super::support::transact;
-use super::quarantine::failed;
+use super::quarantine::{bodies, break_record, failed, raw};
 
 mount! {
     d37_rows_before_a_missing_body_are_received,
     d37_rows_beside_a_missing_body_come_in,
     d37_delivery_goes_on_behind_a_missing_body,
+    a_missing_body_leaves_the_middle_of_a_lane,
+    a_run_leaves_the_middle_of_a_lane,
 }
 
 /// Sends messages in one call, so that they are one run; those whose text begins with "large" have bodies with records of their own.
@@ -47,7 +49,9 @@ async fn d37_rows_before_a_missing_body_are_received(shop: &Shop) {
     lose(shop, &[0, 2]).await;
     // Whoever looks behind them does not take them away.
     let of_it = RowFilter { conversation: Some(dialog.target.clone()), ..RowFilter::default() };
-    assert!(shop.broker.select("kitchen", &of_it, None, Extent::All).await.is_err());
+    assert_eq!(bodies(shop, of_it).await, ["first", "m1", "m3", "large 4", "m6"]);
+    let reverse = RowFilter { reverse: true, limit: Some(3.0), ..RowFilter::default() };
+    assert_eq!(bodies(shop, reverse).await, ["m6", "large 4", "m3"]);
     assert_eq!(failed(shop).await.len(), 0, "what can be read comes before it");
     let transaction = begin(shop);
     assert_eq!(receive(&transaction, "kitchen").await, ["0 Order 0 first", "0 Note 1 m1"]);
@@ -92,4 +96,31 @@ async fn d37_delivery_goes_on_behind_a_missing_body(shop: &Shop) {
     assert_eq!(failed(shop).await.len(), 1);
     assert_eq!(shop.state(&handles[0]).await, "ER", "its first message is lost: nobody is there");
     shop.clean_up(&handles[0]).await;
+}
+
+async fn a_missing_body_leaves_the_middle_of_a_lane(shop: &Shop) {
+    let large = |text: &str| shop.message_of("DEFAULT", Body { size: 70_000.0, ..Body::small(text.into()) });
+    for texts in [&["m0", "m1", "m2"][..], &["m3"], &["m4"]] {
+        let messages = texts.iter().copied().map(large).collect();
+        shop.broker.enqueue("kitchen", messages, keyed("k"), None).await.expect("they can be enqueued");
+    }
+    lose(shop, &[1, 3]).await;
+    assert_eq!(bodies(shop, RowFilter::default()).await, ["m0", "m2", "m4"]);
+    assert_eq!((failed(shop).await.len(), shop.queue("kitchen").await.ready), (2, 3));
+    shop.assert_sound().await;
+    assert_eq!(shop.broker.return_to_source(&FailedFilter::default()).await.expect("it can be asked for"), 0);
+    assert_eq!(shop.receive("kitchen").await, ["0 DEFAULT 0 m0", "0 DEFAULT 2 m2", "0 DEFAULT 4 m4"]);
+}
+
+async fn a_run_leaves_the_middle_of_a_lane(shop: &Shop) {
+    for body in ["m0", "m1", "m2"] {
+        shop.enqueue_key("kitchen", "k", body).await;
+    }
+    break_record(shop, StoreName::Messages, 1).await;
+    let of_key = PendingFilter { key: Some("k".into()), ..PendingFilter::default() };
+    let pending = shop.broker.pending("kitchen", &of_key, None, Extent::All).await.expect("it can be listed");
+    assert_eq!((pending.rows.len(), shop.queue("kitchen").await.ready), (3, 2), "one has failed");
+    raw(shop, "kitchen").await;
+    shop.assert_sound().await;
+    assert_eq!(shop.receive("kitchen").await, ["0 DEFAULT 0 m0", "0 DEFAULT 2 m2"]);
 }

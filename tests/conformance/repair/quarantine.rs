@@ -54,6 +54,12 @@ pub(crate) async fn failed(shop: &Shop) -> Vec<Message> {
     shop.messages("error", RowFilter::default()).await
 }
 
+/// The bodies that `select` shows of the kitchen. `count` also includes rows that it leaves out.
+pub(super) async fn bodies(shop: &Shop, filter: RowFilter) -> Vec<String> {
+    let page = shop.broker.select("kitchen", &filter, None, Extent::All).await.expect("it can be read");
+    page.rows.iter().flat_map(|rows| rows.messages()).filter_map(|message| message.body.text()).collect()
+}
+
 /// The one message there, which holds a record as it was.
 pub(super) async fn raw(shop: &Shop, queue: &str) -> Message {
     let mut failed = failed(shop).await;
@@ -117,8 +123,8 @@ async fn d37_a_run_in_the_middle_waits_for_its_turn(shop: &Shop) {
     shop.order("other").await;
     break_record(shop, StoreName::Messages, 1).await;
     let of_it = RowFilter { conversation: Some(Rc::clone(&dialog.target)), ..RowFilter::default() };
-    let error = refused(shop.broker.select("kitchen", &of_it, None, Extent::All).await, ErrorCode::StorageCorrupt);
-    assert!(error.to_string().contains("messages"), "{error}");
+    assert_eq!(bodies(shop, of_it.clone()).await, ["a", "c"], "a view leaves it out");
+    assert_eq!(bodies(shop, RowFilter { reverse: true, ..of_it }).await, ["c", "a"]);
     assert_eq!(failed(shop).await.len(), 0, "what can be read comes before it");
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 a"]);
     assert_eq!(shop.rows_of("kitchen", &dialog.target).await, ["1 Note 2 c"], "whoever looks sets it aside");
