@@ -8,6 +8,7 @@ import { keyText, text } from "../../util/check.js";
 import { BrokerError, fromRaw, safely } from "../../util/errors.js";
 import type { Staged } from "../../util/staged.js";
 import type { Headers, RawTarget } from "../../wasm/raw.js";
+import { LOST } from "./lost.js";
 import type { Entry, Receipts } from "./source.js";
 
 /** The broker's record of the last batch from a source. */
@@ -57,7 +58,7 @@ export async function relayBatch(core: Core, source: string, known: Checkpoint, 
 
 function itemOf(core: Core, { key, staged }: Entry, check: ((body: unknown) => void) | undefined): Item {
   try {
-    if (staged.isForeign) throw new BrokerError("InvalidArgument", FOREIGN);
+    if (staged.isForeign) throw staged.body === LOST ? new BrokerError("StorageCorrupt", LOST) : new BrokerError("InvalidArgument", FOREIGN);
     const given = staged.options === undefined ? undefined : enqueueOptions(staged.options, false);
     check?.(staged.body);
     const body = takeClone(core, staged.body);

@@ -6,6 +6,7 @@ import { unlessAborted } from "../../util/abort.js";
 import { BrokerError, isBrokerError } from "../../util/errors.js";
 import { FORMAT } from "../../util/staged.js";
 import { type Blocked, type Checkpoint, relayBatch } from "./batch.js";
+import { readFailure } from "./lost.js";
 import { type Entry, type Position, type Receipts, Source } from "./source.js";
 
 /** Pages start small, because the size of the bodies is unknown until they are read. */
@@ -45,9 +46,18 @@ export class Passes {
   /** Relays up to the end of the store. An abort of `signal` lets the running batch finish. */
   async run(signal?: AbortSignal): Promise<Passed> {
     try {
-      for (;;) {
-        const passed = await this.#fromStart(signal);
-        if (passed !== undefined) return passed;
+      for (let mayRepeat = true; ;) {
+        const passed = await this.#fromStart(signal).catch(async (error: unknown): Promise<undefined> => {
+          if (readFailure(error) === undefined) throw error;
+          if (await this.#source.replaceLost()) return;
+          // Once more, because another relay may have replaced the record.
+          if (!mayRepeat) throw error;
+          mayRepeat = false;
+        });
+        if (passed !== undefined) {
+          this.#source.trust();
+          return passed;
+        }
         this.#left = undefined;
       }
     } catch (error) {

@@ -4,6 +4,7 @@ import type { RelaySource } from "../../types/outbox.js";
 import { unlessAborted } from "../../util/abort.js";
 import { BrokerError, invalid, isBrokerError, safely, shown } from "../../util/errors.js";
 import { FORMAT, type Staged, type StagedValue, stagedValue } from "../../util/staged.js";
+import { Doubt, LOST, readFailure } from "./lost.js";
 
 /** Records by key and message id, 16 bytes of `ids` each. A key alone is not enough, because a recreated store uses its keys again. */
 export interface Receipts { keys: readonly number[]; ids: Uint8Array }
@@ -57,9 +58,18 @@ function deleteKeys(store: IDBObjectStore, keys: readonly number[]): void {
   }
 }
 
+/** Replaces a value by a record for the error queue. That has an id, so it arrives there exactly once. */
+function restage(store: IDBObjectStore, key: IDBValidKey, body: unknown): void {
+  const wrapped = stagedValue("", body, undefined);
+  wrapped.pocketBroker.isForeign = true;
+  store.add(wrapped);
+  store.delete(key);
+}
+
 export class Source {
   readonly #names: RelaySource;
   #database: IDBDatabase | undefined;
+  #doubt: Doubt | undefined;
 
   constructor(names: RelaySource) {
     this.#names = names;
@@ -97,23 +107,43 @@ export class Source {
     });
   }
 
+  /** After a failed read: finds the records that the browser has lost, and stages a notice for each. Returns whether any is gone now. */
+  async replaceLost(): Promise<boolean> {
+    let isReplaced = false;
+    // A failed read dooms its transaction, so each key gets its own.
+    for (const key of await this.#transact("readonly", (store) => resultOf(store.getAllKeys())) ?? []) {
+      const failure = await this.#transact("readonly", (store) => resultOf(store.get(key))).then(() => undefined, readFailure);
+      if (failure === undefined) continue;
+      if (failure === "doubtful") {
+        if (this.#doubt?.key !== key) this.#doubt = new Doubt(key);
+        if (!this.#doubt.fail()) return isReplaced;
+      }
+      await this.#transact("readwrite", async (store): Promise<void> => {
+        // Another relay may have been first.
+        if (await resultOf(store.count(key)) > 0) restage(store, key, LOST);
+      });
+      isReplaced = true;
+    }
+    this.trust();
+    return isReplaced;
+  }
+
+  /** Forgets the failures of a doubtful record, because it could be read. */
+  trust(): void {
+    this.#doubt = undefined;
+  }
+
   /** Closes the connection once its transactions have ended. The next call opens another. */
   readonly disconnect = (): void => {
     safely(() => this.#database?.close());
     this.#database = undefined;
   };
 
-  /** Stages each value that is no staged record as the body of one. That gives it an id, so it reaches the error queue exactly once. */
+  /** Stages each value that is no staged record as the body of one. */
   async #wrapForeign(range: IDBKeyRange | null, limit: number): Promise<void> {
     await this.#transact("readwrite", async (store): Promise<void> => {
       const [keys, values] = await readRange(store, range, limit);
-      for (const [index, key] of keys.entries()) {
-        if (isStaged(key, values[index])) continue;
-        const wrapped = stagedValue("", values[index], undefined);
-        wrapped.pocketBroker.isForeign = true;
-        store.add(wrapped);
-        store.delete(key);
-      }
+      for (const [index, key] of keys.entries()) if (!isStaged(key, values[index])) restage(store, key, values[index]);
     });
   }
 
