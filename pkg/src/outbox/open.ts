@@ -3,7 +3,7 @@ import type { BrokerErrorCode } from "../types/errors.js";
 import type { Outbox, OutboxOptions } from "../types/outbox.js";
 import type { MessageId } from "../types/verbs.js";
 import { BrokerError } from "../util/errors.js";
-import { OUTBOX_STORE, outboxDatabase } from "../util/staged.js";
+import { OUTBOX_STORE, outboxDatabase, type StagedValue } from "../util/staged.js";
 import { notify } from "./notify.js";
 import { check, checkOptions, recordOf } from "./record.js";
 
@@ -26,42 +26,62 @@ export function openOutbox<D extends Definitions = any>(name: string, options?: 
 export async function openOutbox(name: string, options?: OutboxOptions): Promise<Outbox> {
   check(name, "name", [(value) => typeof value === "string" && value !== "", "the broker's name"]);
   const { durability = "strict" }: OutboxOptions = checkOptions(options, { durability: [(value) => value === "strict" || value === "relaxed", '"strict" or "relaxed"'] });
-  const database = await new Promise<IDBDatabase>((resolve, reject): void => {
-    const request = indexedDB.open(outboxDatabase(name), 1);
-    request.onupgradeneeded = (): unknown => request.result.createObjectStore(OUTBOX_STORE, { autoIncrement: true });
-    request.onsuccess = (): void => resolve(request.result);
-    request.onerror = (): void => reject(request.error);
-  }).catch(refuse);
-
+  let database: IDBDatabase;
   let isClosed = false;
+  let opening: Promise<void> | undefined;
   const close = (): void => {
     isClosed = true;
     database.close();
   };
-  database.onversionchange = database.onclose = close;
+  const open = (): Promise<void> => new Promise<void>((resolve, reject): void => {
+    const request = indexedDB.open(outboxDatabase(name), 1);
+    request.onupgradeneeded = (): unknown => request.result.createObjectStore(OUTBOX_STORE, { autoIncrement: true });
+    request.onsuccess = (): void => {
+      database?.close();
+      database = request.result;
+      database.onversionchange = close;
+      if (isClosed) close();
+      resolve();
+    };
+    request.onerror = (): void => reject(request.error);
+  }).finally((): void => {
+    opening = undefined;
+  });
+  await open().catch(refuse);
 
-  /** Issues one request and its commit at once. */
-  const commit = <T>(mode: IDBTransactionMode, issue: (store: IDBObjectStore) => IDBRequest<T>): Promise<T> => {
+  /** Issues one request and its commit at once: `add` if there is a record, else `count`. */
+  const commit = (record?: StagedValue): Promise<unknown> => {
     if (isClosed) throw new BrokerError("Closed", "The outbox was closed or deleted. Open it again with openOutbox.");
-    return new Promise<T>((resolve, reject): void => {
-      const transaction = database.transaction(OUTBOX_STORE, mode, { durability });
-      const request = issue(transaction.objectStore(OUTBOX_STORE));
-      // After commit(), WebKit completes a transaction whose request has failed.
-      transaction.oncomplete = (): void => (request.error ? reject(request.error) : resolve(request.result));
-      transaction.onabort = (): void => reject(transaction.error);
-      transaction.commit();
+    return new Promise((resolve, reject): void => {
+      const issue = (): void => {
+        const transaction = database.transaction(OUTBOX_STORE, record && "readwrite", { durability });
+        const store = transaction.objectStore(OUTBOX_STORE);
+        const request = record ? store.add(record) : store.count();
+        // After commit(), WebKit completes a transaction whose request has failed.
+        transaction.oncomplete = (): void => (request.error ? reject(request.error) : resolve(request.result));
+        transaction.onabort = (): void => reject(transaction.error);
+        transaction.commit();
+      };
+      try {
+        issue();
+      } catch {
+        // The connection may be lost. The caller may change the body while another opens.
+        record = structuredClone(record);
+        opening ??= open();
+        opening.then(issue).catch(reject);
+      }
     }).catch(refuse);
   };
 
   return {
     async enqueue(queue: unknown, body?: unknown, given?: unknown): Promise<MessageId> {
       const record = recordOf(queue, body, given);
-      const committed = commit("readwrite", (store) => store.add(record));
+      const committed = commit(record);
       notify();
       await committed;
       return record.pocketBroker.messageId;
     },
-    count: async (): Promise<number> => commit("readonly", (store) => store.count()),
+    count: async (): Promise<number> => commit() as Promise<number>,
     close,
   };
 }
