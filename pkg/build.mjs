@@ -6,6 +6,9 @@ import { build } from "esbuild";
 import { minify } from "terser";
 import { thirdPartyLicenses } from "./licenses.mjs";
 
+/** The oldest browsers of docs/browsers.md. tests/js/docs/old-browsers.test.mjs compares the two. */
+const TARGET = ["chrome100", "firefox97", "safari15.4"];
+
 /** Turns imports of src/index.ts into imports of a file in dist/, so that there is one wasm instance and one class BrokerError. */
 const apiFrom = (file) => ({
   name: "api",
@@ -20,6 +23,12 @@ const beside = (...peers) => ({ plugins: [apiFrom("./shared.js")], external: pee
 const defaultLocale = {
   name: "default-locale",
   setup: ({ onLoad }) => onLoad({ filter: /uPlot\.esm\.js$/ }, ({ path }) => ({ contents: readFileSync(path, "utf8").replace("nav.language", "undefined") })),
+};
+
+/** devalue's fast path for strings calls `isWellFormed`, which is newer than `TARGET`. Its other path writes the same text. */
+const optionalWellFormed = {
+  name: "optional-well-formed",
+  setup: ({ onLoad }) => onLoad({ filter: /devalue.src.utils\.js$/ }, ({ path }) => ({ contents: readFileSync(path, "utf8").replace("str.isWellFormed()", "str.isWellFormed?.()") })),
 };
 
 /** The inspector opens brokers, so it comes in one build for each way of loading the wasm. package.json picks as for the main entry. */
@@ -67,13 +76,13 @@ const results = await Promise.all(Object.entries(ENTRIES).map(([name, options]) 
   bundle: true,
   inject: ["src/util/timers.ts"],
   format: "esm",
-  target: "es2022",
+  target: TARGET,
   minify: true,
   legalComments: "none",
   logLevel: "warning",
   metafile: true,
   ...options,
-  plugins: [trapGuard, ...options.plugins ?? []],
+  plugins: [trapGuard, optionalWellFormed, ...options.plugins ?? []],
 })));
 
 // Every page downloads these files, and terser takes another 3 % off their gzip. `reduce_funcs` would create functions in hot loops.
