@@ -17,8 +17,8 @@ export function report(subject: string, error: unknown, advice: string): void {
   const here = reported.filter(([known]) => known === place);
   if (reported.length >= IN_ALL || here.length >= PER_PLACE || here.some(([, known]) => known === text)) return;
   reported.push([place, text]);
-  // A name may contain "%". A console that fails must not fail the broker.
-  safely(() => console.error("%s", `pocket-broker: ${subject}. ${advice} Similar failures are not logged.\n`, error));
+  // A "%" in a name would be read as a format. A console that throws must not stop the broker.
+  safely(() => console.error(`pocket-broker: ${subject.replaceAll("%", "%%")}. ${advice} Similar failures are not logged.\n`, error));
 }
 
 /** A promise that notices its handlers. A subclass, because `await` does not call the `then` of a plain one. */

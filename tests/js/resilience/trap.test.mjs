@@ -28,6 +28,7 @@ inFreshPage("a trap commits nothing by halves, settles every call and frees its 
     const broker = await openBroker(survivor.name, { wasm });
     const [errors, closes] = [h.collect(broker, "critical-error"), h.collect(broker, "close")];
     const activation = broker.activate("idle", () => {});
+    const done = activation.done.catch(() => {});
     await activation.idle();
     const waiting = outcome(broker.receive("idle", { timeout: Infinity }));
     left = point;
@@ -38,7 +39,7 @@ inFreshPage("a trap commits nothing by halves, settles every call and frees its 
       break;
     }
     h.equal([moved, await waiting, await outcome(broker.queues()), await outcome(openBroker(survivor.name))], Array(4).fill("Terminated"));
-    await outcome(activation.done);
+    await outcome(done);
     h.equal([errors.map(({ error }) => error.code), closes.length], [["Terminated"], 1]);
     await broker.close();
     h.equal(h.bodies(await survivor.receive("kitchen", { timeout: 20_000 })), [point], `the message after a trap at call ${point}`);
