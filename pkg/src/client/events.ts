@@ -19,10 +19,12 @@ export function announce(target: Source, notice: Notice): void {
       fire(target, "message-failed", { ...rest, error: thrown(error), retryAt: retryAt === null ? null : new Date(retryAt) });
       const isOwn = originals.has(rest.messageId);
       const original = isOwn ? originals.get(rest.messageId) : line(error);
-      // Attempts are reported where the handler runs. What ends in the error queue is reported everywhere: no handler may have seen it.
-      if (isOwn ? kindOf(original) === "later" : rest.next !== "error-queue") continue;
-      // A message that never arrived has a handle for a queue, and each would count as another cause.
-      const subject = rest.queue === rest.conversationHandle ? "A message of a conversation failed" : `A message of the queue "${rest.queue}" failed`;
+      // A message that never arrived has no handle, or has it for a queue, where each would count as another cause.
+      const hasNoQueue = rest.queue === rest.conversationHandle;
+      const isHandlerless = hasNoQueue || rest.conversationHandle === "" || error.name === "Expired";
+      // A handler's failure is reported only where it ran. The others belong to no context, and are reported in each.
+      if (isOwn ? kindOf(original) === "later" : !isHandlerless) continue;
+      const subject = hasNoQueue ? "A message of a conversation failed" : `A message of the queue "${rest.queue}" failed`;
       reportUnlessHeard(target, "message-failed", subject, original);
     }
     for (const [messageId, conversationHandle] of notice.transmitted) fire(target, "message-transmitted", { messageId, conversationHandle });

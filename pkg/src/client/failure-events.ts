@@ -9,6 +9,8 @@ export const counting: Map<string, unknown> = new Map();
 
 /** The events that a listener has just been called for, by type and database. */
 const heard = new Set<string>();
+/** How many events still have to look at `heard`. */
+let undecided = 0;
 const wrappers = new WeakMap<object, EventListener>();
 
 /** What to register for a listener. The same wrapper each time, so EventTarget itself takes care of duplicates, removal, `once` and `signal`. */
@@ -24,8 +26,10 @@ export function noting(type: string, listener: EventListenerOrEventListenerObjec
 
 /** Call it after the event was fired. A listener on any broker of this database in this context counts, and those fire in the microtasks that are queued already. */
 export function reportUnlessHeard({ name }: Source, type: string, subject: string, error: unknown): void {
+  undecided += 1;
   queueMicrotask(() => {
     if (!heard.has(type + name)) report(`${subject} in the broker "${name}"`, error, `To handle this, listen to its event "${type}".`);
-    queueMicrotask(() => heard.delete(type + name));
+    undecided -= 1;
+    if (undecided === 0) heard.clear();
   });
 }

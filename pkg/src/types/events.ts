@@ -59,7 +59,7 @@ export interface BrokerEvents {
   };
   /**
    * An attempt of a handler failed, or a message expired. A window or worker without a listener logs each cause once on the console: the failures
-   * of its own handlers, except `RetryLater`, and whatever moves to the error queue.
+   * of its own handlers, except `RetryLater`, and messages that expire, are refused or can't be delivered.
    */
   "message-failed": {
     /** The message. */

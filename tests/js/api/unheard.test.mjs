@@ -117,6 +117,19 @@ inPage("a listener silences the console for as long as it is there", async (h, p
   h.equal(calls.map((each) => [broker, object, other].indexOf(each)), [0, 1, 0, 0, 2]);
 });
 
+inPage("a listener silences failures that follow each other within microtasks", async (h, pb) => {
+  const { broker, logged } = await (await import("/fixtures/console.mjs")).unheard(h, pb, undefined, { storage: "memory" });
+  const errors = h.collect(broker, "critical-error");
+  const { warn } = broker[Symbol.for("pocket-broker.sync")];
+  for (let n = 0; n < 10; n += 1) {
+    warn("relay", new Error("no"));
+    await undefined;
+    if (n % 3 === 0) await undefined;
+  }
+  await h.until(() => errors.length === 10);
+  h.equal(logged, []);
+});
+
 inPage("a handler without functions ends conversations quietly, and is logged at the first message that needs one", async (h, pb) => {
   const { broker, logged } = await (await import("/fixtures/console.mjs")).unheard(h, pb, h.shop());
   const conversation = await h.order(broker);
@@ -136,6 +149,20 @@ inPage("a critical error is logged unless it is listened to", async (h, pb) => {
   h.equal(logged.length, 1);
   h.match(logged[0].text, /\(transmission\).*"critical-error"/);
   h.match(logged[0].error, /no way to Post/);
+});
+
+inPage("messages that a server or a delayed store refuses are logged once for all conversations", async (h, pb) => {
+  const { MemoryStore, makeWorld } = await import("/fixtures/broken-stores.mjs");
+  const store = Object.assign(new MemoryStore(makeWorld()), { store: () => Promise.reject(new pb.UnrecoverableError("too long")) });
+  const { broker, logged } = await (await import("/fixtures/console.mjs")).unheard(h, pb, h.shop(), { delayedDelivery: { store } });
+  await broker.route({ service: "Bank", transport: { send: async (envelopes) => envelopes.map(() => ({ status: "refused", code: 400, description: "no account" })) } });
+  for (let n = 0; n < 5; n += 1) {
+    await h.order(broker, 1, { to: "Bank" });
+    await (await h.dialog(broker)).send("Order", n, { delay: 60_000 });
+    await broker.enqueue("kitchen", n, { delay: 60_000 });
+  }
+  await h.until(async () => (await broker.stats()).failed === 15);
+  h.equal(logged.map(({ text, error }) => `${/conversation|kitchen/.exec(text)}: ${/no account|too long/.exec(error)}`).sort(), ["conversation: no account", "conversation: too long", "kitchen: too long"]);
 });
 
 inPage("a watch that fails is logged unless its `error` is read or thrown", async (h, pb) => {
@@ -168,7 +195,7 @@ inPage("handleSync logs an `open` that throws, a misspelt queue and a handler th
   h.match(logged[1].error, /jbs/);
 });
 
-withPages("another tab logs only what reaches the error queue", 2, async ([watching, handling]) => {
+withPages("another tab logs a message that expires, but no failure of a handler", 2, async ([watching, handling]) => {
   const name = await watching.step(async (h, pb) => {
     Object.assign(h.state, await (await import("/fixtures/console.mjs")).unheard(h, pb));
     return h.state.broker.name;
@@ -178,9 +205,10 @@ withPages("another tab logs only what reaches the error queue", 2, async ([watch
     const errors = [new Error("for now"), new pb.UnrecoverableError("for good")];
     await broker.enqueue("jobs");
     await broker.drain("jobs", () => { throw errors.shift(); });
+    await broker.enqueue("mail", "late", { timeToLive: 1 });
   }, name);
   assert.deepEqual(await watching.step(async (h) => {
     await h.until(() => h.state.logged.length > 0);
-    return h.state.logged.map(({ error }) => error);
-  }), ["UnrecoverableError: for good"]);
+    return h.state.logged.map(({ error }) => error.split(":")[0]);
+  }), ["Expired"]);
 });
