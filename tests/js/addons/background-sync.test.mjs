@@ -202,12 +202,14 @@ inPage("several events at once are one attempt, which looks once more for the la
 inPage("a broker that can't be opened fails the event, and the next one opens again; so does one after it was closed", async (h, pb, t) => {
   const page = await h.openShop();
   const outcomes = [() => { throw new Error("thrown at once"); }, () => Promise.reject(new Error("no storage")), () => ({ stats() {} }), () => undefined];
-  const given = [];
+  const [given, logged] = [[], []];
+  h.patch(console, "error", () => (text) => logged.push(text));
   t.handle(() => (outcomes.length > 0 ? outcomes.shift()() : pb.openBroker(page.name).then((broker) => { given.push(broker); return broker; })));
   h.equal(await t.sync(), "thrown at once");
   h.equal(await t.sync(), "no storage");
   h.match(await t.sync(), /`open` must resolve with an open broker, not with an object/);
   h.match(await t.sync(), /not with undefined/);
+  h.equal(logged.map((text) => text.includes("handleSync could not open the broker")), [true, true, true, true]);
   h.equal([await t.sync(), await t.sync(), given.length], ["sent", "sent", 1]);
   await given[0].close();
   h.equal([await t.sync(), given.length], ["sent", 2]);

@@ -28,6 +28,7 @@ async function openTab(url) {
   const open = (user) => page.evaluate(async (name) => {
     globalThis.notes = await import("/notes.js");
     globalThis.broker = await globalThis.notes.openNotes(name);
+    globalThis.broker.addEventListener("message-failed", () => {});
     globalThis.states = globalThis.notes.watchStates(globalThis.broker);
     globalThis.states.subscribe(() => {});
   }, user);

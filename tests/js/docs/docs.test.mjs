@@ -36,11 +36,15 @@ async function install(commands) {
   }
 }
 
+/** On these pages messages fail on purpose. The test listens, so that they are not logged as errors. */
+const FAILING = ["docs/concepts/activation.md", "docs/from-workbox.md", "docs/outbox.md", "docs/pending.md"];
+const listening = (code) => code.replace(/^const broker = await openBroker\(.*\);$/m, '$&\nbroker.addEventListener("message-failed", () => {});');
+
 for (const page of pages().filter((path) => path.includes(process.env.PAGE ?? ""))) {
   if (blocks(read(page)).length === 0) continue;
   const { programs, shell, problems } = plan(read(page));
   test(`${page}: every block is accounted for`, () => assert.deepEqual(problems, []));
-  for (const { line, code } of programs) test(`${page}:${line} runs and prints what it states`, () => check(code));
+  for (const { line, code } of programs) test(`${page}:${line} runs and prints what it states`, () => check(FAILING.includes(page) ? listening(code) : code));
   if (shell.length > 0) test(`${page}: its commands install the package`, () => install(shell));
 }
 

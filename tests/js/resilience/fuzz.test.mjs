@@ -6,13 +6,17 @@ import assert from "node:assert/strict";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { test } from "node:test";
-import { browserName, newPage, packageDirectory, scripts } from "../fixtures/harness.mjs";
+import { allowErrors, browserName, newPage, packageDirectory, scripts } from "../fixtures/harness.mjs";
 import { within } from "../fixtures/page.mjs";
 import { ROOT } from "../support/paths.mjs";
 
 const { SEED, FROM = 1, CALLS = browserName === "chromium" ? 100_000 : 10_000 } = process.env;
 const PER_SEED = 500;
 const MOST_FINDINGS = 60;
+
+// A hostile store may fail before `openBroker` resolves, when nothing can listen yet.
+const UNHEARD = /A critical error \(\w+\) occurred in the broker "fuzz-[\w-]+-other"/;
+allowErrors(UNHEARD);
 
 async function bundleLibraries() {
   const { outputFiles } = await createRequire(join(ROOT, "pkg/"))("esbuild").build({
@@ -24,13 +28,13 @@ async function bundleLibraries() {
   scripts.set("/fuzz-libraries.js", outputFiles[0].text);
 }
 
-async function runSeed(h, _, { seed, calls, isTraced }) {
+async function runSeed(h, _, { seed, calls, isTraced, unheard }) {
   // A transport whose `fetch` option was spoiled falls back on this one.
   globalThis.fetch = h.state.fetch ??= ((real) => (url) => (String(url).endsWith(".wasm") ? real(url) : Promise.reject(new TypeError("offline"))))(fetch);
   const { Episode, METHODS } = await import("/fixtures/fuzz/episode.mjs");
   const episode = new Episode(seed);
   const outcome = await episode.run(calls);
-  const findings = [...outcome.findings, ...globalThis.pageErrors.splice(0)];
+  const findings = [...outcome.findings, ...globalThis.pageErrors.splice(0).filter((text) => !new RegExp(unheard).test(text))];
   // As JSON text, because drivers refuse lone surrogates.
   return JSON.stringify({ ...outcome, findings, methods: METHODS.map(({ title }) => title), trace: isTraced && episode.trace });
 }
@@ -47,7 +51,7 @@ test("hostile calls of every public method cause no panic, unhandled rejection o
       const kind = text.split("\n", 1)[0].slice(0, 70);
       if (!findings.has(kind)) findings.set(kind, `${text}\n  Repeat it: SEED=${seed} BROWSER=${browserName} node --test tests/js/resilience/fuzz.test.mjs`);
     };
-    const running = page.evaluate(`harness.run(${runSeed}, ${JSON.stringify({ seed, calls: PER_SEED, isTraced: Boolean(SEED) })})`);
+    const running = page.evaluate(`harness.run(${runSeed}, ${JSON.stringify({ seed, calls: PER_SEED, isTraced: Boolean(SEED), unheard: UNHEARD.source })})`);
     const { value, failure } = await within(45_000, running, "the page, which may be in an endless loop,").catch((error) => ({ failure: error.message }));
     if (failure) {
       found(failure);
