@@ -3,7 +3,9 @@ import { unlisten } from "../util/abort.js";
 import { activationSettings, type Settings } from "./activation-settings.js";
 import { ONE_AT_A_TIME } from "../util/attempt-hook.js";
 import { Backlog } from "./backlog.js";
+import { bindMembers } from "../util/bind.js";
 import { text } from "../util/check.js";
+import { asyncDispose } from "../util/dispose.js";
 import { openRaw, reasonOf, rethrowOf, type Core } from "../client/core.js";
 import { isBrokerError, isLoss, reading } from "../util/errors.js";
 import { fireCritical } from "../client/events.js";
@@ -24,7 +26,6 @@ const LONGEST_PAUSE = 60_000;
 const DEFERRAL = 250;
 
 const QUEUE_EVENTS = ["changed", "message-enqueued"];
-const asyncDispose: typeof Symbol.asyncDispose = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose");
 
 /** What an activation needs of its broker. */
 export interface Owner {
@@ -45,7 +46,6 @@ export class ReaderPool implements Activation {
   readonly queue: string;
   readonly done: Promise<void>;
   readonly backlog: Backlog;
-  declare readonly readers: number;
   /** Settles as `done` does. Waiting for it does not count as handling its failure. */
   readonly #finished: Promise<void>;
   readonly #owner: Owner;
@@ -103,20 +103,23 @@ export class ReaderPool implements Activation {
       owner.activations.delete(this);
     });
     this.done = doneOf(this.#finished, `The activation of the queue "${queue}"`);
-    // The public members are bound, because a reactive proxy as `this` has no private fields.
-    Object.defineProperty(this, "readers", { get: () => this.#running });
+    bindMembers(this);
   }
 
-  readonly idle = (): Promise<void> => new Promise((resolve, reject) => {
-    this.#idlers.push(resolve);
-    this.#finished.then(resolve, reject);
-    this.#wake();
-  });
+  get readers(): number { return this.#running; }
 
-  readonly stop = async (): Promise<void> => {
+  idle(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#idlers.push(resolve);
+      this.#finished.then(resolve, reject);
+      this.#wake();
+    });
+  }
+
+  async stop(): Promise<void> {
     this.#stop();
     await this.#finished.catch(() => {});
-  };
+  }
 
   [asyncDispose](): Promise<void> { return this.stop(); }
 

@@ -2,9 +2,11 @@
 import { describe, isPlain } from "../util/check.js";
 import { invalid, isBrokerError, safely } from "../util/errors.js";
 import type { RawFailure } from "../wasm/raw.js";
+import { epochOf } from "../util/instant.js";
 import { kindOf, waitOf } from "../util/retry-later.js";
 import type { Handler } from "../types/activation.js";
 import type { Transaction } from "../types/broker.js";
+import type { Instant } from "../types/verbs.js";
 import { SystemMessage, type Message } from "../types/messages.js";
 
 /** Thrown by a handler: no retry, straight to the error queue. Recognised by its name or that of a base class. */
@@ -25,9 +27,11 @@ export class RetryLater extends Error {
 
   /** With a reason, and the default wait. */
   constructor(message: string, options?: ErrorOptions);
-  /** With a wait. */
-  constructor(after?: number | Date, message?: string, options?: ErrorOptions);
-  constructor(after?: number | Date | string, message?: string | ErrorOptions, options?: ErrorOptions) {
+  /** With a wait in milliseconds, or until an instant. */
+  constructor(after?: Instant, message?: string, options?: ErrorOptions);
+  constructor(after?: Instant, message?: string | ErrorOptions, options?: ErrorOptions) {
+    const time = typeof after === "number" ? NaN : safely(() => epochOf(after)) ?? NaN;
+    if (!Number.isNaN(time)) after = new Date(time);
     if (typeof after === "string" && typeof message !== "string") [after, message, options] = [undefined, after, message ?? options];
     super(message as string | undefined ?? "The message was put off.", options);
     this.after = after as number | Date | undefined;

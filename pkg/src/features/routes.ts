@@ -5,6 +5,7 @@ import { Backoffs, jitter, LONGEST_WAIT, type Backoff } from "../client/backoff.
 import { takeIncoming } from "../client/bodies.js";
 import { unpack } from "../body/blobs.js";
 import { describe, items, options, text, whole } from "../util/check.js";
+import { asyncDispose } from "../util/dispose.js";
 import { isCodecError } from "../body/codec.js";
 import { openRaw, reasonOf, type Core } from "../client/core.js";
 import { encodeBody } from "../body/encode.js";
@@ -14,8 +15,6 @@ import { isOffline } from "../util/retry-later.js";
 import type {} from "../types/disposable.js";
 import type { Delivery, MessageEnvelope, Route, SendResult, Transport } from "../types/transmission.js";
 import { validate } from "../client/validation.js";
-
-const asyncDispose: typeof Symbol.asyncDispose = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose");
 
 /** Messages per call, unless the route says another number. */
 const BATCH = 50;

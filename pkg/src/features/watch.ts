@@ -1,3 +1,4 @@
+import { bindMembers } from "../util/bind.js";
 import { describe } from "../util/check.js";
 import { invalid, isBrokerError, reading } from "../util/errors.js";
 import { report } from "../util/unheard.js";
@@ -33,9 +34,7 @@ function listenTo(broker: Broker): Heard {
   return heard;
 }
 
-/** The public members are bound, because a reactive proxy as `this` has no private fields. */
 class Watch<T> implements Live<T> {
-  declare readonly error: unknown;
   readonly #broker: Broker;
   readonly #read: (views: Views) => Promise<T>;
   readonly #heard: Heard;
@@ -53,12 +52,12 @@ class Watch<T> implements Live<T> {
     this.#broker = broker;
     this.#read = read;
     this.#heard = heardOf.get(broker) ?? listenTo(broker);
-    Object.defineProperty(this, "error", {
-      get: () => {
-        this.#isChecked = true;
-        return this.#failure?.error;
-      },
-    });
+    bindMembers(this);
+  }
+
+  get error(): unknown {
+    this.#isChecked = true;
+    return this.#failure?.error;
   }
 
   readonly getSnapshot = (): T | undefined => {
@@ -82,9 +81,7 @@ class Watch<T> implements Live<T> {
     };
   };
 
-  readonly [Symbol.asyncIterator] = (): AsyncGenerator<T, void, undefined> => this.#values();
-
-  async *#values(): AsyncGenerator<T, void, undefined> {
+  async *[Symbol.asyncIterator](): AsyncGenerator<T, void, undefined> {
     this.#isChecked = true;
     let wake = (): void => {};
     const changed = (): void => wake();

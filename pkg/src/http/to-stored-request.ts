@@ -1,7 +1,7 @@
 // A request as data that can be stored. The entry `pocket-broker/outbox` has this too, so it must not import the main entry.
 import type { StoredRequest } from "../types/http.js";
 import { tagOf } from "../util/tag.js";
-import { BrokerError, invalid } from "../util/errors.js";
+import { invalid } from "../util/errors.js";
 
 /** The settings of a request that are stored, with the defaults of `fetch`. */
 const DEFAULTS = { credentials: "same-origin", redirect: "follow", referrerPolicy: "", cache: "default" } as const;
@@ -24,16 +24,16 @@ const OF_THE_BROWSER = /^(sec-.*|user-agent|upgrade-insecure-requests)$/;
 export async function toStoredRequest(request: Request): Promise<StoredRequest> {
   if (tagOf(request) !== "Request") throw invalid("request", "must be a Request");
   if (request.bodyUsed) throw invalid("request", "has been read already: pass `request.clone()` to `fetch`");
-  if (!/^https?:/.test(request.url)) throw invalid("request", "must have an http or https URL");
+  if (!/^https?:/.test(request.url)) throw invalid("request", "must be http or https");
   const headers = Object.fromEntries([...request.headers].filter(([name]) => !OF_THE_BROWSER.test(name)));
   const stored = { url: request.url, method: request.method, headers, ...fetchSettingsOf(request) };
   let bytes: ArrayBuffer;
   try {
     bytes = await request.clone().arrayBuffer();
   } catch (cause) {
-    throw new BrokerError("InvalidArgument", `\`request\` can't be read: ${cause}.`, { details: { argument: "request" }, cause });
+    throw invalid("request", `can't be read: ${cause}`);
   }
-  if (bytes.byteLength === 0) return stored;
+  if (!bytes.byteLength) return stored;
   // A Blob without a type: the header says what it is.
   if (bytes.byteLength >= LARGE) return { ...stored, body: new Blob([bytes]) };
   return { ...stored, body: (TEXT.test(headers["content-type"] ?? "") ? asText(bytes) : undefined) ?? bytes };

@@ -19,7 +19,8 @@ export function notify(): void {
 /** The channel is closed at once: an open one would keep Node running, and a message on it would evict the page from the back/forward cache. */
 function post(): void {
   clearTimeout(timer);
-  [postedAt, timer] = [Date.now(), undefined];
+  timer = undefined;
+  postedAt = Date.now();
   try {
     const channel = new BroadcastChannel(CHANNEL);
     channel.postMessage(0);

@@ -5,7 +5,7 @@ import type { MessageId } from "../types/verbs.js";
 import { BrokerError } from "../util/errors.js";
 import { OUTBOX_STORE, outboxDatabase, type StagedValue } from "../util/staged.js";
 import { notify } from "./notify.js";
-import { check, checkOptions, recordOf } from "./record.js";
+import { check, checkOptions, isText, recordOf } from "./record.js";
 
 const CODES: Record<string, BrokerErrorCode> = { QuotaExceededError: "QuotaExceeded", DataCloneError: "NotCloneable", VersionError: "VersionTooNew" };
 
@@ -24,7 +24,7 @@ function refuse(cause: unknown): never {
 // biome-ignore lint/suspicious/noExplicitAny: `any` stands for no definitions, as in Broker
 export function openOutbox<D extends Definitions = any>(name: string, options?: OutboxOptions): Promise<Outbox<D>>;
 export async function openOutbox(name: string, options?: OutboxOptions): Promise<Outbox> {
-  check(name, "name", [(value) => typeof value === "string" && value !== "", "the broker's name"]);
+  check(name, "name", [(value) => isText(value) && value !== "", "a broker's name"]);
   const { durability = "strict" }: OutboxOptions = checkOptions(options, { durability: [(value) => value === "strict" || value === "relaxed", '"strict" or "relaxed"'] });
   let database: IDBDatabase;
   let isClosed = false;
@@ -37,21 +37,18 @@ export async function openOutbox(name: string, options?: OutboxOptions): Promise
     const request = indexedDB.open(outboxDatabase(name), 1);
     request.onupgradeneeded = (): unknown => request.result.createObjectStore(OUTBOX_STORE, { autoIncrement: true });
     request.onsuccess = (): void => {
-      database?.close();
       database = request.result;
       database.onversionchange = close;
       if (isClosed) close();
       resolve();
     };
     request.onerror = (): void => reject(request.error);
-  }).finally((): void => {
-    opening = undefined;
-  });
+  }).finally((): undefined => opening = undefined);
   await open().catch(refuse);
 
   /** Issues one request and its commit at once: `add` if there is a record, else `count`. */
   const commit = (record?: StagedValue): Promise<unknown> => {
-    if (isClosed) throw new BrokerError("Closed", "The outbox was closed or deleted. Open it again with openOutbox.");
+    if (isClosed) throw new BrokerError("Closed", "The outbox was closed or deleted.");
     return new Promise((resolve, reject): void => {
       const issue = (): void => {
         const transaction = database.transaction(OUTBOX_STORE, record && "readwrite", { durability });
@@ -65,8 +62,8 @@ export async function openOutbox(name: string, options?: OutboxOptions): Promise
       try {
         issue();
       } catch {
-        // The connection may be lost. The caller may change the body while another opens.
-        record = structuredClone(record);
+        // The connection may be lost. Closing it makes later calls wait behind this one.
+        database.close();
         opening ??= open();
         opening.then(issue).catch(reject);
       }

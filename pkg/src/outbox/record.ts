@@ -1,6 +1,6 @@
 // Checks the arguments of `stage` and `outbox.enqueue`, and makes the record.
 // The checks of `client/outgoing.ts` would not fit this entry's size. The relay applies them too, so these only report mistakes early.
-import { invalid } from "../util/errors.js";
+import { BrokerError, invalid } from "../util/errors.js";
 import { epochOf, INSTANT } from "../util/instant.js";
 import { snapshot } from "../util/snapshot.js";
 import { type StagedValue, stagedValue } from "../util/staged.js";
@@ -9,14 +9,14 @@ import { tagOf } from "../util/tag.js";
 /** A test of a value, what it expects in words, and a conversion to apply first. A staged record holds only the converted forms. */
 export type Rule = readonly [test: (value: unknown) => boolean, expected: string, convert?: (value: unknown) => unknown];
 
-const isText = (value: unknown): boolean => typeof value === "string";
+export const isText = (value: unknown): boolean => typeof value === "string";
 const isObject = (value: unknown): boolean => tagOf(value) === "Object";
 const isDuration = (value: unknown): boolean => typeof value === "number" && value >= 0;
 const asText = (value: unknown): unknown => (Number.isFinite(value) ? String(value) : value);
 
 const FLAG: Rule = [(value) => typeof value === "boolean", "true or false"];
-const KEY: Rule = [(value) => isText(value) && [...(value as string)].length <= 1024, "a string of at most 1 024 characters or a finite number", asText];
-const DURATION: Rule = [(value) => isDuration(value) && value !== Infinity, "a finite number of milliseconds from 0 on"];
+const KEY: Rule = [(value) => isText(value) && [...(value as string)].length <= 1024, "a finite number or a string of 0 to 1024 characters", asText];
+const DURATION: Rule = [(value) => isDuration(value) && Number.isFinite(value), "a finite number of milliseconds from 0 on"];
 const ENQUEUE: Record<string, Rule> = {
   key: KEY,
   replace: FLAG,
@@ -29,7 +29,7 @@ const ENQUEUE: Record<string, Rule> = {
   priority: [(value) => Number.isInteger(value) && (value as number) >= 1 && (value as number) <= 10, "a whole number from 1 to 10"],
   headers: [
     (value) => isObject(value) && Object.values(value as object).every(isText),
-    "an object of strings or numbers",
+    "an object of strings",
     (value) => isObject(value) && Object.fromEntries(Object.entries(value as object).map(([name, text]) => [name, asText(text)])),
   ],
   signal: [(value) => tagOf(value) === "AbortSignal", "an AbortSignal"],
@@ -60,5 +60,10 @@ export function recordOf(queue: unknown, body: unknown, given: unknown): StagedV
     throw options["key"] === undefined ? invalid("replace", "needs `key`") : invalid("key", "and `ordered: false` exclude each other");
   }
   if (options["delay"] !== undefined && options["deliverAt"] !== undefined) throw invalid("deliverAt", "and `delay` exclude each other");
-  return stagedValue(queue as string, snapshot(body, "body"), given ? options : undefined);
+  try {
+    // Dexie, or an outbox that reconnects, writes the record after the caller may have changed the body.
+    return stagedValue(queue as string, structuredClone(snapshot(body, "body")), given ? options : undefined);
+  } catch (cause) {
+    throw cause instanceof BrokerError ? cause : new BrokerError("NotCloneable", `\`body\` can't be stored: ${cause}`, { cause });
+  }
 }

@@ -1,7 +1,7 @@
 import type { Definitions } from "../types/definitions.js";
 import type { StageArguments, StagingStore } from "../types/outbox.js";
 import type { MessageId } from "../types/verbs.js";
-import { BrokerError, invalid } from "../util/errors.js";
+import { invalid } from "../util/errors.js";
 import { notify } from "./notify.js";
 import { recordOf } from "./record.js";
 
@@ -32,7 +32,7 @@ export function stage(store: StagingStore & StoreFields, queue: unknown, body?: 
   try {
     if (!store?.add || store.objectStoreNames) throw invalid("store", "must be an object store or a Dexie table");
     if ((store.autoIncrement ?? store.schema?.primKey?.auto) === false) throw invalid("store", `must have auto-increment keys, and "${store.name}" has none`);
-    const record = cloneOf(recordOf(queue, body, options));
+    const record = recordOf(queue, body, options);
     const { messageId } = record.pocketBroker;
     const added = store.add(record) as Partial<Promise<unknown> & IDBRequest> | undefined;
     // Dexie's own `then` keeps the caller inside Dexie's transaction.
@@ -60,14 +60,5 @@ export function stage(store: StagingStore & StoreFields, queue: unknown, body?: 
       // There is no transaction, or it has ended.
     }
     return Promise.reject(error);
-  }
-}
-
-/** Dexie may write the record after the call has returned, when the caller has changed the body. */
-function cloneOf<T>(record: T): T {
-  try {
-    return structuredClone(record);
-  } catch (cause) {
-    throw new BrokerError("NotCloneable", `\`body\` can't be stored: ${cause}`, { cause });
   }
 }

@@ -35,12 +35,9 @@ export class BrokerError extends Error {
     this.retryable = init.retryable ?? false;
     if (init.number !== undefined) this.number = init.number;
   }
-
-  static {
-    // On the prototype, so that the first line of `stack` says it too.
-    Object.defineProperty(this.prototype, "name", { value: "BrokerError", configurable: true, writable: true });
-  }
 }
+// On the prototype, so that the first line of `stack` says it too.
+Object.defineProperty(BrokerError.prototype, "name", { value: "BrokerError", configurable: true, writable: true });
 
 /**
  * Whether `error` is a {@link BrokerError}, and has one of `codes` if any are given. Goes by name, not by class:

@@ -2,7 +2,7 @@
 import { tagOf } from "./tag.js";
 
 /** What an error says that an instant must be. */
-export const INSTANT = 'a Date, epoch milliseconds, or ISO 8601 text with "Z" or an offset';
+export const INSTANT = "a Date, epoch milliseconds or an ISO string with an offset";
 
 /** Also takes the space that SQL puts in place of T, and the time zone that Temporal appends. */
 const ISO = /^([+\d-]+-\d\d-(\d\d))[T ](\d\d:[\d:.]+)(?:Z|([+-]\d\d):?(\d\d)?)(\[.+\])?$/i;

@@ -1,6 +1,6 @@
 // What activation, routes and the HTTP entry all need to know when a message has to wait.
-import { instant } from "./check.js";
 import { safely } from "./errors.js";
+import { epochOf } from "./instant.js";
 
 /**
  * Whether an error is an `UnrecoverableError` or a `RetryLater`. Goes by name, which works across realms and copies of the package,
@@ -18,7 +18,7 @@ export function kindOf(error: unknown): "unrecoverable" | "later" | "ordinary" {
 
 /** The milliseconds that the `after` of a `RetryLater` stands for; undefined if it names no time. */
 export function waitOf(after: unknown): number | undefined {
-  const ms = typeof after === "object" ? safely(() => instant(after, "after") - Date.now()) : after;
+  const ms = typeof after === "number" ? after : safely(() => epochOf(after) - Date.now());
   return typeof ms === "number" && Number.isFinite(ms) ? Math.max(0, ms) : undefined;
 }
 

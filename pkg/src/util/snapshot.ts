@@ -18,7 +18,8 @@ export function snapshot(value: any, name: string, copies = new Map<unknown, unk
   if (!/^(Object|Array|Map|Set)$/.test(tag)) return value;
   if (value[VUE_REF] && "value" in value) throw invalid(name, "has a Vue ref: pass its `.value`");
   // Without a prototype, `__proto__` is a key like any other.
-  const copy = tag === "Map" ? new Map() : tag === "Set" ? new Set() : tag === "Array" ? Array(value.length) : Object.create(null);
+  // biome-ignore lint/suspicious/noExplicitAny: the same
+  const copy: any = tag === "Map" ? new Map() : tag === "Set" ? new Set() : tag === "Array" ? Array(value.length) : { __proto__: null };
   copies.set(value, copy);
   if (tag === "Map") for (const [key, item] of value) copy.set(snapshot(key, name, copies), snapshot(item, name, copies));
   else if (tag === "Set") for (const item of value) copy.add(snapshot(item, name, copies));

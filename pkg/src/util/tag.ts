@@ -2,5 +2,5 @@
 
 /** `Map` for a Map, of any realm. */
 export function tagOf(value: unknown): string {
-  return Object.prototype.toString.call(value).slice(8, -1);
+  return {}.toString.call(value).slice(8, -1);
 }

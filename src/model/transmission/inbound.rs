@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use super::envelope::{Acknowledgement, MessageEnvelope};
 use crate::base::ids::{is_id, text};
-use crate::base::{Body, Part, Value, decimal};
+use crate::base::{Body, LARGE_BODY, Part, Value, decimal};
 use crate::model::definitions::check_name;
 use crate::model::message::{count, system};
 use crate::model::record::float;
@@ -97,6 +97,10 @@ impl GivenEnvelope {
         body.size += header_bytes;
         let fits = (0.0..=MAX_BYTES).contains(&body.size) && !matches!(self.body, GivenBody::TooLarge(_));
         let too_large = (!fits).then(|| too_large(body.size));
+        // A large body is stored apart from its row, and an undefined one would count as lost there.
+        if body.is_large() && body.value.value().is_undefined() {
+            body.size = LARGE_BODY - 1.0;
+        }
         let message = MessageEnvelope {
             message_id: Uuid::try_parse(&id(fields, "messageId")?).unwrap_or_default(),
             conversation_id: id(fields, "conversationId")?,

@@ -120,6 +120,7 @@ inFreshPage("values of an iframe count as those of the page", async (h, pb) => {
   await broker.enqueue("kitchen", 3, { key: "later" });
   await broker.drain("kitchen", () => { throw new pb.RetryLater(new other.Date(Date.now() + 600_000)); });
   h.ok((await broker.pending("kitchen", { key: "later" }).first()).dueAt > Date.now() + 500_000, "the Date of RetryLater");
+  h.equal([new pb.RetryLater("2099-01-31T09:00Z"), new pb.RetryLater({ epochMilliseconds: 5 })].map(({ after }) => Number(after)), [Date.UTC(2099, 0, 31, 9), 5]);
   await broker.enqueue("kitchen", 4, { key: "failed" });
   await broker.drain("kitchen", () => { throw new other.TypeError("no"); }, { recoverability: { immediateRetries: 0, delayedRetries: 0 } });
   h.equal((await broker.failed().first()).exceptionType, "TypeError");

@@ -16,6 +16,15 @@ const far = `
 `;
 const withFar = (body) => new Function("return " + body.toString().replace("/* far */", far))();
 
+inPage("headers count toward maxMessageBytes, and large ones need no body", withFar(async (h) => {
+  const broker = await h.openShop({}, { maxMessageBytes: 300_000 });
+  /* far */
+  const bare = (sequence, length) => envelope(sequence, { bodyEncoding: "none", body: undefined, headers: { h: "h".repeat(length) } });
+  h.equal((await one(bare(0, 100_000))).status, "stored");
+  h.equal((await broker.receive("kitchen")).map(({ body, headers }) => [body, headers.h.length]), [[undefined, 100_000]]);
+  h.equal((await one(bare(1, 200_000))).status, "refused");
+}));
+
 inPage("b88, b89: an envelope that comes twice is one row, one that overtakes waits; bodies are what was encoded", withFar(async (h, pb) => {
   const broker = await h.openShop();
   /* far */

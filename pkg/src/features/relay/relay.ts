@@ -2,16 +2,17 @@
 import { type Core, closedError } from "../../client/core.js";
 import type { BrokerEvents } from "../../types/events.js";
 import type { Relay, RelaySource } from "../../types/outbox.js";
+import { bindMembers } from "../../util/bind.js";
 import { options, text } from "../../util/check.js";
+import { asyncDispose } from "../../util/dispose.js";
 import { BrokerError, invalid, isBrokerError, safely } from "../../util/errors.js";
 import { CHANNEL, OUTBOX_STORE, outboxDatabase } from "../../util/staged.js";
+import { doneOf } from "../../util/unheard.js";
 import { thrown } from "../handlers.js";
 import { type Passed, Passes } from "./pass.js";
 
 /** Milliseconds between passes without a notification. It finds records whose tab died before it could send one, and retries after a failure. */
 const POLL = 5_000;
-
-const asyncDispose: typeof Symbol.asyncDispose = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose");
 
 /** A call of `idle`. `last` is the highest key that it waits for, known after the first pass that began after the call. */
 interface Waiter { resolve: () => void; reject: (error: unknown) => void; last?: number }
@@ -28,6 +29,8 @@ export function relaySource(value: unknown, broker: string): RelaySource {
 
 export class RunningRelay implements Relay {
   readonly done: Promise<void>;
+  /** Settles as `done` does. Waiting for it does not count as handling its failure. */
+  readonly #finished: Promise<void>;
   readonly #core: Core;
   readonly #passes: Passes;
   readonly #stopped = new AbortController();
@@ -45,13 +48,13 @@ export class RunningRelay implements Relay {
     this.#core = core;
     this.#passes = new Passes(core, source);
     this.#listen(events);
-    this.done = this.#run();
-    // `critical-error` reports it too.
-    this.done.catch((): void => {});
+    this.#finished = this.#run();
+    this.done = doneOf(this.#finished, `The relay from the database "${source.database}"`);
+    bindMembers(this);
   }
 
   idle(): Promise<void> {
-    if (this.#stopped.signal.aborted) return this.done.then((): Promise<never> => Promise.reject(stoppedError()));
+    if (this.#stopped.signal.aborted) return this.#finished.then((): Promise<never> => Promise.reject(stoppedError()));
     return new Promise((resolve, reject): void => {
       this.#waiters.add({ resolve, reject });
       this.#wake();
@@ -61,7 +64,7 @@ export class RunningRelay implements Relay {
   async stop(): Promise<void> {
     this.#stopped.abort();
     this.#wake();
-    await this.done.catch((): void => {});
+    await this.#finished.catch((): void => {});
   }
 
   [asyncDispose](): Promise<void> {
