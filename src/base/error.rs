@@ -101,9 +101,9 @@ codes! {
     /// Correct the body; the message says what is wrong.
     ValidationFailed, false, Some(8430);
     /// Structured clone cannot copy the value.
-    /// Replace the function, proxy or other value at the reported path.
+    /// Replace the function or other value at the reported path.
     NotCloneable, false, None;
-    /// The body exceeds the size limit.
+    /// The body and its headers exceed the size limit.
     /// Split it, or raise the limit when opening the broker.
     MessageTooLarge, false, Some(8459);
     /// The queue is off.
