@@ -11,12 +11,12 @@ import { ROOT } from "../js/support/paths.mjs";
 import { open } from "./support/browser.mjs";
 import { project, run, VITE } from "./support/project.mjs";
 
-/** Builds examples/offline-form. `edit` changes its main.ts, which also gives the test its broker. */
+/** Builds examples/offline-form. `edit` changes its main.ts, which also gives the test its broker and listens to failures. */
 async function build(edit = (source) => source) {
   const folder = await project("../../examples/offline-form");
   await copyFile(join(ROOT, "tests/js/fixtures/replay-forms.js"), join(folder, "src/replay-forms.js"));
   const main = join(folder, "src/main.ts");
-  await writeFile(main, `${edit(await readFile(main, "utf8"))}\nObject.assign(globalThis, { broker, toStoredRequest });\n`);
+  await writeFile(main, `${edit(await readFile(main, "utf8"))}\nbroker.addEventListener("message-failed", () => {});\nObject.assign(globalThis, { broker, toStoredRequest });\n`);
   await run(folder, `"${VITE[8]}" build`);
   return join(folder, "dist");
 }

@@ -195,7 +195,10 @@ test("saving needs no engine, a burst of edits is one request, and later edits u
 });
 
 test("a note is not stored if its message cannot be staged, and a refused edit shows as failed", async (t) => {
-  const { page, texts } = await begin(t);
+  // The app does not listen to `message-failed`, so the refusal is logged.
+  const refusal = "UnrecoverableError: The server answered 413";
+  const { page, texts } = await begin(t, { allow: [...allow, refusal] });
+  const logged = new Promise((resolve) => page.on("console", (message) => message.text().includes(refusal) && resolve(message.text())));
   await addNote(page, "a");
   await shows(page, "Synced: a");
   await page.evaluate(() => {
@@ -216,6 +219,7 @@ test("a note is not stored if its message cannot be staged, and a refused edit s
   await page.locator("textarea").fill(long);
   await shows(page, `Failed: ${long}`);
   assert.match(await page.$eval(".reason", (reason) => reason.textContent), /at most 10000 characters/);
+  assert.match(await logged, /queue "changes" failed/);
   assert.deepEqual(await texts(), ["ab"]);
   await page.locator("textarea").fill("c");
   await shows(page, "Synced: c");

@@ -43,13 +43,13 @@ inPage("1 000 failures of one cause give a few lines, and hide no other cause", 
   const { broker, logged, fail } = await (await import("/fixtures/console.mjs")).unheard(h, pb, undefined, { storage: "memory" });
   const letters = (n) => [...String(n)].map((digit) => "abcdefghij"[digit]).join("");
   const floods = [
-    [([{ body }]) => body.order.lines, 1],
-    [([{ messageId, body }]) => { throw new Error(`Order ${body} (${messageId}) is unknown`); }, 1],
-    [([{ body }]) => { throw new Error(`The user ${letters(body)} is unknown`); }, 3],
+    [([{ body }]) => body.order.lines, "mail", 1],
+    [([{ messageId, body }]) => { throw new Error(`Order ${body} (${messageId}) is unknown`); }, "mail", 1],
+    [([{ body }]) => { throw new Error(`The user ${letters(body)} is unknown`); }, "jobs", 3],
   ];
-  for (const [handler, lines] of floods) {
-    await broker.enqueueMany("jobs", Array.from({ length: 1_000 }, (_, n) => n));
-    const { failed } = await broker.drain("jobs", handler, { recoverability: { immediateRetries: 0, delayedRetries: 0 } });
+  for (const [handler, queue, lines] of floods) {
+    await broker.enqueueMany(queue, Array.from({ length: 1_000 }, (_, n) => n));
+    const { failed } = await broker.drain(queue, handler, { recoverability: { immediateRetries: 0, delayedRetries: 0 } });
     h.equal([failed, logged.splice(0).length], [1_000, lines]);
   }
   const other = new Error("something else");
