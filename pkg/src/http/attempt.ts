@@ -10,7 +10,7 @@ import { isOffline, kindOf, waitOf } from "../util/retry-later.js";
 
 export type Outcome<T> =
   | { readonly kind: "done"; readonly value: T | undefined }
-  | { readonly kind: "retry"; readonly after: number | undefined; readonly reason: string; readonly cause?: unknown }
+  | { readonly kind: "retry"; readonly after: number | undefined; readonly reason: string; readonly cause?: unknown; readonly isCallbackError?: boolean }
   | { readonly kind: "fail"; readonly status: number; readonly description: string; readonly body: string };
 
 /** One message, and what differs between `replay` and the transport. */
@@ -47,7 +47,7 @@ export function attempt<T>(job: Job<T>, settings: RequestSettings, hook: Attempt
 export function unprepared(hook: AttemptHook, messageId: string, destination: string, error: unknown): Outcome<never> {
   const after = requestedWait(error);
   hook.finish(messageId, { ...hook.past(messageId), destination, isRetried: true, health: after === undefined ? "down" : "unknown" });
-  return { kind: "retry", after, reason: textOf(error), cause: error };
+  return { kind: "retry", after, reason: textOf(error), cause: error, isCallbackError: !isOffline() };
 }
 
 function withhold<T>({ messageId, destination }: Job<T>, hook: AttemptHook): Ended<T> | undefined {
@@ -61,18 +61,27 @@ async function send<T>(job: Job<T>, settings: RequestSettings, hook: AttemptHook
   const past = { ...hook.past(job.messageId), ...(job.wasAttempted && { isRepeated: true }) };
   const wasOffline = isOffline();
   let isAnswered = false;
+  let isCallbackError = false;
+  const onResponse = job.onResponse && (async (response: Response): Promise<unknown> => {
+    try {
+      return await job.onResponse?.(response);
+    } catch (error) {
+      isCallbackError = true;
+      throw error;
+    }
+  });
   try {
     const limit = await limitOf(job.call, settings);
     if (Number.isFinite(limit)) hook.extend?.(limit);
     return await fetchWithin(job.call, settings, limit, signal, (arrived) => {
       isAnswered = true;
-      return conclude(job, arrived, past, hook.now());
+      return conclude({ ...job, onResponse }, arrived, past, hook.now());
     });
   } catch (error) {
     signal.throwIfAborted();
     const neverLeft = !isAnswered && wasOffline && isOffline();
     return [
-      { kind: "retry", after: requestedWait(error), reason: textOf(error), cause: error },
+      { kind: "retry", after: requestedWait(error), reason: textOf(error), cause: error, isCallbackError },
       { isRepeated: past.isRepeated || !neverLeft, refusedSince: past.refusedSince, health: "down" },
     ];
   }

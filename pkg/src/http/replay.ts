@@ -1,5 +1,5 @@
 // An outbox without services: the handler that sends stored requests.
-import { attemptHookOf, ONE_AT_A_TIME, type AttemptHook, type AttemptResult } from "../util/attempt-hook.js";
+import { attemptHookOf, CALLBACK_ERROR, ONE_AT_A_TIME, type AttemptHook, type AttemptResult } from "../util/attempt-hook.js";
 import { describe } from "../util/check.js";
 import { kindOf } from "../util/retry-later.js";
 import { attempt, standaloneHook, unprepared, type Outcome } from "./attempt.js";
@@ -43,7 +43,10 @@ export function replay(options?: ReplayOptions): Handler<StoredRequest> {
         continue;
       }
       const outcome = await (hook.memo === undefined ? send(settings, message, tx, hook) : sendInBatch(settings, message, tx, hook, hook.memo));
-      if (outcome.kind === "retry") throw new RetryLater(outcome.after, outcome.reason, outcome.cause === undefined ? undefined : { cause: outcome.cause });
+      if (outcome.kind === "retry") {
+        const { after, reason, cause, isCallbackError } = outcome;
+        throw Object.assign(new RetryLater(after, reason, cause === undefined ? undefined : { cause }), isCallbackError && { [CALLBACK_ERROR]: cause });
+      }
       if (outcome.kind === "fail") throw new UnrecoverableError(outcome.description);
     }
   };

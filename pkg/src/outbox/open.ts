@@ -24,7 +24,7 @@ function refuse(cause: unknown): never {
 // biome-ignore lint/suspicious/noExplicitAny: `any` stands for no definitions, as in Broker
 export function openOutbox<D extends Definitions = any>(name: string, options?: OutboxOptions): Promise<Outbox<D>>;
 export async function openOutbox(name: string, options?: OutboxOptions): Promise<Outbox> {
-  check(name, "name", [(value) => isText(value) && value !== "", "a broker's name"]);
+  check(name, "name", [(value) => isText(value) && value !== "", "a name"]);
   const { durability = "strict" }: OutboxOptions = checkOptions(options, { durability: [(value) => value === "strict" || value === "relaxed", '"strict" or "relaxed"'] });
   let database: IDBDatabase;
   let isClosed = false;

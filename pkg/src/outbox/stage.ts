@@ -30,7 +30,7 @@ interface StoreFields extends Partial<Pick<IDBObjectStore, "name" | "autoIncreme
 export function stage<D extends Definitions = any>(store: StagingStore, ...message: StageArguments<D>): Promise<MessageId>;
 export function stage(store: StagingStore & StoreFields, queue: unknown, body?: unknown, options?: unknown): Promise<MessageId> {
   try {
-    if (!store?.add || store.objectStoreNames) throw invalid("store", "must be an object store or a Dexie table");
+    if (!store?.add || store.objectStoreNames) throw invalid("store", "must be an object store or table");
     if ((store.autoIncrement ?? store.schema?.primKey?.auto) === false) throw invalid("store", `must have auto-increment keys, and "${store.name}" has none`);
     const record = recordOf(queue, body, options);
     const { messageId } = record.pocketBroker;

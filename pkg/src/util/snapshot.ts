@@ -15,7 +15,8 @@ export const VUE_REF = "__v_isRef";
 export function snapshot(value: any, name: string, copies = new Map<unknown, unknown>()): unknown {
   const tag = tagOf(value);
   if (copies.has(value)) return copies.get(value);
-  if (!/^(Object|Array|Map|Set)$/.test(tag)) return value;
+  // A proxy of a Date has the tag Object, and its copy would be empty.
+  if (!/^(Object|Array|Map|Set)$/.test(tag) || value instanceof Date) return value;
   if (value[VUE_REF] && "value" in value) throw invalid(name, "has a Vue ref: pass its `.value`");
   // Without a prototype, `__proto__` is a key like any other.
   // biome-ignore lint/suspicious/noExplicitAny: the same

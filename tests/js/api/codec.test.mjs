@@ -124,7 +124,7 @@ withCodec("a wrong key, another codec or none is refused at opening, and nothing
   h.equal(h.bodies(await (await h.open({ codec }, broker.name)).receive("kitchen")), ["kept"]);
 
   const unborn = h.name();
-  for (const given of [null, {}, "aes"]) await refused(unborn, given, /encode\(\) and decode\(\)/);
+  for (const given of [false, {}, "aes"]) await refused(unborn, given, /encode\(\) and decode\(\)/);
   await refused(unborn, { ...codec, encode: async (body) => body }, /can't encode/);
   await refused(unborn, { ...codec, decode: async () => 1 }, /can't decode what it has encoded/);
   h.equal(await h.versionOf(unborn), undefined);

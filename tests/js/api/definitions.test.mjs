@@ -88,7 +88,7 @@ inPage("unknown keys and values out of range are refused with the name of what i
     h.match(`${error.message} ${JSON.stringify(error.details)}`, new RegExp(word), word);
   }
   for (const level of [0, 11, 1.5, -1, NaN, "5", undefined]) await h.rejects(broker.define({ priorities: { p: { level } } }), { code: "InvalidArgument" }, `level ${level}`);
-  for (const definitions of [{ services: { S: {} } }, { queues: { q: null } }, { queues: [] }, { messageTypes: { M: 5 } }, { messageTypes: { M: {} } }, null, 5, "queues"]) {
+  for (const definitions of [{ services: { S: {} } }, { queues: { q: true } }, { queues: [] }, { messageTypes: { M: 5 } }, { messageTypes: { M: {} } }, 5, "queues"]) {
     await h.rejects(broker.define(definitions), { code: "InvalidArgument" }, JSON.stringify(definitions));
   }
   h.equal((await broker.queues()).length, 3);

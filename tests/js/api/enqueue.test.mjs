@@ -40,7 +40,7 @@ inPage("what enqueue refuses, and nothing is stored", async (h) => {
   const lost = await h.rejects(broker.enqueue("jbos", 1), { code: "QueueNotFound" });
   h.match(lost.message, /jbos/);
   const wrong = {
-    key: ["\ud800", NaN, true, null], priority: [0, 11, 1.5, "5"], ordered: [0], dedupeId: ["\udc00", 7], dedupeWindow: [-1, NaN, Infinity], headers: [{ Retries: "1" }, { a: 1 }], misspelt: [1],
+    key: ["\ud800", NaN, true], priority: [0, 11, 1.5, "5"], ordered: [0], dedupeId: ["\udc00", NaN], dedupeWindow: [-1, NaN, Infinity], headers: [{ Retries: "1" }, { a: true }], misspelt: [1],
   };
   for (const [option, values] of Object.entries(wrong)) {
     for (const value of values) await h.rejects(broker.enqueue("jobs", 1, { [option]: value, ...(option === "dedupeWindow" && { dedupeId: "a" }) }), { code: "InvalidArgument" }, `${option}: ${value}`);

@@ -91,7 +91,7 @@ inPage("headers are kept, and must be text", async (h) => {
   headers.trace = "changed later";
   await sending;
   h.equal((await broker.receive("kitchen"))[0].headers, { trace: "00-ab", emoji: "🍲", "": "empty key", empty: "" });
-  for (const bad of [{ a: 1 }, { a: null }, { a: "\ud800" }, "text", { a: undefined }]) await h.rejects(counter.send("Order", null, { headers: bad }), { code: "InvalidArgument" }, JSON.stringify(bad));
+  for (const bad of [{ a: true }, { a: null }, { a: "\ud800" }, "text", { a: undefined }]) await h.rejects(counter.send("Order", null, { headers: bad }), { code: "InvalidArgument" }, JSON.stringify(bad));
   h.equal(await broker.count("kitchen"), 0);
 });
 

@@ -87,6 +87,22 @@ inPage("RetryLater, its subclasses and `replay` without a network are not logged
   h.equal(logged, []);
 });
 
+inPage("what a callback of `replay` throws is logged and retried, unless it is a RetryLater", async (h, pb) => {
+  const { broker, logged } = await (await import("/fixtures/console.mjs")).unheard(h, pb);
+  const { replay } = await import("pocket-broker/http");
+  await broker.enqueue("mail", { url: `${location.origin}/api`, method: "POST", headers: [] });
+  const errors = [];
+  for (const name of ["headers", "request", "onResponse"]) {
+    errors.push(new TypeError(`a mistake in ${name}`));
+    for (const error of [new pb.RetryLater(), errors.at(-1)]) {
+      await broker.retryNow("mail");
+      await broker.drain("mail", replay({ fetch: async () => new Response(), [name]() { throw error; } }));
+    }
+  }
+  h.equal(logged.map(({ error }) => errors.indexOf(error)), [0, 1, 2]);
+  h.equal((await broker.pending("mail").first()).state, "retrying");
+});
+
 inPage("a listener silences the console for as long as it is there", async (h, pb) => {
   const { broker, logged, fail } = await (await import("/fixtures/console.mjs")).unheard(h, pb);
   const type = "message-failed";

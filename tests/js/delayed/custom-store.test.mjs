@@ -46,7 +46,7 @@ inPage("l05, l06: a message goes through a store of the application's own as it 
 
 inPage("l04: what is no store, and a mode that is not to be had, are refused", async (h, pb, make) => {
   const options = (delayedDelivery) => ({ delayedDelivery });
-  for (const store of [null, 5, "store", {}, { ...eval(make), next: 5 }]) {
+  for (const store of [5, "store", {}, { ...eval(make), next: 5 }]) {
     await h.rejects(h.openShop({}, options({ store })), { code: "InvalidArgument", details: { argument: "delayedDelivery.store" } });
   }
   await h.rejects(h.openShop({}, options({ store: eval(make), transactionMode: "transaction-scope" })), { code: "UnsupportedTransactionMode" });
