@@ -32,6 +32,10 @@ for (const environment of ["node", "jsdom", "happy-dom"]) {
   }
 }
 
+test("Vitest, happy-dom in a VM, which hides MessageChannel: fake timers", async () => {
+  assert.match((await run(folder, 'NO_COLOR=1 vitest run --environment happy-dom --pool vmThreads -t "fake timers" broker.test.js')).stdout, /Tests +4 passed/);
+});
+
 test("proxies of Vue, Svelte, Solid, MobX and Immer are stored as plain data, and handles work inside of one", async () => {
   await run(folder, 'esbuild reactive.js --bundle --format=esm --conditions=browser --external:pocket-broker "--external:node:*" --outfile=reactive.bundle.js');
   assert.equal((await run(folder, "node reactive.bundle.js")).stdout, "done\n");

@@ -28,7 +28,7 @@ export function noting(type: string, listener: EventListenerOrEventListenerObjec
 export function reportUnlessHeard({ name }: Source, type: string, subject: string, error: unknown): void {
   undecided += 1;
   queueMicrotask(() => {
-    if (!heard.has(type + name)) report(`${subject} in the broker "${name}"`, error, `To handle this, listen to its event "${type}".`);
+    if (!heard.has(type + name)) report(`${subject} in the broker "${name}"`, error, `To handle this, listen to the broker's event "${type}".`);
     undecided -= 1;
     if (undecided === 0) heard.clear();
   });

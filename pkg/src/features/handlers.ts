@@ -4,6 +4,7 @@ import { invalid, isBrokerError, safely } from "../util/errors.js";
 import type { RawFailure } from "../wasm/raw.js";
 import { epochOf } from "../util/instant.js";
 import { kindOf, waitOf } from "../util/retry-later.js";
+import { report } from "../util/unheard.js";
 import type { Handler } from "../types/activation.js";
 import type { Transaction } from "../types/broker.js";
 import type { Instant } from "../types/verbs.js";
@@ -32,6 +33,11 @@ export class RetryLater extends Error {
   constructor(after?: Instant, message?: string | ErrorOptions, options?: ErrorOptions) {
     const time = typeof after === "number" ? NaN : safely(() => epochOf(after)) ?? NaN;
     if (!Number.isNaN(time)) after = new Date(time);
+    else if (after !== undefined && after !== null && (typeof after === "string" ? /^\d/.test(after) : typeof after !== "number" || Number.isNaN(after))) {
+      // Throwing would turn a wait into a failure.
+      const given = typeof after === "string" ? JSON.stringify(after) : typeof after === "number" ? "NaN" : describe(after);
+      report("RetryLater uses its default wait", invalid("after", `must be a number of milliseconds or an instant, not ${given}`), "Correct its first argument.");
+    }
     if (typeof after === "string" && typeof message !== "string") [after, message, options] = [undefined, after, message ?? options];
     super(message as string | undefined ?? "The message was put off.", options);
     this.after = after as number | Date | undefined;

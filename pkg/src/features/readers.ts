@@ -4,8 +4,7 @@ import { reasonOf, type Core } from "../client/core.js";
 import { counting } from "../client/failure-events.js";
 import { UnitOfWork } from "../client/transaction.js";
 import { expand } from "../body/messages.js";
-import { CALLBACK_ERROR } from "../util/attempt-hook.js";
-import { BrokerError, isBrokerError, safely } from "../util/errors.js";
+import { BrokerError, isBrokerError } from "../util/errors.js";
 import { nextTurn } from "../util/turns.js";
 import type { Batch, RawTransaction } from "../wasm/raw.js";
 import type { Message } from "../types/messages.js";
@@ -208,7 +207,7 @@ export class Readers {
     const { core, queue, backlog, settings, isDrain } = this.#pool;
     const attempt = unit.attempt as Attempt;
     const failure = backlog.fail(attempt, message, failureOf(reason, message, queue, core.name), !isDrain);
-    counting.set(message.messageId, safely(() => (reason as { [CALLBACK_ERROR]?: unknown })[CALLBACK_ERROR]) ?? reason);
+    counting.set(message.messageId, reason);
     const recovered = await unit.recover(failure, settings.policy, reason).finally(() => counting.delete(message.messageId));
     // It was lost a moment ago.
     if (recovered === null) return false;

@@ -1,7 +1,8 @@
 // An outbox without services: the handler that sends stored requests.
-import { attemptHookOf, CALLBACK_ERROR, ONE_AT_A_TIME, type AttemptHook, type AttemptResult } from "../util/attempt-hook.js";
+import { attemptHookOf, ONE_AT_A_TIME, type AttemptHook, type AttemptResult } from "../util/attempt-hook.js";
 import { describe } from "../util/check.js";
 import { kindOf } from "../util/retry-later.js";
+import { report } from "../util/unheard.js";
 import { attempt, standaloneHook, unprepared, type Outcome } from "./attempt.js";
 import { limited, type Call } from "./call.js";
 import { KEY_HEADER, newKey, setKey } from "./key.js";
@@ -45,7 +46,9 @@ export function replay(options?: ReplayOptions): Handler<StoredRequest> {
       const outcome = await (hook.memo === undefined ? send(settings, message, tx, hook) : sendInBatch(settings, message, tx, hook, hook.memo));
       if (outcome.kind === "retry") {
         const { after, reason, cause, isCallbackError } = outcome;
-        throw Object.assign(new RetryLater(after, reason, cause === undefined ? undefined : { cause }), isCallbackError && { [CALLBACK_ERROR]: cause });
+        // RetryLater fires no event, so a mistake in a callback would be retried in silence.
+        if (isCallbackError && kindOf(cause) !== "later") report("A callback of replay threw, and the request will be retried", cause, "If that is intended, throw RetryLater.");
+        throw new RetryLater(after, reason, cause === undefined ? undefined : { cause });
       }
       if (outcome.kind === "fail") throw new UnrecoverableError(outcome.description);
     }

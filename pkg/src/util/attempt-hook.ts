@@ -59,9 +59,6 @@ export const ATTEMPT: unique symbol = Symbol.for("pocket-broker.attempt");
 /** Marks a handler that activation calls with one message at a time, whatever `top` is. */
 export const ONE_AT_A_TIME: unique symbol = Symbol.for("pocket-broker.one-at-a-time");
 
-/** On a `RetryLater` of `replay`: what a callback of the application's has thrown. It is logged like a handler's error. */
-export const CALLBACK_ERROR: unique symbol = Symbol.for("pocket-broker.callback-error");
-
 export function attemptHookOf(holder: object): AttemptHook | undefined {
   return (holder as { [ATTEMPT]?: AttemptHook })[ATTEMPT];
 }

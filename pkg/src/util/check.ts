@@ -124,8 +124,8 @@ export function oneOf<T extends string>(value: unknown, argument: string, words:
 export function instant(value: unknown, argument: string): number {
   const time = epochOf(value);
   if (!Number.isNaN(time)) return time;
-  if (typeof value === "string") throw invalid(argument, `must be ${INSTANT}, such as "2027-01-31T09:00+01:00", not ${JSON.stringify(value.slice(0, 50))}`);
-  throw invalid(argument, `must be ${INSTANT}, not ${typeof value === "number" || tagOf(value) === "Date" ? "an invalid one" : describe(value)}`);
+  if (typeof value === "string") throw invalid(argument, `must be ${INSTANT}, such as "2027-01-31T09:00+01:00". ${JSON.stringify(value.slice(0, 50))} has no offset, or is no valid date`);
+  throw invalid(argument, `must be ${INSTANT}, not ${typeof value === "number" ? value : tagOf(value) === "Date" ? "an Invalid Date" : describe(value)}`);
 }
 
 export function abortSignal(value: unknown, argument = "signal"): AbortSignal {

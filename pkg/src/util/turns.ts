@@ -1,4 +1,5 @@
 // Large results are made in slices, each in its own turn of the event loop, so that the page can paint and handle input meanwhile.
+import { nodeModule } from "./node.js";
 
 /** The most rows that are made in one turn. */
 const ROWS = 256;
@@ -23,7 +24,8 @@ export function nextTurn(): Promise<void> {
     };
     const timer = setTimeout(end, LOST);
     try {
-      const { port1, port2 } = new MessageChannel();
+      // Some test environments hide the global, and fake timers would then stop every turn.
+      const { port1, port2 } = new (globalThis.MessageChannel ?? nodeModule("worker_threads")?.MessageChannel)();
       ports = [port1, port2];
       port1.onmessage = end;
       port2.postMessage(null);

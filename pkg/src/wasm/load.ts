@@ -1,5 +1,6 @@
 import instantiate, { RawBroker, deleteBroker } from "../../wasm/pocket_broker.js";
 import { describe } from "../util/check.js";
+import { nodeModule } from "../util/node.js";
 import { tagOf } from "../util/tag.js";
 import { BrokerError, invalid, isOwn, safely, withName } from "../util/errors.js";
 import type { Glue } from "./raw.js";
@@ -71,13 +72,10 @@ async function start(source: WasmSource | undefined): Promise<Glue> {
   }
 }
 
-interface NodeProcess { getBuiltinModule?(name: string): { readFileSync(path: string): Uint8Array; fileURLToPath(url: string): string } }
-
-/** The bytes of a `file:` URL in Node, whose `fetch` refuses those. An import of `node:fs` would break bundlers. */
+/** The bytes of a `file:` URL in Node, whose `fetch` refuses those. */
 function readInNode(url: string): Uint8Array | undefined {
-  const { process } = globalThis as { process?: NodeProcess };
-  if (!url.startsWith("file:")) return undefined;
-  return process?.getBuiltinModule?.("node:fs").readFileSync(process.getBuiltinModule("node:url").fileURLToPath(url));
+  const path = url.startsWith("file:") ? nodeModule("url")?.fileURLToPath(url) : undefined;
+  return path === undefined ? undefined : nodeModule("fs")?.readFileSync(path);
 }
 
 async function compile(given: unknown, from: string): Promise<WebAssembly.Module> {

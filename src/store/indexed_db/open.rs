@@ -173,7 +173,7 @@ fn factory() -> Result<Factory> {
     Factory::new().map_err(|error| {
         let unavailable = Error::new(
             ErrorCode::StorageUnavailable,
-            "This browser gives the page no IndexedDB. Allow it to store data, or leave private browsing; `storage: \"memory\"` works without.",
+            "There is no IndexedDB here. In a browser, allow the site to store data or leave private browsing. In Node, import \"fake-indexeddb/auto\". `storage: \"memory\"` needs neither.",
         );
         match error {
             idb::Error::IndexedDbNotFound(cause) if cause.is_object() => unavailable.caused_by(Value(cause)),

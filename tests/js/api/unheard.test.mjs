@@ -103,6 +103,12 @@ inPage("what a callback of `replay` throws is logged and retried, unless it is a
   h.equal((await broker.pending("mail").first()).state, "retrying");
 });
 
+inPage("a wait that RetryLater cannot use is logged", async (h, pb) => {
+  const { logged } = await (await import("/fixtures/console.mjs")).unheard(h, pb);
+  for (const after of [5, null, "Signed out", new Date(), "2099-01-31T09:00Z", "5s", { delay: 5 }, Number.NaN]) new pb.RetryLater(after);
+  h.equal(logged.map(({ error }) => /milliseconds.* not (.*)\./.exec(error.message)[1]), ['"5s"', "an object", "NaN"]);
+});
+
 inPage("a listener silences the console for as long as it is there", async (h, pb) => {
   const { broker, logged, fail } = await (await import("/fixtures/console.mjs")).unheard(h, pb);
   const type = "message-failed";

@@ -37,7 +37,7 @@ inStagingPage("enqueue and the outbox take numbers as text, null as absent, and 
     };
     for (const deliverAt of ["2099-01-31", "2099-01-31T09:00", "Jan 31 2099 09:00 GMT", "2099-02-30T09:00Z", "2099-01-31T25:00Z", String(at), ""]) await refused({ deliverAt }, /offset/);
     for (const name of ["delay", "timeToLive", "dedupeWindow"]) for (const value of ["5s", { seconds: 5 }, new Date()]) await refused({ [name]: value }, /milliseconds/);
-    for (const value of [Number.NaN, null, true]) await refused({ headers: { n: value } }, /number/);
+    for (const value of [Number.NaN, null, true]) await refused({ headers: { n: value } }, /^`headers.* must be /);
   }
 });
 

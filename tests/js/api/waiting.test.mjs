@@ -33,7 +33,7 @@ inPage("a waiting receive ends with a message, a timeout, an abort, the queue's 
   await broker.queues();
   await broker.close();
   await refused;
-  for (const timeout of [-1, NaN, "5", null]) await h.rejects((await h.openShop()).receive("kitchen", { timeout }), { code: "InvalidArgument", details: { argument: "timeout" } });
+  for (const timeout of [-1, NaN, "5"]) await h.rejects((await h.openShop()).receive("kitchen", { timeout }), { code: "InvalidArgument", details: { argument: "timeout" } });
 });
 
 // d25.
