@@ -62,20 +62,17 @@ async function send<T>(job: Job<T>, settings: RequestSettings, hook: AttemptHook
   const wasOffline = isOffline();
   let isAnswered = false;
   let isCallbackError = false;
-  const onResponse = job.onResponse && (async (response: Response): Promise<unknown> => {
-    try {
-      return await job.onResponse?.(response);
-    } catch (error) {
-      isCallbackError = true;
-      throw error;
-    }
-  });
   try {
     const limit = await limitOf(job.call, settings);
     if (Number.isFinite(limit)) hook.extend?.(limit);
-    return await fetchWithin(job.call, settings, limit, signal, (arrived) => {
+    return await fetchWithin(job.call, settings, limit, signal, async (arrived) => {
       isAnswered = true;
-      return conclude({ ...job, onResponse }, arrived, past, hook.now());
+      const now = hook.now();
+      const own = await ask(job, arrived).catch((error: unknown): never => {
+        isCallbackError = true;
+        throw error;
+      });
+      return conclude(job, arrived, own, past, now);
     });
   } catch (error) {
     signal.throwIfAborted();
@@ -87,12 +84,13 @@ async function send<T>(job: Job<T>, settings: RequestSettings, hook: AttemptHook
   }
 }
 
-async function conclude<T>(job: Job<T>, arrived: Arrived, past: Past, now: number): Promise<Ended<T>> {
+/** `own`: the application's decision, if it has made one. */
+async function conclude<T>(job: Job<T>, arrived: Arrived, own: Decision | undefined, past: Past, now: number): Promise<Ended<T>> {
   const { response } = arrived;
   const { status } = response;
   // A refusal that began in the future begins now: the clock was set back.
   const refusedSince = Math.min(past.refusedSince ?? now, now);
-  const decision = await ask(job, arrived) ?? await decide(arrived, askedBy(job.call, past.isRepeated, now - refusedSince));
+  const decision = own ?? await decide(arrived, askedBy(job.call, past.isRepeated, now - refusedSince));
   const answered = { isRepeated: true, refusedSince: undefined, health: "up" } as const;
   if (decision.verdict === "done") {
     const value = await job.read?.(arrived);

@@ -1,5 +1,8 @@
 /** How `UnrecoverableError` and `RetryLater` are made and recognised. */
-import { inPage } from "../fixtures/harness.mjs";
+import { allowErrors, inPage } from "../fixtures/harness.mjs";
+
+// A test passes a number as text on purpose, which is logged.
+allowErrors("RetryLater uses its default wait");
 
 inPage("RetryLater takes a text in place of a wait", async (h, { RetryLater }) => {
   const parts = ({ after, message, cause }) => [after, message, cause];

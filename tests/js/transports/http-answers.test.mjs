@@ -1,5 +1,9 @@
 // The answer table of docs/replay.md, through a broker, for `replay` and for the plain transport.
+import { allowErrors } from "../fixtures/harness.mjs";
 import { forBothSenders, forReplay } from "../fixtures/http-tests.mjs";
+
+// Callbacks here throw on purpose. api/unheard.test.mjs tests that this is logged.
+allowErrors("A callback of replay threw");
 
 forBothSenders("409 and 412 on a first attempt go to the error queue, with status and body", async (h, _, t) => {
   for (const status of [409, 412, 404, 422]) {
