@@ -14,8 +14,9 @@ async function start(t, framework) {
   return page;
 }
 
+// Puppeteer's mutation polling misses a change of a text node, which is how Svelte and React update.
 const shows = (page, count) => page
-  .waitForFunction((text) => document.querySelector("output").textContent === text, { polling: "mutation", timeout: 60_000 }, String(count))
+  .waitForFunction((text) => document.querySelector("output").textContent === text, { timeout: 60_000 }, String(count))
   .finally(page.check);
 
 for (const framework of ["react", "svelte", "vue"]) {

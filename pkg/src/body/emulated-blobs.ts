@@ -9,7 +9,8 @@ let areEmulated: boolean | undefined;
 
 /** Whether Blobs must be kept away from structuredClone, and so from the store. */
 export function hasEmulatedBlobs(): boolean {
-  return areEmulated ??= safely(() => structuredClone(new File([], "a")).name !== "a" || tagOf(new Blob()) !== "Blob") ?? false;
+  areEmulated ??= safely(() => structuredClone(new File([], "a")).name !== "a" || tagOf(new Blob()) !== "Blob") ?? false;
+  return areEmulated;
 }
 
 /** A clone that shares the body's Blobs, which cannot change. undefined if the body has none. */
