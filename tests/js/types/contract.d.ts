@@ -234,7 +234,7 @@ export interface Recoverability {
 
 export class UnrecoverableError extends Error {}
 
-export class RetryLater extends Error { constructor(message: string, options?: ErrorOptions); constructor(after?: number | Date, message?: string, options?: ErrorOptions) }
+export class RetryLater extends Error { constructor(message: string, options?: ErrorOptions); constructor(after?: Instant, message?: string, options?: ErrorOptions) }
 export interface Activation extends AsyncDisposable {
   readonly queue: string; readonly readers: number;
   idle(): Promise<void>;
