@@ -150,7 +150,10 @@ export interface BeginDialog<From extends string = string, Contract extends stri
  * A point in time: a Date, epoch milliseconds, ISO 8601 text with `Z` or an offset, or a Temporal value that has `epochMilliseconds`. Text without an
  * offset is refused.
  */
-export type Instant = Date | number | string | { readonly epochMilliseconds: number };
+export type Instant = Date | number | string | {
+  /** As in `Temporal.Instant`. */
+  readonly epochMilliseconds: number;
+};
 
 /** Options of `send`, and without `headers` of `sendMany`. */
 export interface SendOptions {
