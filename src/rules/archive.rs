@@ -80,8 +80,10 @@ pub(crate) fn copy(
             let mut rows = Rows::of(&work.catalog, &owner, run, from, to, status);
             for index in run.large_between(from, to) {
                 let place = (run.class, run.first() + count(index));
-                if let Some((_, body)) = bodies.iter().chain(&fresh).find(|(other, _)| *other == place) {
-                    rows = rows.with_body(index - from, body.clone());
+                match bodies.iter().chain(&fresh).find(|(other, _)| *other == place) {
+                    Some((_, body)) => rows = rows.with_body(index - from, body.clone()),
+                    // A lost body is undefined, with nothing to decode.
+                    None => rows.packings = rows.packings.with_item(index - from, Value::from(0u32)),
                 }
             }
             let key = [work.now, float(stamp), float(part), float(count(rows.count))];

@@ -91,8 +91,9 @@ pub(crate) async fn transmission_queue(
         None => (0, driver.look(|work| parts(work, sender)).await?),
     };
     let (mut rows, mut room) = (Vec::new(), (PAGE_ROWS, PAGE_BYTES));
+    let omits_unreadable = driver.omits_unreadable;
     while let Some(part) = parts.last().and_then(ToPrimitive::to_u64) {
-        let read = driver.look(|work| read(work, part, from, room)).await?;
+        let read = driver.look(|work| read(work, part, from, room, omits_unreadable)).await?;
         driver.reads.clear();
         rows.extend(read.rows);
         (from, room) = (read.next.unwrap_or(0), read.room);
@@ -143,7 +144,7 @@ struct Read {
     next: Option<u64>,
 }
 
-fn read(work: &mut UnitOfWork<'_>, part: u64, from: u64, room: Room) -> Outcome<Read> {
+fn read(work: &mut UnitOfWork<'_>, part: u64, from: u64, room: Room, omits_unreadable: bool) -> Outcome<Read> {
     let (id, kind) = (EndpointId::from_number(part / KINDS), part % KINDS);
     let mut read = Read { rows: Vec::new(), room, next: None };
     let Some(conversation) = work.conversation(id.conversation)? else { return Ok(read) };
@@ -166,10 +167,14 @@ fn read(work: &mut UnitOfWork<'_>, part: u64, from: u64, room: Room) -> Outcome<
     };
     let sender = if kind < HELD_OWN { partner(&conversation, id.role) } else { id.role };
     let range = message::keys_between(id, class, numbers.start, numbers.end + count(message::RUN_ROWS));
-    let runs = work.read_range(StoreName::Messages, range, room.0.to_u32(), Run::read);
+    let read_run = |record: &Value| match Run::read(record) {
+        Err(_) if omits_unreadable => Ok(None),
+        run => run.map(Some),
+    };
+    let runs = work.read_range(StoreName::Messages, range, room.0.to_u32(), read_run);
     let runs = runs.map_err(|interrupt| interrupt.about(&conversation.handle(id.role)))?;
     let mut is_missing = false;
-    for (run, index) in runs.iter().flat_map(|run| (0..run.count).map(move |index| (run, index))) {
+    for (run, index) in runs.iter().flatten().flat_map(|run| (0..run.count).map(move |index| (run, index))) {
         let number = run.first() + count(index);
         let is_there = match class {
             Class::System => system().any(|held| held == number),

@@ -16,6 +16,8 @@ function prepare(h) {
   h.state.tag = crypto.randomUUID();
   h.state.large = (name, parts = 3) => ({ name, noise: Array.from({ length: parts }, () => noise(30_000)) });
   h.state.doomed = (parts) => ({ ...h.state.large("doomed", parts), tag: new TextEncoder().encode(h.state.tag) });
+  // Not a large body, but with these headers its run is above 64 KiB.
+  h.state.doomedRun = () => [{ ...h.state.doomed(2), more: noise(3_000) }, { noise: Array.from({ length: 200 }, () => crypto.randomUUID()).join("") }];
   h.state.names = (messages) => messages.map(({ body }) => body?.name ?? body);
   h.state.reasons = async (broker) => (await broker.pending("mail").toArray()).filter(({ state }) => state === "failed").map(({ lastError }) => lastError);
   return h.state.tag;
@@ -71,8 +73,8 @@ afterLoss("views that meet lost bodies together list the rest, and cancel takes 
 afterLoss("a lost run takes only its own rows, also when a reader meets it while reading ahead", 1, async (h, _, t) => {
   const broker = await t.openWith();
   await broker.enqueue("mail", "before", { key: "a" });
-  // Not a large body, but its run is above 64 KiB.
-  await broker.enqueue("mail", { ...h.state.doomed(2), more: crypto.getRandomValues(new Uint8Array(3_000)) }, { key: "a", headers: { noise: Array.from({ length: 200 }, () => crypto.randomUUID()).join("") } });
+  const [body, headers] = h.state.doomedRun();
+  await broker.enqueue("mail", body, { key: "a", headers });
   await broker.enqueue("mail", "after", { key: "a" });
   await broker.enqueue("mail", "other", { key: "b" });
   h.state.broker = await h.reopen(broker);
@@ -112,6 +114,31 @@ afterLoss("an outgoing message with a lost body fails its conversation, and othe
   h.equal((await shop.receive("inbox", { timeout: 10_000 }))[0].body.code, -9672);
   await h.until(async () => names(await bank.select("inbox").toArray()).includes("other"), "the other message");
   h.equal((await shop.failed().toArray()).length, 1);
+});
+
+afterLoss("transmissionQueue leaves out a lost run that is not the first", 1, async (h) => {
+  const broker = await h.open({ definitions: { queues: { inbox: {} }, services: { Shop: { queue: "inbox" } } } });
+  const conversation = await broker.beginDialog({ from: "Shop", to: "Bank" });
+  const [body, headers] = h.state.doomedRun();
+  await conversation.send("DEFAULT", "before");
+  await conversation.send("DEFAULT", body, { headers });
+  await conversation.send("DEFAULT", "after");
+  h.state.broker = await h.reopen(broker);
+}, async (h) => {
+  h.equal(h.state.names(await h.state.broker.transmissionQueue().toArray()), ["before", "after"]);
+});
+
+afterLoss("the archive lists a message whose encoded body was lost, without it", 2, async (h, _, t) => {
+  const definitions = { queues: { inbox: { retention: true } }, services: { Shop: { queue: "inbox", contracts: ["DEFAULT"] } } };
+  const broker = await h.open({ definitions, codec: t.freezingCodec().codec });
+  h.state.conversation = await broker.beginDialog({ from: "Shop", to: "Shop" });
+  const text = Array.from({ length: 10_000 }, () => crypto.randomUUID()).join("");
+  await h.state.conversation.send("DEFAULT", h.state.tag + text);
+  await h.state.conversation.send("DEFAULT", "next");
+  h.state.broker = broker;
+}, async (h) => {
+  await h.state.conversation.end({ archive: true });
+  h.equal(h.state.names(await h.state.broker.archive().toArray()).slice(0, 2), [undefined, "next"]);
 });
 
 const stageThree = async (h, _, t) => {
