@@ -35,16 +35,15 @@ export async function toStoredRequest(request: Request): Promise<StoredRequest> 
   }
   if (!bytes.byteLength) return stored;
   // A Blob without a type: the header says what it is.
-  if (bytes.byteLength >= LARGE) return { ...stored, body: new Blob([bytes]) };
-  return { ...stored, body: (TEXT.test(headers["content-type"] ?? "") ? asText(bytes) : undefined) ?? bytes };
+  return { ...stored, body: bytes.byteLength >= LARGE ? new Blob([bytes]) : TEXT.test(headers["content-type"] ?? "") ? asText(bytes) : bytes };
 }
 
-/** undefined if encoding the text would not give the same bytes. */
-function asText(bytes: ArrayBuffer): string | undefined {
+/** Returns the bytes as they are if encoding the text would give other ones. */
+function asText(bytes: ArrayBuffer): string | ArrayBuffer {
   try {
     return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
   } catch {
-    return undefined;
+    return bytes;
   }
 }
 

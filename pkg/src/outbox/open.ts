@@ -25,7 +25,7 @@ function refuse(cause: unknown): never {
 export function openOutbox<D extends Definitions = any>(name: string, options?: OutboxOptions): Promise<Outbox<D>>;
 export async function openOutbox(name: string, options?: OutboxOptions): Promise<Outbox> {
   check(name, "name", [(value) => isText(value) && value !== "", "a name"]);
-  const { durability = "strict" }: OutboxOptions = checkOptions(options, { durability: [(value) => value === "strict" || value === "relaxed", '"strict" or "relaxed"'] });
+  const { durability = "strict" }: OutboxOptions = checkOptions(options, { durability: [(value) => value === "relaxed" || value === "strict", '"strict" or "relaxed"'] });
   let database: IDBDatabase;
   let isClosed = false;
   let opening: Promise<void> | undefined;

@@ -11,25 +11,24 @@ export type Rule = readonly [test: (value: unknown) => boolean, expected: string
 
 export const isText = (value: unknown): boolean => typeof value === "string";
 const isObject = (value: unknown): boolean => tagOf(value) === "Object";
-const isDuration = (value: unknown): boolean => typeof value === "number" && value >= 0;
 const asText = (value: unknown): unknown => (Number.isFinite(value) ? String(value) : value);
 
 const FLAG: Rule = [(value) => typeof value === "boolean", "true or false"];
 const KEY: Rule = [(value) => isText(value) && [...(value as string)].length <= 1024, "a finite number or a string of 0 to 1024 characters", asText];
-const DURATION: Rule = [(value) => isDuration(value) && Number.isFinite(value), "a finite number of milliseconds from 0 on"];
+const DURATION: Rule = [(value) => Number.isFinite(value) && (value as number) >= 0, "a finite number of milliseconds from 0 on"];
 const ENQUEUE: Record<string, Rule> = {
   key: KEY,
   replace: FLAG,
   ordered: FLAG,
   delay: DURATION,
   deliverAt: [Number.isFinite, INSTANT, epochOf],
-  timeToLive: [isDuration, "a number of milliseconds from 0 on"],
+  timeToLive: [(value) => typeof value === "number" && value >= 0, "a number of milliseconds from 0 on"],
   dedupeId: KEY,
   dedupeWindow: DURATION,
-  priority: [(value) => Number.isInteger(value) && (value as number) >= 1 && (value as number) <= 10, "a whole number from 1 to 10"],
+  priority: [(value) => Number.isInteger(value) && (value as number) > 0 && (value as number) <= 10, "a whole number from 1 to 10"],
   headers: [
     (value) => isObject(value) && Object.values(value as object).every(isText),
-    "an object of strings",
+    "an object of strings or finite numbers",
     (value) => isObject(value) && Object.fromEntries(Object.entries(value as object).map(([name, text]) => [name, asText(text)])),
   ],
   signal: [(value) => tagOf(value) === "AbortSignal", "an AbortSignal"],
@@ -56,9 +55,8 @@ export function recordOf(queue: unknown, body: unknown, given: unknown): StagedV
   check(queue, "queue", [isText, "a string"]);
   const { signal, ...options } = checkOptions(given, ENQUEUE);
   (signal as AbortSignal | undefined)?.throwIfAborted();
-  if (options["key"] === undefined ? options["replace"] : options["ordered"] === false) {
-    throw options["key"] === undefined ? invalid("replace", "needs `key`") : invalid("key", "and `ordered: false` exclude each other");
-  }
+  if (options["replace"] && options["key"] === undefined) throw invalid("replace", "needs `key`");
+  if (options["ordered"] === false && options["key"] !== undefined) throw invalid("key", "and `ordered: false` exclude each other");
   if (options["delay"] !== undefined && options["deliverAt"] !== undefined) throw invalid("deliverAt", "and `delay` exclude each other");
   try {
     // Dexie, or an outbox that reconnects, writes the record after the caller may have changed the body.

@@ -29,7 +29,7 @@ export class BrokerError extends Error {
   declare readonly cause?: unknown;
 
   constructor(code: BrokerErrorCode, message: string, init: BrokerErrorInit = {}) {
-    super(message, init.cause === undefined ? undefined : { cause: init.cause });
+    super(message, init.cause === undefined ? undefined : init);
     this.code = code;
     this.details = init.details ?? {};
     this.retryable = init.retryable ?? false;

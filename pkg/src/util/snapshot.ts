@@ -7,7 +7,7 @@ export const VUE_REF = "__v_isRef";
 
 /**
  * Copies objects, arrays, Maps and Sets through their public interface, so that a proxy gives the data behind it. The result is for structuredClone,
- * and shares all other values with the original. Throws InvalidArgument for a Vue ref, whose clone would hold Vue's internals.
+ * and shares all other values with the original. Throws InvalidArgument for a Vue ref, whose clone would hold Vue's internals, and for a mock Blob.
  * @param name What that error calls the value.
  * @param copies What takes the place of each object.
  */
@@ -15,6 +15,8 @@ export const VUE_REF = "__v_isRef";
 export function snapshot(value: any, name: string, copies = new Map<unknown, unknown>()): unknown {
   const tag = tagOf(value);
   if (copies.has(value)) return copies.get(value);
+  // The clone of jsdom's or happy-dom's Blob has no bytes.
+  if (value instanceof Blob && !(structuredClone(value) instanceof Blob)) throw invalid(name, "has a mock Blob: pass its `.arrayBuffer()`");
   // A proxy of a Date has the tag Object, and its copy would be empty.
   if (!/^(Object|Array|Map|Set)$/.test(tag) || value instanceof Date) return value;
   if (value[VUE_REF] && "value" in value) throw invalid(name, "has a Vue ref: pass its `.value`");
