@@ -1,4 +1,4 @@
-import { kindOf } from "../util/retry-later.js";
+import { errorKind } from "../util/retry-later.js";
 import { counting, reportUnlessHeard, type Source } from "./failure-events.js";
 import type { Notice, RawThrown } from "../wasm/raw.js";
 import type { BrokerEvents } from "../types/events.js";
@@ -23,7 +23,7 @@ export function announce(target: Source, notice: Notice): void {
       const hasNoQueue = rest.queue === rest.conversationHandle;
       const isHandlerless = hasNoQueue || rest.conversationHandle === "" || error.name === "Expired";
       // A handler's failure is reported only where it ran. The others belong to no context, and are reported in each.
-      if (isOwn ? kindOf(original) === "later" : !isHandlerless) continue;
+      if (isOwn ? errorKind(original) === "later" : !isHandlerless) continue;
       const subject = hasNoQueue ? "A message of a conversation failed" : `A message of the queue "${rest.queue}" failed`;
       reportUnlessHeard(target, "message-failed", subject, original);
     }

@@ -1,4 +1,4 @@
-import { amount, describe, flag, instant, items, keyText, oneOf, options, text, whole } from "../util/check.js";
+import { describe, flag, instant, items, keyText, number, oneOf, options, text, whole } from "../util/check.js";
 import { invalid } from "../util/errors.js";
 import type { RawArchiveFilter, RawDelayedFilter, RawEndpointFilter, RawFailedFilter, RawFilter, RawPendingFilter } from "../wasm/raw.js";
 import { conversationHandle } from "./refs.js";
@@ -15,7 +15,8 @@ function statuses(value: unknown, argument: string): number[] {
 
 /** Orders are whole numbers from 0 on: any number has a place among them. */
 function from(value: unknown, argument: string): number | undefined {
-  const after = amount(value, argument, -Infinity);
+  const after = number(value, argument);
+  if (Number.isNaN(after)) throw invalid(argument, "must be a number, not NaN");
   return after < 0 ? undefined : after;
 }
 

@@ -6,7 +6,7 @@ import { describe, items } from "../util/check.js";
 import { isCodecError, type Codec } from "../body/codec.js";
 import type { Core } from "../client/core.js";
 import { shown } from "../util/errors.js";
-import { kindOf } from "../util/retry-later.js";
+import { errorKind } from "../util/retry-later.js";
 import { delayedMessage } from "../body/messages.js";
 import type { RawBroker, RawDelayed, RawDelayedStore, RawFetched, RawGivenDelayed } from "../wasm/raw.js";
 import type { DelayedMessage, DelayedMessageStore, TransactionMode } from "../types/delayed.js";
@@ -119,7 +119,7 @@ async function asked<T>(signal: AbortSignal, call: () => Promise<T>): Promise<T>
     return await call();
   } catch (cause) {
     // What the wasm side reads; nobody else sees it.
-    throw { message: shown(cause).message, unrecoverable: kindOf(cause) === "unrecoverable", cause };
+    throw { message: shown(cause).message, unrecoverable: errorKind(cause) === "unrecoverable", cause };
   }
 }
 

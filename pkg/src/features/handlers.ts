@@ -3,7 +3,7 @@ import { describe, isPlain } from "../util/check.js";
 import { invalid, isBrokerError, safely } from "../util/errors.js";
 import type { RawFailure } from "../wasm/raw.js";
 import { epochOf } from "../util/instant.js";
-import { kindOf, waitOf } from "../util/retry-later.js";
+import { errorKind, waitOf } from "../util/retry-later.js";
 import { report } from "../util/unheard.js";
 import type { Handler } from "../types/activation.js";
 import type { Transaction } from "../types/broker.js";
@@ -31,21 +31,31 @@ export class RetryLater extends Error {
   /** With a wait in milliseconds, or until an instant. */
   constructor(after?: Instant, message?: string, options?: ErrorOptions);
   constructor(after?: Instant, message?: string | ErrorOptions, options?: ErrorOptions) {
-    const time = typeof after === "number" ? NaN : safely(() => epochOf(after)) ?? NaN;
-    if (!Number.isNaN(time)) after = new Date(time);
-    else if (after !== undefined && after !== null && (typeof after === "string" ? /^\d/.test(after) : typeof after !== "number" || Number.isNaN(after))) {
-      // Throwing would turn a wait into a failure.
-      const given = typeof after === "string" ? JSON.stringify(after) : typeof after === "number" ? "NaN" : describe(after);
-      report("RetryLater uses its default wait", invalid("after", `must be a number of milliseconds or an instant, not ${given}`), "Correct its first argument.");
-    }
-    if (typeof after === "string" && typeof message !== "string") [after, message, options] = [undefined, after, message ?? options];
+    let wait = readWait(after);
+    // The first overload: the reason comes first.
+    if (typeof wait === "string" && typeof message !== "string") [wait, message, options] = [undefined, wait, message ?? options];
     super(message as string | undefined ?? "The message was put off.", options);
-    this.after = after as number | Date | undefined;
+    this.after = wait as number | Date | undefined;
   }
 
   static {
     Object.defineProperty(this.prototype, "name", { value: "RetryLater", configurable: true, writable: true });
   }
+}
+
+/** Text that was meant as a wait, not as a reason: "120", "5s", or a time without an offset. */
+const WAIT_AS_TEXT = /^\d[\d.:T -]*(ms|[smhd]|(sec|second|min|minute|hour|day)s?)?$/i;
+
+/** Returns an instant as a Date, and any other value as it is. An unusable wait is logged, because throwing would turn it into a failure. */
+function readWait(after: unknown): unknown {
+  if (after === undefined || after === null || (typeof after === "number" && !Number.isNaN(after))) return after;
+  const time = safely(() => epochOf(after)) ?? NaN;
+  if (!Number.isNaN(time)) return new Date(time);
+  if (typeof after !== "string" || WAIT_AS_TEXT.test(after)) {
+    const given = typeof after === "string" ? JSON.stringify(after) : typeof after === "number" ? "NaN" : describe(after);
+    report("RetryLater uses its default wait", invalid("after", `must be a number of milliseconds or an instant, not ${given}`), "Correct its first argument.");
+  }
+  return after;
 }
 
 /** Handles a batch within a transaction. */
@@ -82,7 +92,7 @@ async function each(own: ReadonlyMap<string, (message: Message, tx: Transaction)
 /** What was thrown, for the rules. */
 export function failureOf(reason: unknown, message: Message, queue: string, endpoint: string): RawFailure {
   const { name, message: text, stack, after } = parts(reason);
-  const kind = kindOf(reason);
+  const kind = errorKind(reason);
   const wait = kind === "later" ? safely(() => waitOf(after)) : undefined;
   return {
     kind, name, message: text, messageId: message.messageId, queue, stack, endpoint,

@@ -6,7 +6,7 @@ import { drain, named, readRefusal, retryAfter, type Arrived } from "./answer.js
 import { fetchWithin, inTurn, limitOf, originOf, textOf, type Call } from "./call.js";
 import type { RequestSettings } from "./options.js";
 import { decide, type Asked, type Decision } from "./verdict.js";
-import { isOffline, kindOf, waitOf } from "../util/retry-later.js";
+import { errorKind, isOffline, waitOf } from "../util/retry-later.js";
 
 export type Outcome<T> =
   | { readonly kind: "done"; readonly value: T | undefined }
@@ -141,7 +141,7 @@ function askedBy({ input, init }: Call, isRepeated: boolean, refusedFor: number)
 
 /** The wait of a `RetryLater` that a function of the application's has thrown. */
 function requestedWait(error: unknown): number | undefined {
-  return kindOf(error) === "later" ? safely(() => waitOf((error as { after?: unknown }).after)) : undefined;
+  return errorKind(error) === "later" ? safely(() => waitOf((error as { after?: unknown }).after)) : undefined;
 }
 
 /** For a handler or transport that is called directly, not by an activation or a route. It remembers in memory, and backs nothing off. */

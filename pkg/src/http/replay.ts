@@ -1,7 +1,7 @@
 // An outbox without services: the handler that sends stored requests.
 import { attemptHookOf, ONE_AT_A_TIME, type AttemptHook, type AttemptResult } from "../util/attempt-hook.js";
 import { describe } from "../util/check.js";
-import { kindOf } from "../util/retry-later.js";
+import { errorKind } from "../util/retry-later.js";
 import { report } from "../util/unheard.js";
 import { attempt, standaloneHook, unprepared, type Outcome } from "./attempt.js";
 import { limited, type Call } from "./call.js";
@@ -47,7 +47,7 @@ export function replay(options?: ReplayOptions): Handler<StoredRequest> {
       if (outcome.kind === "retry") {
         const { after, reason, cause, isCallbackError } = outcome;
         // RetryLater fires no event, so a mistake in a callback would be retried in silence.
-        if (isCallbackError && kindOf(cause) !== "later") report("A callback of replay threw, and the request will be retried", cause, "If that is intended, throw RetryLater.");
+        if (isCallbackError && errorKind(cause) !== "later") report("A callback of replay threw, and the request will be retried", cause, "If that is intended, throw RetryLater.");
         throw new RetryLater(after, reason, cause === undefined ? undefined : { cause });
       }
       if (outcome.kind === "fail") throw new UnrecoverableError(outcome.description);
@@ -106,7 +106,7 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
   try {
     call = await limited(settings.timeout, tx.signal, "Making the request", () => callFor(settings, message, tx));
   } catch (error) {
-    if (kindOf(error) === "unrecoverable") throw error;
+    if (errorKind(error) === "unrecoverable") throw error;
     tx.signal.throwIfAborted();
     return unprepared(hook, messageId, destination, error);
   }

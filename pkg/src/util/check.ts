@@ -97,12 +97,6 @@ export function number(value: unknown, argument: string): number {
   return value;
 }
 
-/** A number from `least` on; Infinity is one. */
-export function amount(value: unknown, argument: string, least: number): number {
-  if (!(number(value, argument) >= least)) throw invalid(argument, `must be ${least} or more, not ${String(value)}`);
-  return value as number;
-}
-
 /** A whole number from `least` to `most`. */
 export function whole(value: unknown, argument: string, least: number, most = Number.MAX_SAFE_INTEGER): number {
   if (!Number.isInteger(number(value, argument)) || (value as number) < least || (value as number) > most) {

@@ -6,7 +6,7 @@ import { epochOf } from "./instant.js";
  * Whether an error is an `UnrecoverableError` or a `RetryLater`. Goes by name, which works across realms and copies of the package,
  * and by the names of its prototypes, because a subclass may have its own.
  */
-export function kindOf(error: unknown): "unrecoverable" | "later" | "ordinary" {
+export function errorKind(error: unknown): "unrecoverable" | "later" | "ordinary" {
   // The chain of a proxy may have no end.
   for (let link = error, depth = 0; link && depth < 32; link = safely(() => Object.getPrototypeOf(link)), depth += 1) {
     const name = safely(() => (link as Error).name);

@@ -105,7 +105,7 @@ inPage("what a callback of `replay` throws is logged and retried, unless it is a
 
 inPage("a wait that RetryLater cannot use is logged", async (h, pb) => {
   const { logged } = await (await import("/fixtures/console.mjs")).unheard(h, pb);
-  for (const after of [5, null, "Signed out", new Date(), "2099-01-31T09:00Z", "5s", { delay: 5 }, Number.NaN]) new pb.RetryLater(after);
+  for (const after of [5, null, "Signed out", "401 Unauthorized", new Date(), "2099-01-31T09:00Z", "5s", { delay: 5 }, Number.NaN]) new pb.RetryLater(after);
   h.equal(logged.map(({ error }) => /milliseconds.* not (.*)\./.exec(error.message)[1]), ['"5s"', "an object", "NaN"]);
 });
 
