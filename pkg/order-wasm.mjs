@@ -6,7 +6,7 @@ import { appendFileSync, readFileSync } from "node:fs";
 /** Functions are compared by their pieces of this many bytes. */
 const PIECE = 6;
 /** The bytes of code that count as near. */
-const WINDOW = 18_000;
+const WINDOW = 22_000;
 /** A piece that more functions have says little, and costs time. */
 const COMMON = 300;
 /** Below 1, a long function with many matches goes before a short one with few. Found by trial. */
