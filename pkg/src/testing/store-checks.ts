@@ -180,7 +180,8 @@ export const CHECKS: readonly Check[] = [
     async run(trial) {
       const { one, other, base } = trial;
       const times = [3, 1, 2, 1, 3, 1, 2, 1].map((step) => base + step * 1_000);
-      const messages = times.map((time) => trial.message({ time }));
+      // The ids of equal times neither rise nor fall, so a store that sorts by id cannot pass by chance.
+      const messages = times.map((time, index) => trial.message({ time, messageId: `${(index * 3) % 8}${crypto.randomUUID().slice(1)}` }));
       for (const [index, message] of messages.entries()) await (index % 2 === 0 ? one : other).keeps(message);
       const wanted = [1, 3, 5, 7, 2, 6, 0, 4];
       const order = (await one.fetchAll(base + MINUTE, messages.length)).map(({ messageId }) => messages.findIndex((message) => message.messageId === messageId));
