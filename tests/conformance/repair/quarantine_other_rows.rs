@@ -2,11 +2,10 @@
 
 use pocket_broker::clock::Clock;
 use pocket_broker::definitions::{Definitions, QueueOptions, ServiceOptions, Status};
-use pocket_broker::error::ErrorCode;
 use pocket_broker::store::StoreName;
 use pocket_broker::{Extent, FailedFilter, RowFilter};
 
-use super::super::support::shop::{Shop, archived, begin, dialog_of, refused, show_all};
+use super::super::support::shop::{Shop, archived, begin, dialog_of, show_all};
 use super::quarantine::{break_record, failed, raw};
 
 mount! {
@@ -79,7 +78,7 @@ async fn d37_while_the_queue_is_off_it_stays(shop: &Shop) {
     let dialog = shop.order("m0").await;
     shop.send(&dialog.initiator, "Note", "m1").await;
     break_record(shop, StoreName::Messages, 0).await;
-    refused(shop.broker.transmission_queue(None, None, Extent::All).await, ErrorCode::StorageCorrupt);
+    assert_eq!(shop.outside().await, ["Note 1 m1"]);
     assert_eq!(failed(shop).await.len(), 0, "it is in no queue");
     shop.switch("kitchen", Status::On).await;
     assert_eq!(shop.receive("kitchen").await, ["0 Note 1 m1"]);
