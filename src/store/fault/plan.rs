@@ -9,6 +9,7 @@ use futures_channel::oneshot;
 use futures_util::FutureExt;
 
 use super::super::StoreName;
+use crate::base::Notifier;
 use crate::base::error::Error;
 
 /// A kind of call.
@@ -59,6 +60,7 @@ struct Plan {
     /// With the number of calls that are still to come before each.
     planned: Vec<(Operation, u32, Fault)>,
     held: Vec<oneshot::Sender<()>>,
+    on_held: Notifier,
     calls: BTreeMap<Operation, u32>,
     reads: BTreeMap<StoreName, u32>,
     writes: BTreeMap<StoreName, u32>,
@@ -105,6 +107,15 @@ impl Faults {
     /// How many calls [`Fault::Delay`] is holding.
     pub fn held(&self) -> usize {
         self.0.borrow().held.iter().filter(|held| !held.is_canceled()).count()
+    }
+
+    /// Resolves once [`Fault::Delay`] is holding a call, before IndexedDB can answer that call.
+    pub async fn holding(&self) {
+        while self.held() == 0 {
+            let held = self.0.borrow().on_held.listen();
+            // The loop checks again, so the result does not matter.
+            let _ = held.await;
+        }
     }
 
     /// How many sessions are being begun, at work, or being committed.
@@ -183,6 +194,7 @@ impl Faults {
     pub(super) fn released(&self) -> impl Future<Output = ()> + use<> {
         let (held, released) = oneshot::channel();
         self.0.borrow_mut().held.push(held);
+        self.0.borrow().on_held.notify();
         released.map(drop)
     }
 }
