@@ -1,4 +1,4 @@
-//! Browser helpers that `store` and `web` share: casting across realms, closing without exceptions, searching texts, and sleeping.
+//! Browser helpers that `store` and `web` share: casting across realms, closing without exceptions, and sleeping.
 
 use std::time::Duration;
 
@@ -27,11 +27,6 @@ pub(crate) fn cast<'a, T: JsCast>(value: &'a JsValue, tag: &str) -> Option<&'a T
 
 fn has_tag(value: &JsValue, tag: &str) -> bool {
     value.is_object() && js_sys::Reflect::get(value, &js_sys::Symbol::to_string_tag()).is_ok_and(|own| own == tag)
-}
-
-/// [`str::contains`], whose search is large, by JavaScript.
-pub(crate) fn includes(text: &str, part: &str) -> bool {
-    js_sys::JsString::from(text).includes(part, 0)
 }
 
 /// `setTimeout` takes 31 bits of milliseconds; a longer wait would end at once.

@@ -193,7 +193,7 @@ impl Range {
     }
 
     /// Whether the range begins after `key`.
-    pub(crate) fn is_above(&self, key: &Key) -> bool {
+    fn is_above(&self, key: &Key) -> bool {
         match &self.lower {
             Bound::Open => false,
             Bound::Including(lower) => key < lower,
@@ -202,7 +202,7 @@ impl Range {
     }
 
     /// Whether the range ends before `key`.
-    pub(crate) fn is_below(&self, key: &Key) -> bool {
+    fn is_below(&self, key: &Key) -> bool {
         match &self.upper {
             Bound::Open => false,
             Bound::Including(upper) => key > upper,

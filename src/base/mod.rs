@@ -2,7 +2,6 @@
 //!
 //! This is the lowest layer. It must not use any other module of the crate.
 
-pub(crate) mod algorithms;
 pub mod body;
 #[cfg(target_arch = "wasm32")]
 pub(crate) mod browser;
@@ -11,14 +10,11 @@ pub mod clock;
 pub mod error;
 pub mod ids;
 pub(crate) mod key;
-pub(crate) mod map;
 pub(crate) mod notifier;
 
-pub(crate) use algorithms::{clamp, first_of, join_all, pipeline, sort_by_key};
-pub(crate) use body::{Body, LARGE_BODY, Part, Value, decimal};
+pub(crate) use body::{Body, LARGE_BODY, Part, Value};
 pub(crate) use circuit_breaker::{BreakerState, CircuitBreaker, FailureRate};
 pub(crate) use clock::{BLUR, Clock, Instant, RealTime, Timer};
 pub(crate) use error::{Error, ErrorCode, Result};
 pub(crate) use ids::{Bits, Decoded, EndpointId, Ids, Role};
-pub(crate) use map::Map;
 pub(crate) use notifier::Notifier;

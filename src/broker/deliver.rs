@@ -2,8 +2,10 @@
 
 use std::rc::Rc;
 
+use futures_util::future::join_all;
+
 use super::Broker;
-use crate::base::{ErrorCode, Result, join_all};
+use crate::base::{ErrorCode, Result};
 use crate::model::{Counts, GivenEnvelope, Notification};
 use crate::runtime::call::{Call, unexpected};
 use crate::verbs::deliver::delivery::refuse_given;

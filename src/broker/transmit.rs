@@ -2,10 +2,11 @@
 
 use std::rc::Rc;
 
+use futures_util::future::join_all;
 use futures_util::future::{Either, select};
 
 use super::Broker;
-use crate::base::{Error, ErrorCode, Result, join_all};
+use crate::base::{Error, ErrorCode, Result};
 use crate::context::route::Route;
 use crate::features::transmitter::keep_transmitting;
 use crate::features::views::{Extent, QueryResult, View};

@@ -2,10 +2,10 @@
 //! a prediction of what to prefetch.
 
 use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
-use crate::base::{EndpointId, Map};
+use crate::base::EndpointId;
 use crate::model::message::{RUN_BYTES, count};
 use crate::model::{Lane, ReadyEntry, Run};
 
@@ -69,8 +69,8 @@ impl Runs {
 /// Per queue: the first ready-index entries, and a prediction of the next entry.
 #[derive(Debug, Default)]
 pub(crate) struct Heads {
-    first: RefCell<Map<u32, Head>>,
-    next: RefCell<Map<u32, Expected>>,
+    first: RefCell<BTreeMap<u32, Head>>,
+    next: RefCell<BTreeMap<u32, Expected>>,
 }
 
 /// What the next reader of a queue will probably meet.
@@ -165,7 +165,7 @@ impl Heads {
 
 /// The queue of each endpoint, so that it can be prefetched together with the conversation.
 #[derive(Debug, Default)]
-pub(crate) struct EndpointQueues(RefCell<Map<EndpointId, u32>>);
+pub(crate) struct EndpointQueues(RefCell<BTreeMap<EndpointId, u32>>);
 
 /// The most entries kept.
 const ENDPOINTS: usize = 2_048;
@@ -186,7 +186,7 @@ impl EndpointQueues {
 
 /// The conversation number of each lane, for prefetching. The conversation's record confirms or refutes it.
 #[derive(Debug, Default)]
-pub(crate) struct Lanes(RefCell<Map<Lane, u64>>);
+pub(crate) struct Lanes(RefCell<BTreeMap<Lane, u64>>);
 
 /// The most entries kept.
 const LANES: usize = 2_048;

@@ -1,9 +1,10 @@
 //! Notifications: what a commit publishes, as hints for other contexts and as events for the application. They also
 //! carry critical errors and election messages.
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use crate::base::{Instant, Map, Value};
+use crate::base::{Instant, Value};
 use crate::model::failure::{Recovered, Thrown};
 
 /// What a commit changed. Every open broker of the origin receives it once.
@@ -134,10 +135,10 @@ pub(crate) struct Checkpoint {
 }
 
 fn keep_last(entries: &mut Vec<(Rc<str>, &'static str)>) {
-    let mut later = Map::default();
+    let mut later = BTreeSet::new();
     // Reversed, so that `retain` meets the last entry of each name first.
     entries.reverse();
-    entries.retain(|(name, _)| later.insert(Rc::clone(name), ()).is_none());
+    entries.retain(|(name, _)| later.insert(Rc::clone(name)));
     entries.reverse();
 }
 

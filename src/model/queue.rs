@@ -2,7 +2,9 @@
 //!
 //! A queue is the set of services on it. The counters are per service, and move with a service to another queue.
 
-use crate::base::{Instant, Map, Result, Role, Value};
+use std::collections::BTreeMap;
+
+use crate::base::{Instant, Result, Role, Value};
 use crate::model::conversation::endpoint::EndpointRecord;
 use crate::model::conversation::{Conversation, State};
 use crate::model::due::{Due, DueKind};
@@ -28,7 +30,7 @@ pub(crate) struct Counters {
     /// Endpoints by state.
     pub(crate) states: [u64; State::COUNT],
     /// The number of endpoints for each nonzero count of consecutive rollbacks. Gives the maximum without a scan.
-    pub(crate) trials: Map<u64, u64>,
+    pub(crate) trials: BTreeMap<u64, u64>,
     /// Incremented when the rollback counts are reset, which invalidates the counts in the endpoints' records.
     pub(crate) epoch: u64,
     /// Unfinished endpoints of conversations that a remote broker began.
@@ -82,10 +84,10 @@ impl Counters {
     /// Moves an endpoint from one count of consecutive rollbacks to another.
     pub(crate) fn tried(&mut self, before: u64, after: u64) {
         if before > 0 {
-            self.trials.update(before, |sides| *sides = sides.saturating_sub(1));
+            self.trials.entry(before).and_modify(|sides| *sides = sides.saturating_sub(1));
         }
         if after > 0 {
-            self.trials.update(after, |sides| *sides += 1);
+            *self.trials.entry(after).or_default() += 1;
         }
         self.trials.retain(|_, sides| *sides > 0);
     }
@@ -113,7 +115,7 @@ pub(crate) fn read_counters(record: &Value) -> Read<(u32, Counters)> {
         held: fields.number()?,
         outgoing: fields.number()?,
         states: [0; State::COUNT],
-        trials: Map::default(),
+        trials: BTreeMap::new(),
         epoch: 0,
         from_outside: 0,
         failed: 0,
@@ -143,7 +145,7 @@ pub(crate) struct Queue {
     pub(crate) end_of_orders: u64,
     /// Incremented at every change of the queue's ready index. Validates a cached receive order.
     pub(crate) index_version: u64,
-    pub(crate) services: Map<u32, Counters>,
+    pub(crate) services: BTreeMap<u32, Counters>,
     /// When the oldest retained row expires, if a due row exists for that.
     pub(crate) oldest_due: Option<Instant>,
     /// The pauses that servers asked for. Some may have ended.
@@ -158,7 +160,7 @@ impl Queue {
             next_order: 0,
             end_of_orders: 0,
             index_version: 0,
-            services: Map::default(),
+            services: BTreeMap::new(),
             oldest_due: None,
             pauses: Vec::new(),
         }
@@ -166,7 +168,7 @@ impl Queue {
 
     /// Changes the counters of one service.
     pub(crate) fn count(&mut self, service: u32, change: impl FnOnce(&mut Counters)) {
-        self.services.update(service, change);
+        change(self.services.entry(service).or_default());
     }
 
     /// A sum over the queue's services.
@@ -181,7 +183,7 @@ impl Queue {
 
     /// Resets the rollback counts of all endpoints.
     pub(crate) fn forget_trials(&mut self) {
-        self.services.for_each(|counters| {
+        self.services.values_mut().for_each(|counters| {
             counters.trials.clear();
             counters.epoch += 1;
         });

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::{Instant, Role, Value, sort_by_key};
+use crate::base::{Instant, Role, Value};
 use crate::model::columns::Column;
 use crate::model::lane::LaneRecord;
 use crate::model::message::{self, count};
@@ -71,7 +71,7 @@ pub(crate) fn copy(
         }
     }
     // Queue order, which interleaves sent and received rows.
-    sort_by_key(&mut runs, |run| run.first_order);
+    runs.sort_by_key(|run| run.first_order);
     let owner = Owner::of(conversation, role);
     let (mut part, mut copied) = (0u64, 0);
     for run in &runs {

@@ -8,7 +8,7 @@
 
 use std::rc::Rc;
 
-use crate::base::{EndpointId, Instant, sort_by_key};
+use crate::base::{EndpointId, Instant};
 use crate::model::lane::ROLE;
 use crate::model::message::system;
 use crate::model::{
@@ -135,7 +135,7 @@ pub(crate) fn queues(work: &mut UnitOfWork<'_>) -> Outcome<Vec<u32>> {
             found.push(queue.number);
         }
     }
-    sort_by_key(&mut found, Clone::clone);
+    found.sort_unstable();
     Ok(found)
 }
 

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::{Body, EndpointId, Error, Result, sort_by_key};
+use crate::base::{Body, EndpointId, Error, Result};
 use crate::model::message::{self, count};
 use crate::model::{Class, Conversation, Owner, Row, Rows, Run, Status, System};
 use crate::rules::consume::{Consume, ConsumedRun};
@@ -72,7 +72,7 @@ pub(crate) fn readable(work: &UnitOfWork<'_>, conversation: &Conversation, id: E
     let is_new = |row: &(System, u64)| taken.is_none_or(|taken| !taken.system.contains(row));
     let mut system: Vec<_> =
         side.system.iter().filter(|row| !row.held).map(|row| (row.kind, row.number)).filter(is_new).collect();
-    sort_by_key(&mut system, Clone::clone);
+    system.sort_unstable();
     let from = taken.map_or(side.cursor, |taken| side.skip_gap(taken.cursor.max(side.cursor)));
     let to = side.visible_end().max(from);
     (from < to || !system.is_empty()).then_some(Readable { from, to, system })

@@ -9,7 +9,7 @@
 
 use std::rc::Rc;
 
-use crate::base::{EndpointId, Instant, clamp};
+use crate::base::{EndpointId, Instant};
 use crate::model::message::header_object;
 use crate::model::{
     Class, Due, EndpointRecord, Failed, Failure, FailureKind, Finally, NEVER, Next, Pause, Recoverability, Recovered,
@@ -114,7 +114,7 @@ impl Recover {
         let policy = &self.policy;
         if let FailureKind::Later(after) = self.failure.kind {
             retry.postponed += 1;
-            let share = 1.0 - clamp(self.report.jitter, 0.0, 1.0);
+            let share = 1.0 - self.report.jitter.clamp(0.0, 1.0);
             // Only a hold has no end time.
             let after = after.map(|after| after.min(f64::MAX));
             return (Next::Delayed, Some(after.unwrap_or_else(|| (doubling(retry.postponed) * share).round())));
@@ -136,7 +136,7 @@ impl Recover {
             return if self.holds { (Next::Delayed, Some(NEVER)) } else { (Next::ErrorQueue, None) };
         }
         if is_last {
-            return (Next::Delayed, Some(clamp(wait, FIRST, LONGEST)));
+            return (Next::Delayed, Some(wait.clamp(FIRST, LONGEST)));
         }
         (Next::Delayed, Some(wait))
     }

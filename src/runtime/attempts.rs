@@ -1,9 +1,10 @@
 //! Tracks a transaction's attempts for poison message handling. `rules::poison` does the counting.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use crate::base::{EndpointId, Error, ErrorCode, Map, Result};
+use crate::base::{EndpointId, Error, ErrorCode, Result};
 use crate::context::group_locks::Caller;
 use crate::model::{Catalog, Notification};
 use crate::rules::consume::Consume;
@@ -43,7 +44,7 @@ pub(crate) struct Begun {
 #[derive(Debug)]
 pub(crate) struct Attempts {
     /// Per queue, the endpoint that it first received from.
-    first: RefCell<Map<u32, EndpointId>>,
+    first: RefCell<BTreeMap<u32, EndpointId>>,
     /// The lanes in which it has marked rows as in flight, and the number that identifies it there.
     lanes: RefCell<Vec<EndpointId>>,
     pub(crate) reader: u64,

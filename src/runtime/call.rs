@@ -3,9 +3,10 @@
 use std::rc::Rc;
 
 use futures_util::FutureExt;
+use futures_util::future::select_all;
 
 use crate::base::ids::text;
-use crate::base::{Error, ErrorCode, Result, first_of};
+use crate::base::{Error, ErrorCode, Result};
 use crate::rules::expiry::Expire;
 use crate::runtime::core::Core;
 use crate::verbs::{BeginDialog, Begun, Verb};
@@ -87,7 +88,7 @@ pub(crate) async fn with_groups<T>(
             if let Some((group, _)) = &elsewhere {
                 wakers.push(core.locks.wait(group, call).map(|()| false).boxed_local());
             }
-            first_of(wakers).await
+            select_all(wakers).await.0
         } else {
             deadline.now_or_never().is_some()
         };

@@ -1,11 +1,11 @@
 //! Before a storage transaction: predicts what its readers will receive next, and requests the locks of those groups.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use futures_channel::oneshot;
 use futures_util::FutureExt;
 
-use crate::base::Map;
 use crate::context::group_locks::Caller;
 use crate::context::locks::Sharing;
 use crate::runtime::core::Core;
@@ -14,14 +14,14 @@ use crate::verbs::receive_next::Forecast;
 
 /// One forecast for each queue that `verbs` receive from. Each verb comes with its call.
 pub(crate) async fn lock_ahead(core: &Core, verbs: &[(&Verb, u64)]) -> Vec<Forecast> {
-    let (mut consumes, mut readers) = (Vec::new(), Map::<u32, Vec<u64>>::new());
+    let (mut consumes, mut readers) = (Vec::new(), BTreeMap::<u32, Vec<u64>>::new());
     let catalog = core.catalog();
     for (verb, call) in verbs {
         verb.consumes(&mut consumes);
         if let Verb::ReceiveNext(next) = verb
             && let Some(queue) = catalog.queues.get(&next.queue)
         {
-            readers.update(queue.number, |calls| calls.push(*call));
+            readers.entry(queue.number).or_default().push(*call);
         }
     }
     let mut forecasts = Vec::new();

@@ -10,7 +10,7 @@ use std::rc::{Rc, Weak};
 use futures_util::FutureExt;
 use futures_util::future::{Either, select};
 
-use crate::base::{BLUR, CircuitBreaker, Error, ErrorCode, Instant, Notifier, Result, clamp};
+use crate::base::{BLUR, CircuitBreaker, Error, ErrorCode, Instant, Notifier, Result};
 use crate::model::NEVER;
 use crate::model::Services;
 use crate::model::delayed::all_messages;
@@ -217,7 +217,7 @@ async fn run(core: Weak<Core>) {
             let woken = this.poller.wake.listen();
             let sleep = match next {
                 Some(_) if pause > 0.0 => this.host.timer.sleep(pause),
-                Some(next) => this.host.timer.sleep(clamp(next - now, SHORTEST, LONGEST)),
+                Some(next) => this.host.timer.sleep((next - now).clamp(SHORTEST, LONGEST)),
                 // Real time, because a test's clock stands still while nothing is due.
                 None => this.host.pulse.timer.sleep(IDLE),
             };

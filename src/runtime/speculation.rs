@@ -4,8 +4,9 @@
 //! transaction commits only if their results equal the cache. Otherwise it is rolled back, and runs again without the cache.
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
 
-use crate::base::{Map, Result};
+use crate::base::Result;
 use crate::model::{Conversation, Queue};
 use crate::store::Tx;
 use crate::work::{Cached, ChangeSet, ReadSet};
@@ -19,8 +20,8 @@ const PAUSE: u32 = 64;
 /// Records as the last commits have left them.
 #[derive(Clone, Default, PartialEq)]
 pub(crate) struct Records {
-    conversations: Map<u64, Box<Conversation>>,
-    queues: Map<u32, Queue>,
+    conversations: BTreeMap<u64, Box<Conversation>>,
+    queues: BTreeMap<u32, Queue>,
 }
 
 impl Records {
@@ -48,7 +49,7 @@ impl Records {
 pub(crate) struct Speculation {
     records: Cell<Records>,
     /// The cached conversations that the running storage transaction does not need.
-    spare: Cell<Map<u64, Box<Conversation>>>,
+    spare: Cell<BTreeMap<u64, Box<Conversation>>>,
     pause: Cell<u32>,
 }
 

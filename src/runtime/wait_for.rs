@@ -6,8 +6,9 @@ use std::rc::Rc;
 use futures_channel::oneshot;
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
+use futures_util::future::select_all;
 
-use crate::base::{Result, first_of};
+use crate::base::Result;
 use crate::runtime::batch::{Cancelled, aborted};
 use crate::runtime::core::Core;
 use crate::verbs::{MaybeNothing, Wait};
@@ -79,7 +80,7 @@ pub(crate) async fn wait_for<T: MaybeNothing>(
         if let Some((group, true)) = &passed {
             wakers.push(core.locks.wait(group, call).map(|()| false).boxed_local());
         }
-        if first_of(wakers).await {
+        if select_all(wakers).await.0 {
             return Ok(found);
         }
     }

@@ -1,8 +1,9 @@
 //! `dropService` and `dropQueue`.
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use crate::base::{EndpointId, Error, Map, Result};
+use crate::base::{EndpointId, Error, Result};
 use crate::model::{Conversation, ERROR_QUEUE, FIRST_QUEUE, Queue, QueueDefinition, ServiceDefinition, State};
 use crate::rules::definitions::define::Defining;
 use crate::rules::dropped::drop_stored;
@@ -102,15 +103,15 @@ fn sides_to_end(work: &mut UnitOfWork<'_>, service: &ServiceDefinition) -> Outco
     let sides = work.sides_of(service.number)?;
     let queues: Vec<u32> = work.catalog.queues.values().map(|queue| queue.number).collect();
     work.need(sides.iter().map(|side| side.conversation), queues)?;
-    let mut groups: Map<Rc<str>, ()> = Map::default();
+    let mut groups: BTreeSet<Rc<str>> = BTreeSet::new();
     for side in &sides {
         let Some(conversation) = work.conversation(side.conversation)? else { continue };
         work.lock(&conversation.group(side.role))?;
         let explicit = conversation.side(side.role).and_then(|side| side.group.clone());
-        explicit.into_iter().for_each(|group| _ = groups.insert(group, ()));
+        groups.extend(explicit);
     }
     let mut is_missing = false;
-    for group in groups.keys() {
+    for group in &groups {
         match membership::read_ahead(work, group) {
             // Keep going, so that all missing records are read in one phase.
             Err(Interrupt::NeedsRead) => is_missing = true,

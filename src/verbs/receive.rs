@@ -107,7 +107,7 @@ fn add_history(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, received: &mu
 
 /// Records what a transaction has received, so that its later calls do not get the same rows.
 pub(crate) fn note_received(changes: &mut ChangeSet, consumes: &[Consume]) {
-    consumes.iter().for_each(|consume| changes.taken.update(consume.side, |taken| consume.add_to(taken)));
+    consumes.iter().for_each(|consume| consume.add_to(changes.taken.entry(consume.side).or_default()));
 }
 
 fn own_queue(work: &mut UnitOfWork<'_>, handle: &str) -> Outcome<QueueDefinition> {

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 
 use crate::base::ids::text;
-use crate::base::{Decoded, Role, sort_by_key};
+use crate::base::{Decoded, Role};
 use crate::model::lane::{ROLE, named, names_of};
 use crate::model::{Class, Conversation, FailedAt, Lane, LaneKey, Row, State, message};
 use crate::rules::error_queue::Unread;
@@ -88,7 +88,7 @@ impl Redrive {
         for queue in queues {
             services.extend(work.catalog.services_on(queue).map(|service| service.number));
         }
-        sort_by_key(&mut services, Clone::clone);
+        services.sort_unstable();
         let from = self.from.as_ref();
         let mut services = services.into_iter().filter(|service| from.is_none_or(|(first, _)| service >= first));
         let (Some(service), next) = (services.next(), services.next()) else { return Ok((Vec::new(), None)) };
@@ -128,7 +128,7 @@ pub(super) fn candidates(
     })?;
     read_targets_ahead(work, &candidates)?;
     // Lane numbers do not give that order: each context has its own block of them.
-    sort_by_key(&mut candidates, |candidate| candidate.order);
+    candidates.sort_by_key(|candidate| candidate.order);
     Ok(candidates)
 }
 

@@ -5,6 +5,7 @@
 //! `storage: "memory"` gets a connection of its own, which is not registered.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::rc::{Rc, Weak};
 
@@ -16,7 +17,7 @@ use wasm_bindgen_futures::spawn_local;
 use super::notification;
 use super::page::Page;
 use super::settings::{Given, Settings};
-use crate::base::{Error, ErrorCode, Map, RealTime, Result};
+use crate::base::{Error, ErrorCode, RealTime, Result};
 use crate::broker::Broker;
 use crate::context::host::Host;
 use crate::context::locks::Sharing;
@@ -70,10 +71,10 @@ enum Entry {
 }
 
 thread_local! {
-    static CONNECTIONS: RefCell<Map<String, Entry>> = const { RefCell::new(Map::new()) };
+    static CONNECTIONS: RefCell<BTreeMap<String, Entry>> = const { RefCell::new(BTreeMap::new()) };
 }
 
-fn with<T>(work: impl FnOnce(&mut Map<String, Entry>) -> T) -> T {
+fn with<T>(work: impl FnOnce(&mut BTreeMap<String, Entry>) -> T) -> T {
     CONNECTIONS.with_borrow_mut(work)
 }
 

@@ -4,19 +4,21 @@
 //! group by a lease instead.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
 use futures_channel::oneshot;
 use futures_util::FutureExt;
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{Either, LocalBoxFuture, select};
 use js_sys::{Function, Object, Promise, Reflect};
 use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::{JsFuture, spawn_local};
 use web_sys::AbortController;
 
+use crate::base::Value;
 use crate::base::browser::sleep;
-use crate::base::{Map, Value, first_of};
 use crate::context::locks::{Guard, Locks, NoLock};
 
 /// How many seconds the browser may take to answer a request that does not queue.
@@ -50,7 +52,7 @@ pub(crate) struct WebLocks {
 type OnLost = Rc<RefCell<Option<Rc<dyn Fn(&str)>>>>;
 
 /// Locks that this context has released but the browser still counts as held, each with the calls that wait to retake it.
-type Releasing = Rc<RefCell<Map<Rc<str>, Vec<oneshot::Sender<()>>>>>;
+type Releasing = Rc<RefCell<BTreeMap<Rc<str>, Vec<oneshot::Sender<()>>>>>;
 
 /// A Web Lock is held as long as a promise is pending.
 struct Held {
@@ -183,7 +185,7 @@ fn in_time<T: 'static>(answer: LocalBoxFuture<'static, T>, otherwise: T) -> Loca
         }
         otherwise
     };
-    first_of(vec![answer, late.boxed_local()]).boxed_local()
+    select(answer, late.boxed_local()).map(|first| first.factor_first().0).boxed_local()
 }
 
 fn no_lock() -> Option<Guard> {
@@ -218,8 +220,7 @@ impl Locks for WebLocks {
         async move {
             let _waiting = waiting;
             loop {
-                let check = sleep(RECHECK_INTERVAL).map(|()| None).boxed_local();
-                if let Some(guard) = first_of(vec![(&mut granted).boxed_local(), check]).await {
+                if let Either::Left((Some(guard), _)) = select(&mut granted, pin!(sleep(RECHECK_INTERVAL))).await {
                     return guard;
                 }
                 // The request was refused, or may be lost.

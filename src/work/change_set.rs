@@ -1,10 +1,11 @@
 //! The records that a unit of work has read and changed, with an undo log for the running verb.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use uuid::Uuid;
 
-use crate::base::{Body, EndpointId, Error, Instant, Map, Role, Value};
+use crate::base::{Body, EndpointId, Error, Instant, Role, Value};
 use crate::context::cache::IndexChange;
 use crate::model::columns::run_length;
 use crate::model::message::{self, count};
@@ -96,24 +97,24 @@ type Noted = Option<DedupeRecord>;
 /// What has been read and changed. A transaction keeps it from call to call; every other unit of work begins with an empty one.
 #[derive(Debug, Default)]
 pub(crate) struct ChangeSet {
-    pub(crate) conversations: Map<u64, Cached<Box<Conversation>>>,
+    pub(crate) conversations: BTreeMap<u64, Cached<Box<Conversation>>>,
     /// Conversations whose records can't be read, and why.
-    pub(crate) unreadable: Map<u64, Error>,
-    pub(crate) queues: Map<u32, Cached<Queue>>,
+    pub(crate) unreadable: BTreeMap<u64, Error>,
+    pub(crate) queues: BTreeMap<u32, Cached<Queue>>,
     pub(crate) numbers: Option<Numbers>,
     pub(crate) pending: Vec<Pending>,
-    pub(crate) taken: Map<EndpointId, Taken>,
+    pub(crate) taken: BTreeMap<EndpointId, Taken>,
     /// Endpoints that were ended.
     pub(crate) ended: Vec<EndpointId>,
     /// Endpoints whose ready-index entries sort too early, each with the order of its oldest unread row.
     pub(crate) late: Vec<(EndpointId, u64)>,
-    pub(crate) group_states: Map<Rc<str>, Option<Body>>,
+    pub(crate) group_states: BTreeMap<Rc<str>, Option<Body>>,
     /// The conversation numbers of new lanes.
-    pub(crate) lanes: Map<Lane, u64>,
+    pub(crate) lanes: BTreeMap<Lane, u64>,
     /// Changed dedupe keys, by queue and id.
-    pub(crate) seen: Map<(u32, Rc<str>), Noted>,
+    pub(crate) seen: BTreeMap<(u32, Rc<str>), Noted>,
     /// Changes to delayed messages.
-    pub(crate) delayed: Map<Uuid, Shift>,
+    pub(crate) delayed: BTreeMap<Uuid, Shift>,
     /// The rest of a claimed block of conversation numbers: the next number and the end.
     pub(crate) block: (u64, u64),
     /// Writes that concern no cached record.
@@ -181,7 +182,7 @@ impl ChangeSet {
 
     /// Forgets records that were only read, because other commits may have changed them since.
     pub(crate) fn forget_unchanged(&mut self) {
-        self.unreadable = Map::default();
+        self.unreadable = BTreeMap::new();
         self.conversations.retain(|_, cached| cached.dirty);
         self.queues.clear();
         self.late.clear();
@@ -195,8 +196,8 @@ impl ChangeSet {
 
     /// Marks all changes as stored, after they were applied to the storage transaction.
     pub(crate) fn handed_over(&mut self) {
-        self.conversations.for_each(Cached::handed_over);
-        self.queues.for_each(Cached::handed_over);
+        self.conversations.values_mut().for_each(Cached::handed_over);
+        self.queues.values_mut().for_each(Cached::handed_over);
         self.delayed.clear();
         self.effects = 0;
     }

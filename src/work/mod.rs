@@ -11,6 +11,7 @@
 pub(crate) mod change_set;
 pub(crate) mod interrupt;
 mod locking;
+mod pipeline;
 pub(crate) mod read_set;
 pub(crate) mod sequences;
 
@@ -18,12 +19,13 @@ pub(crate) use change_set::{Cached, ChangeSet, Pending};
 pub(crate) use interrupt::{Expired, Interrupt, Outcome, for_all, pass_over};
 pub(crate) use read_set::{ReadSet, Request};
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 use uuid::Uuid;
 
-use crate::base::{Decoded, EndpointId, Error, ErrorCode, Instant, Map, Result, Role, Value};
+use crate::base::{Decoded, EndpointId, Error, ErrorCode, Instant, Result, Role, Value};
 use crate::context::Context;
 use crate::model::conversation::{Conversation, State};
 use crate::model::definitions::catalog::{Catalog, QueueDefinition};
@@ -108,7 +110,7 @@ impl UnitOfWork<'_> {
     }
 
     /// Recomputes each service's counters from its endpoints. Scans all conversations, and skips unreadable ones.
-    pub(crate) fn recount(&mut self) -> Outcome<Map<u32, Counters>> {
+    pub(crate) fn recount(&mut self) -> Outcome<BTreeMap<u32, Counters>> {
         let counted = self.reads.answer(Request::Recount)?.iter().map(read_counters).collect::<Read<_>>();
         Ok(counted.map_err(|problem| problem.at(StoreName::Queues, &Key::Number(0.0)))?)
     }

@@ -1,10 +1,12 @@
 //! The reads of a unit of work. Requests are collected and fetched together, in as few phases as possible.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::{Map, Result, Role, Value, pipeline};
+use super::pipeline::pipeline;
+use crate::base::{Result, Role, Value};
 use crate::model::message::count;
 use crate::model::record::{float, value};
 use crate::model::{Conversation, Counters, EndpointRecord, Queue};
@@ -36,9 +38,9 @@ pub(crate) enum Request {
 #[derive(Debug, Default)]
 pub(crate) struct ReadSet {
     /// Values by their keys: a batch may ask for thousands.
-    values: Map<(StoreName, Key), Option<Value>>,
+    values: BTreeMap<(StoreName, Key), Option<Value>>,
     answers: Vec<(Request, Rc<[Value]>)>,
-    gets: Map<(StoreName, Key), ()>,
+    gets: BTreeSet<(StoreName, Key)>,
     requests: Vec<Request>,
     conversations: Vec<u64>,
     /// A ranged read has not found the queued conversations.
@@ -66,7 +68,7 @@ impl ReadSet {
         match self.values.get(&place) {
             Some(value) => Ok(value.clone()),
             None => {
-                self.gets.insert(place, ());
+                self.gets.insert(place);
                 Err(Interrupt::NeedsRead)
             }
         }
@@ -76,7 +78,7 @@ impl ReadSet {
     pub(crate) fn want(&mut self, store: StoreName, key: Key) {
         let place = (store, key);
         if !self.values.contains_key(&place) {
-            self.gets.insert(place, ());
+            self.gets.insert(place);
         }
     }
 
@@ -145,7 +147,7 @@ impl ReadSet {
         let spans = all.len() - others;
         conversations.iter().for_each(|number| all.push(Request::Get(StoreName::Conversations, float(*number).into())));
         queues.iter().for_each(|number| all.push(Request::Get(StoreName::Queues, Key::from(*number))));
-        wanted.keys().for_each(|(store, key)| all.push(Request::Get(*store, key.clone())));
+        all.extend(wanted.iter().map(|(store, key)| Request::Get(*store, key.clone())));
         let mut answers = pipeline(all.iter().map(|request| ask(tx, request))).await?.into_iter();
         let mut next = || answers.next().unwrap_or_default();
         for request in all.into_iter().take(others) {
@@ -166,7 +168,7 @@ impl ReadSet {
             let queue = next().first().map(|record| Queue::from_record(number, record)).transpose()?;
             changes.queues.insert(number, Cached::read(queue));
         }
-        wanted.keys().for_each(|place| _ = self.values.insert(place.clone(), next().pop()));
+        wanted.into_iter().for_each(|place| _ = self.values.insert(place, next().pop()));
         Ok(())
     }
 }
@@ -190,9 +192,9 @@ async fn ask(tx: &Tx, request: &Request) -> Result<Vec<Value>> {
             Ok(sides)
         }
         Request::Recount => {
-            let mut services: Map<u32, Counters> = Map::default();
+            let mut services: BTreeMap<u32, Counters> = BTreeMap::new();
             walk(tx, true, &mut |conversation, role, side| {
-                services.update(side.service, |counters| counters.add_side(conversation, role, side));
+                services.entry(side.service).or_default().add_side(conversation, role, side);
             })
             .await?;
             Ok(services.iter().map(|(service, counters)| counters.record(*service)).collect())

@@ -1,6 +1,8 @@
 //! Numbers that are given out only once (order and conversation numbers), and due rows.
 
-use crate::base::{Map, Value};
+use std::collections::BTreeMap;
+
+use crate::base::Value;
 use crate::model::{CONVERSATIONS, Due, Number, Numbers, message};
 use crate::store::{Change, StoreName};
 use crate::work::UnitOfWork;
@@ -23,12 +25,12 @@ impl UnitOfWork<'_> {
 
     /// Ensures that every queue has enough order numbers left for its pending rows.
     pub(crate) fn claim_orders(&mut self) -> Outcome<()> {
-        let mut wanted: Map<u32, u64> = Map::default();
+        let mut wanted: BTreeMap<u32, u64> = BTreeMap::new();
         for index in 0..self.changes.pending.len() {
             let pending =
                 self.changes.pending.get(index).map(|pending| (pending.service, message::count(pending.rows.len())));
             if let Some((service, rows)) = pending {
-                wanted.update(self.queue_of(service)?.number, |count| *count += rows);
+                *wanted.entry(self.queue_of(service)?.number).or_default() += rows;
             }
         }
         for (number, count) in wanted.iter() {

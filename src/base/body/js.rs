@@ -1,6 +1,7 @@
 //! Values in a browser: `JsValue`s.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use js_sys::{Array, Object, Reflect, Uint8Array};
@@ -8,7 +9,6 @@ use wasm_bindgen::prelude::*;
 
 use crate::base::browser::cast;
 use crate::base::error::{Error, ErrorCode, Result};
-use crate::base::map::Map;
 
 /// A structured-clone value.
 #[derive(Clone, Debug, Default)]
@@ -18,15 +18,12 @@ pub struct Value(pub JsValue);
 extern "C" {
     #[wasm_bindgen(js_name = structuredClone, catch)]
     fn structured_clone(value: &JsValue) -> std::result::Result<JsValue, JsValue>;
-
-    #[wasm_bindgen(js_name = String)]
-    fn to_text(number: f64) -> String;
 }
 
 /// A field name as a cached JavaScript string. Decoding the name would cost more than the rest of reading the field.
 fn interned(name: &'static str) -> JsValue {
     thread_local! {
-        static NAMES: RefCell<Map<(usize, usize), JsValue>> = const { RefCell::new(Map::new()) };
+        static NAMES: RefCell<BTreeMap<(usize, usize), JsValue>> = const { RefCell::new(BTreeMap::new()) };
     }
     let address = (name.as_ptr().addr(), name.len());
     NAMES.with_borrow_mut(|names| {
@@ -36,20 +33,6 @@ fn interned(name: &'static str) -> JsValue {
             text
         })
     })
-}
-
-/// A number as `Display` writes it. JavaScript finds the digits, because Rust's code for that is large.
-pub(crate) fn decimal(number: f64) -> String {
-    let sign = if number.is_sign_negative() && !number.is_nan() { "-" } else { "" };
-    let text = if number.is_infinite() { "inf".into() } else { to_text(number.abs()) };
-    let Some((mantissa, exponent)) = text.split_once('e') else { return format!("{sign}{text}") };
-    let digits: String = mantissa.chars().filter(char::is_ascii_digit).collect();
-    let places = exponent.get(1..).and_then(|places| places.parse().ok()).unwrap_or(1_usize);
-    if number.abs() < 1.0 {
-        format!("{sign}0.{digits:0>width$}", width = places - 1 + digits.len())
-    } else {
-        format!("{sign}{digits:0<width$}", width = places + 1)
-    }
 }
 
 impl Value {

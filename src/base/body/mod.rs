@@ -12,7 +12,6 @@ mod value;
 mod value;
 
 pub use value::Value;
-pub(crate) use value::decimal;
 
 use std::rc::Rc;
 

@@ -4,11 +4,6 @@ use std::rc::Rc;
 
 use crate::base::error::Result;
 
-/// A number as `Display` writes it.
-pub(crate) fn decimal(number: f64) -> String {
-    number.to_string()
-}
-
 /// A structured-clone value.
 #[derive(Clone, Debug, PartialEq, Default)]
 pub enum Value {

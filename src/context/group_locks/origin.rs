@@ -3,9 +3,10 @@
 use std::rc::Rc;
 
 use futures_channel::oneshot;
+use futures_util::future::join_all;
 
 use super::{Assumed, GroupLocks, Holders};
-use crate::base::{Instant, Result, join_all};
+use crate::base::{Instant, Result};
 use crate::context::lease::{Holding, LIFE};
 use crate::context::locks::{NoLock, Sharing};
 use crate::store::Tx;
@@ -34,7 +35,7 @@ impl GroupLocks {
             Some(holders) => self.got(group, call, holders),
             None => {
                 if !self.groups.borrow().contains_key(&**group) {
-                    self.calls.borrow_mut().update(call, |contention| contention.elsewhere.push(Rc::clone(group)));
+                    self.calls.borrow_mut().entry(call).or_default().elsewhere.push(Rc::clone(group));
                 }
             }
         }
@@ -127,12 +128,12 @@ impl GroupLocks {
 
     fn got(&self, group: &Rc<str>, call: u64, new: Holders) {
         self.takeovers.cancel(group);
-        self.groups.borrow_mut().update(Rc::clone(group), |holders| {
-            // A commit may have claimed the group meanwhile, through `keep`.
-            let (transaction, mut calls) = (holders.transaction, std::mem::take(&mut holders.calls));
-            calls.push(call);
-            *holders = Holders { transaction, calls, ..new };
-        });
+        let mut groups = self.groups.borrow_mut();
+        let holders = groups.entry(Rc::clone(group)).or_default();
+        // A commit may have claimed the group meanwhile, through `keep`.
+        let (transaction, mut calls) = (holders.transaction, std::mem::take(&mut holders.calls));
+        calls.push(call);
+        *holders = Holders { transaction, calls, ..new };
     }
 
     // ── heartbeats ──
@@ -171,7 +172,7 @@ impl GroupLocks {
     /// Records that the commit of a transaction deleted its leases.
     pub(crate) fn given_back(&self, transaction: u64) {
         let mut had_lease = false;
-        self.groups.borrow_mut().for_each(|holders| {
+        self.groups.borrow_mut().values_mut().for_each(|holders| {
             if holders.transaction == Some(transaction) && std::mem::take(&mut holders.has_lease) {
                 had_lease = true;
                 // Where the lease was the lock, calls that shared it have lost it too, and must request it again.

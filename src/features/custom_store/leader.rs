@@ -6,7 +6,7 @@ use futures_util::FutureExt;
 use futures_util::future::{join, join3, select};
 
 use super::poller::run_round;
-use crate::base::{Instant, clamp};
+use crate::base::Instant;
 use crate::runtime::core::Core;
 use crate::runtime::election::lead;
 use crate::runtime::store_poller::Job;
@@ -48,7 +48,7 @@ async fn run_job(core: &Weak<Core>, job: Job) {
             // After a close, the check at the top ends the loop.
             continue;
         }
-        let wait = round.again.map_or(LONGEST, |at| clamp(at - this.host.clock.now(), SHORTEST, LONGEST));
+        let wait = round.again.map_or(LONGEST, |at| (at - this.host.clock.now()).clamp(SHORTEST, LONGEST));
         let sleep = this.host.timer.sleep(wait);
         drop(this);
         select(sleep, woken).await;
@@ -63,7 +63,7 @@ async fn watch_breakers(core: &Weak<Core>) {
         };
         let woken = this.store_poller.wake.listen();
         let sleep = match trip(&this) {
-            Some(at) => this.host.timer.sleep(clamp(at - this.host.clock.now(), SHORTEST, LONGEST)),
+            Some(at) => this.host.timer.sleep((at - this.host.clock.now()).clamp(SHORTEST, LONGEST)),
             None => std::future::pending().boxed_local(),
         };
         drop(this);

@@ -8,11 +8,12 @@ pub(crate) mod next;
 
 use std::rc::{Rc, Weak};
 
+use futures_util::future::join_all;
 use futures_util::future::{Either, LocalBoxFuture, select};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 
-use crate::base::{EndpointId, Error, Instant, Result, join_all};
+use crate::base::{EndpointId, Error, Instant, Result};
 use crate::context::route::{Route, role_of};
 use crate::context::route_claims::ASK_AGAIN;
 use crate::model::{Report, SendResult, Services};

@@ -9,7 +9,6 @@ use uuid::Uuid;
 use super::delayed::select_delayed;
 use super::select::{Selection, select};
 use super::{Extent, Page};
-use crate::base::sort_by_key;
 use crate::model::{DelayedFilter, DelayedMessage, PendingFilter, PendingMessage, RowFilter, RowQuery};
 use crate::rules::by_key;
 use crate::rules::delayed::handoff::whole;
@@ -120,6 +119,7 @@ fn listed(work: &mut UnitOfWork<'_>, query: &PendingQuery) -> Outcome<Vec<Pendin
         found.extend(recall(work, id)?.is_none().then_some(message));
         Ok(())
     })?;
-    sort_by_key(&mut found, |message| message.due_at);
+    let due = |message: &PendingMessage| message.due_at.unwrap_or(f64::NEG_INFINITY);
+    found.sort_by(|one, other| due(one).total_cmp(&due(other)));
     Ok(found)
 }

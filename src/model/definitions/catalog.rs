@@ -2,12 +2,13 @@
 //!
 //! Each queue record carries the stamp of the definitions, so reading one shows whether a cached catalog is current.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
 use super::{PriorityRule, SentBy, Validation};
-use crate::base::{Error, ErrorCode, Map, Result, Value};
+use crate::base::{Error, ErrorCode, Result, Value};
 use crate::model::record::{self, Fields, Read, Unreadable};
 use crate::store::Key;
 
@@ -141,13 +142,13 @@ impl ServiceDefinition {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Catalog {
     pub(crate) stamp: u64,
-    pub(crate) message_types: Map<Rc<str>, MessageType>,
-    pub(crate) contracts: Map<Rc<str>, Contract>,
-    pub(crate) queues: Map<Rc<str>, QueueDefinition>,
-    pub(crate) services: Map<Rc<str>, ServiceDefinition>,
-    pub(crate) priorities: Map<Rc<str>, PriorityRule>,
-    queue_names: Map<u32, Rc<str>>,
-    service_names: Map<u32, Rc<str>>,
+    pub(crate) message_types: BTreeMap<Rc<str>, MessageType>,
+    pub(crate) contracts: BTreeMap<Rc<str>, Contract>,
+    pub(crate) queues: BTreeMap<Rc<str>, QueueDefinition>,
+    pub(crate) services: BTreeMap<Rc<str>, ServiceDefinition>,
+    pub(crate) priorities: BTreeMap<Rc<str>, PriorityRule>,
+    queue_names: BTreeMap<u32, Rc<str>>,
+    service_names: BTreeMap<u32, Rc<str>>,
     /// The service that was dropped last. It can still be found by number, because the same commit cleans up after it.
     dropped: Option<ServiceDefinition>,
 }

@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use super::envelope::{Acknowledgement, MessageEnvelope};
 use crate::base::ids::{is_id, text};
-use crate::base::{Body, LARGE_BODY, Part, Value, decimal};
+use crate::base::{Body, LARGE_BODY, Part, Value};
 use crate::model::definitions::check_name;
 use crate::model::message::{count, system};
 use crate::model::record::float;
@@ -46,7 +46,6 @@ impl GivenEnvelope {
         match fields.field("v").number() {
             Some(version) if version.total_cmp(&1.0).is_eq() => {}
             Some(version) => {
-                let version = decimal(version);
                 return Err(refusal("unknown version", format_args!("`v` is {version}, and this broker reads 1")));
             }
             None => return Err(malformed("v", "must be 1")),
@@ -210,7 +209,6 @@ fn malformed(field: &str, problem: &str) -> Refusal {
 const LONGEST_SHOWN: usize = 256;
 
 fn too_large(size: f64) -> Refusal {
-    let size = decimal(size);
     refusal(
         "too large",
         format_args!(

@@ -1,8 +1,10 @@
 //! Reads a batch of due messages from the built-in store, deletes them and dispatches them.
 
+use std::collections::BTreeMap;
+
 use super::dispatch::{body_lost, dispatch, fail, lane_of, leave};
 use super::runs::{delete_marked, marked_bodies};
-use crate::base::{EndpointId, Error, Instant, Map, Value};
+use crate::base::{EndpointId, Error, Instant, Value};
 use crate::model::delayed::run::{Mark, Run, read_ids};
 use crate::model::delayed::{due_at, marks_of};
 use crate::model::message::count;
@@ -30,7 +32,7 @@ pub(crate) struct Due {
     count: u64,
     bytes: f64,
     /// The last run of each sending endpoint.
-    sides: Map<EndpointId, RunKey>,
+    sides: BTreeMap<EndpointId, RunKey>,
     /// The lookups of the runs that have a key.
     lookups: Vec<Key>,
     /// The first and the last key.

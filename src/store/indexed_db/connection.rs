@@ -1,6 +1,7 @@
 //! A connection to a database, and what can happen to it.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::rc::Rc;
 
@@ -20,7 +21,6 @@ use super::watchdog::Watchdog;
 use super::{CloseReason, IndexedDbOptions};
 use crate::base::browser::close;
 use crate::base::error::Result;
-use crate::base::map::Map;
 
 /// What has become of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,7 +45,7 @@ pub(super) struct Connection {
     pub(super) commits_late: bool,
     arguments: TransactionArguments,
     /// Scopes that were used, as JavaScript takes them.
-    scopes: RefCell<Map<Vec<StoreName>, Array>>,
+    scopes: RefCell<BTreeMap<Vec<StoreName>, Array>>,
     fate: Rc<Cell<Fate>>,
     /// Owned here, so that they live as long as events may come.
     _on_version_change: Closure<dyn Fn(IdbVersionChangeEvent)>,

@@ -6,7 +6,6 @@ use web_sys::IdbTransaction;
 
 use super::super::failure::{connection_lost, outcome_unknown, refused};
 use crate::base::body::Value;
-use crate::base::browser::includes;
 use crate::base::error::{Error, ErrorCode};
 
 /// WebKit's error for running transactions when its network process dies. A committing one may have committed.
@@ -29,7 +28,7 @@ pub(super) enum ReadFailure {
 /// A missing file is a `NotReadableError` from Chromium 132 on, and a `NotFoundError` in 130 and 131. Older versions don't tell.
 pub(super) fn read_failure(error: &Error) -> Option<ReadFailure> {
     let Value(exception) = error.cause()?;
-    match (&*string(exception, "name"), includes(&string(exception, "message"), LARGE_VALUE)) {
+    match (&*string(exception, "name"), string(exception, "message").contains(LARGE_VALUE)) {
         ("NotReadableError", _) | ("NotFoundError", true) => Some(ReadFailure::Lost),
         (_, is_large) => is_large.then_some(ReadFailure::Doubtful),
     }
@@ -41,7 +40,7 @@ pub(super) fn from_exception(exception: JsValue) -> Error {
     let text = string(&exception, "message");
     let error = match name.as_str() {
         // Browsers disagree about the name, not about the words.
-        _ if includes(&text, "too large") || includes(&text, "out of memory") => {
+        _ if text.contains("too large") || text.contains("out of memory") => {
             Error::new(ErrorCode::MessageTooLarge, format!("The browser can't store a value of this size: {text}"))
         }
         "QuotaExceededError" => Error::new(
@@ -69,7 +68,7 @@ pub(super) fn from_opening(database: &str, exception: JsValue) -> Error {
     if error.code() != ErrorCode::StorageUnavailable {
         return error.with("name", database);
     }
-    let needs_reload = includes(&text, SERVER_LOST);
+    let needs_reload = text.contains(SERVER_LOST);
     let advice = if needs_reload {
         "Reload the page; what was stored is still there"
     } else {
@@ -155,7 +154,7 @@ pub(super) fn is_loss(exception: &JsValue) -> bool {
 /// Whether the exception says that the process behind the connection is gone.
 pub(super) fn is_server_gone(exception: &JsValue) -> bool {
     let text = string(exception, "message");
-    includes(&text, SERVER_DIED) || includes(&text, SERVER_LOST)
+    text.contains(SERVER_DIED) || text.contains(SERVER_LOST)
 }
 
 fn string(object: &JsValue, name: &str) -> String {

@@ -5,7 +5,6 @@ use wasm_bindgen::prelude::*;
 use web_sys::{IdbDatabase, IdbRequest, IdbTransaction};
 
 use super::super::{Durability, Mode};
-use crate::base::browser::includes;
 
 #[wasm_bindgen]
 extern "C" {
@@ -132,8 +131,8 @@ pub(super) fn commits_late() -> bool {
         .unwrap_or_default();
     // `InternalError` identifies Firefox even when its user agent is spoofed.
     has(&global, "InternalError")
-        || !includes(&agent, "AppleWebKit")
-        || (has(&global, "WorkerGlobalScope") && !includes(&agent, "Chrome"))
+        || !agent.contains("AppleWebKit")
+        || (has(&global, "WorkerGlobalScope") && !agent.contains("Chrome"))
 }
 
 fn set(object: &Object, name: &str, value: &JsValue) {

@@ -1,18 +1,20 @@
 //! The records of a memory store, and how to undo what was done to them.
 
-use super::super::{Change, Direction, Key, ORDER_INDEX_PATH, Range, Source, StoreName};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops;
+
+use super::super::{Bound, Change, Direction, Key, ORDER_INDEX_PATH, Range, Source, StoreName};
 use crate::base::body::Value;
 use crate::base::error::Result;
-use crate::base::map::Map;
 
 /// A record as it was before a write; `None` where there was none.
 pub(super) type Before = (StoreName, Key, Option<Value>);
 
 #[derive(Debug, Default)]
 pub(super) struct Tables {
-    stores: Map<StoreName, Map<Key, Value>>,
+    stores: BTreeMap<StoreName, BTreeMap<Key, Value>>,
     /// The index `order`: index keys and the primary keys of `messages`.
-    order: Map<(Key, Key), ()>,
+    order: BTreeMap<Key, BTreeSet<Key>>,
 }
 
 type Records<'a> = Box<dyn DoubleEndedIterator<Item = (&'a Key, &'a Value)> + 'a>;
@@ -57,11 +59,8 @@ impl Tables {
                 undo.push((store, key, before));
             }
             Change::DeleteRange(store, range) => {
-                let mut removed = Vec::new();
-                let take = |records: &mut Map<Key, Value>| {
-                    removed = records.take_between(|key| range.is_above(key), |key| range.is_below(key));
-                };
-                self.stores.update(store, take);
+                let Some(bounds) = bounds(&range) else { return };
+                let removed: Vec<_> = self.stores.entry(store).or_default().extract_if(bounds, |_, _| true).collect();
                 for (key, value) in removed {
                     self.file(store, &key, Some(&value), None);
                     undo.push((store, key, Some(value)));
@@ -82,45 +81,53 @@ impl Tables {
     }
 
     fn records<'a>(&'a self, source: Source, range: &Range) -> Records<'a> {
+        let Some(bounds) = bounds(range) else { return Box::new(std::iter::empty()) };
         match source {
             Source::Store(store) => {
-                let records = self.stores.get(&store);
-                let inside =
-                    records.map(|records| records.between(|key| range.is_above(key), |key| range.is_below(key)));
-                Box::new(inside.unwrap_or_default().iter().map(|(key, value)| (key, value)))
+                Box::new(self.stores.get(&store).map(|records| records.range(bounds)).unwrap_or_default())
             }
             Source::Order => {
-                let inside = self.order.between(|(index, _)| range.is_above(index), |(index, _)| range.is_below(index));
-                let record = |key| self.record(StoreName::Messages, key).map(|value| (key, value));
-                Box::new(inside.iter().filter_map(move |((_, key), ())| record(key)))
+                let keys = self.order.range(bounds).flat_map(|(_, keys)| keys);
+                Box::new(keys.filter_map(|key| Some((key, self.record(StoreName::Messages, key)?))))
             }
         }
     }
 
     /// Replaces or removes one record and returns the one that was there.
     fn set(&mut self, store: StoreName, key: &Key, value: Option<Value>) -> Option<Value> {
-        let after = value.clone();
-        let mut before = None;
-        let replace = |records: &mut Map<Key, Value>| {
-            before = match value {
-                Some(value) => records.insert(key.clone(), value),
-                None => records.remove(key),
-            };
+        let records = self.stores.entry(store).or_default();
+        let before = match &value {
+            Some(value) => records.insert(key.clone(), value.clone()),
+            None => records.remove(key),
         };
-        self.stores.update(store, replace);
-        self.file(store, key, before.as_ref(), after.as_ref());
+        self.file(store, key, before.as_ref(), value.as_ref());
         before
     }
 
     /// Keeps the index in step with a record.
     fn file(&mut self, store: StoreName, key: &Key, before: Option<&Value>, after: Option<&Value>) {
-        if let Some(entry) = before.and_then(|before| index_key(store, before)) {
-            self.order.remove(&(entry, key.clone()));
+        if let Some(entry) = before.and_then(|before| index_key(store, before))
+            && let Some(keys) = self.order.get_mut(&entry)
+        {
+            keys.remove(key);
+            if keys.is_empty() {
+                self.order.remove(&entry);
+            }
         }
         if let Some(entry) = after.and_then(|after| index_key(store, after)) {
-            self.order.insert((entry, key.clone()), ());
+            self.order.entry(entry).or_default().insert(key.clone());
         }
     }
+}
+
+/// A range as a `BTreeMap` takes it. `None` for an empty range, on which the map would panic.
+fn bounds(range: &Range) -> Option<(ops::Bound<&Key>, ops::Bound<&Key>)> {
+    let ends = [&range.lower, &range.upper].map(|bound| match bound {
+        Bound::Open => ops::Bound::Unbounded,
+        Bound::Including(key) => ops::Bound::Included(key),
+        Bound::Excluding(key) => ops::Bound::Excluded(key),
+    });
+    (!range.is_empty()).then(|| ends.into())
 }
 
 /// What the index `order` files a record under: nothing, unless all its fields are there.

@@ -1,6 +1,6 @@
 //! How long a conversation waits after its transport could not take a message.
 
-use crate::base::{Ids, clamp};
+use crate::base::Ids;
 
 /// The first and the longest wait, in milliseconds.
 const FIRST: f64 = 1_000.0;
@@ -14,7 +14,7 @@ const JITTER: f64 = 0.2;
 pub(crate) fn wait(ids: &dyn Ids, attempts: u64, asked: Option<f64>) -> f64 {
     if let Some(asked) = asked.filter(|asked| !asked.is_nan()) {
         // From the second failure on there is a minimum, so that asking for no wait can't cause a busy loop.
-        return clamp(asked, if attempts > 1 { FIRST } else { 0.0 }, LONGEST_ASKED);
+        return asked.clamp(if attempts > 1 { FIRST } else { 0.0 }, LONGEST_ASKED);
     }
     let doublings = i32::try_from(attempts.saturating_sub(1)).unwrap_or(i32::MAX).min(16);
     let length = (FIRST * 2.0_f64.powi(doublings)).min(LONGEST);

@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::{EndpointId, Error, ErrorCode, Instant, Role, sort_by_key};
+use crate::base::{EndpointId, Error, ErrorCode, Instant, Role};
 use crate::model::message::count;
 use crate::model::{Class, Conversation, History, MessageEnvelope, OutgoingEntry, Services};
 use crate::rules::message_reader::{copy_row, missing, read_sent};
@@ -168,12 +168,12 @@ impl Pick {
         if is_missing {
             return Err(Interrupt::NeedsRead);
         }
-        sort_by_key(&mut found, |entry: &OutgoingEntry| entry.side);
+        found.sort_by_key(|entry| entry.side);
         found.dedup_by_key(|entry| entry.side);
         let now = work.now;
         found.retain(|entry| !self.except.contains(&entry.side));
-        let rank = |entry: &OutgoingEntry| (10.0 - level(entry, now), entry.time, entry.side);
-        sort_by_key(&mut found, rank);
+        // Stable, so entries of one level and time stay in the order of their endpoints.
+        found.sort_by(|one, other| level(other, now).total_cmp(&level(one, now)).then(one.time.total_cmp(&other.time)));
         Ok(found)
     }
 

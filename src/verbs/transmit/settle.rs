@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use super::backoff;
 use crate::base::ids::{is_id, text};
-use crate::base::{EndpointId, Role, Value, clamp, decimal};
+use crate::base::{EndpointId, Role, Value};
 use crate::model::message::system;
 use crate::model::{
     Class, Conversation, FIRST_QUEUE, FailedAt, NEVER, Refusal, Reply, Report, Row, SendResult, State, Thrown,
@@ -154,7 +154,7 @@ fn pin(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, from: Option<
 /// The transport has accepted the message. It is offered again unless it is acknowledged within `again` milliseconds.
 fn accept(work: &UnitOfWork<'_>, conversation: &mut Conversation, role: Role, number: u64, again: f64) {
     let Some(outgoing) = conversation.side_mut(role).as_mut().and_then(|side| side.outgoing.as_mut()) else { return };
-    let at = work.now + if again.is_nan() { OFFER_AGAIN } else { clamp(again, SOONEST, LATEST) };
+    let at = work.now + if again.is_nan() { OFFER_AGAIN } else { again.clamp(SOONEST, LATEST) };
     outgoing.accepted = outgoing.accepted.max(number + 1);
     outgoing.offer_again_at = Some(outgoing.offer_again_at.map_or(at, |other| other.min(at)));
     (outgoing.attempts, outgoing.retry_at, outgoing.reason) = (0, None, "".into());
@@ -231,7 +231,7 @@ fn refuse(
         error: Thrown {
             name: "Refused".into(),
             message: Rc::clone(&refusal.description),
-            code: Some(decimal(refusal.code).into()),
+            code: Some(refusal.code.to_string().into()),
         },
         stack: "".into(),
         endpoint: Rc::clone(&work.context.host.name),
