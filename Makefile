@@ -22,7 +22,7 @@ export QUICK
 WASM32 := wasm32-unknown-unknown
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 WASM := pkg/wasm/pocket_broker_bg.wasm
-TRIMMED := $(TARGET)/trimmed/pocket_broker_bg.wasm
+BOUND := $(TARGET)/bindgen/pocket_broker_bg.wasm
 DIST := pkg/dist/index.js
 
 # Folders are among the sources because a deleted file changes nothing else.
@@ -32,11 +32,6 @@ TS_SOURCES := $(wildcard pkg/*.mjs pkg/package.json pkg/package-lock.json pkg/ts
 # What rustc's wasm32-unknown-unknown and wasm-bindgen use by themselves, in every browser since 2022; wasm-opt is to add no more.
 WASM_FEATURES := mutable-globals sign-ext nontrapping-float-to-int bulk-memory multivalue reference-types
 WASM_OPT := pkg/node_modules/.bin/wasm-opt $(WASM_FEATURES:%=--enable-%)
-# Inlining and merging make the file smaller, but its gzip larger. The lowest KiB of the memory is the far end of the stack.
-WASM_PASSES := -Oz --one-caller-inline-max-function-size 20 --skip-pass=merge-similar-functions --skip-pass=local-cse --skip-pass=memory-packing --low-memory-unused
-# For gzip: small stack frames repeat their offsets, one `memory.copy` is shorter than a row of loads and stores, and a repeated
-# expression costs less than a local. The browser's compiler shares and hoists expressions by itself.
-LLVM_ARGS := -inline-max-stacksize=16 -max-store-memcpy=1 -max-store-memmove=1 -disable-machine-cse -disable-machine-licm
 # Panic locations of dependencies are absolute paths, which would publish the builder's home directory.
 REMAP = --remap-path-prefix=$(CARGO_BIN:/bin=)=cargo --remap-path-prefix=$(shell PATH="$(PATH)" rustc --print sysroot 2>/dev/null)=rust
 
@@ -57,17 +52,16 @@ build: $(DIST) ## the wasm and the npm package, in pkg/
 
 # The package says itself where its wasm is (pkg/src/wasm/load.ts): a second place in the glue would make bundlers copy the file twice.
 # Cargo does no link-time optimization while it also builds the rlib, so this asks for the cdylib alone.
-$(WASM): $(RUST_SOURCES) pkg/trim-wasm.mjs pkg/order-wasm.mjs
+$(WASM): $(RUST_SOURCES) pkg/order-wasm.mjs
 	@.ci/tools wasm-target wasm-bindgen npm-pkg
-	RUSTFLAGS="$(RUSTFLAGS) $(REMAP)" cargo rustc --locked --lib --crate-type cdylib --profile npm --target $(WASM32) -- $(LLVM_ARGS:%=-Cllvm-args=%)
+	RUSTFLAGS="$(RUSTFLAGS) $(REMAP)" cargo rustc --locked --lib --crate-type cdylib --profile npm --target $(WASM32)
 	wasm-bindgen --target web --no-typescript --omit-default-module-path --remove-producers-section --out-dir $(TARGET)/bindgen \
 		$(TARGET)/$(WASM32)/npm/pocket_broker.wasm
-	node pkg/trim-wasm.mjs $(TARGET)/bindgen $(TARGET)/trimmed
-	$(WASM_OPT) $(WASM_PASSES) --strip-debug --strip-producers --strip-target-features $(TRIMMED) -o $(TRIMMED)
-	node pkg/order-wasm.mjs $(TRIMMED)
+	$(WASM_OPT) -Oz --strip-debug --strip-producers --strip-target-features $(BOUND) -o $(BOUND)
+	node pkg/order-wasm.mjs $(BOUND)
 	mkdir -p pkg/wasm
-	cp $(TARGET)/trimmed/pocket_broker.js pkg/wasm/
-	$(WASM_OPT) --reorder-functions-by-name --strip-debug $(TRIMMED) -o $@
+	cp $(TARGET)/bindgen/pocket_broker.js pkg/wasm/
+	$(WASM_OPT) --reorder-functions-by-name --strip-debug $(BOUND) -o $@
 
 $(DIST): $(WASM) $(TS_SOURCES)
 	@.ci/tools npm-pkg

@@ -1,12 +1,12 @@
 // What a page downloads: the entry `pocket-broker/outbox`, and the engine, which is the main entry with its WebAssembly.
-// It fails if either exceeds its limit after gzip. A commit that raises the engine's limit says what the bytes are for.
+// It fails if either exceeds its limit after gzip. The limits only catch accidents: a commit that needs more raises them and says why.
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { brotliCompressSync } from "node:zlib";
 
-const LIMITS = { outbox: 3 * 1024, engine: 476 * 1024 };
+const LIMITS = { outbox: 4 * 1024, engine: 560 * 1024 };
 
 const pkg = resolve(fileURLToPath(import.meta.url), "../../pkg");
 

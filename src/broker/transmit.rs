@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use futures_util::future::join_all;
 use futures_util::future::{Either, select};
+use serde::Serialize;
 
 use super::Broker;
 use crate::base::{Error, ErrorCode, Result};
@@ -20,7 +21,7 @@ use crate::verbs::Verb;
 const PING_INTERVAL: f64 = 1_000.0;
 
 /// The result of [`Broker::transmit`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Transmitted {
     /// Messages that left the transmission queue or were accepted by a transport.
     pub sent: u64,

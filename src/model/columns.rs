@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use num_traits::ToPrimitive;
+use serde::Serialize;
 use uuid::Uuid;
 
 use crate::base::{Body, Part, Value};
@@ -11,7 +12,8 @@ use crate::model::message::{RUN_BYTES, RUN_ROWS, Row, count};
 use crate::model::record::{self, Fields, Read, Unreadable};
 
 /// One value for all rows, or one each.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[serde(untagged)]
 pub(crate) enum Column<T> {
     Same(T),
     Each(Vec<T>),

@@ -2,6 +2,8 @@
 
 use std::rc::Rc;
 
+use serde::Serialize;
+
 use crate::base::{Error, ErrorCode, Instant, Value};
 use crate::model::lane::LaneKey;
 use crate::model::notification::Failed;
@@ -154,7 +156,7 @@ pub struct Failure {
 }
 
 /// What was thrown.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Thrown {
     /// The name of its class.
     pub name: Rc<str>,

@@ -4,6 +4,8 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
+use serde::{Deserialize, Serialize};
+
 use crate::base::{Instant, Value};
 use crate::model::failure::{Recovered, Thrown};
 
@@ -152,7 +154,8 @@ pub struct ElectionMessage {
 }
 
 /// The kinds of [`ElectionMessage`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "lowercase")]
 pub enum RoleKind {
     /// The leader's page is hidden, so a visible candidate may ask for the role.
     Hidden,
@@ -197,7 +200,7 @@ pub struct Failed {
 }
 
 /// A failure that no message caused.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Critical {
     /// What was being done.
     pub source: Rc<str>,

@@ -10,6 +10,8 @@
 
 use std::rc::Rc;
 
+use serde::Deserialize;
+
 use crate::base::ids::is_id;
 use crate::base::{Decoded, EndpointId, Error, Instant, Part, Result, Value};
 use crate::model::delayed::store::DelayedMessage;
@@ -18,7 +20,8 @@ use crate::model::rows::Rows;
 use crate::store::{Key, Range};
 
 /// Selects pending messages. An absent field matches every message.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
 pub struct PendingFilter {
     /// Those that were enqueued with this key.
     pub key: Option<Rc<str>>,

@@ -4,6 +4,7 @@ use std::ops::Deref;
 use std::rc::Rc;
 
 use num_traits::ToPrimitive;
+use serde::Deserialize;
 
 use crate::base::{Error, Result};
 use crate::model::lane::LaneRecord;
@@ -12,7 +13,8 @@ use crate::model::record::float;
 use crate::store::Direction;
 
 /// Selects rows. An absent field matches every row.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
 pub struct RowFilter {
     /// Any of these.
     pub status: Option<Vec<f64>>,

@@ -2,9 +2,12 @@
 
 use std::cell::Cell;
 
+use serde::Serialize;
+
 /// What a broker has done since it was opened, counted at the commit. A transaction counts for the broker that began
 /// it. Background work, such as polling, counts for every open broker of the context.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Counts {
     /// Messages of SEND.
     pub sends: u64,

@@ -21,6 +21,7 @@ pub use schema::{ORDER_INDEX, ORDER_INDEX_PATH, StoreName, VERSION};
 pub use transact::{Tx, transact};
 
 use futures_util::future::LocalBoxFuture;
+use serde::Deserialize;
 
 use crate::base::body::Value;
 use crate::base::error::Result;
@@ -40,7 +41,8 @@ pub enum Mode {
 }
 
 /// What a commit waits for.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub enum Durability {
     /// The disk: a crash of the whole machine loses nothing.
     #[default]

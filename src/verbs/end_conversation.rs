@@ -2,6 +2,8 @@
 
 use std::rc::Rc;
 
+use serde::{Deserialize, Serialize};
+
 use crate::base::{Body, EndpointId, Error, Result, Role};
 use crate::model::message::{self, system};
 use crate::model::{Class, Conversation, Due, EndpointRecord, Row, State};
@@ -20,7 +22,8 @@ use crate::work::{Outcome, UnitOfWork};
 const MAX_DESCRIPTION: usize = 3_000;
 
 /// The options of END.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
 pub struct EndOptions {
     /// `WITH ERROR`.
     pub error: Option<EndError>,
@@ -31,7 +34,7 @@ pub struct EndOptions {
 }
 
 /// `WITH ERROR = code DESCRIPTION = description`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Deserialize)]
 pub struct EndError {
     /// A whole number above 0. NaN means that it is missing.
     pub code: f64,
@@ -40,7 +43,7 @@ pub struct EndError {
 }
 
 /// What END discarded unread, and what it archived.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct EndResult {
     /// Rows that had not been received.
     pub discarded: u64,

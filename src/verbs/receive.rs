@@ -2,6 +2,8 @@
 
 use std::rc::Rc;
 
+use serde::Deserialize;
+
 use crate::base::{Error, Result};
 use crate::model::{History, QueueDefinition, Rows};
 use crate::rules::consume::Consume;
@@ -11,7 +13,8 @@ use crate::verbs::receive_selection::select;
 use crate::work::{ChangeSet, Outcome, UnitOfWork};
 
 /// The options of RECEIVE.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
 pub struct ReceiveOptions {
     /// `TOP`: the most rows to return, whatever their size; a whole number from 1.
     /// Default: all that the group has ready, up to 10 000 rows and 64 MiB.

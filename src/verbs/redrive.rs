@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use num_traits::ToPrimitive;
+use serde::Deserialize;
 
 use crate::base::ids::text;
 use crate::base::{Decoded, Role};
@@ -22,7 +23,8 @@ const PAGE: u32 = 256;
 pub(crate) type From = (u32, Option<Key>);
 
 /// Selects messages of the error queue.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
 pub struct FailedFilter {
     /// The message with this id.
     pub message_id: Option<Rc<str>>,

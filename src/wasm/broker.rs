@@ -2,15 +2,15 @@
 
 use std::rc::Rc;
 
-use js_sys::{Function, Promise, Reflect};
+use js_sys::{Function, Promise};
 use wasm_bindgen::prelude::*;
 
-use super::delayed_store::GivenStore;
-use super::error::{promise, to_js};
+use super::convert::{read, read_or_default, write};
+use super::error::{checked, promise, to_js};
 use super::registry::{self, Callbacks, Member};
-use super::settings::{Given, GivenClock, Settings};
+use super::settings::{Given, Settings};
 use super::transaction::RawTransaction;
-use super::{BrowserBroker, definitions, given, input, output};
+use super::{BrowserBroker, input, output};
 use crate::features::views::{Extent, QueryResult, View};
 use crate::model::Thrown;
 use crate::verbs::Verb;
@@ -37,10 +37,15 @@ impl RawBroker {
         let member = Rc::clone(&self.member);
         promise(async move {
             let extent = if all { Extent::All } else { Extent::Page };
-            let result = member.see(&view, input::position(&token).as_deref(), extent).await?;
-            Ok(output::result(Some(&view), &result))
+            let result = member.see(&view, position(&token)?.as_deref(), extent).await?;
+            output::result(Some(&view), &result)
         })
     }
+}
+
+/// Reads a page token: the `next` of the previous page.
+fn position(token: &JsValue) -> crate::base::Result<Option<Vec<f64>>> {
+    read(token, "token")
 }
 
 #[wasm_bindgen]
@@ -48,10 +53,7 @@ impl RawBroker {
     /// Opens a broker. `on_notification` receives the notifications of commits; `on_close`, once, the reason for closing.
     pub fn open(name: String, options: JsValue, on_notification: Function, on_close: Function) -> Promise {
         promise(async move {
-            let clock = GivenClock { now: given::method(&options, "now"), sleep: given::method(&options, "sleep") };
-            let store = Reflect::get(&options, &"store".into()).ok().filter(JsValue::is_object).map(GivenStore);
-            let given = Given { clock, store, codec: input::field(&options, "codec") };
-            let settings = Settings::read(&options);
+            let (settings, given) = (read_or_default::<Settings>(&options, "options")?, Given::read(&options)?);
             let member = registry::join(&name, &settings, given, Callbacks { on_notification, on_close }).await?;
             Ok(Self { member }.into())
         })
@@ -90,15 +92,16 @@ impl RawBroker {
 
     /// Adds definitions.
     pub fn define(&self, definitions: JsValue) -> Promise {
-        let queues = input::field(&definitions, "queues").items();
-        let limits = queues.iter().map(|queue| input::queue_limits(&queue.item(1).0)).collect();
-        self.verb(Verb::Define(definitions::all(&definitions), limits))
+        checked(|| Ok(self.verb(input::define(&definitions)?)))
     }
 
     /// ALTER QUEUE.
     #[wasm_bindgen(js_name = alterQueue)]
     pub fn alter_queue(&self, name: String, options: JsValue) -> Promise {
-        self.verb(Verb::AlterQueue(name.into(), definitions::queue(&options), input::queue_limits(&options)))
+        checked(|| {
+            let limits = read_or_default(&options, "options")?;
+            Ok(self.verb(Verb::AlterQueue(name.into(), read_or_default(&options, "options")?, limits)))
+        })
     }
 
     /// DROP QUEUE.
@@ -110,7 +113,7 @@ impl RawBroker {
     /// ALTER SERVICE.
     #[wasm_bindgen(js_name = alterService)]
     pub fn alter_service(&self, name: String, change: JsValue) -> Promise {
-        self.verb(Verb::AlterService(name.into(), input::service_change(&change)))
+        checked(|| Ok(self.verb(Verb::AlterService(name.into(), read_or_default(&change, "change")?))))
     }
 
     /// DROP SERVICE.
@@ -121,14 +124,19 @@ impl RawBroker {
 
     /// The rows of a queue; without one, of all error queues.
     pub fn select(&self, queue: Option<String>, filter: JsValue, token: JsValue, all: bool) -> Promise {
-        let filter = input::row_filter(&filter);
-        let view = queue.map(|queue| View::Select(queue.into(), filter.clone()));
-        self.see(view.unwrap_or(View::SelectFailed(filter)), token, all)
+        checked(|| {
+            let query = input::row_query(&filter)?;
+            let view = match queue {
+                Some(queue) => View::Select(queue.into(), query),
+                None => View::SelectFailed(query),
+            };
+            Ok(self.see(view, token, all))
+        })
     }
 
     /// How many rows `select` would return.
     pub fn count(&self, queue: String, filter: JsValue) -> Promise {
-        self.see(View::Count(queue.into(), input::row_filter(&filter)), JsValue::NULL, true)
+        checked(|| Ok(self.see(View::Count(queue.into(), input::row_query(&filter)?), JsValue::NULL, true)))
     }
 
     /// The messages of a queue that are not done.
@@ -136,9 +144,9 @@ impl RawBroker {
         let member = Rc::clone(&self.member);
         promise(async move {
             let extent = if all { Extent::All } else { Extent::Page };
-            let (filter, position) = (input::pending_filter(&filter), input::position(&token));
+            let (filter, position) = (read_or_default(&filter, "filter")?, position(&token)?);
             let page = member.pending(&queue, &filter, position.as_deref(), extent).await?;
-            Ok(output::result(None, &QueryResult::Pending(page)))
+            output::result(None, &QueryResult::Pending(page))
         })
     }
 
@@ -147,12 +155,12 @@ impl RawBroker {
     pub fn change_pending(&self, queue: String, filter: JsValue, retry: bool) -> Promise {
         let member = Rc::clone(&self.member);
         promise(async move {
-            let filter = input::pending_filter(&filter);
+            let filter = read_or_default(&filter, "filter")?;
             let count = match retry {
                 true => member.retry_now(&queue, &filter).await?,
                 false => member.cancel_pending(&queue, &filter).await?,
             };
-            Ok(crate::model::record::value(count).0)
+            write(&count)
         })
     }
 
@@ -168,12 +176,12 @@ impl RawBroker {
 
     /// Endpoints of conversations.
     pub fn conversations(&self, filter: JsValue, token: JsValue, all: bool) -> Promise {
-        self.see(View::Conversations(input::endpoint_filter(&filter)), token, all)
+        checked(|| Ok(self.see(View::Conversations(read_or_default(&filter, "filter")?), token, all)))
     }
 
     /// Conversation groups.
     pub fn groups(&self, filter: JsValue, token: JsValue, all: bool) -> Promise {
-        self.see(View::Groups(input::text(&filter, "service")), token, all)
+        checked(|| Ok(self.see(View::Groups(input::selection(&filter)?.service), token, all)))
     }
 
     /// One endpoint, or null.
@@ -184,12 +192,12 @@ impl RawBroker {
     /// The messages that wait to be transmitted.
     #[wasm_bindgen(js_name = transmissionQueue)]
     pub fn transmission_queue(&self, filter: JsValue, token: JsValue, all: bool) -> Promise {
-        self.see(View::TransmissionQueue(input::text(&filter, "conversation")), token, all)
+        checked(|| Ok(self.see(View::TransmissionQueue(input::selection(&filter)?.conversation), token, all)))
     }
 
     /// The archived rows.
     pub fn archive(&self, filter: JsValue, token: JsValue, all: bool) -> Promise {
-        self.see(View::Archive(input::row_filter(&filter)), token, all)
+        checked(|| Ok(self.see(View::Archive(input::row_query(&filter)?), token, all)))
     }
 
     /// Deletes what was archived before a time.
@@ -200,7 +208,7 @@ impl RawBroker {
 
     /// The delayed messages.
     pub fn delayed(&self, filter: JsValue, token: JsValue, all: bool) -> Promise {
-        self.see(View::Delayed(input::delayed_filter(&filter)), token, all)
+        checked(|| Ok(self.see(View::Delayed(read_or_default(&filter, "filter")?), token, all)))
     }
 
     /// How many messages are delayed.
@@ -226,8 +234,8 @@ impl RawBroker {
     pub fn redrive(&self, filter: JsValue, discard: bool) -> Promise {
         let member = Rc::clone(&self.member);
         promise(async move {
-            let count = member.redrive(&input::failed_filter(&filter), input::text(&filter, "key"), discard).await?;
-            Ok(crate::model::record::value(count).0)
+            let key = input::selection(&filter)?.key;
+            write(&member.redrive(&read_or_default(&filter, "filter")?, key, discard).await?)
         })
     }
 
@@ -245,7 +253,7 @@ impl RawBroker {
     /// Processes everything that is due now. Resolves to the number of messages that this moved.
     pub fn poll(&self) -> Promise {
         let member = Rc::clone(&self.member);
-        promise(async move { Ok(crate::model::record::value(member.poll().await?).0) })
+        promise(async move { write(&member.poll().await?) })
     }
 
     /// Begins a transaction.

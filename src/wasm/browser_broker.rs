@@ -36,7 +36,7 @@ impl BrowserBroker {
         let listeners = Rc::<Listeners>::default();
         let weak = Rc::downgrade(&listeners);
         let on_notification = function(move |notification| {
-            let queues = notification::touched(&notification);
+            let queues = notification::from_js(&notification).unwrap_or_default().queues;
             let Some(listeners) = weak.upgrade().filter(|_| !queues.is_empty()) else { return };
             let listeners = listeners.borrow().clone();
             // In a separate task, so that no application code runs inside a commit.

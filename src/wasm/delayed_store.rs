@@ -4,9 +4,14 @@ use std::rc::Rc;
 
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
-use wasm_bindgen::prelude::*;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use wasm_bindgen::JsValue;
 
-use super::{given, input, output};
+use super::convert::{Opaque, read, write};
+use super::given::{self, Rejection};
+use super::input;
+use super::rows::RawDelayed;
 use crate::base::{Error, ErrorCode, Result, Value};
 use crate::model::{DelayedFilter, DelayedMessage, DelayedMessageStore, Fetched, TransactionMode};
 
@@ -15,67 +20,60 @@ use crate::model::{DelayedFilter, DelayedMessage, DelayedMessageStore, Fetched, 
 pub(super) struct GivenStore(pub(super) JsValue);
 
 impl GivenStore {
-    /// Calls a method. `None`: the store does not have it.
-    fn call(&self, method: &'static str, arguments: &[JsValue]) -> LocalBoxFuture<'static, Result<Option<JsValue>>> {
-        let call = given::call(&self.0, method, arguments);
-        async move { call.await.map_err(|thrown| failed(method, &thrown)) }.boxed_local()
-    }
-
-    fn call_and_read<T: 'static>(
+    /// Calls a method and reads its result. A method that the store lacks gives undefined.
+    fn call<T: DeserializeOwned>(
         &self,
         method: &'static str,
         arguments: &[JsValue],
-        read: impl FnOnce(JsValue) -> T + 'static,
     ) -> LocalBoxFuture<'static, Result<T>> {
-        let call = self.call(method, arguments);
-        async move { Ok(read(call.await?.unwrap_or_default())) }.boxed_local()
+        let call = given::call(&self.0, method, arguments);
+        async move { read(&call.await.map_err(|rejection| failed(method, rejection))?.unwrap_or_default(), method) }
+            .boxed_local()
     }
 }
 
-/// The error for a call that the wrapper rejected with `thrown`.
-fn failed(method: &'static str, thrown: &JsValue) -> Error {
-    let problem = input::field(thrown, "message").text().filter(|problem| !problem.is_empty());
-    let problem = problem.unwrap_or_else(|| "it gave no reason".to_owned());
+fn failed(method: &'static str, Rejection { message, unrecoverable, cause }: Rejection) -> Error {
+    let problem = if message.is_empty() { "it gave no reason" } else { &message };
     let text = format!("The delayed message store has failed in `{method}`: {problem}");
-    let error = Error::new(ErrorCode::DelayedStoreFailed, text).with("method", method);
-    let error = error.caused_by(input::field(thrown, "cause"));
-    if input::flag(thrown, "unrecoverable") == Some(true) { error.with("unrecoverable", true) } else { error }
+    let error = Error::new(ErrorCode::DelayedStoreFailed, text).with("method", method).caused_by(cause.into());
+    if unrecoverable { error.with("unrecoverable", true) } else { error }
 }
 
 fn raw(message: &DelayedMessage) -> JsValue {
-    output::delayed(message).0
+    // It holds no `u64`, so writing cannot fail.
+    write(&RawDelayed::from(message)).unwrap_or_default()
 }
 
-/// Reads a message that the wrapper has checked.
-fn message(given: &JsValue) -> DelayedMessage {
-    let text = |name: &'static str| input::text(given, name).unwrap_or_default();
-    let headers = input::field(given, "headers");
-    let mut properties = Vec::new();
-    let mut texts = input::field(given, "properties").items().into_iter().filter_map(|text| text.text());
-    while let (Some(name), Some(value)) = (texts.next(), texts.next()) {
-        properties.push((Rc::from(name), Rc::from(value)));
-    }
-    DelayedMessage {
-        message_id: text("messageId"),
-        destination: text("destination"),
-        time: input::number(given, "time").unwrap_or(f64::NAN),
-        headers: (!headers.is_null() && !headers.is_undefined()).then(|| headers.into()),
-        properties,
-        body: input::body_of(given),
-        number_of_retries: input::whole(given, "retries").unwrap_or_default(),
-    }
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct RawGivenDelayed {
+    message_id: Rc<str>,
+    destination: Rc<str>,
+    time: f64,
+    headers: Option<Opaque>,
+    properties: Vec<(Rc<str>, Rc<str>)>,
+    retries: u64,
 }
 
-fn fetched(given: &JsValue) -> Fetched {
-    if given.is_null() || given.is_undefined() {
-        return Fetched::Nothing;
+fn message(given: &Opaque) -> Result<DelayedMessage> {
+    let RawGivenDelayed { message_id, destination, time, headers, properties, retries } = read(&given.0, "message")?;
+    let (headers, body) = (headers.map(|headers| Value::from(headers).into()), input::body_of(&given.0, "message")?);
+    Ok(DelayedMessage { message_id, destination, time, headers, properties, body, number_of_retries: retries })
+}
+
+fn fetched(given: Option<Opaque>) -> Result<Fetched> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct RawFetched {
+        message_id: Option<Rc<str>>,
+        problem: Option<Rc<str>>,
     }
-    match input::text(given, "problem") {
-        Some(problem) => {
-            Fetched::Unreadable { raw: input::body_of(given), message_id: input::text(given, "messageId"), problem }
-        }
-        None => Fetched::Message(message(given)),
-    }
+    let Some(given) = given else { return Ok(Fetched::Nothing) };
+    let RawFetched { message_id, problem } = read(&given.0, "message")?;
+    Ok(match problem {
+        Some(problem) => Fetched::Unreadable { raw: input::body_of(&given.0, "message")?, message_id, problem },
+        None => Fetched::Message(message(&given)?),
+    })
 }
 
 impl DelayedMessageStore for GivenStore {
@@ -85,19 +83,19 @@ impl DelayedMessageStore for GivenStore {
         mode: TransactionMode,
         instance_id: &str,
     ) -> LocalBoxFuture<'static, Result<()>> {
-        self.call_and_read("setupInfrastructure", &[endpoint_name.into(), mode.name().into(), instance_id.into()], drop)
+        self.call("setupInfrastructure", &[endpoint_name.into(), mode.name().into(), instance_id.into()])
     }
 
     fn initialize(&self, endpoint_name: &str, mode: TransactionMode) -> LocalBoxFuture<'static, Result<()>> {
-        self.call_and_read("initialize", &[endpoint_name.into(), mode.name().into()], drop)
+        self.call("initialize", &[endpoint_name.into(), mode.name().into()])
     }
 
     fn store(&self, message: DelayedMessage) -> LocalBoxFuture<'static, Result<bool>> {
-        self.call_and_read("store", &[raw(&message)], |answer| answer.is_truthy())
+        self.call("store", &[raw(&message)])
     }
 
     fn remove(&self, message: DelayedMessage) -> LocalBoxFuture<'static, Result<bool>> {
-        self.call_and_read("remove", &[raw(&message)], |answer| answer.is_truthy())
+        self.call("remove", &[raw(&message)])
     }
 
     fn increment_failure_count(
@@ -105,30 +103,25 @@ impl DelayedMessageStore for GivenStore {
         message: DelayedMessage,
         next_attempt: f64,
     ) -> LocalBoxFuture<'static, Result<bool>> {
-        self.call_and_read("incrementFailureCount", &[raw(&message), next_attempt.into()], |answer| answer.is_truthy())
+        self.call("incrementFailureCount", &[raw(&message), next_attempt.into()])
     }
 
     fn next(&self) -> LocalBoxFuture<'static, Result<Option<f64>>> {
-        self.call_and_read("next", &[], |answer| answer.as_f64())
+        self.call("next", &[])
     }
 
     fn fetch_next_due_timeout(&self, at: f64) -> LocalBoxFuture<'static, Result<Fetched>> {
-        self.call_and_read("fetchNextDueTimeout", &[at.into()], |answer| fetched(&answer))
+        self.call("fetchNextDueTimeout", &[at.into()]).map(|given| fetched(given?)).boxed_local()
     }
 
     fn release(&self, message: DelayedMessage) -> LocalBoxFuture<'static, Result<()>> {
-        self.call_and_read("release", &[raw(&message)], drop)
+        self.call("release", &[raw(&message)])
     }
 
     fn select(&self, filter: &DelayedFilter) -> LocalBoxFuture<'static, Result<Option<Vec<DelayedMessage>>>> {
-        let optional = |number: Option<f64>| number.map_or(JsValue::UNDEFINED, JsValue::from);
-        let destination = filter.destination.as_deref().map_or(JsValue::UNDEFINED, JsValue::from);
-        let call = self.call("select", &[destination, optional(filter.before), optional(filter.limit)]);
-        async move {
-            let rows = call.await?;
-            Ok(rows.map(|rows| Value(rows).items().iter().map(|row| message(&row.0)).collect()))
-        }
-        .boxed_local()
+        let arguments = [filter.destination.as_deref().into(), filter.before.into(), filter.limit.into()];
+        let call = self.call::<Option<Vec<Opaque>>>("select", &arguments);
+        async move { call.await?.map(|rows| rows.iter().map(message).collect()).transpose() }.boxed_local()
     }
 
     fn can_select(&self) -> bool {
@@ -136,11 +129,6 @@ impl DelayedMessageStore for GivenStore {
     }
 
     fn count(&self) -> LocalBoxFuture<'static, Result<Option<u64>>> {
-        let call = self.call("count", &[]);
-        async move {
-            let count = call.await?.map(|count| count.as_f64());
-            Ok(count.map(|count| count.and_then(|count| num_traits::ToPrimitive::to_u64(&count)).unwrap_or_default()))
-        }
-        .boxed_local()
+        self.call("count", &[])
     }
 }

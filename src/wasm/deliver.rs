@@ -3,14 +3,15 @@
 use std::rc::Rc;
 
 use js_sys::{Array, Promise};
+use serde::{Deserialize, Serialize};
 use wasm_bindgen::prelude::*;
 
 use super::broker::RawBroker;
-use super::error::promise;
-use super::input::{self, field, number, text};
-use super::transport::envelope;
-use crate::base::Value;
-use crate::model::record::float;
+use super::convert::{Opaque, read, write};
+use super::error::{checked, promise};
+use super::input;
+use super::transport::RawEnvelope;
+use crate::base::Result;
 use crate::model::transmission::inbound::GivenBody;
 use crate::model::{Acknowledgement, GivenEnvelope};
 use crate::verbs::{DeliverContext, Delivery};
@@ -20,57 +21,78 @@ impl RawBroker {
     /// Accepts envelopes from a remote broker. `from` is that broker, if the transport has authenticated it. `via`
     /// names the routes of the delivering transport.
     pub fn deliver(&self, envelopes: &Array, from: Option<String>, via: Option<Array>) -> Promise {
-        let (member, given) = (Rc::clone(&self.member), envelopes.iter().map(|envelope| given(&envelope)).collect());
-        let context = DeliverContext { from: from.map(Into::into), via: via.map(|via| input::names(&via)) };
-        promise(async move { Ok(deliveries(&member.deliver(given, context).await?)) })
+        checked(|| {
+            let given = envelopes.iter().map(|envelope| given(&envelope)).collect::<Result<_>>()?;
+            let via = via.map(|via| read(&via, "via")).transpose()?;
+            let (member, context) = (Rc::clone(&self.member), DeliverContext { from: from.map(Into::into), via });
+            Ok(promise(async move {
+                let deliveries = member.deliver(given, context).await?;
+                write(&deliveries.iter().map(RawDelivery::from).collect::<Vec<_>>())
+            }))
+        })
     }
 }
 
-/// Reads an envelope: its raw fields, and the package's verdict on its body.
-fn given(envelope: &JsValue) -> GivenEnvelope {
-    let problem = || text(envelope, "problem").unwrap_or_else(|| Rc::from("it can't be read"));
-    let body = match text(envelope, "verdict").as_deref() {
-        Some("fine") => GivenBody::Fine(input::body_of(envelope)),
-        Some("large") => GivenBody::TooLarge(number(envelope, "size").unwrap_or(f64::INFINITY)),
-        Some("invalid") => GivenBody::Invalid(problem()),
-        Some("unchecked") => GivenBody::Unchecked(problem()),
-        _ => GivenBody::Malformed(problem()),
+/// An envelope's fields as the remote broker sent them, and the package's verdict on its body.
+#[derive(Deserialize)]
+struct RawGivenEnvelope {
+    fields: Opaque,
+    verdict: Verdict,
+    size: Option<f64>,
+    #[serde(default)]
+    problem: Rc<str>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Verdict {
+    Fine,
+    Large,
+    Invalid,
+    Unchecked,
+    Malformed,
+}
+
+fn given(envelope: &JsValue) -> Result<GivenEnvelope> {
+    let RawGivenEnvelope { fields, verdict, size, problem } = read(envelope, "envelope")?;
+    let body = match verdict {
+        Verdict::Fine => GivenBody::Fine(input::body_of(envelope, "envelope")?),
+        Verdict::Large => GivenBody::TooLarge(size.unwrap_or(f64::INFINITY)),
+        Verdict::Invalid => GivenBody::Invalid(problem),
+        Verdict::Unchecked => GivenBody::Unchecked(problem),
+        Verdict::Malformed => GivenBody::Malformed(problem),
     };
-    GivenEnvelope { fields: field(envelope, "fields"), body }
+    Ok(GivenEnvelope { fields: fields.into(), body })
 }
 
-fn deliveries(deliveries: &[Delivery]) -> JsValue {
-    Value::list(deliveries.iter().map(delivery).collect()).0
+#[derive(Serialize)]
+#[serde(tag = "status", rename_all = "lowercase")]
+enum RawDelivery<'a> {
+    Stored {
+        acknowledgement: &'a Option<Acknowledgement>,
+    },
+    Repeated {
+        acknowledgement: &'a Option<Acknowledgement>,
+    },
+    Later {
+        reason: &'a str,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        after: Option<f64>,
+    },
+    Refused {
+        reason: &'a str,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        reply: Option<RawEnvelope<'a>>,
+    },
 }
 
-fn delivery(delivery: &Delivery) -> Value {
-    match delivery {
-        Delivery::Stored(given) => arrived("stored", given.as_ref()),
-        Delivery::Repeated(given) => arrived("repeated", given.as_ref()),
-        Delivery::Later { after, reason } => {
-            let mut fields = vec![("status", Value::from("later")), ("reason", Value::from(&**reason))];
-            fields.extend(after.map(|after| ("after", Value::from(after))));
-            Value::object(fields)
-        }
-        Delivery::Refused { reason, reply } => {
-            let mut fields = vec![("status", Value::from("refused")), ("reason", Value::from(&**reason))];
-            fields.extend(reply.as_deref().map(|reply| ("reply", envelope(reply))));
-            Value::object(fields)
+impl<'a> From<&'a Delivery> for RawDelivery<'a> {
+    fn from(delivery: &'a Delivery) -> Self {
+        match delivery {
+            Delivery::Stored(acknowledgement) => Self::Stored { acknowledgement },
+            Delivery::Repeated(acknowledgement) => Self::Repeated { acknowledgement },
+            Delivery::Later { after, reason } => Self::Later { reason, after: *after },
+            Delivery::Refused { reason, reply } => Self::Refused { reason, reply: reply.as_deref().map(Into::into) },
         }
     }
-}
-
-fn arrived(status: &str, given: Option<&Acknowledgement>) -> Value {
-    let given = given.map_or_else(Value::null, acknowledgement);
-    Value::object(vec![("status", Value::from(status)), ("acknowledgement", given)])
-}
-
-fn acknowledgement(given: &Acknowledgement) -> Value {
-    Value::object(vec![
-        ("conversationId", Value::from(&*given.conversation_id)),
-        ("fromInitiator", Value::from(given.from_initiator)),
-        ("sequence", Value::from(float(given.sequence))),
-        ("fromBroker", Value::from(&*given.from_broker)),
-        ("toBroker", Value::from(&*given.to_broker)),
-    ])
 }

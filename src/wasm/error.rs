@@ -5,24 +5,35 @@ use std::future::Future;
 use futures_util::TryFutureExt;
 use futures_util::future::LocalBoxFuture;
 use js_sys::Promise;
+use serde::Serialize;
 use wasm_bindgen::JsValue;
 use wasm_bindgen_futures::future_to_promise;
 
+use super::convert::{Opaque, write};
 use crate::base::{Error, Result, Value};
 
-/// `{ code, message, number, retryable, details, cause }`.
+#[derive(Serialize)]
+struct RawError {
+    code: &'static str,
+    message: String,
+    number: Option<u16>,
+    retryable: bool,
+    details: Opaque,
+    cause: Opaque,
+}
+
 pub(super) fn to_js(error: &Error) -> JsValue {
     let is_aborted = error.details().iter().any(|(name, _)| *name == "aborted");
-    let number = error.number().map_or_else(Value::undefined, |number| Value::from(u32::from(number)));
-    let error = Value::object(vec![
-        ("code", Value::from(if is_aborted { "Aborted" } else { error.code().name() })),
-        ("message", Value::from(&*error.to_string())),
-        ("number", number),
-        ("retryable", Value::from(error.is_retryable())),
-        ("details", Value::object(error.details().to_vec())),
-        ("cause", error.cause().cloned().unwrap_or_default()),
-    ]);
-    error.0
+    let raw = RawError {
+        code: if is_aborted { "Aborted" } else { error.code().name() },
+        message: error.to_string(),
+        number: error.number(),
+        retryable: error.is_retryable(),
+        details: Opaque(Value::object(error.details().to_vec()).0),
+        cause: error.cause().map(Opaque::from).unwrap_or_default(),
+    };
+    // It holds no `u64`, so writing cannot fail.
+    write(&raw).unwrap_or_default()
 }
 
 /// Runs a future as a promise, which rejects with the plain object of its error.
@@ -30,4 +41,9 @@ pub(super) fn promise(future: impl Future<Output = Result<JsValue>> + 'static) -
     // Boxed, so that the promise machinery is compiled once instead of once per method.
     let future: LocalBoxFuture<'static, Result<JsValue>> = Box::pin(future);
     future_to_promise(future.map_err(|error| to_js(&error)))
+}
+
+/// The promise that `start` returns, or a rejected one if `start` can't read its arguments.
+pub(super) fn checked(start: impl FnOnce() -> Result<Promise>) -> Promise {
+    start().unwrap_or_else(|error| Promise::reject(&to_js(&error)))
 }

@@ -3,11 +3,23 @@
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 use js_sys::{Array, Function, Promise, Reflect};
+use serde::Deserialize;
 use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::JsFuture;
 use web_sys::AbortController;
 
+use super::convert::{Opaque, read};
 use crate::web::abort::AbortOnDrop;
+
+/// What a wrapper rejects with.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Rejection {
+    /// Empty if the application gave no reason.
+    pub(super) message: String,
+    pub(super) unrecoverable: bool,
+    pub(super) cause: Opaque,
+}
 
 /// The function in a field of an object, if there is one.
 pub(super) fn method(of: &JsValue, method: &str) -> Option<Function> {
@@ -20,7 +32,7 @@ pub(super) fn call(
     of: &JsValue,
     name: &str,
     arguments: &[JsValue],
-) -> LocalBoxFuture<'static, Result<Option<JsValue>, JsValue>> {
+) -> LocalBoxFuture<'static, Result<Option<JsValue>, Rejection>> {
     let Some(function) = method(of, name) else { return std::future::ready(Ok(None)).boxed_local() };
     let controller = AbortController::new().ok();
     let signal = controller.as_ref().map_or(JsValue::UNDEFINED, |controller| controller.signal().into());
@@ -36,7 +48,7 @@ pub(super) fn call(
             Err(thrown) => Err(thrown),
         };
         unanswered.disarm();
-        answer.map(Some)
+        answer.map(Some).map_err(|thrown| read(&thrown, "rejection").unwrap_or_default())
     }
     .boxed_local()
 }

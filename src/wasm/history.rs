@@ -2,38 +2,68 @@
 
 use std::rc::Rc;
 
+use serde::{Deserialize, Serialize};
 use wasm_bindgen::JsValue;
 
-use super::input::{field, flag, number, text, whole};
-use super::output;
-use crate::base::Value;
-use crate::model::record::value;
-use crate::model::{History, Pause, Report};
+use super::convert::read;
+use crate::base::Result;
+use crate::model::record::float;
+use crate::model::{History, Report};
 
-/// The headers that the package may add to a message in the error queue.
-const HEADERS: [&str; 3] = ["HttpStatus", "HttpBody", "HttpRetryKey"];
-
-pub(super) fn to_js(history: &History) -> Value {
-    Value::object(vec![
-        ("sent", value(history.sent)),
-        ("refusedSince", output::instant(history.refused_since)),
-        ("pauses", Value::list(history.pauses.iter().map(Pause::record).collect())),
-    ])
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct RawHistory<'a> {
+    sent: f64,
+    refused_since: Option<f64>,
+    pauses: Vec<(&'a str, f64, f64)>,
 }
 
-pub(super) fn report(given: &JsValue) -> Report {
-    Report {
-        sent: whole(given, "sent"),
-        refused_since: number(given, "refusedSince"),
-        pause: text(given, "destination").zip(number(given, "pausedUntil")),
-        is_firm: flag(given, "isFirm").unwrap_or_default(),
-        jitter: number(given, "jitter").unwrap_or_default(),
-        headers: headers(given),
+impl<'a> From<&'a History> for RawHistory<'a> {
+    fn from(history: &'a History) -> Self {
+        let pauses = history.pauses.iter().map(|pause| (&*pause.destination, pause.since, pause.until)).collect();
+        Self { sent: float(history.sent), refused_since: history.refused_since, pauses }
     }
 }
 
-/// The field `headers` of a report or a refusal.
-pub(super) fn headers(given: &JsValue) -> Vec<(&'static str, Rc<str>)> {
-    let headers = field(given, "headers").0;
-    HEADERS.into_iter().filter_map(|name| Some((name, text(&headers, name)?))).collect()
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct RawReport {
+    sent: Option<u64>,
+    refused_since: Option<f64>,
+    destination: Option<Rc<str>>,
+    paused_until: Option<f64>,
+    is_firm: Option<bool>,
+    jitter: Option<f64>,
+    headers: Option<FailureHeaders>,
+}
+
+/// Reads the report among the fields of a failure or of a transport's answer.
+pub(super) fn report(given: &JsValue, name: &str) -> Result<Report> {
+    let raw: RawReport = read(given, name)?;
+    Ok(Report {
+        sent: raw.sent,
+        refused_since: raw.refused_since,
+        pause: raw.destination.zip(raw.paused_until),
+        is_firm: raw.is_firm.unwrap_or_default(),
+        jitter: raw.jitter.unwrap_or_default(),
+        headers: raw.headers.unwrap_or_default().into_pairs(),
+    })
+}
+
+/// The headers that the package may add to a message in the error queue.
+#[derive(Default, Deserialize)]
+pub(super) struct FailureHeaders {
+    #[serde(rename = "HttpStatus")]
+    status: Option<Rc<str>>,
+    #[serde(rename = "HttpBody")]
+    body: Option<Rc<str>>,
+    #[serde(rename = "HttpRetryKey")]
+    retry_key: Option<Rc<str>>,
+}
+
+impl FailureHeaders {
+    pub(super) fn into_pairs(self) -> Vec<(&'static str, Rc<str>)> {
+        let all = [("HttpStatus", self.status), ("HttpBody", self.body), ("HttpRetryKey", self.retry_key)];
+        all.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
+    }
 }

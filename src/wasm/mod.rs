@@ -2,10 +2,11 @@
 //! TypeScript in `pkg/src` ("the package") uses them; Rust applications use [`BrowserBroker`]. This layer converts
 //! values and wires up the browser adapters. It must not contain broker rules, and no other layer may use it.
 //!
-//! - Calls become a `Verb` or a `View` and share `Broker::call`, `Transaction::call` and `Broker::see`. A future per
-//!   typed method would make the wasm larger.
+//! - Calls become a `Verb` or a `View` and share `Broker::call`, `Transaction::call` and `Broker::see`.
 //! - Methods take `&self` and return promises that own what they need, so calls may overlap and an object may be freed
 //!   at any time. No `RefCell` borrow lives across an await.
+//! - Options, definitions and results cross through serde (`convert`). A type named `Raw…` has the shape of the
+//!   interface of that name in `pkg/src/wasm/raw.ts`.
 //! - The package validates and clones bodies. They cross as `JsValue` and are never converted to Rust values.
 //! - The garbage collector can't see a cycle through wasm memory, so `pkg/src/wasm/release.ts` frees a `RawBroker` when it
 //!   has closed and a `RawTransaction` when it has ended.
@@ -13,7 +14,7 @@
 mod broker;
 mod browser_broker;
 mod codec;
-mod definitions;
+mod convert;
 mod delayed_store;
 mod deliver;
 mod error;
@@ -24,8 +25,10 @@ mod notification;
 mod outgoing;
 mod output;
 mod page;
+mod panic;
 mod registry;
 mod relay;
+mod rows;
 mod settings;
 mod signal;
 mod transaction;
@@ -35,4 +38,6 @@ mod verbs;
 
 pub use broker::{RawBroker, delete_broker};
 pub use browser_broker::BrowserBroker;
+#[doc(hidden)]
+pub use panic::on_panic;
 pub use transaction::RawTransaction;

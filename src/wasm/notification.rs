@@ -1,125 +1,116 @@
 //! The plain-object form of a [`Notification`], which the package and other contexts receive.
+//!
+//! Another tab may run another release, so fields may be added but not changed.
 
 use std::rc::Rc;
 
-use wasm_bindgen::prelude::*;
+use serde::{Deserialize, Serialize};
+use wasm_bindgen::JsValue;
 
-use super::input::{field, number, texts};
-use super::output;
+use super::convert::{Opaque, read, write};
 use crate::base::Value;
-use crate::model::record::{optional, value};
-use crate::model::{ElectionMessage, Failed, Notification, RoleKind, Thrown};
+use crate::model::record::float;
+use crate::model::{Critical, Dropped, Failed, Notification, RoleKind, Thrown};
 
-/// The queues that changed.
-pub(super) fn touched(notification: &JsValue) -> Vec<Rc<str>> {
-    texts(notification, "queues")
+/// The fields of a received notification that the Rust side acts on.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Received {
+    pub(super) queues: Vec<Rc<str>>,
+    pub(super) outgoing: bool,
+    pub(super) due: Option<f64>,
+    pub(super) hop: bool,
+    pub(super) role: Option<(Rc<str>, RoleKind)>,
+    pub(super) released: bool,
 }
 
-/// The earliest time at which new work is due.
-pub(super) fn due(notification: &JsValue) -> Option<f64> {
-    number(notification, "due")
+/// `None`: the message is not a notification. Any script of the origin can post to the channel.
+pub(super) fn from_js(message: &JsValue) -> Option<Received> {
+    read(message, "notification").ok()
 }
 
-/// Whether there is new work for the custom delayed message store.
-pub(super) fn is_handoff(notification: &JsValue) -> bool {
-    field(notification, "hop").boolean() == Some(true)
-}
-
-/// Whether there are new messages to transmit.
-pub(super) fn is_outgoing(notification: &JsValue) -> bool {
-    field(notification, "outgoing").boolean() == Some(true)
-}
-
-/// The leader election message, if the notification is one.
-pub(super) fn role(notification: &JsValue) -> Option<ElectionMessage> {
-    let message = field(notification, "role");
-    let kind = message.item(1).text().and_then(|kind| RoleKind::named(&kind))?;
-    Some(ElectionMessage { role: message.item(0).text()?.into(), kind })
-}
-
-/// Whether it reports a released group instead of a commit.
-pub(super) fn is_release(notification: &JsValue) -> bool {
-    field(notification, "released").boolean() == Some(true)
-}
-
-fn thrown(error: &Thrown) -> Value {
-    Value::object(vec![
-        ("name", Value::from(&*error.name)),
-        ("message", Value::from(&*error.message)),
-        ("code", optional(error.code.as_deref())),
-    ])
-}
-
-fn failed(failed: &Failed) -> Value {
-    let recovered = &failed.recovered;
-    Value::object(vec![
-        ("messageId", Value::from(&*failed.message_id)),
-        ("queue", Value::from(&*failed.queue)),
-        ("conversationHandle", Value::from(&*failed.handle)),
-        ("error", thrown(&failed.error)),
-        ("attempts", value(recovered.attempts)),
-        ("next", Value::from(recovered.next_name())),
-        ("retryAt", output::instant(recovered.retry_at)),
-    ])
-}
-
-pub(super) fn notification(notification: &Notification) -> JsValue {
-    let names = |names: &[Rc<str>]| Value::list(names.iter().map(|name| Value::from(&**name)).collect());
-    let states = notification
-        .states
-        .iter()
-        .map(|(handle, state)| Value::list(vec![Value::from(&**handle), Value::from(*state)]))
-        .collect();
-    let dropped = notification
-        .dropped
-        .iter()
-        .map(|dropped| {
-            Value::object(vec![
-                ("reason", Value::from(&*dropped.reason)),
-                ("message", Value::object(dropped.message.clone())),
-                ("envelope", dropped.envelope.clone().unwrap_or_default()),
-            ])
-        })
-        .collect();
-    let disabled = notification
-        .disabled
-        .iter()
-        .map(|(queue, reason)| Value::object(vec![("queue", Value::from(&**queue)), ("reason", Value::from(*reason))]))
-        .collect();
-    let failed = notification.failed.iter().map(failed).collect();
-    let critical = notification
-        .critical
-        .iter()
-        .map(|critical| {
-            Value::object(vec![("source", Value::from(&*critical.source)), ("error", thrown(&critical.error))])
-        })
-        .collect();
-    let pairs = |pairs: &[(Rc<str>, Rc<str>)]| {
-        Value::list(
-            pairs.iter().map(|(one, other)| Value::list(vec![Value::from(&**one), Value::from(&**other)])).collect(),
-        )
+pub(super) fn to_js(notification: &Notification) -> JsValue {
+    let raw = RawNotification {
+        queues: &notification.queues,
+        enqueued: &notification.enqueued,
+        conversations: notification.conversations,
+        delayed: notification.delayed,
+        transmission: notification.transmission,
+        outgoing: notification.outgoing,
+        archive: notification.archive,
+        states: &notification.states,
+        dropped: notification.dropped.iter().map(RawDropped::from).collect(),
+        disabled: notification.disabled.iter().map(|(queue, reason)| RawDisabled { queue, reason }).collect(),
+        failed: notification.failed.iter().map(RawFailed::from).collect(),
+        critical: &notification.critical,
+        transmitted: &notification.transmitted,
+        unsent: &notification.unsent,
+        due: notification.due,
+        hop: notification.hop,
+        role: notification.role.as_ref().map(|message| (&*message.role, message.kind)),
+        released: notification.released,
     };
-    let role = notification.role.as_ref();
-    let role = role.map(|message| Value::list(vec![Value::from(&*message.role), Value::from(message.kind.name())]));
-    let notification = Value::object(vec![
-        ("queues", names(&notification.queues)),
-        ("enqueued", names(&notification.enqueued)),
-        ("conversations", Value::from(notification.conversations)),
-        ("delayed", Value::from(notification.delayed)),
-        ("transmission", Value::from(notification.transmission)),
-        ("outgoing", Value::from(notification.outgoing)),
-        ("archive", Value::from(notification.archive)),
-        ("states", Value::list(states)),
-        ("dropped", Value::list(dropped)),
-        ("disabled", Value::list(disabled)),
-        ("failed", Value::list(failed)),
-        ("critical", Value::list(critical)),
-        ("transmitted", pairs(&notification.transmitted)),
-        ("unsent", pairs(&notification.unsent)),
-        ("due", output::instant(notification.due)),
-        ("hop", Value::from(notification.hop)),
-        ("role", role.unwrap_or_else(Value::null)),
-        ("released", Value::from(notification.released)),
-    ]);
-    notification.0
+    // It holds no `u64`, so writing cannot fail.
+    write(&raw).unwrap_or_default()
+}
+
+#[derive(Serialize)]
+struct RawNotification<'a> {
+    queues: &'a [Rc<str>],
+    enqueued: &'a [Rc<str>],
+    conversations: bool,
+    delayed: bool,
+    transmission: bool,
+    outgoing: bool,
+    archive: bool,
+    states: &'a [(Rc<str>, &'static str)],
+    dropped: Vec<RawDropped<'a>>,
+    disabled: Vec<RawDisabled<'a>>,
+    failed: Vec<RawFailed<'a>>,
+    critical: &'a [Critical],
+    transmitted: &'a [(Rc<str>, Rc<str>)],
+    unsent: &'a [(Rc<str>, Rc<str>)],
+    due: Option<f64>,
+    hop: bool,
+    role: Option<(&'a str, RoleKind)>,
+    released: bool,
+}
+
+#[derive(Serialize)]
+struct RawDropped<'a> {
+    reason: &'a str,
+    message: Opaque,
+    envelope: Opaque,
+}
+
+impl<'a> From<&'a Dropped> for RawDropped<'a> {
+    fn from(Dropped { reason, message, envelope }: &'a Dropped) -> Self {
+        let message = Opaque(Value::object(message.clone()).0);
+        Self { reason, message, envelope: envelope.as_ref().map(Opaque::from).unwrap_or_default() }
+    }
+}
+
+#[derive(Serialize)]
+struct RawDisabled<'a> {
+    queue: &'a str,
+    reason: &'a str,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct RawFailed<'a> {
+    message_id: &'a str,
+    queue: &'a str,
+    conversation_handle: &'a str,
+    error: &'a Thrown,
+    attempts: f64,
+    next: &'static str,
+    retry_at: Option<f64>,
+}
+
+impl<'a> From<&'a Failed> for RawFailed<'a> {
+    fn from(Failed { message_id, queue, handle, error, recovered }: &'a Failed) -> Self {
+        let (attempts, next, retry_at) = (float(recovered.attempts), recovered.next_name(), recovered.retry_at);
+        Self { message_id, queue, conversation_handle: handle, error, attempts, next, retry_at }
+    }
 }

@@ -3,12 +3,13 @@
 use std::rc::Rc;
 
 use js_sys::Array;
+use serde::Deserialize;
 use uuid::Uuid;
-use wasm_bindgen::prelude::*;
+use wasm_bindgen::JsValue;
 
-use super::input::{flag, names, number, text};
+use super::convert::{read, read_or_default};
 use super::output;
-use crate::base::{Body, Part, Value};
+use crate::base::{Body, Part, Result, Value};
 use crate::model::{Delay, OutgoingMessage};
 use crate::runtime::core::Core;
 use crate::verbs::{Enqueue, EnqueueOptions, PendingOptions, Send, Verb};
@@ -21,8 +22,8 @@ pub(super) fn send(
     body: Body,
     headers: JsValue,
     when: &JsValue,
-) -> (Verb, JsValue) {
-    let to = names(handles);
+) -> Result<(Verb, JsValue)> {
+    let to: Vec<Rc<str>> = read(handles, "conversations")?;
     let message_type: Rc<str> = message_type.into();
     let headers = (!headers.is_undefined()).then(|| Part::from(Value(headers)));
     let message = || OutgoingMessage {
@@ -33,7 +34,7 @@ pub(super) fn send(
     };
     let messages: Vec<_> = std::iter::repeat_with(message).take(to.len()).collect();
     let ids = ids(&messages);
-    (Verb::Send(Send { to, messages, delay: delay(when), validated_by: Some(core.catalog()) }), ids)
+    Ok((Verb::Send(Send { to, messages, delay: delay(when)?, validated_by: Some(core.catalog()) }), ids))
 }
 
 /// The columns of many messages, all of one length.
@@ -50,10 +51,10 @@ pub(super) struct Columns {
 
 impl Columns {
     /// The messages, each with the next id of `ids`.
-    pub(super) fn messages(self, ids: &mut dyn FnMut() -> Uuid) -> Vec<OutgoingMessage> {
+    pub(super) fn messages(self, ids: &mut dyn FnMut() -> Uuid) -> Result<Vec<OutgoingMessage>> {
         let types = match self.types.as_string() {
             Some(name) => vec![Rc::from(name); self.sizes.len()],
-            None => names(self.types.unchecked_ref()),
+            None => read(&self.types, "messageTypes")?,
         };
         let bodies = Rc::new(Value(self.bodies.into()));
         let headers = self.headers.map(|headers| Value(headers.into()));
@@ -71,18 +72,16 @@ impl Columns {
                 size,
             },
         };
-        types.into_iter().zip(self.sizes).enumerate().map(message).collect()
+        Ok(types.into_iter().zip(self.sizes).enumerate().map(message).collect())
     }
 }
 
 /// SEND of many messages on one conversation, and their ids.
-pub(super) fn send_many(core: &Core, handle: String, columns: Columns, when: &JsValue) -> (Verb, JsValue) {
-    let messages = columns.messages(&mut || core.host.ids.uuid());
+pub(super) fn send_many(core: &Core, handle: String, columns: Columns, when: &JsValue) -> Result<(Verb, JsValue)> {
+    let messages = columns.messages(&mut || core.host.ids.uuid())?;
     let ids = ids(&messages);
-    (
-        Verb::Send(Send { to: vec![handle.into()], messages, delay: delay(when), validated_by: Some(core.catalog()) }),
-        ids,
-    )
+    let send = Send { to: vec![handle.into()], messages, delay: delay(when)?, validated_by: Some(core.catalog()) };
+    Ok((Verb::Send(send), ids))
 }
 
 /// `enqueue` of many messages with the same headers, and their ids.
@@ -92,46 +91,53 @@ pub(super) fn enqueue(
     columns: Columns,
     headers: JsValue,
     options: &JsValue,
-) -> (Verb, JsValue) {
-    let mut messages = columns.messages(&mut || core.host.ids.uuid());
+) -> Result<(Verb, JsValue)> {
+    let mut messages = columns.messages(&mut || core.host.ids.uuid())?;
     let headers = (!headers.is_undefined()).then(|| Part::from(Value(headers)));
     messages.iter_mut().for_each(|message| message.headers.clone_from(&headers));
     let ids = ids(&messages);
-    let (options, pending) = enqueue_options(options);
-    (
-        Verb::Enqueue(Enqueue {
-            queue: queue.into(),
-            messages,
-            options,
-            pending,
-            age: 0.0,
-            validated_by: Some(core.catalog()),
-        }),
-        ids,
-    )
+    let (options, pending) = enqueue_options(options)?;
+    let validated_by = Some(core.catalog());
+    Ok((Verb::Enqueue(Enqueue { queue: queue.into(), messages, options, pending, age: 0.0, validated_by }), ids))
 }
 
-pub(super) fn enqueue_options(options: &JsValue) -> (EnqueueOptions, PendingOptions) {
-    let pending =
-        PendingOptions { replace: flag(options, "replace") == Some(true), time_to_live: number(options, "timeToLive") };
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct RawEnqueue {
+    key: Option<Rc<str>>,
+    ordered: Option<bool>,
+    priority: Option<f64>,
+    dedupe_id: Option<Rc<str>>,
+    dedupe_window: Option<f64>,
+    replace: Option<bool>,
+    time_to_live: Option<f64>,
+}
+
+pub(super) fn enqueue_options(given: &JsValue) -> Result<(EnqueueOptions, PendingOptions)> {
+    let raw: RawEnqueue = read_or_default(given, "options")?;
     let usual = EnqueueOptions::default();
     let options = EnqueueOptions {
-        key: text(options, "key"),
-        ordered: flag(options, "ordered").unwrap_or(usual.ordered),
-        priority: number(options, "priority").unwrap_or(usual.priority),
-        dedupe_id: text(options, "dedupeId"),
-        dedupe_window: number(options, "dedupeWindow").unwrap_or(usual.dedupe_window),
-        delay: delay(options),
+        key: raw.key,
+        ordered: raw.ordered.unwrap_or(usual.ordered),
+        priority: raw.priority.unwrap_or(usual.priority),
+        dedupe_id: raw.dedupe_id,
+        dedupe_window: raw.dedupe_window.unwrap_or(usual.dedupe_window),
+        delay: delay(given)?,
     };
-    (options, pending)
+    Ok((options, PendingOptions { replace: raw.replace.unwrap_or_default(), time_to_live: raw.time_to_live }))
 }
 
-/// Reads `delay` or `deliverAt`. `None` means now.
-fn delay(when: &JsValue) -> Option<Delay> {
-    if when.is_undefined() {
-        return None;
-    }
-    number(when, "delay").map(Delay::After).or_else(|| number(when, "deliverAt").map(Delay::At))
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct RawWhen {
+    delay: Option<f64>,
+    deliver_at: Option<f64>,
+}
+
+/// `None` means now.
+fn delay(options: &JsValue) -> Result<Option<Delay>> {
+    let RawWhen { delay, deliver_at } = read_or_default(options, "options")?;
+    Ok(delay.map(Delay::After).or(deliver_at.map(Delay::At)))
 }
 
 fn ids(messages: &[OutgoingMessage]) -> JsValue {

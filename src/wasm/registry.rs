@@ -16,12 +16,12 @@ use wasm_bindgen_futures::spawn_local;
 
 use super::notification;
 use super::page::Page;
-use super::settings::{Given, Settings};
+use super::settings::{Given, Settings, Storage};
 use crate::base::{Error, ErrorCode, RealTime, Result};
 use crate::broker::Broker;
 use crate::context::host::Host;
 use crate::context::locks::Sharing;
-use crate::model::DelayedMessageStore;
+use crate::model::{DelayedMessageStore, ElectionMessage};
 use crate::store::{CloseReason, Durability, IndexedDbOptions, IndexedDbStore, MemoryStore, Store};
 use crate::web::clock::WebClock;
 use crate::web::ids::WebIds;
@@ -41,7 +41,7 @@ pub(super) struct Callbacks {
 #[derive(Debug)]
 pub(super) struct Connection {
     name: String,
-    durability: Rc<str>,
+    durability: Durability,
     given: Given,
     host: Host,
     root: Broker,
@@ -80,7 +80,7 @@ fn with<T>(work: impl FnOnce(&mut BTreeMap<String, Entry>) -> T) -> T {
 
 /// Opens a broker on the connection with this name, first opening the connection if there is none.
 pub(super) async fn join(name: &str, settings: &Settings, given: Given, callbacks: Callbacks) -> Result<Rc<Member>> {
-    if &*settings.storage == "memory" {
+    if settings.storage == Storage::Memory {
         let connection = Rc::new(Connection::open(name, settings, given).await?);
         return connection.join(settings, callbacks).await;
     }
@@ -142,15 +142,14 @@ pub(super) fn close_all(name: &str, reason: &str) {
 
 impl Connection {
     async fn open(name: &str, settings: &Settings, given: Given) -> Result<Self> {
-        let store: Rc<dyn Store> = if &*settings.storage == "memory" {
+        let store: Rc<dyn Store> = if settings.storage == Storage::Memory {
             Rc::new(MemoryStore::new())
         } else {
-            let durability = if &*settings.durability == "relaxed" { Durability::Relaxed } else { Durability::Strict };
-            let database = name.to_owned();
+            let (durability, database) = (settings.durability, name.to_owned());
             let on_close = Rc::new(move |reason| close_all(&database, reason_name(reason)));
             Rc::new(IndexedDbStore::open(name, IndexedDbOptions { durability, on_close: Some(on_close) }).await?)
         };
-        let is_shared = &*settings.storage != "memory";
+        let is_shared = settings.storage != Storage::Memory;
         let database = name.to_owned();
         let wake = Rc::new(RefCell::new(is_shared.then(|| open_channel(name))));
         let notified = Rc::clone(&wake);
@@ -178,7 +177,7 @@ impl Connection {
                 match &*notified.borrow() {
                     Some(wake) => wake.notify(notification),
                     // A commit finished during suspension. Publish it on a temporary channel, so that none stays open.
-                    None if is_shared => Wake::new(&database, notification::notification, drop).notify(notification),
+                    None if is_shared => Wake::new(&database, notification::to_js, drop).notify(notification),
                     None => {}
                 }
             }),
@@ -196,7 +195,7 @@ impl Connection {
         }));
         Ok(Self {
             name: name.to_owned(),
-            durability: settings.durability.clone(),
+            durability: settings.durability,
             given,
             host,
             root,
@@ -234,7 +233,7 @@ impl Connection {
         self.open.set(self.open.get() + 1);
         let broker = self.root.another().with_lock_timeout(settings.lock_timeout);
         let on_notification = callbacks.on_notification.clone();
-        broker.listen(Rc::new(move |notification| invoke(&on_notification, &notification::notification(notification))));
+        broker.listen(Rc::new(move |notification| invoke(&on_notification, &notification::to_js(notification))));
         let member = Rc::new(Member { broker, connection: Rc::clone(&self), callbacks, is_closed: Cell::new(false) });
         let mut members = self.members.borrow_mut();
         members.retain(|member| member.strong_count() > 0);
@@ -361,27 +360,27 @@ fn reason_name(reason: CloseReason) -> &'static str {
 /// Opens the channel to the other contexts.
 fn open_channel(name: &str) -> Wake {
     let database = name.to_owned();
-    Wake::new(name, notification::notification, move |message| on_message(&database, &message))
+    Wake::new(name, notification::to_js, move |message| on_message(&database, &message))
 }
 
 /// Handles a notification from another context.
 fn on_message(name: &str, message: &JsValue) {
-    let Some(connection) = open_connection(name) else { return };
+    let (Some(connection), Some(received)) = (open_connection(name), notification::from_js(message)) else { return };
     let root = &connection.root;
-    if notification::is_release(message) {
+    if received.released {
         return root.on_release();
     }
-    if let Some(role) = notification::role(message) {
-        return root.on_election_message(&role);
+    if let Some((role, kind)) = received.role {
+        return root.on_election_message(&ElectionMessage { role, kind });
     }
-    root.on_commit(&notification::touched(message));
-    if let Some(at) = notification::due(message) {
+    root.on_commit(&received.queues);
+    if let Some(at) = received.due {
         root.on_due(at);
     }
-    if notification::is_handoff(message) {
+    if received.hop {
         root.on_handoff();
     }
-    if notification::is_outgoing(message) {
+    if received.outgoing {
         root.on_outgoing();
     }
     for member in connection.live_members().into_iter().filter(|member| !member.is_closed.get()) {

@@ -4,16 +4,18 @@ use std::rc::Rc;
 
 use js_sys::{Array, Promise};
 use num_traits::ToPrimitive;
+use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 use wasm_bindgen::prelude::*;
 
 use super::broker::RawBroker;
-use super::error::promise;
-use super::input::{field, text};
+use super::convert::{Opaque, read, write};
+use super::error::{checked, promise};
 use super::outgoing::{Columns, enqueue_options};
 use super::output;
-use crate::base::Value;
-use crate::model::{Thrown, record};
+use crate::base::Result;
+use crate::model::record::float;
+use crate::model::{OutgoingMessage, Thrown};
 use crate::verbs::relay::{Relay, Relayed, StagedRecord};
 
 #[wasm_bindgen]
@@ -35,49 +37,70 @@ impl RawBroker {
     ) -> Promise {
         let mut ids = ids.as_bytes().chunks_exact(36).map(|id| Uuid::try_parse_ascii(id).unwrap_or_default());
         let columns = Columns { types: "DEFAULT".into(), bodies, packings, sizes, headers };
-        let messages = columns.messages(&mut || ids.next().unwrap_or_default());
-        let mut records: Vec<StagedRecord> = Vec::new();
-        for ((message, numbers), target) in messages.into_iter().zip(numbers.chunks_exact(2)).zip(targets.iter()) {
-            let &[key, staged_at] = numbers else { continue };
-            records.push(match records.last().filter(|_| target.is_undefined()) {
-                Some(previous) => StagedRecord { key, staged_at, message, ..previous.clone() },
-                None => {
-                    let (options, pending) = enqueue_options(&target);
-                    let queue = text(&target, "queue").unwrap_or_default();
-                    StagedRecord { key, staged_at, queue, message, options, pending, problem: problem(&target) }
-                }
-            });
-        }
-        let member = Rc::clone(&self.member);
-        let revision = revision.to_u64().unwrap_or_default();
-        let relay = Relay {
-            source: source.into(),
-            revision,
-            records,
-            polled_at: 0.0,
-            validated_by: Some(member.core.catalog()),
-        };
-        promise(async move { Ok(relayed(member.commit_relay(relay).await?)) })
+        checked(|| {
+            let messages = columns.messages(&mut || ids.next().unwrap_or_default())?;
+            let member = Rc::clone(&self.member);
+            let relay = Relay {
+                source: source.into(),
+                revision: revision.to_u64().unwrap_or_default(),
+                records: records(messages, numbers, targets)?,
+                polled_at: 0.0,
+                validated_by: Some(member.core.catalog()),
+            };
+            Ok(promise(async move { write(&RawRelayed::from(member.commit_relay(relay).await?)) }))
+        })
     }
 }
 
-fn problem(target: &JsValue) -> Option<Thrown> {
-    let problem = Some(field(target, "problem").0).filter(|problem| !problem.is_undefined())?;
-    Some(Thrown { name: "BrokerError".into(), message: text(&problem, "message")?, code: text(&problem, "code") })
+#[derive(Deserialize)]
+struct RawTarget {
+    queue: Rc<str>,
+    problem: Option<Problem>,
 }
 
-fn relayed(relayed: Relayed) -> JsValue {
-    let (checkpoint, full) = match relayed {
-        Relayed::Stale(checkpoint) => (checkpoint, Value::null()),
-        Relayed::Committed { checkpoint, full } => {
-            (checkpoint, Value::list(full.iter().map(|queue| Value::from(&**queue)).collect()))
+/// The `BrokerError` that sends a record to the error queue.
+#[derive(Deserialize)]
+struct Problem {
+    message: Rc<str>,
+    code: Option<Rc<str>>,
+}
+
+fn records(messages: Vec<OutgoingMessage>, numbers: &[f64], targets: &Array) -> Result<Vec<StagedRecord>> {
+    let mut records: Vec<StagedRecord> = Vec::new();
+    for ((message, &[key, staged_at]), target) in messages.into_iter().zip(numbers.as_chunks().0).zip(targets.iter()) {
+        records.push(match records.last().filter(|_| target.is_undefined()) {
+            Some(previous) => StagedRecord { key, staged_at, message, ..previous.clone() },
+            None => {
+                let RawTarget { queue, problem } = read(&target, "target")?;
+                let problem =
+                    problem.map(|Problem { message, code }| Thrown { name: "BrokerError".into(), message, code });
+                let (options, pending) = enqueue_options(&target)?;
+                StagedRecord { key, staged_at, queue, message, options, pending, problem }
+            }
+        });
+    }
+    Ok(records)
+}
+
+#[derive(Serialize)]
+struct RawRelayed {
+    revision: f64,
+    keys: Vec<f64>,
+    ids: Opaque,
+    full: Option<Vec<Rc<str>>>,
+}
+
+impl From<Relayed> for RawRelayed {
+    fn from(relayed: Relayed) -> Self {
+        let (checkpoint, full) = match relayed {
+            Relayed::Stale(checkpoint) => (checkpoint, None),
+            Relayed::Committed { checkpoint, full } => (checkpoint, Some(full)),
+        };
+        Self {
+            revision: float(checkpoint.revision),
+            keys: checkpoint.receipts.iter().map(|receipt| receipt.key).collect(),
+            ids: Opaque(output::ids(checkpoint.receipts.iter().map(|receipt| receipt.id))),
+            full,
         }
-    };
-    Value::object(vec![
-        ("revision", record::value(checkpoint.revision)),
-        ("keys", Value::list(checkpoint.receipts.iter().map(|receipt| Value::from(receipt.key)).collect())),
-        ("ids", Value(output::ids(checkpoint.receipts.iter().map(|receipt| receipt.id)))),
-        ("full", full),
-    ])
-    .0
+    }
 }

@@ -1,21 +1,22 @@
 //! The options of `openBroker`, as the package passes them.
 
-use std::rc::Rc;
-
 use js_sys::Function;
-use num_traits::ToPrimitive;
+use serde::Deserialize;
 use wasm_bindgen::JsValue;
 
+use super::convert::{Opaque, read_or_default};
 use super::delayed_store::GivenStore;
-use super::input::{field, number, text};
-use crate::base::Value;
-use crate::model::{DelayedSettings, TransactionMode};
+use super::given::method;
+use crate::base::{Result, Value};
+use crate::model::DelayedSettings;
+use crate::store::Durability;
 
 /// The plain-data options. `durability` and `delayed` must be the same for all brokers on one connection.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
 pub(super) struct Settings {
-    pub(super) durability: Rc<str>,
-    pub(super) storage: Rc<str>,
+    pub(super) durability: Durability,
+    pub(super) storage: Storage,
     pub(super) lock_timeout: f64,
     pub(super) delayed: DelayedSettings,
 }
@@ -23,39 +24,19 @@ pub(super) struct Settings {
 impl Default for Settings {
     fn default() -> Self {
         Self {
-            durability: "strict".into(),
-            storage: "indexeddb".into(),
+            durability: Durability::Strict,
+            storage: Storage::IndexedDb,
             lock_timeout: crate::broker::LOCK_TIMEOUT,
             delayed: DelayedSettings::default(),
         }
     }
 }
 
-impl Settings {
-    /// Reads options that the package has already checked.
-    pub(super) fn read(options: &JsValue) -> Self {
-        let default = Self::default();
-        Self {
-            durability: text(options, "durability").unwrap_or(default.durability),
-            storage: text(options, "storage").unwrap_or(default.storage),
-            lock_timeout: number(options, "lockTimeout").unwrap_or(default.lock_timeout),
-            delayed: delayed(&field(options, "delayed").0, default.delayed),
-        }
-    }
-}
-
-fn delayed(options: &JsValue, default: DelayedSettings) -> DelayedSettings {
-    let mode = text(options, "transactionMode").unwrap_or_default();
-    let retries = number(options, "numberOfRetries");
-    DelayedSettings {
-        mode: TransactionMode::ALL.into_iter().find(|known| known.name() == &*mode).unwrap_or(default.mode),
-        number_of_retries: retries.map_or(default.number_of_retries, |retries| retries.to_u64().unwrap_or(u64::MAX)),
-        store_breaker: number(options, "timeToTriggerStoreCircuitBreaker").unwrap_or(default.store_breaker),
-        fetch_breaker: number(options, "timeToTriggerFetchCircuitBreaker").unwrap_or(default.fetch_breaker),
-        dispatch_breaker: number(options, "timeToTriggerDispatchCircuitBreaker").unwrap_or(default.dispatch_breaker),
-        recovery_failures: number(options, "maximumRecoveryFailuresPerSecond").unwrap_or(default.recovery_failures),
-        error_queue: text(options, "errorQueue").unwrap_or(default.error_queue),
-    }
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Storage {
+    IndexedDb,
+    Memory,
 }
 
 /// The options that are JavaScript objects. They must be the same for all brokers on one connection.
@@ -65,6 +46,20 @@ pub(super) struct Given {
     pub(super) store: Option<GivenStore>,
     /// The codec's id and a sample of its output, or undefined.
     pub(super) codec: Value,
+}
+
+impl Given {
+    pub(super) fn read(options: &JsValue) -> Result<Self> {
+        #[derive(Default, Deserialize)]
+        #[serde(default)]
+        struct Objects {
+            store: Option<Opaque>,
+            codec: Opaque,
+        }
+        let Objects { store, codec } = read_or_default(options, "options")?;
+        let clock = GivenClock { now: method(options, "now"), sleep: method(options, "sleep") };
+        Ok(Self { clock, store: store.map(|store| GivenStore(store.0)), codec: codec.into() })
+    }
 }
 
 /// The application's clock. The package passes the same functions for the same clock, so they can be compared.

@@ -8,9 +8,11 @@ use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::JsFuture;
 use web_sys::AbortSignal;
 
+use super::convert::write;
 use super::error::{promise, to_js};
-use super::{history, input, output};
-use crate::base::ErrorCode;
+use super::output::{self, RawRecovered};
+use super::{history, input};
+use crate::base::{ErrorCode, Result};
 use crate::runtime::call::Call;
 use crate::runtime::transaction::Transaction;
 use crate::verbs::Verb;
@@ -54,7 +56,7 @@ impl RawTransaction {
             };
             transaction.core.commits.next_task.get_or_init(|| Rc::new(next_task));
             let answer = transaction.call_after(&previous, &queue, Some(top)).await?;
-            Ok(output::answer(answer, JsValue::UNDEFINED))
+            output::answer(answer, JsValue::UNDEFINED)
         })
     }
 
@@ -83,10 +85,12 @@ impl RawTransaction {
     pub fn recover(&self, failure: JsValue, policy: JsValue) -> Promise {
         let transaction = Rc::clone(&self.transaction);
         promise(async move {
-            let holds = input::text(&policy, "finally").as_deref() == Some("hold");
-            let (policy, report) = (input::recoverability(&policy), history::report(&failure));
-            let recovered = transaction.count_failure(input::failure(&failure), policy, report, holds).await?;
-            Ok(recovered.map_or(JsValue::NULL, |recovered| output::recovered(&recovered).0))
+            let read = || -> Result<_> {
+                Ok((input::failure(&failure)?, history::report(&failure, "failure")?, input::recoverability(&policy)?))
+            };
+            let (failure, report, (policy, holds)) = read().inspect_err(|_| transaction.rollback())?;
+            let recovered = transaction.count_failure(failure, policy, report, holds).await?;
+            write(&recovered.as_ref().map(RawRecovered::from))
         })
     }
 

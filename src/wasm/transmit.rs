@@ -7,12 +7,10 @@ use num_traits::ToPrimitive;
 use wasm_bindgen::prelude::*;
 
 use super::broker::RawBroker;
+use super::convert::{read, write};
 use super::error::{promise, to_js};
-use super::input;
 use super::transport::GivenTransport;
-use crate::base::Value;
-use crate::broker::transmit::Transmitted;
-use crate::model::record::{float, value};
+use crate::model::record::float;
 use crate::rules::resume::Resume;
 
 #[wasm_bindgen]
@@ -61,9 +59,9 @@ impl RawBroker {
     /// As `resume`, and also ends the waits of failed messages in these queues.
     #[wasm_bindgen(js_name = resumeQueues)]
     pub fn resume_queues(&self, queues: &Array) -> Promise {
-        let (member, failed_in) = (Rc::clone(&self.member), input::names(queues));
+        let (member, failed_in) = (Rc::clone(&self.member), read(queues, "queues"));
         promise(async move {
-            member.end_waits(Resume::All { failed_in }).await?;
+            member.end_waits(Resume::All { failed_in: failed_in? }).await?;
             member.reset_backoffs().await?;
             Ok(JsValue::UNDEFINED)
         })
@@ -72,8 +70,8 @@ impl RawBroker {
     /// Ends the waits of postponed messages in these conversations.
     #[wasm_bindgen(js_name = resumeConversations)]
     pub fn resume_conversations(&self, handles: &Array) -> Promise {
-        let (member, handles) = (Rc::clone(&self.member), input::names(handles));
-        promise(async move { member.resume_conversations(handles).await.map(|()| JsValue::UNDEFINED) })
+        let (member, handles) = (Rc::clone(&self.member), read(handles, "handles"));
+        promise(async move { member.resume_conversations(handles?).await.map(|()| JsValue::UNDEFINED) })
     }
 
     /// Ends the waits of messages that could not be transmitted, and wakes this context's routes.
@@ -90,9 +88,6 @@ impl RawBroker {
     /// Tries once to transmit every waiting message.
     pub fn transmit(&self) -> Promise {
         let member = Rc::clone(&self.member);
-        promise(async move {
-            let Transmitted { sent, remaining } = member.transmit().await?;
-            Ok(Value::object(vec![("sent", value(sent)), ("remaining", value(remaining))]).0)
-        })
+        promise(async move { write(&member.transmit().await?) })
     }
 }

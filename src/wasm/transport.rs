@@ -4,12 +4,15 @@ use std::rc::Rc;
 
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
-use wasm_bindgen::prelude::*;
+use serde::{Deserialize, Serialize};
+use wasm_bindgen::JsValue;
 
-use super::{given, history, input, output};
+use super::convert::{Opaque, read, write};
+use super::history::{self, FailureHeaders, RawHistory};
+use super::{given, input};
 use crate::base::ids::text;
-use crate::base::{Error, ErrorCode, Part, Result, Value};
-use crate::model::record::{optional, value};
+use crate::base::{Error, ErrorCode, Result};
+use crate::model::record::float;
 use crate::model::{History, MessageEnvelope, Refusal, Reply, Report, SendResult, Transport};
 
 /// The package's wrapper around the transport. It checks arguments and results.
@@ -33,21 +36,14 @@ impl Transport for GivenTransport {
         envelopes: Vec<MessageEnvelope>,
         earlier: History,
     ) -> LocalBoxFuture<'static, Result<(Vec<SendResult>, Report)>> {
-        let envelopes = Value::list(envelopes.iter().map(envelope).collect());
-        let call = given::call(&self.0, "send", &[envelopes.0, history::to_js(&earlier).0]);
+        let envelopes: Vec<_> = envelopes.iter().map(RawEnvelope::from).collect();
+        let arguments = write(&envelopes).and_then(|envelopes| Ok([envelopes, write(&RawHistory::from(&earlier))?]));
+        let call = arguments.map(|arguments| given::call(&self.0, "send", &arguments));
         async move {
-            match call.await {
-                Ok(answer) => {
-                    let answer = answer.unwrap_or_default();
-                    let results = input::field(&answer, "results").items();
-                    Ok((results.iter().map(|given| result(&given.0)).collect(), history::report(&answer)))
-                }
-                Err(thrown) => {
-                    let problem = input::field(&thrown, "message").text().filter(|problem| !problem.is_empty());
-                    let text = problem.unwrap_or_else(|| "The transport has failed, and gave no reason.".to_owned());
-                    Err(Error::new(ErrorCode::RemoteError, text))
-                }
-            }
+            let answer = call?.await.map_err(|rejection| failed(rejection.message))?.unwrap_or_default();
+            let RawAnswer { results } = read(&answer, "answer")?;
+            let results = results.into_iter().map(SendResult::try_from).collect::<Result<_>>()?;
+            Ok((results, history::report(&answer, "answer")?))
         }
         .boxed_local()
     }
@@ -69,52 +65,116 @@ impl Transport for GivenTransport {
     }
 }
 
+fn failed(problem: String) -> Error {
+    let text = if problem.is_empty() { "The transport has failed, and gave no reason.".to_owned() } else { problem };
+    Error::new(ErrorCode::RemoteError, text)
+}
+
 /// An envelope, with its body as it is stored.
-pub(super) fn envelope(envelope: &MessageEnvelope) -> Value {
-    Value::object(vec![
-        ("messageId", Value::from(&*text(envelope.message_id))),
-        ("conversationId", Value::from(&*envelope.conversation_id)),
-        ("fromInitiator", Value::from(envelope.from_initiator)),
-        ("sequence", value(envelope.sequence)),
-        ("fromService", Value::from(&*envelope.from_service)),
-        ("fromBroker", Value::from(&*envelope.from_broker)),
-        ("toService", Value::from(&*envelope.to_service)),
-        ("toBroker", optional(envelope.to_broker.as_deref())),
-        ("contract", Value::from(&*envelope.contract)),
-        ("messageType", Value::from(&*envelope.message_type)),
-        ("lifetime", output::instant(envelope.lifetime)),
-        ("headers", envelope.headers.as_ref().map_or_else(Value::null, Part::value)),
-        ("body", envelope.body.value.value()),
-        ("packing", Value::from(envelope.body.packing)),
-    ])
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct RawEnvelope<'a> {
+    message_id: Rc<str>,
+    conversation_id: &'a str,
+    from_initiator: bool,
+    sequence: f64,
+    from_service: &'a str,
+    from_broker: &'a str,
+    to_service: &'a str,
+    to_broker: Option<&'a str>,
+    contract: &'a str,
+    message_type: &'a str,
+    lifetime: Option<f64>,
+    headers: Option<Opaque>,
+    body: Opaque,
+    packing: u32,
 }
 
-/// A result that the package has checked.
-fn result(given: &JsValue) -> SendResult {
-    match input::text(given, "status").as_deref() {
-        Some("acknowledged") => SendResult::Acknowledged {
-            up_to: input::whole(given, "upTo"),
-            from_broker: input::text(given, "fromBroker"),
-            reply: Some(input::field(given, "reply").0).filter(JsValue::is_object).map(|given| reply(&given)),
-        },
-        Some("accepted") => SendResult::Accepted(input::number(given, "retryAfter").unwrap_or(f64::NAN)),
-        Some("refused") => SendResult::Refused(Refusal {
-            code: input::number(given, "code").unwrap_or_default(),
-            description: input::text(given, "description").unwrap_or_default(),
-            ends: input::flag(given, "ends").unwrap_or_default(),
-            headers: history::headers(given),
-        }),
-        _ => SendResult::Retry {
-            after: input::number(given, "after"),
-            reason: input::text(given, "reason").unwrap_or_else(|| Rc::from("")),
-        },
+impl<'a> From<&'a MessageEnvelope> for RawEnvelope<'a> {
+    fn from(envelope: &'a MessageEnvelope) -> Self {
+        Self {
+            message_id: text(envelope.message_id),
+            conversation_id: &envelope.conversation_id,
+            from_initiator: envelope.from_initiator,
+            sequence: float(envelope.sequence),
+            from_service: &envelope.from_service,
+            from_broker: &envelope.from_broker,
+            to_service: &envelope.to_service,
+            to_broker: envelope.to_broker.as_deref(),
+            contract: &envelope.contract,
+            message_type: &envelope.message_type,
+            lifetime: envelope.lifetime,
+            headers: envelope.headers.as_ref().map(Opaque::from),
+            body: (&envelope.body.value).into(),
+            packing: envelope.body.packing,
+        }
     }
 }
 
-fn reply(given: &JsValue) -> Reply {
-    Reply {
-        message_type: input::text(given, "messageType").unwrap_or_default(),
-        body: input::body_of(given),
-        problem: input::text(given, "problem"),
+#[derive(Deserialize)]
+struct RawAnswer {
+    results: Vec<RawSendResult>,
+}
+
+/// The fields of every kind of result. A tagged enum would convert the body of a reply.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct RawSendResult {
+    status: Status,
+    up_to: Option<u64>,
+    from_broker: Option<Rc<str>>,
+    reply: Option<Opaque>,
+    #[serde(default)]
+    retry_after: f64,
+    after: Option<f64>,
+    #[serde(default)]
+    reason: Rc<str>,
+    #[serde(default)]
+    code: f64,
+    #[serde(default)]
+    description: Rc<str>,
+    #[serde(default)]
+    ends: bool,
+    headers: Option<FailureHeaders>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Status {
+    Acknowledged,
+    Accepted,
+    Retry,
+    Refused,
+}
+
+impl TryFrom<RawSendResult> for SendResult {
+    type Error = Error;
+
+    fn try_from(raw: RawSendResult) -> Result<Self> {
+        let RawSendResult { up_to, from_broker, after, reason, code, description, ends, .. } = raw;
+        Ok(match raw.status {
+            Status::Acknowledged => {
+                Self::Acknowledged { up_to, from_broker, reply: raw.reply.map(|raw| reply(&raw.0)).transpose()? }
+            }
+            Status::Accepted => Self::Accepted(raw.retry_after),
+            Status::Retry => Self::Retry { after, reason },
+            Status::Refused => Self::Refused(Refusal {
+                code,
+                description,
+                ends,
+                headers: raw.headers.unwrap_or_default().into_pairs(),
+            }),
+        })
     }
+}
+
+fn reply(given: &JsValue) -> Result<Reply> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct RawReply {
+        message_type: Rc<str>,
+        problem: Option<Rc<str>>,
+    }
+    let RawReply { message_type, problem } = read(given, "reply")?;
+    Ok(Reply { message_type, body: input::body_of(given, "reply")?, problem })
 }

@@ -8,11 +8,12 @@ use js_sys::{Array, Promise};
 use wasm_bindgen::prelude::*;
 use web_sys::AbortSignal;
 
-use super::error::promise;
+use super::convert::read_or_default;
+use super::error::{checked, promise};
 use super::outgoing::{self, Columns};
 use super::{RawBroker, RawTransaction, input, output, signal};
 use crate::runtime::call::Call;
-use crate::verbs::Verb;
+use crate::verbs::{BeginTimer, Destination, End, Move, TimerOptions, Verb};
 
 /// Implements the verbs for `$class`, whose field `$inner` is an `Rc` that dereferences to a broker or a transaction.
 /// With `$signal`, `send`, `sendMany` and `enqueue` take a last parameter of that name.
@@ -26,7 +27,7 @@ macro_rules! shared_verbs {
                     let nudged = Rc::clone(&inner);
                     let cancelled = signal::cancelled(signal, move || nudged.nudge());
                     let answer = inner.call(call, cancelled).await?;
-                    Ok(output::answer(answer, done))
+                    output::answer(answer, done)
                 })
             }
 
@@ -40,7 +41,7 @@ macro_rules! shared_verbs {
             /// BEGIN DIALOG.
             #[wasm_bindgen(js_name = beginDialog)]
             pub fn begin_dialog(&self, options: JsValue) -> Promise {
-                self.call(Call::Begin(input::begin_dialog(&options)), None, JsValue::UNDEFINED)
+                checked(|| Ok(self.call(Call::Begin(read_or_default(&options, "options")?), None, JsValue::UNDEFINED)))
             }
 
             /// SEND of one message on one or several conversations.
@@ -57,8 +58,10 @@ macro_rules! shared_verbs {
                 $($signal: Option<AbortSignal>,)?
             ) -> Promise {
                 let body = input::body(body, packing, size);
-                let (send, ids) = outgoing::send(&self.$inner.core, &handles, &message_type, body, headers, when);
-                self.call(Call::Verb(send), None$(.or($signal))?, ids)
+                checked(|| {
+                    let (send, ids) = outgoing::send(&self.$inner.core, &handles, &message_type, body, headers, when)?;
+                    Ok(self.call(Call::Verb(send), None$(.or($signal))?, ids))
+                })
             }
 
             /// SEND of many messages on one conversation.
@@ -76,8 +79,10 @@ macro_rules! shared_verbs {
                 $($signal: Option<AbortSignal>,)?
             ) -> Promise {
                 let columns = Columns { types, bodies, packings, sizes, headers };
-                let (send, ids) = outgoing::send_many(&self.$inner.core, handle, columns, when);
-                self.call(Call::Verb(send), None$(.or($signal))?, ids)
+                checked(|| {
+                    let (send, ids) = outgoing::send_many(&self.$inner.core, handle, columns, when)?;
+                    Ok(self.call(Call::Verb(send), None$(.or($signal))?, ids))
+                })
             }
 
             /// `enqueue` of one or many messages, with the same headers.
@@ -93,14 +98,18 @@ macro_rules! shared_verbs {
                 $($signal: Option<AbortSignal>,)?
             ) -> Promise {
                 let columns = Columns { types: "DEFAULT".into(), bodies, packings, sizes, headers: None };
-                let (enqueue, ids) = outgoing::enqueue(&self.$inner.core, queue, columns, headers, options);
-                self.call(Call::Verb(enqueue), None$(.or($signal))?, ids)
+                checked(|| {
+                    let (enqueue, ids) = outgoing::enqueue(&self.$inner.core, queue, columns, headers, options)?;
+                    Ok(self.call(Call::Verb(enqueue), None$(.or($signal))?, ids))
+                })
             }
 
             /// RECEIVE.
             pub fn receive(&self, queue: String, options: JsValue, signal: Option<AbortSignal>) -> Promise {
-                let receive = Verb::Receive(queue.into(), input::receive(&options));
-                self.call(Call::Verb(receive), signal, JsValue::UNDEFINED)
+                checked(|| {
+                    let receive = Verb::Receive(queue.into(), read_or_default(&options, "options")?);
+                    Ok(self.call(Call::Verb(receive), signal, JsValue::UNDEFINED))
+                })
             }
 
             /// BEGIN CONVERSATION TIMER. Without `timeout`, cancels the timer.
@@ -114,19 +123,24 @@ macro_rules! shared_verbs {
                 packing: u32,
                 size: f64,
             ) -> Promise {
-                self.verb(input::timer(&self.$inner.core.host, handle, timeout, name, input::body(body, packing, size)))
+                let options = TimerOptions { name: name.into(), body: input::body(body, packing, size) };
+                self.verb(Verb::BeginTimer(BeginTimer::new(&self.$inner.core.host, handle, timeout, options)))
             }
 
-            /// MOVE CONVERSATION.
+            /// MOVE CONVERSATION. With `is_conversation`, `to` is a conversation handle; otherwise it may also name a group.
             #[wasm_bindgen(js_name = moveConversation)]
             pub fn move_conversation(&self, handle: String, to: String, is_conversation: bool) -> Promise {
-                self.verb(input::move_to(handle, to, is_conversation))
+                let to = if is_conversation { Destination::Conversation(to.into()) } else { Destination::Named(to.into()) };
+                self.verb(Verb::Move(Move { handle: handle.into(), to }))
             }
 
             /// END CONVERSATION.
             #[wasm_bindgen(js_name = endConversation)]
             pub fn end_conversation(&self, handle: String, options: JsValue) -> Promise {
-                self.verb(input::end(handle, &options))
+                checked(|| {
+                    let options = read_or_default(&options, "options")?;
+                    Ok(self.verb(Verb::End(End { handle: handle.into(), options })))
+                })
             }
 
             /// Reads the state of a group.

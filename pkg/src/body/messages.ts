@@ -139,6 +139,5 @@ export function brokerStats({ breakers: [store = "disarmed", fetch = "disarmed",
 }
 
 export function delayedMessage({ properties, headers, packing, retries, time, body, messageId, destination }: RawDelayed): DelayedMessage {
-  const pairs = properties.flatMap((name, index) => (index % 2 === 0 ? [[name, properties[index + 1] as string] as const] : []));
-  return { messageId, destination, time: new Date(time), headers: { ...headers }, properties: Object.fromEntries(pairs), body: unpack(body, packing), numberOfRetries: retries };
+  return { messageId, destination, time: new Date(time), headers: { ...headers }, properties: Object.fromEntries(properties), body: unpack(body, packing), numberOfRetries: retries };
 }

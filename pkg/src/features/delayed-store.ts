@@ -59,7 +59,7 @@ export function functionsFor(store: DelayedMessageStore, name: string): Function
 function functionsOf(store: DelayedMessageStore, broker: Broker, opening: Opening): RawDelayedStore {
   // An encoded body goes there and back as it is. The property `codec` tells it from a plain one that somebody else has stored.
   const toStore = async (message: RawDelayed): Promise<DelayedMessage> => delayedMessage(message.packing !== ENCODED ? message
-    : { ...message, packing: AS_IS, properties: [...message.properties, "codec", (await broker.opened()).codec?.id ?? ""] });
+    : { ...message, packing: AS_IS, properties: [...message.properties, ["codec", (await broker.opened()).codec?.id ?? ""]] });
   const raw: RawDelayedStore = {
     initialize: (endpointName, transactionMode, signal) => asked(signal, async () => { await unlessGivenUp(opening, signal, async (either) => store.initialize(endpointName, transactionMode, either)); }),
     store: (message, signal) => asked(signal, async () => yesOrNo(await store.store(await toStore(message), signal), true)),
@@ -159,7 +159,7 @@ function checked(message: DelayedMessage): Omit<RawGivenDelayed, "body" | "packi
   const headers = texts(message.headers, "headers");
   return {
     messageId, destination, time: time(message.time, "its `time`"), retries: numberOfRetries,
-    headers: headers.length === 0 ? null : Object.fromEntries(headers), properties: texts(message.properties, "properties").filter(([name]) => name !== "codec").flat(),
+    headers: headers.length === 0 ? null : Object.fromEntries(headers), properties: texts(message.properties, "properties").filter(([name]) => name !== "codec"),
   };
 }
 

@@ -94,10 +94,12 @@ export function failureOf(reason: unknown, message: Message, queue: string, endp
   const { name, message: text, stack, after } = parts(reason);
   const kind = errorKind(reason);
   const wait = kind === "later" ? safely(() => waitOf(after)) : undefined;
+  // The handler may have changed the message and the error.
+  const messageId = typeof message.messageId === "string" ? message.messageId : "";
   return {
-    kind, name, message: text, messageId: message.messageId, queue, stack, endpoint,
+    kind, name, message: text, messageId, queue, stack, endpoint,
     ...(wait !== undefined && { after: wait }),
-    ...(isBrokerError(reason) && { code: reason.code }),
+    ...(isBrokerError(reason) && typeof reason.code === "string" && { code: reason.code }),
   };
 }
 

@@ -1,8 +1,9 @@
-import instantiate, { RawBroker, deleteBroker } from "../../wasm/pocket_broker.js";
+import instantiate, { RawBroker, deleteBroker, onPanic } from "../../wasm/pocket_broker.js";
 import { describe } from "../util/check.js";
 import { nodeModule } from "../util/node.js";
 import { tagOf } from "../util/tag.js";
 import { BrokerError, invalid, isOwn, safely, withName } from "../util/errors.js";
+import { notePanic } from "./trap.js";
 import type { Glue } from "./raw.js";
 import type { WasmSource } from "../types/broker.js";
 
@@ -12,7 +13,7 @@ const ALLOW_IT = "Add 'wasm-unsafe-eval' to script-src in the Content-Security-P
 const REPLACE_IT = "The file is damaged or belongs to another version of pocket-broker. "
   + "Serve wasm/pocket_broker_bg.wasm of the installed package, and clear any cached copy.";
 
-const glue: Glue = { default: instantiate, RawBroker, deleteBroker };
+const glue: Glue = { default: instantiate, RawBroker, deleteBroker, onPanic };
 let loading: Promise<Glue> | undefined;
 /** Set by the entry point before it calls anything that loads. */
 let locate: () => WasmSource;
@@ -66,6 +67,7 @@ async function start(source: WasmSource | undefined): Promise<Glue> {
       throw new WebAssembly.LinkError("the module lacks the package's exports");
     }
     await glue.default({ module_or_path: module });
+    glue.onPanic(notePanic);
     return glue;
   } catch (cause) {
     throw isOwn(cause) ? cause : failed(from, withName(cause).replace(/\.$/, ""), cause);

@@ -49,8 +49,7 @@ export interface RawWhen { delay?: number | undefined; deliverAt?: number | unde
 export interface RawDelayedFilter { destination?: string; before?: number; limit?: number }
 export interface RawDelayed {
   messageId: string; destination: string; time: number; headers: Headers | null; body: unknown; packing: number; retries: number;
-  /** Names and values, one after the other. */
-  properties: string[];
+  properties: [name: string, value: string][];
 }
 /** A message that a store of the application's own gives. */
 export interface RawGivenDelayed extends RawDelayed { size: number }
@@ -122,12 +121,12 @@ export interface Batch {
   /** Of the first batch that activation receives. */
   history?: RawHistory;
   /** Of the first row. */
-  attempts: number; retryAt: number | null; lastError: string | null; isOnHold?: true;
+  attempts: number; retryAt: number | null; lastError: string | null; isOnHold: boolean;
   archivedAt?: number; queue?: string;
   /** In the error queue: where and how it failed. */
   failed?: { queue: string; name: string; message: string; stack: string; endpoint: string; at: number; attempts: number };
   /** The rows are to be given last to first. */
-  reverse?: boolean;
+  reverse: boolean;
 }
 
 /** An envelope on its way out, with its body as it is stored. */
@@ -180,11 +179,11 @@ export interface Notice {
   /** From an inspector, and alone: every Broker is asked for its report. */
   inspect?: true;
 }
-export interface RawFailed extends RawRecovered { messageId: string; queue: string; conversationHandle: string; error: RawThrown }
+export interface RawFailed extends Omit<RawRecovered, "handle"> { messageId: string; queue: string; conversationHandle: string; error: RawThrown }
 export interface RawThrown { name: string; message: string; code: string | null }
 export type CloseReason = BrokerEvents["close"]["reason"];
 
-export interface RawError { code: BrokerErrorCode | "Aborted"; message: string; number?: number; retryable: boolean; details: Record<string, unknown>; cause?: unknown }
+export interface RawError { code: BrokerErrorCode | "Aborted"; message: string; number: number | null; retryable: boolean; details: Record<string, unknown>; cause?: unknown }
 
 /** The verbs, of the broker and of a transaction alike. */
 export interface RawVerbs {
@@ -260,7 +259,7 @@ export interface RawBroker extends RawVerbs {
     source: string, revision: number, ids: string, numbers: Float64Array, targets: (RawTarget | undefined)[],
     bodies: unknown[], packings: Uint32Array | undefined, sizes: Float64Array, headers: (Headers | undefined)[] | undefined,
   ): Promise<RawRelayed>;
-  queues(): Promise<QueueInfo[]>;
+  queues(): Promise<Omit<QueueInfo, "readers">[]>;
   conversations(filter: RawEndpointFilter, token: Token, all: boolean): Promise<Page<RawEndpoint>>;
   groups(filter: { service?: string }, token: Token, all: boolean): Promise<Page<ConversationGroup>>;
   stats(): Promise<RawStats>;
@@ -306,5 +305,7 @@ export interface RawOpenOptions { durability: "strict" | "relaxed"; storage: "in
 export interface Glue {
   default(source: { module_or_path: unknown }): Promise<unknown>;
   deleteBroker(name: string): Promise<void>;
+  /** `report` gets the location and message of a panic, just before the trap. */
+  onPanic(report: (text: string) => void): void;
   RawBroker: { open(name: string, options: RawOpenOptions, onNotice: (notice: Notice) => void, onClose: (reason: CloseReason) => void): Promise<RawBroker> };
 }

@@ -8,6 +8,13 @@ export let terminated: BrokerError | undefined;
 /** What a trap has to end: open transactions, pending promises (a Web Lock is held by one) and open brokers. */
 export const onTrap = new Set<(error: BrokerError) => void>();
 
+/** The location and message of the panic that caused the trap, if one did. */
+let panic: string | undefined;
+
+export function notePanic(text: string): void {
+  panic = `Rust ${text.replace("\n", " ")}`;
+}
+
 /** Wraps the instance's exports, except for the allocator, which is hot and touches no broker. */
 export function guardExports(exports: WebAssembly.Exports): object {
   return Object.fromEntries(Object.entries(exports).map(([name, value]) =>
@@ -20,7 +27,7 @@ function guard(call: Function): Function {
       if (terminated === undefined) return call(...args);
     } catch (cause) {
       if (!(cause instanceof WebAssembly.RuntimeError)) throw cause;
-      terminated ??= new BrokerError("Terminated", `The WebAssembly instance has stopped (${cause}). What was committed is safe. Reload the page or restart the worker.`,
+      terminated ??= new BrokerError("Terminated", `The WebAssembly instance has stopped (${panic ?? cause}). What was committed is safe. Reload the page or restart the worker.`,
         { cause, details: { outcome: "unknown" } });
       for (const end of onTrap) end(terminated);
     }

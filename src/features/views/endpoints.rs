@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use num_traits::ToPrimitive;
+use serde::{Deserialize, Serialize};
 
 use super::{Extent, PAGE_RECORDS, PAGE_ROWS, Page};
 use crate::base::{Instant, Role};
@@ -16,7 +17,8 @@ use crate::store::{Bound, Direction, Key, Range, StoreName};
 use crate::work::{Interrupt, Outcome, UnitOfWork, pass_over};
 
 /// Selects endpoints. A field that is `None` matches all.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
 pub struct EndpointFilter {
     /// Of this service.
     pub service: Option<Rc<str>>,
@@ -31,7 +33,8 @@ pub struct EndpointFilter {
 }
 
 /// An endpoint.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Endpoint {
     /// Its handle.
     pub conversation_handle: Rc<str>,
@@ -66,8 +69,10 @@ pub struct Endpoint {
     /// When the conversation was begun, or its first message arrived.
     pub created_at: Instant,
     /// It is alone in its own group.
+    #[serde(skip)]
     pub(crate) is_alone: bool,
     /// Messages that wait for it.
+    #[serde(skip)]
     pub(crate) ready: u64,
 }
 

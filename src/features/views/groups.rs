@@ -6,6 +6,7 @@
 use std::rc::Rc;
 
 use num_traits::ToPrimitive;
+use serde::Serialize;
 use uuid::Uuid;
 
 use super::endpoints::{EndpointFilter, conversations};
@@ -21,7 +22,8 @@ use crate::store::{Bound, StoreName};
 use crate::work::Outcome;
 
 /// Which context holds a group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
 pub enum HeldBy {
     /// A transaction of this context, or a verb that is just being committed.
     This,
@@ -30,7 +32,8 @@ pub enum HeldBy {
 }
 
 /// A conversation group.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct ConversationGroup {
     /// Its id.
     pub conversation_group_id: Rc<str>,

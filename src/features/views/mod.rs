@@ -15,6 +15,8 @@ pub(crate) mod transmittable;
 
 use std::rc::Rc;
 
+use serde::Serialize;
+
 use crate::base::{Instant, Result};
 use crate::features::custom_store::views::query_delayed;
 use crate::features::views::archived::select_archive;
@@ -49,7 +51,7 @@ pub(crate) const PAGE_BYTES: f64 = 4_194_304.0;
 pub(crate) const PAGE_RECORDS: u64 = 4_096;
 
 /// A part of a view, and where the next one begins.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize)]
 pub struct Page<T> {
     /// The rows.
     pub rows: Vec<T>,

@@ -2,6 +2,8 @@
 
 use std::rc::Rc;
 
+use serde::Serialize;
+
 use super::Extent;
 use super::select::{Selection, select};
 use crate::model::message::count;
@@ -10,7 +12,8 @@ use crate::runtime::driver::Driver;
 use crate::work::{Outcome, UnitOfWork};
 
 /// A queue, as `sys.service_queues` shows it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct QueueInfo {
     /// Its name.
     pub name: Rc<str>,

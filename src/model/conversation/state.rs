@@ -1,7 +1,10 @@
 //! The states of an endpoint.
 
+use serde::Serialize;
+
 /// The state of an endpoint, as `sys.conversation_endpoints` names them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(into = "&str")]
 pub enum State {
     /// Started outbound: begun, nothing sent yet.
     StartedOutbound,
@@ -17,6 +20,12 @@ pub enum State {
     Error,
     /// Finished, and remembered against replays.
     Closed,
+}
+
+impl From<State> for &'static str {
+    fn from(state: State) -> Self {
+        state.letters()
+    }
 }
 
 impl State {

@@ -152,7 +152,8 @@ pub struct QueueOptions {
 
 /// The limits of a queue, for [`Broker::limit_queue`](crate::broker::Broker::limit_queue). What is absent is left as it
 /// is, and infinity removes a limit. A new queue has none.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
 pub struct QueueLimits {
     /// The default of [`PendingOptions::time_to_live`](crate::verbs::PendingOptions::time_to_live).
     pub time_to_live: Option<f64>,
@@ -171,7 +172,8 @@ pub struct ServiceOptions {
 }
 
 /// `ALTER SERVICE`. An absent field changes nothing.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
 pub struct ServiceChange {
     /// The queue to move the service to, with all its messages.
     pub queue: Option<Rc<str>>,
@@ -186,13 +188,10 @@ pub struct ServiceChange {
 #[serde(rename_all = "camelCase")]
 pub struct PriorityRule {
     /// The conversation's contract.
-    #[serde(default)]
     pub contract: Option<Rc<str>>,
     /// The service of the endpoint that gets the priority.
-    #[serde(default)]
     pub local_service: Option<Rc<str>>,
     /// The service at its other end.
-    #[serde(default)]
     pub remote_service: Option<Rc<str>>,
     /// 1 to 10, higher first.
     pub level: f64,

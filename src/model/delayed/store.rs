@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use futures_util::future::LocalBoxFuture;
+use serde::Deserialize;
 
 use crate::base::{Body, Error, Instant, Part, Result};
 
@@ -59,7 +60,8 @@ pub enum Fetched {
 }
 
 /// How atomic removing a delayed message and dispatching it are.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum TransactionMode {
     /// Dispatches are not remembered, so a message may be delivered twice after a crash.
     None,
@@ -143,7 +145,8 @@ pub trait DelayedMessageStore {
 }
 
 /// Selects delayed messages. An absent field matches every message.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
 pub struct DelayedFilter {
     /// Those for this queue, or this conversation by its handle.
     pub destination: Option<Rc<str>>,

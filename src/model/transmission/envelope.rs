@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use serde::Serialize;
 use uuid::Uuid;
 
 use crate::base::{Body, Part};
@@ -38,7 +39,8 @@ pub struct MessageEnvelope {
 }
 
 /// Confirms that all messages up to a sequence number have arrived.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Acknowledgement {
     /// The conversation.
     pub conversation_id: Rc<str>,

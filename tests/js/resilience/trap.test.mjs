@@ -53,3 +53,22 @@ inFreshPage("a trap commits nothing by halves, settles every call and frees its 
   h.equal(await outcome((await anotherInstance()).openBroker(name, { wasm })), "Terminated");
   h.equal((await (await h.open({}, name)).queues()).length, 1, "no half-made schema is left");
 });
+
+inFreshPage("the error of a panic has its message and location", async (h) => {
+  let isArmed = false;
+  // With an array of this length, the Rust side asks for a vector that is larger than its address space.
+  h.patch(WebAssembly, "instantiate", (original) => (module, imports) => {
+    for (const functions of Object.values(imports)) {
+      for (const [name, call] of Object.entries(functions).filter(([name]) => name.startsWith("__wbg_length_"))) {
+        functions[name] = (list) => (isArmed ? 2 ** 31 : call(list));
+      }
+    }
+    return original(module, imports);
+  });
+  const { openBroker } = await import(`/pkg/dist/shared.js?${h.name()}`);
+  const broker = await openBroker(h.name(), { wasm: "/pkg/wasm/pocket_broker_bg.wasm", storage: "memory" });
+  isArmed = true;
+  const { code, message } = await broker.deliver([]).catch((error) => error);
+  h.equal(code, "Terminated");
+  h.ok(/\(Rust panicked at \S+\.rs:\d+:\d+: capacity overflow\)/.test(message), message);
+});

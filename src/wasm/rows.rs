@@ -1,0 +1,203 @@
+//! The forms in which stored messages go to the package. Their bodies and headers stay JavaScript values.
+
+use std::rc::Rc;
+
+use serde::Serialize;
+
+use super::convert::Opaque;
+use super::history::RawHistory;
+use crate::features::views::transmission::TransmissionRow;
+use crate::model::columns::Column;
+use crate::model::record::float;
+use crate::model::{DelayedMessage, FailedAt, PendingMessage, Rows};
+
+/// Consecutive rows as one object of columns, which is cheaper to pass than one object per row. The package expands it.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Batch<'a> {
+    count: usize,
+    status: u32,
+    priority: u32,
+    order: f64,
+    sequence: f64,
+    group_id: &'a str,
+    handle: &'a str,
+    conversation_id: &'a str,
+    service_name: &'a str,
+    contract: &'a str,
+    key: Option<&'a str>,
+    types: &'a Column<Rc<str>>,
+    validations: &'a Column<&'static str>,
+    ids: Opaque,
+    times: &'a Column<f64>,
+    headers: Opaque,
+    bodies: Opaque,
+    packings: Opaque,
+    attempts: f64,
+    retry_at: Option<f64>,
+    last_error: Option<&'a str>,
+    is_on_hold: bool,
+    reverse: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    archived_at: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    queue: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failed: Option<RawFailedAt<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    history: Option<RawHistory<'a>>,
+}
+
+impl<'a> From<&'a Rows> for Batch<'a> {
+    fn from(rows: &'a Rows) -> Self {
+        let (archived_at, queue) = rows.archived.as_ref().map(|(at, queue)| (*at, &**queue)).unzip();
+        Self {
+            count: rows.count,
+            status: rows.status.number(),
+            priority: rows.priority,
+            order: float(rows.order),
+            sequence: float(rows.sequence),
+            group_id: &rows.group_id,
+            handle: &rows.handle,
+            conversation_id: &rows.conversation_id,
+            service_name: &rows.service_name,
+            contract: &rows.contract,
+            key: rows.key.as_deref(),
+            types: &rows.types,
+            validations: &rows.validations,
+            ids: (&rows.ids).into(),
+            times: &rows.times,
+            headers: (&rows.headers).into(),
+            bodies: (&rows.bodies).into(),
+            packings: (&rows.packings).into(),
+            attempts: float(rows.attempts()),
+            retry_at: rows.retry_at(),
+            last_error: rows.last_error(),
+            is_on_hold: rows.is_on_hold(),
+            reverse: rows.is_reversed,
+            archived_at,
+            queue,
+            failed: rows.failed.as_deref().map(RawFailedAt::from),
+            history: rows.history().map(RawHistory::from),
+        }
+    }
+}
+
+#[derive(Serialize)]
+struct RawFailedAt<'a> {
+    queue: &'a str,
+    name: &'a str,
+    message: &'a str,
+    stack: &'a str,
+    endpoint: &'a str,
+    at: f64,
+    attempts: f64,
+}
+
+impl<'a> From<&'a FailedAt> for RawFailedAt<'a> {
+    fn from(FailedAt { queue, error, stack, endpoint, at, attempts, .. }: &'a FailedAt) -> Self {
+        Self { queue, name: &error.name, message: &error.message, stack, endpoint, at: *at, attempts: float(*attempts) }
+    }
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct RawPending<'a> {
+    message_id: &'a str,
+    key: Option<&'a str>,
+    body: Opaque,
+    packing: u32,
+    headers: Opaque,
+    state: &'static str,
+    attempts: u64,
+    last_error: Option<&'a str>,
+    due_at: Option<f64>,
+}
+
+impl<'a> From<&'a PendingMessage> for RawPending<'a> {
+    fn from(message: &'a PendingMessage) -> Self {
+        Self {
+            message_id: &message.message_id,
+            key: message.key.as_deref(),
+            body: (&message.body).into(),
+            packing: message.packing,
+            headers: (&message.headers).into(),
+            state: message.state.name(),
+            attempts: message.attempts,
+            last_error: message.last_error.as_deref(),
+            due_at: message.due_at,
+        }
+    }
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct RawTransmissionRow<'a> {
+    conversation_handle: &'a str,
+    to_service: &'a str,
+    to_broker: Option<&'a str>,
+    from_service: &'a str,
+    contract: &'a str,
+    enqueue_time: f64,
+    message_sequence_number: u64,
+    message_type: &'a str,
+    is_conversation_error: bool,
+    is_end_of_dialog: bool,
+    priority: u32,
+    attempts: u64,
+    next_attempt: Option<f64>,
+    transmission_status: &'a str,
+    body: Opaque,
+    packing: f64,
+}
+
+impl<'a> From<&'a TransmissionRow> for RawTransmissionRow<'a> {
+    fn from(row: &'a TransmissionRow) -> Self {
+        Self {
+            conversation_handle: &row.conversation_handle,
+            to_service: &row.to_service,
+            to_broker: row.to_broker.as_deref(),
+            from_service: &row.from_service,
+            contract: &row.contract,
+            enqueue_time: row.enqueue_time,
+            message_sequence_number: row.message_sequence_number,
+            message_type: &row.message_type,
+            is_conversation_error: row.is_conversation_error(),
+            is_end_of_dialog: row.is_end_of_dialog(),
+            priority: row.priority,
+            attempts: row.attempts,
+            next_attempt: row.next_attempt,
+            transmission_status: &row.transmission_status,
+            body: (&row.body).into(),
+            packing: row.packing,
+        }
+    }
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct RawDelayed<'a> {
+    message_id: &'a str,
+    destination: &'a str,
+    time: f64,
+    properties: &'a [(Rc<str>, Rc<str>)],
+    headers: Option<Opaque>,
+    body: Opaque,
+    packing: u32,
+    retries: f64,
+}
+
+impl<'a> From<&'a DelayedMessage> for RawDelayed<'a> {
+    fn from(message: &'a DelayedMessage) -> Self {
+        Self {
+            message_id: &message.message_id,
+            destination: &message.destination,
+            time: message.time,
+            properties: &message.properties,
+            headers: message.headers.as_ref().map(Opaque::from),
+            body: (&message.body.value).into(),
+            packing: message.body.packing,
+            retries: float(message.number_of_retries),
+        }
+    }
+}
