@@ -32,6 +32,8 @@ TS_SOURCES := $(wildcard pkg/*.mjs pkg/package.json pkg/package-lock.json pkg/ts
 # What rustc's wasm32-unknown-unknown and wasm-bindgen use by themselves, in every browser since 2022; wasm-opt is to add no more.
 WASM_FEATURES := mutable-globals sign-ext nontrapping-float-to-int bulk-memory multivalue reference-types
 WASM_OPT := pkg/node_modules/.bin/wasm-opt $(WASM_FEATURES:%=--enable-%)
+# Inlining and merging make the file smaller, but its gzip larger.
+WASM_PASSES := -Oz --one-caller-inline-max-function-size 20 --skip-pass=merge-similar-functions --skip-pass=local-cse
 # Panic locations of dependencies are absolute paths, which would publish the builder's home directory.
 REMAP = --remap-path-prefix=$(CARGO_BIN:/bin=)=cargo --remap-path-prefix=$(shell PATH="$(PATH)" rustc --print sysroot 2>/dev/null)=rust
 
@@ -43,10 +45,10 @@ demo: build ## build and serve the demo pages (PORT=8080; PORT=0 picks a free on
 	@PORT="$(PORT)" ONCE="$(ONCE)" node tests/js/support/demo.mjs
 
 test: ## the quick suite, which CI runs: every feature once, with the time of each step and a count at the end
-	@.ci/test quick
+	@.ci/test
 
-test-all: ## every test in every browser, and the long and the timed ones
-	@.ci/test all
+test-all: ## every test, in parts: those that have not yet passed on this commit, or PART=name
+	@.ci/test-all $(PART)
 
 build: $(DIST) ## the wasm and the npm package, in pkg/
 
@@ -57,7 +59,7 @@ $(WASM): $(RUST_SOURCES) pkg/order-wasm.mjs
 	RUSTFLAGS="$(RUSTFLAGS) $(REMAP)" cargo rustc --locked --lib --crate-type cdylib --profile npm --target $(WASM32)
 	wasm-bindgen --target web --no-typescript --omit-default-module-path --remove-producers-section --out-dir $(TARGET)/bindgen \
 		$(TARGET)/$(WASM32)/npm/pocket_broker.wasm
-	$(WASM_OPT) -Oz --strip-debug --strip-producers --strip-target-features $(BOUND) -o $(BOUND)
+	$(WASM_OPT) $(WASM_PASSES) --strip-debug --strip-producers --strip-target-features $(BOUND) -o $(BOUND)
 	node pkg/order-wasm.mjs $(BOUND)
 	mkdir -p pkg/wasm
 	cp $(TARGET)/bindgen/pocket_broker.js pkg/wasm/
@@ -77,9 +79,11 @@ git-package: build
 	rm -rf dist wasm
 	cp -R pkg/dist pkg/wasm pkg/LICENSE-THIRD-PARTY .
 
-test-native: ## the rules and the conformance suite without a browser, and the doctests (QUICK=1: fewer simulation seeds)
+# These test the simulations: each breaks the broker on purpose and runs seeds until that is noticed.
+SABOTAGES := _is_noticed _are_noticed
+test-native: ## the rules and the conformance suite without a browser, and the doctests (QUICK=1: less simulation; SKIP=text leaves tests out)
 	@.ci/tools rust
-	cargo test --no-fail-fast
+	cargo test --no-fail-fast -- $(SKIP:%=--skip %) $(if $(filter 1,$(QUICK)),$(SABOTAGES:%=--skip %))
 
 simulate: ## the simulations of several tabs, of several brokers and of relays, for a night (SEEDS=20000, FROM=1; one seed: SEED=17, which tells every call)
 	@.ci/tools rust
@@ -99,7 +103,7 @@ test-browser: ## the conformance suite in BROWSER=chromium|firefox|webkit (QUICK
 	@.ci/tools node wasm-target wasm-bindgen $(or $(BROWSER),chromium)
 	node .ci/browser.mjs $(or $(BROWSER),chromium) $(CONTEXT)
 
-test-js: build ## the packed package in Chromium, Firefox and WebKit, or in BROWSER (QUICK=1 and FILES=name narrow it down)
+test-js: build ## the packed package in Chromium, Firefox and WebKit, or in BROWSER (QUICK=1, FILES=name and SHARD=1/3 narrow it down)
 	$(if $(filter-out chromium firefox webkit,$(BROWSER)),$(error BROWSER is chromium, firefox or webkit))
 	@.ci/tools npm-js nats $(or $(BROWSER:firefox=firefox-alone),chromium firefox-alone webkit)
 	node tests/js/support/run.mjs $(or $(BROWSER),chromium firefox webkit)

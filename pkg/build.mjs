@@ -63,7 +63,7 @@ const ENTRIES = {
   inspector: inspector("./index.js"),
   "inspector-inline": inspector("./inline.js"),
   nats: beside("@nats-io/jetstream"),
-  // It has no room for the timers' fallback, and needs none.
+  // It does not need the timers' fallback.
   outbox: { inject: [] },
   react: beside("react"),
   "service-worker": beside(),

@@ -1,12 +1,13 @@
 // The repository as a git dependency of npm and of Cargo, with the commands that README.md and docs/rust.md give.
 import assert from "node:assert/strict";
-import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { cp, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { blocks, read, statedOutput } from "../js/support/code-blocks.mjs";
 import { ROOT } from "../js/support/paths.mjs";
 import { ANSWER, host, open, outputOf, visit } from "./support/browser.mjs";
+import { submitOffline } from "./support/offline-form.mjs";
 import { copy, filesIn, packed, run, VITE } from "./support/project.mjs";
 
 // Outside the repository, so that nothing is found in a parent folder.
@@ -25,7 +26,7 @@ await run(ROOT, `
 
 const fixture = (name) => read(`tests/packaging/fixtures/git/${name}`).replace("/path/to/pocket-broker", repository);
 
-test("an install from git has the layout of the tarball, and the README's quick start runs", async (t) => {
+test("an install from git has the layout of the tarball, and the README's quick start and offline app run", async (t) => {
   const app = await mkdtemp(join(scratch, "app-"));
   // Deployments set NODE_ENV=production, under which npm leaves out the tools of the build unless it is told otherwise.
   await run(app, `export NODE_ENV=production; ${fixture("install.sh")}`);
@@ -37,6 +38,11 @@ test("an install from git has the layout of the tarball, and the README's quick 
   await run(app, `"${VITE[8]}" build`);
   assert.deepEqual(statedOutput(code), ["{ minutes: 5 }"]);
   assert.deepEqual(await visit(t, await host(t, join(app, "dist"))), { text: '{"minutes":5}', wasm: 1 });
+
+  const form = await copy("../../examples/offline-form");
+  await cp(join(app, "node_modules"), join(form, "node_modules"), { recursive: true });
+  await run(form, `tsc && "${VITE[8]}" build`);
+  await submitOffline(t, form, "preview");
 });
 
 test("Cargo builds examples/rust-app with the crate from git, and it runs a conversation", async (t) => {

@@ -46,7 +46,7 @@ function excerptProblem(code, file, test = file) {
 
 /** The commands of a shell block, without the `make` targets and `wasm-pack` commands that the test suites run anyway. */
 function commands(code) {
-  const suite = read(".ci/run") + read(".ci/test");
+  const suite = [".ci/run", ".ci/test", ".ci/test-all", ".ci/parts"].map(read).join("");
   const isStep = (command) => /^(make [a-z-]+|wasm-pack test[a-z -]+)$/.test(command) && new RegExp(`${command}(?![\\w-])`).test(suite);
   return code.split("\n").map((line) => line.replace(/(^|\s)#.*/, "").trim()).filter((line) => line && !isStep(line));
 }

@@ -1,5 +1,6 @@
 // Runs tests/js/**/*.test.mjs against the packed package, once per browser: node tests/js/support/run.mjs chromium firefox
 // Each test file finds the browser's name in BROWSER. FILES=name picks test files by a part of their name, and QUICK=1 the quick suite.
+// SHARD=1/3 runs every third file, from the first.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { rm } from "node:fs/promises";
@@ -10,7 +11,7 @@ import { pack } from "./packed.mjs";
 import { ROOT } from "./paths.mjs";
 import { scratchRoot } from "./scratch.mjs";
 import { SharedBrowser } from "./shared-browser.mjs";
-import { suitesFor } from "./suites.mjs";
+import { shardOf, suitesFor } from "./suites.mjs";
 
 const browsers = process.argv.slice(2);
 if (browsers.length === 0 || browsers.some((name) => !NAMES.includes(name))) {
@@ -45,7 +46,7 @@ async function run(suite, name, packed, shared) {
 let suites;
 let packed;
 try {
-  suites = suitesFor(browsers, process.env.FILES ?? "").map((suite) => ({ ...suite, passed: 0, failed: 0 }));
+  suites = shardOf(suitesFor(browsers, process.env.FILES ?? ""), process.env.SHARD || "1/1").map((suite) => ({ ...suite, passed: 0, failed: 0 }));
   packed = await pack();
 } catch (error) {
   console.error(error.stderr || error.message);

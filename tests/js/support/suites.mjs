@@ -16,7 +16,7 @@ const NOT_IN_WEBKIT = [
 ];
 
 /** Only there can a driver hide or freeze a page, or switch the colour scheme. Other libraries are compared there, too, and what needs no browser runs once. */
-const IN_CHROMIUM_ALONE = ["accessibility", "bench-page", "comparison", "repository", "shipped", "throttling"];
+const IN_CHROMIUM_ALONE = ["accessibility", "bench-page", "comparison", "repository", "shipped", "test-all", "throttling"];
 
 /**
  * Files about groups and who holds them: they run again, in every browser, in pages without Web Locks, as on plain http. (The others hold no
@@ -93,4 +93,18 @@ export function suitesFor(browsers, filter) {
   if (suites.length > 0) return suites;
   const reason = isQuick ? "The quick suite leaves out" : `${LISTS} leaves out`;
   throw new Error(`${reason} ${chosen.join(", ")} in ${browsers.join(", ")}.${isQuick ? " Run it without QUICK." : ""}`);
+}
+
+/**
+ * One share of the suites' files. The slow files are dealt out first, so that the shares take about equally long.
+ * @param {string} shard such as "2/3"
+ */
+export function shardOf(suites, shard) {
+  const [, number, count] = /^(\d+)\/(\d+)$/.exec(shard)?.map(Number) ?? [];
+  if (!(number >= 1 && number <= count)) throw new Error(`SHARD must name one share of several, such as 2/3, not "${shard}".`);
+  const isSlow = (path) => Number(SLOW.includes(basename(path, SUFFIX)));
+  const share = (files) => files.toSorted((one, other) => isSlow(other) - isSlow(one)).filter((_, index) => index % count === number - 1);
+  const shares = suites.map((suite) => ({ ...suite, files: share(suite.files) })).filter(({ files }) => files.length > 0);
+  if (shares.length === 0) throw new Error(`No test file is in the share ${shard}.`);
+  return shares;
 }

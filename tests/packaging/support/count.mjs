@@ -1,4 +1,4 @@
-/** A reporter for node:test that prints the summary line that .ci/test adds up. */
+/** A reporter for node:test that prints the summary line that .ci/steps adds up. */
 export default async function* count(events) {
   const seen = { "test:pass": 0, "test:fail": 0 };
   for await (const { type } of events) if (type in seen) seen[type] += 1;

@@ -1,0 +1,85 @@
+/** How `make test-all` records parts and continues, in a repository with parts of its own. Needs no browser. */
+import assert from "node:assert/strict";
+import { execFileSync, spawnSync } from "node:child_process";
+import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { ROOT } from "./support/paths.mjs";
+import { shardOf, suitesFor } from "./support/suites.mjs";
+
+/** Each part fails if FAIL names it, kills the run if KILL does, and changes a file if EDIT does. */
+const PARTS = `
+PARTS=(one two three)
+run_part() {
+    [ "\${KILL-}" != "$1" ] || kill -KILL $$ $BASHPID
+    [ "\${EDIT-}" != "$1" ] || echo edited >source.txt
+    check "$1" test "\${FAIL-}" != "$1"
+}
+`;
+
+function repository(t) {
+  const cwd = mkdtempSync(join(tmpdir(), "pocket-broker-parts-"));
+  t.after(() => rmSync(cwd, { recursive: true, force: true }));
+  const git = (...args) => execFileSync("git", ["-c", "user.name=test", "-c", "user.email=test@example.com", "-c", "commit.gpgsign=false", ...args], { cwd });
+  const write = (name, text) => writeFileSync(join(cwd, name), text);
+  const commit = () => {
+    git("add", "--all");
+    git("commit", "--allow-empty", "--message", "A change");
+  };
+  const run = (env = {}, ...parts) => {
+    const { status, stdout, stderr } = spawnSync(".ci/test-all", parts, { cwd, env: { ...process.env, ...env }, encoding: "utf8" });
+    return { status, stdout, stderr, ran: [...stdout.matchAll(/^##### (.+)$/gm)].map(([, part]) => part) };
+  };
+  for (const file of [".ci/test-all", ".ci/steps"]) cpSync(join(ROOT, file), join(cwd, file));
+  write(".ci/parts", PARTS);
+  write(".gitignore", "target\n");
+  git("init", "--quiet");
+  commit();
+  return { write, commit, run };
+}
+
+const outcome = ({ status, ran }) => [status, ran];
+
+test("a run continues with the parts that have not passed on this commit", (t) => {
+  const { commit, run } = repository(t);
+  assert.deepEqual(run({ KILL: "two" }).ran, ["one", "two"]);
+  const failed = run({ FAIL: "two" });
+  assert.deepEqual(outcome(failed), [1, ["two", "three"]]);
+  assert.match(failed.stdout, /one +passed in .*\n +two +FAILED.*\n +three +passed/);
+  assert.deepEqual(outcome(run()), [0, ["two"]]);
+  assert.deepEqual(outcome(run()), [0, []]);
+  commit();
+  assert.deepEqual(outcome(run()), [0, ["one", "two", "three"]]);
+});
+
+test("a named part runs alone even if it has passed, and a failure removes its record", (t) => {
+  const { run } = repository(t);
+  assert.deepEqual(outcome(run({}, "two")), [0, ["two"]]);
+  assert.deepEqual(outcome(run({}, "three")), [0, ["three"]]);
+  assert.deepEqual(outcome(run({ FAIL: "two" }, "two")), [1, ["two"]]);
+  assert.deepEqual(outcome(run()), [0, ["one", "two"]]);
+});
+
+test("an unknown part runs nothing, and the error lists the parts", (t) => {
+  const refused = repository(t).run({}, "one", "four");
+  assert.deepEqual(outcome(refused), [2, []]);
+  assert.match(refused.stderr, /no part "four".*one two three/);
+});
+
+test("a pass with uncommitted changes counts for no commit", (t) => {
+  const { write, commit, run } = repository(t);
+  assert.deepEqual(outcome(run({ EDIT: "one" }, "one")), [1, ["one"]]);
+  for (const _ of [1, 2]) assert.deepEqual(outcome(run()), [0, ["one", "two", "three"]]);
+  commit();
+  run();
+  write("source.txt", "edited again");
+  assert.deepEqual(outcome(run({ FAIL: "one" })), [1, ["one", "two", "three"]]);
+});
+
+test("the shards of tests/js hold each file of each suite once", () => {
+  const suites = suitesFor(["chromium", "firefox"], "");
+  const jobs = (some) => some.flatMap(({ name, files }) => files.map((file) => `${name} ${file}`)).sort();
+  assert.deepEqual(jobs([1, 2, 3].flatMap((number) => shardOf(suites, `${number}/3`))), jobs(suites));
+  for (const shard of ["0/3", "4/3", "3"]) assert.throws(() => shardOf(suites, shard), /SHARD must name/);
+});
