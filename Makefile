@@ -79,15 +79,20 @@ git-package: build
 	rm -rf dist wasm
 	cp -R pkg/dist pkg/wasm pkg/LICENSE-THIRD-PARTY .
 
-# These test the simulations: each breaks the broker on purpose and runs seeds until that is noticed.
-SABOTAGES := _is_noticed _are_noticed
-test-native: ## the rules and the conformance suite without a browser, and the doctests (QUICK=1: less simulation; SKIP=text leaves tests out)
+SEEDED := seeds brokers_hear relays_move
+test-native: ## the rules, the simulations and the doctests, without a browser (QUICK=1: 16 seeds of each simulation; SKIP=text leaves tests out)
 	@.ci/tools rust
-	cargo test --no-fail-fast -- $(SKIP:%=--skip %) $(if $(filter 1,$(QUICK)),$(SABOTAGES:%=--skip %))
+ifeq ($(QUICK),1)
+	cargo test --no-fail-fast --lib $(patsubst tests/%.rs,--test %,$(wildcard tests/*.rs))
+	SEEDS=16 cargo test --test simulation -- $(SEEDED)
+	cargo test --doc
+else
+	cargo test --no-fail-fast -- $(SKIP:%=--skip %)
+endif
 
 simulate: ## the simulations of several tabs, of several brokers and of relays, for a night (SEEDS=20000, FROM=1; one seed: SEED=17, which tells every call)
 	@.ci/tools rust
-	SEEDS="$(or $(SEEDS),20000)" cargo test --profile optimized --test simulation -- seeds brokers_hear relays_move --nocapture
+	SEEDS="$(or $(SEEDS),20000)" cargo test --profile optimized --test simulation -- $(SEEDED) --nocapture
 
 # Sanitizers need nightly Rust and would add little: the crate has no unsafe code. Overflow checks are on.
 FUZZ := cargo fuzz run --fuzz-dir tests/fuzz --target-dir $(TARGET)/fuzz --sanitizer none $(if $(DEV),--dev)

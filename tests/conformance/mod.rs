@@ -11,6 +11,8 @@ mod support;
 
 #[cfg(not(target_arch = "wasm32"))]
 mod behaviours;
+#[cfg(target_arch = "wasm32")]
+mod boundary;
 mod custom_store;
 mod definitions;
 mod delayed;

@@ -11,6 +11,8 @@ mod mount;
 #[allow(dead_code, unused_imports, reason = "the whole suite uses the rest")]
 mod support;
 
+#[cfg(target_arch = "wasm32")]
+mod boundary;
 mod store;
 
 mod delayed {

@@ -64,8 +64,6 @@ use self::seeds::check_seeds;
 
 /// Without a wish.
 const SEEDS: u64 = 2_000;
-/// The same with `QUICK=1`, as in `make test`.
-const QUICK_SEEDS: u64 = 320;
 /// So many seeds see a broken broker, if it takes that many: what is rare is met in one of hundreds.
 const SABOTAGED: usize = 1_500;
 
@@ -81,8 +79,7 @@ fn seeds_are_what_the_model_says() {
     if let Some(seed) = number("SEED") {
         return check(seed, true);
     }
-    let usual = if number("QUICK") == Some(1) { QUICK_SEEDS } else { SEEDS };
-    check_seeds(usual, number("STEP").unwrap_or(1), |seed| check(seed, false));
+    check_seeds(SEEDS, number("STEP").unwrap_or(1), |seed| check(seed, false));
 }
 
 #[test]

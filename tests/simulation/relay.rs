@@ -21,9 +21,10 @@ use crate::origin::{Kind, Violation};
 use crate::sabotage::Sabotage;
 use crate::seeds::check_seeds;
 
-/// The default number of seeds, and the number with `QUICK=1`.
+/// The default number of seeds.
 const SEEDS: u64 = 300;
-const QUICK_SEEDS: u64 = 40;
+/// Every hard case must occur within this many seeds.
+const FIRST_SEEDS: u64 = 40;
 /// A sabotage must be noticed within this many seeds.
 const SABOTAGED: u64 = 100;
 
@@ -40,10 +41,9 @@ fn for_seeds(name: &str, test: fn(u64, bool) -> Result<(), Violation>) {
             }
         }
     };
-    let usual = if number("QUICK") == Some(1) { QUICK_SEEDS } else { SEEDS };
     match number("SEED") {
         Some(seed) => check(seed, true),
-        None => check_seeds(usual, 1, |seed| check(seed, false)),
+        None => check_seeds(SEEDS, 1, |seed| check(seed, false)),
     }
 }
 
@@ -66,7 +66,7 @@ fn a_seed_of_relays_is_the_same_run_every_time() {
 #[test]
 fn the_first_runs_reach_every_hard_case() {
     let mut reached = Coverage::new();
-    let is_complete = (1..=QUICK_SEEDS).any(|seed| {
+    let is_complete = (1..=FIRST_SEEDS).any(|seed| {
         reached.extend(run(seed, None, false).expect("the check passes"));
         reached.len() == world::Case::COUNT
     });

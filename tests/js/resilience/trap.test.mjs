@@ -66,9 +66,11 @@ inFreshPage("the error of a panic has its message and location", async (h) => {
     return original(module, imports);
   });
   const { openBroker } = await import(`/pkg/dist/shared.js?${h.name()}`);
-  const broker = await openBroker(h.name(), { wasm: "/pkg/wasm/pocket_broker_bg.wasm", storage: "memory" });
+  const broker = await openBroker(h.name(), { wasm: "/pkg/wasm/pocket_broker_bg.wasm", storage: "memory", definitions: { queues: { work: {} } } });
+  await broker.enqueue("work", 1);
+  const errors = h.collect(broker, "critical-error");
   isArmed = true;
-  const { code, message } = await broker.deliver([]).catch((error) => error);
-  h.equal(code, "Terminated");
+  const { code, message } = await broker.receive("work").catch((error) => error);
+  h.equal([code, errors.map(({ error }) => error.message)], ["Terminated", [message]]);
   h.ok(/\(Rust panicked at \S+\.rs:\d+:\d+: capacity overflow\)/.test(message), message);
 });

@@ -30,18 +30,23 @@ const WITHOUT_LOCKS = [
 /** What the quick suite leaves out in Chromium. */
 export const SLOW = [
   // Long runs over features that other files test.
-  "delayed-crash", "fault-matrix", "fuzz", "leaks", "nats-conversations", "quota-steps",
+  "backlog", "delayed-crash", "delayed-elsewhere", "fault-matrix", "fuzz", "leaks", "pending-tabs", "quota-steps", "readers", "replay-pending", "two-brokers",
+  "unheard",
+  // Rare damage, and faults that other projects have reported.
+  "bug-reports", "corrupt", "eviction", "kill-findings", "lost-files",
+  // Further cases of an add-on whose main file runs.
+  "delayed-stores", "docs-nats", "docs-offline-sync", "inspector-pending", "nats-conversations", "nats-full", "nats-limits", "nats-server",
   // These measure real time.
   "bench-page", "throttling",
-  // Further demo pages, and other libraries.
-  "accessibility", "comparison", "later-page", "orders-page", "tabs-page",
+  // The demo pages, of which `make demo` checks the first, and other libraries.
+  "accessibility", "comparison", "later-page", "orders-page", "page", "tabs-page",
 ];
 
 /** What the quick suite runs in Firefox and WebKit: storage, locks, Blobs and the page lifecycle differ between engines. */
-const ENGINE_SPECIFIC = ["blobs", "commit", "contexts", "lifecycle", "relay", "stage", "waiting"];
+const ENGINE_SPECIFIC = ["blobs", "contexts", "lifecycle", "stage"];
 
 /** What the quick suite runs without Web Locks, in Chromium. */
-const QUICK_WITHOUT_LOCKS = ["transaction", "waiting"];
+const QUICK_WITHOUT_LOCKS = ["transaction"];
 
 const LISTS = "tests/js/support/suites.mjs";
 const SUFFIX = ".test.mjs";
