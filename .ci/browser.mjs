@@ -1,6 +1,5 @@
 // Runs the conformance suite in one browser, headless, in each kind of context:
 //   node .ci/browser.mjs chromium|firefox|webkit [CONTEXT…]        FILTER=text runs the tests whose names hold the text
-//   node .ci/browser.mjs --compile                                 only compiles the suite
 // With QUICK=1 the suite is the short one, tests/conformance/short.rs.
 // wasm-bindgen-test-runner starts the driver, the driver the browser (webdriver.json). Around it this script adds: an X server for
 // WebKit and the settings of its compilers, a limit on the start and a second try of a start that failed (never of a test), the end
@@ -31,8 +30,7 @@ let starts = 3; // How often a suite is started at most. A browser that fails th
 const root = resolve(fileURLToPath(import.meta.url), "../..");
 const [browser, ...wanted] = process.argv.slice(2);
 const contexts = wanted.length > 0 ? wanted : CONTEXTS;
-const onlyCompiles = browser === "--compile";
-if (!(onlyCompiles || browser in DRIVERS) || contexts.some((context) => !CONTEXTS.includes(context))) {
+if (!(browser in DRIVERS) || contexts.some((context) => !CONTEXTS.includes(context))) {
   console.error(`usage: node .ci/browser.mjs ${Object.keys(DRIVERS).join("|")} [${CONTEXTS.join("|")}]…`);
   process.exit(2);
 }
@@ -204,7 +202,6 @@ async function suite(context, file, environment) {
 
 async function main() {
   const file = await compile();
-  if (onlyCompiles) return true;
   const [variable, driver] = DRIVERS[browser];
   const environment = {
     ...process.env,

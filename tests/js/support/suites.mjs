@@ -30,12 +30,13 @@ const WITHOUT_LOCKS = [
 /** What the quick suite leaves out in Chromium. */
 export const SLOW = [
   // Long runs over features that other files test.
-  "backlog", "delayed-crash", "delayed-elsewhere", "fault-matrix", "fuzz", "leaks", "pending-tabs", "quota-steps", "readers", "replay-pending", "two-brokers",
-  "unheard",
+  "backlog", "delayed-crash", "delayed-elsewhere", "fault-matrix", "fuzz", "leaks", "pages", "pending-tabs", "quota-steps", "readers", "replay-pending",
+  "two-brokers", "unheard",
   // Rare damage, and faults that other projects have reported.
   "bug-reports", "corrupt", "eviction", "kill-findings", "lost-files",
-  // Further cases of an add-on whose main file runs.
-  "delayed-stores", "docs-nats", "docs-offline-sync", "inspector-pending", "nats-conversations", "nats-full", "nats-limits", "nats-server",
+  // Further cases of an add-on that has another file in the quick suite.
+  "delayed-stores", "docs-nats", "docs-offline-sync", "http-answers", "inspector", "inspector-pending", "nats-conversations", "nats-full", "nats-limits",
+  "nats-server", "outbox",
   // These measure real time.
   "bench-page", "throttling",
   // The demo pages, of which `make demo` checks the first, and other libraries.
@@ -43,7 +44,7 @@ export const SLOW = [
 ];
 
 /** What the quick suite runs in Firefox and WebKit: storage, locks, Blobs and the page lifecycle differ between engines. */
-const ENGINE_SPECIFIC = ["blobs", "contexts", "lifecycle", "stage"];
+const ENGINE_SPECIFIC = ["blobs", "lifecycle", "stage"];
 
 /** What the quick suite runs without Web Locks, in Chromium. */
 const QUICK_WITHOUT_LOCKS = ["transaction"];
