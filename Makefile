@@ -47,7 +47,7 @@ demo: build ## build and serve the demo pages (PORT=8080; PORT=0 picks a free on
 test: ## the quick suite, which CI runs: every feature once, with the time of each step and a count at the end
 	@.ci/test
 
-test-all: ## every test, in parts: those that have not yet passed on this commit, or PART=name
+test-all: ## the full suite, in parts: those that have not yet passed on this commit, or PART=name
 	@.ci/test-all $(PART)
 
 build: $(DIST) ## the wasm and the npm package, in pkg/

@@ -2,7 +2,7 @@ import { unlessAborted } from "./util/abort.js";
 import { activate, type Drained, type Owner } from "./features/activation.js";
 import { resumeEverywhere } from "./client/backoff.js";
 import { bindMembers } from "./util/bind.js";
-import { abortSignal, instant, options, plain, text } from "./util/check.js";
+import { abortSignal, instant, options, text } from "./util/check.js";
 import type { Watched } from "./util/clock-hook.js";
 import { refuseClone } from "./client/conversation.js";
 import { closedError, openRaw, rethrowOf, type Core } from "./client/core.js";
@@ -14,7 +14,7 @@ import { fromRaw, reading } from "./util/errors.js";
 import { announce, fire, fireCritical } from "./client/events.js";
 import { noting } from "./client/failure-events.js";
 import { swapInstanceId } from "./util/eviction.js";
-import { cancelFilter, redriveFilter, retryFilter } from "./client/filters.js";
+import { cancelFilter, discardFilter, redriveFilter, retryFilter } from "./client/filters.js";
 import { thrown } from "./features/handlers.js";
 import { Line } from "./client/line.js";
 import { brokerStats, onHold } from "./body/messages.js";
@@ -192,7 +192,7 @@ export class PocketBroker extends Target implements Broker {
   }
 
   async discardFailed(filter: FailedFilter): Promise<number> {
-    const which = reading(() => redriveFilter(plain(filter, "filter")));
+    const which = reading(() => discardFilter(filter));
     return this.#inTurn((raw) => raw.unbury(which, true));
   }
 

@@ -33,7 +33,7 @@ fn check_id(id: &str) -> Result<()> {
     if is_id(id) {
         Ok(())
     } else {
-        Err(Error::invalid_argument("id", "is not the id of a message: a UUID, as the call that sent it gave it"))
+        Err(Error::invalid_argument("id", "must be the UUID that `send` or `enqueue` returned for the message"))
     }
 }
 

@@ -190,7 +190,7 @@ pub(super) fn reuse_conflict(reuse: &str, handle: &str) -> Error {
 }
 
 pub(super) fn invalid_end_error(argument: &str, number: u16, problem: &str) -> Error {
-    let text = format!("END WITH ERROR needs {problem}.");
+    let text = format!("To end a conversation with an error, give {problem}.");
     Error::new(ErrorCode::InvalidEndError, text).numbered(number).with("argument", argument)
 }
 

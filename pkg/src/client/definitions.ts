@@ -80,7 +80,10 @@ export function queueOptions(value: unknown, path: string, found: (schema: Stand
 function retentionOptions(value: unknown, path: string): { retention: boolean; maxRows?: number; maxAge?: number } {
   if (typeof value === "boolean") return { retention: value };
   if (typeof value !== "object" || value === null) throw invalid(path, `must be true, false or { maxRows, maxAge }, not ${typeof value === "string" ? JSON.stringify(value) : describe(value)}`);
-  const bounds = options(value, path, { maxRows: (rows, at) => whole(rows, at, 0), maxAge: milliseconds });
+  const bounds = options(value, path, {
+    maxRows: (rows, at) => (rows === Infinity ? undefined : whole(rows, at, 0)),
+    maxAge: (age, at) => (age === Infinity ? undefined : milliseconds(age, at)),
+  });
   return { retention: true, ...bounds };
 }
 

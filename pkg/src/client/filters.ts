@@ -7,9 +7,10 @@ const STATES = ["SO", "SI", "CO", "DI", "DO", "ER", "CD"] as const;
 
 function statuses(value: unknown, argument: string): number[] {
   const list: unknown[] = Array.isArray(value) ? items(value, argument) : [value];
-  return list.map((status) => {
-    if (status !== 0 && status !== 1 && status !== 2 && status !== 3) throw invalid(argument, `must be 0, 1, 2 or 3, or an array of them, not ${typeof status === "number" ? status : describe(status)}`);
-    return status;
+  return list.map((status, index) => {
+    if (status === 0 || status === 1 || status === 2 || status === 3) return status;
+    const given = typeof status === "number" ? status : describe(status);
+    throw invalid(argument, `must be 0, 1, 2 or 3, or an array of them, ${Array.isArray(value) ? `but item ${index} is` : "not"} ${given}`);
   });
 }
 
@@ -72,6 +73,11 @@ export function redriveFilter(value: unknown): RawFailedFilter {
   const filter = failedFilter(value);
   const nulls = Object.entries(value ?? {}).filter(([, given]) => given === null).map(([name]) => name);
   return refuseUnset(filter, value, ["key", ...nulls]);
+}
+
+export function discardFilter(value: unknown): RawFailedFilter {
+  if (value === undefined || value === null) throw invalid("filter", "is missing: pass { messageId }, { failedQueue }, or {} to discard every failed message");
+  return redriveFilter(value);
 }
 
 export function delayedFilter(value: unknown): RawDelayedFilter {

@@ -1,5 +1,5 @@
 // What `activate` and `drain` are given beside the handler.
-import { abortSignal, duration, milliseconds, oneOf, options, whole } from "../util/check.js";
+import { abortSignal, milliseconds, oneOf, options, positiveMilliseconds, whole } from "../util/check.js";
 import { invalid } from "../util/errors.js";
 import type { RawRecoverability } from "../wasm/raw.js";
 
@@ -9,6 +9,15 @@ const FINALLY = ["error-queue", "retry-forever", "rollback", "hold"] as const;
 export interface Settings { maxReaders: number; top: number; handlerTimeout: number | undefined; policy: RawRecoverability; signal: AbortSignal | undefined }
 
 const count = (retries: unknown, name: string): number => whole(retries, name, 0, 1_000_000);
+
+const LONGEST_TIMER = 2 ** 31 - 1;
+
+function timeLimit(value: unknown, name: string): number | undefined {
+  const ms = positiveMilliseconds(value, name);
+  if (ms === Infinity) return undefined;
+  if (ms > LONGEST_TIMER) throw invalid(name, `must be at most ${LONGEST_TIMER} milliseconds, or Infinity for no limit, not ${ms}`);
+  return ms;
+}
 
 const POLICY = {
   immediateRetries: count,
@@ -28,7 +37,7 @@ export function activationSettings(given: unknown): Settings {
   const { maxReaders = 1, top = 1, handlerTimeout, recoverability = {}, signal } = options(given, "options", {
     maxReaders: (value: unknown, name: string) => whole(value, name, 1, 32_767),
     top: (value: unknown, name: string) => whole(value, name, 1),
-    handlerTimeout: (value: unknown, name: string) => whole(duration(value, name), name, 1, 2 ** 31 - 1),
+    handlerTimeout: timeLimit,
     recoverability: policy,
     signal: abortSignal,
   });

@@ -4,7 +4,7 @@ import { Attempt } from "../client/attempt.js";
 import { Backoffs, jitter, LONGEST_WAIT, type Backoff } from "../client/backoff.js";
 import { takeIncoming } from "../client/bodies.js";
 import { unpack } from "../body/blobs.js";
-import { describe, items, options, text, whole } from "../util/check.js";
+import { describe, duration, items, options, text, whole } from "../util/check.js";
 import { asyncDispose } from "../util/dispose.js";
 import { isCodecError } from "../body/codec.js";
 import { openRaw, reasonOf, type Core } from "../client/core.js";
@@ -228,37 +228,41 @@ async function envelope({ body, packing, headers, ...raw }: RawEnvelope): Promis
 /** A result as it was given; one that makes no sense is no answer. */
 async function readResult(core: Core, given: unknown, ends: boolean, retryKey: string | undefined): Promise<RawSendResult> {
   try {
-    if (typeof given !== "object" || given === null) throw new TypeError(`must be an object with a \`status\`, not ${describe(given)}`);
+    if (typeof given !== "object" || given === null) throw invalid("result", `must be an object with a \`status\`, not ${describe(given)}`);
     const result = given as SendResult;
     switch (result.status) {
       case "acknowledged": {
         const { upTo, fromBroker, reply } = result;
-        if (upTo !== undefined && !(Number.isSafeInteger(upTo) && upTo >= 0)) throw new TypeError(`has an \`upTo\` that is no number of a message: ${describe(upTo)}`);
-        if (fromBroker !== undefined && typeof fromBroker !== "string") throw new TypeError(`has a \`fromBroker\` that is no text but ${describe(fromBroker)}`);
-        return { status: "acknowledged", upTo, fromBroker, ...(reply === undefined || reply === null ? {} : { reply: await readReply(core, reply) }) };
+        return {
+          status: "acknowledged", upTo: upTo == null ? undefined : whole(upTo, "upTo", 0), fromBroker: fromBroker == null ? undefined : text(fromBroker, "fromBroker"),
+          ...(reply != null && { reply: await readReply(core, reply) }),
+        };
       }
       case "accepted": return { status: "accepted", retryAfter: amountOf(result.retryAfter, "retryAfter") ?? 60_000 };
-      case "retry": return { status: "retry", after: amountOf(result.after, "after"), reason: result.reason === undefined ? "" : String(result.reason) };
+      case "retry": return { status: "retry", after: amountOf(result.after, "after"), reason: String(result.reason ?? "") };
       case "refused": {
         const { code, description, then, httpStatus, httpBody } = result;
         return {
           status: "refused", code: Number.isFinite(code) ? code : 0, description: String(description ?? "It gave no reason."), ends: then === undefined ? ends : then === "end",
           headers: {
-            ...(httpStatus !== undefined && { HttpStatus: String(httpStatus) }), ...(httpBody !== undefined && { HttpBody: String(httpBody) }), ...(retryKey !== undefined && { HttpRetryKey: retryKey }),
+            ...(httpStatus != null && { HttpStatus: String(httpStatus) }), ...(httpBody != null && { HttpBody: String(httpBody) }), ...(retryKey !== undefined && { HttpRetryKey: retryKey }),
           },
         };
       }
-      default: throw new TypeError(`has a \`status\` that is none: ${describe((given as { status?: unknown }).status)}`);
+      default: {
+        const { status } = given as { status?: unknown };
+        throw invalid("status", `must be "acknowledged", "accepted", "retry" or "refused", not ${typeof status === "string" ? JSON.stringify(status) : describe(status)}`);
+      }
     }
   } catch (error) {
-    return { status: "retry", reason: isCodecError(error) ? error.message : `The transport gave a result that can't be read: it ${shown(error).message}` };
+    return { status: "retry", reason: isCodecError(error) ? error.message : `The transport gave a result that can't be read: ${shown(error).message}` };
   }
 }
 
 function amountOf(value: unknown, name: string): number | undefined {
-  if (value === undefined) return undefined;
-  if (typeof value !== "number" || Number.isNaN(value)) throw new TypeError(`has a \`${name}\` that is no number of milliseconds but ${describe(value)}`);
-  return value;
+  if (value === undefined || value === null) return undefined;
+  if (Number.isNaN(value)) throw invalid(name, "must be a number of milliseconds, not NaN");
+  return duration(value, name);
 }
 
 /** A message that came with an answer: cloned, measured and validated as one that arrives. */

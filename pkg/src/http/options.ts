@@ -67,7 +67,7 @@ export function replayOptions(given: ReplayOptions | undefined): ReplaySettings 
 
 function requestSettings({ headers, timeout, fetch: own, idempotencyKey }: HttpOptions): RequestSettings {
   return {
-    headers: async () => new Headers(typeof headers === "function" ? await headers() : headers),
+    headers: async () => (typeof headers === "function" ? toHeaders(await headers()) : new Headers(headers)),
     fixedHeaders: typeof headers === "function" ? undefined : [...new Headers(headers)],
     timeout: timeout ?? TIMEOUT,
     isTimeoutGiven: timeout !== undefined,
@@ -94,12 +94,21 @@ function readUrl(value: unknown, argument: string): string {
 
 function readHeaders(value: unknown, argument: string): NonNullable<HttpOptions["headers"]> {
   if (typeof value === "function") return value as () => HeadersInit;
+  // Headers would read a Promise as an empty object, and every request would go without its token.
+  if (tagOf(value) === "Promise") return () => value as Promise<HeadersInit>;
+  const expected = "must be an object of header names and values, an array of pairs, a Headers, or a function that returns one";
+  if (typeof value !== "object") throw invalid(argument, `${expected}, not ${describe(value)}`);
   try {
-    // A copy: what is changed afterwards is not heard of.
-    return new Headers(value as HeadersInit);
+    return toHeaders(value as HeadersInit);
   } catch (error) {
-    throw invalid(argument, `must be what Headers takes, or a function that gives it (${shown(error).message})`);
+    throw invalid(argument, `${expected} (${shown(error).message})`);
   }
+}
+
+/** A copy without the headers that have no value, which Headers would send as the text "undefined" or "null". */
+function toHeaders(given: HeadersInit): Headers {
+  if (tagOf(given) !== "Object" || Symbol.iterator in given) return new Headers(given);
+  return new Headers(Object.entries(given).filter(([, value]) => value !== undefined && value !== null));
 }
 
 function readIdempotencyKey(value: unknown, argument: string): NonNullable<HttpOptions["idempotencyKey"]> {

@@ -44,8 +44,11 @@ export function check(given: unknown, argument: string, [test, expected, convert
 /** Returns the converted options. undefined and null count as absent. */
 export function checkOptions(options: unknown, rules: Record<string, Rule>): Record<string, unknown> {
   const copy: Record<string, unknown> = {};
-  for (const [name, value] of Object.entries(check(options ?? {}, "options", [isObject, "an object"]) as object)) {
+  const given = check(options ?? {}, "options", [isObject, "a plain object"]) as Record<string, unknown>;
+  // The getters of a class are not among its instance's keys.
+  for (const name of new Set([...Object.keys(given), ...Object.keys(rules)])) {
     if (!Object.hasOwn(rules, name)) throw invalid(name, `is not an option here. Options: ${Object.keys(rules).join(", ")}`);
+    const value = given[name];
     if (value != null) copy[name] = check(value, name, rules[name] as Rule);
   }
   return copy;

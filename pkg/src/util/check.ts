@@ -100,7 +100,8 @@ export function number(value: unknown, argument: string): number {
 /** A whole number from `least` to `most`. */
 export function whole(value: unknown, argument: string, least: number, most = Number.MAX_SAFE_INTEGER): number {
   if (!Number.isInteger(number(value, argument)) || (value as number) < least || (value as number) > most) {
-    throw invalid(argument, `must be a whole number ${most === Number.MAX_SAFE_INTEGER ? `from ${least} on` : `from ${least} to ${most}`}, not ${String(value)}`);
+    const showsMost = most < Number.MAX_SAFE_INTEGER || (value as number) > most;
+    throw invalid(argument, `must be a whole number from ${least} ${showsMost ? `to ${most}` : "on"}, not ${String(value)}`);
   }
   return value as number;
 }

@@ -55,7 +55,10 @@ impl Delay {
             Self::After(delay) if !(delay >= 0.0 && delay.is_finite()) => {
                 Err(Error::invalid_argument("delay", "is not a number of milliseconds from 0 on"))
             }
-            Self::At(at) if !at.is_finite() => Err(Error::invalid_argument("deliverAt", "is not an instant")),
+            Self::At(at) if !at.is_finite() => Err(Error::invalid_argument(
+                "deliverAt",
+                "must be a valid Date or a finite number of epoch milliseconds",
+            )),
             Self::After(_) if self.due(now) > LATEST => {
                 Err(Error::invalid_argument("delay", "leads beyond the last instant that a Date has"))
             }

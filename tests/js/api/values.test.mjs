@@ -58,6 +58,37 @@ inPage("every other duration that is not a number is refused with the word milli
   ]) h.match((await h.rejects(call(), { code: "InvalidArgument" }, String(call))).message, /milliseconds/, String(call));
 });
 
+inStagingPage("the outbox reads options that are getters of a class", async (h, pb, t) => {
+  const broker = await t.openWith();
+  const outbox = await t.openOutbox(broker.name);
+  h.afterwards(() => pb.deleteBroker(broker.name));
+  await outbox.enqueue("mail", 1, new (class { get key() { return "k"; } })());
+  await broker.relay().idle();
+  h.equal((await broker.pending("mail").first()).key, "k");
+});
+
+inPage("Infinity is no limit for retention and for a handler, and a handler's limit may be a fraction", async (h) => {
+  const broker = await h.openShop();
+  await broker.alterQueue("kitchen", { retention: { maxRows: Infinity, maxAge: Infinity } });
+  const conversation = await h.dialog(broker);
+  for (const handlerTimeout of [Infinity, 100_000 / 3]) {
+    await conversation.send("Order", 1);
+    // A timer of Infinity would fire at once, and so before this one.
+    h.equal((await broker.drain("kitchen", () => new Promise((resolve) => setTimeout(resolve)), { handlerTimeout })).handled, 1);
+  }
+  h.equal(await broker.count("kitchen", { status: 0 }), 2);
+});
+
+inPage("an error says which rule the value breaks", async (h) => {
+  const broker = await h.openShop();
+  for (const [call, text] of [
+    [() => broker.select("kitchen", { limit: 2 ** 53 }).toArray(), /from 0 to 9007199254740991, not 9007199254740992/],
+    [() => broker.count("kitchen", { status: [1, "2"] }), /but item 1 is a string/],
+    [() => broker.drain("kitchen", () => {}, { handlerTimeout: 2 ** 31 }), /at most 2147483647 milliseconds/],
+    [() => broker.discardFailed(), /or \{\} to discard every/],
+  ]) h.match((await h.rejects((async () => call())(), { code: "InvalidArgument" }, String(call))).message, text);
+});
+
 inPage("null is absent in the other calls, but stays a body, and does not make a filter select every message", async (h, pb) => {
   await pb.init(null);
   const broker = await h.openShop({}, { clock: null, durability: null, delayedDelivery: null, wasm: null });

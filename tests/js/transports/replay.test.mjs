@@ -58,6 +58,21 @@ inPage("toStoredRequest keeps address, method, headers and body: text as text, b
   h.equal((await t.toStoredRequest(new Request(url, { headers: { "Upgrade-Insecure-Requests": "1", "X-Mine": "1" } }))).headers, { "x-mine": "1" }, "what the browser sends by itself");
 });
 
+inPage("replay waits for headers that are a promise, and leaves out a header without a value", async (h, pb, t) => {
+  const broker = await t.open();
+  const values = { Authorization: "token", "X-One": undefined, "X-Two": null };
+  for (const headers of [values, () => values, Promise.resolve(values)]) {
+    let sent;
+    const fetch = async (input, init) => {
+      sent = new Headers(init.headers);
+      return new Response(null, { status: 204 });
+    };
+    await broker.enqueue("requests", { url: "http://127.0.0.1/", method: "GET", headers: {} });
+    await broker.drain("requests", t.replay({ headers, fetch }));
+    h.equal(Object.keys(values).map((name) => sent.get(name)), ["token", null, null]);
+  }
+});
+
 inPage("toStoredRequest keeps credentials, redirect, referrerPolicy and cache, and replay passes them to fetch", async (h, pb, t) => {
   const settings = { credentials: "omit", redirect: "manual", referrerPolicy: "no-referrer", cache: "no-store" };
   const stored = await t.toStoredRequest(new Request("http://127.0.0.1/", settings));

@@ -57,9 +57,9 @@ inPage("what a transport answers may be anything: nothing is lost by it", async 
   const status = async () => (await broker.transmissionQueue().first())?.transmissionStatus;
   await h.until(async () => (await status())?.includes("thrown at once"));
   const odd = [
-    [() => undefined, "array"], [() => Promise.reject(), "gave no reason|undefined"], [() => [5], "can't be read"], [() => [{ status: "done" }], "can't be read"], [() => [], "fewer"],
+    [() => undefined, "array"], [() => Promise.reject(), "gave no reason|undefined"], [() => [5], "can't be read"], [() => [{ status: "done" }], '"retry" or "refused", not "done"'], [() => [], "fewer"],
     [() => [{ status: "acknowledged", upTo: -1 }], "upTo"], [() => [{ status: "acknowledged", fromBroker: 7 }], "fromBroker"], [() => [{ status: "acknowledged", fromBroker: "me" }], "no broker's instance id"],
-    [() => [{ status: "retry", after: "soon" }], "after"], [() => [{ status: "retry" }], "did not say why"], [() => [new Proxy({}, { get() { throw new Error("a trap"); } })], "a trap"],
+    [() => [{ status: "retry", after: "soon" }], "after"], [() => [{ status: "retry", after: null, reason: null }], "did not say why"], [() => [new Proxy({}, { get() { throw new Error("a trap"); } })], "a trap"],
     [async () => { throw new DOMException("cut", "NetworkError"); }, "cut"],
   ];
   for (const [given, expected] of odd) {
@@ -71,7 +71,7 @@ inPage("what a transport answers may be anything: nothing is lost by it", async 
   }
   answer = (envelopes) => envelopes.map(() => ({ status: "acknowledged", upTo: 1_000_000 }));
   h.equal(await broker.transmit(), { sent: 1, remaining: 0 });
-  answer = (envelopes) => [...envelopes, 1, 2].map(() => ({ status: "acknowledged" }));
+  answer = (envelopes) => [...envelopes, 1, 2].map(() => ({ status: "acknowledged", upTo: null, fromBroker: null }));
   await conversation.send("Order", 2);
   await h.until(async () => (await broker.stats()).transmissionQueued === 0);
 });
