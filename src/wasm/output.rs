@@ -50,7 +50,8 @@ pub(super) fn result(view: Option<&View>, result: &QueryResult) -> Result<JsValu
     match result {
         QueryResult::Rows(batches) => page(batches, Batch::from),
         QueryResult::Pending(messages) => page(messages, RawPending::from),
-        QueryResult::Count(count) => write(count),
+        // A custom store's count plus our own can exceed 2^53.
+        QueryResult::Count(count) => write(&float(*count)),
         QueryResult::Groups(groups) => write(groups),
         QueryResult::Queues(queues) => write(queues),
         QueryResult::Stats(stats) => write(&RawStats::from(stats)),
@@ -96,7 +97,7 @@ struct RawStats {
     counts: Counts,
     open_conversations: BTreeMap<State, u64>,
     transmission_queued: u64,
-    delayed: u64,
+    delayed: f64,
     failed: u64,
     breakers: [&'static str; 3],
     oldest_ready: Option<f64>,
@@ -109,7 +110,7 @@ impl From<&BrokerStats> for RawStats {
             counts,
             open_conversations: State::ALL.into_iter().zip(gauges.open_conversations).collect(),
             transmission_queued: gauges.transmission_queued,
-            delayed: gauges.delayed,
+            delayed: float(gauges.delayed),
             failed: gauges.failed,
             breakers: breakers.map(|breaker| breaker.name()),
             oldest_ready: gauges.oldest_ready,

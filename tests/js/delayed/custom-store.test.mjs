@@ -184,3 +184,13 @@ inPage("l16: who gives up opening, or closes, leaves the store in peace", async 
   await h.until(() => true);
   h.ok(asked.length === before && asked.every((signal) => signal instanceof AbortSignal), "nothing is asked after the close");
 }, { argument: makeStore });
+
+inPage("the store's count and the messages on their way to it may add up to more than 2^53", async (h, pb, make) => {
+  let finish;
+  const storing = new Promise((resolve) => { finish = resolve; });
+  const broker = await h.openShop({}, { delayedDelivery: { store: { ...eval(make), store: () => storing, count: async () => Number.MAX_SAFE_INTEGER } } });
+  await broker.enqueue("counter", 1, { delay: 1e9 });
+  h.equal(await broker.delayed.count(), 2 ** 53);
+  h.ok((await broker.stats()).delayed >= 1);
+  finish();
+}, { argument: makeStore });
