@@ -44,7 +44,7 @@ demo: build ## build and serve the demo pages (PORT=8080; PORT=0 picks a free on
 	@.ci/tools npm-js $(if $(ONCE),chromium)
 	@PORT="$(PORT)" ONCE="$(ONCE)" node tests/js/support/demo.mjs
 
-test: ## the quick suite, which CI runs: every feature once, with the time of each step and a count at the end
+test: ## the quick suite, which CI runs, with the time of each step and a count at the end
 	@.ci/test
 
 test-all: ## the full suite, in parts: those that have not yet passed on this commit, or PART=name
@@ -79,6 +79,7 @@ git-package: build
 	rm -rf dist wasm
 	cp -R pkg/dist pkg/wasm pkg/LICENSE-THIRD-PARTY .
 
+# Filters for the tests that run random seeds. The other tests of the simulations break the broker on purpose, which is slow.
 SEEDED := seeds brokers_hear relays_move
 test-native: ## the rules, the simulations and the doctests, without a browser (QUICK=1: 16 seeds of each simulation; SKIP=text leaves tests out)
 	@.ci/tools rust

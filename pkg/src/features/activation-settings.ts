@@ -1,5 +1,5 @@
 // What `activate` and `drain` are given beside the handler.
-import { abortSignal, milliseconds, oneOf, options, positiveMilliseconds, whole } from "../util/check.js";
+import { abortSignal, LONGEST_TIMER, milliseconds, oneOf, options, positiveMilliseconds, whole } from "../util/check.js";
 import { invalid } from "../util/errors.js";
 import type { RawRecoverability } from "../wasm/raw.js";
 
@@ -10,8 +10,7 @@ export interface Settings { maxReaders: number; top: number; handlerTimeout: num
 
 const count = (retries: unknown, name: string): number => whole(retries, name, 0, 1_000_000);
 
-const LONGEST_TIMER = 2 ** 31 - 1;
-
+/** Returns undefined for Infinity, which is no limit. */
 function timeLimit(value: unknown, name: string): number | undefined {
   const ms = positiveMilliseconds(value, name);
   if (ms === Infinity) return undefined;

@@ -1,5 +1,5 @@
 // One request: its turn, its time, its answer.
-import { describe } from "../util/check.js";
+import { describe, LONGEST_TIMER } from "../util/check.js";
 import type { Arrived } from "./answer.js";
 import type { RequestSettings } from "./options.js";
 import { isOffline } from "../util/retry-later.js";
@@ -8,8 +8,6 @@ import { isOffline } from "../util/retry-later.js";
 const MOST = 4;
 /** The slowest upload that the default time limit allows for, in bytes per second. */
 const SLOW_LINK = 10_000;
-/** A longer timer fires at once. */
-const LONGEST_TIMER = 2 ** 31 - 1;
 
 interface Gate { running: number; readonly waiting: (() => void)[] }
 /** By origin, of all transports of this context. */

@@ -60,6 +60,9 @@ export function keyText(value: unknown, argument: string): string {
   throw invalid(argument, `must be a string or a finite number, not ${typeof value === "number" ? value : describe(value)}`);
 }
 
+/** The longest delay that setTimeout takes, in milliseconds. A longer one fires at once. */
+export const LONGEST_TIMER = 2 ** 31 - 1;
+
 /** A duration whose range the caller checks. */
 export function duration(value: unknown, argument: string): number {
   if (typeof value !== "number") throw invalid(argument, `must be a number of milliseconds, not ${describe(value)}`);
