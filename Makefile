@@ -5,7 +5,7 @@ SHELL := /bin/bash
 MAKEFLAGS += --no-builtin-rules --no-print-directory
 .DELETE_ON_ERROR:
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-all build git-package lint-rust lint-js test-native test-browser test-js test-faults test-packaging publish-check site docs test-site torture simulate bench bench-gates bench-growth lint size clean
+.PHONY: help demo test test-all build git-package lint-rust lint-js test-native test-browser test-js test-faults test-packaging publish-check site docs test-site torture simulate simulate-rust simulate-js bench bench-gates bench-growth lint size clean
 
 CARGO_BIN := $(or $(CARGO_HOME),$(HOME)/.cargo)/bin
 export PATH := $(CARGO_BIN):$(PATH)
@@ -91,7 +91,13 @@ else
 	cargo test --no-fail-fast -- $(SKIP:%=--skip %)
 endif
 
-simulate: ## the simulations of several tabs, of several brokers and of relays, for a night (SEEDS=20000, FROM=1; one seed: SEED=17, which tells every call)
+simulate: simulate-rust simulate-js ## all simulations, for a night (SEEDS=20000, FROM=1; one seed: SEED=17, which prints its trace)
+
+simulate-js: build ## the simulation of the whole package, in Node (QUICK=1: 200 seeds; JOBS=1 sets the threads; PACKAGE=folder tests another build)
+	@.ci/tools npm-js
+	SEEDS="$(or $(SEEDS),$(if $(filter 1,$(QUICK)),200,20000))" node tests/js/simulation/run.mjs
+
+simulate-rust: ## the engine's simulations of several tabs, of several brokers and of relays
 	@.ci/tools rust
 	SEEDS="$(or $(SEEDS),20000)" cargo test --profile optimized --test simulation -- $(SEEDED) --nocapture
 

@@ -1,0 +1,93 @@
+// The application that each tab runs: a broker, a relay, and an activation of `replay`.
+import { resultOf } from "./browser/storage.mjs";
+import { Tab, WASM } from "./browser/tab.mjs";
+
+/** @import { World } from "./world.mjs" */
+
+export const QUEUE = "changes";
+export const SOURCE = { database: "app", store: "outbox" };
+
+/** No injected fault holds up a call for so many milliseconds, not even the takeover of a lease. */
+const HUNG = 300_000;
+
+export class App {
+  /** Whether its activation runs. */
+  isActive = false;
+  #world;
+
+  /** @param {World} world */
+  constructor(world) {
+    this.#world = world;
+    this.tab = new Tab(world, `tab ${world.apps.length + 1}`);
+    world.apps.push(this);
+    this.started = this.#start();
+  }
+
+  async #start() {
+    const { api, window } = this.tab;
+    const { settings: { maxLength }, log } = this.#world;
+    const { error } = await this.call("opening", async () => {
+      this.database ??= await resultOf(window.indexedDB.open(SOURCE.database));
+      this.broker = await api.openBroker("field", { wasm: WASM, definitions: { queues: { [QUEUE]: { maxLength } } } });
+      this.#mustLast("the relay", this.broker.relay(SOURCE));
+      this.activate();
+      log(`${this.tab.name} has opened`);
+    });
+    if (error) this.tab.after(5_000, () => this.#start());
+  }
+
+  activate() {
+    const { settings: { faults, maxReaders, top, policy, maxServerFailures }, violate } = this.#world;
+    const request = faults.includes("a callback that asks for waits") ? ({ url }) => this.#prepare(url) : undefined;
+    let handler = this.tab.api.replay({ request });
+    try {
+      if (maxServerFailures) handler = this.tab.api.replay({ request, maxServerFailures });
+    } catch (error) {
+      // The run goes on, to show what a build without the option does.
+      violate("error: option refused", error.message);
+    }
+    this.activation = this.broker.activate(QUEUE, handler, { maxReaders, top, recoverability: { finally: policy } });
+    this.#mustLast("the activation", this.activation);
+    this.isActive = true;
+  }
+
+  /** @type {(url: string) => void} The `request` callback. */
+  #prepare = (url) => {
+    const { changeAt, isTokenMissing, log } = this.#world;
+    if (this.tab.isClosed || !isTokenMissing) return;
+    log(`${this.tab.name} has no token for ${changeAt(url).name}`);
+    throw new this.tab.api.RetryLater(1_000, "There is no token yet.");
+  };
+
+  /** @type {(what: string, task: {done: Promise<void>}) => void} */
+  #mustLast = (what, { done }) => {
+    done.catch((error) => this.tab.isClosed || this.#world.violate("error: stopped", `${what} of ${this.tab.name}: ${error}`));
+  };
+
+  /**
+   * Makes a call that must settle, and may fail only for lack of room. The result is empty if the tab closes first.
+   * @type {<T>(what: string, work: () => Promise<T>) => Promise<{value?: T, error?: Error}>}
+   */
+  call = (what, work) => new Promise((resolve) => {
+    const { clock, log, violate } = this.#world;
+    const limit = this.tab.after(HUNG, () => {
+      violate("error: hung", `${what} in ${this.tab.name}`);
+      resolve({});
+    });
+    this.tab.onClose(() => resolve({}));
+    work().then((value) => resolve({ value }), (error) => {
+      if (this.tab.isClosed) return;
+      log(`${this.tab.name}: ${what} fails with ${error}`);
+      if (!["QuotaExceeded", "QueueFull"].includes(error.code)) violate("error: rejected", `${what}: ${error}`);
+      resolve({ error });
+    }).finally(() => clock.cancel(limit));
+  });
+
+  /** @param {number} pause milliseconds until another tab opens in its place */
+  reload(pause) {
+    if (this.tab.isClosed) return;
+    this.#world.log(`${this.tab.name} closes`);
+    this.tab.close();
+    this.#world.later(pause, () => new App(this.#world).started);
+  }
+}

@@ -1,0 +1,97 @@
+// `fetch`, over one link whose rate all uploads share.
+import { EventEmitter } from "node:events";
+import { endOf } from "../ledger.mjs";
+
+/** @import { Attempt } from "../ledger.mjs" */
+/** @import { Answer } from "../server.mjs" */
+/** @import { World } from "../world.mjs" */
+/** @import { Tab } from "./tab.mjs" */
+
+/** @type {(url: string, answer: Answer) => Response} */
+const responseOf = (url, answer) => {
+  const { status, redirect, isPage, retryAfter } = answer;
+  const headers = { "content-type": isPage ? "text/html" : "application/json", ...(retryAfter && { "retry-after": retryAfter }) };
+  const body = isPage ? "<!doctype html><p>Welcome" : "{}";
+  return Object.defineProperties(new Response(status === 204 ? null : body, { status, headers }), {
+    url: { value: new URL(redirect ?? url, url).href },
+    redirected: { value: redirect !== undefined },
+    clone: { value: () => responseOf(url, answer) },
+  });
+};
+
+/** Emits "send" with an attempt before it joins the ledger, and "end" when it has ended. */
+export class Network extends EventEmitter {
+  isUp = true;
+  /** `navigator.onLine`, which may be wrong either way. */
+  seemsOnline = true;
+  /** @type {Map<Attempt, {left: number, arrive: () => void}>} */
+  #uploads = new Map();
+  #sharedAt = 0;
+  #nextArrival;
+  #world;
+
+  /** @param {World} world */
+  constructor(world) {
+    super();
+    this.#world = world;
+  }
+
+  /** @param {{isUp: boolean, seemsOnline: boolean}} state */
+  set({ isUp, seemsOnline }) {
+    const isNews = seemsOnline !== this.seemsOnline;
+    if (isNews || isUp !== this.isUp) this.#world.log(`the network is ${isUp ? "up" : "down"}, and navigator.onLine is ${seemsOnline}`);
+    Object.assign(this, { isUp, seemsOnline });
+    if (isNews) for (const { tab } of this.#world.apps) tab.soon(() => tab.events.dispatchEvent(new Event(seemsOnline ? "online" : "offline")));
+  }
+
+  /** @type {(tab: Tab, url: string, init: RequestInit) => Promise<Response>} */
+  fetch = (tab, url, { headers, signal }) => new Promise((resolve, reject) => {
+    if (tab.isClosed) return;
+    signal.throwIfAborted();
+    const { clock, changeAt, server, settings, log } = this.#world;
+    const change = changeAt(url);
+    /** @type {Attempt} */
+    const attempt = { change, tab, key: new Headers(headers).get("idempotency-key"), beganAt: clock.now, onLine: [this.seemsOnline] };
+    log(`${tab.name} sends ${change.name} with the key ${attempt.key}`);
+    change.hasEntered = true;
+    this.emit("send", attempt);
+    change.attempts.push(attempt);
+
+    const finish = (end, answer) => {
+      if (attempt.end !== undefined) return;
+      Object.assign(attempt, { end, answer, endedAt: clock.now });
+      attempt.onLine.push(this.seemsOnline);
+      this.#share(() => this.#uploads.delete(attempt));
+      log(`${tab.name} ends ${change.name}: ${endOf(attempt)}`);
+      this.emit("end", attempt);
+      if (answer) resolve(responseOf(url, answer));
+      else if (!tab.isClosed) reject(signal.reason ?? new TypeError("Failed to fetch"));
+    };
+    const arrive = () => {
+      const reply = this.isUp ? server.reply(attempt) : "network error";
+      if (reply !== "silence") clock.after(settings.roundTrip, () => (this.isUp && reply !== "network error" ? finish("answer", reply) : finish("network error")));
+    };
+    signal.addEventListener("abort", () => finish("timeout"));
+    tab.onClose(() => finish("closed tab"));
+    if (this.isUp) this.#share(() => this.#uploads.set(attempt, { left: change.bytes, arrive }));
+    else tab.soon(() => finish("network error"));
+  });
+
+  /**
+   * Credits the uploads with the bytes since the last call, and plans the next arrival.
+   * @param {() => void} alter adds or removes an upload
+   */
+  #share(alter) {
+    const { clock, settings: { bytesPerMs } } = this.#world;
+    for (const upload of this.#uploads.values()) upload.left -= (clock.now - this.#sharedAt) * bytesPerMs / this.#uploads.size;
+    this.#sharedAt = clock.now;
+    alter();
+    clock.cancel(this.#nextArrival);
+    if (this.#uploads.size === 0) return;
+    const [[attempt, { left, arrive }]] = [...this.#uploads].sort(([, one], [, other]) => one.left - other.left);
+    this.#nextArrival = clock.after(Math.max(0, left) * this.#uploads.size / bytesPerMs, () => {
+      this.#share(() => this.#uploads.delete(attempt));
+      arrive();
+    });
+  }
+}

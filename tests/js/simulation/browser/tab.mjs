@@ -1,0 +1,111 @@
+// A tab evaluates the classic bundle with globals of its own, and has its own instance of the wasm.
+import { readFileSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { compileFunction } from "node:vm";
+import { ROOT } from "../../support/paths.mjs";
+import { channelsFor } from "./channels.mjs";
+import { IDB_CLASSES, NATIVE } from "./storage.mjs";
+
+/** @import { World } from "../world.mjs" */
+/** @import { Task } from "../clock.mjs" */
+
+const PACKAGE = resolve(process.env.PACKAGE || join(ROOT, "pkg"));
+const BUNDLE = join(PACKAGE, "dist/classic.js");
+export const WASM = new WebAssembly.Module(readFileSync(join(PACKAGE, "wasm/pocket_broker_bg.wasm")));
+
+/** The bundle as a function of its globals. Unlike a context for each tab, this is compiled and optimized once. */
+let evaluate;
+
+/** @type {(base: object, own: object) => object} */
+const extend = (base, own) => Object.create(base, Object.getOwnPropertyDescriptors(own));
+
+/** A visible page. Once it is closed, its code can reach nothing outside it. */
+export class Tab {
+  closedAt = Infinity;
+  events = new EventTarget();
+  #world;
+  #latency;
+  /** @type {(() => void)[]} */
+  #cleanups = [];
+
+  /**
+   * @param {World} world
+   * @param {string} name
+   */
+  constructor(world, name) {
+    this.#world = world;
+    this.#latency = world.chance.pick([0.1, 1, 4]);
+    this.name = name;
+    const globals = this.#globals();
+    this.window = extend(globalThis, globals);
+    for (const alias of ["globalThis", "self", "window", "global"]) globals[alias] = this.window;
+    evaluate ??= compileFunction(`${readFileSync(BUNDLE, "utf8")}\nreturn PocketBroker;`, Object.keys(globals), { filename: BUNDLE });
+    this.api = evaluate(...Object.values(globals));
+  }
+
+  /** @returns {boolean} */
+  get isClosed() { return this.closedAt !== Infinity; }
+
+  /** @type {(ms: number, work: () => void) => Task} */
+  after = (ms, work) => this.#world.clock.after(ms, () => this.isClosed || work());
+
+  /** @type {(work: () => void) => Task} After one trip between the tab and the browser. */
+  soon = (work) => this.after(this.#latency, work);
+
+  /** @param {() => void} cleanup */
+  onClose(cleanup) {
+    if (this.isClosed) cleanup();
+    else this.#cleanups.push(cleanup);
+  }
+
+  close() {
+    this.closedAt = this.#world.clock.now;
+    for (const cleanup of this.#cleanups.splice(0)) cleanup();
+  }
+
+  /** @returns {Record<string, unknown>} */
+  #globals() {
+    const { clock, network, storage, locks, broadcasts, settings, log } = this.#world;
+    const chance = this.#world.chance.fork();
+    const openedAt = clock.now;
+    const timeOrigin = clock.wall();
+    const print = (...values) => this.isClosed || log(`${this.name} logs: ${values.join(" ").replaceAll("\n", "")}`);
+    return {
+      ...IDB_CLASSES,
+      ...channelsFor(this, broadcasts),
+      structuredClone: NATIVE.structuredClone,
+      indexedDB: storage.apiFor(this),
+      fetch: (url, init) => network.fetch(this, url, init),
+      navigator: {
+        userAgent: settings.userAgent,
+        locks: settings.hasLocks ? locks.apiFor(this) : undefined,
+        get onLine() { return network.seemsOnline; },
+      },
+      location: new URL("https://app.test/"),
+      document: Object.assign(new EventTarget(), { hidden: false, visibilityState: "visible" }),
+      addEventListener: this.events.addEventListener.bind(this.events),
+      removeEventListener: this.events.removeEventListener.bind(this.events),
+      console: { error: print, warn: print },
+      setTimeout: (work, ms) => this.after(Math.max(1, ms | 0), work),
+      clearTimeout: clock.cancel,
+      queueMicrotask: (work) => void Promise.resolve().then(work),
+      performance: { timeOrigin, now: () => clock.now - openedAt },
+      Date: new Proxy(Date, {
+        get: (_, name) => (name === "now" ? clock.wall : Date[name]),
+        construct: (_, values) => (values.length > 0 ? new Date(...values) : new Date(clock.wall())),
+      }),
+      Math: extend(Math, { random: () => chance.next() }),
+      crypto: {
+        getRandomValues(array) {
+          for (let index = 0; index < array.length; index += 1) array[index] = chance.next() * 2 ** 32;
+          return array;
+        },
+      },
+      // The real ones depend on Node's event loop, its garbage collector or its version.
+      WebAssembly: extend(WebAssembly, { instantiate: async (module, imports) => new WebAssembly.Instance(module, imports) }),
+      FinalizationRegistry: class { register() {} unregister() {} },
+      localStorage: undefined,
+      process: undefined,
+    };
+  }
+}

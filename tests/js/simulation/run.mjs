@@ -1,0 +1,59 @@
+// Runs SEEDS seeds of the simulation, starting at FROM, in JOBS threads. SEED=17 runs that seed alone and prints its trace.
+// PACKAGE names the folder of another build, with dist/ and wasm/ in it.
+import { once } from "node:events";
+import { availableParallelism } from "node:os";
+import { isMainThread, parentPort, Worker, workerData } from "node:worker_threads";
+import { World } from "./world.mjs";
+
+/** @typedef {{seed: number, rule: string, text: string}} Violation */
+
+/** One seed in so many runs twice, and must give the same trace. */
+const REPEATED = 25;
+/** How many seeds are shown for each rule. */
+const SHOWN = 5;
+
+/** @type {(name: string, fallback: number) => number} */
+const setting = (name, fallback) => {
+  const value = Number(process.env[name] || fallback);
+  if (!Number.isSafeInteger(value) || value < 1) throw new Error(`${name} must be a whole number from 1 on, not "${process.env[name]}".`);
+  return value;
+};
+
+/** @type {(seeds: number[]) => Promise<Violation[]>} */
+const runSeeds = async (seeds) => {
+  const found = [];
+  for (const seed of seeds) {
+    const { trace, violations, violate } = await new World(seed).run();
+    if (seed % REPEATED === 1) {
+      const again = await new World(seed).run();
+      if (again.trace.join() !== trace.join()) violate("error: not repeatable", `a second run has: ${again.trace.find((line, index) => line !== trace[index])}`);
+    }
+    if (process.env.SEED) console.log(trace.join("\n"));
+    for (const [rule, text] of violations) found.push({ seed, rule, text });
+  }
+  return found;
+};
+
+/** @type {(seeds: number[], jobs: number) => Promise<Violation[]>} */
+const runInThreads = async (seeds, jobs) => {
+  const workers = Array.from({ length: jobs }, (_, job) => new Worker(new URL(import.meta.url), { workerData: seeds.filter((seed) => seed % jobs === job) }));
+  return (await Promise.all(workers.map((worker) => once(worker, "message")))).flat(2).sort((one, other) => one.seed - other.seed);
+};
+
+if (isMainThread) {
+  const from = setting("FROM", 1);
+  const seeds = process.env.SEED ? [setting("SEED", 1)] : Array.from({ length: setting("SEEDS", 200) }, (_, index) => from + index);
+  const jobs = Math.min(setting("JOBS", availableParallelism()), seeds.length);
+  const found = await (jobs > 1 ? runInThreads(seeds, jobs) : runSeeds(seeds));
+  for (const rule of new Set(found.map((each) => each.rule).sort())) {
+    const cases = found.filter((each) => each.rule === rule);
+    console.log(`✖ ${rule} (${cases.length} of ${seeds.length} seeds)`);
+    for (const { seed, text } of cases.slice(0, SHOWN)) console.log(`    SEED=${seed}: ${text}`);
+  }
+  const failed = new Set(found.map(({ seed }) => seed)).size;
+  if (failed > 0 && seeds.length > 1) console.log(`For a trace: make simulate-js SEED=${found[0].seed}`);
+  console.log(`js simulation: ${seeds.length - failed} passed, ${failed} failed`);
+  process.exitCode = failed > 0 ? 1 : 0;
+} else {
+  parentPort.postMessage(await runSeeds(workerData));
+}

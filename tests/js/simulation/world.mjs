@@ -1,0 +1,175 @@
+// One run: its settings, its parts, and its story.
+import { App, SOURCE } from "./app.mjs";
+import { Locks } from "./browser/locks.mjs";
+import { Network } from "./browser/network.mjs";
+import { driveStorage, resultOf, Storage } from "./browser/storage.mjs";
+import { Chance } from "./chance.mjs";
+import { Observer } from "./checks/observer.mjs";
+import { checkSending } from "./checks/sending.mjs";
+import { settle } from "./checks/soon.mjs";
+import { Clock } from "./clock.mjs";
+import { FAULTS } from "./faults.mjs";
+import { MISHAPS, Server } from "./server.mjs";
+import { ACTIONS, press, save } from "./user.mjs";
+
+/** @import { Change } from "./ledger.mjs" */
+
+/** Actions and faults begin within so many milliseconds. */
+const BUSY = 12_000;
+const BETWEEN_LOOKS = 4_000;
+
+/**
+ * Each seed has only some kinds of fault and action, because one kind can hide another: Retry ends a stall, for example.
+ * @param {Chance} chance
+ */
+function settingsOf({ pick, odds }) {
+  const some = (table, share) => Object.keys(table).filter(() => odds(share));
+  return {
+    faults: some(FAULTS, pick([0.1, 0.25])),
+    actions: some(ACTIONS, 0.5),
+    mishaps: some(MISHAPS, 0.3),
+    mishapRate: pick([0.2, 0.5, 0.9]),
+    tabs: pick([1, 1, 2, 2, 3]),
+    hasLocks: odds(0.93),
+    // The engine calls `commit()` early only in some browsers.
+    userAgent: pick(["AppleWebKit Chrome", "Firefox"]),
+    storageStep: pick([0.05, 0.5, 2]),
+    bytesPerMs: pick([12, 1_000]),
+    roundTrip: pick([20, 300, 2_000]),
+    origins: pick([1, 1, 2]),
+    records: pick([2, 3, 8]),
+    stagedThirds: pick([0, 2, 3]),
+    maxLength: odds(0.2) ? pick([1, 1, 3]) : undefined,
+    maxReaders: pick([1, 2, 4, 4]),
+    top: pick([1, 1, 5]),
+    policy: pick(["hold", "error-queue"]),
+    maxServerFailures: odds(0.2) ? pick([1, 3]) : undefined,
+  };
+}
+
+export class World {
+  clock = new Clock();
+  storage = new Storage();
+  locks = new Locks();
+  broadcasts = new Set();
+  network = new Network(this);
+  server = new Server(this);
+  observer = new Observer(this);
+  /** @type {App[]} Closed ones too. */
+  apps = [];
+  /** @type {Change[]} */
+  changes = [];
+  /** @type {Set<(change: Change) => void>} Calls under way, which may also affect a change that is made now. */
+  openCalls = new Set();
+  /** @type {Set<string>} The names of the changes that always get 500. */
+  broken = new Set();
+  isCalm = false;
+  isTokenMissing = false;
+  fullUntil = -Infinity;
+  jumpedAt = -Infinity;
+  /** @type {string[]} */
+  trace = [];
+  /** @type {Map<string, string>} The first violation of each rule. */
+  violations = new Map();
+  #unfinished = 0;
+
+  /** @param {number} seed */
+  constructor(seed) {
+    this.chance = new Chance(seed);
+    this.settings = settingsOf(this.chance);
+    this.network.on("send", (attempt) => checkSending(this, attempt));
+  }
+
+  /** @type {(text: string) => void} */
+  log = (text) => void this.trace.push(`${(this.clock.now / 1_000).toFixed(3).padStart(8)}  ${text}`);
+
+  /** @type {(rule: string, text: string) => void} */
+  violate = (rule, text) => {
+    if (this.violations.has(rule)) return;
+    this.violations.set(rule, text);
+    this.log(`VIOLATION ${rule}: ${text}`);
+  };
+
+  /** @type {(url: string) => Change} */
+  changeAt = (url) => this.changes.find((change) => change.url === url);
+
+  /** @type {() => App[]} */
+  activeApps = () => this.apps.filter(({ tab, isActive }) => !tab.isClosed && isActive);
+
+  /** @returns {Promise<App>} */
+  async someApp() {
+    while (this.activeApps().length === 0) await this.clock.sleep(500);
+    return this.chance.pick(this.activeApps());
+  }
+
+  /** @type {(ms: number, work: () => unknown) => void} Plans work that must finish before the faults count as ended. */
+  later = (ms, work) => {
+    this.#unfinished += 1;
+    this.clock.sleep(ms).then(work).finally(() => { this.#unfinished -= 1; });
+  };
+
+  /** @returns {Promise<World>} Only one world may run at a time. */
+  async run() {
+    const crash = (error) => this.violate("error: uncaught", error?.stack ?? String(error));
+    const restore = driveStorage((work) => this.clock.after(this.settings.storageStep, work));
+    process.on("uncaughtException", crash);
+    await this.clock.run(this.#story()).catch(crash);
+    restore();
+    // Node reports unhandled rejections in this turn.
+    await new Promise((resolve) => setImmediate(resolve));
+    process.off("uncaughtException", crash);
+    return this;
+  }
+
+  async #story() {
+    const { clock, observer, settings, log } = this;
+    log(JSON.stringify(settings));
+    const opening = this.storage.factory.open(SOURCE.database);
+    opening.onupgradeneeded = () => opening.result.createObjectStore(SOURCE.store, { autoIncrement: true });
+    this.database = await resultOf(opening);
+    for (let count = 0; count < settings.tabs; count += 1) await new App(this).started;
+
+    this.#plan();
+    while (this.#unfinished > 0) {
+      await clock.sleep(BETWEEN_LOOKS);
+      await observer.look();
+    }
+    this.isCalm = true;
+    log("the faults have ended");
+    await this.#clearUp();
+    // A loss counts when two looks have shown it.
+    await clock.sleep(BETWEEN_LOOKS);
+    await observer.look();
+  }
+
+  #plan() {
+    const { chance, settings, later, log } = this;
+    const actions = [save, ...settings.actions.map((name) => ACTIONS[name])];
+    const times = Array.from({ length: chance.between(2, 7) }, () => chance.between(0, BUSY));
+    // Races need things to happen at nearly the same time.
+    const moment = () => chance.pick(times) + chance.next() * chance.pick([50, 500, 5_000]);
+    for (const _ of times) {
+      const act = chance.pick(actions);
+      later(moment(), async () => act(this, await this.someApp()));
+    }
+    for (const name of settings.faults) {
+      later(moment(), async () => {
+        log(`fault begins: ${name}`);
+        await FAULTS[name](this);
+        log(`fault ends: ${name}`);
+      });
+    }
+  }
+
+  /** The user retries each failed request once, and cancels it if it fails again. */
+  async #clearUp() {
+    const verbsLeft = new Map(this.changes.map((change) => [change, ["retryNow", "cancel"]]));
+    while (await settle(this) && this.observer.rows.length > 0) {
+      for (const { change, messageId } of this.observer.rows.filter(({ state }) => state === "failed")) {
+        const verb = verbsLeft.get(change).shift();
+        if (verb === undefined) return this.violate("soon: not cancelled", `${change.name} is still failed`);
+        await press(this, await this.someApp(), verb, { messageId });
+      }
+    }
+  }
+}
