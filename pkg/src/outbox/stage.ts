@@ -1,7 +1,7 @@
 import type { Definitions } from "../types/definitions.js";
 import type { StageArguments, StagingStore } from "../types/outbox.js";
 import type { MessageId } from "../types/verbs.js";
-import { invalid } from "../util/errors.js";
+import { invalid, safely } from "../util/errors.js";
 import { notify } from "./notify.js";
 import { recordOf } from "./record.js";
 
@@ -9,6 +9,8 @@ import { recordOf } from "./record.js";
 interface StoreFields extends Partial<Pick<IDBObjectStore, "name" | "autoIncrement" | "transaction">> {
   schema?: { primKey?: { auto?: boolean } };
   db?: { constructor: { currentTransaction?: { abort(): void } } };
+  /** The transaction of a Dexie table that came from one. */
+  _tx?: { abort(): void };
   /** Only a database or a transaction has this, so it was passed by mistake. */
   objectStoreNames?: unknown;
   abort?(): void;
@@ -29,6 +31,12 @@ interface StoreFields extends Partial<Pick<IDBObjectStore, "name" | "autoIncreme
 // biome-ignore lint/suspicious/noExplicitAny: `any` stands for no definitions, as in Broker
 export function stage<D extends Definitions = any>(store: StagingStore, ...message: StageArguments<D>): Promise<MessageId>;
 export function stage(store: StagingStore & StoreFields, queue: unknown, body?: unknown, options?: unknown): Promise<MessageId> {
+  const transaction = store?.transaction ?? store?._tx ?? store?.db?.constructor.currentTransaction ?? store;
+  const fail = (error: unknown): Promise<never> => {
+    // It throws if there is no transaction, or if that has ended.
+    safely(() => transaction.abort?.());
+    return Promise.reject(error);
+  };
   try {
     if (!store?.add || store.objectStoreNames) throw invalid("store", "must be an object store or table");
     if ((store.autoIncrement ?? store.schema?.primKey?.auto) === false) throw invalid("store", `must have auto-increment keys, and "${store.name}" has none`);
@@ -40,25 +48,26 @@ export function stage(store: StagingStore & StoreFields, queue: unknown, body?: 
       return added.then((): MessageId => {
         notify();
         return messageId;
-      });
+      }, fail);
     }
     notify();
     const written = new Promise<MessageId>((resolve, reject): void => {
       // A wrapper's `add` may return nothing to wait for.
       if (added?.readyState) {
         added.onsuccess = (): void => resolve(messageId);
-        added.onerror = (): void => reject(added.error);
+        added.onerror = (): void => {
+          reject(added.error);
+          // A further request succeeds only if a listener has prevented the abort. Aborting now would leave `transaction.error` empty.
+          safely((): void => {
+            (added.source as IDBObjectStore).count().onsuccess = (): void => added.transaction?.abort();
+          });
+        };
       } else resolve(messageId);
     });
     // The transaction reports a failed request itself, so callers need not await this.
     written.catch((): void => {});
     return written;
   } catch (error) {
-    try {
-      (store.transaction ?? store.db?.constructor.currentTransaction ?? store).abort?.();
-    } catch {
-      // There is no transaction, or it has ended.
-    }
-    return Promise.reject(error);
+    return fail(error);
   }
 }

@@ -81,6 +81,49 @@ for (const library of Object.keys(LIBRARIES)) {
   }
 }
 
+for (const library of Object.keys(LIBRARIES)) {
+  inStagingPage(`${library}: a change does not commit if the application catches the failure of stage`, async (h, _, t, library) => {
+    const app = new t.App();
+    const transact = await (await import("/connect.js"))[library](h, app.source.database, null);
+    await transact((_save, store) => t.stage(store, "mail", "has the key 1"));
+    h.patch(IDBObjectStore.prototype, "add", (original) => function (value) {
+      const way = value.pocketBroker?.body;
+      if (way === "throws") throw new DOMException("No.", "DataCloneError");
+      if (way === "fails, prevented") this.transaction.addEventListener("error", (event) => event.preventDefault());
+      return way === undefined ? original.call(this, value) : original.call(this, value, 1);
+    });
+    for (const [way, expected] of [[() => {}, "BrokerError"], ["throws", "DataCloneError"], ["fails", "ConstraintError"], ["fails, prevented", "ConstraintError"]]) {
+      let caught;
+      const outcome = await transact(async (save, store) => {
+        await save({ id: 1 });
+        await t.stage(store, "mail", way).catch(({ name }) => { caught = name; });
+      }).then(() => "committed", () => "aborted");
+      const db = await h.raw(app.source.database);
+      h.equal([outcome, await h.done(db.transaction("notes").objectStore("notes").count()), caught], ["aborted", 0, expected], String(way));
+    }
+    h.equal(await transact(async (_save, store) => { await t.stage(store, "mail", "fails"); }).catch(({ name }) => name), "ConstraintError");
+  }, { argument: library });
+}
+
+inStagingPage("Dexie: a caught failure of stage aborts a transaction that lacks the table, has a failing hook, or is the parent", async (h, _, t) => {
+  const db = new (await import("/libraries.js")).Dexie(new t.App().source.database);
+  db.version(1).stores({ notes: "id", outbox: "++" });
+  h.afterwards(() => db.close());
+  db.outbox.hook("creating", () => { throw new Error("No."); });
+  for (const [tables, stage] of [
+    [["notes"], () => t.stage(db.outbox, "mail")],
+    [["notes", "outbox"], (tx) => t.stage(tx.outbox, "mail")],
+    [["notes", "outbox"], (tx) => db.constructor.ignoreTransaction(() => t.stage(tx.outbox, "mail"))],
+    [["notes", "outbox"], () => db.transaction("rw", db.outbox, () => t.stage(db.outbox, "mail").catch(() => {}))],
+  ]) {
+    const outcome = await db.transaction("rw", tables, async (tx) => {
+      await db.notes.add({ id: 1 });
+      await stage(tx).catch(() => {});
+    }).then(() => "committed", () => "aborted");
+    h.equal([outcome, await db.notes.count()], ["aborted", 0], String(stage));
+  }
+});
+
 inStagingPage("a store may be any object with `add`", async (h, _, t) => {
   const [broker, app] = [await t.openWith(), new t.App()];
   const id = await app.write((store) => t.stage({ add(record) { store.add(record); } }, "mail"));
