@@ -2,6 +2,7 @@
 import { parse, stringify } from "devalue";
 import { decodeBytes, encodeBytes } from "../util/base64.js";
 import { describe, member, oneOf, plain } from "../util/check.js";
+import { DEEPEST } from "../util/snapshot.js";
 import { tagOf } from "../util/tag.js";
 import { BrokerError, invalid, reading } from "../util/errors.js";
 import { bytesOf } from "./blobs.js";
@@ -12,9 +13,6 @@ import { notCloneable } from "./uncloneable.js";
 import { inside, pathOf, root, type Place } from "./walk.js";
 
 const ENCODINGS = ["none", "json", "devalue", "base64"] as const;
-
-/** More levels than this are refused on both sides, so that what was encoded in one browser can be decoded in another: devalue recurses. */
-const DEEPEST = 1_000;
 
 const KEPT = /^(Object|Array|Map|Set|Error|Date|RegExp|Boolean|Number|String|BigInt|ArrayBuffer|Blob|File)$/;
 const VIEW = /^(DataView|Uint8ClampedArray|(Big)?(Int|Uint)(8|16|32|64)Array|Float(16|32|64)Array)$/;
@@ -102,7 +100,6 @@ function checkParts(clone: unknown): Place[] {
   let key: Place | undefined;
   for (const place of parts(root(clone, "body"))) {
     const value = place.value as object;
-    if (place.depth >= DEEPEST) throw notCloneable("body", `is nested more than ${DEEPEST} levels deep, which is more than encodeBody takes; send it flatter, as a list with references say`, { kind: "depth" });
     const tag = tagOf(value);
     const kept = ArrayBuffer.isView(value) ? VIEW.test(tag) && tagOf(value.buffer) === "ArrayBuffer" : KEPT.test(tag);
     if (!kept) throw notCloneable(pathOf(place), `is ${describe(value)}, which can't be encoded; send plain data in its place`, { kind: tag });

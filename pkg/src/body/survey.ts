@@ -7,6 +7,8 @@ export interface Survey {
   size: number;
   /** Bytes beyond `size` that a clone may take in memory: engines allocate the holes of a sparse array. */
   sparse: number;
+  /** How many objects are inside one another, on the path that structuredClone takes. */
+  depth: number;
   /** The Blobs and Files in it, each once. */
   blobs: Blob[] | undefined;
   /** Holds something that structuredClone passes and IndexedDB refuses. */
@@ -27,9 +29,12 @@ const HOLES = 1024;
 export class Surveyor {
   /** Which body each object was met in. */
   readonly #owners = new Map<object, number>();
-  readonly #left: object[] = [];
+  /** The objects to look at, last first. null ends a level. */
+  readonly #left: (object | null)[] = [];
+  /** The objects directly inside the current one. */
+  readonly #inside: object[] = [];
   #body = 0;
-  #found: Survey = { size: 0, sparse: 0, blobs: undefined, refused: false };
+  #found: Survey = { size: 0, sparse: 0, depth: 0, blobs: undefined, refused: false };
   /** Whether two of the bodies have an object in common. */
   shares = false;
   readonly #limit: number;
@@ -42,10 +47,15 @@ export class Surveyor {
   /** Looks through the next body. */
   look(body: unknown): Survey {
     this.#body += 1;
-    const found: Survey = this.#found = { size: 0, sparse: 0, blobs: undefined, refused: false };
+    const found: Survey = this.#found = { size: 0, sparse: 0, depth: 0, blobs: undefined, refused: false };
     this.#see(body);
-    for (let value = this.#left.pop(); value !== undefined; value = this.#left.pop()) {
-      if (found.size > this.#limit) continue;
+    let depth = 0;
+    for (let value = this.#next(); value !== undefined; value = this.#next()) {
+      if (value === null) depth -= 1;
+      if (value === null || found.size > this.#limit || !this.#isNew(value)) continue;
+      depth += 1;
+      found.depth = Math.max(found.depth, depth);
+      this.#left.push(null);
       found.size += 8;
       const prototype: unknown = Object.getPrototypeOf(value);
       if (prototype === Object.prototype) this.#keys(value);
@@ -57,17 +67,21 @@ export class Surveyor {
 
   #see(value: unknown): void {
     if (this.#found.size > this.#limit) return;
-    if (typeof value !== "object" || value === null) {
-      this.#found.size += sizeOf(value);
-      return;
-    }
+    if (typeof value !== "object" || value === null) this.#found.size += sizeOf(value);
+    else this.#inside.push(value);
+  }
+
+  /** Depth first and in order, as structuredClone goes: the depth of a shared object is that of its first place. */
+  #next(): object | null | undefined {
+    while (this.#inside.length > 0) this.#left.push(this.#inside.pop() as object);
+    return this.#left.pop();
+  }
+
+  #isNew(value: object): boolean {
     const owner = this.#owners.get(value);
-    if (owner === undefined) {
-      this.#owners.set(value, this.#body);
-      this.#left.push(value);
-    } else if (owner !== this.#body) {
-      this.shares = true;
-    }
+    if (owner === undefined) this.#owners.set(value, this.#body);
+    else if (owner !== this.#body) this.shares = true;
+    return owner === undefined;
   }
 
   #keys(value: object): void {
@@ -90,10 +104,18 @@ export class Surveyor {
       }
       this.#see(value);
     }
+    // Named properties come after the items.
+    const all = Object.values(list);
+    for (let index = list.length - holes; index < all.length; index++) this.#see(all[index]);
   }
 
   #special(value: object): void {
-    if (ArrayBuffer.isView(value)) return this.#see(value.buffer);
+    if (ArrayBuffer.isView(value)) {
+      // Its buffer is not a level of its own.
+      if (!this.#isNew(value.buffer)) return;
+      this.#found.size += 8;
+      return this.#special(value.buffer);
+    }
     const found = this.#found;
     const tag = tagOf(value);
     if ((tag === "Map" || tag === "Set") && (value as Set<unknown>).size === 0) found.mayBeReactive = true;

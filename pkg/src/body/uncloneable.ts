@@ -1,12 +1,11 @@
 // Why a body can't be stored: which part of it, and what to send instead.
 import { describe, isPlain } from "../util/check.js";
+import { DEEPEST } from "../util/snapshot.js";
 import { tagOf } from "../util/tag.js";
 import { BrokerError, safely, withName } from "../util/errors.js";
 import { REFUSED } from "./survey.js";
 import { inside, pathOf, places, root, type Place } from "./walk.js";
 
-/** Deeper than this the browser's own clone may run out of stack. */
-const DEEP = 1_000;
 /** How many parts of a body are cloned one by one to find the guilty one. */
 const TRIALS = 1_000;
 
@@ -31,14 +30,15 @@ function explained(body: unknown, name: string, thrown: unknown): BrokerError {
   if (thrownName === "RangeError" || thrownName === "InternalError" || (thrownName === "DataCloneError" && /out of memory/i.test(String(thrown)))) {
     const { depth, fault } = measure(body, name);
     if (fault !== undefined) return refusal(fault, thrown);
-    if (depth > DEEP) {
-      const problem = `is nested ${depth} levels deep, which is more than structuredClone can follow; send it flatter, as a list with references say`;
-      return notCloneable(name, problem, { depth, kind: "depth" }, thrown);
-    }
+    if (depth > DEEPEST) return tooDeep(name, depth, thrown);
     return new BrokerError("MessageTooLarge", `\`${name}\` is too large to be cloned: ${String(thrown)}. Send it in parts, or as a Blob.`, { number: 8459, cause: thrown, details: { path: name } });
   }
   const fault = findFault(body, name) ?? { place: root(body, name), problem: "holds a value that structuredClone refuses", kind: "unknown" };
   return refusal(fault, thrown);
+}
+
+export function tooDeep(name: string, depth: number, cause?: unknown): BrokerError {
+  return notCloneable(name, `is nested ${depth} levels deep, and the limit is ${DEEPEST}; send it flatter, for example as a list with ids`, { depth, kind: "depth" }, cause);
 }
 
 function refusal(fault: Fault, thrown: unknown): BrokerError {
@@ -163,7 +163,7 @@ function measure(body: unknown, name: string): { depth: number; fault?: Fault } 
     for (const place of places(reading, (at) => {
       reading = at;
       return true;
-    })) depth = Math.max(depth, place.depth);
+    })) depth = Math.max(depth, place.depth + Number(Object(place.value) === place.value));
   } catch (cause) {
     return { depth, fault: unreadable(reading, cause) };
   }

@@ -52,6 +52,7 @@ export function inside(place: Place): Place[] {
       add(child, (path) => `[...${path}][${at}]`);
     }
   } else {
+    if (tag === "Error" && Object.getOwnPropertyDescriptor(value, "cause")?.enumerable === false) add((value as Error).cause, "cause");
     const list = Array.isArray(value);
     for (const key of Object.keys(value)) add((value as Record<string, unknown>)[key], list && /^\d+$/.test(key) ? Number(key) : key);
   }

@@ -1,12 +1,13 @@
 // A body on its way in: cloned at the call, measured, and checked for what the store would refuse.
 import { AS_IS, ENCODED, packBlobs, WITH_BYTES } from "../body/blobs.js";
-import { cloneBody } from "../body/clone.js";
+import { cloneBody, cloneObject } from "../body/clone.js";
 import { hasEmulatedBlobs } from "../body/emulated-blobs.js";
 import type { Core } from "./core.js";
 import { BrokerError, isOwn } from "../util/errors.js";
+import { DEEPEST } from "../util/snapshot.js";
 import { SystemMessage } from "../types/messages.js";
 import { Surveyor, type Survey } from "../body/survey.js";
-import { storeFailure } from "../body/uncloneable.js";
+import { storeFailure, tooDeep } from "../body/uncloneable.js";
 import type { Headers } from "../wasm/raw.js";
 
 export interface Body {
@@ -35,7 +36,14 @@ export function checkSize(core: Core, bodySize: number, headers: Headers | undef
 
 /** Measures a body that is already a clone, because it was read from storage. */
 export function takeClone(core: Core, body: unknown): Body {
-  return surveyed(core, body, new Surveyor().look(body), () => "body");
+  const survey = new Surveyor().look(body);
+  if (survey.depth > DEEPEST) throw tooDeep("body", survey.depth);
+  return surveyed(core, body, survey, () => "body");
+}
+
+/** The same without the limits of size and depth, for the error queue. */
+export function takeUnlimited(core: Core, body: unknown): Body {
+  return surveyed({ ...core, maxMessageBytes: Infinity }, body, new Surveyor().look(body), () => "body");
 }
 
 /** The same as `takeBody` for a message from outside. The rules read an Error's code and description, so these two bypass the codec, and nothing else does. */
@@ -51,14 +59,14 @@ export function takeBodies(core: Core, bodies: readonly unknown[], name: (index:
   if (hasEmulatedBlobs()) return oneByOne();
   let values: unknown[];
   try {
-    values = structuredClone(bodies) as unknown[];
+    values = cloneObject(bodies) as unknown[];
   } catch {
     return oneByOne(); // which says whose fault it is
   }
   const surveyor = new Surveyor();
   const surveys = values.map((value) => surveyor.look(value));
   // What two of them have in common would be one object to whoever receives both.
-  if (surveyor.shares || surveys.some(({ mayBeReactive }) => mayBeReactive)) return oneByOne();
+  if (surveyor.shares || surveys.some(({ mayBeReactive, depth }) => mayBeReactive || depth > DEEPEST)) return oneByOne();
   return values.map((value, index) => surveyed(core, value, surveys[index] as Survey, () => name(index)));
 }
 

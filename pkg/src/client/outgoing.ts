@@ -1,5 +1,5 @@
 // The arguments of the verbs, read once at the call.
-import { abortSignal, anyValue, describe, duration, finiteMilliseconds, flag, instant, isWellFormed, items, keyText, milliseconds, options, plain, text, whole } from "../util/check.js";
+import { abortSignal, anyValue, describe, duration, finiteMilliseconds, flag, instant, isWellFormed, items, keyText, LONGEST_TEXT, longText, milliseconds, options, plain, quoted, text, whole } from "../util/check.js";
 import { BrokerError, invalid } from "../util/errors.js";
 import type { Headers, RawBeginDialog, RawEnd, RawEnqueue, RawReceive, RawWhen } from "../wasm/raw.js";
 import { conversationHandle } from "./refs.js";
@@ -10,10 +10,10 @@ const RESERVED = /^(ExceptionInfo\..*|FailedQ|TimeOfFailure|ProcessingEndpoint|R
 function headers(value: unknown, argument: string): Headers {
   const given = plain(value, argument);
   const entries = Object.keys(given).map((name): [string, string] => {
-    const at = `${argument}[${JSON.stringify(name)}]`;
-    text(name, at);
+    const at = `${argument}[${quoted(name)}]`;
+    longText(name, at);
     if (RESERVED.test(name)) throw invalid(at, "is a header that the error queue writes itself: choose another name");
-    return [name, keyText(given[name], at)];
+    return [name, keyText(given[name], at, longText)];
   });
   return Object.fromEntries(entries);
 }
@@ -82,7 +82,7 @@ function usual(message: unknown): Outgoing | undefined {
   for (const key of Object.keys(message)) {
     const given = (message as Record<string, unknown>)[key];
     if (key === "body") read.body = given;
-    else if (key === "messageType" && typeof given === "string" && isWellFormed(given)) read.messageType = given;
+    else if (key === "messageType" && typeof given === "string" && given.length <= LONGEST_TEXT && isWellFormed(given)) read.messageType = given;
     else return undefined;
   }
   return read;
@@ -145,6 +145,7 @@ function endError(value: unknown, argument: string): { code: number; description
   if (code == null && description == null) throw endRefused(argument, 8424, "must have a `code` and a `description`");
   if (typeof code !== "number" || !Number.isInteger(code)) throw endRefused(`${argument}.code`, 8419, `must be a whole number above 0, not ${typeof code === "number" ? code : describe(code)}`);
   if (typeof description !== "string") throw endRefused(`${argument}.description`, 8422, `must be a text of 1 to 3 000 characters, not ${describe(description)}`);
+  if (description.length > LONGEST_TEXT) throw endRefused(`${argument}.description`, 8422, "is longer than 3 000 characters");
   return { code, description: text(description, `${argument}.description`) };
 }
 

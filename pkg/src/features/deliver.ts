@@ -1,6 +1,6 @@
 // Envelopes from outside. Anything may be in them: each is read once, into an object of our own, and what throws meanwhile is what is wrong with it.
 import { checkSize, takeIncoming, type Body } from "../client/bodies.js";
-import { describe, isWellFormed, items, options, plain, text } from "../util/check.js";
+import { describe, items, longText, options, plain, text } from "../util/check.js";
 import { isCodecError } from "../body/codec.js";
 import { openRaw, rethrowOf, type Core } from "../client/core.js";
 import { decodeBody } from "../body/encode.js";
@@ -72,7 +72,7 @@ function readFields(envelope: unknown, fields: Record<string, unknown>): Encoded
   const own = (name: string): unknown => (Object.hasOwn(envelope, name) ? (envelope as Record<string, unknown>)[name] : undefined);
   for (const name of FIELDS) {
     const value = own(name);
-    if (typeof value === "string" && !isWellFormed(value)) throw new TypeError(`\`${name}\` holds a lone surrogate, half of a character`);
+    if (typeof value === "string") text(value, name);
     if (value !== undefined) fields[name] = name === "headers" ? copied(value) : inert(value);
   }
   if (fields["kind"] !== "message") return undefined;
@@ -88,7 +88,7 @@ function copied(headers: unknown): unknown {
   const given = plain(headers, "headers");
   return Object.fromEntries(Object.keys(given).map((name) => {
     const value = given[name];
-    for (const part of [name, value]) text(part, "headers");
+    for (const part of [name, value]) longText(part, "headers");
     return [name, value];
   }));
 }

@@ -5,7 +5,7 @@ import type { MessageId } from "../types/verbs.js";
 import { BrokerError } from "../util/errors.js";
 import { OUTBOX_STORE, outboxDatabase, type StagedValue } from "../util/staged.js";
 import { notify } from "./notify.js";
-import { check, checkOptions, isText, recordOf } from "./record.js";
+import { check, checkOptions, NAME, recordOf } from "./record.js";
 
 const CODES: Record<string, BrokerErrorCode> = { QuotaExceededError: "QuotaExceeded", DataCloneError: "NotCloneable", VersionError: "VersionTooNew" };
 
@@ -24,7 +24,7 @@ function refuse(cause: unknown): never {
 // biome-ignore lint/suspicious/noExplicitAny: `any` stands for no definitions, as in Broker
 export function openOutbox<D extends Definitions = any>(name: string, options?: OutboxOptions): Promise<Outbox<D>>;
 export async function openOutbox(name: string, options?: OutboxOptions): Promise<Outbox> {
-  check(name, "name", [(value) => isText(value) && value !== "", "a name"]);
+  check(name, "name", NAME);
   const { durability = "strict" }: OutboxOptions = checkOptions(options, { durability: [(value) => value === "relaxed" || value === "strict", '"strict" or "relaxed"'] });
   let database: IDBDatabase;
   let isClosed = false;

@@ -9,12 +9,13 @@ import { tagOf } from "../util/tag.js";
 /** A test of a value, what it expects in words, and a conversion to apply first. A staged record holds only the converted forms. */
 export type Rule = readonly [test: (value: unknown) => boolean, expected: string, convert?: (value: unknown) => unknown];
 
-export const isText = (value: unknown): boolean => typeof value === "string";
+const isText = (value: unknown): boolean => typeof value === "string";
 const isObject = (value: unknown): boolean => tagOf(value) === "Object";
 const asText = (value: unknown): unknown => (Number.isFinite(value) ? String(value) : value);
 
 const FLAG: Rule = [(value) => typeof value === "boolean", "true or false"];
-const KEY: Rule = [(value) => isText(value) && [...(value as string)].length <= 1024, "a finite number or a string of 0 to 1024 characters", asText];
+export const NAME: Rule = [(value) => isText(value) && /^.{1,128}$/su.test(value as string), "a string of 1 to 128 characters"];
+const KEY: Rule = [(value) => isText(value) && /^.{0,1024}$/su.test(value as string), "a finite number or a string of 0 to 1024 characters", asText];
 const DURATION: Rule = [(value) => Number.isFinite(value) && (value as number) >= 0, "a finite number of milliseconds from 0 on"];
 const ENQUEUE: Record<string, Rule> = {
   key: KEY,
@@ -55,7 +56,7 @@ export function checkOptions(options: unknown, rules: Record<string, Rule>): Rec
 }
 
 export function recordOf(queue: unknown, body: unknown, given: unknown): StagedValue {
-  check(queue, "queue", [isText, "a string"]);
+  check(queue, "queue", NAME);
   const { signal, ...options } = checkOptions(given, ENQUEUE);
   (signal as AbortSignal | undefined)?.throwIfAborted();
   if (options["replace"] && options["key"] === undefined) throw invalid("replace", "needs `key`");
@@ -63,7 +64,8 @@ export function recordOf(queue: unknown, body: unknown, given: unknown): StagedV
   if (options["delay"] !== undefined && options["deliverAt"] !== undefined) throw invalid("deliverAt", "and `delay` exclude each other");
   try {
     // Dexie, or an outbox that reconnects, writes the record after the caller may have changed the body.
-    return stagedValue(queue as string, structuredClone(snapshot(body, "body")), given ? options : undefined);
+    // The array makes it throw where Chromium gives null for a clone that it could not build.
+    return stagedValue(queue as string, structuredClone([snapshot(body, "body")])[0], given ? options : undefined);
   } catch (cause) {
     throw cause instanceof BrokerError ? cause : new BrokerError("NotCloneable", `\`body\` can't be stored: ${cause}`, { cause });
   }

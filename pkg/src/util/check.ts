@@ -42,20 +42,35 @@ export function isPlain(value: object): boolean {
 
 /** `owner.key`, or `owner["any key"]`. */
 export function member(owner: string, key: string): string {
+  if (key.length > LONGEST_TEXT) return `${owner}[${quoted(key)}]`;
   if (/^[A-Za-z_$][\w$]*$/.test(key)) return owner === "" ? key : `${owner}.${key}`;
   return `${owner}[${JSON.stringify(key)}]`;
 }
 
-/** A name, key, handle or other text. */
+/** No name, key or id comes near this length. The wasm side has the exact limits, but copying a huge string to it takes seconds. */
+export const LONGEST_TEXT = 65_536;
+
+/** A string in quotes, for an error. Of a huge one only the start. */
+export function quoted(value: string): string {
+  return JSON.stringify(value.length > LONGEST_TEXT ? `${value.slice(0, 32)}…` : value);
+}
+
+/** A name, key, handle or id. */
 export function text(value: unknown, argument: string): string {
+  if (typeof value === "string" && value.length > LONGEST_TEXT) throw invalid(argument, "is far too long: a key or an id has at most 1 024 characters, and a name 128");
+  return longText(value, argument);
+}
+
+/** A text whose length the caller limits. */
+export function longText(value: unknown, argument: string): string {
   if (typeof value !== "string") throw invalid(argument, `must be a string, not ${describe(value)}`);
   if (!isWellFormed(value)) throw invalid(argument, "holds a lone surrogate, half of a character: it can't be stored as text");
   return value;
 }
 
 /** A key, a dedupe id or a header's value. A number stands for its decimal text. */
-export function keyText(value: unknown, argument: string): string {
-  if (typeof value === "string") return text(value, argument);
+export function keyText(value: unknown, argument: string, read: typeof text = text): string {
+  if (typeof value === "string") return read(value, argument);
   if (Number.isFinite(value)) return String(value);
   throw invalid(argument, `must be a string or a finite number, not ${typeof value === "number" ? value : describe(value)}`);
 }
@@ -111,7 +126,7 @@ export function whole(value: unknown, argument: string, least: number, most = Nu
 
 export function oneOf<T extends string>(value: unknown, argument: string, words: readonly T[]): T {
   if (!words.includes(value as T)) {
-    const given = typeof value === "string" ? JSON.stringify(value) : describe(value);
+    const given = typeof value === "string" ? quoted(value) : describe(value);
     const choices = words.map((word) => `"${word}"`).join(", ").replace(/, (?=[^,]*$)/, " or ");
     throw invalid(argument, `must be ${choices}, not ${given}`);
   }

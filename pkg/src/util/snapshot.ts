@@ -5,16 +5,26 @@ import { tagOf } from "./tag.js";
 /** The property by which Vue marks a ref. */
 export const VUE_REF = "__v_isRef";
 
+/** The most objects inside one another in a body. A Chromium worker reads a record of about 1 300 levels as null, and devalue recurses too. */
+export const DEEPEST = 1_000;
+
 /**
  * Copies objects, arrays, Maps and Sets through their public interface, so that a proxy gives the data behind it. The result is for structuredClone,
  * and shares all other values with the original. Throws InvalidArgument for a Vue ref, whose clone would hold Vue's internals, and for a mock Blob.
+ * Throws a RangeError beyond `DEEPEST`. It calls itself directly, because two frames per level overflow the stack of a worker.
  * @param name What that error calls the value.
  * @param copies What takes the place of each object.
  */
 // biome-ignore lint/suspicious/noExplicitAny: the tag tells the type
-export function snapshot(value: any, name: string, copies = new Map<unknown, unknown>()): unknown {
+export function snapshot(value: any, name: string, copies = new Map<unknown, unknown>(), depth = 1): unknown {
   const tag = tagOf(value);
   if (copies.has(value)) return copies.get(value);
+  if (depth > DEEPEST && Object(value) === value) throw new RangeError(`it has more than ${DEEPEST} levels`);
+  if (tag === "Error") {
+    // It is not copied, but its cause counts for the depth.
+    copies.set(value, value);
+    snapshot(value.cause, name, copies, depth + 1);
+  }
   // The clone of jsdom's or happy-dom's Blob has no bytes.
   if (value instanceof Blob && !(structuredClone(value) instanceof Blob)) throw invalid(name, "has a mock Blob: pass its `.arrayBuffer()`");
   // A proxy of a Date has the tag Object, and its copy would be empty.
@@ -24,8 +34,8 @@ export function snapshot(value: any, name: string, copies = new Map<unknown, unk
   // biome-ignore lint/suspicious/noExplicitAny: the same
   const copy: any = tag === "Map" ? new Map() : tag === "Set" ? new Set() : tag === "Array" ? Array(value.length) : { __proto__: null };
   copies.set(value, copy);
-  if (tag === "Map") for (const [key, item] of value) copy.set(snapshot(key, name, copies), snapshot(item, name, copies));
-  else if (tag === "Set") for (const item of value) copy.add(snapshot(item, name, copies));
-  else for (const [key, item] of Object.entries(value)) copy[key] = snapshot(item, name, copies);
+  if (tag === "Map") for (const [key, item] of value) copy.set(snapshot(key, name, copies, depth + 1), snapshot(item, name, copies, depth + 1));
+  else if (tag === "Set") for (const item of value) copy.add(snapshot(item, name, copies, depth + 1));
+  else for (const [key, item] of Object.entries(value)) copy[key] = snapshot(item, name, copies, depth + 1);
   return copy;
 }

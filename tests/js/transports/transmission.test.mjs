@@ -82,9 +82,8 @@ inPage("what can't travel goes to the error queue, and what is behind it goes on
   await broker.route({ service: "Bank", transport: { send: async (envelopes) => { sent.push(...envelopes.map(({ sequence }) => sequence)); return envelopes.map(() => ({ status: "acknowledged" })); } } });
   const conversation = await broker.beginDialog({ from: "Counter", to: "Bank", contract: "Ordering" });
   await conversation.send("Order", 0);
-  let deep = {};
-  for (let level = 0; level < 1_500; level += 1) deep = { deep };
-  await conversation.sendMany([{ messageType: "Order", body: 1 }, { messageType: "Order", body: deep }, { messageType: "Order", body: 3 }]);
+  const unencodable = Object.assign([], { named: 1 });
+  await conversation.sendMany([{ messageType: "Order", body: 1 }, { messageType: "Order", body: unencodable }, { messageType: "Order", body: 3 }]);
   await h.until(async () => (await broker.stats()).transmissionQueued === 0);
   h.equal(sent, [0, 1, 3]);
   const [failed] = await broker.failed().toArray();

@@ -1,6 +1,6 @@
 // Turns staged records into the arguments of the Rust verb: checks their options, then validates, measures and encodes their bodies.
 import { isCodecError } from "../../body/codec.js";
-import { type Body, checkSize, columnsOf, takeClone } from "../../client/bodies.js";
+import { type Body, checkSize, columnsOf, takeClone, takeUnlimited } from "../../client/bodies.js";
 import { type Core, openRaw, reasonOf } from "../../client/core.js";
 import { enqueueOptions } from "../../client/outgoing.js";
 import { queueCheck } from "../../client/validation.js";
@@ -66,7 +66,7 @@ function itemOf(core: Core, { key, staged }: Entry, check: ((body: unknown) => v
     return { key, staged, target: { queue: text(staged.queue, "queue"), ...given?.raw }, headers: given?.headers, body };
   } catch (error) {
     const headers = safely(() => enqueueOptions(staged.options, false).headers);
-    return { key, staged, target: failedTarget(staged, error), headers, body: takeClone({ ...core, maxMessageBytes: Infinity }, staged.body) };
+    return { key, staged, target: failedTarget(staged, error), headers, body: takeUnlimited(core, staged.body) };
   }
 }
 
@@ -85,11 +85,10 @@ async function encoded(core: Core, item: Item): Promise<void> {
     await core.codec?.sample().catch((): never => {
       throw first;
     });
-    const unlimited = { ...core, maxMessageBytes: Infinity };
-    item.body = takeClone(unlimited, item.staged.body);
+    item.body = takeUnlimited(core, item.staged.body);
     await item.body.ready?.catch((error: unknown): void => {
       item.target = failedTarget(item.staged, error);
-      item.body = takeClone({ ...unlimited, codec: undefined, storesBlobs: true }, item.staged.body);
+      item.body = takeUnlimited({ ...core, codec: undefined, storesBlobs: true }, item.staged.body);
     });
   }
 }
