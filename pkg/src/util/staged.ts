@@ -21,7 +21,7 @@ export interface Staged {
   queue: string;
   body: unknown;
   options: unknown;
-  /** The body is a value that a relay found in the store, and that was no staged record. */
+  /** A relay wrote it for the error queue. The body is the notice of a lost record or, from an older build, a value that was no staged record. */
   isForeign?: true;
 }
 

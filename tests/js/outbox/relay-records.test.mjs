@@ -1,7 +1,7 @@
 /** What a relay does with records that can't go yet or at all, and how it ends. SAVE_SCHEMA=1 saves the fixture of a new record format. */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { gunzipSync, gzipSync } from "node:zlib";
-import { withPages } from "../fixtures/harness.mjs";
+import { inPageAndWorkers, withPages } from "../fixtures/harness.mjs";
 import { inStagingPage, withStaging } from "../fixtures/staging-tests.mjs";
 
 inStagingPage("a record that can't be enqueued reaches the error queue once, with its cause, and holds up no other", async (h, _, t) => {
@@ -10,10 +10,10 @@ inStagingPage("a record that can't be enqueued reaches the error queue once, wit
     t.stage(store, "mail", 1);
     t.stage(store, "male", "unknown queue");
     t.stage(store, "mail", new Date(0), { key: "k", headers: { by: "me" } });
-    store.add({ text: "not staged" });
-    store.add(null, "a text key");
     t.stage(store, "mail", "large".repeat(200));
     t.stage(store, "mail", "reserved header", { headers: { Retries: "1" } });
+    // An older relay has wrapped a foreign record.
+    t.stage({ add: ({ pocketBroker }) => store.add({ pocketBroker: { ...pocketBroker, queue: "", isForeign: true } }) }, "mail", { text: "not staged" });
     t.stage(store, "mail", 2);
   });
   const restore = h.patch(IDBObjectStore.prototype, "get", (original) => function (key) {
@@ -25,10 +25,67 @@ inStagingPage("a record that can't be enqueued reaches the error queue once, wit
   await t.relayOnce(broker, app.source);
   h.equal([await t.bodiesIn(broker), await app.keys()], [[1, 2], []]);
   const failed = await broker.failed().toArray();
-  h.equal(failed.map(({ body }) => body), ["unknown queue", new Date(0), "large".repeat(200), "reserved header", { text: "not staged" }, null]);
+  h.equal(failed.map(({ body }) => body), ["unknown queue", new Date(0), "large".repeat(200), "reserved header", { text: "not staged" }]);
   for (const [index, cause] of [/"male"/, /is "json"/, /maxMessageBytes/, /Retries/, /`stage` did not write/].entries()) h.match(failed[index].exceptionMessage, cause);
   h.equal([failed[1].failedQueue, failed[1].key, failed[1].headers.by], ["mail", "k", "me"]);
 });
+
+inStagingPage("records that are not staged messages stay as they are, hold up nothing, and are reported once", async (h, _, t) => {
+  h.holdTimers((ms) => ms === t.POLL);
+  h.patch(BroadcastChannel.prototype, "postMessage", () => () => {});
+  const [broker, app] = [await t.openWith({ mail: {}, full: { maxLength: 0 } }), new t.App()];
+  const errors = h.collect(broker, "critical-error");
+  const values = () => app.write((store) => h.done(store.getAll()));
+  const notes = Array.from({ length: 200 }, (_, id) => ({ id }));
+  await app.write((store) => [notes.map((note) => store.add(note)), store.add(null, "a text key")]);
+  const [relay, reads] = [broker.relay(app.source), t.countReads()];
+  await relay.idle();
+  h.equal(reads, [16, 128, 57]);
+
+  await app.stage([1, 2]);
+  await app.write((store) => [store.add("between", 201.5), store.add({ pocketBroker: {} }), t.stage(store, "full", "waits"), notes.map((note) => store.add(note))]);
+  await app.stage([3]);
+  const idle = relay.idle();
+  await h.until(async () => await broker.count("mail") === 3);
+  await broker.alterQueue("full", { maxLength: 1 });
+  await idle;
+  h.equal([await t.bodiesIn(broker), await t.bodiesIn(broker, "full"), await t.bodiesIn(broker, "error")], [[1, 2, 3], ["waits"], []]);
+  h.equal(await values(), [...notes, "between", { pocketBroker: {} }, ...notes, null]);
+
+  await app.alter();
+  await app.stage([4]);
+  await relay.idle();
+  h.equal([await broker.count("mail"), errors.map(({ source, error }) => [source, error.code])], [4, [["relay", "InvalidArgument"]]]);
+  h.match(errors[0].error.message, /"outbox".*not staged messages/);
+});
+
+inStagingPage("an unreadable record stays in a store that has only foreign records", async (h, _, t) => {
+  const [broker, app] = [await t.openWith(), new t.App()];
+  h.collect(broker, "critical-error");
+  await app.write((store) => [store.add("readable"), store.add("lost")]);
+  for (const method of ["get", "getAll"]) {
+    h.patch(IDBObjectStore.prototype, method, (original) => function (key, ...rest) {
+      if (this.name === "outbox" && key !== 1) throw new DOMException("The file is gone.", "NotReadableError");
+      return original.call(this, key, ...rest);
+    });
+  }
+  await h.rejects(t.relayOnce(broker, app.source), { code: "StorageUnavailable" });
+  h.equal(await app.keys(), [1, 2]);
+});
+
+inPageAndWorkers("a too deep body that an older build has staged is kept, and harms no other record", withStaging(async (h, _, t) => {
+  for (const levels of [1_001, 1_300]) {
+    const [broker, app] = [await t.openWith(), new t.App()];
+    h.collect(broker, "critical-error");
+    const body = t.repeat(levels, (inner) => ({ inner }), 0);
+    await app.stage([1]);
+    await app.write((store) => t.stage({ add: ({ pocketBroker }) => store.add({ pocketBroker: { ...pocketBroker, body } }) }, "mail"));
+    await app.stage([2]);
+    await t.relayOnce(broker, app.source);
+    // A worker that reads the record as null leaves it for a page.
+    h.equal([await t.bodiesIn(broker), (await broker.failed().toArray()).length + (await app.keys()).length], [[1, 2], 1]);
+  }
+}));
 
 inStagingPage("a full queue keeps its records staged and in order, lets other queues pass, and is not read again in full", async (h, _, t) => {
   h.holdTimers((ms) => ms === t.POLL);

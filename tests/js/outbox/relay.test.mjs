@@ -76,10 +76,11 @@ inStagingPage("a batch is not repeated after a migration has copied its records 
   const records = await app.write((store) => h.done(store.getAll()));
   h.equal([records.length, await broker.count("mail")], [44, 60]);
   await app.alter();
-  await app.write((store) => records.map((record) => store.add(record)));
+  h.collect(broker, "critical-error");
+  await app.write((store) => ["foreign", ...records].map((record) => store.add(record)));
   await app.stage([60]);
   await t.relayOnce(broker, app.source);
-  h.equal([await t.bodiesIn(broker), await app.keys()], [[...numbers, 60], []]);
+  h.equal([await t.bodiesIn(broker), await app.keys()], [[...numbers, 60], [1]]);
 });
 
 inStagingPage("a relay blocks no upgrade or deletion, idle or in a batch, and goes on afterwards", async (h, _, t) => {

@@ -1,5 +1,5 @@
 // One pass over a staging store: delete the last batch, read the next, commit it. `src/verbs/relay.rs` explains why that is exactly once.
-import { type Core, reasonOf } from "../../client/core.js";
+import { type Core, openRaw, reasonOf } from "../../client/core.js";
 import type { RelaySource } from "../../types/outbox.js";
 import type { EnqueueOptions } from "../../types/verbs.js";
 import { unlessAborted } from "../../util/abort.js";
@@ -40,7 +40,7 @@ export class Passes {
   constructor(core: Core, names: RelaySource) {
     this.#core = core;
     this.#name = JSON.stringify([names.database, names.store]);
-    this.#source = new Source(names);
+    this.#source = new Source(names, ({ name, message, code }): void => openRaw(core).warn("relay", name, message, code));
   }
 
   /** Relays up to the end of the store. An abort of `signal` lets the running batch finish. */
@@ -81,9 +81,9 @@ export class Passes {
     for (;;) {
       signal?.throwIfAborted();
       // The read may wait for the application's upgrade, and connect after the pass has ended.
-      const page = await unlessAborted(this.#source.read(position, limit).finally(() => signal?.aborted && this.disconnect()), signal);
+      const page = await unlessAborted(this.#source.read(position, limit, signal).finally(() => signal?.aborted && this.disconnect()), signal);
       if (page === undefined) return undefined;
-      const { entries, keys } = batchOf(page);
+      const { entries, keys } = batchOf(page.entries);
       const relayed = await relayBatch(this.#core, this.#name, this.#checkpoint, entries, blocked).catch((error: unknown) => {
         // Each record that is moved frees space for the next.
         if (isBrokerError(error, "QuotaExceeded") && entries.length > 1) return null;
@@ -107,7 +107,7 @@ export class Passes {
       const anchor = lastLeft === undefined ? position?.anchor : { key: lastLeft.key, id: lastLeft.staged.messageId };
       [last, firstLeft] = [entries.at(-1)?.key ?? position?.after ?? last, Math.min(firstLeft, left[0]?.key ?? Infinity)];
       position = anchor && { after: last, anchor };
-      if (page.length < limit && entries.length === page.length) break;
+      if (page.isLast && entries.length === page.entries.length) break;
       // Skip the records that the last pass left, if all their queues are still blocked.
       const before = this.#left;
       if (position !== undefined && before !== undefined && before.position.after > last && before.queues.every((queue) => blocked.has(queue))) position = before.position;

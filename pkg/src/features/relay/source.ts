@@ -11,11 +11,16 @@ export interface Receipts { keys: readonly number[]; ids: Uint8Array }
 
 export interface Entry { key: number; staged: Staged }
 
+/** Staged records in key order. `isLast`: none comes after them. */
+export interface Page { entries: Entry[]; isLast: boolean }
+
 /** A place in the store. It is valid while `anchor` is still there. */
 export interface Position { after: number; anchor: { key: number; id: string } }
 
 /** Milliseconds to wait for a transaction. It may be behind one of the application's, or the browser may have lost it. */
 const TIMEOUT = 30_000;
+/** How many records are read at a time while none of them is a staged one. */
+const FOREIGN_PAGE = 128;
 const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/;
 
 const stagedIn = (value: unknown): Staged | undefined => (value as Partial<StagedValue> | null | undefined)?.pocketBroker;
@@ -48,44 +53,46 @@ function readRange(store: IDBObjectStore, range: IDBKeyRange | null, limit?: num
   return Promise.all([resultOf(store.getAllKeys(range, limit)), resultOf(store.getAll(range, limit))]);
 }
 
-/** Deletes ascending keys, each run of consecutive ones with one request. */
-function deleteKeys(store: IDBObjectStore, keys: readonly number[]): void {
-  let first = keys[0];
+/** Deletes the chosen ones of all `keys` in a range, each run of neighbours with one request. */
+function deleteChosen(store: IDBObjectStore, keys: readonly IDBValidKey[], chosen: readonly boolean[]): void {
+  let first = 0;
   for (const [index, key] of keys.entries()) {
-    if (keys[index + 1] === key + 1) continue;
-    store.delete(IDBKeyRange.bound(first, key));
-    first = keys[index + 1];
+    if (!chosen[index]) first = index + 1;
+    else if (!chosen[index + 1]) store.delete(IDBKeyRange.bound(keys[first], key));
   }
 }
 
-/** Replaces a value by a record for the error queue. That has an id, so it arrives there exactly once. */
-function restage(store: IDBObjectStore, key: IDBValidKey, body: unknown): void {
-  const wrapped = stagedValue("", body, undefined);
-  wrapped.pocketBroker.isForeign = true;
-  store.add(wrapped);
+/** Replaces a lost record by a notice for the error queue. That has an id, so it arrives there exactly once. */
+function stageNotice(store: IDBObjectStore, key: IDBValidKey): void {
+  const notice = stagedValue("", LOST, undefined);
+  notice.pocketBroker.isForeign = true;
+  store.add(notice);
   store.delete(key);
 }
 
 export class Source {
   readonly #names: RelaySource;
+  /** Undefined once it has been called. */
+  #onForeign: ((error: BrokerError) => void) | undefined;
   #database: IDBDatabase | undefined;
   #doubt: Doubt | undefined;
+  /** Only foreign records lie between `position` and `upTo`. That holds for one connection, because a recreated store uses its keys again. */
+  #skipped: { db: IDBDatabase; position: Position | undefined; upTo: IDBValidKey } | undefined;
 
-  constructor(names: RelaySource) {
+  /** `onForeign` is called for the first foreign record: one that `stage` did not write. */
+  constructor(names: RelaySource, onForeign: (error: BrokerError) => void) {
     this.#names = names;
+    this.#onForeign = onForeign;
   }
 
-  /** The oldest records, or those after `position`. undefined: the position is no longer valid. */
-  async read(position: Position | undefined, limit: number): Promise<Entry[] | undefined> {
-    const range = position === undefined ? null : IDBKeyRange.lowerBound(position.after, true);
-    for (;;) {
-      const [[keys, values], anchor] = await this.#transact("readonly", (store) =>
-        Promise.all([readRange(store, range, limit), position && resultOf(store.get(position.anchor.key))])) ?? [[[], []]];
+  /** The oldest staged records, or those after `position`. Only the last page can be empty. undefined: the position is no longer valid. */
+  async read(position: Position | undefined, limit: number, signal?: AbortSignal): Promise<Page | undefined> {
+    for (let count = limit; ; count = FOREIGN_PAGE) {
+      signal?.throwIfAborted();
+      const [{ entries, isLast }, anchor] = await this.#transact("readonly", (store) =>
+        Promise.all([this.#readPage(store, position, count), position && resultOf(store.get(position.anchor.key))])) ?? [{ entries: [], isLast: true }];
       if (stagedIn(anchor)?.messageId !== position?.anchor.id) return undefined;
-      if (values.every((value, index) => isStaged(keys[index], value))) {
-        return values.map((value, index) => ({ key: keys[index] as number, staged: stagedIn(value) as Staged }));
-      }
-      await this.#wrapForeign(range, limit);
+      if (entries.length > 0 || isLast) return { entries: entries.slice(0, limit), isLast: isLast && entries.length <= limit };
     }
   }
 
@@ -94,33 +101,51 @@ export class Source {
     const last = keys.at(-1);
     if (last === undefined) return;
     await this.#transact("readwrite", async (store): Promise<void> => {
+      const batch = IDBKeyRange.bound(keys[0], last);
+      const [value, size] = await Promise.all([resultOf(store.get(last)), resultOf(store.count(batch))]);
       // One record shows that this is still the store that the batch came from. That saves reading the others again.
-      if (stagedIn(await resultOf(store.get(last)))?.messageId === idText(ids, keys.length - 1)) return deleteKeys(store, keys);
+      if (stagedIn(value)?.messageId === idText(ids, keys.length - 1)) {
+        // Records of a full queue, and foreign ones, may lie between those of the batch.
+        const isAlone = size === keys.length && keys[0] === last - size + 1;
+        const present = isAlone ? keys : await resultOf(store.getAllKeys(batch));
+        const taken = new Set<IDBValidKey>(keys);
+        return deleteChosen(store, present, present.map((key) => taken.has(key)));
+      }
       const relayed = new Set<string | undefined>(idTexts(ids));
       const isRelayed = (value: unknown): boolean => relayed.has(stagedIn(value)?.messageId);
-      // A migration may have copied the records to new keys. They are then the first ones of the store.
-      const isMoved = (await resultOf(store.getAll(null, 1))).some(isRelayed);
-      for (const range of isMoved ? [null, IDBKeyRange.bound(keys[0], last)] : [IDBKeyRange.bound(keys[0], last)]) {
-        const [found, values] = await readRange(store, range, range === null ? keys.length : undefined);
-        deleteKeys(store, found.filter((_, index) => isRelayed(values[index])) as number[]);
+      const [found, values] = await readRange(store, batch);
+      deleteChosen(store, found, values.map(isRelayed));
+      // A migration may have copied the records to new keys. They are then the first staged ones of the store.
+      for (let range: IDBKeyRange | null = null, count = 1; ; count = FOREIGN_PAGE) {
+        const [next, records]: [IDBValidKey[], unknown[]] = await readRange(store, range, count);
+        deleteChosen(store, next, records.map(isRelayed));
+        if (next.length < count || records.some((record, index) => isStaged(next[index], record) && !isRelayed(record))) return;
+        range = IDBKeyRange.lowerBound(next.at(-1), true);
       }
     });
   }
 
   /** After a failed read: finds the records that the browser has lost, and stages a notice for each. Returns whether any is gone now. */
   async replaceLost(): Promise<boolean> {
-    let isReplaced = false;
+    const kinds = new Map<IDBValidKey, "staged" | "foreign" | ReturnType<typeof readFailure>>();
     // A failed read dooms its transaction, so each key gets its own.
     for (const key of await this.#transact("readonly", (store) => resultOf(store.getAllKeys())) ?? []) {
-      const failure = await this.#transact("readonly", (store) => resultOf(store.get(key))).then(() => undefined, readFailure);
-      if (failure === undefined) continue;
+      const read = this.#transact("readonly", (store) => resultOf(store.get(key)));
+      kinds.set(key, await read.then((value) => (value === undefined ? undefined : isStaged(key, value) ? "staged" : "foreign"), readFailure));
+    }
+    // Among foreign records only, an unreadable one is probably the application's too.
+    const found = new Set(kinds.values());
+    if (found.has("foreign") && !found.has("staged")) return false;
+    let isReplaced = false;
+    for (const [key, failure] of kinds) {
+      if (failure !== "lost" && failure !== "doubtful") continue;
       if (failure === "doubtful") {
         if (this.#doubt?.key !== key) this.#doubt = new Doubt(key);
         if (!this.#doubt.fail()) return isReplaced;
       }
       await this.#transact("readwrite", async (store): Promise<void> => {
         // Another relay may have been first.
-        if (await resultOf(store.count(key)) > 0) restage(store, key, LOST);
+        if (await resultOf(store.count(key)) > 0) stageNotice(store, key);
       });
       isReplaced = true;
     }
@@ -139,12 +164,24 @@ export class Source {
     this.#database = undefined;
   };
 
-  /** Stages each value that is no staged record as the body of one. */
-  async #wrapForeign(range: IDBKeyRange | null, limit: number): Promise<void> {
-    await this.#transact("readwrite", async (store): Promise<void> => {
-      const [keys, values] = await readRange(store, range, limit);
-      for (const [index, key] of keys.entries()) if (!isStaged(key, values[index])) restage(store, key, values[index]);
-    });
+  /** The staged ones of the next `count` records. */
+  async #readPage(store: IDBObjectStore, position: Position | undefined, count: number): Promise<Page> {
+    const { db } = store.transaction;
+    const after = this.#skipped?.db === db && this.#skipped.position === position ? this.#skipped.upTo : position?.after;
+    const [keys, values] = await readRange(store, after === undefined ? null : IDBKeyRange.lowerBound(after, true), count);
+    const entries: Entry[] = [];
+    for (const [index, key] of keys.entries()) {
+      if (isStaged(key, values[index])) {
+        entries.push({ key: key as number, staged: stagedIn(values[index]) as Staged });
+        continue;
+      }
+      this.#onForeign?.(foreignError(this.#names));
+      this.#onForeign = undefined;
+      // Staged records have numbers as keys, and all other keys sort after those.
+      if (typeof key !== "number") return { entries, isLast: true };
+      if (entries.length === 0) this.#skipped = { db, position, upTo: key };
+    }
+    return { entries, isLast: keys.length < count };
   }
 
   /** Resolves after the commit. undefined: the database or the store does not exist. */
@@ -188,6 +225,11 @@ export class Source {
       };
     });
   }
+}
+
+function foreignError({ database, store }: RelaySource): BrokerError {
+  return new BrokerError("InvalidArgument", `The store ${JSON.stringify(store)} of the database ${JSON.stringify(database)} has records that are not staged messages. `
+    + "The relay leaves them alone. Name the store that `stage` writes to, and keep other data in another one.");
 }
 
 function storageError({ database, store }: RelaySource, cause: unknown, hasBegun: boolean): BrokerError {
