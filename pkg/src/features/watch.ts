@@ -34,6 +34,16 @@ function listenTo(broker: Broker): Heard {
   return heard;
 }
 
+/**
+ * Whether a listener shows no way to take a value: `() => …`, or a built-in function such as the `resolve` of a promise. Svelte needs a first call
+ * at once, but these would mistake it for a change.
+ */
+function waitsForChange(listener: (value: never) => void): boolean {
+  const source = Function.prototype.toString.call(listener);
+  // Compilers turn default and rest parameters into `arguments[…]`.
+  return /^[^(=]*\((\s|\/\*[^*]*\*\/)*\)/.test(source) && !/^function\b.*\barguments\[/s.test(source);
+}
+
 class Watch<T> implements Live<T> {
   readonly #broker: Broker;
   readonly #read: (views: Views) => Promise<T>;
@@ -44,9 +54,11 @@ class Watch<T> implements Live<T> {
   #asOf: number | undefined;
   #reading: Promise<void> | undefined;
   #snapshot: { value: T } | undefined;
-  #failure: { error: unknown } | undefined;
-  /** The application has read `error`, or iterates and gets it thrown, so failures need no report. */
+  #failure: { error: unknown; isThrown?: true } | undefined;
+  /** The application has read `error`, so failures need no report. */
   #isChecked = false;
+  /** Running `for await` loops, which get a failure thrown. */
+  #loops = 0;
 
   constructor(broker: Broker, read: (views: Views) => Promise<T>) {
     this.#broker = broker;
@@ -67,11 +79,8 @@ class Watch<T> implements Live<T> {
 
   readonly subscribe = (listener: (value: T | undefined) => void): (() => void) => {
     if (typeof listener !== "function") throw invalid("listener", `must be a function, not ${describe(listener)}`);
-    // Only a listener that asks for the value gets Svelte's store contract: others would take the first call for a change.
-    // The `resolve` of a promise has a parameter too, but waits for a change.
-    const isStore = listener.length > 0 && !String(listener).includes("[native code]");
-    const subscriber = { listener: isStore ? () => listener(this.#snapshot?.value) : listener as () => void };
-    if (isStore) subscriber.listener();
+    const subscriber = { listener: () => listener(this.#snapshot?.value) };
+    if (!waitsForChange(listener)) subscriber.listener();
     this.#subscribers.add(subscriber);
     if (!this.#heard.isClosed) this.#listen("addEventListener");
     this.#catchUp();
@@ -82,7 +91,7 @@ class Watch<T> implements Live<T> {
   };
 
   async *[Symbol.asyncIterator](): AsyncGenerator<T, void, undefined> {
-    this.#isChecked = true;
+    this.#loops += 1;
     let wake = (): void => {};
     const changed = (): void => wake();
     const unsubscribe = this.subscribe(changed);
@@ -92,12 +101,16 @@ class Watch<T> implements Live<T> {
       await this.#reading;
       for (let given: object | undefined; !this.#heard.isClosed;) {
         const snapshot = this.#snapshot;
-        if (this.#failure !== undefined) throw this.#failure.error;
+        if (this.#failure !== undefined) {
+          this.#failure.isThrown = true;
+          throw this.#failure.error;
+        }
         if (snapshot === undefined || snapshot === given) await new Promise<void>((resolve) => { wake = resolve; });
         else yield snapshot.value;
         given = snapshot;
       }
     } finally {
+      this.#loops -= 1;
       unsubscribe();
       this.#broker.removeEventListener("close", changed);
     }
@@ -158,7 +171,8 @@ class Watch<T> implements Live<T> {
     for (const subscriber of this.#subscribers) queueMicrotask(() => { if (this.#subscribers.has(subscriber)) subscriber.listener(); });
     queueMicrotask(() => {
       const failure = this.#failure;
-      if (failure && !this.#isChecked && !isBrokerError(failure.error, "Closed")) report("A watch failed to read", failure.error, "To handle this, check its `error`.");
+      if (failure === undefined || failure.isThrown || this.#loops > 0 || this.#isChecked) return;
+      if (!isBrokerError(failure.error, "Closed")) report("A watch failed to read", failure.error, "To handle this, check its `error`.");
     });
   }
 }

@@ -8,10 +8,10 @@ export interface Live<T> extends AsyncIterable<T> {
   /** The last value that was read, the same object until there is another; undefined before the first. Needs no `this`. */
   getSnapshot(): T | undefined;
   /**
-   * Calls `listener` whenever the snapshot or `error` has changed. Returns the function that unsubscribes. Needs no `this`.
+   * Calls `listener` with the snapshot whenever that or `error` has changed. Returns the function that unsubscribes. Needs no `this`.
    *
-   * A listener that declares a parameter gets the snapshot, and is also called at once: that is Svelte's store contract.
-   * A built-in or bound function, such as the `resolve` of a promise, counts as having no parameter.
+   * It is also called at once, which is Svelte's store contract. The exceptions are a listener with an empty parameter list, and a built-in or
+   * bound function, such as the `resolve` of a promise.
    */
   subscribe(listener: ((value: T | undefined) => void) | (() => void)): () => void;
   /**

@@ -32,15 +32,30 @@ inPage("a listener with a parameter gets the value at once and then each new one
   h.equal([early, late], [[undefined, 0], [0, 1]]);
 });
 
-inPage("other listeners are called only after a change, and without an argument", async (h, { watch }) => {
+inPage("a listener with a default or rest parameter gets the present value and each new one", async (h, { watch }) => {
+  const broker = await h.openShop();
+  const live = watch(broker, (views) => views.count("kitchen"));
+  await h.until(() => live.getSnapshot() === 0);
+  const seen = [];
+  live.subscribe((count = -1) => seen.push(count));
+  live.subscribe((...given) => seen.push(...given));
+  live.subscribe(function () { seen.push(arguments[0]); });
+  live.subscribe(count => seen.push(count.valueOf()));
+  h.equal(seen.splice(0), [0, 0, 0, 0]);
+  await broker.enqueue("kitchen");
+  await h.until(() => seen.length === 4);
+  h.equal(seen, [1, 1, 1, 1]);
+});
+
+inPage("a listener without parameters and a built-in function are called only after a change, with the value", async (h, { watch }) => {
   const broker = await h.openShop();
   const live = watch(broker, (views) => views.count("kitchen"));
   const calls = [];
-  live.subscribe((...given) => calls.push([live.getSnapshot(), given]));
-  h.equal([await new Promise((resolve) => live.subscribe(resolve)), live.getSnapshot()], [undefined, 0]);
+  live.subscribe((/* count */) => calls.push(live.getSnapshot()));
+  h.equal([await new Promise((resolve) => live.subscribe(resolve)), live.getSnapshot()], [0, 0]);
   const changed = new Promise((resolve) => live.subscribe(resolve)).then(live.getSnapshot);
   await broker.enqueue("kitchen");
-  h.equal([await changed, calls], [1, [[0, []], [1, []]]]);
+  h.equal([await changed, calls], [1, [0, 1]]);
 });
 
 inPage("a live value and an activation work behind a proxy", async (h, { watch }) => {
