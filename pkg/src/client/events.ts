@@ -16,7 +16,7 @@ export function announce(target: Source, notice: Notice): void {
       fire(target, "message-dropped", envelope === undefined ? { reason, message: partialMessage(message) } : { reason, envelope, message: partialMessage(message) });
     }
     for (const { error, retryAt, ...rest } of notice.failed) {
-      fire(target, "message-failed", { ...rest, error: thrown(error), retryAt: retryAt === null ? null : new Date(retryAt) });
+      const event = fire(target, "message-failed", { ...rest, error: thrown(error), retryAt: retryAt === null ? null : new Date(retryAt) });
       const isOwn = originals.has(rest.messageId);
       const original = isOwn ? originals.get(rest.messageId) : line(error);
       // A message that never arrived has no handle, or has it for a queue, where each would count as another cause.
@@ -25,7 +25,7 @@ export function announce(target: Source, notice: Notice): void {
       // A handler's failure is reported only where it ran. The others belong to no context, and are reported in each.
       if (isOwn ? errorKind(original) === "later" : !isHandlerless) continue;
       const subject = hasNoQueue ? "A message of a conversation failed" : `A message of the queue "${rest.queue}" failed`;
-      reportUnlessHeard(target, "message-failed", subject, original);
+      reportUnlessHeard(target, event, subject, original, rest.messageId);
     }
     for (const [messageId, conversationHandle] of notice.transmitted) fire(target, "message-transmitted", { messageId, conversationHandle });
     for (const [conversationHandle, status] of notice.unsent) fire(target, "transmission-failed", { conversationHandle, status });
@@ -34,13 +34,15 @@ export function announce(target: Source, notice: Notice): void {
   });
 }
 
-export function fire<K extends keyof BrokerEvents>(target: EventTarget, type: K, detail: BrokerEvents[K]): void {
-  target.dispatchEvent(new CustomEvent(type, { detail }));
+export function fire<K extends keyof BrokerEvents>(target: EventTarget, type: K, detail: BrokerEvents[K]): Event {
+  const event = new CustomEvent(type, { detail });
+  target.dispatchEvent(event);
+  return event;
 }
 
 export function fireCritical(target: Source, source: BrokerEvents["critical-error"]["source"], error: unknown, logged: unknown = error): void {
-  fire(target, "critical-error", { source, error });
-  reportUnlessHeard(target, "critical-error", `A critical error (${source}) occurred`, logged);
+  const event = fire(target, "critical-error", { source, error });
+  reportUnlessHeard(target, event, `A critical error (${source}) occurred`, logged);
 }
 
 /** For the console, which would fold an object and cut its text. */

@@ -7,17 +7,17 @@ export type Source = EventTarget & { readonly name: string };
 /** What handlers of this context have thrown, by message id, while the failure is being counted. The event has only a copy, without the stack. */
 export const counting: Map<string, unknown> = new Map();
 
-/** The events that a listener has just been called for, by type and database. */
-const heard = new Set<string>();
-/** How many events still have to look at `heard`. */
-let undecided = 0;
+/** The events that a listener has been called for. */
+const heard = new WeakSet<Event>();
+/** Failures whose events are being fired, by subject and message, in order. Each has one event from every broker of its database in this context. */
+const undecided = new Map<string, Map<Source, Event>[]>();
 const wrappers = new WeakMap<object, EventListener>();
 
 /** What to register for a listener. The same wrapper each time, so EventTarget itself takes care of duplicates, removal, `once` and `signal`. */
 export function noting(type: string, listener: EventListenerOrEventListenerObject): EventListenerOrEventListenerObject {
   if ((type !== "message-failed" && type !== "critical-error") || Object(listener) !== listener) return listener;
   const wrapper = wrappers.get(listener) ?? function (this: Source, event: Event): unknown {
-    heard.add(event.type + this.name);
+    heard.add(event);
     return typeof listener === "function" ? listener.call(this, event) : listener.handleEvent(event);
   };
   wrappers.set(listener, wrapper);
@@ -25,11 +25,21 @@ export function noting(type: string, listener: EventListenerOrEventListenerObjec
 }
 
 /** Call it after the event was fired. A listener on any broker of this database in this context counts, and those fire in the microtasks that are queued already. */
-export function reportUnlessHeard({ name }: Source, type: string, subject: string, error: unknown): void {
-  undecided += 1;
+export function reportUnlessHeard(source: Source, event: Event, subject: string, error: unknown, messageId = ""): void {
+  const text = `${subject} in the broker "${source.name}"`;
+  const key = text + messageId;
+  const failures = undecided.get(key) ?? [];
+  const known = failures.find((events) => !events.has(source));
+  if (known !== undefined) {
+    known.set(source, event);
+    return;
+  }
+  const events = new Map([[source, event]]);
+  failures.push(events);
+  undecided.set(key, failures);
   queueMicrotask(() => {
-    if (!heard.has(type + name)) report(`${subject} in the broker "${name}"`, error, `To handle this, listen to the broker's event "${type}".`);
-    undecided -= 1;
-    if (undecided === 0) heard.clear();
+    failures.shift();
+    if (failures.length === 0) undecided.delete(key);
+    if (![...events.values()].some((each) => heard.has(each))) report(text, error, `To handle this, listen to the broker's event "${event.type}".`);
   });
 }

@@ -139,6 +139,45 @@ inPage("a listener silences the console for as long as it is there", async (h, p
   h.equal(calls.map((each) => [broker, object, other].indexOf(each)), [0, 1, 0, 0, 2]);
 });
 
+inPage("a listener that is removed by one failure does not silence the next of the same moment", async (h, pb) => {
+  const { broker, logged } = await (await import("/fixtures/console.mjs")).unheard(h, pb);
+  const other = await pb.openBroker(broker.name);
+  h.afterwards(() => other.close());
+  const { warn } = broker[Symbol.for("pocket-broker.sync")];
+  const type = "critical-error";
+  const controller = new AbortController();
+  const remove = () => broker.removeEventListener(type, remove, true);
+  const ways = {
+    relay: () => other.addEventListener(type, () => {}, { once: true }),
+    recovery: () => broker.addEventListener(type, () => controller.abort(), { signal: controller.signal }),
+    transmission: () => { for (const _ of "12") broker.addEventListener(type, remove, true); },
+  };
+  for (const [source, listen] of Object.entries(ways)) {
+    listen();
+    for (const text of ["heard", "unheard"]) warn(source, new Error(text));
+    await broker.stats();
+    h.equal(logged.splice(0).map(({ error }) => error), ["Error: unheard"], source);
+  }
+});
+
+withPages("after a `once` listener has got another tab's failure, the next failure here is logged", 2, async ([here, there]) => {
+  const name = await here.step(async (h, pb) => {
+    Object.assign(h.state, await (await import("/fixtures/console.mjs")).unheard(h, pb));
+    h.state.heard = new Promise((resolve) => h.state.broker.addEventListener("message-failed", resolve, { once: true }));
+    return h.state.broker.name;
+  });
+  await there.step(async (h, pb, name) => {
+    const broker = await h.open({}, name);
+    await broker.enqueue("jobs");
+    await broker.drain("jobs", () => { throw new pb.UnrecoverableError("there"); });
+  }, name);
+  await here.step(async (h) => {
+    await h.state.heard;
+    await h.state.fail("here");
+    h.equal(h.state.logged.map(({ error }) => error), ["here"]);
+  });
+});
+
 inPage("a listener silences failures that follow each other within microtasks", async (h, pb) => {
   const { broker, logged } = await (await import("/fixtures/console.mjs")).unheard(h, pb, undefined, { storage: "memory" });
   const errors = h.collect(broker, "critical-error");
@@ -197,6 +236,16 @@ inPage("a watch that fails is logged unless its `error` is read or thrown", asyn
   await h.until(() => logged.length > 0);
   h.equal(logged.length, 1);
   h.match(logged[0].error.message, /jbs/);
+});
+
+inPage("a watch that fails after its `for await` has ended is logged", async (h, pb) => {
+  const { broker, logged } = await (await import("/fixtures/console.mjs")).unheard(h, pb);
+  const live = pb.watch(broker, (views) => views.count("mail"));
+  for await (const _ of live) break;
+  h.afterwards(live.subscribe(() => {}));
+  await broker.dropQueue("mail");
+  await h.until(() => logged.length > 0);
+  h.equal(logged[0].error.code, "QueueNotFound");
 });
 
 inPage("handleSync logs an `open` that throws, a misspelt queue and a handler that fails", async (h, pb) => {
