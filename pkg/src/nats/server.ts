@@ -14,6 +14,8 @@ const KEPT = 30 * 86_400_000 * NANOS;
 const ACK_WAIT = 30_000 * NANOS;
 /** The stream may be missing, and then the claim of somebody else may just expire. */
 const CLAIMS = 3;
+/** How long a cluster gets to store a competing claim before it is read, in milliseconds per attempt. */
+const REPLICATION = 100;
 /** Messages per reader that the server may have under way. */
 const FETCHED = 100;
 /** Every broker needs a consumer. From nats-server 2.15, a stream that sets no positive limit allows only 1 000. */
@@ -31,6 +33,8 @@ const STORE_FAILED = 10077;
 /** The storage limit of the account, and that of the server. */
 const OUT_OF_STORAGE = [10002, 10023];
 const WRONG_LAST_SEQUENCE = 10071;
+/** The same conflict in a replicated stream, while the other write to the subject is not stored yet. */
+const WRITE_IN_FLIGHT = 10164;
 
 interface Client { readonly connection: NatsConnection; readonly js: JetStreamClient; readonly manager: JetStreamManager }
 
@@ -152,8 +156,10 @@ export class Server {
         await this.#answer(js.publish(this.names.claim(conversationId), broker, { expect: { lastSubjectSequence: 0 } }));
         return broker;
       } catch (error) {
-        if (attempt === CLAIMS || !(nobodyAnswered(error) || numberOf(error) === WRONG_LAST_SEQUENCE)) throw error;
+        if (attempt === CLAIMS) throw error;
         if (nobodyAnswered(error)) await this.#makeStreams();
+        else if (numberOf(error) === WRITE_IN_FLIGHT) await new Promise((resolve) => setTimeout(resolve, attempt * REPLICATION));
+        else if (numberOf(error) !== WRONG_LAST_SEQUENCE) throw error;
       }
       // Also where the answer to an earlier try was lost: then the claim is ours. One that expired meanwhile is claimed again.
       const winner = await this.claimed(conversationId);

@@ -105,6 +105,24 @@ inPage("the claim decides: who lost it passes the message on, and the rest of th
   h.equal((await customer.send(envelope, rest)).map(({ status }) => status), ["accepted", "accepted"], "their ids are known: nothing comes again");
 });
 
+inPage("a claim that a cluster refuses because another is in flight goes to that one's broker, without an error", async (h) => {
+  const n = await import("/fixtures/nats.mjs");
+  const { names, connection } = await n.server();
+  const [customer, owner] = [new n.Peer(connection, names), new n.Peer(connection, names).listen()];
+  const envelope = customer.first("Kitchen");
+  await customer.send(envelope);
+  let claims = 0;
+  const request = async (subject, ...more) => {
+    if (!subject.startsWith(`${names.subjectPrefix}.claim.`)) return connection.request(subject, ...more);
+    claims += 1;
+    if (claims === 2) await n.claim(connection, names, envelope.conversationId, owner.id);
+    return { data: new TextEncoder().encode(JSON.stringify({ error: { code: 400, err_code: 10164, description: "wrong last sequence" } })) };
+  };
+  const loser = new n.Peer(Object.create(connection, { request: { value: request } }), names).listen("Kitchen");
+  await h.until(() => owner.messages.length + loser.errors.length > 0, "the forwarded message");
+  h.equal([loser.errors, loser.messages, owner.messages], [[], [], [envelope]]);
+});
+
 inPage("an answer of the server that is lost makes no second message and no second claim", async (h) => {
   const n = await import("/fixtures/nats.mjs");
   const { names, connection } = await n.server();
