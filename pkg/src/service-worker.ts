@@ -24,6 +24,8 @@ const TAG = "pocket-broker";
  * their handlers; what has failed before is tried at once. While anything is left that could go (staged records; messages for which there is a route; messages of `queues`, unless the queue or its
  * activation is off or they are on hold) the event fails, and the browser sends another one later. Nothing is given up at the last one (`lastChance`): what is left waits for the next event, or a page.
  *
+ * The event waits for a page that is sending, and takes over if that closes. After 165 s it starts no more handlers, requests another event and ends.
+ *
  * The broker is this function's: it stays open from the first event on, as long as the browser lets the worker live, and `open` is called again after it was closed.
  * What `open` throws fails the event and is logged on the console. Errors of the store fail it too, and fire `critical-error`.
  *

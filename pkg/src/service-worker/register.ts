@@ -5,7 +5,7 @@ import type { Broker } from "../types/broker.js";
 import type { BrokerEvents } from "../types/events.js";
 
 /** The browsers' own, which TypeScript does not know. */
-export interface SyncManager { register(tag: string): Promise<void> }
+export interface SyncManager { register(tag: string): Promise<void>; getTags(): Promise<string[]> }
 
 /** Commits within so many milliseconds of the last asking are asked for together. */
 const PAUSE = 1_000;
@@ -13,8 +13,10 @@ const PAUSE = 1_000;
 const MAX_TAG_LENGTH = 10_240;
 
 /**
- * One `registerBackgroundSync`. The first commit is asked for at once, and those of the next second together at its end, or when the page is hidden. To ask again for what is asked
- * for already changes nothing, but costs a message to the browser's own process; not to ask, because something was asked for, might be wrong: that event may be over.
+ * One `registerBackgroundSync`. The first commit is asked for at once, and those of the next second together at its end, or when the page is hidden.
+ *
+ * A request during an event brings another as soon as that ends, and each event ends the back-offs. If every failed attempt asked again, a server that
+ * is down would get requests without a pause. So while the tag is registered, only a change in the number of messages asks again.
  */
 export class BackgroundSync {
   /** Nothing can be asked for before a worker is active: these will be. */
@@ -28,6 +30,10 @@ export class BackgroundSync {
   #isLooking = false;
   /** Something was committed since the last look began. */
   #isWanted = false;
+  /** How many messages the last look found. */
+  #count = 0;
+  /** The last look relied on a registered event, which may have been about to end. One more look follows the pause. */
+  #isUnsure = false;
   #isOver = false;
   /** Whether the last asking failed, and was told. */
   #hasFailed = false;
@@ -37,9 +43,9 @@ export class BackgroundSync {
   };
   readonly #wake = (): void => this.#want();
   readonly #hidden = (): void => {
-    if (document.visibilityState !== "hidden" || this.#pause === undefined || !this.#isWanted) return;
+    if (document.visibilityState !== "hidden" || this.#pause === undefined || !(this.#isWanted || this.#isUnsure)) return;
     // The page may be put away before anything could be looked up. An event too many does no harm.
-    this.#isWanted = false;
+    this.#isWanted = this.#isUnsure = false;
     void this.#ask();
   };
   readonly #closed = (): void => this.end();
@@ -74,30 +80,43 @@ export class BackgroundSync {
 
   async #look(): Promise<void> {
     this.#isLooking = true;
-    while (this.#isWanted && this.#pause === undefined && !this.#isOver) {
-      this.#isWanted = false;
-      if (await this.#isWaiting() && !this.#isOver) await this.#ask();
+    while ((this.#isWanted || this.#isUnsure) && this.#pause === undefined && !this.#isOver) {
+      const hasNews = this.#isWanted;
+      this.#isWanted = this.#isUnsure = false;
+      const need = await this.#need();
+      if (this.#isOver) break;
+      if (need === "event") await this.#ask();
+      else if (need === "registered" && hasNews) {
+        this.#isUnsure = true;
+        this.#startPause();
+      }
     }
     this.#isLooking = false;
   }
 
-  async #isWaiting(): Promise<boolean> {
+  async #need(): Promise<"nothing" | "registered" | "event"> {
     try {
-      if ((await this.#broker.stats()).transmissionQueued > 0) return true;
-      if (this.#queues.size === 0) return false;
-      return (await this.#broker.queues()).some(({ name, ready }) => this.#queues.has(name) && ready > 0);
+      const before = this.#count;
+      const [{ transmissionQueued }, queues] = await Promise.all([this.#broker.stats(), this.#queues.size === 0 ? [] : this.#broker.queues()]);
+      this.#count = queues.reduce((sum, { name, ready }) => sum + (this.#queues.has(name) ? ready : 0), transmissionQueued);
+      if (this.#count === 0) return "nothing";
+      return this.#count === before && (await this.#manager.getTags()).includes(this.#tag) ? "registered" : "event";
     } catch {
       // It can't be seen. An event too many does no harm.
-      return true;
+      return "event";
     }
   }
 
-  async #ask(): Promise<void> {
+  #startPause(): void {
     clearTimeout(this.#pause);
     this.#pause = setTimeout(() => {
       this.#pause = undefined;
-      if (this.#isWanted) this.#want();
+      if (!this.#isLooking) void this.#look();
     }, PAUSE);
+  }
+
+  async #ask(): Promise<void> {
+    this.#startPause();
     try {
       await this.#manager.register(this.#tag);
       this.#hasFailed = false;

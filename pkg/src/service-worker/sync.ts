@@ -1,4 +1,5 @@
 // What a service worker does at a `sync` event.
+import { unlessAborted } from "../util/abort.js";
 import { describe } from "../util/check.js";
 import { BrokerError, isBrokerError } from "../index.js";
 import { syncHookOf } from "../util/sync-hook.js";
@@ -6,6 +7,11 @@ import { report } from "../util/unheard.js";
 import type { Handler, Recoverability } from "../types/activation.js";
 import type { Broker } from "../types/broker.js";
 import type { RelaySource } from "../types/outbox.js";
+import { activityIn, isSame, untilChanged, waitingQueues } from "./other-readers.js";
+import type { SyncManager } from "./register.js";
+
+/** Chromium kills a worker whose event lasts three minutes. The rest of them is for requesting the next event. */
+const TIME_LIMIT = 165_000;
 
 /** The browsers' event, which TypeScript does not know. */
 export interface SyncEvent extends Event {
@@ -13,6 +19,18 @@ export interface SyncEvent extends Event {
   /** The browser will not try again by itself. */
   readonly lastChance: boolean;
   waitUntil(work: Promise<unknown>): void;
+}
+
+/** Returns whether the browser will send another event as soon as this one ends. */
+async function requestEvent(tag: string): Promise<boolean> {
+  const manager = (globalThis as { registration?: { sync?: SyncManager } }).registration?.sync;
+  try {
+    await manager?.register(tag);
+    return manager !== undefined;
+  } catch {
+    // Chromium refuses while no page of the origin is open. Then only a failed event brings another.
+    return false;
+  }
 }
 
 /**
@@ -27,7 +45,9 @@ export class SyncAttempts {
   /** The last round left records in the staging store. */
   #isStaged = false;
   #broker: Promise<Broker> | undefined;
-  #running: Promise<readonly string[]> | undefined;
+  #running: Promise<readonly string[] | "out of time"> | undefined;
+  /** The last `drain` of each queue. Its handler may outlast its event. */
+  readonly #drains = new Map<string, Promise<unknown>>();
   /** An event has come since the last full round began. */
   #isAsked = false;
   #isOver = false;
@@ -39,13 +59,13 @@ export class SyncAttempts {
     this.#relay = relay;
   }
 
-  /** Rejects while anything is left that could go. */
-  async answer({ lastChance }: SyncEvent): Promise<void> {
+  /** Rejects while anything is left that could go, unless the browser has accepted a request for another event. */
+  async answer({ tag, lastChance }: SyncEvent): Promise<void> {
     this.#isAsked = true;
     const left = await (this.#running ??= this.#attempt());
-    if (left.length === 0) return;
+    if (left === "out of time" ? await requestEvent(tag) : left.length === 0) return;
     const next = lastChance ? "This was the browser's last attempt: it waits until a page is open, or for the next commit that asks for one." : "The browser tries again.";
-    throw new Error(`Not everything could go: ${left.join(", ")}. ${next}`);
+    throw new Error(`Not everything could go: ${left === "out of time" ? "the event ran out of time" : left.join(", ")}. ${next}`);
   }
 
   /** Nothing more is begun, and the broker is closed. */
@@ -57,25 +77,53 @@ export class SyncAttempts {
   }
 
   /** Gives what is left, in words. */
-  async #attempt(): Promise<readonly string[]> {
+  async #attempt(): Promise<readonly string[] | "out of time"> {
     // What it comes to is known by `#running` from here on.
     await undefined;
+    const limit = new AbortController();
+    const { signal } = limit;
+    const timer = setTimeout(() => limit.abort(), TIME_LIMIT);
     try {
-      const broker = await this.#opened();
+      const broker = await unlessAborted(this.#opened(), signal);
       let left: readonly string[] = [];
-      while (this.#isAsked) {
-        // What is handled may send, and what is sent may be answered.
-        while (await this.#round(broker));
-        left = await this.#left(broker);
-      }
+      // At the limit no more handlers start. A running one goes on: if it were aborted, a long upload would never finish.
+      while (this.#isAsked) left = await unlessAborted(this.#work(broker, signal), signal);
       return left;
     } catch (error) {
+      if (signal.aborted) return "out of time";
       // It can't be used any more. The next event opens another one.
       if (isBrokerError(error, "Closed", "Terminated")) this.#broker = undefined;
       throw error;
     } finally {
+      clearTimeout(timer);
       this.#isAsked = false;
       this.#running = undefined;
+    }
+  }
+
+  /** Returns what is left when neither this worker nor another reader gets any further. */
+  async #work(broker: Broker, signal: AbortSignal): Promise<string[]> {
+    if (await this.#rounds(broker, signal) && (await this.#left(broker)).length > 0 && !signal.aborted) {
+      // The other reader's attempt may have failed only because its page was closing, so end that back-off too.
+      this.#isAsked = true;
+      await this.#rounds(broker, signal);
+    }
+    return this.#left(broker);
+  }
+
+  /** Runs rounds until nothing moves and no group is held. Returns whether it met another reader. */
+  async #rounds(broker: Broker, signal: AbortSignal): Promise<boolean> {
+    const names = [...this.#queues.keys()];
+    for (let hasMetReader = false; ;) {
+      // A reader may release its group after `drain` has skipped it.
+      const before = await activityIn(broker, names);
+      signal.throwIfAborted();
+      // What is handled may send, and what is sent may be answered.
+      if (await this.#round(broker, signal)) continue;
+      const after = await activityIn(broker, names);
+      hasMetReader ||= (before.heldGroup ?? after.heldGroup) !== undefined;
+      if (after.heldGroup !== undefined) await untilChanged(broker, names, after, () => this.#isAsked || signal.aborted);
+      else if (isSame(before, after)) return hasMetReader;
     }
   }
 
@@ -96,7 +144,7 @@ export class SyncAttempts {
   }
 
   /** Transmits and drains, side by side, so that nothing waits for a server that does not answer. Gives whether there may be more to do. */
-  async #round(broker: Broker): Promise<boolean> {
+  async #round(broker: Broker, signal: AbortSignal): Promise<boolean> {
     const isFull = this.#isAsked;
     this.#isAsked = false;
     const hook = syncHookOf(broker);
@@ -105,10 +153,17 @@ export class SyncAttempts {
     if (isFull && this.#queues.size > 0) await this.#telling(broker, "transmission", hook?.resume([...this.#queues.keys()]));
     const moved = await Promise.allSettled([
       this.#telling(broker, "transmission", isFull ? broker.transmit().then(({ sent }) => sent) : broker.poll()),
-      ...[...this.#queues].map(([queue, handler]) => this.#telling(broker, "recovery", broker.drain(queue, handler, { recoverability: this.#recoverability }).then(({ handled }) => handled))),
+      ...[...this.#queues].map(([queue, handler]) => this.#telling(broker, "recovery", this.#drain(broker, queue, handler, signal))),
     ]);
     for (const outcome of [...moved, relayed]) if (outcome.status === "rejected") throw outcome.reason;
     return moved.some((outcome) => outcome.status === "fulfilled" && outcome.value > 0) && !this.#isOver;
+  }
+
+  /** Waits for a handler that an earlier event left running, so that uploads do not pile up on a slow link. Returns how many messages were handled. */
+  async #drain(broker: Broker, queue: string, handler: Handler, signal: AbortSignal): Promise<number> {
+    const drain = Promise.allSettled([this.#drains.get(queue)]).then(() => broker.drain(queue, handler, { recoverability: this.#recoverability, signal }));
+    this.#drains.set(queue, drain);
+    return (await drain).handled;
   }
 
   async #relayStaged(broker: Broker): Promise<void> {
@@ -125,12 +180,11 @@ export class SyncAttempts {
   /** What could still go, in words. */
   async #left(broker: Broker): Promise<string[]> {
     const hook = syncHookOf(broker);
-    const [isTransmittable, queues] = await this.#telling(broker, "transmission", Promise.all([
+    const [isTransmittable, waiting] = await this.#telling(broker, "transmission", Promise.all([
       // Any other broker knows no more than that something waits.
       hook === undefined ? broker.stats().then(({ transmissionQueued }) => transmissionQueued > 0) : hook.isTransmittable(),
-      this.#queues.size === 0 ? [] : broker.queues(),
+      waitingQueues(broker, [...this.#queues.keys()]),
     ]));
-    const waiting = queues.filter(({ name, isReceiveEnabled, isActivationEnabled, ready }) => this.#queues.has(name) && isReceiveEnabled && isActivationEnabled && ready > 0);
     // If a queue can't be read, its messages count as waiting.
     const isOnHold = await Promise.all(waiting.map(({ name }) => hook?.isAllOnHold(name).catch(() => false)));
     return [...(this.#isStaged ? ["staged records for a full queue"] : []), ...(isTransmittable ? ["messages for other brokers"] : []), ...waiting.filter((_, index) => !isOnHold[index]).map(({ name, ready }) => `${ready} in the queue ${JSON.stringify(name)}`)];

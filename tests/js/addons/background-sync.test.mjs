@@ -199,6 +199,60 @@ inPage("several events at once are one attempt, which looks once more for the la
   h.equal([opened, wire.calls], [1, [[1], [1]]], "what failed for the first was tried again for the others");
 });
 
+inPage("an event waits for another reader, and sends what that leaves when it finishes, fails or closes", async (h, pb, t) => {
+  const timers = h.holdTimers((ms) => ms === 500);
+  for (const [ending, expected] of [["finishes", [2]], ["fails", [1, 2]], ["closes", [1, 2]]]) {
+    const page = await h.open({ definitions: { queues: { mail: {} } } });
+    await page.enqueueMany("mail", [1, 2]);
+    const upload = Promise.withResolvers();
+    const activation = page.activate("mail", () => upload.promise);
+    await h.until(() => activation.readers === 1);
+    const sent = [];
+    const end = t.handle(() => pb.openBroker(page.name), { queues: { mail: ([{ body }]) => { sent.push(body); } } });
+    const event = t.sync();
+    h.equal(await Promise.race([event, timers.started(500).then(() => "waiting")]), "waiting");
+    const stopped = activation.stop();
+    if (ending === "finishes") upload.resolve();
+    else if (ending === "fails") upload.reject(new pb.RetryLater(3_600_000));
+    else await page.close();
+    await stopped;
+    h.equal([await timers.fireUntil(500, event), sent], ["sent", expected], ending);
+    end();
+  }
+});
+
+inPage("at its time limit an event requests another, or fails if that is refused; a running handler finishes, and no other starts", async (h, pb, t) => {
+  const page = await h.open({ definitions: { queues: { photos: {}, mail: {} } } });
+  await page.enqueueMany("photos", ["long", "next"], { ordered: false });
+  const timers = h.holdTimers((ms) => ms === 165_000);
+  globalThis.registration = t.registration(async (count) => { if (count > 1) throw new DOMException("no window", "InvalidAccessError"); });
+  h.afterwards(() => delete globalThis.registration);
+  const upload = Promise.withResolvers();
+  const started = [];
+  const send = ([{ body }]) => started.push(body) === 1 && upload.promise;
+  let worker;
+  t.handle(async () => worker = await pb.openBroker(page.name), { tag: "ours", queues: { photos: send, mail: send } });
+  const first = t.sync("ours");
+  await h.until(() => started.length === 1);
+  await timers.fire(165_000);
+  h.equal([await first, registration.tags], ["sent", ["ours"]]);
+  await page.enqueue("mail", "letter");
+  const second = t.sync("ours");
+  await h.until(() => started.length === 2, "the other queue, which does not wait for the upload");
+  await timers.fire(165_000);
+  h.match(await second, /ran out of time\. The browser tries again/);
+  upload.resolve();
+  await h.until(async () => (await worker.queues()).every(({ readers }) => readers === 0));
+  h.equal([await page.count("photos"), started], [1, ["long", "letter"]]);
+  h.equal([await t.sync("ours"), started], ["sent", ["long", "letter", "next"]]);
+});
+
+inPage("an event ends at its time limit although `open` hangs", async (h, pb, t) => {
+  const timers = h.holdTimers((ms) => ms === 165_000);
+  t.handle(() => new Promise(() => {}));
+  h.match(await timers.fireUntil(165_000, t.sync()), /ran out of time/);
+});
+
 inPage("a broker that can't be opened fails the event, and the next one opens again; so does one after it was closed", async (h, pb, t) => {
   const page = await h.openShop();
   const outcomes = [() => { throw new Error("thrown at once"); }, () => Promise.reject(new Error("no storage")), () => ({ stats() {} }), () => undefined];
@@ -264,6 +318,24 @@ inPage("a registration is asked for by the first commit that leaves something, a
   await broker.enqueue("mail", "one more");
   await timers.fire(1_000);
   await h.until(() => registration.tags.length > before);
+});
+
+inPage("a failed attempt requests no event while one is registered, unless that is over a moment later", async (h, pb, t) => {
+  const broker = await h.openShop();
+  await broker.enqueue("kitchen", 1);
+  const timers = h.holdTimers((ms) => ms === 1_000);
+  const registration = t.registration();
+  let looks = 0;
+  registration.sync.getTags = async () => (++looks === 1 ? ["pocket-broker"] : []);
+  t.register(registration, broker, { queues: ["kitchen"] });
+  await h.until(() => registration.tags.length === 1);
+  await broker.drain("kitchen", () => { throw new pb.RetryLater(3_600_000); });
+  await timers.fire(1_000);
+  await h.until(() => looks === 1);
+  await timers.started(1_000);
+  h.equal(registration.tags.length, 1);
+  await timers.fire(1_000);
+  await h.until(() => registration.tags.length === 2);
 });
 
 inPage("what waits already is asked for at once, and what other tabs commit; after the way out, or a close, nothing is", async (h, pb, t) => {

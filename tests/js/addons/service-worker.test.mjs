@@ -226,6 +226,29 @@ withWorker("page and worker share a broker: while the page transmits the worker 
   await worker.close();
 }, { only: "chromium" });
 
+withWorker("a page is closed while it sends a request: the event that was waiting for it sends the rest", ["module"], async ({ database, type, open }) => {
+  await offer(database, type, `
+    const { setTimeout: start } = globalThis;
+    globalThis.setTimeout = (work, ms) => { if (ms === 500) new BroadcastChannel("waiting").postMessage(0); return start(work, ms); };`);
+  const [last, page] = [await open(), await open()];
+  await register(page, type);
+  await openIdle(page, database);
+  await fill(page, { conversations: 0, requests: 3 });
+  const { arrived, release } = hold();
+  await page.step(async (h) => {
+    h.state.channel = Object.assign(new BroadcastChannel("waiting"), { onmessage() { h.state.isWaiting = true; } });
+    h.state.broker.activate("requests", (await import("pocket-broker/http")).replay());
+  });
+  await arrived;
+  await page.step((h) => h.state.registration.sync.register("pocket-broker").then(() => h.until(() => h.state.isWaiting, "a worker that waits")));
+  assert.equal(server.arrivals.length, 1);
+  await page.close();
+  release();
+  await openIdle(last, database);
+  await empty(last);
+  delivered({}, 3);
+}, { only: "chromium" });
+
 withWorker("while the worker transmits a page waits, and it goes on when the worker is ended", ["module"], async ({ database, type, open }) => {
   await offer(database, type);
   const page = await open();
