@@ -23,7 +23,7 @@ const jump = (direction) => async (world) => {
   const ms = direction * world.chance.pick([10_000, 3_600_000, 3_600_000, 30 * 86_400_000]);
   world.log(`the clock jumps by ${ms / 1_000} s`);
   world.clock.offset += ms;
-  world.jumpedAt = world.clock.now;
+  world.jumps.push(world.clock.now);
 };
 
 /** @type {(world: World, options: object) => Promise<void>} */

@@ -66,7 +66,8 @@ export class World {
   isCalm = false;
   isTokenMissing = false;
   fullUntil = -Infinity;
-  jumpedAt = -Infinity;
+  /** @type {number[]} When the clock was set. */
+  jumps = [];
   /** @type {string[]} */
   trace = [];
   /** @type {Map<string, string>} The first violation of each rule. */

@@ -109,6 +109,6 @@ export class Observer {
 
     const isBackingOff = state === "retrying" && last?.answer && isAmbiguous(last) && !last.answer.retryAfter && lastError?.includes(`answered ${last.answer.status}`);
     const earned = 1_000 * 2 ** (change.attempts.length - 1);
-    if (isBackingOff && last.beganAt > world.jumpedAt && dueAt - world.clock.wall() > earned) yield ["soon: inflated back-off"];
+    if (isBackingOff && world.jumps.every((at) => at < last.beganAt) && dueAt - world.clock.wall() > earned) yield ["soon: inflated back-off"];
   }
 }
