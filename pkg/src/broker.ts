@@ -16,6 +16,7 @@ import { noting } from "./client/failure-events.js";
 import { swapInstanceId } from "./util/eviction.js";
 import { cancelFilter, discardFilter, redriveFilter, retryFilter } from "./client/filters.js";
 import { thrown } from "./features/handlers.js";
+import { EMPTY_NOTICE, Hints } from "./client/hints.js";
 import { Line } from "./client/line.js";
 import { brokerStats, onHold } from "./body/messages.js";
 import { Passes } from "./features/relay/pass.js";
@@ -80,6 +81,7 @@ export class PocketBroker extends Target implements Broker {
     this.instanceId = raw.instanceId;
     const core: Core = {
       name, raw, ...settings, line: this.#line, incoming: new Line(),
+      hints: new Hints(this, (queue) => { if (core.closed === undefined) announce(this, { ...EMPTY_NOTICE, queues: [queue] }); }), unstored: new Map(),
       validators: raw.validators, storesBlobs: undefined, activations: 0, closed: undefined, readers: (queue) => this.#readers(queue),
     };
     this.#core = core;
@@ -240,6 +242,8 @@ export class PocketBroker extends Target implements Broker {
   noticed(notice: Notice): void {
     if (this.#core.closed !== undefined) return;
     if (notice.inspect) return void this.#reporter.send(false);
+    if (notice.hint) return this.#core.hints.receive(notice.hint);
+    for (const activation of this.#owner.activations) queueMicrotask(() => activation.notify(notice));
     announce(this, notice);
     this.#routes.servicesChanged();
   }
@@ -256,7 +260,7 @@ export class PocketBroker extends Target implements Broker {
     const { activations } = this.#owner;
     return {
       next: async () => {
-        const probes = [...[...activations].map(({ backlog }) => backlog.dueAt), ...this.#routes.probes].filter((at) => at > core.raw.now());
+        const probes = [...[...activations].map(({ backlog }) => backlog.dueIn), ...this.#routes.probes].filter((ms) => ms > 0).map((ms) => core.raw.now() + ms);
         const next = Math.min(await core.raw.nextDue() ?? Infinity, ...probes);
         return next === Infinity ? null : next;
       },

@@ -9,7 +9,7 @@ use crate::base::Result;
 use crate::features::custom_store::views::list_for;
 use crate::features::views::pending::PendingQuery;
 use crate::features::views::{Extent, Page, QueryResult, View};
-use crate::model::{PendingFilter, PendingMessage};
+use crate::model::{PendingFilter, PendingMessage, PendingState};
 use crate::runtime::call::Call;
 use crate::verbs::pending::{Action, ChangePending, Target};
 use crate::verbs::{Answer, Verb};
@@ -27,12 +27,32 @@ impl Broker {
         position: Option<&[f64]>,
         extent: Extent,
     ) -> Result<Page<PendingMessage>> {
+        self.pending_with(queue, filter, None, position, extent).await
+    }
+
+    /// [`pending`](Self::pending), with `state` only for the messages in that state.
+    ///
+    /// # Errors
+    /// As `pending`.
+    pub async fn pending_with(
+        &self,
+        queue: &str,
+        filter: &PendingFilter,
+        state: Option<PendingState>,
+        position: Option<&[f64]>,
+        extent: Extent,
+    ) -> Result<Page<PendingMessage>> {
         filter.check()?;
         self.check_open()?;
         let listed = list_for(&self.core, queue).await?;
         // Another page would list the custom store again.
         let extent = if listed.is_empty() { extent } else { Extent::All };
-        self.query_pending(PendingQuery { queue: queue.into(), filter: filter.clone(), listed }, position, extent).await
+        self.query_pending(
+            PendingQuery { queue: queue.into(), filter: filter.clone(), state, listed },
+            position,
+            extent,
+        )
+        .await
     }
 
     /// Removes enqueued messages in any state, and returns how many. A message that a transaction has received is left
@@ -41,12 +61,28 @@ impl Broker {
     /// # Errors
     /// As [`Broker::pending`].
     pub async fn cancel_pending(&self, queue: &str, filter: &PendingFilter) -> Result<u64> {
-        let count = self.change_pending(queue, filter, Action::Cancel).await?;
-        if self.core.host.delayed_store.is_none() || (filter.message_id.is_some() && count > 0) {
+        self.cancel_pending_with(queue, filter, None).await
+    }
+
+    /// [`cancel_pending`](Self::cancel_pending), with `state` only for the messages in that state.
+    ///
+    /// # Errors
+    /// As `cancel_pending`.
+    pub async fn cancel_pending_with(
+        &self,
+        queue: &str,
+        filter: &PendingFilter,
+        state: Option<PendingState>,
+    ) -> Result<u64> {
+        let count = self.change_pending(queue, filter, state, Action::Cancel).await?;
+        if self.core.host.delayed_store.is_none()
+            || !PendingState::Delayed.matches(state)
+            || (filter.message_id.is_some() && count > 0)
+        {
             return Ok(count);
         }
         // The custom store is asked last, so that the commit above keeps its place among the caller's other calls.
-        match self.cancel_listed(queue, filter).await {
+        match self.cancel_listed(queue, filter, state).await {
             // An error would say that nothing has changed. Only messages of other senders can be left.
             Err(error) if count > 0 => {
                 self.core.warn("fetch", (&error).into());
@@ -57,16 +93,16 @@ impl Broker {
     }
 
     /// Cancels the matching messages that the custom store lists.
-    async fn cancel_listed(&self, queue: &str, filter: &PendingFilter) -> Result<u64> {
+    async fn cancel_listed(&self, queue: &str, filter: &PendingFilter, state: Option<PendingState>) -> Result<u64> {
         let listed = list_for(&self.core, queue).await?;
         let listed = listed.iter().map(PendingMessage::of_delayed).filter(|message| filter.has(message));
         let ids: Vec<Uuid> = listed.filter_map(|message| Uuid::try_parse(&message.message_id).ok()).collect();
         match &filter.message_id {
             Some(id) if !ids.is_empty() && self.cancel(id).await? => Ok(1),
             // It may have been dispatched meanwhile.
-            Some(_) => self.change_pending(queue, filter, Action::Cancel).await,
+            Some(_) => self.change_pending(queue, filter, state, Action::Cancel).await,
             None if ids.is_empty() => Ok(0),
-            None => self.commit_change(queue, Action::Cancel, Target::Listed(ids)).await,
+            None => self.commit_change(queue, state, Action::Cancel, Target::Listed(ids)).await,
         }
     }
 
@@ -76,25 +112,44 @@ impl Broker {
     /// # Errors
     /// `QueueNotFound`, `InvalidArgument`.
     pub async fn retry_now(&self, queue: &str, filter: &PendingFilter) -> Result<u64> {
-        self.change_pending(queue, filter, Action::Retry).await
+        self.retry_now_with(queue, filter, None).await
     }
 
-    async fn change_pending(&self, queue: &str, filter: &PendingFilter, action: Action) -> Result<u64> {
+    /// [`retry_now`](Self::retry_now), with `state` only for the messages in that state.
+    ///
+    /// # Errors
+    /// As `retry_now`.
+    pub async fn retry_now_with(
+        &self,
+        queue: &str,
+        filter: &PendingFilter,
+        state: Option<PendingState>,
+    ) -> Result<u64> {
+        self.change_pending(queue, filter, state, Action::Retry).await
+    }
+
+    async fn change_pending(
+        &self,
+        queue: &str,
+        filter: &PendingFilter,
+        state: Option<PendingState>,
+        action: Action,
+    ) -> Result<u64> {
         filter.check()?;
         let Some(id) = &filter.message_id else {
             return self
-                .commit_change(queue, action, filter.key.clone().map_or(Target::All(0, None), Target::Key))
+                .commit_change(queue, state, action, filter.key.clone().map_or(Target::All(0, None), Target::Key))
                 .await;
         };
         // The message may move between the view and the commit. Look again until it stays where it was.
         let mut tried = None;
         loop {
-            let query = PendingQuery { queue: queue.into(), filter: filter.clone(), listed: Vec::new() };
+            let query = PendingQuery { queue: queue.into(), filter: filter.clone(), state, listed: Vec::new() };
             let found = self.query_pending(query, None, Extent::All).await?.rows.pop().map(|message| message.address);
             if tried.replace(found).is_some_and(|before| before == found || found.is_none()) {
                 return Ok(0);
             }
-            let mut count = self.commit_change(queue, action, Target::Row(found.flatten())).await?;
+            let mut count = self.commit_change(queue, state, action, Target::Row(found.flatten())).await?;
             if action == Action::Cancel && found == Some(None) {
                 count = self.cancel(id).await?.into();
             }
@@ -104,8 +159,14 @@ impl Broker {
         }
     }
 
-    async fn commit_change(&self, queue: &str, action: Action, target: Target) -> Result<u64> {
-        let change = ChangePending { queue: Rc::from(queue), action, target, count: 0 };
+    async fn commit_change(
+        &self,
+        queue: &str,
+        state: Option<PendingState>,
+        action: Action,
+        target: Target,
+    ) -> Result<u64> {
+        let change = ChangePending { queue: Rc::from(queue), state, action, target, count: 0 };
         extract!(self.call(Call::Verb(Verb::Pending(change)), None).await?, Answer::Count(count) => count)
     }
 

@@ -104,6 +104,14 @@ impl Broker {
         self.end_waits(Resume::Conversations(handles)).await
     }
 
+    /// Ends an [`Outage`](crate::model::Outage) of a queue, because its destination has answered.
+    ///
+    /// # Errors
+    /// `QueueNotFound`; storage errors.
+    pub async fn end_outage(&self, queue: &str, destination: &str) -> Result<()> {
+        self.end_waits(Resume::Destination { queue: queue.into(), destination: destination.into() }).await
+    }
+
     pub(crate) async fn end_waits(&self, which: Resume) -> Result<()> {
         self.call(Call::Verb(Verb::Resume(which)), None).await.map(drop)
     }

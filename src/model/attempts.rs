@@ -7,7 +7,7 @@ use crate::model::expiry::NEVER;
 use crate::model::message::Class;
 use crate::model::record::{self, Fields, Read};
 
-/// The rows of a lane that a transaction has received and not committed. They can't be cancelled while it holds the group.
+/// The rows that a transaction has received and not committed. They can't be cancelled while it holds the group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct InFlight {
     /// The number after its last row in sequence.
@@ -84,6 +84,12 @@ pub(crate) struct Retry {
     pub(crate) is_firm: bool,
     /// Headers that the row got when it was put on hold: a plain object, or undefined. Readers see them on the row.
     pub(crate) headers: Value,
+    /// How often the default wait has doubled.
+    pub(crate) backoffs: u64,
+    /// The same for deferrals, which are counted apart so that they do not lengthen the wait after a failure.
+    pub(crate) deferrals: u64,
+    /// Attempts that ended in a server failure.
+    pub(crate) server_failures: u64,
 }
 
 impl Retry {
@@ -99,6 +105,9 @@ impl Retry {
             refused_since: None,
             is_firm: false,
             headers: Value::undefined(),
+            backoffs: 0,
+            deferrals: 0,
+            server_failures: 0,
         }
     }
 
@@ -121,6 +130,9 @@ impl Retry {
             self.refused_since.map_or_else(Value::null, Value::from),
             Value::from(self.is_firm),
             self.headers.clone(),
+            record::value(self.backoffs),
+            record::value(self.deferrals),
+            record::value(self.server_failures),
         ])
     }
 
@@ -140,6 +152,9 @@ impl Retry {
             refused_since: fields.any().number(),
             is_firm: fields.flag()?,
             headers: fields.any(),
+            backoffs: fields.optional_number()?.unwrap_or(0),
+            deferrals: fields.optional_number()?.unwrap_or(0),
+            server_failures: fields.optional_number()?.unwrap_or(0),
         }))
     }
 }

@@ -28,6 +28,8 @@ pub(crate) struct FailedAt {
     pub(crate) at: Instant,
     /// The message never arrived: it could not be dispatched or relayed. `queue` is its destination, a name or a handle.
     pub(crate) was_delayed: bool,
+    /// An attempt of a handler may have taken effect.
+    pub(crate) may_be_applied: bool,
 }
 
 impl FailedAt {
@@ -77,6 +79,7 @@ impl FailedAt {
             Value::from(&*self.endpoint),
             Value::from(self.at),
             Value::from(self.was_delayed),
+            Value::from(self.may_be_applied),
         ])
     }
 
@@ -92,17 +95,22 @@ impl FailedAt {
         } else {
             None
         };
+        let (sequence, attempts) = (fields.number()?, fields.number()?);
+        let error = Thrown { name: fields.text()?, message: fields.text()?, code: fields.optional_text()? };
+        let (stack, endpoint, at, was_delayed) = (fields.text()?, fields.text()?, fields.float()?, fields.flag()?);
         Ok(Some(Self {
             queue,
             handle,
             lane,
-            sequence: fields.number()?,
-            attempts: fields.number()?,
-            error: Thrown { name: fields.text()?, message: fields.text()?, code: fields.optional_text()? },
-            stack: fields.text()?,
-            endpoint: fields.text()?,
-            at: fields.float()?,
-            was_delayed: fields.flag()?,
+            sequence,
+            attempts,
+            error,
+            stack,
+            endpoint,
+            at,
+            was_delayed,
+            // Older records end before this field.
+            may_be_applied: fields.any().boolean().unwrap_or(attempts > 0 && !was_delayed),
         }))
     }
 }

@@ -5,6 +5,8 @@
 
 use std::rc::Rc;
 
+use serde::{Deserialize, Serialize};
+
 use crate::base::{BLUR, Instant, Value};
 use crate::model::record::{Fields, Read};
 
@@ -34,6 +36,57 @@ pub struct Report {
     pub jitter: f64,
     /// For handlers: headers that the message gets if it moves to the error queue.
     pub headers: Vec<(&'static str, Rc<str>)>,
+}
+
+/// What a handler knows about its attempt, beyond the [`Report`]: see
+/// [`Transaction::assess`](crate::runtime::transaction::Transaction::assess).
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Assessment {
+    /// On how many of its messages, counted from the first, the attempt may have taken effect. `None`: on all.
+    pub applied: Option<u64>,
+    /// The attempt counts in [`Precedents::server_failures`].
+    pub is_server_failure: bool,
+    /// The message is postponed although no request has failed.
+    pub is_deferral: bool,
+    /// The queue's other messages for a destination are held back.
+    pub outage: Option<Outage>,
+}
+
+/// What earlier attempts and their [`Assessment`]s mean for the messages of a receive.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Precedents {
+    /// The indices of the messages on which an earlier attempt may have taken effect.
+    pub applied: Vec<usize>,
+    /// Of the first message, since [`Broker::retry_now`](crate::broker::Broker::retry_now).
+    pub server_failures: u64,
+    /// If the latest attempts never ended and the queue has poison handling: how many more may begin, this one included.
+    pub attempts_left: Option<u64>,
+    /// The destinations that have an [`Outage`].
+    pub outages: Vec<Rc<str>>,
+}
+
+/// A destination that is down. It is stored only so that every context can say why its messages wait.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub struct Outage {
+    /// As in [`Pause`]. Empty: all messages of the queue.
+    pub destination: Rc<str>,
+    /// The text to show on those messages.
+    pub reason: Rc<str>,
+}
+
+impl Outage {
+    pub(crate) fn record(&self) -> Value {
+        Value::list(vec![Value::from(&*self.destination), Value::from(&*self.reason)])
+    }
+
+    pub(crate) fn read(value: &Value) -> Read<Self> {
+        let mut fields = Fields::part(value)?;
+        Ok(Self { destination: fields.text()?, reason: fields.text()? })
+    }
 }
 
 /// A time during which a destination gets no message of a queue.

@@ -13,10 +13,11 @@ use std::rc::Rc;
 use serde::Deserialize;
 
 use crate::base::ids::is_id;
-use crate::base::{Decoded, EndpointId, Error, Instant, Part, Result, Value};
+use crate::base::{Error, Instant, Part, Result, Value};
+use crate::model::attempts::Retry;
 use crate::model::delayed::store::DelayedMessage;
-use crate::model::message::{Class, count};
-use crate::model::rows::Rows;
+use crate::model::history::{Outage, Pause};
+use crate::model::rows::{RowAddress, Rows};
 use crate::store::{Key, Range};
 
 /// Selects pending messages. An absent field matches every message.
@@ -45,7 +46,8 @@ impl PendingFilter {
 }
 
 /// What a pending message is waiting for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub enum PendingState {
     /// A handler. One may be running, and earlier messages of its key go first.
     Ready,
@@ -58,6 +60,16 @@ pub enum PendingState {
 }
 
 impl PendingState {
+    /// Whether a filter for the state `wanted` selects this one.
+    pub(crate) fn matches(self, wanted: Option<Self>) -> bool {
+        wanted.is_none_or(|wanted| wanted == self)
+    }
+
+    /// The state of a row whose endpoint waits for its retry.
+    pub(crate) fn of_waiting(retry: &Retry) -> Self {
+        if retry.is_on_hold() { Self::Failed } else { Self::Retrying }
+    }
+
     /// The name that JavaScript sees.
     pub fn name(self) -> &'static str {
         match self {
@@ -92,18 +104,52 @@ pub struct PendingMessage {
     pub due_at: Option<Instant>,
     /// Where it is stored. `None`: it is delayed.
     pub(crate) address: Option<RowAddress>,
+    /// Its group, while it is running.
+    pub(crate) running_in: Option<Rc<str>>,
+    pub(crate) blocked_by: Option<Rc<str>>,
+    pub(crate) may_be_applied: bool,
+    pub(crate) obstacles: Option<Rc<Obstacles>>,
 }
 
-/// An endpoint, and the class and number of one of its rows.
-pub(crate) type RowAddress = (EndpointId, (Class, u64));
+/// What keeps the messages of a queue from their handlers.
+#[derive(Clone, Debug, Default, PartialEq)]
+#[non_exhaustive]
+pub struct Obstacles {
+    /// The queue is off.
+    pub is_off: bool,
+    /// Its activation is off.
+    pub is_activation_off: bool,
+    /// The destinations that asked for a pause.
+    pub pauses: Vec<Pause>,
+    /// The destinations that are down.
+    pub outages: Vec<Outage>,
+}
 
 impl PendingMessage {
+    /// Whether a transaction of any context has received it and still holds its group.
+    pub fn is_running(&self) -> bool {
+        self.running_in.is_some()
+    }
+
+    /// The id of the message that it waits for: the first of its key or dialog.
+    pub fn blocked_by(&self) -> Option<&str> {
+        self.blocked_by.as_deref()
+    }
+
+    /// Whether an attempt may have taken effect: see [`Assessment::applied`](crate::model::Assessment::applied).
+    pub fn may_be_applied(&self) -> bool {
+        self.may_be_applied
+    }
+
+    /// Of a ready or retrying message: the obstacles of its queue, if it has any.
+    pub fn obstacles(&self) -> Option<&Obstacles> {
+        self.obstacles.as_deref()
+    }
+
     /// The messages of some rows, as `queue` sees them. Those that failed in it and are in the error queue are failed.
     pub(crate) fn of_rows(rows: &Rows, queue: &str) -> impl Iterator<Item = Self> {
         let failed = rows.failure_in(queue);
-        let side = Decoded::parse(&rows.handle).map(|decoded| decoded.side);
-        let (class, first) = rows.first;
-        (0..rows.count).map(move |index| {
+        rows.addresses().enumerate().map(move |(index, address)| {
             let message = rows.message(index);
             let (state, attempts, last_error) = match failed {
                 Some(failed) => (PendingState::Failed, failed.attempts, Some(Rc::clone(&failed.error.message))),
@@ -121,7 +167,11 @@ impl PendingMessage {
                 attempts,
                 last_error,
                 due_at: message.retry_at.filter(|_| state == PendingState::Retrying),
-                address: side.map(|side| (side, (class, first + count(index)))),
+                address,
+                running_in: None,
+                blocked_by: None,
+                may_be_applied: failed.is_some_and(|failed| failed.may_be_applied),
+                obstacles: None,
             }
         })
     }
@@ -138,6 +188,10 @@ impl PendingMessage {
             last_error: None,
             due_at: Some(message.time),
             address: None,
+            running_in: None,
+            blocked_by: None,
+            may_be_applied: false,
+            obstacles: None,
         }
     }
 }

@@ -8,7 +8,7 @@ use crate::base::{Instant, Result, Role, Value};
 use crate::model::conversation::endpoint::EndpointRecord;
 use crate::model::conversation::{Conversation, State};
 use crate::model::due::{Due, DueKind};
-use crate::model::history::Pause;
+use crate::model::history::{Outage, Pause};
 use crate::model::record::{self, Fields, Read, Unreadable};
 use crate::store::{Key, StoreName};
 
@@ -150,6 +150,8 @@ pub(crate) struct Queue {
     pub(crate) oldest_due: Option<Instant>,
     /// The pauses that servers asked for. Some may have ended.
     pub(crate) pauses: Vec<Pause>,
+    /// Kept until the destination answers or the queue is empty.
+    pub(crate) outages: Vec<Outage>,
 }
 
 impl Queue {
@@ -163,12 +165,16 @@ impl Queue {
             services: BTreeMap::new(),
             oldest_due: None,
             pauses: Vec::new(),
+            outages: Vec::new(),
         }
     }
 
     /// Changes the counters of one service.
     pub(crate) fn count(&mut self, service: u32, change: impl FnOnce(&mut Counters)) {
         change(self.services.entry(service).or_default());
+        if !self.outages.is_empty() && self.total(|counters| counters.ready) == 0 {
+            self.outages.clear();
+        }
     }
 
     /// A sum over the queue's services.
@@ -205,6 +211,7 @@ impl Queue {
             services: fields.list()?.iter().map(read_counters).collect::<Read<_>>()?,
             oldest_due: fields.any().number(),
             pauses: fields.list()?.iter().map(Pause::read).collect::<Read<_>>()?,
+            outages: fields.list()?.iter().map(Outage::read).collect::<Read<_>>()?,
         })
     }
 
@@ -213,8 +220,9 @@ impl Queue {
         record.extend(record::values(&[self.stamp, self.next_order, self.end_of_orders, self.index_version]));
         record.push(Value::list(self.services.iter().map(|(service, counters)| counters.record(*service)).collect()));
         record.push(self.oldest_due.map_or_else(Value::null, Value::from));
-        if !self.pauses.is_empty() {
+        if !self.pauses.is_empty() || !self.outages.is_empty() {
             record.push(Value::list(self.pauses.iter().map(Pause::record).collect()));
+            record.push(Value::list(self.outages.iter().map(Outage::record).collect()));
         }
         Value::list(record)
     }

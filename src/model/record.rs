@@ -150,7 +150,7 @@ impl Fields {
 }
 
 /// A number beyond 2^53 is damage: counting on from it would repeat numbers, or overflow.
-fn whole(item: &Value) -> Read<u64> {
+pub(crate) fn whole(item: &Value) -> Read<u64> {
     item.number()
         .filter(|number| number.fract() == 0.0)
         .and_then(|number| number.to_u64())

@@ -2,16 +2,19 @@
 
 use std::rc::Rc;
 
-use crate::base::{Instant, Role, Value};
+use crate::base::{Decoded, EndpointId, Instant, Role, Value};
 use crate::model::attempts::Retry;
 use crate::model::columns::Column;
 use crate::model::conversation::Conversation;
 use crate::model::definitions::DEFAULT;
 use crate::model::definitions::catalog::Catalog;
 use crate::model::failure::FailedAt;
-use crate::model::history::History;
+use crate::model::history::{History, Precedents};
 use crate::model::lane::LaneRecord;
 use crate::model::message::{Class, Run, Status, count, system};
+
+/// An endpoint, and the class and number of one of its rows.
+pub(crate) type RowAddress = (EndpointId, (Class, u64));
 
 /// Consecutive rows of a queue with the same conversation and status. Orders and sequence numbers rise by one.
 #[derive(Clone, Debug)]
@@ -56,6 +59,7 @@ pub struct Rows {
     pub(crate) retry: Option<Box<Retry>>,
     /// Of rows that activation receives: what is known about earlier attempts.
     pub(crate) history: Option<Box<History>>,
+    pub(crate) precedents: Option<Box<Precedents>>,
     /// Of a message in the error queue: where and how it failed.
     pub(crate) failed: Option<Rc<FailedAt>>,
     pub(crate) types: Column<Rc<str>>,
@@ -85,7 +89,7 @@ impl Rows {
         let whole = from == 0 && to == run.count;
         let cut = |column: &Value| if whole || column.is_null() { column.clone() } else { column.slice(from, to) };
         let first = (run.class, run.first() + count(from));
-        let retry = owner.retry.clone().filter(|retry| retry.row == first);
+        let retry = owner.retries.iter().find(|retry| retry.row == first).cloned().map(Box::new);
         let mut headers = cut(&run.columns.headers);
         if let Some(retry) = retry.as_ref().filter(|retry| !retry.headers.is_undefined()) {
             let own = Value::list((0..to.saturating_sub(from)).map(|index| headers.item(index)).collect());
@@ -111,6 +115,7 @@ impl Rows {
             is_reversed: false,
             archived: None,
             history: None,
+            precedents: None,
             failed: owner.lane.as_ref().and_then(|lane| lane.failed.clone()),
             first,
             retry,
@@ -150,6 +155,18 @@ impl Rows {
     /// [`activated`](crate::verbs::ReceiveOptions::activated) have it, and only if there is something to know.
     pub fn history(&self) -> Option<&History> {
         self.history.as_deref()
+    }
+
+    /// More about earlier attempts. The same rows have it as have a [`history`](Self::history).
+    pub fn precedents(&self) -> Option<&Precedents> {
+        self.precedents.as_deref()
+    }
+
+    /// Where each row is stored.
+    pub(crate) fn addresses(&self) -> impl Iterator<Item = Option<RowAddress>> {
+        let side = Decoded::parse(&self.handle).map(|decoded| decoded.side);
+        let (class, first) = self.first;
+        (0..self.count).map(move |index| Some((side?, (class, first + count(index)))))
     }
 
     /// The failure that moved this message from a queue to the error queue. A timer on its lane has none.
@@ -211,7 +228,7 @@ pub(crate) struct Owner {
     pub(crate) contract: Rc<str>,
     /// Set if the conversation is a lane.
     pub(crate) lane: Option<LaneRecord>,
-    pub(crate) retry: Option<Box<Retry>>,
+    pub(crate) retries: Vec<Retry>,
 }
 
 impl Owner {
@@ -225,7 +242,7 @@ impl Owner {
             far_service: Rc::clone(conversation.service(role.other())),
             contract: Rc::clone(&conversation.contract),
             lane: conversation.lane.clone(),
-            retry: conversation.side(role).and_then(|side| side.retry.clone()),
+            retries: conversation.side(role).iter().flat_map(|side| side.retries()).cloned().collect(),
         }
     }
 }

@@ -107,13 +107,13 @@ impl Consume {
         }
         let service = side.service;
         let consumed = self.count();
-        poison::settle(work, side)?;
         work.changes.counts.receives += consumed;
         if side.retry.as_ref().is_some_and(|retry| self.has(retry.row)) {
             recoverability::forget(work, self.side, side);
         }
         side.advance(self.to.max(side.cursor));
         side.system.retain(|row| !self.system.contains(&(row.kind, row.number)));
+        poison::settle(work, side)?;
         side.unread = side.unread.saturating_sub(consumed);
         let retains = work.queue_of(service)?.retention;
         if retains {

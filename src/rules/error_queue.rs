@@ -12,8 +12,8 @@ use crate::base::{EndpointId, Instant};
 use crate::model::lane::ROLE;
 use crate::model::message::system;
 use crate::model::{
-    Class, Critical, ERROR_QUEUE, FIRST_QUEUE, FailedAt, Failure, Lane, NEVER, Retry, Row, Run, ServiceDefinition,
-    Thrown,
+    Class, Conversation, Critical, ERROR_QUEUE, FIRST_QUEUE, FailedAt, Failure, Lane, NEVER, Retry, Row, Run,
+    ServiceDefinition, Thrown,
 };
 use crate::rules::consume::{Consume, ConsumedRun};
 use crate::rules::message_reader::read_row;
@@ -43,6 +43,10 @@ impl Unread {
         let conversation = work.conversation(self.id.conversation)?;
         let has_failed = conversation.is_some_and(|conversation| conversation.has_failed());
         Ok(!system::is_system(&self.row.message_type) && !has_failed && queue != &*service(work)?.0.name)
+    }
+
+    fn may_be_applied(&self, conversation: &Conversation) -> bool {
+        conversation.side(self.id.role).is_some_and(|side| side.may_be_applied((self.class, self.number)))
     }
 
     /// Removes the row from its endpoint, as RECEIVE does.
@@ -90,6 +94,7 @@ pub(crate) fn dead_letter(work: &mut UnitOfWork<'_>, unread: Unread, retry: &Ret
         endpoint: Rc::clone(&failure.endpoint),
         at: work.now,
         was_delayed: false,
+        may_be_applied: unread.may_be_applied(&conversation),
     };
     unread.consume(work)?;
     put(work, failed, unread.row.with_headers(&retry.headers))
@@ -154,6 +159,11 @@ pub(crate) fn step_aside(
     // The message stays in its queue, so a retained copy would be a second one.
     retention::forget_message(work, unread.id, unread.row.id, unread.sequence)?;
     let mut lane = lane::of_one(work, (service, conversation.service(ROLE)), priority, None)?;
+    if let Some(side) = lane.side_mut(ROLE)
+        && unread.may_be_applied(conversation)
+    {
+        side.set_may_be_applied((Class::Received, 0));
+    }
     arrival::arrive(work, &mut lane, ROLE, vec![unread.row], false)?;
     let (id, handle) = (lane.id_of(ROLE), lane.handle(ROLE));
     work.save(lane);

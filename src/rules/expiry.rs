@@ -141,7 +141,7 @@ fn dead_letter(
     }
     for (number, mut row) in expired {
         let mut message = "The message expired: its `timeToLive` was over before it was handled.".to_owned();
-        let retry = side.retry.as_ref().filter(|retry| retry.row == (Class::Received, number));
+        let retry = side.retry_of((Class::Received, number));
         if let Some(retry) = retry {
             row = row.with_headers(&retry.headers);
             retry.error.iter().for_each(|error| message.extend([" The last attempt failed with: ", error]));
@@ -157,6 +157,7 @@ fn dead_letter(
             endpoint: Rc::clone(&work.context.host.name),
             at: work.now,
             was_delayed: false,
+            may_be_applied: side.may_be_applied((Class::Received, number)),
         };
         work.changes.notification.failed.push(failed.notification(text(row.id)));
         error_queue::put(work, failed, row)?;

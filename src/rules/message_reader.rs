@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
+use crate::base::ids::text;
 use crate::base::{Body, EndpointId, Error, Result};
 use crate::model::message::{self, count};
 use crate::model::{Class, Conversation, Owner, Row, Rows, Run, Status, System};
@@ -286,6 +287,20 @@ pub(crate) fn read_row(
     class: Class,
     number: u64,
 ) -> Outcome<(Row, u64, Rc<Run>)> {
+    let (run, index) = find_row(work, id, class, number)?;
+    let row = copy_row(&run, work, index)?;
+    let sequence = run.sequence + if class == Class::System { 0 } else { count(index) };
+    Ok((row, sequence, run))
+}
+
+/// The message id of an unread row. Does not read a large body.
+pub(crate) fn read_id(work: &mut UnitOfWork<'_>, id: EndpointId, (class, number): (Class, u64)) -> Outcome<Rc<str>> {
+    let (run, index) = find_row(work, id, class, number)?;
+    Ok(text(run.row_with(index, Body::none()).id))
+}
+
+/// The run of an unread row, and its index there.
+fn find_row(work: &mut UnitOfWork<'_>, id: EndpointId, class: Class, number: u64) -> Outcome<(Rc<Run>, usize)> {
     let run = match class {
         Class::System => Rc::new(read_system(work, id, number)?),
         _ => read_runs(work, (id, Class::Received), number, 1)?
@@ -293,10 +308,7 @@ pub(crate) fn read_row(
             .ok_or_else(|| missing((id, Class::Received), number))?,
     };
     let index = number.checked_sub(run.first()).and_then(|index| index.to_usize()).filter(|index| *index < run.count);
-    let index = index.ok_or_else(|| missing((id, Class::Received), number))?;
-    let row = copy_row(&run, work, index)?;
-    let sequence = run.sequence + if class == Class::System { 0 } else { count(index) };
-    Ok((row, sequence, run))
+    Ok((run, index.ok_or_else(|| missing((id, Class::Received), number))?))
 }
 
 /// Reads runs to receive as [`read_runs`] does, and caches them.

@@ -23,6 +23,8 @@ pub(crate) const UNFINISHED: u64 = 20;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Attempt {
     Begun,
+    /// Like `Begun`, but the reader decides itself what unfinished attempts mean.
+    Activated,
     /// The application failed to handle the messages.
     Failed,
     /// Like `Failed`, but a failed commit has already withdrawn the attempt.
@@ -52,7 +54,9 @@ pub(crate) fn count(work: &mut UnitOfWork<'_>, id: EndpointId, attempt: Attempt)
     let before = side.attempt_counts.of(epoch);
     let mut attempt_counts = before;
     match attempt {
-        Attempt::Begun => (attempt_counts.unfinished, attempt_counts.was_begun) = (attempt_counts.unfinished + 1, true),
+        Attempt::Begun | Attempt::Activated => {
+            (attempt_counts.unfinished, attempt_counts.was_begun) = (attempt_counts.unfinished + 1, true)
+        }
         Attempt::Failed | Attempt::Withdrawn | Attempt::Unused => {
             attempt_counts.unfinished = attempt_counts.unfinished.saturating_sub(1)
         }
@@ -63,10 +67,10 @@ pub(crate) fn count(work: &mut UnitOfWork<'_>, id: EndpointId, attempt: Attempt)
         attempt_counts.rollbacks += 1;
         work.count(service, |counters| counters.tried(before.rollbacks, attempt_counts.rollbacks))?;
     }
-    let is_poison =
-        !attempt.is_harmless() && (attempt_counts.rollbacks >= ROLLBACKS || attempt_counts.unfinished > UNFINISHED);
+    let has_crashed = attempt != Attempt::Activated && attempt_counts.unfinished > UNFINISHED;
+    let is_poison = !attempt.is_harmless() && (attempt_counts.rollbacks >= ROLLBACKS || has_crashed);
     if is_poison && queue.poison_message_handling && queue.receive_enabled {
-        if attempt == Attempt::Begun {
+        if matches!(attempt, Attempt::Begun | Attempt::Activated) {
             // The attempt is refused, so it does not count.
             attempt_counts = before;
         }
@@ -84,6 +88,7 @@ pub(crate) fn count(work: &mut UnitOfWork<'_>, id: EndpointId, attempt: Attempt)
 
 /// Resets an endpoint's counts, when a commit receives from it or ENDs it.
 pub(crate) fn settle(work: &mut UnitOfWork<'_>, side: &mut EndpointRecord) -> Outcome<()> {
+    side.clear_in_flight(None);
     let counted = std::mem::take(&mut side.attempt_counts);
     if counted.rollbacks > 0 {
         let queue = work.queue_of(side.service)?.number;

@@ -12,8 +12,8 @@ use std::rc::Rc;
 use crate::base::{EndpointId, Instant};
 use crate::model::message::header_object;
 use crate::model::{
-    Class, Due, EndpointRecord, Failed, Failure, FailureKind, Finally, NEVER, Next, Pause, Recoverability, Recovered,
-    Report, Retry, due,
+    Assessment, Class, Due, EndpointRecord, Failed, Failure, FailureKind, Finally, NEVER, Next, Pause, Recoverability,
+    Recovered, Report, Retry, due,
 };
 use crate::rules::poison::{self, Attempt};
 use crate::rules::removal::Marks;
@@ -38,6 +38,7 @@ pub(crate) struct Recover {
     /// The message is put on hold where the policy would move it to the error queue.
     pub(crate) holds: bool,
     pub(crate) report: Report,
+    pub(crate) assessment: Assessment,
 }
 
 impl Recover {
@@ -58,14 +59,27 @@ impl Recover {
         let Some(side) = conversation.side_mut(self.id.role).as_mut().filter(|side| side.has_unread(self.row)) else {
             return Ok(nothing);
         };
-        let known = forget(work, self.id, side).filter(|retry| retry.row == self.row);
-        let mut retry = known.unwrap_or_else(|| Retry::new(self.row));
+        let mut retry = self.take_retry(work, side);
+        retry.server_failures += u64::from(self.assessment.is_server_failure);
+        // On a full disk the attempt has no mark that would say so.
+        if self.marks.applied != Some(0) {
+            side.set_may_be_applied(self.row);
+        }
+        if self.policy.finally != Finally::Rollback {
+            // Only unfinished attempts in a row count.
+            side.attempt_counts.unfinished = 0;
+        }
         let report = &self.report;
         // From here on `retry` says whether the row may have been sent.
         side.attempt_counts.was_begun = false;
         (retry.is_unsent, retry.refused_since, retry.is_firm) =
             (report.sent == Some(0), report.refused_since, report.is_firm);
         store_pause(work, side.service, report)?;
+        if let Some(outage) = &self.assessment.outage {
+            let queue = work.queue_of(side.service)?.number;
+            end_outage(work, queue, &outage.destination)?;
+            work.change_queue(queue, |queue| queue.outages.push(outage.clone()));
+        }
         retry.error = Some(Rc::clone(&self.failure.error.message));
         let (mut next, mut wait) = self.decide(&mut retry);
         let is_unordered = self.row.0 == Class::Received && conversation.is_unordered();
@@ -109,17 +123,31 @@ impl Recover {
         Ok(recovered)
     }
 
+    /// Takes the row's retry state from its endpoint. Of another row's state, only the headers are kept.
+    fn take_retry(&self, work: &mut UnitOfWork<'_>, side: &mut EndpointRecord) -> Retry {
+        let own = side.retry_of(self.row).cloned().unwrap_or_else(|| Retry::new(self.row));
+        if let Some(other) =
+            forget(work, self.id, side).filter(|other| other.row != self.row && !other.headers.is_undefined())
+        {
+            side.attempted.overtaken = Some(Box::new(Retry { headers: other.headers, ..Retry::new(other.row) }));
+        }
+        own
+    }
+
     /// Returns the next step and the wait before it, in milliseconds.
     fn decide(&self, retry: &mut Retry) -> (Next, Option<f64>) {
         let policy = &self.policy;
         if let FailureKind::Later(after) = self.failure.kind {
             retry.postponed += 1;
-            let share = 1.0 - self.report.jitter.clamp(0.0, 1.0);
-            // Only a hold has no end time.
-            let after = after.map(|after| after.min(f64::MAX));
-            return (Next::Delayed, Some(after.unwrap_or_else(|| (doubling(retry.postponed) * share).round())));
+            if let Some(after) = after {
+                // Only a hold has no end time.
+                return (Next::Delayed, Some(after.min(f64::MAX)));
+            }
+            let times = if self.assessment.is_deferral { &mut retry.deferrals } else { &mut retry.backoffs };
+            *times += 1;
+            return (Next::Delayed, Some((doubling(*times) * (1.0 - self.report.jitter.clamp(0.0, 1.0))).round()));
         }
-        retry.postponed = 0;
+        (retry.postponed, retry.backoffs, retry.deferrals) = (0, 0, 0);
         retry.attempts += 1;
         if policy.finally == Finally::Rollback {
             return (Next::Rollback, None);
@@ -197,5 +225,13 @@ pub(crate) fn store_pause(work: &mut UnitOfWork<'_>, service: u32, report: &Repo
         None => pauses.push(Pause { destination, since: work.now, until }),
     }
     work.change_queue(queue, |queue| queue.pauses = pauses);
+    Ok(())
+}
+
+/// Forgets that a destination of a queue is down.
+pub(crate) fn end_outage(work: &mut UnitOfWork<'_>, queue: u32, destination: &str) -> Outcome<()> {
+    if work.queue(queue)?.outages.iter().any(|outage| *outage.destination == *destination) {
+        work.change_queue(queue, |queue| queue.outages.retain(|outage| *outage.destination != *destination));
+    }
     Ok(())
 }

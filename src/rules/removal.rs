@@ -11,26 +11,29 @@ use crate::base::{EndpointId, Value};
 use crate::model::lane::ROLE;
 use crate::model::message::{self, count};
 use crate::model::{AttemptCounts, Class, Conversation, EndpointRecord, InFlight, RUN_ROWS, System, SystemRow};
+use crate::rules::consume::Consume;
 use crate::rules::{poison, recoverability, sweep};
 use crate::store::{Change, StoreName};
 use crate::work::change_set::Taken;
 use crate::work::{Outcome, UnitOfWork, pass_over};
 
-/// The lanes that a transaction has marked, and the number that identifies it there.
+/// The endpoints that a transaction has marked, and the number that identifies it there.
 #[derive(Debug, Default)]
 pub(crate) struct Marks {
     pub(crate) reader: u64,
-    pub(crate) lanes: Vec<EndpointId>,
+    pub(crate) sides: Vec<EndpointId>,
+    /// See [`Assessment::applied`](crate::model::Assessment::applied).
+    pub(crate) applied: Option<u64>,
 }
 
 impl Marks {
     /// Clears them, when the transaction ends without consuming its rows.
     pub(crate) fn clear(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
-        for id in &self.lanes {
+        for id in &self.sides {
             let Some(mut lane) = pass_over(work.conversation(id.conversation), &mut None)?.flatten() else { continue };
             let Some(side) = lane.side_mut(id.role) else { continue };
             if side.attempt_counts.in_flight.reader == self.reader {
-                side.attempt_counts.in_flight = InFlight::default();
+                side.clear_in_flight(self.applied);
                 side.expiry.iter_mut().filter(|expiry| expiry.is_deferred).for_each(|expiry| expiry.at = work.now);
                 // Not `save`: nothing visible has changed, so there is no notification.
                 work.changes.set_conversation(id.conversation, Some(lane));
@@ -40,10 +43,22 @@ impl Marks {
     }
 }
 
-/// Marks what a transaction has received from a lane as in flight.
+/// The endpoints that a receive marks: all lanes, and the first dialog, whose record it writes anyway.
+pub(crate) fn to_mark(consumes: &[Consume]) -> impl Iterator<Item = EndpointId> {
+    consumes
+        .iter()
+        .enumerate()
+        .filter(|(index, consume)| *index == 0 || consume.is_lane)
+        .map(|(_, consume)| consume.side)
+}
+
+/// Marks what a transaction has received from an endpoint as in flight.
 pub(crate) fn mark(work: &mut UnitOfWork<'_>, id: EndpointId, taken: &Taken, reader: u64) -> Outcome<()> {
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(()) };
     let Some(side) = conversation.side_mut(id.role) else { return Ok(()) };
+    if side.attempt_counts.in_flight.reader != reader {
+        side.clear_in_flight(None);
+    }
     let returned = taken.system.iter().filter(|(kind, _)| *kind == System::Returned).map(|(_, number)| number + 1);
     side.attempt_counts.in_flight = InFlight { received: taken.cursor, returned: returned.max().unwrap_or(0), reader };
     work.save(conversation);
@@ -66,7 +81,7 @@ pub(crate) fn first_free(work: &UnitOfWork<'_>, lane: &Conversation, class: Clas
 pub(crate) fn remove(work: &mut UnitOfWork<'_>, id: EndpointId, class: Class, from: u64, to: u64) -> Outcome<u64> {
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(0) };
     let Some(side) = conversation.side_mut(id.role).as_mut() else { return Ok(0) };
-    let (unread, held, first) = (side.unread, side.held_count(), first_message(side));
+    let (unread, held, first) = (side.unread, side.held_count(), side.first_message());
     let (from, to) = match class {
         Class::System => (from, to.min(side.next_system)),
         _ => (from.max(side.cursor), to.min(side.next_expected)),
@@ -89,7 +104,7 @@ pub(crate) fn remove(work: &mut UnitOfWork<'_>, id: EndpointId, class: Class, fr
         recoverability::forget(work, id, side);
     }
     if is_removed(first) {
-        let (counts, is_marked) = (side.attempt_counts, has_marked_rows(side));
+        let (counts, is_marked) = (side.attempt_counts, side.rows_in_flight().next().is_some());
         // The attempts were at this message, and must not count against the next.
         poison::settle(work, side)?;
         if is_marked {
@@ -111,17 +126,6 @@ pub(crate) fn remove(work: &mut UnitOfWork<'_>, id: EndpointId, class: Class, fr
     work.changes.notification.transmission |= held > 0;
     work.save(conversation);
     Ok(unread + held)
-}
-
-/// The row that a reader would get first, leaving DialogTimers aside.
-fn first_message(side: &EndpointRecord) -> (Class, u64) {
-    let returned = side.system.iter().find(|row| row.kind == System::Returned);
-    returned.map_or((Class::Received, side.cursor), |row| (Class::System, row.number))
-}
-
-fn has_marked_rows(side: &EndpointRecord) -> bool {
-    let InFlight { received, returned, .. } = side.attempt_counts.in_flight;
-    side.cursor < received || side.system.iter().any(|row| row.kind == System::Returned && row.number < returned)
 }
 
 fn remove_returned(work: &mut UnitOfWork<'_>, id: EndpointId, side: &mut EndpointRecord, from: u64, to: u64) {

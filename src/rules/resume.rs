@@ -4,7 +4,9 @@
 use std::rc::Rc;
 
 use crate::base::{Decoded, EndpointId, Instant};
+use crate::model::message::count;
 use crate::model::{Due, NEVER, Retry};
+use crate::rules::recoverability::end_outage;
 use crate::store::{Bound, Key, Range, StoreName};
 use crate::work::{Outcome, UnitOfWork};
 
@@ -15,6 +17,8 @@ pub(crate) enum Resume {
     All { failed_in: Vec<Rc<str>> },
     /// Those of postponed messages in the conversations with these handles.
     Conversations(Vec<Rc<str>>),
+    /// None, but the outage of this destination of a queue is over.
+    Destination { queue: Rc<str>, destination: Rc<str> },
 }
 
 impl Resume {
@@ -27,6 +31,11 @@ impl Resume {
                 let range = Range { upper: Bound::Excluding(Key::list([NEVER.into()])), ..Range::all() };
                 (work.get_keys(StoreName::Due, range, None)?.iter().filter_map(Due::waiting).collect(), failed_in)
             }
+            Self::Destination { queue, destination } => {
+                let number = work.look_up(|catalog| catalog.queue(queue))?.number;
+                work.changes.notification.touch(queue);
+                return end_outage(work, number, destination);
+            }
             Self::Conversations(handles) => {
                 (handles.iter().filter_map(|handle| Some(Decoded::parse(handle)?.side)).collect(), &[])
             }
@@ -34,24 +43,36 @@ impl Resume {
         let is_meant = |retry: &Retry, queue: &Rc<str>| {
             !retry.is_firm && !retry.is_on_hold() && (retry.postponed > 0 || failed_in.contains(queue))
         };
-        retry_now(work, &sides, &is_meant).map(drop)
+        end_waits(work, &sides, &is_meant).map(drop)
     }
 }
 
 /// Whether to end a wait, given the name of the endpoint's queue.
 type IsMeant<'a> = &'a dyn Fn(&Retry, &Rc<str>) -> bool;
 
-/// Ends the waits of some of these endpoints, and returns how many.
+/// Ends the waits of some of these endpoints for `retryNow`, which also resets their server failures. Returns how many.
 pub(crate) fn retry_now(work: &mut UnitOfWork<'_>, sides: &[EndpointId], is_meant: IsMeant<'_>) -> Outcome<u64> {
+    let ended = end_waits(work, sides, is_meant)?;
+    for id in &ended {
+        let Some(mut conversation) = work.conversation(id.conversation)? else { continue };
+        let retry = conversation.side_mut(id.role).iter_mut().flat_map(|side| &mut side.retry);
+        retry.for_each(|retry| retry.server_failures = 0);
+        work.save(conversation);
+    }
+    Ok(count(ended.len()))
+}
+
+/// Returns the endpoints whose waits it has ended.
+fn end_waits(work: &mut UnitOfWork<'_>, sides: &[EndpointId], is_meant: IsMeant<'_>) -> Outcome<Vec<EndpointId>> {
     work.need(sides.iter().map(|side| side.conversation), [])?;
-    let mut count = 0;
+    let mut ended = Vec::new();
     for side in sides {
         if let Some(until) = end_wait(work, *side, is_meant)? {
             work.drop_due(&Due::retry(*side, until));
-            count += 1;
+            ended.push(*side);
         }
     }
-    Ok(count)
+    Ok(ended)
 }
 
 /// Ends the wait that a due row stands for. The caller deletes the row.

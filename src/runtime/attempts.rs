@@ -1,12 +1,12 @@
 //! Tracks a transaction's attempts for poison message handling. `rules::poison` does the counting.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use crate::base::{EndpointId, Error, ErrorCode, Result};
 use crate::context::group_locks::Caller;
-use crate::model::{Catalog, Notification};
+use crate::model::{Assessment, Catalog, Notification};
 use crate::rules::consume::Consume;
 use crate::rules::poison::{Attempt, ROLLBACKS, UNFINISHED, count};
 use crate::rules::receive_order;
@@ -45,19 +45,30 @@ pub(crate) struct Begun {
 pub(crate) struct Attempts {
     /// Per queue, the endpoint that it first received from.
     first: RefCell<BTreeMap<u32, EndpointId>>,
-    /// The lanes in which it has marked rows as in flight, and the number that identifies it there.
-    lanes: RefCell<Vec<EndpointId>>,
+    /// The endpoints in which it has marked rows as in flight, and the number that identifies it there.
+    marked: RefCell<Vec<EndpointId>>,
     pub(crate) reader: u64,
+    has_lanes: Cell<bool>,
+    /// How the start of an attempt is counted.
+    pub(crate) start: Cell<Attempt>,
+    pub(crate) assessment: RefCell<Assessment>,
 }
 
 impl Attempts {
     pub(crate) fn new(reader: u64) -> Self {
-        Self { first: RefCell::default(), lanes: RefCell::default(), reader }
+        Self {
+            first: RefCell::default(),
+            marked: RefCell::default(),
+            reader,
+            has_lanes: Cell::new(false),
+            start: Cell::new(Attempt::Begun),
+            assessment: RefCell::default(),
+        }
     }
 
     /// Whether it has received from a lane, so that its next receive probably needs a mark too.
     pub(crate) fn has_lanes(&self) -> bool {
-        !self.lanes.borrow().is_empty()
+        self.has_lanes.get()
     }
 
     /// Whether the verb may be the transaction's first receive from its queue.
@@ -68,14 +79,13 @@ impl Attempts {
         number.is_none_or(|number| !self.first.borrow().contains_key(&number))
     }
 
-    /// In the storage transaction that reads the rows: marks those of lanes as in flight, counts the start of an attempt
+    /// In the storage transaction that reads the rows: marks them as in flight, counts the start of an attempt
     /// if it is one, and corrects the ready-index entries that were found to sort too early. Reuses what `reader` has read.
     pub(crate) async fn begin(&self, reader: &Driver<'_>, consumes: &[Consume]) -> Outcome<Option<Begun>> {
         let Some(side) = consumes.first().map(|first| first.side) else { return Ok(None) };
         let (mut reads, mut changes) = (ReadSet::default(), ChangeSet::default());
         let late = &reader.changes.late;
-        let lanes = || consumes.iter().filter(|consume| consume.is_lane).map(|consume| consume.side);
-        for number in late.iter().map(|(late, _)| *late).chain(lanes()).chain([side]).map(|id| id.conversation) {
+        for number in late.iter().map(|(late, _)| *late).chain(removal::to_mark(consumes)).map(|id| id.conversation) {
             if let Some(record) = reader.reads.stored(number) {
                 changes.read_conversation(number, Some(record));
             }
@@ -90,7 +100,7 @@ impl Attempts {
             late.iter().try_for_each(|(late, order)| receive_order::correct(work, *late, *order))?;
             let counted = self.count_begin(work, side)?;
             if counted.is_none_or(|(_, is_poison)| !is_poison) {
-                let mut taken = lanes().filter_map(|id| Some((id, reader.changes.taken.get(&id)?)));
+                let mut taken = removal::to_mark(consumes).filter_map(|id| Some((id, reader.changes.taken.get(&id)?)));
                 taken.try_for_each(|(id, taken)| removal::mark(work, id, taken, self.reader))?;
             }
             Ok(counted)
@@ -98,7 +108,7 @@ impl Attempts {
         let counted = driver.run(Purpose::Commit, begin).await?;
         driver.hand_over().await?;
         reader.core.speculation.forget();
-        self.lanes.borrow_mut().extend(lanes());
+        self.note_marks(consumes);
         let Some((queue, is_poison)) = counted else { return Ok(None) };
         let catalog = driver.catalog;
         Ok(Some(Begun { queue, side, is_poison, notification: changes.notification, catalog }))
@@ -113,7 +123,7 @@ impl Attempts {
         if self.first.borrow().contains_key(&queue) {
             return Ok(None);
         }
-        Ok(Some((queue, count(work, id, Attempt::Begun)?)))
+        Ok(Some((queue, count(work, id, self.start.get())?)))
     }
 
     /// Called once [`Self::begin`] is committed. Fails if the messages were poison and the queue was switched off.
@@ -133,23 +143,35 @@ impl Attempts {
     /// Records the attempt that a `ReceiveNext` on `queue` has stored.
     pub(crate) fn begun_next(&self, queue: u32, consumes: &[Consume]) {
         consumes.first().into_iter().for_each(|first| _ = self.first.borrow_mut().insert(queue, first.side));
-        self.lanes.borrow_mut().extend(consumes.iter().filter(|consume| consume.is_lane).map(|consume| consume.side));
+        self.note_marks(consumes);
     }
 
-    /// Forgets the attempts, because the transaction's commit has reset their counts.
-    pub(crate) fn succeed(&self) {
-        self.take();
+    fn note_marks(&self, consumes: &[Consume]) {
+        self.marked.borrow_mut().extend(removal::to_mark(consumes));
+        self.has_lanes.set(self.has_lanes.get() || consumes.iter().any(|consume| consume.is_lane));
+    }
+
+    /// Forgets the attempts, because their end is stored or on its way.
+    pub(crate) fn forget(&self) {
+        self.first.take();
+        self.marked.take();
     }
 
     /// The verb that counts the end of the attempts, if any began.
     pub(crate) fn end(&self, attempt: Attempt) -> Option<Rc<Verb>> {
-        let (sides, marks) = self.take();
-        (!sides.is_empty() || !marks.lanes.is_empty()).then(|| Rc::new(Verb::Attempts(sides, marks, attempt)))
+        let (sides, marks) = self.current();
+        self.forget();
+        (!sides.is_empty() || !marks.sides.is_empty()).then(|| Rc::new(Verb::Attempts(sides, marks, attempt)))
     }
 
-    /// Takes the endpoints that carry the count of an attempt, and the marks on lanes.
-    pub(crate) fn take(&self) -> (Vec<EndpointId>, Marks) {
-        (self.first.take().values().copied().collect(), Marks { reader: self.reader, lanes: self.lanes.take() })
+    /// The endpoints that carry the count of an attempt, and the marks.
+    pub(crate) fn current(&self) -> (Vec<EndpointId>, Marks) {
+        let marks = Marks {
+            reader: self.reader,
+            sides: self.marked.borrow().clone(),
+            applied: self.assessment.borrow().applied,
+        };
+        (self.first.borrow().values().copied().collect(), marks)
     }
 
     /// Ends the attempts without counting them, because the application did not fail.

@@ -25,6 +25,7 @@ pub(crate) fn end_lane(
     if let Some(side) = conversation.side_mut(ROLE) {
         poison::settle(work, side)?;
     }
+    side.clear_in_flight(None);
     side.timers.iter().for_each(|timer| work.drop_due(&Due::timer(id, timer)));
     let taken = work.changes.taken.get(&id).cloned().unwrap_or_default();
     // DialogTimers end with this conversation. Rows redriven from the error queue count as unread.

@@ -5,8 +5,9 @@ use std::rc::Rc;
 use serde::Deserialize;
 
 use crate::base::{Error, Result};
-use crate::model::{History, QueueDefinition, Rows};
+use crate::model::{History, Precedents, QueueDefinition, Rows};
 use crate::rules::consume::Consume;
+use crate::rules::poison::UNFINISHED;
 use crate::rules::recoverability;
 use crate::verbs::errors;
 use crate::verbs::receive_selection::select;
@@ -74,6 +75,7 @@ pub(crate) fn receive(work: &mut UnitOfWork<'_>, name: &str, options: &ReceiveOp
     let mut received = select(work, &queue, options)?;
     if options.activated {
         add_history(work, &queue, &mut received)?;
+        add_precedents(work, &queue, &mut received)?;
     }
     if work.is_dry_run() {
         note_received(work.changes, &received.consumes);
@@ -105,6 +107,33 @@ fn add_history(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, received: &mu
         pauses: recoverability::pauses(work, queue.number)?,
     };
     rows.history = (history != History::default()).then(|| Box::new(history));
+    Ok(())
+}
+
+fn add_precedents(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, received: &mut Received) -> Outcome<()> {
+    let mut precedents = Precedents::default();
+    let mut index = 0;
+    for rows in &received.rows {
+        let Some((id, _)) = rows.addresses().next().flatten() else { continue };
+        let conversation = work.stored(id.conversation)?;
+        let Some(side) = conversation.as_ref().and_then(|stored| stored.side(id.role)) else { continue };
+        if index == 0 {
+            let record = work.queue(queue.number)?;
+            let epoch = record.services.get(&side.service).map_or(0, |counters| counters.epoch);
+            let unfinished = side.attempt_counts.of(epoch).unfinished;
+            precedents.attempts_left =
+                (unfinished > 0 && queue.poison_message_handling).then(|| UNFINISHED.saturating_sub(unfinished));
+            precedents.server_failures = rows.retry.as_ref().map_or(0, |retry| retry.server_failures);
+            precedents.outages = record.outages.iter().map(|outage| Rc::clone(&outage.destination)).collect();
+        }
+        for (_, row) in rows.addresses().flatten() {
+            precedents.applied.extend(side.may_be_applied(row).then_some(index));
+            index += 1;
+        }
+    }
+    if let Some(rows) = received.rows.first_mut() {
+        rows.precedents = (precedents != Precedents::default()).then(|| Box::new(precedents));
+    }
     Ok(())
 }
 

@@ -44,10 +44,10 @@ impl ReceiveNext {
             return Ok(Received::default());
         }
         poison::count(work, first, Attempt::Begun)?;
-        for lane in received.consumes.iter().filter(|consume| consume.is_lane) {
+        for side in removal::to_mark(&received.consumes) {
             let mut taken = Taken::default();
-            received.consumes.iter().filter(|of| of.side == lane.side).for_each(|consume| consume.add_to(&mut taken));
-            removal::mark(work, lane.side, &taken, self.reader)?;
+            received.consumes.iter().filter(|of| of.side == side).for_each(|consume| consume.add_to(&mut taken));
+            removal::mark(work, side, &taken, self.reader)?;
         }
         Ok(received)
     }

@@ -172,6 +172,11 @@ impl Candidate {
             }
             (false, _) => {
                 arrival::give_back(work, &mut target, role, row, failed.sequence)?;
+                if let Some(side) = target.side_mut(role)
+                    && failed.may_be_applied
+                {
+                    side.set_may_be_applied((Class::System, side.next_system.saturating_sub(1)));
+                }
                 work.save(target);
             }
         }

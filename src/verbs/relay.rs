@@ -208,6 +208,7 @@ fn dead_letter(work: &mut UnitOfWork<'_>, enqueue: &Enqueue, error: &Thrown, is_
             endpoint: Rc::clone(&work.context.host.name),
             at: work.now,
             was_delayed: true,
+            may_be_applied: false,
         };
         work.changes.notification.failed.push(failed.notification(text(message.id)));
         error_queue::put(work, failed, row(work.now, DEFAULT.into(), message))?;

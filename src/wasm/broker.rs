@@ -144,8 +144,8 @@ impl RawBroker {
         let member = Rc::clone(&self.member);
         promise(async move {
             let extent = if all { Extent::All } else { Extent::Page };
-            let (filter, position) = (read_or_default(&filter, "filter")?, position(&token)?);
-            let page = member.pending(&queue, &filter, position.as_deref(), extent).await?;
+            let ((filter, state), position) = (input::pending_filter(&filter)?, position(&token)?);
+            let page = member.pending_with(&queue, &filter, state, position.as_deref(), extent).await?;
             output::result(None, &QueryResult::Pending(page))
         })
     }
@@ -155,10 +155,10 @@ impl RawBroker {
     pub fn change_pending(&self, queue: String, filter: JsValue, retry: bool) -> Promise {
         let member = Rc::clone(&self.member);
         promise(async move {
-            let filter = read_or_default(&filter, "filter")?;
+            let (filter, state) = input::pending_filter(&filter)?;
             let count = match retry {
-                true => member.retry_now(&queue, &filter).await?,
-                false => member.cancel_pending(&queue, &filter).await?,
+                true => member.retry_now_with(&queue, &filter, state).await?,
+                false => member.cancel_pending_with(&queue, &filter, state).await?,
             };
             write(&count)
         })

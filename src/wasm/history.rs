@@ -59,11 +59,18 @@ pub(super) struct FailureHeaders {
     body: Option<Rc<str>>,
     #[serde(rename = "HttpRetryKey")]
     retry_key: Option<Rc<str>>,
+    #[serde(rename = "HttpAttempted")]
+    attempted: Option<Rc<str>>,
 }
 
 impl FailureHeaders {
     pub(super) fn into_pairs(self) -> Vec<(&'static str, Rc<str>)> {
-        let all = [("HttpStatus", self.status), ("HttpBody", self.body), ("HttpRetryKey", self.retry_key)];
+        let all = [
+            ("HttpStatus", self.status),
+            ("HttpBody", self.body),
+            ("HttpRetryKey", self.retry_key),
+            ("HttpAttempted", self.attempted),
+        ];
         all.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
     }
 }

@@ -7,7 +7,9 @@ use wasm_bindgen::JsValue;
 
 use super::convert::{Opaque, read, read_or_default};
 use crate::base::{Body, Result, Value};
-use crate::model::{Failure, FailureKind, Finally, QueueLimits, Recoverability, RowQuery, Thrown};
+use crate::model::{
+    Failure, FailureKind, Finally, PendingFilter, PendingState, QueueLimits, Recoverability, RowQuery, Thrown,
+};
 use crate::verbs::Verb;
 
 /// A body that the package has packed and measured.
@@ -42,6 +44,15 @@ pub(super) fn selection(filter: &JsValue) -> Result<Selection> {
 
 pub(super) fn row_query(filter: &JsValue) -> Result<RowQuery> {
     Ok(RowQuery { filter: read_or_default(filter, "filter")?, key: selection(filter)?.key })
+}
+
+pub(super) fn pending_filter(filter: &JsValue) -> Result<(PendingFilter, Option<PendingState>)> {
+    #[derive(Default, Deserialize)]
+    struct InState {
+        state: Option<PendingState>,
+    }
+    let InState { state } = read_or_default(filter, "filter")?;
+    Ok((read_or_default(filter, "filter")?, state))
 }
 
 pub(super) fn define(definitions: &JsValue) -> Result<Verb> {

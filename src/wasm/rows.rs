@@ -9,7 +9,7 @@ use super::history::RawHistory;
 use crate::features::views::transmission::TransmissionRow;
 use crate::model::columns::Column;
 use crate::model::record::float;
-use crate::model::{DelayedMessage, FailedAt, PendingMessage, Rows};
+use crate::model::{DelayedMessage, FailedAt, Obstacles, Outage, PendingMessage, Precedents, Rows};
 
 /// Consecutive rows as one object of columns, which is cheaper to pass than one object per row. The package expands it.
 #[derive(Serialize)]
@@ -46,6 +46,8 @@ pub(super) struct Batch<'a> {
     failed: Option<RawFailedAt<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     history: Option<RawHistory<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    precedents: Option<&'a Precedents>,
 }
 
 impl<'a> From<&'a Rows> for Batch<'a> {
@@ -79,6 +81,7 @@ impl<'a> From<&'a Rows> for Batch<'a> {
             queue,
             failed: rows.failed.as_deref().map(RawFailedAt::from),
             history: rows.history().map(RawHistory::from),
+            precedents: rows.precedents(),
         }
     }
 }
@@ -112,6 +115,27 @@ pub(super) struct RawPending<'a> {
     attempts: u64,
     last_error: Option<&'a str>,
     due_at: Option<f64>,
+    running: bool,
+    blocked_by: Option<&'a str>,
+    may_be_applied: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    obstacles: Option<RawObstacles<'a>>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct RawObstacles<'a> {
+    is_off: bool,
+    is_activation_off: bool,
+    paused: Vec<&'a str>,
+    outages: &'a [Outage],
+}
+
+impl<'a> From<&'a Obstacles> for RawObstacles<'a> {
+    fn from(Obstacles { is_off, is_activation_off, pauses, outages }: &'a Obstacles) -> Self {
+        let paused = pauses.iter().map(|pause| &*pause.destination).collect();
+        Self { is_off: *is_off, is_activation_off: *is_activation_off, paused, outages }
+    }
 }
 
 impl<'a> From<&'a PendingMessage> for RawPending<'a> {
@@ -126,6 +150,10 @@ impl<'a> From<&'a PendingMessage> for RawPending<'a> {
             attempts: message.attempts,
             last_error: message.last_error.as_deref(),
             due_at: message.due_at,
+            running: message.is_running(),
+            blocked_by: message.blocked_by(),
+            may_be_applied: message.may_be_applied(),
+            obstacles: message.obstacles().map(RawObstacles::from),
         }
     }
 }

@@ -8,7 +8,7 @@ use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::JsFuture;
 use web_sys::AbortSignal;
 
-use super::convert::write;
+use super::convert::{read, write};
 use super::error::{promise, to_js};
 use super::output::{self, RawRecovered};
 use super::{history, input};
@@ -36,6 +36,35 @@ impl RawTransaction {
     #[wasm_bindgen(getter, js_name = isUnstored)]
     pub fn is_unstored(&self) -> bool {
         self.transaction.is_unstored()
+    }
+
+    /// Whether it still accepts calls.
+    #[wasm_bindgen(getter, js_name = isOpen)]
+    pub fn is_open(&self) -> bool {
+        self.transaction.is_open()
+    }
+
+    /// Makes it a transaction of an activation's reader.
+    #[wasm_bindgen(js_name = forReader)]
+    pub fn for_reader(&self, tolerates_unfinished: bool) {
+        self.transaction.stay_open_when_full();
+        if tolerates_unfinished {
+            self.transaction.tolerate_unfinished();
+        }
+    }
+
+    /// Describes the attempt, before `withdraw` or `recover`.
+    pub fn assess(&self, assessment: &JsValue) -> Result<(), JsValue> {
+        read(assessment, "assessment").map(|read| self.transaction.assess(read)).map_err(|error| to_js(&error))
+    }
+
+    /// Rolls back, and resolves when the end of the attempt is stored.
+    pub fn withdraw(&self) -> Promise {
+        let transaction = Rc::clone(&self.transaction);
+        promise(async move {
+            transaction.withdraw().await;
+            Ok(JsValue::UNDEFINED)
+        })
     }
 
     /// GET CONVERSATION GROUP. Resolves to null if there is none.

@@ -74,6 +74,13 @@ impl RawBroker {
         promise(async move { member.resume_conversations(handles?).await.map(|()| JsValue::UNDEFINED) })
     }
 
+    /// Forgets that a destination of a queue is down.
+    #[wasm_bindgen(js_name = endOutage)]
+    pub fn end_outage(&self, queue: String, destination: String) -> Promise {
+        let member = Rc::clone(&self.member);
+        promise(async move { member.end_outage(&queue, &destination).await.map(|()| JsValue::UNDEFINED) })
+    }
+
     /// Ends the waits of messages that could not be transmitted, and wakes this context's routes.
     #[wasm_bindgen(js_name = resumeTransmission)]
     pub fn resume_transmission(&self) -> Promise {

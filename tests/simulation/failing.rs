@@ -46,10 +46,11 @@ impl Recovering {
     fn next(&self, retry: &mut Retry) -> (Next, Option<f64>) {
         if let FailureKind::Later(after) = self.kind {
             retry.postponed += 1;
-            let doubled = [1.0, 2.0, 4.0, 8.0, 16.0, 32.0].get(retry.postponed as usize - 1).copied().unwrap_or(60.0);
+            retry.backoffs += usize::from(after.is_none());
+            let doubled = [0.0, 1.0, 2.0, 4.0, 8.0, 16.0, 32.0].get(retry.backoffs).copied().unwrap_or(60.0);
             return (Next::Delayed, Some(after.unwrap_or(1_000.0 * doubled)));
         }
-        retry.postponed = 0;
+        (retry.postponed, retry.backoffs) = (0, 0);
         retry.attempts += 1;
         let (attempts, round) = (retry.attempts, self.policy.immediate_retries + 1);
         let is_last = self.kind == FailureKind::Unrecoverable || attempts >= round * (self.policy.delayed_retries + 1);
@@ -102,8 +103,15 @@ impl Model {
         let gone = |_| Differs(format!("{end:?} is gone"));
         let side = self.world.side(&end).map_err(gone)?;
         let known = side.retry.take().filter(|retry| retry.row == row);
-        let fresh =
-            Retry { row: row.clone(), attempts: 0, postponed: 0, until: None, held_since: None, error: String::new() };
+        let fresh = Retry {
+            row: row.clone(),
+            attempts: 0,
+            postponed: 0,
+            backoffs: 0,
+            until: None,
+            held_since: None,
+            error: String::new(),
+        };
         let mut retry = known.unwrap_or(fresh);
         retry.error.clone_from(&failed.error);
         let (mut next, mut wait) = failed.next(&mut retry);

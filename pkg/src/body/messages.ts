@@ -113,7 +113,7 @@ export function expandFailed(batches: readonly Batch[]): FailedMessage[] | Promi
   });
 }
 
-export function pendingMessage({ packing, ...raw }: RawPending): PendingMessage {
+export function pendingMessage({ packing, obstacles: _, ...raw }: RawPending): PendingMessage {
   return { ...raw, body: unpack(raw.body, packing), headers: { ...raw.headers }, dueAt: dateOrNull(raw.dueAt) };
 }
 

@@ -1,74 +1,100 @@
-// One call of a handler or a transport: gives it the stored history, and turns what it says into back-offs and a report to store.
-import type { AttemptHook, AttemptResult, Hold, Past } from "../util/attempt-hook.js";
+// One call of a handler or a transport: gives it the stored history, and turns its results into back-offs and a report to store.
+import type { AttemptContext, AttemptResult, Evidence, Past, Retry } from "../util/attempts.js";
 import type { Backoff, Backoffs } from "./backoff.js";
-import type { RawHistory, RawReport } from "../wasm/raw.js";
+import { outageText, pauseText } from "./wait-reasons.js";
+import type { RawAssessment, RawHistory, RawPrecedents, RawReport } from "../wasm/raw.js";
 
-export class Attempt implements AttemptHook {
+/** What is known before the call. */
+export interface Earlier {
+  readonly history?: RawHistory | undefined;
+  readonly precedents?: RawPrecedents | undefined;
+  /** Results that stand although they were not stored, by message id. */
+  readonly results?: ReadonlyMap<string, AttemptResult>;
+}
+
+export class Attempt implements AttemptContext {
   /** By message id, in the order of sending. */
   readonly results: Map<string, AttemptResult> = new Map();
   /** When the time that `extend` asked for is over, by `performance.now()`. */
   deadline = 0;
   readonly #backoffs: Backoffs;
-  readonly #messages: readonly { messageId: string }[];
-  readonly #history: RawHistory | undefined;
+  readonly #ids: readonly string[];
+  readonly #earlier: Earlier;
+  /** Each call of `run` or `recall`, by the index of its message. A request that is under way may take effect. */
+  readonly #effects: { readonly index: number; effect: Evidence["effect"] }[] = [];
   /** The destinations that were down when it began, or that it probes. Only for these does its failure lengthen the wait. */
   readonly #probed: Backoff[];
   #isOver = false;
 
-  constructor(backoffs: Backoffs, messages: readonly { messageId: string }[], history: RawHistory | undefined) {
+  constructor(backoffs: Backoffs, messages: readonly { messageId: string }[], earlier: Earlier) {
     this.#backoffs = backoffs;
-    this.#messages = messages;
-    this.#history = history;
+    this.#ids = messages.map(({ messageId }) => messageId);
+    this.#earlier = earlier;
     this.#probed = [...backoffs.all.values()].filter(({ isDown }) => isDown);
-    for (const [destination, , until] of history?.pauses ?? []) backoffs.pause(destination, until);
+    for (const [destination, , until] of earlier.history?.pauses ?? []) backoffs.pause(destination, until);
   }
 
-  now(): number { return this.#backoffs.now(); }
+  /** The destinations that were stored as down when it began. */
+  get outages(): readonly string[] { return this.#earlier.precedents?.outages ?? []; }
 
-  past(messageId: string): Past {
-    const index = this.#indexOf(messageId);
-    return { isRepeated: index < (this.#history?.sent ?? 0), refusedSince: index === 0 ? this.#history?.refusedSince ?? undefined : undefined };
-  }
+  now(): number { return this.#backoffs.clock.now(); }
 
-  hold(destination: string): Hold | undefined {
-    const backoff = this.#backoffs.of(destination);
-    const now = this.now();
-    const pause = backoff.pauseLeft(now);
-    if (pause > 0) return { pause };
-    if (!backoff.isDown || backoff.prober === this) return undefined;
-    if (backoff.prober !== undefined || backoff.probeIn(now) > 0 || this.#isOver) return { pause: undefined };
-    backoff.prober = this;
-    this.#probed.push(backoff);
-    return undefined;
-  }
-
-  finish(messageId: string, result: AttemptResult): void {
-    if (this.#isOver) return;
-    const { destination, health, pause } = result;
+  async run<T>(messageId: string, destination: string, send: (past: Past) => AttemptResult<T> | Promise<AttemptResult<T>>): Promise<AttemptResult<T>> {
+    this.#backoffs.hasRequests = true;
+    const past = this.#past(messageId);
+    const noted = this.#note(messageId, "possible");
+    const result = this.withhold(destination) ?? await send(past);
+    if (this.#isOver) return result;
+    noted.effect = result.effect;
     this.results.set(messageId, result);
-    if (pause !== undefined) this.#backoffs.pause(destination, this.now() + pause);
-    if (health === "up") this.#backoffs.succeed(destination, messageId);
-    if (health === "down") this.fail(destination, messageId);
+    const retry = result.kind === "retry" ? result : undefined;
+    if (retry?.pause !== undefined) this.#backoffs.pause(destination, retry.pause.until);
+    if (result.health === "up") this.#backoffs.succeed(destination, messageId);
+    if (result.health === "down") this.fail(destination, messageId, retry?.isDeferral === true);
+    return result;
+  }
+
+  recall(messageId: string): AttemptResult | undefined {
+    const result = this.#earlier.results?.get(messageId);
+    if (result === undefined) return undefined;
+    this.#note(messageId, result.effect);
+    this.results.set(messageId, result);
+    return result;
   }
 
   extend(ms: number): void {
     this.deadline = Math.max(this.deadline, performance.now() + ms);
   }
 
-  /** Counts a failure against a destination. */
-  fail(destination: string, messageId: string): void {
-    this.#backoffs.fail(destination, messageId, this.#probed.includes(this.#backoffs.of(destination)));
+  /** Why a destination must not be contacted now, if so. If it is down and a probe is due, this attempt becomes the probe. */
+  withhold(destination: string): Retry | undefined {
+    const backoff = this.#backoffs.of(destination);
+    const withheld = { kind: "retry", effect: "unsent", health: "unknown", isDeferral: true } as const;
+    const after = backoff.pauseLeft;
+    if (after > 0) return { ...withheld, after, isFirm: true, reason: pauseText(destination) };
+    if (!backoff.isDown || backoff.prober === this) return undefined;
+    if (backoff.prober !== undefined || backoff.probeIn > 0 || this.#isOver) return { ...withheld, reason: outageText(destination) };
+    backoff.prober = this;
+    this.#probed.push(backoff);
+    return undefined;
   }
 
-  /** What is stored with a failure. Empty if the handler or transport has said nothing. */
-  report(): RawReport {
-    let report: RawReport = {};
-    let sent = this.#history?.sent ?? 0;
-    for (const [messageId, { destination, isRepeated, refusedSince, isFirm, pause, headers }] of this.results) {
-      if (isRepeated) sent = Math.max(sent, this.#indexOf(messageId) + 1);
-      report = { sent, refusedSince, isFirm, headers, ...(pause !== undefined && { destination, pausedUntil: this.now() + pause }) };
-    }
-    return report;
+  /** Counts a failure against a destination. */
+  fail(destination: string, messageId: string, isDeferral: boolean): void {
+    this.#backoffs.fail(destination, messageId, { isDeferral, isProbe: this.#probed.includes(this.#backoffs.of(destination)) });
+  }
+
+  /** What is stored with a failure. Empty if the handler or transport is not that of the HTTP entry. */
+  report(): RawReport & RawAssessment {
+    if (this.#effects.length === 0) return {};
+    const upToLast = (...effects: Evidence["effect"][]): number =>
+      this.#effects.reduce((count, { index, effect }) => (effects.includes(effect) ? Math.max(count, index + 1) : count), 0);
+    const counts = { sent: Math.max(this.#earlier.history?.sent ?? 0, upToLast("refused", "possible")), applied: upToLast("possible") };
+    const [messageId = "", last] = [...this.results].at(-1) ?? [];
+    if (last?.kind !== "retry") return { ...counts, headers: last?.kind === "fail" ? last.headers : undefined };
+    const { isFirm, pause, isDeferral = false, isServerFailure = false } = last;
+    const refusedSince = last.effect === "unsent" ? this.#past(messageId).refusedSince : last.refusedSince;
+    return { ...counts, refusedSince, isFirm, isDeferral, isServerFailure, ...(pause && { destination: pause.destination, pausedUntil: pause.until }) };
   }
 
   /** Lets another attempt probe. A handler that was given up on may still be running, and is ignored from here on. */
@@ -77,7 +103,25 @@ export class Attempt implements AttemptHook {
     for (const backoff of this.#probed) if (backoff.prober === this) backoff.prober = undefined;
   }
 
+  #past(messageId: string): Past {
+    const { history, precedents } = this.#earlier;
+    const index = this.#indexOf(messageId);
+    const mayBeApplied = precedents?.applied.includes(index) || this.#effects.some((own) => own.index === index && own.effect === "possible");
+    return {
+      isRepeated: mayBeApplied || index < (history?.sent ?? 0),
+      mayBeApplied,
+      refusedSince: index === 0 ? history?.refusedSince ?? undefined : undefined,
+      serverFailures: index === 0 ? precedents?.serverFailures ?? 0 : 0,
+    };
+  }
+
+  #note(messageId: string, effect: Evidence["effect"]): { effect: Evidence["effect"] } {
+    const noted = { index: this.#indexOf(messageId), effect };
+    this.#effects.push(noted);
+    return noted;
+  }
+
   #indexOf(messageId: string): number {
-    return Math.max(0, this.#messages.findIndex((message) => message.messageId === messageId));
+    return Math.max(0, this.#ids.indexOf(messageId));
   }
 }

@@ -1,83 +1,116 @@
 // The back-off of a whole backlog: a circuit breaker per destination, in the memory of one activation or route.
 import { safely } from "../util/errors.js";
-
-/** The destination of a handler that names none: all of its messages. */
-export const EVERYWHERE = "";
+import { monotonic } from "../util/waiting.js";
+import type { Core } from "./core.js";
 
 /** So many different messages must fail in a row before a destination counts as down. Fewer may be at fault themselves. */
 const THRESHOLD = 5;
 /** The wait after the first failed probe, in milliseconds. It doubles up to the longest. */
 const FIRST_WAIT = 2_000;
 export const LONGEST_WAIT = 60_000;
+/** A new message may probe ahead of the back-off, at most once in so many milliseconds. */
+const EARLY_PROBES = 10_000;
 const MOST_SUSPECTS = 10_000;
 
 /** The random fraction by which a wait is shortened, so that devices that failed together do not retry together. */
 export const jitter = (): number => Math.random() * 0.3;
 
+/** The broker's clock, for the instants that are stored, and one that is never set back, for waits in memory. */
+interface Clock { now(): number; monotonic(): number }
+
+/** `isDeferral`: a callback has thrown, and no request has failed. */
+interface Cause { readonly isProbe: boolean; readonly isDeferral: boolean }
+
 /** The state of one destination. */
 export class Backoff {
-  /** When the next probe may begin; undefined while the destination is up. */
-  nextProbe: number | undefined;
   /** Probes that have failed since it went down. */
   probes = 0;
   /** The attempt that probes it now. */
   prober: object | undefined;
+  /** The conversations that were postponed since the last success. */
+  readonly postponed: Set<string> = new Set();
+  readonly #clock: Clock;
+  /** When the next probe may begin; undefined while the destination is up. */
+  #nextProbe: number | undefined;
+  #nextEarlyProbe = -Infinity;
+  /** A copy of the stored pause, and so by the broker's clock. */
   #pause = { since: 0, until: 0 };
   /** The messages that have failed since the last success, and how often in all. */
   readonly #failed = new Set<string>();
   #failures = 0;
+  /** Not all of those failures were deferrals. */
+  #hasFailedRequest = false;
   /** Messages that failed while others succeeded. Their failures say nothing about the destination. */
   readonly #suspects = new Set<string>();
 
-  get isDown(): boolean { return this.nextProbe !== undefined; }
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  get isDown(): boolean { return this.#nextProbe !== undefined; }
 
   /** Whether messages have failed since the last success. */
   get isFailing(): boolean { return this.#failures > 0; }
 
   /** What is left of the pause that the server asked for. A pause that began in the future is over: the clock was set back. */
-  pauseLeft(now: number): number {
-    return this.#pause.since > now + 1_000 ? 0 : Math.max(0, this.#pause.until - now);
+  get pauseLeft(): number {
+    const now = this.#clock.now();
+    if (this.#pause.since > now + 1_000 || this.#pause.until <= now) this.endPause();
+    return Math.max(0, this.#pause.until - now);
   }
 
   /** How long until the next probe, or 0. */
-  probeIn(now: number): number {
-    const left = (this.nextProbe ?? now) - now;
-    return left > LONGEST_WAIT ? 0 : Math.max(0, left);
+  get probeIn(): number { return Math.max(0, (this.#nextProbe ?? 0) - this.#clock.monotonic()); }
+
+  /** How long until a new message may probe, or 0. */
+  get earlyProbeIn(): number { return Math.max(0, this.#nextEarlyProbe - this.#clock.monotonic()); }
+
+  probeEarly(): void {
+    this.#nextEarlyProbe = this.#clock.monotonic() + EARLY_PROBES;
+    if (this.isDown) this.#nextProbe = 0;
   }
 
-  pause(now: number, until: number): void {
-    if (until - now > this.pauseLeft(now)) this.#pause = { since: now, until };
+  pause(until: number): void {
+    const since = this.#clock.now();
+    if (until - since > this.pauseLeft) this.#pause = { since, until };
   }
 
   endPause(): void { this.#pause = { since: 0, until: 0 }; }
 
-  fail(messageId: string, isProbe: boolean, now: number): void {
+  fail(messageId: string, { isProbe, isDeferral }: Cause): void {
+    if (!isDeferral && !this.#hasFailedRequest) {
+      // The back-off of failed requests does not inherit the waits that callbacks have asked for.
+      this.reset();
+      this.#hasFailedRequest = true;
+    }
     if (this.isDown && isProbe) {
-      this.nextProbe = now + Math.round(Math.min(FIRST_WAIT * 2 ** this.probes, LONGEST_WAIT) * (1 - jitter()));
+      this.#nextProbe = this.#clock.monotonic() + Math.round(Math.min(FIRST_WAIT * 2 ** this.probes, LONGEST_WAIT) * (1 - jitter()));
       this.probes += 1;
     }
     if (this.#suspects.has(messageId)) return;
     this.#failed.add(messageId);
     this.#failures += 1;
-    if (this.#failed.size >= THRESHOLD) this.nextProbe ??= now;
+    if (this.#failed.size >= THRESHOLD) this.#nextProbe ??= 0;
   }
 
-  /** Returns whether this ends an outage that was long enough to leave messages with long waits. */
-  succeed(messageId: string): boolean {
-    const wasOutage = this.#failures >= THRESHOLD;
+  /** If this ends an outage that was long enough to leave messages with long waits, returns their conversations. */
+  succeed(messageId: string): string[] | undefined {
+    const waiting = Math.max(this.#failures, this.postponed.size) >= THRESHOLD ? [...this.postponed] : undefined;
     if (this.#suspects.size > MOST_SUSPECTS) this.#suspects.clear();
     for (const id of this.#failed) this.#suspects.add(id);
     this.#suspects.delete(messageId);
+    this.postponed.clear();
     this.reset();
-    return wasOutage;
+    return waiting;
   }
 
   /** The destination counts as up again. A pause goes on. */
   reset(): void {
-    this.nextProbe = undefined;
+    this.#nextProbe = undefined;
     this.prober = undefined;
     this.probes = 0;
     this.#failures = 0;
+    this.#hasFailedRequest = false;
     this.#failed.clear();
   }
 }
@@ -96,12 +129,10 @@ export function resumeEverywhere(instanceId: string, queue: string | null = null
 
 /** What the back-offs need from their activation or route. */
 export interface BackoffOwner {
-  readonly instanceId: string;
   /** The activation's queue. A route has none. */
   readonly queue?: string;
-  now(): number;
-  /** A destination answers again after an outage. */
-  recovered(destination: string): void;
+  /** A destination answers again after an outage, during which these conversations were postponed. */
+  recovered(handles: string[]): void;
   /** Every destination counts as up again. */
   resumed(): void;
 }
@@ -109,38 +140,43 @@ export interface BackoffOwner {
 /** The destinations of one activation or route. */
 export class Backoffs {
   readonly all: Map<string, Backoff> = new Map();
+  readonly clock: Clock;
+  /** The handler sends requests. Pauses mean nothing to any other. */
+  hasRequests = false;
+  readonly #instanceId: string;
   readonly #owner: BackoffOwner;
   /** Open from the first outage or pause on. */
   #channel: BroadcastChannel | undefined;
   #isClosed = false;
 
-  constructor(owner: BackoffOwner) {
+  constructor(core: Core, owner: BackoffOwner) {
+    const now = (): number => safely(() => core.raw.now()) ?? Date.now();
+    this.clock = { now, monotonic: monotonic(now, core.hasOwnClock ? () => 0 : () => performance.now()) };
+    this.#instanceId = core.raw.instanceId;
     this.#owner = owner;
   }
 
-  now(): number { return this.#owner.now(); }
-
   of(destination: string): Backoff {
-    const backoff = this.all.get(destination) ?? new Backoff();
+    const backoff = this.all.get(destination) ?? new Backoff(this.clock);
     this.all.set(destination, backoff);
     return backoff;
   }
 
-  fail(destination: string, messageId: string, isProbe: boolean): void {
+  fail(destination: string, messageId: string, cause: Cause): void {
     const backoff = this.of(destination);
-    backoff.fail(messageId, isProbe, this.now());
+    backoff.fail(messageId, cause);
     if (backoff.isDown) this.#listen();
   }
 
   /** A server has asked for a pause. */
   pause(destination: string, until: number): void {
-    this.of(destination).pause(this.now(), until);
+    this.of(destination).pause(until);
     if (this.#owner.queue !== undefined) this.#listen();
   }
 
   #listen(): void {
     if (this.#channel !== undefined || this.#isClosed) return;
-    this.#channel = channelOf(this.#owner.instanceId);
+    this.#channel = channelOf(this.#instanceId);
     safely(() => this.#channel?.addEventListener("message", ({ data }) => {
       if (data === null) this.resume();
       else if (data === this.#owner.queue) this.retryNow();
@@ -148,7 +184,8 @@ export class Backoffs {
   }
 
   succeed(destination: string, messageId: string): void {
-    if (this.all.get(destination)?.succeed(messageId)) this.#owner.recovered(destination);
+    const waiting = this.all.get(destination)?.succeed(messageId);
+    if (waiting !== undefined) this.#owner.recovered(waiting);
   }
 
   resume(): void {

@@ -1,5 +1,7 @@
 import type { Codec } from "../body/codec.js";
 import { BrokerError, fromRaw } from "../util/errors.js";
+import type { AttemptResult } from "../util/attempts.js";
+import type { Hints } from "./hints.js";
 import type { Line } from "./line.js";
 import type { CloseReason, RawBroker } from "../wasm/raw.js";
 import { terminated } from "../wasm/trap.js";
@@ -19,6 +21,9 @@ export interface Core {
   readonly incoming: Line;
   /** The validators that this context was given while the database is open in it, by message type, and of queues (`bodyKey`). */
   readonly validators: Map<string, StandardSchemaV1>;
+  readonly hints: Hints;
+  /** By message id, the results of requests that could not be stored. The next attempt stores them instead of sending again. */
+  readonly unstored: Map<string, AttemptResult>;
   /** Whether the store takes Blobs; undefined until a body has one. */
   storesBlobs: boolean | undefined;
   /** Readers that its activations have started. */

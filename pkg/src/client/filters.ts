@@ -4,6 +4,7 @@ import type { RawArchiveFilter, RawDelayedFilter, RawEndpointFilter, RawFailedFi
 import { conversationHandle } from "./refs.js";
 
 const STATES = ["SO", "SI", "CO", "DI", "DO", "ER", "CD"] as const;
+const PENDING_STATES = ["ready", "delayed", "retrying", "failed"] as const;
 
 function statuses(value: unknown, argument: string): number[] {
   const list: unknown[] = Array.isArray(value) ? items(value, argument) : [value];
@@ -49,7 +50,7 @@ export function failedFilter(value: unknown): RawFailedFilter {
 }
 
 export function pendingFilter(value: unknown): RawPendingFilter {
-  return options(value, "filter", { key: keyText, messageId: text });
+  return options(value, "filter", { key: keyText, messageId: text, state: (state, argument) => oneOf(state, argument, PENDING_STATES) });
 }
 
 /** For calls that change messages: a variable without a value is a mistake, and must not select them all. */
@@ -60,11 +61,11 @@ function refuseUnset<F extends object>(filter: F, value: unknown, names: readonl
 }
 
 export function retryFilter(value: unknown): RawPendingFilter {
-  return refuseUnset(pendingFilter(value), value, ["key", "messageId"]);
+  return refuseUnset(pendingFilter(value), value, ["key", "messageId", "state"]);
 }
 
 export function cancelFilter(value: unknown): RawPendingFilter {
-  if (value === undefined || value === null) throw invalid("filter", "is missing: pass { key }, { messageId }, or {} to cancel every message");
+  if (value === undefined || value === null) throw invalid("filter", "is missing: pass { key }, { messageId }, { state }, or {} to cancel every message");
   return retryFilter(value);
 }
 

@@ -1,4 +1,4 @@
-import { ATTEMPT, type AttemptHook } from "../util/attempt-hook.js";
+import { ATTEMPT, type AttemptContext } from "../util/attempts.js";
 import { refuseClone } from "./conversation.js";
 import { DelayedCalls } from "./delayed.js";
 import type { Transaction, Views } from "../types/broker.js";
@@ -15,10 +15,10 @@ export class TransactionFacade implements Transaction {
   readonly #verbs: VerbCalls;
   readonly #views: ViewCalls;
   readonly #conversations: ViewCalls;
-  readonly #attempt: () => AttemptHook | undefined;
+  readonly #attempt: () => AttemptContext | undefined;
 
   /** `conversations`: the views of the conversations that are looked up here, which outlive the transaction. */
-  constructor(signal: AbortSignal, verbs: VerbCalls, views: ViewCalls, conversations: ViewCalls, attempt: () => AttemptHook | undefined) {
+  constructor(signal: AbortSignal, verbs: VerbCalls, views: ViewCalls, conversations: ViewCalls, attempt: () => AttemptContext | undefined) {
     this.#attempt = attempt;
     this.signal = signal;
     this.#verbs = verbs;
@@ -56,7 +56,7 @@ export class TransactionFacade implements Transaction {
   archive(filter?: Parameters<Views["archive"]>[0]): ReturnType<Views["archive"]> { return this.#views.archive(filter); }
 
   /** For `replay`. */
-  get [ATTEMPT](): AttemptHook | undefined { return this.#attempt(); }
+  get [ATTEMPT](): AttemptContext | undefined { return this.#attempt(); }
 
   get [Symbol.toStringTag](): string { return "Transaction"; }
 }

@@ -1,11 +1,11 @@
 import { unlisten } from "../util/abort.js";
-import type { Attempt } from "./attempt.js";
+import type { Attempt, Earlier } from "./attempt.js";
 import { abortSignal, describe, options } from "../util/check.js";
 import { allDecoded } from "./codec-receive.js";
 import { openRaw, reasonOf, rethrowOf, type Core } from "./core.js";
 import { BrokerError, fromRaw, invalid, isBrokerError, reading, safely } from "../util/errors.js";
 import { Line } from "./line.js";
-import type { RawFailure, RawHistory, RawRecoverability, RawRecovered, RawTransaction, RawVerbs } from "../wasm/raw.js";
+import type { RawAssessment, RawFailure, RawRecoverability, RawRecovered, RawTransaction, RawVerbs } from "../wasm/raw.js";
 import { release } from "../wasm/release.js";
 import { TransactionFacade } from "./transaction-facade.js";
 import type { Transaction } from "../types/broker.js";
@@ -18,7 +18,7 @@ export class UnitOfWork {
   /** Rejects when the work is stopped from outside: an abort, `close`, a lost lock. */
   readonly stopped: Promise<never>;
   /** In an activation: what is stored about earlier attempts at its messages, and the present one. */
-  history: RawHistory | undefined;
+  earlier: Earlier = {};
   attempt: Attempt | undefined;
   readonly #core: Core;
   readonly #raw: RawTransaction;
@@ -73,6 +73,9 @@ export class UnitOfWork {
   /** Whether its commit failed by the storage. */
   get isUnstored(): boolean { return this.#raw.isUnstored; }
 
+  /** A reader's transaction stays open if the storage is too full for its `commit` or `recover`. */
+  get isOpen(): boolean { return safely(() => this.#raw.isOpen) === true; }
+
   #openRaw(): RawTransaction {
     if (this.#state === "open") return this.#raw;
     throw this.#closed ?? new BrokerError("TransactionClosed", `This transaction is over (${this.#state}): its verbs work only until its work settles. Begin another with broker.transaction.`,
@@ -115,10 +118,19 @@ export class UnitOfWork {
   }
 
   /** Rolls back, if that has not happened yet, because the handler of what was received has failed. Gives what comes next; null: it is lost or unstored, and not counted. */
-  async recover(failure: RawFailure, policy: RawRecoverability, reason: unknown): Promise<RawRecovered | null> {
+  async recover(failure: RawFailure & RawAssessment, policy: RawRecoverability, reason: unknown): Promise<RawRecovered | null> {
     this.#state = "rolled back";
     this.#controller.abort(reason);
+    this.#raw.assess(failure);
     return this.#raw.recover(failure, policy).catch(rethrowOf(this.#core));
+  }
+
+  /** Rolls back without counting a failure, and stores what the attempt may have applied. */
+  async withdraw(assessment: RawAssessment, reason: unknown): Promise<void> {
+    this.#state = "rolled back";
+    this.#controller.abort(reason);
+    this.#raw.assess(assessment);
+    await this.#raw.withdraw();
   }
 
   /** Rolls back before a handler has got the messages. */
@@ -140,9 +152,9 @@ export class UnitOfWork {
       await committing;
       this.#state = "committed";
     } catch (error) {
-      this.#state = "rolled back";
+      this.#state = this.isOpen ? "open" : "rolled back";
       const failure = reasonOf(this.#core, error);
-      this.#controller.abort(failure);
+      if (this.#state !== "open") this.#controller.abort(failure);
       throw failure;
     }
   }

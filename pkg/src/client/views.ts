@@ -8,6 +8,8 @@ import { brokerStats, dateOrNull, delayedMessage, endpoint, expand, expandArchiv
 import type { Batch, Page, RawBroker, RawDelayed, RawFailedFilter, RawPending, RawTransmissionRow } from "../wasm/raw.js";
 import { conversationHandle } from "./refs.js";
 import { RowPages } from "./rows.js";
+import { waitReason } from "./wait-reasons.js";
+import { wasAttempted } from "../util/attempts.js";
 import type { Views } from "../types/broker.js";
 import type { DelayedMessage } from "../types/delayed.js";
 import type { BrokerStats, ConversationEndpoint, ConversationGroup, FailedMessage, Message, QueueInfo, Rows } from "../types/messages.js";
@@ -42,7 +44,7 @@ export class ViewCalls implements Omit<Views, "delayed"> {
 
   pending(queue: string, filter?: unknown): Rows<PendingMessage<any>> {
     return this.#rows(() => [text(queue, "queue"), pendingFilter(filter)] as const, (raw, [name, given], token, all) => raw.pending(name, given, token, all),
-      async (rows) => (await this.#decodedPending(rows)).map(pendingMessage));
+      async (rows) => (await this.#decodedPending(rows)).map((row) => this.#explained(queue, row)));
   }
 
   archive(filter?: unknown): ReturnType<Views["archive"]> {
@@ -109,6 +111,14 @@ export class ViewCalls implements Omit<Views, "delayed"> {
   #decoded<R extends RawDelayed | RawTransmissionRow>(rows: R[]): R[] | Promise<R[]> {
     const { codec } = this.#core;
     return codec === undefined ? rows : Promise.all(rows.map((row) => codec.row(row)));
+  }
+
+  #explained(queue: string, row: RawPending): PendingMessage {
+    const message = pendingMessage(row);
+    const { hints } = this.#core;
+    message.lastError = waitReason(message, row.obstacles, hints.stallOf(queue, message));
+    message.mayBeApplied ||= wasAttempted(message.headers) || hints.isUnstored(message.messageId);
+    return message;
   }
 
   /** A failed message with a damaged body is shown as it is stored, so that it can be found and cancelled. */

@@ -1,44 +1,42 @@
-// Activation: starts readers while there is work, up to `maxReaders`. readers.ts has what each of them does.
+// Activation: starts readers while there is work, up to `maxReaders`. pool-state.ts has its states, and readers.ts what each reader does.
 import { unlisten } from "../util/abort.js";
 import { activationSettings, type Settings } from "./activation-settings.js";
-import { ONE_AT_A_TIME } from "../util/attempt-hook.js";
 import { Backlog } from "./backlog.js";
 import { bindMembers } from "../util/bind.js";
 import { text } from "../util/check.js";
 import { asyncDispose } from "../util/dispose.js";
-import { openRaw, reasonOf, rethrowOf, type Core } from "../client/core.js";
+import { closedError, openRaw, reasonOf, rethrowOf, type Core } from "../client/core.js";
 import { isBrokerError, isLoss, reading } from "../util/errors.js";
 import { fireCritical } from "../client/events.js";
 import type { Source } from "../client/failure-events.js";
 import { doneOf } from "../util/unheard.js";
+import { sleep } from "../util/waiting.js";
 import { thrown, workOf, type Work } from "./handlers.js";
-import { Readers, type Taken } from "./readers.js";
+import { INITIAL, transition, type PoolEvent } from "./pool-state.js";
+import { Readers } from "./readers.js";
 import type { UnitOfWork } from "../client/transaction.js";
+import type { Notice } from "../wasm/raw.js";
 import type { Activation, ActivationOptions } from "../types/activation.js";
 import type { Views } from "../types/broker.js";
 import type { Message } from "../types/messages.js";
 
-/** A queue that is off is looked at this often by itself, and trouble with the storage is waited for at most so long, in milliseconds. */
-const SLOW = 15_000;
+/** A queue that is off is checked this often, because a notification can be lost. All times are in milliseconds. */
+const RECHECK = 15_000;
 const FIRST_PAUSE = 1_000;
 const LONGEST_PAUSE = 60_000;
-/** While the readers stay in their groups and no other group is free, the pool looks for one this often, in milliseconds. */
 const DEFERRAL = 250;
 
-const QUEUE_EVENTS = ["changed", "message-enqueued"];
-
-/** What an activation needs of its broker. */
+/** What an activation needs from its broker. */
 export interface Owner {
   readonly core: Core;
-  /** Transactions that are open: `close` ends them. */
+  /** The open transactions, which `close` ends. */
   readonly open: Set<UnitOfWork>;
-  /** Where events come from and go to. */
   readonly events: Source & Pick<Views, "select">;
-  /** Activations that run. */
+  /** The running activations. */
   readonly activations: Set<ReaderPool>;
 }
 
-/** How a drained queue was left. */
+/** The result of `drain`. */
 export interface Drained { handled: number; failed: number; remaining: number }
 
 /** The readers of one `activate` or `drain`. */
@@ -50,74 +48,54 @@ export class ReaderPool implements Activation {
   readonly #finished: Promise<void>;
   readonly #owner: Owner;
   readonly #readers: Readers;
-  readonly #settings: Settings;
-  /** Ends when there is nothing more, instead of waiting for it. */
+  readonly #maxReaders: number;
   readonly #isDrain: boolean;
-  readonly #idlers: (() => void)[] = [];
-  #running = 0;
-  /** How many batches readers have finished: what a look found held meanwhile may be free. */
-  #ended = 0;
-  /** The last look has found nothing so far, and nothing was enqueued or released here since it began. */
-  #isExhausted = false;
-  /** The next look waits, because one after each commit would double the storage transactions. */
-  #isDeferred = false;
-  #stopping = false;
-  #failures = 0;
-  /** Epoch milliseconds: the storage is left alone until then. */
-  #troubledUntil = 0;
-  /** Ends the present wait: for a message, a reader's end, a queue that is off. */
-  #wake: () => void = () => {};
+  /** The calls of `idle` that have not resolved, oldest first. */
+  readonly #idlers: ((result?: Promise<void>) => void)[] = [];
+  readonly #stopping = new AbortController();
+  #state = INITIAL;
+  /** Aborts when the state that the present step has read is outdated. It stays aborted, so a wait that begins later can't miss it. */
+  #wake = new AbortController();
 
   constructor(owner: Owner, queue: string, work: Work, settings: Settings, isDrain: boolean) {
     this.queue = queue;
     this.#owner = owner;
-    this.#settings = settings;
+    this.#maxReaders = settings.maxReaders;
     this.#isDrain = isDrain;
-    this.backlog = new Backlog(owner.core, queue, owner.events, () => this.#wake());
+    this.backlog = new Backlog(owner.core, queue, owner.events, () => this.#dispatch({ type: "recheck" }));
     this.#readers = new Readers({
       core: owner.core, open: owner.open, queue, backlog: this.backlog, work, settings, isDrain,
-      isStopping: () => this.#stopping,
-      isPaused: () => this.#troubledUntil > Date.now(),
-      trouble: (error) => this.#trouble(error),
-      backOff: () => this.#backOff(),
-      succeeded: () => { this.#failures = 0; },
-      wentOn: (hasKeptGroup) => this.#wentOn(hasKeptGroup),
+      stopping: this.#stopping.signal,
+      isPaused: () => this.#state.phase === "paused",
+      dispatch: (event) => this.#dispatch(event),
+      warn: (error) => this.#warn(error),
     });
-    const notify = (event: Event): void => {
-      const { detail } = event as CustomEvent<{ queue?: string; queues?: readonly string[] } | undefined>;
-      if (detail?.queue !== queue && !detail?.queues?.includes?.(queue)) return;
-      const isEnqueued = event.type === "message-enqueued";
-      this.backlog.notify(isEnqueued);
-      if (isEnqueued) this.#endDeferral();
-      if (this.backlog.isRestricted && this.backlog.hasNews) this.#wake();
-    };
-    for (const type of QUEUE_EVENTS) owner.events.addEventListener(type, notify);
     owner.activations.add(this);
-    const stop = (): void => this.#stop();
+    const stop = (): void => this.#dispatch({ type: "stop" });
     settings.signal?.addEventListener("abort", stop, { once: true });
-    if (settings.signal?.aborted) this.#stopping = true;
+    if (settings.signal?.aborted) stop();
     this.#finished = this.#run().finally(() => {
       unlisten(settings.signal, stop);
-      for (const type of QUEUE_EVENTS) owner.events.removeEventListener(type, notify);
-      this.backlog.close();
       owner.activations.delete(this);
+      for (const resolve of this.#idlers.splice(0)) resolve(this.#finished);
     });
     this.done = doneOf(this.#finished, `The activation of the queue "${queue}"`);
     bindMembers(this);
   }
 
-  get readers(): number { return this.#running; }
+  get readers(): number { return this.#state.readers; }
 
   idle(): Promise<void> {
-    return new Promise((resolve, reject) => {
+    return new Promise((resolve) => {
+      if (this.#state.phase === "stopping") return resolve(this.#finished);
       this.#idlers.push(resolve);
-      this.#finished.then(resolve, reject);
-      this.#wake();
+      // A look that is under way still answers the earlier calls, and another one follows it.
+      if (this.#state.phase !== "looking") this.#dispatch({ type: "recheck" });
     });
   }
 
   async stop(): Promise<void> {
-    this.#stop();
+    this.#dispatch({ type: "stop" });
     await this.#finished.catch(() => {});
   }
 
@@ -130,181 +108,125 @@ export class ReaderPool implements Activation {
     return { handled: this.#readers.handled, failed: this.#readers.failed, remaining };
   }
 
-  /** The broker is closed: it finds out at once. */
-  close(): void { this.#wake(); }
-
-  #stop(): void {
-    this.#stopping = true;
-    this.backlog.close();
-    this.#wake();
+  /** The broker has closed. */
+  close(): void {
+    this.#dispatch({ type: "stop", fatal: { error: closedError(this.#owner.core) } });
   }
 
-  /** Whoever has asked is told that there is nothing to do. */
-  #rest(asking: (() => void)[]): void {
-    for (const resolve of asking.splice(0)) resolve();
+  /** Any context has committed. */
+  notify({ queues, enqueued }: Notice): void {
+    const isEnqueued = enqueued.includes(this.queue);
+    if (!isEnqueued && !queues.includes(this.queue)) return;
+    this.backlog.notify(isEnqueued);
+    this.#dispatch({ type: isEnqueued || this.backlog.hasNews ? "work" : "change" });
   }
 
-  /** Whether a look would tell somebody something. */
-  get #isAsked(): boolean {
-    return this.#idlers.length > 0 && this.#running === 0;
+  #dispatch(event: PoolEvent): void {
+    const before = this.#state;
+    this.#state = transition(before, event, this.#isDrain);
+    const { phase, readers } = this.#state;
+    if (phase === "stopping") {
+      this.backlog.close();
+      this.#stopping.abort(event);
+    }
+    if (phase !== before.phase || (readers < before.readers && phase !== "paused")) this.#wake.abort(event);
   }
 
-  /** Resolves at the next wake, after `ms` milliseconds at the latest. */
-  #pause(ms: number | undefined): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = ms === undefined ? undefined : setTimeout(resolve, ms);
-      this.#wake = () => {
-        clearTimeout(timer);
-        resolve();
-      };
-    });
-  }
-
-  /** One after the other: takes what there is and gives it to a reader. So at most one waits for messages, however many are allowed. */
   async #run(): Promise<void> {
-    try {
-      while (!this.#stopping) {
-        const trouble = this.#troubledUntil - Date.now();
-        if (trouble > 0 && this.#isDrain) break;
-        if (trouble > 0) await this.#pause(trouble);
-        else if (this.#running >= this.#settings.maxReaders) await this.#pause(undefined);
-        else if (this.#isDeferred) await this.#pause(DEFERRAL).then(() => { this.#isDeferred = false; });
-        else if (!await this.#take()) break;
-      }
-    } finally {
-      this.#stopping = true;
-      while (this.#running > 0) await this.#pause(undefined);
+    while (this.#state.phase !== "stopping" || this.#state.readers > 0) {
+      this.#wake = new AbortController();
+      await this.#step(this.#wake.signal).catch((error: unknown) => this.#recoverFrom(error));
+    }
+    if (this.#state.fatal) throw this.#state.fatal.error;
+  }
+
+  /** Steps run one after the other, so at most one receive waits for messages, however many readers are allowed. */
+  async #step(wake: AbortSignal): Promise<void> {
+    const { phase, readers } = this.#state;
+    if (phase === "ready" && readers < this.#maxReaders) return this.#look();
+    if (phase === "listening") await this.#startReader((unit) => this.#readers.receive(unit, { timeout: Infinity }, wake));
+    else await sleep(this.#duration(), wake);
+    if (!wake.aborted) this.#dispatch({ type: "elapsed" });
+  }
+
+  /** How long the present phase lasts if no event ends it. */
+  #duration(): number {
+    switch (this.#state.phase) {
+      case "waiting": return this.#isDrain ? Infinity : this.backlog.sleep;
+      case "deferred": return DEFERRAL;
+      case "off": return RECHECK;
+      case "paused": return Math.min(FIRST_PAUSE * 2 ** (this.#state.failures - 1), LONGEST_PAUSE);
+      default: return Infinity;
     }
   }
 
-  /** Starts a reader with what comes next. Gives whether to go on. */
-  async #take(): Promise<boolean> {
+  async #look(): Promise<void> {
+    const { backlog } = this;
+    const wasRestricted = backlog.isRestricted;
+    const asked = this.#idlers.length;
+    this.#dispatch({ type: "look" });
+    try {
+      if (await this.#startReader((unit) => backlog.take((group) => this.#readers.receive(unit, group === undefined ? {} : { group })))) return;
+      const isOutdated = backlog.isRestricted !== wasRestricted || backlog.hasNews;
+      this.#dispatch(isOutdated ? { type: "recheck" } : { type: "empty", next: wasRestricted ? "waiting" : "listening" });
+    } catch (error) {
+      if (!isBrokerError(reasonOf(this.#owner.core, error), "QueueDisabled")) throw error;
+      this.#dispatch({ type: "empty", next: "off" });
+    }
+    if (this.readers > 0 || !["listening", "waiting", "off"].includes(this.#state.phase)) return;
+    for (const resolve of this.#idlers.splice(0, asked)) resolve();
+    if (this.#idlers.length > 0) this.#dispatch({ type: "recheck" });
+  }
+
+  /** Returns whether `receive` has found messages for it. */
+  async #startReader(receive: (unit: UnitOfWork) => Promise<Message[]>): Promise<boolean> {
     const unit = this.#readers.begin();
     let rows: Message[] = [];
-    // Who asks from here on wants to know of a later look.
-    const asking = this.#idlers.splice(0);
-    const ended = this.#ended;
-    this.#isExhausted = true;
     try {
-      const wasRestricted = this.backlog.isRestricted;
-      rows = await this.backlog.take((group) => this.#readers.receive(unit, group === undefined ? {} : { group }));
-      const { isRestricted } = this.backlog;
-      const isOld = this.#ended !== ended || isRestricted !== wasRestricted || (isRestricted && this.backlog.hasNews);
-      if (rows.length > 0 || this.#running > 0 || isOld) this.#idlers.push(...asking.splice(0));
-      if (rows.length === 0 && (isOld || this.#isDeferred)) return true;
-      if (rows.length === 0) {
-        this.#rest(asking);
-        if (this.#isDrain) {
-          if (this.#running === 0) return false;
-          await this.#pause(undefined);
-          return true;
-        }
-        // Somebody has asked since the look began.
-        if (this.#isAsked) return true;
-        if (isRestricted) {
-          if (!this.#stopping && this.#owner.core.closed === undefined) await this.#pause(this.backlog.sleep);
-          return true;
-        }
-        const sleeping = new AbortController();
-        this.#wake = () => sleeping.abort();
-        rows = this.#stopping ? [] : await this.#readers.receive(unit, { timeout: Infinity }, sleeping.signal);
-      }
-    } catch (error) {
-      return await this.#recoverFrom(error, asking);
+      rows = await receive(unit);
     } finally {
-      if (rows.length === 0) this.#readers.discard(unit);
+      if (rows.length === 0) this.#readers.putBack(unit);
     }
-    if (rows.length > 0) this.#start({ unit, rows });
+    if (rows.length === 0) return false;
+    this.#dispatch({ type: "reader-started" });
+    void this.#readers.run({ unit, rows }).finally(() => this.#dispatch({ type: "reader-ended" }));
     return true;
   }
 
-  /** What stops a reader before it has messages. Gives whether to go on. */
-  async #recoverFrom(error: unknown, asking: (() => void)[]): Promise<boolean> {
-    if ((error as { code?: unknown } | null)?.code === "Aborted") return true;
-    const failure = reasonOf(this.#owner.core, error);
-    if (isLoss(failure)) {
-      // If the page is away, the next look waits until it is back.
-      this.#idlers.push(...asking);
-      return true;
+  /** A receive has failed. */
+  #recoverFrom(thrownByRaw: unknown): void {
+    // The wake signal has ended it, so the phase has changed already.
+    if ((thrownByRaw as { code?: unknown } | null)?.code === "Aborted") return;
+    const { core } = this.#owner;
+    const error = reasonOf(core, thrownByRaw);
+    if (isLoss(error) || isBrokerError(error, "QueueDisabled")) {
+      // If the page is suspended, the next look waits until it is back.
+      this.#dispatch({ type: "recheck" });
+    } else if (this.#isDrain || isBrokerError(error, "QueueNotFound", "Closed", "Terminated", "VersionTooNew")) {
+      this.#dispatch({ type: "stop", fatal: { error } });
+    } else {
+      this.#readers.trouble(error);
     }
-    if (isBrokerError(failure, "QueueDisabled")) {
-      if (this.#running === 0) this.#rest(asking);
-      else this.#idlers.push(...asking);
-      if (this.#isDrain) return false;
-      if (!this.#isAsked) await this.#untilChanged();
-      return true;
-    }
-    if (this.#isDrain || isBrokerError(failure, "QueueNotFound", "Closed", "Terminated", "VersionTooNew")) throw failure;
-    this.#idlers.push(...asking);
-    this.#trouble(failure);
-    return true;
   }
 
-  /** The queue is off, or its activation: until somebody changes something about it. */
-  async #untilChanged(): Promise<void> {
-    const { events } = this.#owner;
-    const heard = (event: Event): void => {
-      if ((event as CustomEvent<{ queues: readonly string[] }>).detail.queues.includes(this.queue)) this.#wake();
-    };
-    events.addEventListener("changed", heard);
-    await this.#pause(SLOW);
-    events.removeEventListener("changed", heard);
-  }
-
-  /** Nobody's fault but the storage's: nothing is taken for a while, longer each time. */
-  #trouble(error: unknown): void {
+  /** Fires `critical-error` in every broker. */
+  #warn(error: unknown): void {
     const { core, events } = this.#owner;
-    if (core.closed !== undefined) return;
     const [name, message, code] = thrown(error);
     try {
       core.raw.warn("recovery", name, message, code);
     } catch {
-      // The instance has stopped: only this broker can still be told.
+      // The wasm instance has stopped, so only this broker can be told.
       fireCritical(events, "recovery", { name, message, code });
     }
-    this.#backOff();
-  }
-
-  #backOff(): void {
-    this.#troubledUntil = Date.now() + Math.min(FIRST_PAUSE * 2 ** this.#failures, LONGEST_PAUSE);
-    this.#failures = Math.min(this.#failures + 1, 16);
-  }
-
-  #start(taken: Taken): void {
-    this.#running += 1;
-    this.#endDeferral();
-    void this.#readers.run(taken).finally(() => {
-      this.#running -= 1;
-      this.#ended += 1;
-      this.#endDeferral();
-      this.#wake();
-    });
-  }
-
-  #wentOn(hasKeptGroup: boolean): void {
-    if (!hasKeptGroup || this.backlog.isRestricted) {
-      this.#ended += 1;
-      this.#endDeferral();
-      // A receive that waits for messages notices the released group by itself.
-      if (this.#isDrain || this.backlog.isRestricted) this.#wake();
-    } else if (!this.#isDeferred) {
-      this.#isDeferred = this.#isExhausted;
-      this.#wake();
-    }
-  }
-
-  /** A look may find something now. */
-  #endDeferral(): void {
-    if (this.#isDeferred) this.#wake();
-    this.#isExhausted = this.#isDeferred = false;
   }
 }
 
-/** Reads the arguments and begins. */
+/** Reads the arguments, and starts a pool. */
 export function activate(owner: Owner, queue: unknown, handler: unknown, given: ActivationOptions | undefined, isDrain: boolean): ReaderPool {
   return reading(() => {
     const [name, work, settings] = [text(queue, "queue"), workOf(handler), activationSettings(given)] as const;
     openRaw(owner.core);
-    return new ReaderPool(owner, name, work, ONE_AT_A_TIME in work ? { ...settings, top: 1 } : settings, isDrain);
+    return new ReaderPool(owner, name, work, work.isReplay ? { ...settings, top: 1 } : settings, isDrain);
   });
 }

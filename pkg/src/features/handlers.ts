@@ -1,4 +1,5 @@
 // What an application gives to `activate`, and what it throws there.
+import { SENDER, type AttemptContext, type HandlerFailure, type HandlerResult, type Sender } from "../util/attempts.js";
 import { describe, isPlain } from "../util/check.js";
 import { invalid, isBrokerError, safely } from "../util/errors.js";
 import type { RawFailure } from "../wasm/raw.js";
@@ -59,11 +60,28 @@ function readWait(after: unknown): unknown {
 }
 
 /** Handles a batch within a transaction. */
-export type Work = (messages: Message[], tx: Transaction) => unknown;
+export interface Work {
+  /** The handler is `replay` itself, which takes one message at a time. */
+  readonly isReplay: boolean;
+  run(messages: Message[], tx: Transaction, context: AttemptContext): Promise<HandlerResult>;
+}
+
+export function workOf(handler: unknown): Work {
+  const handle = functionOf(handler);
+  const sender = (handle as { [SENDER]?: Sender })[SENDER];
+  if (sender !== undefined) return { isReplay: true, run: ([message], tx, context) => sender(message as Message, tx, context) };
+  const run = async (messages: Message[], tx: Transaction): Promise<HandlerResult> => {
+    await handle(messages, tx);
+    return { kind: "done" };
+  };
+  return { isReplay: false, run };
+}
+
+type Handle = (messages: Message[], tx: Transaction) => unknown;
 
 /** One function, whatever the application gave. */
-export function workOf(handler: unknown): Work {
-  if (typeof handler === "function") return handler as Work;
+function functionOf(handler: unknown): Handle {
+  if (typeof handler === "function") return handler as Handle;
   if (typeof handler !== "object" || handler === null || !isPlain(handler)) {
     throw invalid("handler", `must be a function, or an object with one for each message type, not ${describe(handler)}`);
   }
@@ -89,11 +107,15 @@ async function each(own: ReadonlyMap<string, (message: Message, tx: Transaction)
   }
 }
 
+/** What an exception of a handler means. */
+export function resultOfThrown(error: unknown): HandlerFailure {
+  const kind = errorKind(error);
+  return { kind, error, after: kind === "later" ? safely(() => waitOf(parts(error).after)) : undefined };
+}
+
 /** What was thrown, for the rules. */
-export function failureOf(reason: unknown, message: Message, queue: string, endpoint: string): RawFailure {
-  const { name, message: text, stack, after } = parts(reason);
-  const kind = errorKind(reason);
-  const wait = kind === "later" ? safely(() => waitOf(after)) : undefined;
+export function failureOf({ kind, error: reason, after: wait }: HandlerFailure, message: Message, queue: string, endpoint: string): RawFailure {
+  const { name, message: text, stack } = parts(reason);
   // The handler may have changed the message and the error.
   const messageId = typeof message.messageId === "string" ? message.messageId : "";
   return {

@@ -4,16 +4,26 @@ import { reasonOf, type Core } from "../client/core.js";
 import { counting } from "../client/failure-events.js";
 import { UnitOfWork } from "../client/transaction.js";
 import { expand } from "../body/messages.js";
+import type { AttemptResult, HandlerFailure, HandlerResult } from "../util/attempts.js";
 import { BrokerError, isBrokerError } from "../util/errors.js";
 import { nextTurn } from "../util/turns.js";
+import { sleep } from "../util/waiting.js";
 import type { Batch, RawTransaction } from "../wasm/raw.js";
 import type { Message } from "../types/messages.js";
 import type { Settings } from "./activation-settings.js";
 import type { Backlog } from "./backlog.js";
-import { failureOf, type Work } from "./handlers.js";
+import { failureOf, resultOfThrown, thrown, UnrecoverableError, type Work } from "./handlers.js";
+import type { PoolEvent } from "./pool-state.js";
 
 /** From so many rollbacks of one message on there is a pause before the next attempt. */
 const POISON = 5;
+/** A handler that takes so many milliseconds is announced as running. Live views would hardly show a quicker one. */
+const NOTICEABLE = 50;
+/** While the storage is full, a result is stored again after a second, then after two, up to so many. */
+const LONGEST_WAIT_FOR_ROOM = 5;
+/** The most results that are remembered. Another tab may finish their messages, which leaves them behind. */
+const MOST_UNSTORED = 1_000;
+const UNFINISHED = "Twenty attempts in a row began and never ended: the tab or worker closed or crashed each time.";
 
 /** What the readers need from their pool. */
 export interface Pool {
@@ -25,19 +35,24 @@ export interface Pool {
   readonly work: Work;
   readonly settings: Settings;
   readonly isDrain: boolean;
-  isStopping(): boolean;
+  readonly stopping: AbortSignal;
   /** Whether the pool is waiting after a storage failure. */
   isPaused(): boolean;
-  /** Reports a storage failure, and pauses. */
-  trouble(error: unknown): void;
-  backOff(): void;
-  succeeded(): void;
-  /** A reader has finished one batch and has the next. */
-  wentOn(hasKeptGroup: boolean): void;
+  dispatch(event: PoolEvent): void;
+  /** Fires `critical-error`. */
+  warn(error: unknown): void;
 }
 
 /** A transaction and the messages that it has received. */
-export interface Taken { readonly unit: UnitOfWork; readonly rows: Message[] }
+export interface Taken {
+  readonly unit: UnitOfWork;
+  readonly rows: Message[];
+  /** They were received in a commit, whose notification has told the live views. */
+  readonly isAnnounced?: boolean;
+}
+
+/** "uncounted": the transaction lost its locks, or the storage could not commit it. Neither counts against the messages. */
+type Ending = HandlerResult | { readonly kind: "uncounted" };
 
 /** A transaction whose first receive is under way. */
 interface Successor { readonly unit: UnitOfWork; readonly batches: Promise<Batch[]> }
@@ -58,11 +73,27 @@ export class Readers {
 
   begin(): UnitOfWork {
     const unit = new UnitOfWork(this.#pool.core);
+    unit.raw.forReader(this.#pool.settings.policy.finally !== "rollback");
     this.#pool.open.add(unit);
     return unit;
   }
 
-  discard(unit: UnitOfWork): void {
+  /** Ends a transaction whose messages no handler has seen. */
+  putBack(unit: UnitOfWork): void {
+    unit.putBack();
+    this.#discard(unit);
+  }
+
+  /** Reports a failure of the storage, and pauses the pool. */
+  trouble(error: unknown): void {
+    const { core, queue, warn, dispatch } = this.#pool;
+    if (core.closed !== undefined) return;
+    warn(error);
+    core.hints.stalled(queue, textOf(error));
+    dispatch({ type: "failed" });
+  }
+
+  #discard(unit: UnitOfWork): void {
     unit.attempt?.end();
     unit.rollback(undefined);
     this.#pool.open.delete(unit);
@@ -77,33 +108,35 @@ export class Readers {
   /** One reader. It handles `first`, and goes on for as long as each commit brings it the next messages. */
   async run(first: Taken): Promise<void> {
     const pool = this.#pool;
-    for (let taken: Taken | undefined = first; taken !== undefined;) {
+    for (let taken: Taken | undefined = first;;) {
       const { unit, rows }: Taken = taken;
       // The handler starts in this same microtask, so none starts after `stop`.
-      if (pool.isStopping()) return this.#putBack(unit);
+      if (pool.stopping.aborted) return this.putBack(unit);
       let successor = undefined as Successor | undefined;
       if (this.#suspects > 0) this.#suspects -= 1;
       pool.core.activations += 1;
-      await this.#read(taken, (committing) => { successor = this.#follow(committing); }).catch((error: unknown) => pool.trouble(reasonOf(pool.core, error)));
-      this.discard(unit);
+      await this.#read(taken, (committing) => { successor = this.#follow(committing); }).catch((error: unknown) => this.trouble(reasonOf(pool.core, error)));
+      this.#discard(unit);
       pool.backlog.released(rows[0] as Message);
       taken = successor && await this.#takeOver(successor);
-      if (taken !== undefined) pool.wentOn(taken.rows[0]?.conversationGroupId === rows[0]?.conversationGroupId);
+      if (taken === undefined) return;
+      const hasKeptGroup = taken.rows[0]?.conversationGroupId === rows[0]?.conversationGroupId;
+      pool.dispatch({ type: pool.backlog.isRestricted ? "recheck" : hasKeptGroup ? "reader-kept-group" : "work" });
     }
   }
 
   #decode(unit: UnitOfWork, batches: Batch[]): Message[] | Promise<Message[]> {
     const { codec } = this.#pool.core;
     if (batches.length === 0) return [];
-    unit.history = batches[0]?.history;
+    unit.earlier = { history: batches[0]?.history, precedents: batches[0]?.precedents };
     if (codec === undefined) return expand(batches);
     return Promise.race([unit.stopped, codec.batches(batches, (error) => this.#damaged.set(unit, error)).then(expand)]);
   }
 
   /** Receives in the storage transaction of a commit. After any kind of failure the pool chooses the next message instead. */
   #follow(committing: RawTransaction): Successor | undefined {
-    const { core, backlog, queue, settings, isStopping, isPaused } = this.#pool;
-    if (isStopping() || isPaused() || this.#suspects > 0 || !backlog.isHealthy || core.closed !== undefined) return undefined;
+    const { core, backlog, queue, settings, stopping, isPaused } = this.#pool;
+    if (stopping.aborted || isPaused() || this.#suspects > 0 || !backlog.isHealthy || core.closed !== undefined) return undefined;
     const unit = this.begin();
     // The pool's own receive meets the same error, and knows what to do about it.
     return { unit, batches: unit.raw.receiveAfter(committing, queue, settings.top, nextTurn).catch(() => []) };
@@ -112,110 +145,169 @@ export class Readers {
   async #takeOver({ unit, batches }: Successor): Promise<Taken | undefined> {
     try {
       const rows = await this.#decode(unit, await batches);
-      if (rows.length > 0 && !unit.isLost) return { unit, rows };
+      if (rows.length > 0 && !unit.isLost) return { unit, rows, isAnnounced: true };
     } catch {
       // As in `#follow`.
     }
-    this.#putBack(unit);
+    this.putBack(unit);
     return undefined;
   }
 
-  #putBack(unit: UnitOfWork): void {
-    unit.putBack();
-    this.discard(unit);
-  }
-
   /** Handles one batch. If it fails, its messages are tried one at a time. */
-  async #read({ unit, rows }: Taken, onCommit: (committing: RawTransaction) => void): Promise<void> {
-    const memo = rows.length > 1 ? new Map<string, unknown>() : undefined;
-    const failed = await this.#attempt(unit, rows, memo, onCommit);
-    const [first] = rows;
-    if (failed === undefined || first === undefined || this.#isUncounted(unit, failed.reason)) return;
+  async #read(taken: Taken, onCommit: (committing: RawTransaction) => void): Promise<void> {
+    const { unit, rows } = taken;
+    const first = rows[0] as Message;
+    // Any message of a batch may have crashed the tab, so the last attempt is made with one.
+    if (rows.length > 1 && this.#attemptsLeft(unit) <= 1) return this.#split(taken, undefined);
+    const ending = await this.#attempt(taken, onCommit);
+    if (ending.kind === "done" || ending.kind === "uncounted") return;
     // Requests that were sent before the failure are to commit, even if the rest has to wait.
-    const hasProgressed = [...unit.attempt?.results.values() ?? []].some(({ isRetried }) => !isRetried);
-    if (rows.length > 1 && (hasProgressed || failureOf(failed.reason, first, this.#pool.queue, "").kind !== "later")) {
-      unit.attempt?.end();
-      unit.rollback(failed.reason);
-      const counts = new Map<string, number>();
-      for (const { conversationHandle: handle } of rows) counts.set(handle, (counts.get(handle) ?? 0) + 1);
-      for (const [handle, count] of counts) await this.#singly(handle, count, memo);
-    } else if (await this.#isToBeTriedAgain(unit, first, failed.reason)) {
-      await this.#singly(first.conversationHandle, 1);
-    }
+    const hasProgressed = [...unit.attempt?.results.values() ?? []].some(({ kind }) => kind !== "retry");
+    if (rows.length > 1 && (hasProgressed || ending.kind !== "later")) await this.#split(taken, ending.error);
+    else if (await this.#isToBeTriedAgain(taken, ending)) await this.#singly(first.conversationHandle, 1);
   }
 
-  /** Handles the next messages of a conversation one at a time, up to one that has to wait. */
-  async #singly(conversation: string, count: number, memo?: Map<string, unknown>): Promise<void> {
-    for (let left = count; left > 0 && !this.#pool.isStopping();) {
+  async #split({ unit, rows }: Taken, reason: unknown): Promise<void> {
+    const { attempt } = unit;
+    attempt?.end();
+    this.#remember(unit);
+    await unit.withdraw(attempt?.report() ?? { applied: 0 }, reason);
+    const counts = new Map<string, number>();
+    for (const { conversationHandle: handle } of rows) counts.set(handle, (counts.get(handle) ?? 0) + 1);
+    for (const [handle, count] of counts) await this.#singly(handle, count, attempt?.results);
+  }
+
+  /** Handles the next messages of a conversation one at a time, up to one that has to wait. `results`: those of the batch that they were in. */
+  async #singly(conversation: string, count: number, results?: Map<string, AttemptResult>): Promise<void> {
+    for (let left = count; left > 0 && !this.#pool.stopping.aborted;) {
       const unit = this.begin();
       try {
-        const [message] = await this.receive(unit, { conversation, top: 1 });
+        const rows = await this.receive(unit, { conversation, top: 1 });
+        const [message] = rows;
         // Tabs would otherwise pass the whole batch back and forth, and its failure would never be counted.
         if (message === undefined) this.#suspects = Math.max(this.#suspects, left);
         // Another reader has it, or has failed with it.
-        if (message === undefined || message.retryAt !== null) return;
-        if (this.#pool.isStopping()) return unit.putBack();
-        const failed = await this.#attempt(unit, [message], memo);
-        if (failed === undefined) left -= 1;
-        else if (this.#isUncounted(unit, failed.reason) || !await this.#isToBeTriedAgain(unit, message, failed.reason)) return;
+        if (message === undefined || message.retryAt !== null || this.#pool.stopping.aborted) return unit.putBack();
+        if (results?.has(message.messageId)) unit.earlier = { ...unit.earlier, results };
+        const ending = await this.#attempt({ unit, rows });
+        if (results?.get(message.messageId)?.kind !== "done") results?.delete(message.messageId);
+        if (ending.kind === "done") left -= 1;
+        else if (ending.kind === "uncounted" || !await this.#isToBeTriedAgain({ unit, rows }, ending)) return;
       } catch (error) {
         const failure = reasonOf(this.#pool.core, error);
         if (unit.isLost || isBrokerError(failure, "ConversationNotFound", "QueueDisabled", "QueueNotFound")) return;
         throw error;
       } finally {
-        this.discard(unit);
+        this.#discard(unit);
       }
     }
   }
 
-  /** Calls the handler and commits. Returns the reason if either fails. */
-  async #attempt(unit: UnitOfWork, rows: Message[], memo: Map<string, unknown> | undefined, onCommit?: (committing: RawTransaction) => void): Promise<{ reason: unknown } | undefined> {
-    const { backlog, work, settings: { handlerTimeout } } = this.#pool;
-    unit.attempt = backlog.begin(rows, unit.history, memo);
-    if (this.#damaged.has(unit)) return { reason: this.#damaged.get(unit) };
-    let timer: ReturnType<typeof setTimeout> | undefined;
+  /** How many more attempts may end with their tab. A request crashes no tab, and "rollback" leaves it to the poison rule. */
+  #attemptsLeft(unit: UnitOfWork): number {
+    const { work, settings } = this.#pool;
+    return work.isReplay || settings.policy.finally === "rollback" ? Infinity : unit.earlier.precedents?.attemptsLeft ?? Infinity;
+  }
+
+  /** Calls the handler, and commits if it succeeds. */
+  async #attempt(taken: Taken, onCommit?: (committing: RawTransaction) => void): Promise<Ending> {
+    const { core, queue, backlog, dispatch } = this.#pool;
+    const { unit, rows } = taken;
+    const attempt = backlog.begin(rows, { results: core.unstored, ...unit.earlier });
+    unit.attempt = attempt;
     try {
-      const contenders: unknown[] = [unit.stopped, (async () => work(rows, unit.facade))()];
-      if (handlerTimeout !== undefined) {
-        contenders.push(new Promise((_, reject) => {
-          timer = setTimeout(() => reject(new BrokerError("Timeout", `The handler took longer than \`handlerTimeout\`, ${handlerTimeout} ms.`, { retryable: true })), handlerTimeout);
-        }));
-      }
-      await Promise.race(contenders);
-      clearTimeout(timer);
-      await unit.commit(onCommit);
+      const result = await this.#call(taken, attempt);
+      if (result.kind !== "done") return result;
+      if (!await this.#store(taken, (isFirst) => unit.commit(isFirst ? onCommit : undefined).then(() => true))) return { kind: "uncounted" };
       this.handled += rows.length;
-      this.#pool.succeeded();
-      backlog.succeed(rows[0] as Message);
-      return undefined;
-    } catch (reason) {
-      return { reason };
-    } finally {
-      clearTimeout(timer);
+      dispatch({ type: "committed" });
+      backlog.succeed(attempt, rows[0] as Message);
+      return result;
+    } catch (error) {
+      if (!unit.isLost) return resultOfThrown(error);
+      this.#remember(unit);
+      core.hints.running(queue);
+      return { kind: "uncounted" };
     }
   }
 
-  /** Whether a failure does not count against the message: the transaction lost its locks, or the storage could not commit it. */
-  #isUncounted(unit: UnitOfWork, reason: unknown): boolean {
-    if (unit.isLost) return true;
-    if (unit.isUnstored) this.#pool.trouble(reason);
-    return unit.isUnstored;
+  async #call({ unit, rows, isAnnounced }: Taken, attempt: Attempt): Promise<HandlerResult> {
+    const { core, queue, work, settings: { handlerTimeout } } = this.#pool;
+    if (this.#damaged.has(unit)) return resultOfThrown(this.#damaged.get(unit));
+    if (this.#attemptsLeft(unit) === 0) return resultOfThrown(new UnrecoverableError(UNFINISHED));
+    const timers = isAnnounced ? [] : [setTimeout(() => core.hints.running(queue), NOTICEABLE)];
+    const contenders = [unit.stopped, work.run(rows, unit.facade, attempt)];
+    if (handlerTimeout !== undefined) {
+      contenders.push(new Promise((_, reject) => {
+        timers.push(setTimeout(() => reject(new BrokerError("Timeout", `The handler took longer than \`handlerTimeout\`, ${handlerTimeout} ms.`, { retryable: true })), handlerTimeout));
+      }));
+    }
+    try {
+      return await Promise.race(contenders);
+    } finally {
+      for (const timer of timers) clearTimeout(timer);
+    }
   }
 
-  /** Counts a failure. Returns whether the message is to be tried again at once. */
-  async #isToBeTriedAgain(unit: UnitOfWork, message: Message, reason: unknown): Promise<boolean> {
-    const { core, queue, backlog, settings, isDrain } = this.#pool;
+  /**
+   * Stores a result with `write`. While the storage is full, the transaction keeps its group and only the write is repeated, so no tab
+   * repeats the work. Returns null if it has given up.
+   */
+  async #store<T>({ unit, rows }: Taken, write: (isFirst: boolean) => Promise<T | null>): Promise<T | null> {
+    const { core, queue, isDrain, stopping, warn } = this.#pool;
+    const ids = rows.map(({ messageId }) => messageId);
+    for (let tries = 1; ; tries += 1) {
+      try {
+        const stored = await write(tries === 1);
+        for (const id of ids) core.unstored.delete(id);
+        core.hints.stored(queue, ids);
+        return stored;
+      } catch (error) {
+        const needsRoom = isBrokerError(error, "QuotaExceeded") && unit.isOpen;
+        this.#remember(unit);
+        if (unit.isLost || !(needsRoom || unit.isUnstored)) throw error;
+        // Sent at each try, because a tab may have opened since.
+        core.hints.stalled(queue, textOf(error), ids);
+        if (!needsRoom || isDrain || stopping.aborted) {
+          this.trouble(error);
+          return null;
+        }
+        if (tries === 1) warn(error);
+        await sleep(1_000 * Math.min(tries, LONGEST_WAIT_FOR_ROOM), stopping);
+      }
+    }
+  }
+
+  /** Keeps the results of requests that may have taken effect. Any other may be outdated by the next attempt, and is safe to repeat. */
+  #remember({ attempt }: UnitOfWork): void {
+    const { unstored } = this.#pool.core;
+    if (unstored.size >= MOST_UNSTORED) unstored.clear();
+    for (const [messageId, result] of attempt?.results ?? []) if (result.effect === "possible") unstored.set(messageId, result);
+  }
+
+  /** Counts a failure of the first message. Returns whether it is to be tried again at once. */
+  async #isToBeTriedAgain(taken: Taken, result: HandlerFailure): Promise<boolean> {
+    const { core, queue, backlog, settings, isDrain, dispatch } = this.#pool;
+    const { unit } = taken;
+    const message = taken.rows[0] as Message;
     const attempt = unit.attempt as Attempt;
-    const failure = backlog.fail(attempt, message, failureOf(reason, message, queue, core.name), !isDrain);
-    counting.set(message.messageId, reason);
-    const recovered = await unit.recover(failure, settings.policy, reason).finally(() => counting.delete(message.messageId));
-    // It was lost a moment ago.
-    if (recovered === null) return false;
+    const failure = backlog.fail(attempt, message, failureOf(result, message, queue, core.name), !isDrain);
+    counting.set(message.messageId, result.error);
+    const recovered = await this.#store(taken, () => unit.recover(failure, settings.policy, result.error)).finally(() => counting.delete(message.messageId));
+    if (recovered === null) {
+      this.#remember(unit);
+      return false;
+    }
     if (recovered.next === "immediate") return true;
     if (failure.kind === "later") backlog.postponed(attempt, message, recovered.handle);
     // If poison handling does not switch the queue off, nothing else would make it pause.
-    if (recovered.next === "rollback" && recovered.attempts >= POISON) this.#pool.backOff();
+    if (recovered.next === "rollback" && recovered.attempts >= POISON) dispatch({ type: "failed" });
     this.failed += 1;
     return false;
   }
+}
+
+function textOf(error: unknown): string {
+  const [name, message, code] = thrown(error);
+  return `${code ?? name}: ${message}`;
 }

@@ -1,5 +1,5 @@
 // Routes: where messages for far services go, as the wasm side calls it, in plain values; and what comes from there.
-import { ATTEMPT } from "../util/attempt-hook.js";
+import { ATTEMPT, type FailureHeaders } from "../util/attempts.js";
 import { Attempt } from "../client/attempt.js";
 import { Backoffs, jitter, LONGEST_WAIT, type Backoff } from "../client/backoff.js";
 import { takeIncoming } from "../client/bodies.js";
@@ -70,9 +70,9 @@ export class Routes {
     }
   }
 
-  /** When the routes probe a destination that is down, by the broker's clock. */
+  /** In how many milliseconds the routes probe each destination; 0 if it is up. */
   get probes(): number[] {
-    return [...this.#backoffs.values()].flatMap(({ all }) => [...all.values()].flatMap(({ nextProbe }) => nextProbe ?? []));
+    return [...this.#backoffs.values()].flatMap(({ all }) => [...all.values()].map(({ probeIn }) => probeIn));
   }
 
   /** Every destination counts as up again. */
@@ -158,7 +158,7 @@ function readRoute(given: Route): Required<Route> {
 function backoffsOf(core: Core): Backoffs {
   // If this fails, the conversations are retried at their own times.
   const resume = (): void => { safely(() => openRaw(core).resumeTransmission().catch(() => {})); };
-  return new Backoffs({ instanceId: core.raw.instanceId, now: () => safely(() => core.raw.now()) ?? Date.now(), recovered: resume, resumed: resume });
+  return new Backoffs(core, { recovered: resume, resumed: resume });
 }
 
 /** A transport of the application's, for the wasm side. Rejections are `{ message }`. */
@@ -170,7 +170,9 @@ function rawTransport(transport: Transport, core: Core, backoffs: Backoffs): Raw
     send: async (raws, history, signal) => {
       // Outside of the wasm side.
       await undefined;
-      const attempt = new Attempt(backoffs, raws, history);
+      // A conversation stores only which messages were sent, so each of those may have been applied.
+      const applied = [...raws.keys()].slice(0, history.sent);
+      const attempt = new Attempt(backoffs, raws, { history, precedents: { applied, serverFailures: 0, attemptsLeft: null, outages: [] } });
       running.add(attempt);
       try {
         signal.throwIfAborted();
@@ -186,7 +188,7 @@ function rawTransport(transport: Transport, core: Core, backoffs: Backoffs): Raw
       }
     },
     isSlow: () => isOffline() || down() !== undefined,
-    backOff: () => down()?.probeIn(backoffs.now()) ?? 0,
+    backOff: () => down()?.probeIn ?? 0,
     needsMoreTime: () => [...running].some(({ deadline }) => deadline > performance.now()),
   };
 }
@@ -208,8 +210,8 @@ async function send(transport: Transport, core: Core, raws: readonly RawEnvelope
   if (!Array.isArray(results)) throw new TypeError(`The transport must resolve with an array of results, not ${describe(results)}`);
   const read: RawSendResult[] = [];
   for (const [index, result] of items(results, "results").slice(0, envelopes.length).entries()) {
-    const retryKey = attempt.results.get((raws[index] as RawEnvelope).messageId)?.headers?.HttpRetryKey;
-    read.push(await readResult(core, result, counts(transport), retryKey));
+    const own = attempt.results.get((raws[index] as RawEnvelope).messageId);
+    read.push(await readResult(core, result, counts(transport), own?.kind === "fail" ? own.headers : {}));
   }
   if (unfit !== undefined && read.length === envelopes.length) {
     read.push(unfit);
@@ -226,7 +228,7 @@ async function envelope({ body, packing, headers, ...raw }: RawEnvelope): Promis
 }
 
 /** A result as it was given; one that makes no sense is no answer. */
-async function readResult(core: Core, given: unknown, ends: boolean, retryKey: string | undefined): Promise<RawSendResult> {
+async function readResult(core: Core, given: unknown, ends: boolean, { HttpStatus: _, HttpBody: __, ...keyHeaders }: FailureHeaders): Promise<RawSendResult> {
   try {
     if (typeof given !== "object" || given === null) throw invalid("result", `must be an object with a \`status\`, not ${describe(given)}`);
     const result = given as SendResult;
@@ -245,7 +247,7 @@ async function readResult(core: Core, given: unknown, ends: boolean, retryKey: s
         return {
           status: "refused", code: Number.isFinite(code) ? code : 0, description: String(description ?? "It gave no reason."), ends: then === undefined ? ends : then === "end",
           headers: {
-            ...(httpStatus != null && { HttpStatus: String(httpStatus) }), ...(httpBody != null && { HttpBody: String(httpBody) }), ...(retryKey !== undefined && { HttpRetryKey: retryKey }),
+            ...(httpStatus != null && { HttpStatus: String(httpStatus) }), ...(httpBody != null && { HttpBody: String(httpBody) }), ...keyHeaders,
           },
         };
       }

@@ -1,17 +1,13 @@
 // One attempt to send one message, for `replay` and for the plain transport.
-import type { AttemptHook, AttemptResult, Past } from "../util/attempt-hook.js";
+import type { AttemptContext, AttemptResult, Evidence, FailureHeaders, Past, Retry } from "../util/attempts.js";
 import { describe } from "../util/check.js";
 import { safely } from "../util/errors.js";
 import { drain, named, readRefusal, retryAfter, type Arrived } from "./answer.js";
-import { fetchWithin, inTurn, limitOf, originOf, textOf, type Call } from "./call.js";
+import { fetchWithin, inTurn, textOf, TimedOut, uploadOf, type Call } from "./call.js";
 import type { RequestSettings } from "./options.js";
-import { decide, type Asked, type Decision } from "./verdict.js";
+import type { Upload } from "./uploads.js";
+import { decide, isRedirected, redirectNote, type Asked, type Decision } from "./verdict.js";
 import { errorKind, isOffline, waitOf } from "../util/retry-later.js";
-
-export type Outcome<T> =
-  | { readonly kind: "done"; readonly value: T | undefined }
-  | { readonly kind: "retry"; readonly after: number | undefined; readonly reason: string; readonly cause?: unknown; readonly isCallbackError?: boolean }
-  | { readonly kind: "fail"; readonly status: number; readonly description: string; readonly body: string };
 
 /** One message, and what differs between `replay` and the transport. */
 export interface Job<T> {
@@ -20,113 +16,118 @@ export interface Job<T> {
   /** The origin whose back-off applies. */
   readonly destination: string;
   readonly onResponse: ((response: Response) => unknown) | undefined;
-  /** The application has tried the request before it stored it. */
-  readonly wasAttempted?: boolean;
+  /** An attempt that the broker's history lacks may have taken effect. */
+  readonly wasAttempted: boolean;
+  readonly maxServerFailures?: number | undefined;
   /** Reads the response to a request that is done. */
-  readonly read?: (arrived: Arrived) => Promise<T>;
-  /** The key to send if the message comes back from the error queue; undefined if the default is right. */
-  readonly retryKey: (mayBeApplied: boolean) => string | undefined;
+  readonly read: (arrived: Arrived) => Promise<T>;
+  /** The headers that decide its idempotency key if it fails and is sent again. */
+  readonly keyHeaders: (mayBeApplied: boolean) => FailureHeaders;
   /** Asked when a connection is free: whether it is too late to begin. */
   readonly isLate?: () => boolean;
 }
 
-type Ended<T> = [outcome: Outcome<T>, result: Omit<AttemptResult, "destination" | "isRetried">];
-
 /** Never rejects, except with the signal's reason. Gives undefined if it was too late to begin. */
-export function attempt<T>(job: Job<T>, settings: RequestSettings, hook: AttemptHook, signal: AbortSignal): Promise<Outcome<T> | undefined> {
-  // The result is reported before the connection is free, so that the next request in line sees a pause.
-  return inTurn(originOf(job.call), signal, async () => {
-    if (job.isLate?.()) return undefined;
-    const [outcome, result] = withhold<T>(job, hook) ?? await send(job, settings, hook, signal);
-    hook.finish(job.messageId, { ...result, destination: job.destination, isRetried: outcome.kind === "retry" });
-    return outcome;
-  });
+export async function attempt<T>(job: Job<T>, settings: RequestSettings, context: AttemptContext, signal: AbortSignal): Promise<AttemptResult<T> | undefined> {
+  const upload = await uploadOf(job.call, settings);
+  // The context has the result before the connection is free, so that the next request in line sees a pause.
+  return inTurn(upload, signal, async () => (job.isLate?.() ? undefined : context.run(job.messageId, job.destination, (past) => {
+    if (Number.isFinite(upload.limit)) context.extend?.(upload.limit);
+    const known = job.wasAttempted ? { ...past, isRepeated: true, mayBeApplied: true } : past;
+    return send({ ...job, upload, past: known, context }, settings, signal);
+  })));
 }
 
-/** The request could not be made: a function of the application's has thrown. */
-export function unprepared(hook: AttemptHook, messageId: string, destination: string, error: unknown): Outcome<never> {
-  const after = requestedWait(error);
-  hook.finish(messageId, { ...hook.past(messageId), destination, isRetried: true, health: after === undefined ? "down" : "unknown" });
-  return { kind: "retry", after, reason: textOf(error), cause: error, isCallbackError: !isOffline() };
+/** A function of the application's has thrown. If it names a wait, it means this message alone. */
+export function deferral(cause: unknown, effect: Evidence["effect"] = "unsent"): Retry {
+  const after = requestedWait(cause);
+  return { kind: "retry", after, reason: textOf(cause), cause, isDeferral: true, effect, health: after === undefined ? "down" : "unknown" };
 }
 
-function withhold<T>({ messageId, destination }: Job<T>, hook: AttemptHook): Ended<T> | undefined {
-  const hold = hook.hold(destination);
-  if (hold === undefined) return undefined;
-  const reason = `Not sent yet: ${hold.pause === undefined ? `other requests to ${destination} are failing` : `${destination} has asked for a pause (Retry-After)`}.`;
-  return [{ kind: "retry", after: hold.pause, reason }, { ...hook.past(messageId), health: "unknown", isFirm: hold.pause !== undefined }];
-}
+/** A job whose turn has come. */
+interface Turn<T> extends Job<T> { readonly upload: Upload; readonly past: Past; readonly context: AttemptContext }
 
-async function send<T>(job: Job<T>, settings: RequestSettings, hook: AttemptHook, signal: AbortSignal): Promise<Ended<T>> {
-  const past = { ...hook.past(job.messageId), ...(job.wasAttempted && { isRepeated: true }) };
+async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSignal): Promise<AttemptResult<T>> {
+  const { refusedSince } = turn.past;
   const wasOffline = isOffline();
   let isAnswered = false;
-  let isCallbackError = false;
   try {
-    const limit = await limitOf(job.call, settings);
-    if (Number.isFinite(limit)) hook.extend?.(limit);
-    return await fetchWithin(job.call, settings, limit, signal, async (arrived) => {
+    return await fetchWithin(turn.call, settings, turn.upload, signal, async (arrived) => {
       isAnswered = true;
-      const now = hook.now();
-      const own = await ask(job, arrived).catch((error: unknown): never => {
-        isCallbackError = true;
-        throw error;
-      });
-      return conclude(job, arrived, own, past, now);
+      const asked = await askedBy(turn, arrived, settings);
+      const conclusion = async (own: Decision | undefined): Promise<AttemptResult<T>> => conclude(turn, arrived, asked, own ?? await decide(arrived, asked), wasOffline);
+      return ask(turn, arrived, asked).then(conclusion, (error: unknown) => ({ ...deferral(error, effectOf(arrived, asked, true)), refusedSince }));
     });
-  } catch (error) {
+  } catch (cause) {
     signal.throwIfAborted();
-    const neverLeft = !isAnswered && wasOffline && isOffline();
-    return [
-      { kind: "retry", after: requestedWait(error), reason: textOf(error), cause: error, isCallbackError },
-      { isRepeated: past.isRepeated || !neverLeft, refusedSince: past.refusedSince, health: "down" },
-    ];
+    const neverLeft = !isAnswered && !(cause instanceof TimedOut) && wasOffline && isOffline();
+    const evidence = { effect: neverLeft ? "unsent" : "possible", health: "down" } as const;
+    const isServerFailure = !isAnswered && !wasOffline && !isOffline();
+    const note = isServerFailure ? givingUp(turn) : undefined;
+    if (note !== undefined) return { kind: "fail", reason: sentences(textOf(cause), note), headers: turn.keyHeaders(true), ...evidence };
+    return { kind: "retry", after: requestedWait(cause), reason: textOf(cause), cause, refusedSince, isServerFailure, ...evidence };
   }
 }
 
-/** `own`: the application's decision, if it has made one. */
-async function conclude<T>(job: Job<T>, arrived: Arrived, own: Decision | undefined, past: Past, now: number): Promise<Ended<T>> {
-  const { response } = arrived;
-  const { status } = response;
-  // A refusal that began in the future begins now: the clock was set back.
-  const refusedSince = Math.min(past.refusedSince ?? now, now);
-  const decision = own ?? await decide(arrived, askedBy(job.call, past.isRepeated, now - refusedSince));
-  const answered = { isRepeated: true, refusedSince: undefined, health: "up" } as const;
+async function conclude<T>(turn: Turn<T>, arrived: Arrived, asked: Asked, decision: Decision, wasOffline: boolean): Promise<AttemptResult<T>> {
+  const { status, headers } = arrived.response;
   if (decision.verdict === "done") {
-    const value = await job.read?.(arrived);
+    const value = await turn.read(arrived);
     drain(arrived);
-    return [{ kind: "done", value }, answered];
+    return { kind: "done", value, effect: "possible", health: "up" };
   }
-  if (decision.verdict === "retry") {
-    drain(arrived);
-    const after = retryAfter(response.headers);
-    const pause = status === 429 || status === 503 ? after : undefined;
-    return [{ kind: "retry", after, reason: decision.reason }, {
-      ...answered,
-      // 403 and 409 are about one request, and each has to be tried to reach the end of its hour.
-      health: pause !== undefined || status === 403 || status === 409 ? "up" : "down",
-      isFirm: after !== undefined,
-      ...(pause !== undefined && { pause }),
-      ...(decision.isRefusal && { refusedSince }),
-    }];
-  }
-  const { description: quoted, body } = await readRefusal(arrived);
-  const description = decision.description ?? (decision.note === undefined ? quoted : `${quoted}${/[.!?]$/.test(quoted) ? "" : "."} ${decision.note}`);
-  const retryKey = job.retryKey(decision.isAmbiguous === true);
-  const headers = { HttpStatus: String(status), HttpBody: body, ...(retryKey !== undefined && { HttpRetryKey: retryKey }) };
-  return [{ kind: "fail", status, description, body }, { ...answered, headers }];
+  const effect = effectOf(arrived, asked, decision.verdict === "retry");
+  const fail = async (health: Evidence["health"], { description, note }: { description?: string; note?: string }): Promise<AttemptResult<T>> => {
+    const { description: quoted, body } = await readRefusal(arrived);
+    const reason = description ?? sentences(quoted, redirectNote(arrived, asked), note);
+    const keyHeaders = turn.keyHeaders(turn.past.mayBeApplied || effect === "possible");
+    return { kind: "fail", reason, effect, health, headers: { HttpStatus: String(status), HttpBody: body, ...keyHeaders } };
+  };
+  if (decision.verdict === "fail") return fail("up", decision);
+  const isServerFailure = status >= 500 && !headers.has("retry-after") && !wasOffline && !isOffline();
+  const note = isServerFailure ? givingUp(turn) : undefined;
+  if (note !== undefined) return fail("down", { note });
+  drain(arrived);
+  const after = retryAfter(headers);
+  const now = turn.context.now();
+  const pause = (status === 429 || status === 503) && after !== undefined ? { destination: turn.destination, until: now + after } : undefined;
+  return {
+    kind: "retry", reason: sentences(decision.reason, redirectNote(arrived, asked)), after, pause, effect, isServerFailure,
+    // These answers are about one request, and each has to be tried to reach the end of its hour.
+    health: pause !== undefined || [403, 409, 423].includes(status) ? "up" : "down",
+    isFirm: after !== undefined,
+    // A refusal that began in the future begins now: the clock was set back.
+    refusedSince: decision.isRefusal ? Math.min(turn.past.refusedSince ?? now, now) : undefined,
+  };
+}
+
+/** Only a direct 4xx shows that the request was not applied. A 423 and a retried 409 may mean that the server is still applying it. */
+function effectOf({ response: { status } }: Arrived, asked: Asked, isRetried: boolean): Evidence["effect"] {
+  const mayBeRunning = status === 423 || (status === 409 && isRetried);
+  return status >= 400 && status < 500 && !asked.isRedirected && !mayBeRunning ? "refused" : "possible";
+}
+
+/** What to say if one more server failure reaches the limit. */
+function givingUp<T>({ past, maxServerFailures = Infinity }: Turn<T>): string | undefined {
+  return past.serverFailures + 1 >= maxServerFailures ? `The request has reached \`maxServerFailures\` (${maxServerFailures}), and may have been applied.` : undefined;
+}
+
+function sentences(first: string, ...more: (string | undefined)[]): string {
+  return more.reduce<string>((text, next) => (next === undefined ? text : `${text}${/[.!?]$/.test(text) ? "" : "."} ${next}`), first);
 }
 
 /** The application's verdict, if it gives one. It gets a copy, so that the body can still be read here. */
-async function ask<T>({ onResponse }: Job<T>, arrived: Arrived): Promise<Decision | undefined> {
+async function ask<T>({ onResponse }: Job<T>, arrived: Arrived, asked: Asked): Promise<Decision | undefined> {
   if (onResponse === undefined) return undefined;
   const { response } = arrived;
   try {
-    const verdict = await onResponse(response.clone());
+    const copy = response.clone();
+    if (asked.isRedirected && !copy.redirected) Object.defineProperty(copy, "redirected", { value: true });
+    const verdict = await onResponse(copy);
     if (verdict === undefined || verdict === null) return undefined;
     if (verdict === "done") return { verdict };
-    if (verdict === "fail") return { verdict, note: `\`onResponse\` returned "fail"${response.redirected ? ` after a redirect to ${response.url}` : ""}.` };
-    if (verdict === "retry") return { verdict, reason: `The server answered ${named(response)}${response.redirected ? ` from ${response.url}` : ""}, and \`onResponse\` asked for a retry.` };
+    if (verdict === "fail") return { verdict, note: "`onResponse` returned \"fail\"." };
+    if (verdict === "retry") return { verdict, reason: `The server answered ${named(response)}, and \`onResponse\` asked for a retry.` };
     throw new TypeError(`\`onResponse\` must return "done", "retry", "fail" or nothing, not ${typeof verdict === "string" ? JSON.stringify(verdict) : describe(verdict)}.`);
   } catch (error) {
     drain(arrived);
@@ -134,9 +135,16 @@ async function ask<T>({ onResponse }: Job<T>, arrived: Arrived): Promise<Decisio
   }
 }
 
-function askedBy({ input, init }: Call, isRepeated: boolean, refusedFor: number): Asked {
-  const method = init.method ?? (typeof input === "string" ? "GET" : input.method);
-  return { method: method.toUpperCase(), accept: new Headers(init.headers).get("accept") ?? "", isRepeated, refusedFor };
+async function askedBy<T>({ call: { input, init }, past, context }: Turn<T>, arrived: Arrived, { isFetchGiven }: RequestSettings): Promise<Asked> {
+  const { url, method } = typeof input === "string" ? { url: input, method: "GET" } : input;
+  return {
+    method: (init.method ?? method).toUpperCase(),
+    accept: new Headers(init.headers).get("accept") ?? "",
+    isRepeated: past.isRepeated,
+    // The application's own `fetch` may send the request to another URL on purpose.
+    isRedirected: isFetchGiven ? arrived.response.redirected : await isRedirected(arrived, url),
+    refusedFor: past.refusedSince === undefined ? 0 : context.now() - past.refusedSince,
+  };
 }
 
 /** The wait of a `RetryLater` that a function of the application's has thrown. */
@@ -145,15 +153,20 @@ function requestedWait(error: unknown): number | undefined {
 }
 
 /** For a handler or transport that is called directly, not by an activation or a route. It remembers in memory, and backs nothing off. */
-export function standaloneHook(): AttemptHook {
+export function standaloneContext(): AttemptContext {
   const pasts = new Map<string, Past>();
   return {
     now: () => Date.now(),
-    past: (messageId) => ({ isRepeated: pasts.get(messageId)?.isRepeated === true, refusedSince: pasts.get(messageId)?.refusedSince }),
-    hold: () => undefined,
-    finish(messageId, result) {
-      if (result.isRetried) pasts.set(messageId, result);
-      else pasts.delete(messageId);
+    async run(messageId, _destination, sendNow) {
+      const past = pasts.get(messageId) ?? { isRepeated: false, mayBeApplied: false, refusedSince: undefined, serverFailures: 0 };
+      const result = await sendNow(past);
+      if (result.kind !== "retry") {
+        pasts.delete(messageId);
+      } else if (result.effect !== "unsent") {
+        const serverFailures = past.serverFailures + (result.isServerFailure ? 1 : 0);
+        pasts.set(messageId, { isRepeated: true, mayBeApplied: past.mayBeApplied || result.effect === "possible", refusedSince: result.refusedSince, serverFailures });
+      }
+      return result;
     },
   };
 }

@@ -1,48 +1,18 @@
 // One request: its turn, its time, its answer.
 import { describe, LONGEST_TIMER } from "../util/check.js";
 import type { Arrived } from "./answer.js";
+import { Gates, MOST_AT_ONCE } from "./gates.js";
+import { inUploadTurn, uploadSucceeded, uploadTimedOut, type Upload } from "./uploads.js";
 import type { RequestSettings } from "./options.js";
 import { isOffline } from "../util/retry-later.js";
 
-/** Requests under way at once to one origin: browsers have six connections to it, and the page needs some. */
-const MOST = 4;
 /** The slowest upload that the default time limit allows for, in bytes per second. */
 const SLOW_LINK = 10_000;
 
-interface Gate { running: number; readonly waiting: (() => void)[] }
-/** By origin, of all transports of this context. */
-const gates = new Map<string, Gate>();
+/** Shared by all handlers and transports of this context. */
+const connections = new Gates(() => MOST_AT_ONCE);
 
-/** Waits for one's turn. Gives what to call when the request is over. Rejects with the signal's reason. */
-async function enter(origin: string, signal: AbortSignal): Promise<() => void> {
-  signal.throwIfAborted();
-  let gate = gates.get(origin);
-  if (gate === undefined) gates.set(origin, gate = { running: 0, waiting: [] });
-  const { waiting } = gate;
-  const leave = (): void => {
-    const next = waiting.shift();
-    // Whoever comes next takes the place over.
-    if (next !== undefined) next();
-    else if (--gate.running === 0) gates.delete(origin);
-  };
-  if (gate.running < MOST) {
-    gate.running += 1;
-    return leave;
-  }
-  await new Promise<void>((resolve, reject) => {
-    const go = (): void => {
-      signal.removeEventListener("abort", abort);
-      resolve();
-    };
-    const abort = (): void => {
-      waiting.splice(waiting.indexOf(go), 1);
-      reject(signal.reason as Error);
-    };
-    waiting.push(go);
-    signal.addEventListener("abort", abort, { once: true });
-  });
-  return leave;
-}
+export class TimedOut extends Error {}
 
 /** Does something that is given up after `ms`, or with the signal, and is told so by a signal of its own: whatever it does then, nobody waits for it. */
 export async function limited<T>(ms: number, signal: AbortSignal, what: string, work: (own: AbortController) => Promise<T>): Promise<T> {
@@ -58,7 +28,7 @@ export async function limited<T>(ms: number, signal: AbortSignal, what: string, 
       abort = () => stop(signal.reason);
       signal.throwIfAborted();
       signal.addEventListener("abort", abort, { once: true });
-      if (ms <= LONGEST_TIMER) timer = setTimeout(() => stop(new Error(`${what} took longer than \`timeout\`, ${ms} ms.`)), ms);
+      if (ms <= LONGEST_TIMER) timer = setTimeout(() => stop(new TimedOut(`${what} took longer than \`timeout\`, ${ms} ms.`)), ms);
       work(own).then(resolve, reject);
     });
   } finally {
@@ -78,23 +48,20 @@ export function originOf({ input }: Call): string {
 }
 
 /** Runs `work` when a connection to the origin is free. Rejects with the signal's reason. */
-export async function inTurn<T>(origin: string, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
-  const leave = await enter(origin, signal);
-  try {
-    return await work();
-  } finally {
-    leave();
-  }
+export function inTurn<T>(upload: Upload, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+  return inUploadTurn(upload, signal, () => connections.run(upload.origin, signal, work));
 }
 
 /** Sends a request when it is its turn, and reads its answer. Rejects when there is none in time, or with the signal's reason. */
-export function exchange<T>(call: Call, settings: RequestSettings, signal: AbortSignal, read: (arrived: Arrived) => Promise<T>): Promise<T> {
-  return inTurn(originOf(call), signal, async () => fetchWithin(call, settings, await limitOf(call, settings), signal, read));
+export async function exchange<T>(call: Call, settings: RequestSettings, signal: AbortSignal, read: (arrived: Arrived) => Promise<T>): Promise<T> {
+  const upload = await uploadOf(call, settings);
+  return inTurn(upload, signal, () => fetchWithin(call, settings, upload, signal, read));
 }
 
-/** Sends a request now, and reads its answer within `limit` milliseconds. */
-export function fetchWithin<T>(call: Call, settings: RequestSettings, limit: number, signal: AbortSignal, read: (arrived: Arrived) => Promise<T>): Promise<T> {
-  return limited(limit, signal, "The answer", async (own) => {
+/** Sends a request now, and reads its answer within its time limit. */
+export function fetchWithin<T>(call: Call, settings: RequestSettings, upload: Upload, signal: AbortSignal, read: (arrived: Arrived) => Promise<T>): Promise<T> {
+  const began = performance.now();
+  return limited(upload.limit, signal, "The answer", async (own) => {
     // With "error", a redirect looks like a network error, and a request that was applied would be retried for ever.
     const forbidsRedirects = (call.init.redirect ?? (call.input as Request).redirect) === "error";
     // Not as a method: the browser's own fetch refuses a `this`.
@@ -106,7 +73,11 @@ export function fetchWithin<T>(call: Call, settings: RequestSettings, limit: num
       throw new Error(`${textOf(cause).replace(/\.$/, "")}: ${whyUnanswered(call)}`, { cause });
     }
     if (typeof (response as Partial<Response> | undefined)?.status !== "number") throw new TypeError(`\`fetch\` must resolve with a Response, not ${describe(response)}.`);
+    if (response.ok && !own.signal.aborted) uploadSucceeded(upload, performance.now() - began);
     return read({ response, cut: () => own.abort() });
+  }).catch((error: unknown) => {
+    if (error instanceof TimedOut) uploadTimedOut(upload);
+    throw error;
   });
 }
 
@@ -118,15 +89,17 @@ function whyUnanswered(call: Call): string {
   return `the server can't be reached, or does not allow this page to send the request or to read its answer (CORS).${key} The browser's console says which.`;
 }
 
-/** The time limit of a request. `fetch` shows no upload progress, so the default allows for the body on a slow link. */
-export async function limitOf(call: Call, { timeout, isTimeoutGiven }: RequestSettings): Promise<number> {
-  return isTimeoutGiven ? timeout : timeout + 1_000 * Math.floor(await sizeOf(call) / SLOW_LINK);
+/** The size and time limit of a request. `fetch` shows no upload progress, so the default allows for the body on a slow link. */
+export async function uploadOf(call: Call, { timeout, isTimeoutGiven }: RequestSettings): Promise<Upload> {
+  const size = await sizeOf(call);
+  return { origin: originOf(call), size, limit: isTimeoutGiven ? timeout : timeout + 1_000 * Math.floor(size / SLOW_LINK) };
 }
 
 /** The bytes of a request's body, or 0 if they can't be known beforehand. */
 async function sizeOf({ input, init: { body } }: Call): Promise<number> {
   if (typeof input !== "string") return input.clone().blob().then(({ size }) => size, () => 0);
   if (body === undefined || body === null || body instanceof ReadableStream) return 0;
+  if (body instanceof ArrayBuffer) return body.byteLength;
   return new Blob(body instanceof FormData ? [...body as unknown as Iterable<BlobPart[]>].flat() : [body as BlobPart]).size;
 }
 

@@ -1,5 +1,5 @@
 // The options of the HTTP entry, read once.
-import { describe, oneOf, options, positiveMilliseconds } from "../util/check.js";
+import { describe, oneOf, options, positiveMilliseconds, whole } from "../util/check.js";
 import { checked } from "../checked.js";
 import { invalid, shown } from "../util/errors.js";
 import { tagOf } from "../util/tag.js";
@@ -17,12 +17,14 @@ export interface RequestSettings {
   readonly timeout: number;
   readonly isTimeoutGiven: boolean;
   readonly fetch: typeof fetch;
+  readonly isFetchGiven: boolean;
   readonly idempotencyKey: HttpOptions["idempotencyKey"];
 }
 
 export interface ReplaySettings extends RequestSettings {
   readonly request: ReplayOptions["request"];
   readonly onResponse: ReplayOptions["onResponse"];
+  readonly maxServerFailures: number | undefined;
 }
 
 export interface TransportSettings extends RequestSettings {
@@ -60,8 +62,11 @@ export function transportOptions(given: HttpTransportOptions): TransportSettings
 export function replayOptions(given: ReplayOptions | undefined): ReplaySettings {
   return checked(() => {
     if (Array.isArray(given)) throw invalid("options", "must be an object, not an array. To use the handler, pass `replay()` to `activate`, not `replay`");
-    const read = options(given, "options", { ...READERS, request: readFunction<NonNullable<ReplayOptions["request"]>>, onResponse: readFunction<NonNullable<ReplayOptions["onResponse"]>> });
-    return { request: read.request, onResponse: read.onResponse, ...requestSettings(read) };
+    const read = options(given, "options", {
+      ...READERS, request: readFunction<NonNullable<ReplayOptions["request"]>>, onResponse: readFunction<NonNullable<ReplayOptions["onResponse"]>>,
+      maxServerFailures: (value: unknown, argument: string) => (value === Infinity ? value : whole(value, argument, 1)),
+    });
+    return { request: read.request, onResponse: read.onResponse, maxServerFailures: read.maxServerFailures, ...requestSettings(read) };
   });
 }
 
@@ -71,6 +76,7 @@ function requestSettings({ headers, timeout, fetch: own, idempotencyKey }: HttpO
     fixedHeaders: typeof headers === "function" ? undefined : [...new Headers(headers)],
     timeout: timeout ?? TIMEOUT,
     isTimeoutGiven: timeout !== undefined,
+    isFetchGiven: own !== undefined,
     idempotencyKey,
     // The global one is looked up at each call, as any script of the page would do it.
     fetch: own ?? ((...call) => fetch(...call)),

@@ -1,8 +1,8 @@
 // One POST for each message, to an endpoint that need not know what a conversation is.
-import { attemptHookOf, type AttemptHook } from "../util/attempt-hook.js";
+import { contextOf, wasAttempted, type AttemptContext, type AttemptResult, type FailureHeaders } from "../util/attempts.js";
 import { describe } from "../util/check.js";
 import { readUpTo, text, type Arrived } from "./answer.js";
-import { attempt, standaloneHook, unprepared, type Outcome } from "./attempt.js";
+import { attempt, deferral, standaloneContext } from "./attempt.js";
 import { limited, originOf, textOf, type Call } from "./call.js";
 import { KEY_HEADER, newKey, setKey } from "./key.js";
 import { tagOf } from "../util/tag.js";
@@ -19,7 +19,7 @@ const LONGEST_REPLY = 4 * 1024 * 1024;
 const UNSENDABLE = -9615;
 
 /** What a message has got in the error queue is not for the server. */
-const FAILURE_HEADERS = ["HttpStatus", "HttpBody", "HttpRetryKey"];
+const FAILURE_HEADERS = ["HttpStatus", "HttpBody", "HttpRetryKey", "HttpAttempted"];
 
 const NOT_BEGUN: SendResult = { status: "retry", after: 0, reason: "Not sent yet: the requests before it have taken long." };
 
@@ -29,11 +29,11 @@ type Reply = Extract<SendResult, { status: "acknowledged" }>["reply"];
 class Unsendable extends Error {}
 
 export function plainTransport(settings: TransportSettings): Transport {
-  const standalone = standaloneHook();
+  const standalone = standaloneContext();
   return {
     async send(envelopes, context) {
       const { signal } = context;
-      const hook = attemptHookOf(context) ?? standalone;
+      const hook = contextOf(context) ?? standalone;
       const last = performance.now() + Math.max(0, LONGEST_CALL - settings.timeout);
       const results: SendResult[] = [];
       const conversations = new Map<string, number[]>();
@@ -64,7 +64,7 @@ function following(result: SendResult): SendResult | undefined {
 }
 
 /** undefined when it was too late to begin. */
-async function sendOne(settings: TransportSettings, envelope: MessageEnvelope, hook: AttemptHook, signal: AbortSignal, isLate: () => boolean): Promise<SendResult | undefined> {
+async function sendOne(settings: TransportSettings, envelope: MessageEnvelope, hook: AttemptContext, signal: AbortSignal, isLate: () => boolean): Promise<SendResult | undefined> {
   const { messageId } = envelope;
   const { onResponse } = settings;
   let call: Call | null;
@@ -75,23 +75,29 @@ async function sendOne(settings: TransportSettings, envelope: MessageEnvelope, h
     call = await (mayHang ? limited(settings.timeout, signal, "Making the request", make) : make());
   } catch (error) {
     if (error instanceof Unsendable) return { status: "refused", code: UNSENDABLE, description: error.message };
-    return resultOf(unprepared(hook, messageId, new URL(settings.url).origin, error), settings);
+    return resultOf(await hook.run<Reply>(messageId, new URL(settings.url).origin, () => deferral(error)), settings);
   }
   if (call === null) return { status: "acknowledged" };
   const outcome = await attempt<Reply>({
-    messageId, call, destination: originOf(call), isLate,
+    messageId, call, destination: originOf(call), isLate, wasAttempted: wasAttempted(envelope.headers),
     onResponse: onResponse && ((response) => onResponse(response, envelope)),
     read: async (arrived) => (arrived.response.ok ? replyIn(arrived, envelope, settings) : undefined),
-    // A message that comes back from the error queue has a new sequence number, and with it a new default key.
-    retryKey: (mayBeApplied) => (mayBeApplied ? keyOf(envelope) : envelope.headers["HttpRetryKey"] && newKey()),
-  }, settings, hook, signal).catch((error: unknown): Outcome<Reply> => ({ kind: "retry", after: undefined, reason: textOf(error) }));
+    keyHeaders: (mayBeApplied) => keyHeaders(envelope, mayBeApplied),
+  }, settings, hook, signal).catch((error: unknown) => deferral(error));
   return outcome && resultOf(outcome, settings);
 }
 
-function resultOf(outcome: Outcome<Reply>, { onRefused }: TransportSettings): SendResult {
+/** A message that comes back from the error queue has a new sequence number, and with it a new default key and no history. */
+function keyHeaders(envelope: MessageEnvelope, mayBeApplied: boolean): FailureHeaders {
+  if (mayBeApplied) return { HttpRetryKey: keyOf(envelope), HttpAttempted: "true" };
+  return envelope.headers["HttpRetryKey"] === undefined ? {} : { HttpRetryKey: newKey() };
+}
+
+function resultOf(outcome: AttemptResult<Reply>, { onRefused }: TransportSettings): SendResult {
   if (outcome.kind === "done") return { status: "acknowledged", ...(outcome.value !== undefined && { reply: outcome.value }) };
   if (outcome.kind === "retry") return { status: "retry", ...(outcome.after !== undefined && { after: outcome.after }), reason: outcome.reason };
-  const { status, description, body } = outcome;
+  const { reason: description, headers: { HttpStatus, HttpBody: body = "" } } = outcome;
+  const status = Number(HttpStatus);
   return { status: "refused", code: status, description, then: onRefused, httpStatus: status, httpBody: body };
 }
 

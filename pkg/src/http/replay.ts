@@ -1,10 +1,10 @@
 // An outbox without services: the handler that sends stored requests.
-import { attemptHookOf, ONE_AT_A_TIME, type AttemptHook, type AttemptResult } from "../util/attempt-hook.js";
+import { contextOf, destinationOf, SENDER, wasAttempted, type AttemptContext, type AttemptResult, type HandlerResult, type Sender } from "../util/attempts.js";
 import { describe } from "../util/check.js";
-import { errorKind } from "../util/retry-later.js";
+import { errorKind, isOffline } from "../util/retry-later.js";
 import { report } from "../util/unheard.js";
-import { attempt, standaloneHook, unprepared, type Outcome } from "./attempt.js";
-import { limited, type Call } from "./call.js";
+import { attempt, deferral, standaloneContext } from "./attempt.js";
+import { limited, textOf, type Call } from "./call.js";
 import { KEY_HEADER, newKey, setKey } from "./key.js";
 import { replayOptions, type ReplaySettings } from "./options.js";
 import { fromStoredRequest } from "./stored-request.js";
@@ -15,14 +15,6 @@ import type { Transaction } from "../types/broker.js";
 import type { ReplayOptions, StoredRequest } from "../types/http.js";
 import type { Message } from "../types/messages.js";
 
-/** What came of a message in a batch. If the batch is rolled back and handed over again one by one, the request is not sent again. */
-interface Sent {
-  readonly outcome: Outcome<never>;
-  readonly result: AttemptResult | undefined;
-  /** For `onResponse`, whose work on the transaction was rolled back with the batch. */
-  readonly response: Response | undefined;
-}
-
 /**
  * A handler for `activate` and `drain` that sends stored requests. Each gets the message's id as `Idempotency-Key`, the same at each attempt, unless it has one.
  * A request is removed when the answer shows that the server applied it, retried while that can help, and otherwise moved to the error queue; docs/replay.md has the table.
@@ -32,94 +24,63 @@ interface Sent {
  */
 export function replay(options?: ReplayOptions): Handler<StoredRequest> {
   const settings = replayOptions(options);
-  const standalone = standaloneHook();
+  const standalone = standaloneContext();
+  const sender: Sender = async (message, tx, context) => {
+    const { messageTypeName: type } = message;
+    if (type !== SystemMessage.EndDialog && type !== SystemMessage.Error) return resultOf(await send(settings, message, tx, context));
+    await tx.endConversation(message);
+    return { kind: "done" };
+  };
+  // An activation calls the sender. This is for an application's handler that wraps it, which expects an exception.
   const handler = async (messages: Message<StoredRequest>[], tx: Transaction): Promise<void> => {
     if (typeof tx !== "object" || tx === null) throw new TypeError("The handler from `replay` needs the transaction as its second argument: call it with `(messages, tx)`.");
-    const hook = attemptHookOf(tx) ?? standalone;
-    hook.classify?.(destinationOf);
     for (const message of messages) {
-      const { messageTypeName: type } = message;
-      if (type === SystemMessage.EndDialog || type === SystemMessage.Error) {
-        await tx.endConversation(message);
-        continue;
-      }
-      const outcome = await (hook.memo === undefined ? send(settings, message, tx, hook) : sendInBatch(settings, message, tx, hook, hook.memo));
-      if (outcome.kind === "retry") {
-        const { after, reason, cause, isCallbackError } = outcome;
-        // RetryLater fires no event, so a mistake in a callback would be retried in silence.
-        if (isCallbackError && errorKind(cause) !== "later") report("A callback of replay threw, and the request will be retried", cause, "If that is intended, throw RetryLater.");
-        throw new RetryLater(after, reason, cause === undefined ? undefined : { cause });
-      }
-      if (outcome.kind === "fail") throw new UnrecoverableError(outcome.description);
+      const result = await sender(message, tx, contextOf(tx) ?? standalone);
+      if (result.kind !== "done") throw result.error;
     }
   };
-  return Object.defineProperty(handler, ONE_AT_A_TIME, { value: true });
+  return Object.defineProperty(handler, SENDER, { value: sender });
 }
 
-function destinationOf({ body }: Message): string {
-  try {
-    return new URL((body as StoredRequest).url).origin;
-  } catch {
-    // It goes nowhere, so no outage holds it up.
-    return "none";
-  }
+function resultOf(result: AttemptResult): HandlerResult {
+  if (result.kind === "done") return result;
+  const { reason, cause } = result;
+  if (result.kind === "fail") return { kind: "unrecoverable", error: cause ?? new UnrecoverableError(reason) };
+  // A postponed message is not logged, so a mistake in a callback would be retried in silence. Offline, callbacks are expected to fail.
+  const isMistake = result.isDeferral && "cause" in result && errorKind(cause) !== "later" && !(result.effect === "unsent" && isOffline());
+  if (isMistake) report("A callback of replay threw, and the request will be retried", cause, "If that is intended, throw RetryLater.");
+  return { kind: "later", after: result.after, error: new RetryLater(result.after, reason, cause === undefined ? undefined : { cause }) };
 }
 
-/** A handler of the application's around `replay` can get several messages in one transaction. */
-async function sendInBatch(settings: ReplaySettings, message: Message<StoredRequest>, tx: Transaction, hook: AttemptHook, memo: Map<string, unknown>): Promise<Outcome<never>> {
+async function send(settings: ReplaySettings, message: Message<StoredRequest>, tx: Transaction, context: AttemptContext): Promise<AttemptResult> {
   const { messageId } = message;
-  const sent = memo.get(messageId) as Sent | undefined;
-  if (sent !== undefined) {
-    if (sent.outcome.kind !== "done") memo.delete(messageId);
-    else if (sent.response !== undefined) await settings.onResponse?.(sent.response.clone(), message, tx);
-    // The destination's health was counted when the answer came.
-    if (sent.result !== undefined) hook.finish(messageId, { ...sent.result, health: "unknown" });
-    return sent.outcome;
-  }
-  let result: AttemptResult | undefined;
-  let response: Response | undefined;
-  const { onResponse } = settings;
-  const outcome = await send({
-    ...settings,
-    onResponse: onResponse && ((given, ...rest) => {
-      response = given.clone();
-      return onResponse(given, ...rest);
-    }),
-  }, message, tx, {
-    now: () => hook.now(),
-    past: (id) => hook.past(id),
-    hold: (destination) => hook.hold(destination),
-    finish(id, given) {
-      result = given;
-      hook.finish(id, given);
-    },
-  });
-  memo.set(messageId, { outcome, result, response } satisfies Sent);
-  return outcome;
-}
-
-async function send(settings: ReplaySettings, message: Message<StoredRequest>, tx: Transaction, hook: AttemptHook): Promise<Outcome<never>> {
-  const { messageId } = message;
-  const { onResponse } = settings;
+  const { onResponse, maxServerFailures } = settings;
   const destination = destinationOf(message);
-  let call: Call;
+  const unsent = { effect: "unsent", health: "unknown" } as const;
+  let call: Call | "done";
   try {
+    const earlier = context.recall?.(messageId);
+    // What `onResponse` did on the earlier transaction was rolled back.
+    if (earlier?.kind === "done" && earlier.value !== undefined) await onResponse?.((earlier.value as Response).clone(), message, tx);
+    if (earlier !== undefined) return earlier;
     call = await limited(settings.timeout, tx.signal, "Making the request", () => callFor(settings, message, tx));
-  } catch (error) {
-    if (errorKind(error) === "unrecoverable") throw error;
+  } catch (cause) {
     tx.signal.throwIfAborted();
-    return unprepared(hook, messageId, destination, error);
+    const isFinal = errorKind(cause) === "unrecoverable";
+    return context.run(messageId, destination, () => (isFinal ? { kind: "fail", reason: textOf(cause), cause, headers: {}, ...unsent } : deferral(cause)));
   }
-  return await attempt<never>({
-    messageId, call, destination,
-    wasAttempted: message.headers["HttpAttempted"] === "true" && message.headers["HttpRetryKey"] === undefined,
+  if (call === "done") return context.run(messageId, destination, () => ({ kind: "done", ...unsent }));
+  return await attempt({
+    messageId, call, destination, maxServerFailures,
+    wasAttempted: wasAttempted(message.headers),
     onResponse: onResponse && ((response) => onResponse(response, message, tx)),
+    read: async ({ response }) => onResponse && response.clone(),
     // Servers answer a known key with the response that they saved for it.
-    retryKey: (mayBeApplied) => (mayBeApplied ? undefined : newKey()),
-  }, settings, hook, tx.signal) as Outcome<never>;
+    keyHeaders: (mayBeApplied) => (mayBeApplied ? {} : { HttpRetryKey: newKey() }),
+  }, settings, context, tx.signal) as AttemptResult;
 }
 
-async function callFor(settings: ReplaySettings, message: Message<StoredRequest>, tx: Transaction): Promise<Call> {
+async function callFor(settings: ReplaySettings, message: Message<StoredRequest>, tx: Transaction): Promise<Call | "done"> {
   const { url, init } = fromStoredRequest(message.body);
   const { headers } = init;
   const given = await settings.headers();
@@ -134,8 +95,9 @@ async function callFor(settings: ReplaySettings, message: Message<StoredRequest>
   // Firefox has no `body` on a request, so `new Request(url, request)` would lose it.
   if (init.body !== undefined && (request as Partial<Request>).body === undefined) Object.defineProperty(request, "body", { value: init.body });
   const other: unknown = await settings.request(request, message, tx) ?? request;
+  if (other === "done") return other;
   if (other === request) return { input: url, init: { ...init, headers: new Headers(request.headers) } };
-  if (Object.prototype.toString.call(other) !== "[object Request]") throw new TypeError(`\`request\` must return a Request or nothing, not ${describe(other)}.`);
+  if (Object.prototype.toString.call(other) !== "[object Request]") throw new TypeError(`\`request\` must return a Request or nothing, not ${describe(other)}. To send nothing, return "done".`);
   return callInstead(other as Request, [...given, ...[...headers].filter(([name]) => name === KEY_HEADER)]);
 }
 

@@ -19,8 +19,16 @@ export interface HttpOptions {
 
 /** Options of `replay`. */
 export interface ReplayOptions extends HttpOptions {
-  /** Called before each attempt. May return another request to send, to which `Idempotency-Key` and `headers` are added if missing. If it throws anything but UnrecoverableError, the message is retried. */
-  request?(request: Request, message: Message<StoredRequest>, tx: Transaction): Request | void | Promise<Request | void>;
+  /**
+   * The request fails once so many of its attempts have got a 5xx or no answer. Those made offline and answers with `Retry-After` are not counted,
+   * and `retryNow` starts the count again. Default: Infinity.
+   */
+  maxServerFailures?: number;
+  /**
+   * Called before each attempt. May return another request to send, to which `Idempotency-Key` and `headers` are added if missing, or "done" to remove
+   * the message without sending it. If it throws anything but UnrecoverableError, the message is retried.
+   */
+  request?(request: Request, message: Message<StoredRequest>, tx: Transaction): Request | "done" | void | Promise<Request | "done" | void>;
   /**
    * Called with every response, whose body is unread. Returns a verdict, or nothing to leave it to the answer table. Its calls on `tx` commit only if the request is done.
    * If it throws, the message is retried.

@@ -9,6 +9,8 @@ export interface PendingFilter {
   key?: Key | null;
   /** The message with this id. Without `key`, finding it reads the queue. */
   messageId?: MessageId;
+  /** Those in this state. */
+  state?: PendingMessage["state"];
 }
 
 /**
@@ -29,9 +31,15 @@ export interface PendingMessage<B = unknown> {
    * "retrying": it waits for its next attempt. "failed": it is on hold or in the error queue, until `retryNow` or `cancel`.
    */
   state: "ready" | "delayed" | "retrying" | "failed";
+  /** A handler in some tab or worker has it. If that one hangs, this stays true until another takes the message over. */
+  running: boolean;
+  /** The id of the message that has to finish first, which is the first of its key; otherwise null. */
+  blockedBy: MessageId | null;
+  /** With `replay`: the server may have applied it, so a retry keeps its idempotency key. With another handler: that has been called. True while it is running. */
+  mayBeApplied: boolean;
   /** Attempts that have failed. `RetryLater` is not counted. */
   attempts: number;
-  /** The text of the last failure. */
+  /** The text of the last failure, or why it waits: its queue is off, its server is down or has asked for a pause, or the storage is full. */
   lastError: string | null;
   /** When a "delayed" or "retrying" message becomes ready; otherwise null. */
   dueAt: Date | null;

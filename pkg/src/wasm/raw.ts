@@ -1,6 +1,6 @@
 // The lower side: the one class that the wasm exports, and what crosses the boundary. Times are epoch milliseconds.
 import type { BrokerError } from "../util/errors.js";
-import type { FailureHeaders } from "../util/attempt-hook.js";
+import type { FailureHeaders } from "../util/attempts.js";
 import type { BrokerErrorCode } from "../types/errors.js";
 import type { BrokerEvents } from "../types/events.js";
 import type { StandardSchemaV1 } from "../types/definitions.js";
@@ -36,8 +36,11 @@ export interface RawDefinitions {
 export interface RawFilter {
   status?: number[]; conversation?: string; group?: string; key?: string; messageType?: string; after?: number; limit?: number; reverse?: boolean;
 }
-export interface RawPendingFilter { key?: string; messageId?: string }
-export interface RawPending extends Omit<PendingMessage, "headers" | "dueAt"> { headers: Headers | null | undefined; packing: number; dueAt: number | null }
+export interface RawPendingFilter { key?: string; messageId?: string; state?: PendingMessage["state"] }
+export interface RawPending extends Omit<PendingMessage, "headers" | "dueAt"> { headers: Headers | null | undefined; packing: number; dueAt: number | null; obstacles?: RawObstacles }
+/** What keeps the messages of a queue from their handlers. `paused` has destinations. */
+export interface RawObstacles { isOff: boolean; isActivationOff: boolean; paused: string[]; outages: RawOutage[] }
+export interface RawOutage { destination: string; reason: string }
 export interface RawFailedFilter { messageId?: string; key?: string; failedQueue?: string; failedBefore?: number; limit?: number }
 export interface RawArchiveFilter extends RawFilter { queue?: string; conversationId?: string }
 export interface RawEndpointFilter { service?: string; state?: string; group?: string; conversationId?: string; createdBefore?: number }
@@ -83,6 +86,8 @@ export interface RawFailure extends RawReport {
 }
 /** What is stored about earlier attempts; src/model/history.rs explains the fields. */
 export interface RawHistory { sent: number; refusedSince: number | null; pauses: [destination: string, since: number, until: number][] }
+export interface RawPrecedents { applied: number[]; serverFailures: number; attemptsLeft: number | null; outages: string[] }
+export interface RawAssessment { applied?: number; isServerFailure?: boolean; isDeferral?: boolean; outage?: RawOutage }
 /** What is stored with a failed attempt; src/model/history.rs explains the fields. */
 export interface RawReport {
   sent?: number; refusedSince?: number | undefined; destination?: string; pausedUntil?: number; isFirm?: boolean | undefined; jitter?: number; headers?: FailureHeaders | undefined;
@@ -119,7 +124,7 @@ export interface Batch {
   /** null: all 0. */
   packings: null | number[];
   /** Of the first batch that activation receives. */
-  history?: RawHistory;
+  history?: RawHistory; precedents?: RawPrecedents;
   /** Of the first row. */
   attempts: number; retryAt: number | null; lastError: string | null; isOnHold: boolean;
   archivedAt?: number; queue?: string;
@@ -178,7 +183,11 @@ export interface Notice {
   released: boolean;
   /** From an inspector, and alone: every Broker is asked for its report. */
   inspect?: true;
+  /** From client/hints.ts, and alone. */
+  hint?: Hint;
 }
+/** Without `storage`, only `running` has changed. An `error` of null means that the storage works again. */
+export interface Hint { sender: number; instanceId: string; queue: string; storage?: { messageIds: string[]; error: string | null } }
 export interface RawFailed extends Omit<RawRecovered, "handle"> { messageId: string; queue: string; conversationHandle: string; error: RawThrown }
 export interface RawThrown { name: string; message: string; code: string | null }
 export type CloseReason = BrokerEvents["close"]["reason"];
@@ -220,6 +229,12 @@ export interface RawTransaction extends RawVerbs {
   receiveAfter(previous: RawTransaction, queue: string, top: number, nextTask: () => Promise<void>): Promise<Batch[]>;
   /** Rolls back before a handler has got the messages. */
   putBack(): void;
+  /** It stays open if the storage is too full for its result. `toleratesUnfinished`: attempts that never ended do not switch the queue off. */
+  forReader(toleratesUnfinished: boolean): void;
+  readonly isOpen: boolean;
+  assess(assessment: RawAssessment): void;
+  /** Rolls back, and resolves when the end of the attempt is stored. */
+  withdraw(): Promise<void>;
   commit(): Promise<void>;
   /** `code`: of the broker error that the work failed with. */
   fail(code?: string): Promise<void>;
@@ -280,6 +295,7 @@ export interface RawBroker extends RawVerbs {
   /** The same, and failed messages of these queues wait no longer either. */
   resumeQueues(queues: readonly string[]): Promise<void>;
   resumeConversations(handles: readonly string[]): Promise<void>;
+  endOutage(queue: string, destination: string): Promise<void>;
   resumeTransmission(): Promise<void>;
   /** By the broker's clock. */
   now(): number;

@@ -12,6 +12,7 @@ pub(crate) mod stats;
 mod streams;
 pub(crate) mod transmission;
 pub(crate) mod transmittable;
+mod waits;
 
 use std::rc::Rc;
 
@@ -166,8 +167,10 @@ async fn query_once(
         }
     });
     let mut result = result.await?;
-    if let QueryResult::Groups(page) = &mut result {
-        fill_held_by(core, &mut page.rows).await;
+    match &mut result {
+        QueryResult::Groups(page) => fill_held_by(core, &mut page.rows).await,
+        QueryResult::Pending(page) => waits::confirm_running(core, &mut page.rows).await,
+        _ => {}
     }
     Ok(result)
 }

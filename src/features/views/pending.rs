@@ -8,8 +8,8 @@ use uuid::Uuid;
 
 use super::delayed::select_delayed;
 use super::select::{Selection, select};
-use super::{Extent, Page};
-use crate::model::{DelayedFilter, DelayedMessage, PendingFilter, PendingMessage, RowFilter, RowQuery};
+use super::{Extent, Page, waits};
+use crate::model::{DelayedFilter, DelayedMessage, PendingFilter, PendingMessage, PendingState, RowFilter, RowQuery};
 use crate::rules::by_key;
 use crate::rules::delayed::handoff::whole;
 use crate::rules::delayed::tombstones::recall;
@@ -27,8 +27,23 @@ const DELAYED: u32 = 2;
 pub(crate) struct PendingQuery {
     pub(crate) queue: Rc<str>,
     pub(crate) filter: PendingFilter,
+    pub(crate) state: Option<PendingState>,
     /// What the handoff and a custom store had for the queue a moment ago.
     pub(crate) listed: Vec<DelayedMessage>,
+}
+
+impl PendingQuery {
+    fn has(&self, message: &PendingMessage) -> bool {
+        self.filter.has(message) && message.state.matches(self.state)
+    }
+
+    fn needs(&self, part: u32) -> bool {
+        match part {
+            FAILED => PendingState::Failed.matches(self.state),
+            DELAYED => PendingState::Delayed.matches(self.state),
+            _ => self.state != Some(PendingState::Delayed),
+        }
+    }
 }
 
 pub(crate) async fn pending(
@@ -46,10 +61,11 @@ pub(crate) async fn pending(
     // Page by page even for a snapshot, so that only the matches stay in memory.
     while part <= DELAYED {
         let page = match part {
+            _ if !query.needs(part) => Page { rows: Vec::new(), next: None },
             DELAYED => delayed(driver, query, inner.as_deref()).await?,
             _ => unread(driver, query, part, inner.as_deref()).await?,
         };
-        rows.extend(page.rows.into_iter().filter(|message| filter.has(message)));
+        rows.extend(page.rows.into_iter().filter(|message| query.has(message)));
         if filter.message_id.is_some() && !rows.is_empty() {
             return Ok(Page { rows, next: None });
         }
@@ -79,7 +95,11 @@ async fn unread(
     let selection = Selection { queue: (part == QUEUED).then_some(queue), shows_held: true };
     let Page { rows, next } = select(driver, selection, &filter, position, Extent::Page).await?;
     let own = rows.iter().filter(|rows| rows.failure_in(queue).is_some() == (part == FAILED));
-    Ok(Page { rows: own.flat_map(|rows| PendingMessage::of_rows(rows, queue)).collect(), next })
+    let mut rows: Vec<_> = own.flat_map(|rows| PendingMessage::of_rows(rows, queue)).collect();
+    if part == QUEUED {
+        waits::explain(driver, queue, &mut rows).await?;
+    }
+    Ok(Page { rows, next })
 }
 
 async fn delayed(
@@ -113,7 +133,7 @@ fn delayed_of_key(work: &mut UnitOfWork<'_>, queue: &Rc<str>, key: &Rc<str>) -> 
 /// The listed messages without a tombstone. A custom store keeps dispatched and cancelled ones for a while.
 fn listed(work: &mut UnitOfWork<'_>, query: &PendingQuery) -> Outcome<Vec<PendingMessage>> {
     let mut found = Vec::new();
-    let listed = query.listed.iter().map(PendingMessage::of_delayed).filter(|message| query.filter.has(message));
+    let listed = query.listed.iter().map(PendingMessage::of_delayed).filter(|message| query.has(message));
     for_all(listed, &mut |message| {
         let id = Uuid::try_parse(&message.message_id).unwrap_or_default();
         found.extend(recall(work, id)?.is_none().then_some(message));

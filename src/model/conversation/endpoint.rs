@@ -4,6 +4,7 @@
 
 use std::rc::Rc;
 
+use super::attempted::Attempted;
 use super::reorder::Ahead;
 use super::{Held, Interval, Outgoing, State, SystemRow, Timer};
 use crate::model::attempts::{AttemptCounts, Retry};
@@ -54,6 +55,7 @@ pub(crate) struct EndpointRecord {
     pub(crate) timers: Vec<Timer>,
     pub(crate) attempt_counts: AttemptCounts,
     pub(crate) retry: Option<Box<Retry>>,
+    pub(crate) attempted: Attempted,
     /// The number of its delayed messages that have not been dispatched.
     pub(crate) delayed: u64,
     pub(crate) ahead: Ahead,
@@ -94,6 +96,7 @@ impl EndpointRecord {
             timers: Vec::new(),
             attempt_counts: AttemptCounts::default(),
             retry: None,
+            attempted: Attempted::default(),
             delayed: 0,
             ahead: Ahead::default(),
             gaps: Vec::new(),

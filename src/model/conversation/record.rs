@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use super::attempted::Attempted;
 use super::endpoint::EndpointRecord;
 use super::reorder::Ahead;
 use super::{Conversation, Held, Interval, Outgoing, State, System, SystemRow, Timer};
@@ -186,16 +187,21 @@ impl EndpointRecord {
         side.push(self.attempt_counts.record());
         side.push(self.retry.as_ref().map_or_else(Value::null, |retry| retry.record()));
         // Trailing fields are left out while they have their defaults.
-        let has_removals = !self.gaps.is_empty() || self.expiry.is_some();
+        let has_attempts =
+            self.retry.is_some() || self.attempt_counts.was_begun || self.attempted != Attempted::default();
+        let needs_removals = !self.gaps.is_empty() || self.expiry.is_some() || has_attempts;
         let is_ahead = self.ahead != Ahead::default();
-        if self.delayed > 0 || is_ahead || has_removals {
+        if self.delayed > 0 || is_ahead || needs_removals {
             side.push(record::value(self.delayed));
         }
-        if is_ahead || has_removals {
+        if is_ahead || needs_removals {
             side.push(if is_ahead { self.ahead.record() } else { Value::null() });
         }
-        if has_removals {
+        if needs_removals {
             side.extend([intervals(&self.gaps), self.expiry.map_or_else(Value::null, Expiry::record)]);
+        }
+        if has_attempts {
+            side.push(self.attempted.record());
         }
         Value::list(side)
     }
@@ -251,6 +257,15 @@ fn read_side(value: &Value) -> Read<Option<EndpointRecord>> {
         }
     }
     side.expiry = Expiry::read(&fields.any())?;
+    let attempted = fields.any();
+    if attempted.is_undefined() {
+        // An older build has stored only whether a row may have been sent.
+        let sent = side.retry.as_ref().filter(|retry| !retry.is_unsent).map(|retry| retry.row);
+        let begun = side.attempt_counts.was_begun.then(|| side.first_message());
+        sent.into_iter().chain(begun).for_each(|row| side.set_may_be_applied(row));
+    } else {
+        side.attempted = Attempted::read(&attempted)?;
+    }
     Ok(Some(side))
 }
 

@@ -156,6 +156,7 @@ pub(crate) fn fail_one(work: &mut UnitOfWork<'_>, delayed: &Delayed, error: &Err
         endpoint: Rc::clone(&work.context.host.name),
         at: work.now,
         was_delayed: true,
+        may_be_applied: false,
     };
     work.changes.notification.failed.push(failed.notification(text(row.id)));
     error_queue::put(work, failed, row)

@@ -178,6 +178,7 @@ fn lost_in(work: &UnitOfWork<'_>, service: Option<u32>, handle: Rc<str>, sequenc
         endpoint: Rc::clone(&work.context.host.name),
         at: work.now,
         was_delayed: false,
+        may_be_applied: false,
     }
 }
 

@@ -24,15 +24,22 @@ impl Transaction {
         let outcome = if state.done.is_empty() {
             Ok(())
         } else {
-            let checks = state.states_read.into_iter().map(|read| Rc::new(Verb::CheckGroupState(read)));
+            let checks = state.states_read.iter().cloned().map(|read| Rc::new(Verb::CheckGroupState(read)));
             let stored = self
-                .store_repaired(Rc::new(Verb::All(checks.chain(state.done).collect(), self.core.gate.closings())))
+                .store_repaired(Rc::new(Verb::All(
+                    checks.chain(state.done.iter().cloned()).collect(),
+                    self.core.gate.closings(),
+                )))
                 .await;
             stored.inspect(|()| self.core.locks.given_back(self.number))
         };
+        if self.reopen_after(&outcome) {
+            self.return_state(state);
+            return outcome;
+        }
         let phase = match &outcome {
             Ok(()) => {
-                self.attempts.succeed();
+                self.attempts.forget();
                 Phase::Over
             }
             Err(error) => {
@@ -54,9 +61,21 @@ impl Transaction {
             self.rollback();
             return self.core.leases_given_back().await;
         }
+        self.end_attempts(Attempt::Failed).await;
+    }
+
+    /// [`rollback`](Self::rollback), but it keeps its groups until the end of the attempt is stored. The next reader is
+    /// then sure to see the [assessment](Self::assess).
+    pub async fn withdraw(&self) {
+        if self.is_open() {
+            self.end_attempts(Attempt::Withdrawn).await;
+        }
+    }
+
+    async fn end_attempts(&self, attempt: Attempt) {
         self.phase.set(Phase::Committing);
         self.core.runs.clear();
-        if let Some(verb) = self.attempts.end(Attempt::Failed) {
+        if let Some(verb) = self.attempts.end(attempt) {
             // If this can't be stored, the attempt's mark stays and counts as an unfinished attempt.
             let _ = self.store(verb).await;
         }
@@ -134,11 +153,19 @@ impl Transaction {
             self.phase.set(Phase::Committing);
             self.core.runs.clear();
         }
-        let (attempts, marks) = self.attempts.take();
-        let recover = Recover { id, row, attempts, marks, failure, policy, holds, report };
+        let (attempts, mut marks) = self.attempts.current();
+        marks.applied = marks.applied.or(report.sent);
+        let assessment = self.attempts.assessment.borrow().clone();
+        let recover = Recover { id, row, attempts, marks, failure, policy, holds, report, assessment };
         let purpose = if is_open { Purpose::CommitOf(self.number) } else { Purpose::Commit };
         let outcome =
             self.core.commit(Rc::new(Verb::Recover(recover)), purpose, 0, None, Some(Rc::clone(&self.tally))).await;
+        let outcome = outcome.map_err(Error::from);
+        if is_open && self.reopen_after(&outcome) {
+            self.first.replace(first);
+            return outcome.map(|_| None);
+        }
+        self.attempts.forget();
         if is_open {
             self.end(Phase::Over);
         }
@@ -179,6 +206,16 @@ impl Transaction {
             self.end(Phase::Lost(loss));
             lost.into_iter().for_each(|lost| lost(&loss.error()));
         }
+    }
+
+    /// Returns whether the transaction is open again: see [`Self::stay_open_when_full`].
+    fn reopen_after<T>(&self, outcome: &Result<T>) -> bool {
+        let is_full = outcome.as_ref().is_err_and(|error| error.code() == ErrorCode::QuotaExceeded);
+        // A suspension during the commit has released its groups.
+        if is_full && self.stays_open_when_full.get() && self.core.locks.holds_any(self.number) {
+            self.phase.set(Phase::Open);
+        }
+        self.is_open()
     }
 
     /// Commits a verb. If it meets a corrupt record, repairs that and tries again.

@@ -20,7 +20,7 @@ use futures_channel::oneshot;
 
 use crate::base::{EndpointId, Error, ErrorCode, Result};
 use crate::context::group_locks::Caller;
-use crate::model::{Class, Loss, Tally};
+use crate::model::{Assessment, Class, Loss, Tally};
 use crate::rules::poison::Attempt;
 use crate::runtime::attempts::{Attempts, lock_next_ready};
 use crate::runtime::batch::Cancelled;
@@ -69,6 +69,7 @@ pub struct Transaction {
     first: RefCell<Option<(EndpointId, (Class, u64))>>,
     /// It has received messages that no handler has had before. Only a successor knows.
     is_first_attempt: Cell<bool>,
+    stays_open_when_full: Cell<bool>,
     on_lost: RefCell<Option<OnLost>>,
 }
 
@@ -106,6 +107,7 @@ impl Transaction {
             waiting: RefCell::default(),
             first: RefCell::default(),
             is_first_attempt: Cell::new(false),
+            stays_open_when_full: Cell::new(false),
             on_lost: RefCell::default(),
         }
     }
@@ -113,6 +115,23 @@ impl Transaction {
     /// Calls `lost` with the reason if the transaction is rolled back because it lost its locks.
     pub fn on_lost(&self, lost: impl FnOnce(&Error) + 'static) {
         self.on_lost.replace(Some(Box::new(lost)));
+    }
+
+    /// Attempts that never ended do not make its receives switch the queue off. The caller decides what they mean, by
+    /// [`Precedents::attempts_left`](crate::model::Precedents::attempts_left).
+    pub fn tolerate_unfinished(&self) {
+        self.attempts.start.set(Attempt::Activated);
+    }
+
+    /// If `commit` or `recover` fails with `QuotaExceeded`, the transaction stays open and the call can be repeated. It
+    /// keeps its groups meanwhile, so no reader repeats its work.
+    pub fn stay_open_when_full(&self) {
+        self.stays_open_when_full.set(true);
+    }
+
+    /// Describes the attempt, before it is rolled back or recovered. A rollback stores only [`Assessment::applied`].
+    pub fn assess(&self, assessment: Assessment) {
+        self.attempts.assessment.replace(assessment);
     }
 
     /// Whether it was begun by the broker that owns this tally.

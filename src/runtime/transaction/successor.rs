@@ -61,6 +61,7 @@ impl Transaction {
     /// count as a repetition.
     pub fn put_back(&self) {
         let attempt = if self.is_first_attempt.get() { Attempt::Unused } else { Attempt::Withdrawn };
+        self.attempts.assessment.borrow_mut().applied = Some(0);
         self.attempts.withdraw(&self.core, attempt);
         self.rollback();
     }

@@ -1,5 +1,6 @@
 //! Removes enqueued messages from lanes, the error queue, the built-in delayed store and a custom one.
 
+use std::ops::Range;
 use std::rc::Rc;
 
 use uuid::Uuid;
@@ -10,7 +11,7 @@ use crate::base::ids::text;
 use crate::model::delayed::all_messages;
 use crate::model::delayed::run::Run;
 use crate::model::lane::{ROLE, named, names_of};
-use crate::model::{Class, Conversation, RowAddress, System};
+use crate::model::{Class, Conversation, PendingState, RowAddress, System};
 use crate::rules::dedupe::DedupeKey;
 use crate::rules::delayed::tombstones::{Removal, recall, remember};
 use crate::rules::delayed::{due, handoff, runs};
@@ -40,7 +41,10 @@ pub(crate) fn key(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, key: &Rc<str>) -
     let found = by_key::lanes(work, Some(scope.service), key);
     let (stored, mut found) = (names.and(stored)?, found?);
     found.retain(|lane| scope.has_failed(lane) || lane.side(ROLE).is_some_and(|side| side.service == scope.service));
-    let mut count = lanes(work, &found)?;
+    let mut count = lanes(work, scope, &found)?;
+    if !scope.has(PendingState::Delayed) {
+        return Ok(count);
+    }
     let own = work.changes.delayed.values().filter_map(|shift| shift.to.as_ref());
     let own = own.filter(|delayed| delayed.to.queue_and_key() == Some((scope.queue, Some(key))));
     for id in own.map(|delayed| text(delayed.id)).collect::<Vec<_>>() {
@@ -50,11 +54,11 @@ pub(crate) fn key(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, key: &Rc<str>) -
 }
 
 /// Removes one message, unless it came by a dialog or is in flight.
-pub(super) fn row(work: &mut UnitOfWork<'_>, (id, (class, number)): RowAddress) -> Outcome<u64> {
+pub(super) fn row(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, (id, (class, number)): RowAddress) -> Outcome<u64> {
     let lane = work.conversation(id.conversation)?.filter(|conversation| is_enqueued(conversation));
     let Some(lane) = lane else { return Ok(0) };
     let from = number.max(removal::first_free(work, &lane, class)?);
-    remove(work, &lane, class, from, number + 1)
+    remove_in_state(work, scope, &lane, class, from..number + 1)
 }
 
 /// Cancels messages in a custom store that this database can't find by key: another one stored them, or format 1 did.
@@ -83,16 +87,41 @@ fn is_enqueued(conversation: &Conversation) -> bool {
 }
 
 /// Removes all messages of these lanes that are not in flight.
-fn lanes(work: &mut UnitOfWork<'_>, lanes: &[Conversation]) -> Outcome<u64> {
+fn lanes(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, lanes: &[Conversation]) -> Outcome<u64> {
     let mut count = 0;
     for_all(lanes.iter().filter(|lane| is_enqueued(lane)), &mut |lane| {
         for class in [Class::Received, Class::System] {
             let from = removal::first_free(work, lane, class)?;
-            count += remove(work, lane, class, from, u64::MAX)?;
+            count += remove_in_state(work, scope, lane, class, from..u64::MAX)?;
         }
         Ok(())
     })?;
     Ok(count)
+}
+
+/// Removes those of the rows that are in the scope's state. In the queue, at most one row of a lane is not ready.
+fn remove_in_state(
+    work: &mut UnitOfWork<'_>,
+    scope: &Scope<'_>,
+    lane: &Conversation,
+    class: Class,
+    rows: Range<u64>,
+) -> Outcome<u64> {
+    let waiting = lane.side(ROLE).filter(|side| side.waits()).and_then(|side| side.retry.as_deref());
+    let parts = match waiting.filter(|retry| retry.row.0 == class && rows.contains(&retry.row.1)) {
+        _ if scope.has_failed(lane) => vec![(PendingState::Failed, rows)],
+        Some(retry) if scope.state.is_some() => {
+            let (_, number) = retry.row;
+            vec![
+                (PendingState::Ready, rows.start..number),
+                (PendingState::of_waiting(retry), number..number + 1),
+                (PendingState::Ready, number + 1..rows.end),
+            ]
+        }
+        _ => vec![(PendingState::Ready, rows)],
+    };
+    let meant = parts.into_iter().filter(|(state, _)| scope.has(*state));
+    meant.map(|(_, rows)| remove(work, lane, class, rows.start, rows.end)).sum()
 }
 
 /// Removes rows of a lane and, for messages that have failed before, the copies that their queue retains.
@@ -152,6 +181,9 @@ fn custom(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, key: Option<&Rc<str>>) -
 }
 
 fn all_delayed(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, after: Option<&Key>) -> Outcome<(u64, Option<Key>)> {
+    if !scope.has(PendingState::Delayed) {
+        return Ok((0, None));
+    }
     let range = after_key(all_messages(), after);
     let records = work.get_range(StoreName::Delayed, range.clone(), Some(RUNS)).map(<[Value]>::to_vec);
     let (keys, last) = page(work, StoreName::Delayed, &range, RUNS)?;
@@ -164,7 +196,7 @@ fn all_delayed(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, after: Option<&Key>
 }
 
 fn all_custom(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, _: Option<&Key>) -> Outcome<(u64, Option<Key>)> {
-    Ok((custom(work, scope, None)?, None))
+    Ok((if scope.has(PendingState::Delayed) { custom(work, scope, None)? } else { 0 }, None))
 }
 
 fn all_lanes(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, after: Option<&Key>) -> Outcome<(u64, Option<Key>)> {
@@ -172,10 +204,10 @@ fn all_lanes(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, after: Option<&Key>) 
     let numbers = work.read_range(StoreName::Members, range.clone(), Some(PAGE), named);
     let (_, last) = page(work, StoreName::Members, &range, PAGE)?;
     let found = by_key::read_all(work, &numbers?)?;
-    Ok((lanes(work, &found)?, last))
+    Ok((lanes(work, scope, &found)?, last))
 }
 
 fn all_failed(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, after: Option<&Key>) -> Outcome<(u64, Option<Key>)> {
     let (found, last) = scope.failed(work, after)?;
-    Ok((lanes(work, &found)?, last))
+    Ok((lanes(work, scope, &found)?, last))
 }

@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 use crate::base::Value;
 use crate::model::pending::failed_lookups;
-use crate::model::{Conversation, RowAddress};
+use crate::model::{Conversation, PendingState, Retry, RowAddress};
 use crate::rules::by_key;
 use crate::store::{Key, Range, StoreName};
 use crate::verbs::{Answer, Verb};
@@ -45,6 +45,7 @@ pub(crate) enum Target {
 #[derive(Clone, Debug)]
 pub(crate) struct ChangePending {
     pub(crate) queue: Rc<str>,
+    pub(crate) state: Option<PendingState>,
     pub(crate) action: Action,
     pub(crate) target: Target,
     /// The messages that earlier pages have changed.
@@ -55,13 +56,24 @@ pub(crate) struct ChangePending {
 pub(crate) struct Scope<'a> {
     pub(crate) queue: &'a Rc<str>,
     pub(crate) service: u32,
+    /// Only the messages in this state are changed.
+    state: Option<PendingState>,
 }
 
 impl<'a> Scope<'a> {
     pub(crate) fn of(work: &mut UnitOfWork<'_>, queue: &'a Rc<str>) -> Outcome<Self> {
         let number = work.look_up(|catalog| catalog.queue(queue))?.number;
         work.queue(number)?;
-        Ok(Self { queue, service: work.look_up(|catalog| catalog.service(queue))?.number })
+        Ok(Self { queue, service: work.look_up(|catalog| catalog.service(queue))?.number, state: None })
+    }
+
+    fn has(&self, state: PendingState) -> bool {
+        state.matches(self.state)
+    }
+
+    /// Whether it has a row that waits in `queue`, for a retry or on hold.
+    fn has_waiting(&self, retry: &Retry, queue: &Rc<str>) -> bool {
+        queue == self.queue && self.has(PendingState::of_waiting(retry))
     }
 
     /// Whether a conversation holds a message that failed in this queue.
@@ -84,7 +96,7 @@ type Part = fn(&mut UnitOfWork<'_>, &Scope<'_>, Option<&Key>) -> Outcome<(u64, O
 impl ChangePending {
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Answer> {
         work.after_others()?;
-        let scope = Scope::of(work, &self.queue)?;
+        let scope = Scope { state: self.state, ..Scope::of(work, &self.queue)? };
         let is_cancel = self.action == Action::Cancel;
         if is_cancel {
             cancel::check_store(work)?;
@@ -102,7 +114,7 @@ impl ChangePending {
             }
             Target::Key(key) if is_cancel => cancel::key(work, &scope, key)?,
             Target::Key(key) => retry::key(work, &scope, key)?,
-            Target::Row(Some(address)) if is_cancel => cancel::row(work, *address)?,
+            Target::Row(Some(address)) if is_cancel => cancel::row(work, &scope, *address)?,
             Target::Row(Some(address)) => retry::row(work, &scope, *address)?,
             Target::Row(None) => 0,
             Target::Listed(ids) => cancel::listed(work, ids)?,

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use super::{PAGE, Part, Scope, after_key, page};
 use crate::base::EndpointId;
 use crate::model::lane::ROLE;
-use crate::model::{Class, Conversation, Due, Retry, RowAddress};
+use crate::model::{Class, Conversation, Due, PendingState, Retry, RowAddress};
 use crate::rules::{by_key, removal, resume};
 use crate::store::{Key, Range, StoreName};
 use crate::verbs::redrive::{self, FailedFilter};
@@ -17,20 +17,23 @@ pub(super) const PARTS: [Part; 2] = [all_failed, all_waiting];
 pub(super) fn key(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, key: &Rc<str>) -> Outcome<u64> {
     let lanes = by_key::lanes(work, Some(scope.service), key)?;
     let sides: Vec<EndpointId> = lanes.iter().map(|lane| lane.id_of(ROLE)).collect();
-    Ok(give_back(work, scope, lanes)? + resume::retry_now(work, &sides, &|_, queue| queue == scope.queue)?)
+    Ok(give_back(work, scope, lanes)?
+        + resume::retry_now(work, &sides, &|retry, queue| scope.has_waiting(retry, queue))?)
 }
 
 pub(super) fn row(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, (id, row): RowAddress) -> Outcome<u64> {
     let lanes = by_key::read_all(work, &[id.conversation])?;
-    let is_meant = |retry: &Retry, queue: &Rc<str>| retry.row == row && queue == scope.queue;
+    let is_meant = |retry: &Retry, queue: &Rc<str>| retry.row == row && scope.has_waiting(retry, queue);
     Ok(give_back(work, scope, lanes)? + resume::retry_now(work, &[id], &is_meant)?)
 }
 
-/// Ends the pauses that servers asked for.
+/// Ends the pauses that servers asked for, and the outages.
 pub(super) fn end_pauses(work: &mut UnitOfWork<'_>, scope: &Scope<'_>) -> Outcome<()> {
     let queue = work.queue_of(scope.service)?.number;
-    if !work.queue(queue)?.pauses.is_empty() {
-        work.change_queue(queue, |queue| queue.pauses.clear());
+    let record = work.queue(queue)?;
+    if !record.pauses.is_empty() || !record.outages.is_empty() {
+        work.change_queue(queue, |queue| (queue.pauses, queue.outages) = Default::default());
+        work.changes.notification.touch(scope.queue);
     }
     Ok(())
 }
@@ -38,7 +41,7 @@ pub(super) fn end_pauses(work: &mut UnitOfWork<'_>, scope: &Scope<'_>) -> Outcom
 /// Redrives the messages of those lanes that failed in the queue, in the order in which they failed.
 fn give_back(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, lanes: Vec<Conversation>) -> Outcome<u64> {
     let mut numbers = Vec::new();
-    for lane in lanes.iter().filter(|lane| scope.has_failed(lane)) {
+    for lane in lanes.iter().filter(|lane| scope.has(PendingState::Failed) && scope.has_failed(lane)) {
         let cursor = lane.side(ROLE).map_or(0, |side| side.cursor);
         if removal::first_free(work, lane, Class::Received)? <= cursor {
             numbers.push(lane.number);
@@ -59,5 +62,5 @@ fn all_failed(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, after: Option<&Key>)
 fn all_waiting(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, after: Option<&Key>) -> Outcome<(u64, Option<Key>)> {
     let (keys, last) = page(work, StoreName::Due, &after_key(Range::all(), after), PAGE)?;
     let sides: Vec<EndpointId> = keys.iter().filter_map(Due::waiting).collect();
-    Ok((resume::retry_now(work, &sides, &|_, queue| queue == scope.queue)?, last))
+    Ok((resume::retry_now(work, &sides, &|retry, queue| scope.has_waiting(retry, queue))?, last))
 }

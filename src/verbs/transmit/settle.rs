@@ -237,6 +237,7 @@ fn refuse(
         endpoint: Rc::clone(&work.context.host.name),
         at: work.now,
         was_delayed: true,
+        may_be_applied: false,
     };
     work.changes.notification.failed.push(failed.notification(text(row.id)));
     error_queue::put(work, failed, row.with_headers(&crate::model::message::header_object(&refusal.headers)))?;

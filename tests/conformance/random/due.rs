@@ -28,6 +28,8 @@ pub(crate) struct Retry {
     pub(crate) attempts: u64,
     /// Times in a row that it was put off.
     pub(crate) postponed: u64,
+    /// How many of those named no time.
+    pub(crate) backoffs: usize,
     /// Until when the side waits.
     pub(crate) until: Option<f64>,
     /// Since when the side is on hold.

@@ -1,0 +1,26 @@
+// The `lastError` of a pending message that waits for a reason other than its own failure.
+import { destinationOf, EVERYWHERE } from "../util/attempts.js";
+import type { RawObstacles } from "../wasm/raw.js";
+import type { PendingMessage } from "../types/pending.js";
+
+export const pauseText = (destination: string): string => `Not sent yet: ${destination} has asked for a pause (Retry-After).`;
+
+export function outageText(destination: string): string {
+  return destination === EVERYWHERE ? "Not handled yet: the handler is postponing other messages." : `Not sent yet: other requests to ${destination} are failing.`;
+}
+
+/** `stall`: why the readers of its queue can't go on, if so. */
+export function waitReason(message: PendingMessage, obstacles: RawObstacles | undefined, stall: string | undefined): string | null {
+  const { lastError, blockedBy, state } = message;
+  const general = offText(obstacles) ?? (state === "ready" && blockedBy === null ? stall : undefined);
+  if (general !== undefined) return lastError === null ? general : `${general} The last failure: ${lastError}`;
+  if (obstacles === undefined || lastError !== null || blockedBy !== null) return lastError;
+  const origin = destinationOf(message);
+  if (obstacles.paused.includes(origin)) return pauseText(origin);
+  return obstacles.outages.find(({ destination }) => destination === origin || destination === EVERYWHERE)?.reason ?? null;
+}
+
+function offText(obstacles: RawObstacles | undefined): string | undefined {
+  if (obstacles?.isOff) return "The queue is off. To go on, call alterQueue with { status: \"on\" }.";
+  return obstacles?.isActivationOff ? "The queue's activation is off. To go on, call alterQueue with { activation: \"on\" }." : undefined;
+}

@@ -1,0 +1,58 @@
+// The groups of a queue by the destination of their messages, so that a backlog can receive them by name.
+import { onHold } from "../body/messages.js";
+import { destinationOf, EVERYWHERE } from "../util/attempts.js";
+import type { Message } from "../types/messages.js";
+
+/** The groups that have messages for one destination. A keyed lane counts by its first message, which the others can't overtake. */
+export interface Groups {
+  readonly ready: Set<string>;
+  /** Locked or waiting when they were last seen. */
+  readonly busy: Set<string>;
+  /** Keyed lanes whose first message was for another destination. It may be cancelled, replaced or expire. */
+  readonly behind: Set<string>;
+  /** For groups without a key, the queuing order of their last such message. With `ordered: false`, those before it can step aside. */
+  readonly last: Map<string, number>;
+  /** The group of the newest message that has come since the last probe. */
+  arrival?: string | undefined;
+}
+
+export const isReceivable = (message: Message): boolean => message.retryAt === null && !onHold.has(message);
+
+export class GroupIndex {
+  readonly byDestination: Map<string, Groups> = new Map();
+  /** All messages count as having one destination. */
+  readonly isAsOne: boolean;
+  /** The queuing order of the last message that was added. */
+  cursor: number | undefined;
+  /** The destination of each group's first message. */
+  readonly #first = new Map<string, string>();
+
+  constructor(isAsOne: boolean) {
+    this.isAsOne = isAsOne;
+  }
+
+  of(destination: string): Groups {
+    const groups = this.byDestination.get(destination) ?? { ready: new Set(), busy: new Set(), behind: new Set(), last: new Map() };
+    this.byDestination.set(destination, groups);
+    return groups;
+  }
+
+  /** `isNew`: it has come since the queue was first read. */
+  add(message: Message, isNew: boolean): void {
+    const { conversationGroupId: group, key, lastError, queuingOrder } = message;
+    const destination = this.isAsOne ? EVERYWHERE : destinationOf(message);
+    const groups = this.of(destination);
+    const first = this.#first.get(group);
+    if (isNew && lastError === null) groups.arrival = group;
+    if (key === null) groups.last.set(group, queuingOrder);
+    if (key === null || first === undefined) (isReceivable(message) ? groups.ready : groups.busy).add(group);
+    else if (first !== destination) groups.behind.add(group);
+    this.#first.set(group, first ?? destination);
+    this.cursor = queuingOrder;
+  }
+
+  /** The group no longer exists. */
+  remove(group: string): void {
+    this.#first.delete(group);
+  }
+}

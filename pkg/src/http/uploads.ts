@@ -1,0 +1,61 @@
+// Uploads that share a slow link can all time out, although each would succeed alone. After a timeout they go one at a time.
+import { LONGEST_TIMER } from "../util/check.js";
+import { sleep } from "../util/waiting.js";
+import { Gates, MOST_AT_ONCE } from "./gates.js";
+
+/** A smaller body takes under a second on a slow link, and does not wait for uploads. In bytes. */
+const SMALLEST = 10_000;
+
+/** By origin, while uploads go one at a time: the rate that the last one to time out would have needed, in bytes per millisecond. */
+const congested = new Map<string, number>();
+const gates = new Gates((origin) => (congested.has(origin) ? 1 : MOST_AT_ONCE));
+
+export interface Upload {
+  readonly origin: string;
+  readonly size: number;
+  /** Its time limit in milliseconds. */
+  readonly limit: number;
+}
+
+const lockName = (origin: string): string => `pocket-broker-upload:${origin}`;
+
+/** Runs `send` when it is the upload's turn. Rejects with the signal's reason. */
+export function inUploadTurn<T>(upload: Upload, signal: AbortSignal, send: () => Promise<T>): Promise<T> {
+  if (upload.size < SMALLEST) return send();
+  return gates.run(upload.origin, signal, () => (congested.has(upload.origin) ? acrossTabs(upload, signal, send) : send()));
+}
+
+export function uploadTimedOut({ origin, size, limit }: Upload): void {
+  if (size >= SMALLEST) congested.set(origin, size / limit);
+}
+
+/** Ends the congestion, unless other uploads are waiting and this one was so slow that they would time out together again. */
+export function uploadSucceeded({ origin, size }: Upload, ms: number): void {
+  const needed = congested.get(origin);
+  if (needed === undefined || size < SMALLEST) return;
+  if (size / ms > needed * MOST_AT_ONCE) congested.delete(origin);
+  else if (!gates.hasWaiting(origin)) void isWantedElsewhere(origin).then((isWanted) => isWanted || congested.delete(origin));
+}
+
+async function isWantedElsewhere(origin: string): Promise<boolean> {
+  const snapshot = await globalThis.navigator?.locks?.query().catch(() => undefined);
+  return snapshot?.pending?.some(({ name }) => name === lockName(origin)) === true;
+}
+
+/** Other tabs share the link. The lock only saves time, so the upload goes without it if it is unavailable or its holder hangs. */
+async function acrossTabs<T>({ origin, limit }: Upload, signal: AbortSignal, send: () => Promise<T>): Promise<T> {
+  const over = new AbortController();
+  try {
+    await Promise.race([sleep(Math.min(limit * MOST_AT_ONCE, LONGEST_TIMER), over.signal), new Promise<unknown>((go) => {
+      signal.addEventListener("abort", go, { signal: over.signal });
+      const hold = (): Promise<void> => {
+        go(undefined);
+        return sleep(Infinity, over.signal);
+      };
+      Promise.resolve(globalThis.navigator?.locks?.request(lockName(origin), { signal: over.signal }, hold)).then(go, go);
+    })]);
+    return await send();
+  } finally {
+    over.abort();
+  }
+}

@@ -1,0 +1,109 @@
+// The values that pass between an activation or a route and the HTTP entry, which is bundled apart.
+import type { Transaction } from "../types/broker.js";
+import type { Message } from "../types/messages.js";
+
+/** How a call of a handler has ended. `after` is in milliseconds. */
+export type HandlerResult = { readonly kind: "done" } | HandlerFailure;
+export interface HandlerFailure { readonly kind: "ordinary" | "unrecoverable" | "later"; readonly error: unknown; readonly after?: number | undefined }
+
+/** What is known about the earlier attempts to send one message. */
+export interface Past {
+  /** One of them may have reached the server. */
+  readonly isRepeated: boolean;
+  /** One of them may have taken effect. */
+  readonly mayBeApplied: boolean;
+  /** Since when the server has refused it in a way that may pass, in epoch milliseconds. */
+  readonly refusedSince: number | undefined;
+  readonly serverFailures: number;
+}
+
+/** The headers that a message gets when its request fails for good. */
+export interface FailureHeaders {
+  HttpStatus?: string;
+  HttpBody?: string;
+  /** Replaces the message's default idempotency key when it is sent again. */
+  HttpRetryKey?: string;
+  /** "true": the request may have been applied. */
+  HttpAttempted?: string;
+}
+
+/** What an attempt has shown, whatever becomes of its message. */
+export interface Evidence {
+  /** "refused": the server got the request and did not apply it. "possible": it may have applied it. */
+  readonly effect: "unsent" | "refused" | "possible";
+  /** Of the destination. "down": other messages would probably fail in the same way. */
+  readonly health: "up" | "down" | "unknown";
+}
+
+export interface Done<T> extends Evidence {
+  readonly kind: "done";
+  readonly value?: T | undefined;
+}
+
+export interface Retry extends Evidence {
+  readonly kind: "retry";
+  readonly reason: string;
+  readonly cause?: unknown;
+  /** The wait in milliseconds. Default: the back-off. */
+  readonly after?: number | undefined;
+  /** No request has failed: a callback has thrown, or the request was held back. */
+  readonly isDeferral?: boolean;
+  /** The server named the wait, so the `online` event does not end it. */
+  readonly isFirm?: boolean;
+  /** The server wants no request at all until then, by the broker's clock. */
+  readonly pause?: { readonly destination: string; readonly until: number } | undefined;
+  readonly refusedSince?: number | undefined;
+  /** It counts toward `maxServerFailures`. */
+  readonly isServerFailure?: boolean;
+}
+
+export interface Fail extends Evidence {
+  readonly kind: "fail";
+  readonly reason: string;
+  readonly cause?: unknown;
+  readonly headers: FailureHeaders;
+}
+
+/** How the attempt to send one message has ended. */
+export type AttemptResult<T = unknown> = Done<T> | Retry | Fail;
+
+/** One call of a handler or a transport. */
+export interface AttemptContext {
+  /** The time by the broker's clock. */
+  now(): number;
+  /** Returns the result of `send`, which is not called while the destination must not be contacted. */
+  run<T>(messageId: string, destination: string, send: (past: Past) => AttemptResult<T> | Promise<AttemptResult<T>>): Promise<AttemptResult<T>>;
+  /** The result of an earlier attempt that was not stored. If there is one, the request must not be sent again. */
+  recall?(messageId: string): AttemptResult | undefined;
+  /** The call may take so many milliseconds from now. */
+  extend?(ms: number): void;
+}
+
+/** `replay` as an activation calls it: for one message, and with a result instead of an exception. */
+export type Sender = (message: Message, tx: Transaction, context: AttemptContext) => Promise<HandlerResult>;
+
+/** The key of the `Sender` on the handler that `replay` returns. */
+export const SENDER: unique symbol = Symbol.for("pocket-broker.sender");
+
+/** The key of the context on a transaction and on the argument of `Transport.send`. Code that wraps `replay` or a transport passes on only those. */
+export const ATTEMPT: unique symbol = Symbol.for("pocket-broker.attempt-context");
+
+export function contextOf(holder: object): AttemptContext | undefined {
+  return (holder as { [ATTEMPT]?: AttemptContext })[ATTEMPT];
+}
+
+/** The destination of a handler that names none: all of its messages. */
+export const EVERYWHERE = "";
+
+/** The origin of a stored request. */
+export function destinationOf({ body }: { body: unknown }): string {
+  try {
+    return new URL((body as { url: string }).url).origin;
+  } catch {
+    // It goes nowhere, so no outage holds it up.
+    return "none";
+  }
+}
+
+/** Whether the application tried the request before it stored it. */
+export const wasAttempted = (headers: Record<string, string>): boolean => headers["HttpAttempted"] === "true";

@@ -1,0 +1,84 @@
+//! For `pending`: whether a message in a queue is running, and otherwise what it waits for.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use crate::base::EndpointId;
+use crate::model::{Class, EndpointRecord, Obstacles, PendingMessage, PendingState};
+use crate::rules::message_reader::read_id;
+use crate::rules::recoverability;
+use crate::runtime::core::Core;
+use crate::runtime::driver::Driver;
+use crate::work::{Outcome, UnitOfWork, for_all, pass_over};
+
+/// Completes a page of the queue's own messages. A marked one counts as running until [`confirm_running`].
+pub(super) async fn explain(driver: &mut Driver<'_>, queue: &str, messages: &mut [PendingMessage]) -> Outcome<()> {
+    let obstacles = driver.look(|work| obstacles(work, queue)).await?;
+    let heads = driver.look(|work| head_ids(work, messages)).await?;
+    for message in messages {
+        let Some((id, row)) = message.address else { continue };
+        let conversation =
+            driver.changes.conversations.get(&id.conversation).and_then(|cached| cached.current.as_ref());
+        let Some((conversation, side)) = conversation.and_then(|found| Some((found, found.side(id.role)?))) else {
+            continue;
+        };
+        message.may_be_applied = side.may_be_applied(row);
+        message.running_in = side.is_in_flight(row).then(|| conversation.group(id.role));
+        message.blocked_by = heads.get(&id).filter(|_| row != head(side) && !conversation.is_unordered()).cloned();
+        message.obstacles = obstacles.clone().filter(|_| message.state != PendingState::Failed);
+    }
+    Ok(())
+}
+
+/// A tab that dies leaves its marks behind, so a marked message is running only while its group is held.
+pub(super) async fn confirm_running(core: &Core, messages: &mut [PendingMessage]) {
+    let is_elsewhere =
+        |message: &PendingMessage| message.running_in.as_ref().is_some_and(|group| !core.locks.is_held_here(group));
+    let held = if messages.iter().any(is_elsewhere) { core.locks.held_in_origin().await } else { Vec::new() };
+    for message in messages {
+        message
+            .running_in
+            .take_if(|group| !core.locks.is_held_here(group) && !held.iter().any(|name| **name == **group));
+        if message.is_running() {
+            (message.blocked_by, message.obstacles) = (None, None);
+        }
+    }
+}
+
+fn obstacles(work: &mut UnitOfWork<'_>, queue: &str) -> Outcome<Option<Rc<Obstacles>>> {
+    let queue = work.look_up(|catalog| catalog.queue(queue))?;
+    let obstacles = Obstacles {
+        is_off: !queue.receive_enabled,
+        is_activation_off: !queue.activation,
+        pauses: recoverability::pauses(work, queue.number)?,
+        outages: work.queue(queue.number)?.outages.clone(),
+    };
+    Ok((obstacles != Obstacles::default()).then(|| Rc::new(obstacles)))
+}
+
+/// The row that an endpoint's other rows wait for.
+fn head(side: &EndpointRecord) -> (Class, u64) {
+    let waiting = side.retry.as_ref().filter(|_| side.waits()).map(|retry| retry.row);
+    let system =
+        || side.system.iter().map(|row| (row.kind, row.number)).min().map(|(_, number)| (Class::System, number));
+    waiting.or_else(|| side.rows_in_flight().next()).or_else(system).unwrap_or((Class::Received, side.cursor))
+}
+
+/// The message id of each endpoint's head. It is read only if the head is on another page.
+fn head_ids(work: &mut UnitOfWork<'_>, messages: &[PendingMessage]) -> Outcome<BTreeMap<EndpointId, Rc<str>>> {
+    work.need(messages.iter().filter_map(|message| Some(message.address?.0.conversation)), [])?;
+    let mut heads = BTreeMap::new();
+    for_all(messages.iter(), &mut |message| {
+        let Some((id, row)) = message.address.filter(|(id, _)| !heads.contains_key(id)) else { return Ok(()) };
+        let conversation = work.changes.conversations.get(&id.conversation).and_then(|cached| cached.current.as_ref());
+        let Some(head) = conversation.and_then(|found| found.side(id.role)).map(head) else { return Ok(()) };
+        let found = if head == row {
+            Some(Rc::clone(&message.message_id))
+        } else {
+            pass_over(read_id(work, id, head), &mut None)?
+        };
+        heads.extend(found.map(|found| (id, found)));
+        Ok(())
+    })?;
+    Ok(heads)
+}
