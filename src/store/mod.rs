@@ -161,6 +161,10 @@ pub trait Session {
     /// # Errors
     /// `NotCloneable`, `MessageTooLarge`, `StorageUnavailable`: the transaction can't commit any more.
     fn write(&self, change: Change) -> Result<()>;
+
+    /// Declares, before the first write, that the caller awaits only this session's reads until it commits or aborts.
+    /// If the session falls idle anyway, its caller was cut off, and a store where that can happen rolls back.
+    fn expect_commit(&self) {}
     /// Asks for the commit and resolves after it is complete. An abort gives its cause: `QuotaExceeded`, `StorageUnavailable`…
     fn commit(self: Box<Self>) -> LocalBoxFuture<'static, Result<()>>;
     /// Undoes everything and resolves once that has been done.

@@ -168,6 +168,7 @@ impl<T, E, F: AsyncFnOnce(&Tx) -> Result<T, E>> Work for Task<F, Result<T, E>> {
 /// Commits if `work` succeeds. It rolls back if `work` fails, or leaves it unfinished at a foreign await.
 async fn run(store: &dyn Store, scope: &[StoreName], mode: Mode, work: &mut dyn Work) -> Result<()> {
     let session = store.begin(scope, mode).await?;
+    session.expect_commit();
     let tx = Tx { session, changes: RefCell::default(), outstanding: Cell::new(0) };
     let has_succeeded = {
         let mut work = work.start(&tx);

@@ -43,6 +43,8 @@ pub(super) struct Connection {
     pub(super) losses: Losses,
     /// Whether a commit has to be asked for from a success handler.
     pub(super) commits_late: bool,
+    /// See [`Requests::add_sentinel`].
+    pub(super) needs_sentinel: bool,
     arguments: TransactionArguments,
     /// Scopes that were used, as JavaScript takes them.
     scopes: RefCell<BTreeMap<Vec<StoreName>, Array>>,
@@ -100,6 +102,7 @@ impl Connection {
             watchdog: Watchdog::default(),
             losses: Losses::default(),
             commits_late: sys::commits_late(),
+            needs_sentinel: sys::is_firefox(),
             arguments: TransactionArguments::new(options.durability),
             scopes: RefCell::default(),
             fate,

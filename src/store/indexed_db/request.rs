@@ -7,7 +7,7 @@ use futures_channel::oneshot;
 use idb::Cursor;
 use js_sys::Array;
 use wasm_bindgen::prelude::*;
-use web_sys::{Event, IdbRequest};
+use web_sys::{Event, IdbObjectStore, IdbRequest};
 
 use super::error::{from_exception, from_idb, is_loss, read_failure};
 use super::lost::Read;
@@ -42,6 +42,8 @@ enum Purpose {
     Walk { answer: oneshot::Sender<Result<JsValue>>, values: Array, left: u32 },
     /// The transaction is to commit after it.
     Commit,
+    /// See [`Requests::add_sentinel`].
+    Sentinel(IdbObjectStore),
 }
 
 impl Requests {
@@ -51,7 +53,7 @@ impl Requests {
             let pending = Rc::clone(&pending);
             move |event: Event| {
                 let answered = take(&pending, &event);
-                if let Some(unfinished) = answered.and_then(Pending::succeed) {
+                if let Some(unfinished) = answered.and_then(|answered| answered.succeed(&pending)) {
                     pending.borrow_mut().push(unfinished);
                 }
             }
@@ -91,6 +93,15 @@ impl Requests {
     /// Commits once the request has succeeded.
     pub(super) fn commit_after(&self, request: IdbRequest, transaction: &Rc<Running>) {
         self.add(request, transaction, Purpose::Commit);
+    }
+
+    /// Aborts the transaction if its work stops before the commit. It must be called before the first write.
+    ///
+    /// When a tab closes, Firefox ends the running microtask at any point, and then auto-commits the writes made so far.
+    /// It still delivers answers. So one request is kept pending until the commit, and its answer checks on the work.
+    pub(super) fn add_sentinel(&self, store: IdbObjectStore, transaction: &Rc<Running>) -> Result<()> {
+        self.add(sentinel(&store)?, transaction, Purpose::Sentinel(store));
+        Ok(())
     }
 
     /// The last unanswered request of a transaction.
@@ -138,6 +149,11 @@ impl Requests {
     }
 }
 
+/// A request that reads no value.
+fn sentinel(store: &IdbObjectStore) -> Result<IdbRequest> {
+    store.get_key(&JsValue::from(-1)).map_err(from_exception)
+}
+
 /// Takes out the request that an event is about.
 fn take(pending: &RefCell<Vec<Pending>>, event: &Event) -> Option<Pending> {
     let target = event.target()?;
@@ -149,9 +165,11 @@ fn take(pending: &RefCell<Vec<Pending>>, event: &Event) -> Option<Pending> {
 
 impl Pending {
     /// Delivers the result, or returns the request if more is to come. The receiver is gone if its future was dropped.
-    fn succeed(self) -> Option<Self> {
+    fn succeed(self, others: &RefCell<Vec<Self>>) -> Option<Self> {
         let Self { request, transaction, purpose, read } = self;
-        transaction.silence.set(0);
+        if !matches!(purpose, Purpose::Sentinel(_)) {
+            transaction.silence.set(0);
+        }
         match purpose {
             Purpose::Result(answer) => drop(answer.send(request.result().map_err(from_exception))),
             Purpose::Walk { answer, values, left } => match step(&request, &values, left) {
@@ -163,6 +181,17 @@ impl Pending {
                 Err(error) => drop(answer.send(Err(error))),
             },
             Purpose::Commit => transaction.commit(),
+            Purpose::Sentinel(_) if transaction.is_committing() => {}
+            Purpose::Sentinel(ref store) => {
+                // Work that is still running waits for a read.
+                let is_waiting = others.borrow().iter().any(|other| Rc::ptr_eq(&other.transaction, &transaction));
+                if is_waiting && let Ok(next) = sentinel(store) {
+                    next.set_onsuccess(request.onsuccess().as_ref());
+                    next.set_onerror(request.onerror().as_ref());
+                    return Some(Self { request: next, transaction, purpose, read });
+                }
+                transaction.abort();
+            }
         }
         None
     }
@@ -198,7 +227,7 @@ impl Purpose {
         match self {
             Self::Result(answer) | Self::Walk { answer, .. } => drop(answer.send(result)),
             // The transaction's own events report the failure.
-            Self::Commit => {}
+            Self::Commit | Self::Sentinel(_) => {}
         }
     }
 }

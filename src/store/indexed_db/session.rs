@@ -31,6 +31,7 @@ pub(super) struct IndexedDbSession {
     /// One handle per object store.
     stores: RefCell<Vec<(StoreName, ObjectStore)>>,
     wrote: Cell<bool>,
+    expects_commit: Cell<bool>,
     /// The write that nothing follows, where the commit has to be asked for after its success.
     last_write: RefCell<Option<IdbRequest>>,
 }
@@ -53,6 +54,7 @@ impl IndexedDbSession {
             outcome,
             stores: RefCell::default(),
             wrote: Cell::new(false),
+            expects_commit: Cell::new(false),
             last_write: RefCell::default(),
         })
     }
@@ -125,6 +127,13 @@ impl IndexedDbSession {
 
     fn request_write(&self, change: Change) -> Result<IdbRequest> {
         let store = self.store(change.store())?;
+        if !self.wrote.replace(true) {
+            // The work may still have to check what an earlier read finds.
+            self.connection.requests.last_of(&self.running).iter().for_each(stall::guard);
+            if self.connection.needs_sentinel && self.expects_commit.get() {
+                self.connection.requests.add_sentinel(store.clone().into(), &self.running)?;
+            }
+        }
         match change {
             Change::Put(_, key, value) => store.put(&value.0, Some(&keys::to_js(&key))).map(Into::into),
             Change::Delete(_, key) => store.delete(keys::to_js(&key)).map(Into::into),
@@ -218,10 +227,6 @@ impl Session for IndexedDbSession {
         }
         match self.request_write(change) {
             Ok(request) => {
-                if !self.wrote.replace(true) {
-                    // The work may still have to check what an earlier read finds.
-                    self.connection.requests.last_of(&self.running).iter().for_each(stall::guard);
-                }
                 if self.connection.commits_late {
                     self.last_write.replace(Some(request));
                 }
@@ -233,6 +238,10 @@ impl Session for IndexedDbSession {
                 self.running.failure().map_or(Ok(()), Err)
             }
         }
+    }
+
+    fn expect_commit(&self) {
+        self.expects_commit.set(true);
     }
 
     fn commit(mut self: Box<Self>) -> LocalBoxFuture<'static, Result<()>> {

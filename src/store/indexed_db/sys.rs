@@ -129,10 +129,12 @@ pub(super) fn commits_late() -> bool {
         .ok()
         .and_then(|agent| agent.as_string())
         .unwrap_or_default();
-    // `InternalError` identifies Firefox even when its user agent is spoofed.
-    has(&global, "InternalError")
-        || !agent.contains("AppleWebKit")
-        || (has(&global, "WorkerGlobalScope") && !agent.contains("Chrome"))
+    is_firefox() || !agent.contains("AppleWebKit") || (has(&global, "WorkerGlobalScope") && !agent.contains("Chrome"))
+}
+
+/// `InternalError` identifies Firefox even when its user agent is spoofed.
+pub(super) fn is_firefox() -> bool {
+    has(&js_sys::global(), "InternalError")
 }
 
 fn set(object: &Object, name: &str, value: &JsValue) {
