@@ -7,6 +7,8 @@
 
 use std::rc::Rc;
 
+use uuid::Uuid;
+
 use crate::base::ids::text;
 use crate::base::{Error, ErrorCode, Instant};
 use crate::model::relay::{Receipt, RelayCheckpoint};
@@ -62,6 +64,17 @@ pub(crate) struct Relay {
     pub(crate) validated_by: Option<Rc<Catalog>>,
 }
 
+/// What has become of a batch's records so far.
+#[derive(Default)]
+struct Progress {
+    receipts: Vec<Receipt>,
+    full: Vec<Rc<str>>,
+    /// The messages that were refused after they had effects, as a `replace` that finds the queue still full.
+    refused: Vec<(Uuid, Error)>,
+    /// The unit of work still has the effects of the last of those.
+    needs_undo: bool,
+}
+
 impl Relay {
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Relayed> {
         work.after_others()?;
@@ -70,15 +83,7 @@ impl Relay {
             return Ok(Relayed::Stale(before));
         }
         work.purpose = Purpose::Relay;
-        let (catalog, mut receipts, mut full) = (Rc::clone(&work.catalog), Vec::new(), Vec::new());
-        let together = |a: &StagedRecord, b: &StagedRecord| a.goes_with(b, &catalog);
-        for_all(self.records.chunk_by(together), &mut |records| {
-            let Some(first) = records.first() else { return Ok(()) };
-            if self.take(work, first, records, &mut full)? {
-                receipts.extend(records.iter().map(|record| Receipt { key: record.key, id: record.message.id }));
-            }
-            Ok(())
-        })?;
+        let Progress { receipts, full, .. } = self.take_all(work)?;
         if receipts.is_empty() {
             return Ok(Relayed::Committed { checkpoint: before, full });
         }
@@ -96,15 +101,36 @@ impl Relay {
         }
     }
 
-    /// Enqueues or dead-letters records that go together. False: their queue is in `full`, and they stay staged.
+    /// A refused record must change nothing. There is only one savepoint, so the batch starts over without running it.
+    fn take_all(&self, work: &mut UnitOfWork<'_>) -> Outcome<Progress> {
+        let (catalog, start) = (Rc::clone(&work.catalog), work.changes.mark());
+        let mut progress = Progress::default();
+        loop {
+            for_all(self.records.chunk_by(|a, b| a.goes_with(b, &catalog)), &mut |records| {
+                let Some(first) = records.first().filter(|_| !progress.needs_undo) else { return Ok(()) };
+                if self.take(work, first, records, &mut progress)? {
+                    let receipts = records.iter().map(|record| Receipt { key: record.key, id: record.message.id });
+                    progress.receipts.extend(receipts);
+                }
+                Ok(())
+            })?;
+            if !progress.needs_undo {
+                return Ok(progress);
+            }
+            work.changes.back_to(&start);
+            progress = Progress { refused: progress.refused, ..Progress::default() };
+        }
+    }
+
+    /// Enqueues or dead-letters records that go together. False: they stay staged.
     fn take(
         &self,
         work: &mut UnitOfWork<'_>,
         first: &StagedRecord,
         records: &[StagedRecord],
-        full: &mut Vec<Rc<str>>,
+        progress: &mut Progress,
     ) -> Outcome<bool> {
-        if full.contains(&first.queue) {
+        if progress.full.contains(&first.queue) {
             return Ok(false);
         }
         let queue = match work.look_up(|catalog| catalog.queue(&first.queue)) {
@@ -116,21 +142,27 @@ impl Relay {
         if let Some(problem) = first.problem.clone().or_else(|| enqueue.check().err().as_ref().map(Thrown::from)) {
             return dead_letter(work, &enqueue, &problem, false);
         }
-        let outcome = queue.map_err(Interrupt::from).and_then(|queue| {
-            first.count_from_staging(&mut enqueue, &queue, work.now, self.polled_at);
-            enqueue.run(work)
-        });
-        match outcome {
-            Ok(_) => Ok(true),
-            Err(Interrupt::Failed(error)) if error.code() == ErrorCode::QueueFull => {
-                full.push(Rc::clone(&first.queue));
-                Ok(false)
-            }
-            Err(Interrupt::Failed(error)) if is_refusal(&error) => {
-                dead_letter(work, &enqueue, &Thrown::from(&error), true)
-            }
-            Err(interrupt) => Err(interrupt),
+        let effects = work.changes.effects;
+        let outcome = match progress.refused.iter().find(|(id, _)| *id == first.message.id) {
+            Some((_, error)) => Err(error.clone().into()),
+            None => queue.map_err(Interrupt::from).and_then(|queue| {
+                first.count_from_staging(&mut enqueue, &queue, work.now, self.polled_at);
+                enqueue.run(work)
+            }),
+        };
+        let error = match outcome {
+            Err(Interrupt::Failed(error)) if is_refusal(&error) => error,
+            outcome => return outcome.map(|_| true),
+        };
+        if work.changes.effects != effects {
+            progress.refused.push((first.message.id, error));
+            progress.needs_undo = true;
+        } else if error.code() == ErrorCode::QueueFull {
+            progress.full.push(Rc::clone(&first.queue));
+        } else {
+            return dead_letter(work, &enqueue, &Thrown::from(&error), true);
         }
+        Ok(false)
     }
 
     /// Refuses the batch if its bodies were validated by other definitions of the queue, or by none.
@@ -189,9 +221,12 @@ impl StagedRecord {
     }
 }
 
-/// Whether `enqueue` has refused the message itself, before any effect.
+/// Whether `enqueue` has refused the message itself.
 fn is_refusal(error: &Error) -> bool {
-    matches!(error.code(), ErrorCode::QueueNotFound | ErrorCode::InvalidArgument | ErrorCode::NotSupported)
+    matches!(
+        error.code(),
+        ErrorCode::QueueFull | ErrorCode::QueueNotFound | ErrorCode::InvalidArgument | ErrorCode::NotSupported
+    )
 }
 
 /// Moves the messages to the error queue. An invalid one is quarantined, because a redrive would skip its validation.

@@ -20,6 +20,7 @@ mount! {
     the_checkpoint_commits_with_the_messages_or_not_at_all,
     records_keep_their_order_across_keys,
     a_full_queue_leaves_its_records_and_no_others,
+    a_replace_that_finds_the_queue_full_removes_nothing,
     a_record_for_an_unknown_queue_fails_alone_and_can_be_redriven,
     an_invalid_record_fails_alone_and_is_never_redriven,
     replace_and_dedupe_see_the_earlier_records_of_their_batch,
@@ -141,6 +142,33 @@ async fn a_full_queue_leaves_its_records_and_no_others(shop: &Shop) {
     assert_eq!(shop.faults.writes(), 0);
     assert_eq!((drain(&shop.broker).await, errors(shop).await), (vec!["1".into(), "2".into()], vec![]));
     assert_eq!(keys(&commit(&shop.broker, 1, &records[2..3]).await.0), [3.0]);
+}
+
+async fn a_replace_that_finds_the_queue_full_removes_nothing(shop: &Shop) {
+    let limits = QueueLimits { max_length: Some(1.0), ..QueueLimits::default() };
+    shop.broker.limit_queue(QUEUE, limits).await.expect("it can be set");
+    enqueue(shop, "stored", delayed("k", 5.0)).await;
+    let records = numbered([
+        staged(shop, "same batch", delayed("k", 6.0)),
+        invalid(staged(shop, "invalid", keyed("k"))),
+        staged(shop, "other", keyed("a")),
+        staged(shop, "new", replacing(EnqueueOptions { dedupe_id: Some("x".into()), ..keyed("k") })),
+        to("counter", staged(shop, "passes", keyed("k"))),
+    ]);
+    let kept = ["invalid failed", "stored delayed", "same batch delayed"];
+    let (checkpoint, full) = commit(&shop.broker, 0, &records).await;
+    assert_eq!((keys(&checkpoint), full), (vec![1.0, 2.0, 3.0, 5.0], vec![QUEUE.into()]));
+    assert_eq!(states(&shop.broker, &key("k")).await, kept);
+
+    shop.faults.reset_counts();
+    commit(&shop.broker, 1, &records[3..4]).await;
+    let StagedRecord { message, options, pending, .. } = records[3].clone();
+    refused(shop.broker.enqueue_with(QUEUE, vec![message], options, pending).await, ErrorCode::QueueFull);
+    assert_eq!(shop.faults.writes(), 0);
+
+    assert_eq!(drain(&shop.broker).await, ["other"]);
+    commit(&shop.broker, 1, &records[3..4]).await;
+    assert_eq!(states(&shop.broker, &all()).await, ["new ready"]);
 }
 
 async fn a_record_for_an_unknown_queue_fails_alone_and_can_be_redriven(shop: &Shop) {
