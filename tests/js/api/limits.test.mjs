@@ -26,7 +26,8 @@ inPageAndWorkers("a body of 1 000 levels arrives whole, and a deeper one is refu
     await broker.enqueue("kitchen", deepest);
     h.equal(h.bodies(await broker.receive("kitchen")).map((body) => t.repeat(999, unwrap, body)[0]), [7, 7]);
   }
-  if (structuredClone(new Error("", { cause: {} })).cause) await isRefused(new Error("", { cause: t.repeat(1_000, (inner) => [inner], 0) }), "a cause");
+  // WebKit does not clone a cause as an object.
+  if (Array.isArray(structuredClone(new Error("", { cause: [] })).cause)) await isRefused(new Error("", { cause: t.repeat(1_000, (inner) => [inner], 0) }), "a cause");
 
   // A clone follows the links of the first item, unless it has met their targets before.
   const linked = t.repeat(1_100, (list) => [{ next: list[0] }, ...list], []);
