@@ -12,6 +12,12 @@ pub type Instant = f64;
 pub trait Clock {
     /// The present, in milliseconds since 1970.
     fn now(&self) -> Instant;
+
+    /// Milliseconds on a clock that can't be set, if there is one. Without it, a delay starts over when this clock is
+    /// set back to before its start.
+    fn monotonic(&self) -> Option<f64> {
+        None
+    }
 }
 
 /// A source of timeouts.

@@ -10,6 +10,7 @@ pub(crate) mod lease;
 pub(crate) mod locks;
 pub(crate) mod route;
 pub(crate) mod route_claims;
+pub(crate) mod stamp_ages;
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -22,6 +23,7 @@ use crate::context::host::Host;
 use crate::context::lease::Leases;
 use crate::context::locks::Sharing;
 use crate::context::route::Transmission;
+use crate::context::stamp_ages::StampAges;
 use crate::model::Catalog;
 
 /// The state of one database in one tab or worker. Verbs read it through their unit of work.
@@ -38,6 +40,7 @@ pub(crate) struct Context {
     pub(crate) endpoint_queues: EndpointQueues,
     pub(crate) lanes: Lanes,
     pub(crate) dead: DeadEntries,
+    pub(crate) stamp_ages: StampAges,
     pub(crate) transmission: Transmission,
     /// An unreadable record that a verb skipped. The runtime repairs it after the call.
     pub(crate) passed_over: RefCell<Option<Error>>,
@@ -65,6 +68,7 @@ impl Context {
             endpoint_queues: EndpointQueues::default(),
             lanes: Lanes::default(),
             dead: DeadEntries::default(),
+            stamp_ages: StampAges::default(),
             transmission: Transmission::default(),
             passed_over: RefCell::default(),
             catalog: RefCell::new(Rc::new(catalog)),

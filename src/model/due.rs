@@ -2,7 +2,7 @@
 //!
 //! | kind | number | value |
 //! |---|---|---|
-//! | dialog timer | of the side | side, name, body, packing, size |
+//! | dialog timer | of the side | side, name, body, packing, size, countdown |
 //! | lifetime | of the conversation | conversation |
 //! | dedupe key expires (the id is a fifth part of the key) | of the queue | |
 //! | oldest retained row expires | of the queue | |
@@ -22,6 +22,7 @@ use std::rc::Rc;
 use crate::base::{Body, EndpointId, Instant, Value};
 use crate::model::conversation::endpoint::EndpointRecord;
 use crate::model::conversation::{Conversation, Timer};
+use crate::model::countdown::Countdown;
 use crate::model::ready_index::OutgoingEntry;
 use crate::model::record::{self, Fields, Read, Unreadable, float};
 use crate::store::Key;
@@ -154,7 +155,7 @@ impl Due {
 }
 
 /// The value of a timer's row.
-pub(crate) fn timer_record(side: EndpointId, name: &str, body: &Body) -> Value {
+pub(crate) fn timer_record(side: EndpointId, name: &str, body: &Body, countdown: Option<Countdown>) -> Value {
     Value::list(vec![
         Value::from(1u32),
         record::value(side.number()),
@@ -162,6 +163,7 @@ pub(crate) fn timer_record(side: EndpointId, name: &str, body: &Body) -> Value {
         body.value.value(),
         Value::from(body.packing),
         Value::from(body.size),
+        countdown.map_or_else(Value::null, Countdown::record),
     ])
 }
 
@@ -171,6 +173,11 @@ pub(crate) fn timer_body(record: &Value) -> Read<Body> {
     // Skipped: the row's key has the endpoint, and the endpoint's record has the timer's name.
     let (_side, _name) = (fields.any(), fields.any());
     Ok(Body { value: fields.any().into(), packing: fields.small()?, size: fields.float()? })
+}
+
+/// The countdown in a timer's row.
+pub(crate) fn timer_countdown(record: &Value) -> Option<Countdown> {
+    Countdown::read(&record.item(6))
 }
 
 /// The value of a `Retry` row.

@@ -9,6 +9,7 @@
 pub(crate) mod attempts;
 pub(crate) mod columns;
 pub mod conversation;
+pub(crate) mod countdown;
 pub mod definitions;
 pub(crate) mod delayed;
 pub(crate) mod due;

@@ -24,7 +24,7 @@ pub(crate) struct Numbers {
     next: [u64; 5],
     /// How many messages are delayed.
     pub(crate) delayed: u64,
-    /// When the latest back-off or other internal wait began. See [`crate::rules::clock_skew`].
+    /// When the latest back-off, delay or other relative wait began. See [`crate::rules::clock_skew`].
     pub(crate) waited: Instant,
 }
 
@@ -67,6 +67,10 @@ impl Numbers {
         record.push(crate::model::record::value(self.delayed));
         record.push(Value::from(self.waited));
         Value::list(record)
+    }
+
+    pub(crate) fn next_stamp(mut self) -> u64 {
+        self.claim(Number::Stamp, 0)
     }
 
     pub(crate) fn claim(&mut self, number: Number, count: u64) -> u64 {

@@ -199,6 +199,9 @@ impl Core {
                 Ok((outcomes, changes, catalog)) => {
                     self.keep_catalog(catalog);
                     self.keep_block(changes.block);
+                    if let Some(numbers) = changes.numbers {
+                        self.stamp_ages.note(numbers.next_stamp(), &*self.host.clock);
+                    }
                     self.announce(&changes.notification);
                     self.speculation.keep(&changes);
                     self.heads.apply(changes.index_changes);

@@ -70,11 +70,12 @@ impl Core {
         let host = gated(host, &gate);
         let scope = [StoreName::Meta, StoreName::Definitions, StoreName::Queues, StoreName::Due, StoreName::Delayed];
         let ids = Rc::clone(&host.ids);
-        let ((instance_id, birth, catalog), due) = transact(&*host.store, &scope, Mode::ReadWrite, async |tx| {
-            let birth = load::birth(tx, &*ids, &codec).await?;
-            Ok::<_, Error>((birth, first_due(tx, host.clock.now()).await?))
-        })
-        .await?;
+        let ((instance_id, birth, catalog), (due, stamp)) =
+            transact(&*host.store, &scope, Mode::ReadWrite, async |tx| {
+                let birth = load::birth(tx, &*ids, &codec).await?;
+                Ok::<_, Error>((birth, first_due(tx, host.clock.now()).await?))
+            })
+            .await?;
         if upgrade::is_needed(&birth) {
             transact(&*host.store, &upgrade::SCOPE, Mode::ReadWrite, upgrade::upgrade).await?;
         }
@@ -96,6 +97,8 @@ impl Core {
             on_lost: RefCell::default(),
             listeners: RefCell::default(),
         };
+        core.stamp_ages.note(stamp, &*core.host.clock);
+        core.poller.observe(core.host.clock.now());
         Ok((Rc::new(core), due))
     }
 

@@ -53,7 +53,9 @@ async fn heartbeat(core: Weak<Core>) {
         select(heartbeat, cancelled).await;
 
         let Some(this) = core.upgrade() else { return };
-        let held = this.locks.held_since(leases.now() - HEARTBEAT_INTERVAL);
+        let now = leases.now();
+        this.locks.backdate(now, now - HEARTBEAT_INTERVAL);
+        let held = this.locks.held_since(now - HEARTBEAT_INTERVAL);
         if held.is_empty() {
             continue;
         }

@@ -14,7 +14,7 @@ use crate::base::{BLUR, CircuitBreaker, Error, ErrorCode, Instant, Notifier, Res
 use crate::model::NEVER;
 use crate::model::Services;
 use crate::model::delayed::all_messages;
-use crate::rules::clock_skew;
+use crate::rules::clock_skew::{self, Scan};
 use crate::runtime::core::Core;
 use crate::store::{Bound, Key, Mode, Range, StoreName, Tx, transact};
 use crate::verbs::{Answer, Poll, Polled, Verb, Which};
@@ -34,10 +34,25 @@ pub(crate) struct Poller {
     /// When the earliest row is due, as far as is known.
     next: Cell<Option<Instant>>,
     is_running: Cell<bool>,
+    /// The last reading of the clock.
+    seen: Cell<Instant>,
+    /// The clock has gone back, and the stored waits have not been checked since.
+    was_set_back: Cell<bool>,
     /// Wakes the poller when `next` has changed.
     pub(crate) wake: Notifier,
     /// Covers both reading and doing what is due, which are one storage transaction.
     pub(crate) breaker: CircuitBreaker,
+}
+
+impl Poller {
+    /// Records a reading of the clock. If that was set back, a poll is due now.
+    pub(crate) fn observe(&self, now: Instant) {
+        if now < self.seen.replace(now) - BLUR {
+            self.was_set_back.set(true);
+            self.next.set(Some(now));
+            self.wake.notify();
+        }
+    }
 }
 
 impl Core {
@@ -73,16 +88,21 @@ impl Core {
         }
     }
 
-    /// After the clock was set back, this ends the waits instead, a page at a time. Only the last page records that it is
+    /// After the clock was set back, this shortens the waits instead, a page at a time. Only the last page records that it is
     /// done, so another context starts over if this one dies.
     async fn poll_all(self: &Rc<Self>) -> Result<Polled> {
-        let mut polled = self.poll_some(Which::All, ROWS).await?;
+        self.poller.observe(self.host.clock.now());
+        let mut polled = if self.poller.was_set_back.take() {
+            Polled { waits: Some(Scan::default()), ..Polled::default() }
+        } else {
+            self.poll_some(Which::All, ROWS).await?
+        };
         if polled.waits.is_some() {
             self.reset_backoffs().await?;
             self.reset_backoffs_of(Some(Services::AllBut(Vec::new()))).await?;
         }
-        while let Some(range) = polled.waits.take() {
-            polled = self.poll_some(Which::Waits(range), ROWS).await?;
+        while let Some(scan) = polled.waits.take() {
+            polled = self.commit_poll(Verb::ShortenWaits(scan)).await?;
         }
         Ok(polled)
     }
@@ -158,14 +178,19 @@ impl Core {
         let first =
             transact::<_, Error>(&*self.host.store, &FIRST_DUE, Mode::ReadOnly, async |tx| first_due(tx, now).await);
         // A failed read is repeated after the next sleep. Only polls report errors.
-        first.await.ok().flatten().into_iter().for_each(|at| self.poll_by(at));
+        let Ok((due, stamp)) = first.await else { return };
+        self.stamp_ages.note(stamp, &*self.host.clock);
+        due.into_iter().for_each(|at| self.poll_by(at));
     }
 
     async fn poll_some(self: &Rc<Self>, which: Which, rows: usize) -> Result<Polled> {
-        let poll = Rc::new(Verb::Poll(Poll { which, rows }));
+        self.commit_poll(Verb::Poll(Poll { which, rows })).await
+    }
+
+    async fn commit_poll(self: &Rc<Self>, poll: Verb) -> Result<Polled> {
         // Expiry may ask for the lock of a group, to learn whether a handler is running.
         let locking = self.locking();
-        match self.commit(poll, Purpose::Commit, locking.call, None, None).await? {
+        match self.commit(Rc::new(poll), Purpose::Commit, locking.call, None, None).await? {
             Answer::Polled(polled) => Ok(polled),
             _ => Err(crate::runtime::call::unexpected()),
         }
@@ -175,12 +200,14 @@ impl Core {
 /// The object stores that [`first_due`] reads.
 const FIRST_DUE: [StoreName; 3] = [StoreName::Meta, StoreName::Due, StoreName::Delayed];
 
-/// The earliest time at which a due row, a delayed message or a clock that was set back needs a poll.
-pub(crate) async fn first_due(tx: &Tx, now: Instant) -> Result<Option<Instant>> {
+/// The earliest time at which a due row, a delayed message or a clock that was set back needs a poll. Also returns the
+/// next stamp.
+pub(crate) async fn first_due(tx: &Tx, now: Instant) -> Result<(Option<Instant>, u64)> {
     let mut due = tx.get_keys(StoreName::Due, &Range::all(), Some(1)).await?;
     due.extend(tx.get_keys(StoreName::Delayed, &all_messages(), Some(1)).await?);
     let due = due.iter().filter_map(|key| key.to_value().item(0).number());
-    Ok(due.chain(clock_skew::next(tx, now).await?).reduce(f64::min))
+    let (set_back, stamp) = clock_skew::next(tx, now).await?;
+    Ok((due.chain(set_back).reduce(f64::min), stamp))
 }
 
 /// Whether a single row may have caused the error, so that the others can go on.
@@ -199,7 +226,7 @@ fn report_failure(core: &Rc<Core>, error: &Error) -> f64 {
 
 /// Runs while a broker is open and the page is not suspended. It does not keep the database open.
 async fn run(core: Weak<Core>) {
-    let (mut pause, mut seen, mut is_more) = (0.0, f64::MIN, false);
+    let (mut pause, mut is_more) = (0.0, false);
     loop {
         let Some(this) = core.upgrade() else { return };
         let now = this.host.clock.now();
@@ -207,11 +234,7 @@ async fn run(core: Weak<Core>) {
             this.poller.is_running.set(false);
             return;
         }
-        if now < seen - BLUR {
-            // The clock was set back. Poll now, so that retries and back-offs do not last longer than intended.
-            this.poller.next.set(Some(now));
-        }
-        seen = now;
+        this.poller.observe(now);
         let next = this.poller.next.get();
         if !std::mem::take(&mut is_more) {
             let woken = this.poller.wake.listen();

@@ -101,6 +101,7 @@ pub(crate) enum Verb {
     Cancel(Cancel),
     Reschedule(Reschedule),
     Poll(Poll),
+    ShortenWaits(crate::rules::clock_skew::Scan),
     /// A step for a custom delayed message store.
     Custom(Step),
     /// A step of transmission to remote brokers.
@@ -250,6 +251,7 @@ impl Verb {
             Self::DropQueue(name) => drop::drop_queue(work, name).map(|()| Answer::Done),
             Self::PurgeArchive(before) => crate::rules::archive::purge(work, *before).map(Answer::Count),
             Self::Poll(poll) => poll.run(work).map(Answer::Polled),
+            Self::ShortenWaits(scan) => poll::shorten_waits(work, scan),
             Self::Custom(step) => step.run(work).map(Answer::Custom),
             Self::Transmit(step) => step.run(work).map(Answer::Transmission),
             Self::Attempts(sides, marks, attempt) => {
@@ -311,7 +313,8 @@ impl Verb {
             Self::All(verbs, _) => verbs.iter().all(|verb| verb.is_plain()),
             Self::End(_) | Self::PurgeArchive(_) => false,
             // These use the object store `delayed`.
-            Self::Poll(_) | Self::Custom(_) | Self::Cancel(_) | Self::Reschedule(_) | Self::Pending(_) => false,
+            Self::Poll(_) | Self::ShortenWaits(_) => false,
+            Self::Custom(_) | Self::Cancel(_) | Self::Reschedule(_) | Self::Pending(_) => false,
             // Records of `members` may point to a delayed message, which the repair then looks up.
             Self::Repair((store, _)) => !matches!(store, StoreName::Delayed | StoreName::Members | StoreName::Archive),
             Self::Send(send) => send.delay.is_none(),

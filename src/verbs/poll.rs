@@ -1,15 +1,19 @@
 //! Does what is due: dispatches delayed messages, fires timers, expires messages, and ends lifetimes, retry delays, dedupe windows and retention.
 
+use std::rc::Rc;
+
 use num_traits::ToPrimitive;
 
 use crate::base::{Body, EndpointId, Error, Instant, Role, Value};
-use crate::model::due::timer_body;
+use crate::model::due::{timer_body, timer_countdown};
 use crate::model::{Due, DueKind, FIRST_QUEUE, State};
+use crate::rules::clock_skew::Scan;
 use crate::rules::delayed::due::read_due;
 use crate::rules::remote::closed;
 use crate::rules::send::change_state;
 use crate::rules::{arrival, clock_skew, dedupe, expiry, local_delivery, resume};
 use crate::store::{Bound, Key, Range, StoreName};
+use crate::verbs::{Answer, Verb};
 use crate::work::{Interrupt, Outcome, UnitOfWork};
 
 /// One batch of due work.
@@ -28,8 +32,6 @@ pub(crate) enum Which {
     Due(Range),
     /// Only delayed messages. With `Some` they go to the error queue, with this error.
     Delayed(Option<Error>),
-    /// Only expires the back-offs in this range, after the clock was set back.
-    Waits(Range),
 }
 
 /// The result of a poll.
@@ -39,8 +41,8 @@ pub(crate) struct Polled {
     pub(crate) moved: u64,
     /// When the next row is due, which may be now.
     pub(crate) next: Option<Instant>,
-    /// After the clock was set back: the range whose back-offs have yet to be expired.
-    pub(crate) waits: Option<Range>,
+    /// After the clock was set back: the waits that have yet to be checked.
+    pub(crate) waits: Option<Scan>,
     /// Why a due row was skipped.
     pub(crate) problem: Option<Error>,
 }
@@ -55,11 +57,6 @@ impl Poll {
             Which::All => Some(Range::all()),
             Which::Due(range) => Some(range.clone()),
             Which::Delayed(_) => None,
-            Which::Waits(range) => {
-                // Work that this makes due is left to the next poll.
-                let waits = clock_skew::expire_backoffs(work, range.clone())?;
-                return Ok(Polled { waits, next: Some(f64::NEG_INFINITY), ..Polled::default() });
-            }
         };
         // Request all reads before the first `?`, so that they share one read phase.
         let keys = range.map(|range| work.get_keys(StoreName::Due, range, Some(max + 1)).map(<[Value]>::to_vec));
@@ -67,7 +64,7 @@ impl Poll {
         let was_set_back = if matches!(self.which, Which::All) { clock_skew::are_too_long(work) } else { Ok(false) };
         let (mut keys, delayed) = (keys.transpose()?.unwrap_or_default(), delayed.transpose()?);
         if was_set_back? {
-            return Ok(Polled { waits: Some(clock_skew::ahead(now)), ..Polled::default() });
+            return Ok(Polled { waits: Some(Scan::default()), ..Polled::default() });
         }
         let mut rows: Vec<Due> = keys.iter().filter_map(Due::read).collect();
         // Rows of kinds that only a newer build knows are skipped, so more pages may be needed.
@@ -140,6 +137,15 @@ impl Poll {
     }
 }
 
+/// Checks a page of waits after the clock was set back. Work that this makes due is left to the next poll.
+pub(super) fn shorten_waits(work: &mut UnitOfWork<'_>, scan: &Scan) -> Outcome<Answer> {
+    work.after_others()?;
+    Ok(match scan.page(work)? {
+        Some(rest) if rest.shares_commit() => Answer::More(Rc::new(Verb::ShortenWaits(rest))),
+        waits => Answer::Polled(Polled { waits, next: Some(f64::NEG_INFINITY), ..Polled::default() }),
+    })
+}
+
 /// The bodies of the timers among the rows.
 fn read_bodies(work: &mut UnitOfWork<'_>, rows: &[Due]) -> Outcome<Vec<Option<Body>>> {
     let mut bodies = Vec::with_capacity(rows.len());
@@ -166,6 +172,10 @@ fn read_bodies(work: &mut UnitOfWork<'_>, rows: &[Due]) -> Outcome<Vec<Option<Bo
 
 /// Fires a timer: enqueues a DialogTimer for its endpoint.
 fn fire(work: &mut UnitOfWork<'_>, due: &Due, body: Body) -> Outcome<u64> {
+    let countdown = work.get(StoreName::Due, due.key())?.as_ref().and_then(timer_countdown);
+    if let Some(original) = countdown.and_then(|countdown| countdown.restored(due.at, work.now)) {
+        return clock_skew::move_timer(work, due, &body, original).map(|()| 0);
+    }
     let id = EndpointId::from_number(due.number);
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(0) };
     let Some(side) = conversation.side_mut(id.role) else { return Ok(0) };

@@ -4,7 +4,9 @@ use std::rc::Rc;
 
 use crate::base::{Body, Error, Instant, Result};
 use crate::context::host::Host;
-use crate::model::{Due, MAX_NAME, Number, Timer, due};
+use crate::model::countdown::Countdown;
+use crate::model::{Due, MAX_NAME, Timer, due};
+use crate::rules::clock_skew;
 use crate::rules::delayed::schedule::check_lifetime;
 use crate::verbs::errors;
 use crate::work::{Outcome, UnitOfWork};
@@ -76,16 +78,18 @@ impl BeginTimer {
         if !state.may_have_timer() {
             return work.reject(errors::may_not_have_timer(&conversation, role, state));
         }
-        if let Some(at) = self.at {
+        // The clock may have been set back since the call.
+        let at = self.at.map(|at| at.min(work.now + self.timeout));
+        if let Some(at) = at {
             check_lifetime(work, &conversation, &self.handle, at, "The timer would fire")?;
         }
 
         let Some(side) = conversation.side_mut(role).as_mut() else { return Ok(()) };
         let before = side.timers.iter().position(|timer| timer.name == self.options.name);
         let before = before.map(|index| side.timers.remove(index));
-        let begun = match self.at {
+        let begun = match at {
             Some(at) => {
-                let timer = Timer { name: Rc::clone(&self.options.name), at, stamp: work.claim(Number::Stamp, 1)? };
+                let timer = Timer { name: Rc::clone(&self.options.name), at, stamp: clock_skew::begin(work)? };
                 side.timers.push(timer.clone());
                 Some(timer)
             }
@@ -96,7 +100,8 @@ impl BeginTimer {
         }
         before.iter().for_each(|timer| work.drop_due(&Due::timer(id, timer)));
         if let Some(timer) = &begun {
-            work.put_due(&Due::timer(id, timer), due::timer_record(id, &timer.name, &self.options.body));
+            let countdown = Some(Countdown::new(timer.at - work.now));
+            work.put_due(&Due::timer(id, timer), due::timer_record(id, &timer.name, &self.options.body, countdown));
         }
         work.save(conversation);
         Ok(())

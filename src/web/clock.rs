@@ -1,9 +1,15 @@
 //! The wall clock, or the application's clock.
 
 use js_sys::{Date, Function};
-use wasm_bindgen::JsValue;
+use wasm_bindgen::prelude::*;
 
 use crate::base::{Clock, Instant};
+
+#[wasm_bindgen]
+extern "C" {
+    #[wasm_bindgen(catch, js_namespace = performance, js_name = now)]
+    fn performance_now() -> Result<f64, JsValue>;
+}
 
 /// The latest instant that a JavaScript Date can represent.
 const LATEST: f64 = 8.64e15;
@@ -18,5 +24,10 @@ impl Clock for WebClock {
     fn now(&self) -> Instant {
         let asked = self.now.as_ref().and_then(|now| now.call0(&JsValue::UNDEFINED).ok()).and_then(|now| now.as_f64());
         asked.filter(|now| (0.0..=LATEST).contains(now)).unwrap_or_else(Date::now)
+    }
+
+    /// The application's clock may run at any speed, so real time says nothing about it.
+    fn monotonic(&self) -> Option<f64> {
+        performance_now().ok().filter(|now| self.now.is_none() && now.is_finite())
     }
 }

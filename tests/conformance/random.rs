@@ -4,7 +4,7 @@
 
 mod check;
 #[allow(dead_code, reason = "the simulation uses more of it")]
-mod due;
+pub(crate) mod due;
 #[allow(dead_code, reason = "lanes are for the simulation")]
 mod lane;
 #[allow(dead_code, reason = "the simulation uses more of it")]

@@ -144,6 +144,7 @@ impl<'a> Search<'a> {
             fired.model.forget_empty_groups(self.names);
             self.go(index, fired);
         }
+        let shortens = event.wrote && event.shortens && self.shorten_waits(index, &path);
         let (must, may): (Vec<usize>, Vec<usize>) =
             self.eligible(index, &path).into_iter().partition(|record| self.is_last_place(index, *record));
         for record in &must {
@@ -153,7 +154,7 @@ impl<'a> Search<'a> {
             self.try_place(index, *record, &path);
         }
         if must.is_empty() {
-            if delivers || expires {
+            if delivers || expires || shortens {
                 return;
             }
             path.model.sweep(self.names);
@@ -167,6 +168,17 @@ impl<'a> Search<'a> {
                 format!("must be placed: {:?}", must.iter().map(|number| &self.records[*number]).collect::<Vec<_>>())
             });
         }
+    }
+
+    /// Goes on after the commit has shortened the waits. False: none is too long.
+    fn shorten_waits(&mut self, index: usize, path: &Path) -> bool {
+        let mut after = path.clone();
+        after.model.shorten_waits(self.events[index].now);
+        let has_changed = after != *path;
+        if has_changed {
+            self.go(index, after);
+        }
+        has_changed
     }
 
     /// Goes on after the commit's next delivery.

@@ -10,7 +10,7 @@ use futures_util::future::LocalBoxFuture;
 use pocket_broker::body::Value;
 use pocket_broker::clock::Clock;
 use pocket_broker::error::Result;
-use pocket_broker::store::{Change, Direction, Key, Mode, Range, Session, Source, Store, StoreName};
+use pocket_broker::store::{Bound, Change, Direction, Key, Mode, Range, Session, Source, Store, StoreName};
 
 use crate::executor::{TabId, TaskId, Tasks};
 use crate::time::Wall;
@@ -28,6 +28,8 @@ pub(crate) struct Event {
     pub(crate) wrote: bool,
     /// It removed due rows: something may have fired.
     pub(crate) fires: bool,
+    /// It checked the waits, because the clock was set back.
+    pub(crate) shortens: bool,
     /// So many delayed messages have gone, the first ones.
     pub(crate) delivers: usize,
     /// Messages of a store of the application's own that were dispatched, and whether each was before.
@@ -115,6 +117,7 @@ impl Store for JournalStore {
                 is_event,
                 wrote: Cell::new(false),
                 fires: Cell::new(false),
+                shortens: Cell::new(false),
                 delayed: RefCell::default(),
                 gone: RefCell::default(),
                 reader: (mode == Mode::Relaxed).then(|| self.tasks.current()),
@@ -153,6 +156,7 @@ struct JournalSession {
     is_event: bool,
     wrote: Cell<bool>,
     fires: Cell<bool>,
+    shortens: Cell<bool>,
     /// What becomes of delayed messages.
     delayed: RefCell<Vec<Change>>,
     /// What becomes of messages that a store of the application's own has: 0 for one that was dispatched, 1 for one that is not to be.
@@ -198,6 +202,11 @@ impl Session for JournalSession {
         range: &Range,
         limit: Option<u32>,
     ) -> LocalBoxFuture<'a, Result<Vec<Key>>> {
+        // Only that check reads the due rows from the present on.
+        let from_now = Bound::Including(Key::list([self.live.0.clock.now().into()]));
+        if matches!(source, Source::Store(StoreName::Due)) && range.lower == from_now {
+            self.shortens.set(true);
+        }
         self.inner.get_keys(source, range, limit)
     }
 
@@ -221,7 +230,7 @@ impl Session for JournalSession {
     }
 
     fn commit(self: Box<Self>) -> LocalBoxFuture<'static, Result<()>> {
-        let Self { inner, live, tab, is_event, wrote, fires, delayed, gone, reader, expired } = *self;
+        let Self { inner, live, tab, is_event, wrote, fires, shortens, delayed, gone, reader, expired } = *self;
         let number = live.0.len();
         let committed = inner.commit();
         if is_event {
@@ -243,8 +252,19 @@ impl Session for JournalSession {
             let dispatches = dispatches.collect();
             let (wrote, fires, withdraws) = (wrote.get(), fires.get(), of_fate(1.0));
             let (marked_by, expires) = (reader.filter(|_| wrote), expired.bodies());
-            let event =
-                Event { tab, now, wrote, fires, delivers, dispatches, withdraws, marked_by, expires, told: None };
+            let event = Event {
+                tab,
+                now,
+                wrote,
+                fires,
+                shortens: shortens.get(),
+                delivers,
+                dispatches,
+                withdraws,
+                marked_by,
+                expires,
+                told: None,
+            };
             live.0.events.borrow_mut().push(event);
         }
         committed

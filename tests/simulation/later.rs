@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use pocket_broker::error::ErrorCode;
 use pocket_broker::{Delay, DelayedMessage, PendingState};
 
+use crate::conformance::random::due::Relative;
 use crate::conformance::random::lane::{FailedAt, LaneKey};
 use crate::conformance::random::model::{End, PLACES, Row, World};
 use crate::journal::Event;
@@ -29,6 +30,7 @@ pub(crate) struct Delayed {
     at: f64,
     stamp: u64,
     waits: u32,
+    relative: Option<Relative>,
     /// It is in a store of the application's own, or on its way there.
     is_elsewhere: bool,
 }
@@ -69,7 +71,7 @@ impl Model {
             self.check_lifetime(end, at)?;
         }
         for (end, share) in ends.into_iter().zip(shares) {
-            share.iter().for_each(|body| self.delay(To::End(end.clone()), kind, body, at));
+            share.iter().for_each(|body| self.delay(To::End(end.clone()), kind, body, delay, now));
         }
         Ok(())
     }
@@ -80,15 +82,52 @@ impl Model {
             return Ok(());
         }
         for (key, body) in enqueue.shares_later() {
-            self.delay(To::Lane(enqueue.queue, key, enqueue.priority), "DEFAULT", body, due(delay, now));
+            self.delay(To::Lane(enqueue.queue, key, enqueue.priority), "DEFAULT", body, delay, now);
         }
         Ok(())
     }
 
-    fn delay(&mut self, to: To, kind: &'static str, body: &str, at: f64) {
+    fn delay(&mut self, to: To, kind: &'static str, body: &str, delay: Delay, now: f64) {
+        let at = due(delay, now);
+        let relative = (matches!(delay, Delay::After(_)) && !self.is_elsewhere).then(|| Relative::new(at, now));
         let stamp = self.world.stamp();
         let is_elsewhere = self.is_elsewhere;
-        self.keep(Delayed { to, kind, body: body.to_owned(), time: at, at, stamp, waits: 0, is_elsewhere });
+        self.keep(Delayed { to, kind, body: body.to_owned(), time: at, at, stamp, waits: 0, relative, is_elsewhere });
+    }
+
+    pub(crate) fn timer(
+        &mut self,
+        end: &End,
+        name: &'static str,
+        at: Option<f64>,
+        body: &str,
+        now: f64,
+    ) -> Result<(), ErrorCode> {
+        self.world.timer(end, name, at, body)?;
+        let timers = self.world.sides.get_mut(end).into_iter().flat_map(|side| &mut side.timers);
+        timers.filter(|timer| timer.name == name).for_each(|timer| timer.relative = Some(Relative::new(timer.at, now)));
+        Ok(())
+    }
+
+    /// The clock was set back: delays and timers that end further ahead than they are long start over.
+    pub(crate) fn shorten_waits(&mut self, now: f64) {
+        let shortened = |at: f64, relative: Option<Relative>| {
+            Some((now + relative?.length).ceil()).filter(|due| at >= now && at > due + 1_000.0)
+        };
+        for mut delayed in std::mem::take(&mut self.delayed) {
+            if let Some(at) = shortened(delayed.at, delayed.relative) {
+                (delayed.at, delayed.time, delayed.stamp) = (at, at, self.world.stamp());
+            }
+            self.keep(delayed);
+        }
+        let mut timers: Vec<_> = self.world.sides.values_mut().flat_map(|side| &mut side.timers).collect();
+        timers.sort_by(|a, b| a.at.total_cmp(&b.at).then(a.stamp.cmp(&b.stamp)));
+        for timer in timers {
+            if let Some(at) = shortened(timer.at, timer.relative) {
+                self.world.stamps += 1;
+                (timer.at, timer.stamp) = (at, self.world.stamps);
+            }
+        }
     }
 
     fn keep(&mut self, delayed: Delayed) {
@@ -128,7 +167,7 @@ impl Model {
         // Its time to live counts from the new time.
         self.expiries.entry(body.to_owned()).and_modify(|expiry| expiry.ready = ready_at(at, now));
         let stamp = self.world.stamp();
-        self.keep(Delayed { at, stamp, time: at, waits: 0, ..known });
+        self.keep(Delayed { at, stamp, time: at, waits: 0, relative: None, ..known });
         Ok(true)
     }
 
@@ -184,6 +223,14 @@ impl Model {
             if goes { going.push(delayed) } else { left.push(delayed) }
         }
         self.delayed = left;
+        going.retain(|delayed| {
+            let Some(at) = delayed.relative.and_then(|relative| relative.restored(delayed.at, now)) else {
+                return true;
+            };
+            let (stamp, relative) = (self.world.stamp(), Some(Relative::new(at, now)));
+            self.keep(Delayed { at, time: at, stamp, relative, ..delayed.clone() });
+            false
+        });
         going.chunk_by(|one, other| one.to == other.to).for_each(|run| self.deliver_run(run, now));
         true
     }

@@ -147,6 +147,12 @@ impl GroupLocks {
             .collect()
     }
 
+    /// Dates the holdings that began after `now` back to `since`. The clock was set back, and they would get no heartbeat.
+    pub(crate) fn backdate(&self, now: Instant, since: Instant) {
+        let mut groups = self.groups.borrow_mut();
+        groups.values_mut().filter(|holders| holders.since > now).for_each(|holders| holders.since = since);
+    }
+
     pub(crate) fn is_any_held(&self) -> bool {
         self.groups.borrow().values().any(|holders| holders.transaction.is_some())
     }

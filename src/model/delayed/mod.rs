@@ -23,6 +23,7 @@ use uuid::{Builder, Uuid};
 
 use crate::base::ids::text;
 use crate::base::{Body, Decoded, EndpointId, Error, Instant, Part, Result, Role, Value};
+use crate::model::countdown::Countdown;
 use crate::model::lane::LaneKey;
 use crate::model::message::{self, Class, Row};
 use crate::model::record::{Fields, Read, Unreadable, float};
@@ -181,6 +182,8 @@ pub(crate) struct Delayed {
     pub(crate) body: Body,
     /// The requested delivery time. The place is later if the dispatch was postponed.
     pub(crate) time: Instant,
+    /// Set for a relative delay in the built-in store.
+    pub(crate) countdown: Option<Countdown>,
     /// How often the dispatch was postponed.
     pub(crate) waits: u64,
     /// When it expires; infinity if it does not.
@@ -220,7 +223,7 @@ impl Delayed {
 
     /// The message with another delivery time, as requested at `now`.
     pub(crate) fn rescheduled(self, at: Instant, now: Instant) -> Self {
-        Self { time: at, waits: 0, expires: expires(at, now, self.time_to_live), ..self }
+        Self { time: at, countdown: None, waits: 0, expires: expires(at, now, self.time_to_live), ..self }
     }
 
     pub(crate) fn row(&self, time: Instant) -> Row {

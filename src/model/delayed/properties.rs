@@ -99,6 +99,7 @@ impl DelayedMessage {
             headers: self.headers.clone(),
             body: self.body.clone(),
             time: self.time,
+            countdown: None,
             waits: self.number_of_retries,
             expires,
             time_to_live: ms(TIME_TO_LIVE, expires - self.time),

@@ -14,6 +14,7 @@ use uuid::Uuid;
 use super::{Delayed, Place, To};
 use crate::base::{EndpointId, Instant, Value};
 use crate::model::columns::Columns;
+use crate::model::countdown::Countdown;
 use crate::model::expiry::NEVER;
 use crate::model::message::{RUN_ROWS, Row, count};
 use crate::model::record::{self, Fields, Read, Unreadable, float};
@@ -125,6 +126,7 @@ impl Run {
         let until_expiry = fields.any().number().unwrap_or(NEVER);
         // Older records end here.
         let time_to_live = fields.any().number().unwrap_or(until_expiry);
+        let countdown = Countdown::read(&fields.any());
         columns.check(stamps.len())?;
         if to.side() != key.side {
             return Err(Unreadable::Field("it does not go where its key says"));
@@ -138,6 +140,7 @@ impl Run {
             headers: row.headers,
             body: row.body,
             time,
+            countdown,
             waits,
             expires: time + until_expiry,
             time_to_live,
@@ -192,6 +195,7 @@ pub(crate) fn record(messages: &[Rc<Delayed>]) -> Value {
         record::optional(first.seen.as_deref()),
         Value::from(first.expires - first.time),
         Value::from(first.time_to_live),
+        first.countdown.map_or_else(Value::null, Countdown::record),
     ])
 }
 

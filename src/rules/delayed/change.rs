@@ -31,7 +31,7 @@ pub(crate) struct Found {
 }
 
 impl Found {
-    fn stored(delayed: Delayed) -> Self {
+    pub(crate) fn stored(delayed: Delayed) -> Self {
         Self { stored: Some(delayed.place), delayed: Rc::new(delayed) }
     }
 

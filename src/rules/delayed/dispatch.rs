@@ -3,7 +3,8 @@
 use std::rc::Rc;
 
 use crate::base::ids::text;
-use crate::base::{Body, EndpointId, Error, ErrorCode};
+use crate::base::{Body, EndpointId, Error, ErrorCode, Instant};
+use crate::model::countdown::Countdown;
 use crate::model::delayed::Place;
 use crate::model::lane::ROLE;
 use crate::model::message::count;
@@ -101,8 +102,6 @@ fn rows(work: &UnitOfWork<'_>, run: &[Delayed]) -> Vec<Row> {
 
 /// Schedules a message again with exponential back-off, after the messages already due at the new time.
 fn wait(work: &mut UnitOfWork<'_>, delayed: &Delayed) -> Outcome<()> {
-    let stamp = clock_skew::begin(work)?;
-    work.change_numbers(|numbers| numbers.delayed += 1)?;
     if let Some(handle) = delayed.handle()
         && let Some((mut conversation, role)) = work.find(handle)?
     {
@@ -113,11 +112,19 @@ fn wait(work: &mut UnitOfWork<'_>, delayed: &Delayed) -> Outcome<()> {
     }
     let doubled = crate::model::record::float(1 << delayed.waits.min(6));
     let at = (work.now + (WAIT * doubled).min(LONGEST_WAIT)).ceil();
+    let countdown = delayed.countdown.map(|_| Countdown::new(0.0));
+    let stamp = put_back(work, Delayed { countdown, waits: delayed.waits + 1, ..delayed.clone() }, at)?;
     let row = due::Due { at, stamp, kind: due::DueKind::PutBack, number: 0 };
     work.put_due(&row, due::put_back_record(work.now));
-    let put_back = Delayed { place: Place { at, stamp }, is_named: true, waits: delayed.waits + 1, ..delayed.clone() };
-    work.shift(put_back.id, None, Some(put_back));
     Ok(())
+}
+
+/// Stores a message again that was removed for dispatch. Returns its new stamp.
+pub(super) fn put_back(work: &mut UnitOfWork<'_>, delayed: Delayed, at: Instant) -> Outcome<u64> {
+    let stamp = clock_skew::begin(work)?;
+    work.change_numbers(|numbers| numbers.delayed += 1)?;
+    work.shift(delayed.id, None, Some(Delayed { place: Place { at, stamp }, is_named: true, ..delayed }));
+    Ok(stamp)
 }
 
 /// Dead-letters undeliverable messages without a retry. Returns 0, the number delivered.

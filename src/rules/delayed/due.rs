@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::dispatch::{body_lost, dispatch, fail, lane_of, leave};
+use super::dispatch::{body_lost, dispatch, fail, lane_of, leave, put_back};
 use super::runs::{delete_marked, marked_bodies};
 use crate::base::{EndpointId, Error, Instant, Value};
 use crate::model::delayed::run::{Mark, Run, read_ids};
@@ -230,8 +230,16 @@ impl Due {
             leave(work, delayed.side(), 1)?;
             fail(work, std::slice::from_ref(delayed), &body_lost())?;
         }
-        let mut moved = 0;
-        for together in self.messages.chunk_by(|one, other| one.to == other.to) {
+        let (mut moved, mut due) = (0, Vec::with_capacity(self.messages.len()));
+        for delayed in self.messages {
+            match delayed.countdown.and_then(|countdown| countdown.restored(delayed.place.at, work.now)) {
+                Some((time, countdown)) => {
+                    _ = put_back(work, Delayed { time, countdown: Some(countdown), ..delayed }, time)?
+                }
+                None => due.push(delayed),
+            }
+        }
+        for together in due.chunk_by(|one, other| one.to == other.to) {
             moved += send(work, together)?;
         }
         Ok(moved)

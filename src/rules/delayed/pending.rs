@@ -88,6 +88,7 @@ fn length(messages: &[Rc<Delayed>]) -> usize {
             && delayed.to == first.to
             && (delayed.is_named, delayed.time, delayed.waits) == (first.is_named, first.time, first.waits)
             && (delayed.expires, delayed.time_to_live) == (first.expires, first.time_to_live)
+            && delayed.countdown == first.countdown
             && delayed.seen.is_none()
     };
     let alike = messages.iter().zip(first.place.stamp..).take_while(is_like_first);

@@ -62,11 +62,3 @@ pub(crate) fn at(work: &mut UnitOfWork<'_>, Place { at, stamp }: Place) -> Outco
     let Some((key, record)) = key.zip(record) else { return Ok(None) };
     Run::read(&key, &record).map(Some).map_err(|problem| Interrupt::from(problem.of_delayed(&key)))
 }
-
-/// Reads the runs of several places in one read phase. An unreadable run fails only the step that later uses it.
-pub(crate) fn read_ahead(work: &mut UnitOfWork<'_>, places: impl Iterator<Item = Place>) -> Outcome<()> {
-    for_all(places, &mut |place| match at(work, place) {
-        Err(Interrupt::NeedsRead) => Err(Interrupt::NeedsRead),
-        _ => Ok(()),
-    })
-}

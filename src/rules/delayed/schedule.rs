@@ -7,6 +7,7 @@ use uuid::Uuid;
 use super::handoff;
 use super::runs::delete_marked;
 use crate::base::{EndpointId, Error, ErrorCode, Value};
+use crate::model::countdown::Countdown;
 use crate::model::delayed::run::Mark;
 use crate::model::delayed::{Place, expires, marks_of};
 use crate::model::message::count;
@@ -23,16 +24,20 @@ pub(crate) fn schedule(
     messages: Vec<(To, Rc<str>, &OutgoingMessage)>,
 ) -> Outcome<Vec<Uuid>> {
     let added = count(messages.len());
+    let (now, is_built_in) = (work.now, work.context.host.delayed_store.is_none());
+    let at = delay.due(now);
+    let countdown = (is_built_in && matches!(delay, Delay::After(_))).then(|| Countdown::new(at - now));
     let first = work.change_numbers(|numbers| {
         numbers.delayed += added;
+        if countdown.is_some() {
+            numbers.waited = numbers.waited.max(now);
+        }
         numbers.claim(Number::Stamp, added)
     })?;
-    let at = delay.due(work.now);
     let mut ids = Vec::with_capacity(messages.len());
     for (stamp, (to, message_type, message)) in (first..).zip(messages) {
         let place = Place { at, stamp };
         // The id can encode the place only outside a transaction, where the application does not have it yet.
-        let is_built_in = work.context.host.delayed_store.is_none();
         let may_choose = is_built_in && work.purpose == Purpose::Commit;
         let chosen = Some(place).filter(|_| may_choose).and_then(|place| place.id(message.id));
         let delayed = Delayed {
@@ -44,6 +49,7 @@ pub(crate) fn schedule(
             headers: message.headers.clone(),
             body: message.body.clone(),
             time: at,
+            countdown,
             waits: 0,
             expires: expires(at, work.now, time_to_live),
             time_to_live,

@@ -32,7 +32,7 @@ pub(crate) fn repair_timer(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool
         "" => Body::none(),
         name => Body::small(Value::object(vec![("name", Value::from(name))])),
     };
-    work.write(Change::Put(StoreName::Due, key.clone(), timer_record(id, &timer.name, &body)));
+    work.write(Change::Put(StoreName::Due, key.clone(), timer_record(id, &timer.name, &body, None)));
     let row = raw_row(work, StoreName::Due, key, record, Vec::new());
     Lost::nothing(conversation, id.role).quarantine(work, row, &problem)?;
     Ok(true)

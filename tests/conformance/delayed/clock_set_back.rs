@@ -5,12 +5,12 @@ use std::rc::Rc;
 use pocket_broker::clock::Clock;
 use pocket_broker::definitions::{Definitions, ServiceOptions, Status};
 use pocket_broker::store::StoreName;
-use pocket_broker::{FailureKind, Next, Recoverability, Recovered};
+use pocket_broker::{Delay, EnqueueOptions, FailureKind, Next, Recoverability, Recovered, TimerOptions};
 
 use super::super::failures::recoverability::failure;
-use super::super::support::shop::{Shop, begin, dialog_of, top_of};
+use super::super::support::shop::{Shop, begin, dialog_of, keyed, top_of};
 use super::super::verbs::poller::{settle, until_ready, until_sleeping};
-use super::delivery::{at, count, later};
+use super::delivery::{at, bodies, count, enqueue_later, later};
 
 mount! {
     l19_a_retry_behind_many_due_rows_is_found,
@@ -22,6 +22,13 @@ mount! {
     l19_nothing_is_delivered_early,
     l19_what_waited_for_a_service_comes_in,
     l19_who_began_and_who_looks_differ_a_little,
+    l19_delays_and_timers_keep_what_was_left,
+    l19_delays_and_timers_start_over_in_a_tab_opened_afterwards,
+    l19_a_clock_that_jumps_and_returns_ends_no_delay_early,
+    l19_a_timer_whose_commit_follows_the_jump_keeps_its_length,
+    l19_many_delayed_messages_keep_their_order_and_ids,
+    l19_a_rescheduled_delay_keeps_its_absolute_time,
+    l19_a_retry_that_began_before_the_new_time_keeps_what_was_left,
 }
 
 /// More than any wait of the broker's own.
@@ -177,5 +184,93 @@ async fn l19_a_retry_behind_many_due_rows_is_found(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Due).await, 1_031);
     shop.pass(-HOURS).await;
     assert_eq!(shop.records_in(StoreName::Due).await, 1_030);
+    assert!(fails(shop, FailureKind::Ordinary).await.is_some());
+}
+
+/// Starts a delayed SEND, a delayed `enqueue` with a large body, and a timer.
+async fn three_waits(shop: &Shop, ms: f64) {
+    let handle = shop.order("m1").await.initiator;
+    later(shop, &handle, "m2", Delay::After(ms)).await;
+    let mut large = shop.message("DEFAULT", "m3");
+    large.body.size = 70_000.0;
+    let options = EnqueueOptions { delay: Some(Delay::After(ms)), ..keyed("k") };
+    shop.broker.enqueue_later("kitchen", vec![large], options).await.expect("it can be enqueued");
+    shop.broker.begin_conversation_timer(&handle, Some(ms), TimerOptions::default()).await.expect("it can be begun");
+}
+
+/// The broker may add a millisecond, for the resolution of the clock.
+async fn assert_due_in(shop: &Shop, ms: f64, messages: u64) {
+    assert_eq!(shop.pass(0.0).await, 0);
+    shop.assert_sound().await;
+    assert_eq!((shop.pass(ms - 1.0).await, shop.pass(2.0).await), (0, messages));
+}
+
+async fn l19_delays_and_timers_keep_what_was_left(shop: &Shop) {
+    for set_back in [HOURS, 20_000.0] {
+        three_waits(shop, 100_000.0).await;
+        for _ in 0..2 {
+            shop.clock().elapse(30_000.0);
+            assert_eq!((shop.pass(0.0).await, shop.pass(-set_back).await), (0, 0));
+        }
+        // Each of the two moves adds a millisecond.
+        assert_due_in(shop, 40_001.0, 3).await;
+    }
+}
+
+async fn l19_delays_and_timers_start_over_in_a_tab_opened_afterwards(shop: &Shop) {
+    three_waits(shop, 500.0).await;
+    shop.clock().elapse(200.0);
+    shop.clock().advance(-HOURS);
+    let tab = shop.another_tab().await;
+    assert_eq!(tab.poll().await.expect("it can poll"), 0);
+    tab.close().await;
+    assert_due_in(shop, 500.0, 3).await;
+}
+
+async fn l19_a_clock_that_jumps_and_returns_ends_no_delay_early(shop: &Shop) {
+    for (ms, jump) in [(60_000.0, -HOURS), (2.0 * HOURS, HOURS)] {
+        three_waits(shop, ms).await;
+        assert_eq!((shop.pass(jump).await, shop.pass(-jump).await), (0, 0));
+        assert_due_in(shop, ms, 3).await;
+    }
+}
+
+async fn l19_a_timer_whose_commit_follows_the_jump_keeps_its_length(shop: &Shop) {
+    let (handle, transaction) = (shop.order("m1").await.initiator, begin(shop));
+    transaction.begin_conversation_timer(&handle, Some(500.0), TimerOptions::default()).await.expect("it can be begun");
+    shop.pass(-HOURS).await;
+    transaction.commit().await.expect("it can be committed");
+    assert_due_in(shop, 500.0, 1).await;
+}
+
+async fn l19_many_delayed_messages_keep_their_order_and_ids(shop: &Shop) {
+    let mut ids = Vec::new();
+    for number in 0..140 {
+        ids.push(enqueue_later(shop, "kitchen", &number.to_string(), Delay::After(5_000.0)).await);
+        shop.clock().elapse(10.0);
+    }
+    let before = bodies(shop).await;
+    shop.pass(-HOURS).await;
+    assert_eq!(bodies(shop).await, before);
+    assert!(shop.broker.cancel(&ids[70]).await.expect("it can be cancelled"));
+    assert_eq!((shop.pass(3_599.0).await, shop.pass(1_401.0).await), (0, 139));
+}
+
+async fn l19_a_rescheduled_delay_keeps_its_absolute_time(shop: &Shop) {
+    let id = enqueue_later(shop, "kitchen", "m1", Delay::After(500.0)).await;
+    assert!(shop.broker.reschedule(&id, shop.clock().now() + 500.0).await.expect("it can be rescheduled"));
+    shop.clock().advance(-HOURS);
+    assert_due_in(shop, HOURS + 500.0, 1).await;
+}
+
+async fn l19_a_retry_that_began_before_the_new_time_keeps_what_was_left(shop: &Shop) {
+    shop.order("m1").await;
+    fails(shop, FailureKind::Later(Some(HOURS + 5_000.0))).await.expect("there is one");
+    shop.clock().elapse(HOURS);
+    for ms in [0.0, -HOURS / 2.0, 4_999.0] {
+        shop.pass(ms).await;
+    }
+    assert!(fails(shop, FailureKind::Ordinary).await.is_none());
+    shop.pass(2.0).await;
     assert!(fails(shop, FailureKind::Ordinary).await.is_some());
 }

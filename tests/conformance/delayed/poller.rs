@@ -262,10 +262,12 @@ async fn p71_a_clock_that_jumps_is_noticed_within_a_minute(shop: &Shop) {
     until_sleeping(shop, &[60_000.0]).await;
     wake(shop, 3_600_000.0);
     until_ready(shop, "kitchen", 1).await;
-    enqueue_later(shop, "kitchen", "m2", Delay::After(30_000.0)).await;
+    enqueue_later(shop, "kitchen", "m2", at(3_630_000.0)).await;
     until_sleeping(shop, &[30_000.0]).await;
     wake(shop, 30_000.0 - 3_600_000.0);
     // It looks whether anything is over by that, and nothing is.
+    until_sleeping(shop, &[10.0]).await;
+    wake(shop, 10.0);
     until_sleeping(shop, &[10.0]).await;
     wake(shop, 10.0);
     until_sleeping(shop, &[60_000.0]).await;

@@ -21,6 +21,7 @@ mount! {
 
 mount_with_locks! {
     d26_a_short_hold_writes_nothing,
+    l19_heartbeats_go_on_when_the_clock_is_set_back,
     d26_who_gives_no_sign_is_robbed,
     d26_a_sign_of_life_keeps_the_group,
     d26_of_two_robbers_one_gets_it,
@@ -461,4 +462,14 @@ async fn d26_who_slept_while_it_asked_for_a_group_has_held_it_for_a_moment(shop:
     assert_eq!(received, ["0 Order 0 m2"]);
     transaction.commit().await.expect("nobody has robbed it");
     assert_eq!((shop.rows("kitchen").await, shop.locks_held()), (vec![], 0));
+}
+
+async fn l19_heartbeats_go_on_when_the_clock_is_set_back(shop: &Shop) {
+    shop.order("m1").await;
+    let transaction = begin(shop);
+    transaction.receive("kitchen", ReceiveOptions::default()).await.expect("the queue is on");
+    shop.clock().advance(-3_600_000.0);
+    beat(shop).await;
+    assert!(leases(shop).await);
+    transaction.commit().await.expect("it still holds the group");
 }

@@ -10,8 +10,29 @@ use super::model::{End, Row, Side, World, other};
 pub(crate) struct Timer {
     pub(crate) name: &'static str,
     pub(crate) at: f64,
-    stamp: u64,
+    pub(crate) stamp: u64,
     body: String,
+    pub(crate) relative: Option<Relative>,
+}
+
+/// A delay or a timer, in a broker without a monotonic clock.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Relative {
+    pub(crate) length: f64,
+    /// Its due time before the clock was set back.
+    original: f64,
+}
+
+impl Relative {
+    pub(crate) fn new(at: f64, now: f64) -> Self {
+        Self { length: at - now, original: at }
+    }
+
+    /// Its original time, if it is due only because the clock was set back and has returned.
+    pub(crate) fn restored(self, at: f64, now: f64) -> Option<f64> {
+        let began = self.original - self.length - 1_000.0;
+        (at < began && began <= now && now < self.original).then_some(self.original)
+    }
 }
 
 /// What is due.
@@ -76,7 +97,7 @@ impl World {
         let before = side.timers.len();
         side.timers.retain(|timer| timer.name != name);
         let is_replaced = side.timers.len() < before;
-        side.timers.extend(at.map(|at| Timer { name, at, stamp, body: body.to_owned() }));
+        side.timers.extend(at.map(|at| Timer { name, at, stamp, body: body.to_owned(), relative: None }));
         Ok(is_replaced || at.is_some())
     }
 
@@ -97,7 +118,7 @@ impl World {
         self.deliveries.retain(|(at, _)| *at > now);
         due.into_iter()
             .map(|(_, stamp, what)| match what {
-                What::Timer(end) => self.fire(&end, stamp),
+                What::Timer(end) => self.fire(&end, stamp, now),
                 What::Lifetime(id) => self.expire(&id),
                 What::Delivery => self.deliver(),
             })
@@ -141,10 +162,15 @@ impl World {
         moved
     }
 
-    fn fire(&mut self, end: &End, stamp: u64) -> u64 {
+    fn fire(&mut self, end: &End, stamp: u64, now: f64) -> u64 {
         let Some(side) = self.sides.get_mut(end) else { return 0 };
         let Some(index) = side.timers.iter().position(|timer| timer.stamp == stamp) else { return 0 };
         let timer = side.timers.remove(index);
+        if let Some(at) = timer.relative.and_then(|relative| relative.restored(timer.at, now)) {
+            self.stamps += 1;
+            side.timers.push(Timer { at, stamp: self.stamps, relative: Some(Relative::new(at, now)), ..timer });
+            return 0;
+        }
         let number = side.next_expected;
         self.arrive(end, vec![Row::new("DialogTimer", number, &timer.body)]);
         1

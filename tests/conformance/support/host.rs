@@ -18,11 +18,20 @@ use super::locks::OriginLocks;
 
 /// A clock that stands still until it is moved.
 #[derive(Debug)]
-pub(crate) struct ManualClock(Cell<f64>);
+pub(crate) struct ManualClock {
+    now: Cell<f64>,
+    monotonic: Cell<f64>,
+}
 
 impl ManualClock {
     pub(crate) fn advance(&self, ms: f64) {
-        self.0.set(self.0.get() + ms);
+        self.now.set(self.now.get() + ms);
+    }
+
+    /// Advances the monotonic clock too. To the broker, `advance` alone is a clock that is set, or a device that sleeps.
+    pub(crate) fn elapse(&self, ms: f64) {
+        self.advance(ms);
+        self.monotonic.set(self.monotonic.get() + ms);
     }
 }
 
@@ -38,7 +47,11 @@ impl Clock for RunningClock {
 
 impl Clock for ManualClock {
     fn now(&self) -> f64 {
-        self.0.get()
+        self.now.get()
+    }
+
+    fn monotonic(&self) -> Option<f64> {
+        Some(self.monotonic.get())
     }
 }
 
@@ -153,7 +166,7 @@ pub(crate) struct TestHost {
 
 /// A host over a store. `seed`: another one for every context of a database.
 pub(crate) fn host(store: Rc<dyn Store>, seed: u64) -> TestHost {
-    let clock = Rc::new(ManualClock(Cell::new(1_700_000_000_000.0)));
+    let clock = Rc::new(ManualClock { now: Cell::new(1_700_000_000_000.0), monotonic: Cell::new(0.0) });
     let (timer, pulse, looks): (Rc<ManualTimer>, Rc<ManualTimer>, Rc<ManualTimer>) = Default::default();
     let pulse_timer = PulseTimer { signs: Rc::clone(&pulse), looks: Rc::clone(&looks) };
     let notices = Rc::new(RefCell::new(Vec::new()));

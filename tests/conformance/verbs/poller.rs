@@ -391,7 +391,9 @@ async fn l08_a_page_that_is_back_is_not_waited_for(shop: &Shop) {
     // It looks whether anything is over by the clock that was set back.
     until_sleeping(shop, &[10.0]).await;
     wake(shop, 10.0);
-    until_sleeping(shop, &[990.0]).await;
+    until_sleeping(shop, &[10.0]).await;
+    wake(shop, 10.0);
+    until_sleeping(shop, &[980.0]).await;
     shop.clock().advance(3_600_000.0);
     shop.timer().fire();
     until_ready(shop, "counter", 2).await;

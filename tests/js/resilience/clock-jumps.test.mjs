@@ -75,3 +75,17 @@ inPage("a clock that is set back during poll does not keep it going", async (h) 
   ahead.push(3_600_000);
   h.equal([await h.within(10_000, broker.poll(), "poll"), await broker.delayed.count()], [0, 1]);
 });
+
+inPage("the clock is set back by an hour: a delay ends without a call, and `deliverAt` waits", async (h) => {
+  let offset = 0;
+  h.patch(Date, "now", (now) => () => now() + offset);
+  const broker = await h.openShop();
+  await broker.enqueue("kitchen", "absolute", { deliverAt: Date.now() + 600_000 });
+  await broker.enqueue("kitchen", "long", { delay: 600_000 });
+  h.patch(performance, "now", (now) => () => now.call(performance) + 600_000);
+  await broker.enqueue("counter", "short", { delay: 200 });
+  offset = -3_600_000;
+  h.equal(h.bodies(await broker.receive("counter", { timeout: 20_000 })), ["short"]);
+  await broker.poll();
+  h.equal(h.bodies(await broker.receive("kitchen")), ["long"], "it is over by the monotonic clock");
+});

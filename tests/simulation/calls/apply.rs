@@ -47,7 +47,7 @@ impl Call {
             }
             (Self::Timer(end, name, timeout, body), _) => {
                 let end = resolve(model, end);
-                model.world.timer(&end, name, timeout.map(|timeout| at + timeout), body).map(drop)
+                model.timer(&end, name, timeout.map(|timeout| at.min(now) + timeout), body, now)
             }
             (Self::Receive(queue, wanted, top, _), answer) => {
                 receive(model, names, (*queue, wanted, *top), answer, now)?
