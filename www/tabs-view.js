@@ -31,7 +31,12 @@ async function read(broker) {
     const group = groups.find(({ conversationGroupId }) => conversationGroupId === talk?.conversationGroupId);
     return { name, ready: group?.ready ?? 0, heldBy: group?.heldBy ?? null, timer: talk?.dialogTimer ?? null };
   });
-  return { queues, lanes, rows, done, failed, stats };
+  const withTurns = rows.map((row) => {
+    const isFirst = rows.find(({ conversationHandle }) => conversationHandle === row.conversationHandle) === row;
+    const isHeld = groups.some(({ conversationGroupId, heldBy }) => conversationGroupId === row.conversationGroupId && heldBy !== null);
+    return { ...row, turn: isFirst ? (isHeld ? "running" : "ready") : "blocked" };
+  });
+  return { queues, lanes, rows: withTurns, done, failed, stats };
 }
 /** @typedef {Awaited<ReturnType<typeof read>>} Found */
 
@@ -80,10 +85,10 @@ function updateLane(row, { ready, heldBy, timer }) {
 /** @param {Message} row */
 const createRow = (row) => el("tr", { role: "row", "data-what": nameOf(row) }, cell("t-name", nameOf(row)), cell("t-count"), cell("t-next"), cell("t-why"));
 
-/** @param {HTMLElement} element @param {Message} row */
-function updateRow(element, { attempts, retryAt, lastError }) {
+/** @param {HTMLElement} element @param {Found["rows"][number]} row */
+function updateRow(element, { attempts, retryAt, lastError, turn }) {
   setText(element.querySelector(".t-count"), attempts === 0 ? "not tried" : `${attempts} failed`);
-  setText(element.querySelector(".t-next"), retryAt ? `retry ${remaining(retryAt.getTime() - Date.now())}` : "ready");
+  setText(element.querySelector(".t-next"), retryAt ? `retry ${remaining(retryAt.getTime() - Date.now())}` : turn);
   setText(element.querySelector(".t-why"), lastError ?? "");
 }
 

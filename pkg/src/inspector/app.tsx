@@ -6,6 +6,7 @@ import { Confirm, type Action } from "./confirm.js";
 import { InspectionContext, useRedraw, type Place } from "./context.js";
 import { number } from "./format.js";
 import { Monitor, type Snapshot } from "./monitor.js";
+import { sum } from "./peers.js";
 import { Archive } from "./views/archive.js";
 import { Conversations } from "./views/conversations.js";
 import { Delayed } from "./views/delayed.js";
@@ -77,6 +78,7 @@ function tabCount(view: Place["view"], { stats, queues }: Snapshot) {
   const pill = (count: number, tone: string, unit = "") => count > 0 && <> <span class={`count ${tone}`}>{number(count)}{unit}</span></>;
   switch (view) {
     case "Queues": return pill(queues.filter((queue) => !queue.isReceiveEnabled).length, "bad", " off");
+    case "Pending": return pill(sum(queues.map((queue) => queue.onHold)), "bad", " on hold");
     case "Delayed": return pill(stats.delayed, "quiet");
     case "Transmission": return pill(stats.transmissionQueued, "quiet");
     case "Errors": return pill(stats.failed, "bad");

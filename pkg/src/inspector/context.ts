@@ -1,7 +1,7 @@
 // What every view is given.
 import { createContext } from "preact";
 import { useContext, useReducer } from "preact/hooks";
-import type { Broker } from "../index.js";
+import type { Broker, PendingMessage } from "../index.js";
 import type { Action } from "./confirm.js";
 import type { Monitor, Snapshot } from "./monitor.js";
 
@@ -9,6 +9,7 @@ import type { Monitor, Snapshot } from "./monitor.js";
 export interface Place {
   view: "Overview" | "Queues" | "Messages" | "Pending" | "Conversations" | "Groups" | "Delayed" | "Transmission" | "Errors" | "Archive";
   queue?: string;
+  state?: PendingMessage["state"];
   search?: string;
 }
 

@@ -2,18 +2,23 @@
 import type { Broker, BrokerEvents, BrokerStats, QueueInfo } from "../index.js";
 import { REPORT, type Report } from "../features/report.js";
 import { errorText } from "./format.js";
+import { Holds } from "./holds.js";
 import { Pacer } from "./pacer.js";
 import { Peers, sum, type Totals } from "./peers.js";
 
 const SAMPLE_EVERY = 1_000;
 /** How far back the plots reach, in milliseconds. */
 const HISTORY = 120_000;
+/** With up to so many messages, the first figures wait until those on hold are counted. */
+const FEW_MESSAGES = 1_000;
 /** Marks a message in an error queue, whatever that queue is called. */
 const FAILED_HEADER = "FailedQ";
 
 export interface Queue extends QueueInfo {
   /** When its first ready message was sent. Null if there is none, and in an error queue, where messages don't wait for a reader. */
   oldestReady: Date | null;
+  /** How many of its `ready` messages have failed and are on hold. */
+  onHold: number;
 }
 
 export interface Snapshot {
@@ -36,6 +41,7 @@ export interface Sample {
 
 export class Monitor {
   readonly peers: Peers;
+  readonly holds: Holds;
   snapshot: Snapshot | undefined;
   samples: Sample[] = [];
   error: string | undefined;
@@ -54,6 +60,7 @@ export class Monitor {
     this.#notify = notify;
     this.peers = new Peers(broker, signal);
     const pacer = new Pacer(() => this.#read(), signal);
+    this.holds = new Holds(broker, () => pacer.request(), signal);
     let changedAt = -Infinity;
     const tick = () => {
       this.peers.ask();
@@ -92,7 +99,9 @@ export class Monitor {
       // Asked directly, because a broker with memory storage is on no channel.
       const own = await (this.#broker as Broker & { [REPORT](): Promise<Report> })[REPORT]();
       this.peers.add(own);
-      const queues = await Promise.all((await this.#broker.queues()).map((queue) => this.#complete(queue)));
+      const stored = await this.#broker.queues();
+      if (sum(stored.map(({ ready }) => ready)) <= FEW_MESSAGES) await this.holds.searched;
+      const queues = await Promise.all(stored.map((queue) => this.#complete(queue)));
       this.snapshot = { stats: own.stats, queues, context: own.context, readAt: Date.now() };
       this.error = undefined;
     } catch (error) {
@@ -111,7 +120,8 @@ export class Monitor {
       this.#oldest.set(queue.name, first.then((row) => (row && !(FAILED_HEADER in row.headers) ? row.messageEnqueueTime : undefined)));
     }
     const readers = this.peers.open().flatMap((report) => report.readers).filter(([name]) => name === queue.name);
-    return { ...queue, readers: sum(readers.map(([, count]) => count)), oldestReady: await this.#oldest.get(queue.name) ?? null };
+    const onHold = Math.min(queue.ready, this.holds.in(queue.name).size);
+    return { ...queue, onHold, readers: sum(readers.map(([, count]) => count)), oldestReady: await this.#oldest.get(queue.name) ?? null };
   }
 
   #sample({ stats, queues, readAt }: Snapshot): void {

@@ -8,9 +8,13 @@ import { counted, number } from "./format.js";
 import { Grid, type Column } from "./grid.js";
 import { Listing, MAX_ROWS, type Entry, type Source } from "./listing.js";
 
+const SHORT_LIST = 1_000;
+
 export interface LiveSource<R> extends Source<R> {
   /** Whether a commit affects the rows. Without it they are read again whenever the monitor has read. */
   isAffected?(change: BrokerEvents["changed"]): boolean;
+  /** The rows also change without a commit, so a short list is read again whenever the monitor has read. */
+  isVolatile?: boolean;
 }
 
 interface TableProps<R> {
@@ -88,7 +92,7 @@ function useListing<R extends object>(source: LiveSource<R>, search: string): Li
     };
   }, [listing]);
   useLayoutEffect(() => {
-    if (source.isAffected === undefined || listing.error) refresh();
+    if (source.isAffected === undefined || listing.error || (source.isVolatile && listing.entries.length <= SHORT_LIST)) refresh();
   }, [readAt]);
   return listing;
 }

@@ -21,9 +21,10 @@ function onNotes(title, body) {
 const states = (app) => app.evaluate(async () => (await globalThis.broker.pending("jobs").toArray()).map(({ key, state }) => `${key} ${state}`).sort());
 
 onNotes("messages in every state are listed, found by key and kept up to date", async (ui, app) => {
-  await ui.hasRows(["Key", "State", "Attempts", "Last error", "Body"], [
+  const held = await app.evaluate(async () => (await globalThis.broker.pending("jobs", { key: "note-2" }).first()).messageId);
+  await ui.hasRows(["Key", "State", "Attempts", "Reason", "Body"], [
     'note-1|Failed|1|409 Conflict|"refused"', 'note-2|Failed|1|403 Forbidden|"held"', 'note-3|Retrying|1|503 Service Unavailable|"unlucky"',
-    'note-2|Ready|0|–|"behind"', '–|Ready|0|–|"keyless"', 'note-10|Delayed|0|–|"later"',
+    `note-2|Blocked|0|Waits for ${held.slice(0, 2)}…${held.slice(-6)}|"behind"`, '–|Ready|0|–|"keyless"', 'note-10|Delayed|0|–|"later"',
   ]);
   await ui.says("[role=rowgroup] > * > :nth-child(5)", /^–\|–\|in [^|]+\|–\|–\|in [^|]+$/);
   for (const [key, bodies] of [["note-2", ['"held"', '"behind"']], ["note-10", ['"later"']], ["note", []], ["note-1", ['"refused"']]]) {
@@ -36,6 +37,37 @@ onNotes("messages in every state are listed, found by key and kept up to date", 
   await ui.hasRows(["State"], ["Delayed"]);
   await ui.set(KEY, "<img src=x>");
   await ui.says(".empty", /^“jobs” has no pending messages with the key “<img src=x>”\.$/);
+});
+
+onNotes("a message on hold counts as failed and not as ready, until it is retried", async (ui, app) => {
+  await ui.says("#tab-Pending", /1 on hold/);
+  await ui.view("Messages");
+  await ui.hasRows(["Status"], ["On hold", "Retrying", "Blocked", "Ready"]);
+  await ui.view("Errors");
+  await ui.click("button", "1 message on hold in “jobs”");
+  await ui.hasRows(["Body"], ['"refused"', '"held"']);
+  await ui.view("Overview");
+  await ui.says(".figures", /^Ready3.*Failed2$/);
+  await app.evaluate(() => globalThis.broker.retryNow("jobs", { key: "note-2" }));
+  await ui.says(".figures", /^Ready4.*Failed1$/);
+  await app.evaluate(() => globalThis.broker.drain("jobs", () => { throw new Error("no"); }, { recoverability: { immediateRetries: 0, delayedRetries: 0, finally: "hold" } }));
+  await ui.says(".figures", /^Ready2.*Failed3$/);
+});
+
+onNotes("a message waits with a reason while its queue is paused, and is running until its handler's broker closes", async (ui, app) => {
+  await app.evaluate(async () => {
+    await globalThis.broker.alterQueue("emails", { activation: "off" });
+    await globalThis.broker.enqueueMany("emails", [1, 2], { key: "ada" });
+  });
+  await ui.set("[aria-label=Queue]", "emails");
+  await ui.hasRows(["State"], ["Waiting", "Blocked"]);
+  await ui.says("[role=rowgroup]", /activation/i);
+  await app.evaluate(() => globalThis.broker.alterQueue("emails", { activation: "on" }));
+  await ui.hasRows(["State"], ["Ready", "Blocked"]);
+  await app.evaluate(() => { globalThis.broker.activate("emails", () => new Promise(() => {})); });
+  await ui.hasRows(["State"], ["Running", "Blocked"]);
+  await app.evaluate(() => globalThis.broker.close());
+  await ui.hasRows(["State"], ["Ready", "Blocked"]);
 });
 
 onNotes("the error queue shows keys, and a queue leads to its pending messages", async (ui) => {

@@ -44,7 +44,7 @@ for (const [view, status] of [["Messages", "on"], ["Transmission", "off"]]) {
   }, { skip: onlyInTestAll });
 }
 
-onPage("Pending: of 100,000 messages, only those near the rows in sight are read", async (page) => {
+onPage("Pending: of 100,000 messages, the list reads only those near the rows in sight", async (page) => {
   await openShop(page);
   await page.evaluate(async () => {
     await broker.enqueueMany("jobs", Array.from({ length: 100_000 }, (_, n) => ({ n })));

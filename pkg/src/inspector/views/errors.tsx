@@ -1,7 +1,7 @@
 import { useMemo } from "preact/hooks";
 import type { FailedFilter, FailedMessage } from "../../index.js";
 import { useInspection } from "../context.js";
-import { ActionButton } from "../controls.js";
+import { ActionButton, GoButton } from "../controls.js";
 import { age, counted } from "../format.js";
 import { BODY, type Column } from "../grid.js";
 import { Table, type LiveSource } from "../table.js";
@@ -17,7 +17,7 @@ const COLUMNS: Column<FailedMessage>[] = [
 ];
 
 export function Errors() {
-  const { broker, stats, readAt } = useInspection();
+  const { broker, stats, queues, readAt } = useInspection();
   const source = useMemo<LiveSource<FailedMessage>>(() => ({
     rows: () => broker.failed(),
     count: async () => (await broker.stats()).failed,
@@ -50,6 +50,9 @@ export function Errors() {
         consequence="Every failed message is handled again, including any that the filter hides." run={() => giveBack({ limit }, limit)} />
       <ActionButton label="Discard all" question={`Discard ${counted(limit, "message")}?`} isDisabled={limit === 0} isDestructive
         consequence="Every message that has failed so far is deleted, including any that the filter hides. This can’t be undone." run={discardAll} />
+      {queues.filter(({ onHold }) => onHold > 0).map(({ name, onHold }) => (
+        <GoButton key={name} view="Pending" queue={name} state="failed">{`${counted(onHold, "message")} on hold in “${name}”`}</GoButton>
+      ))}
     </Table>
   );
 }

@@ -1,5 +1,6 @@
-import { useMemo, useState } from "preact/hooks";
-import type { Message } from "../../index.js";
+import type { VNode } from "preact";
+import { useLayoutEffect, useMemo, useState } from "preact/hooks";
+import type { Broker, Message } from "../../index.js";
 import { useInspection } from "../context.js";
 import { Badge, GoButton, OrderSelect, Select, useQueueChoice } from "../controls.js";
 import { age, countdown, shortId, typeName } from "../format.js";
@@ -9,9 +10,9 @@ import { Table, type LiveSource } from "../table.js";
 /** By `Message.status`. */
 export const STATUSES = ["Received", "Ready", "Incomplete", "Sent"] as const;
 
-const COLUMNS: Column<Message>[] = [
+const columnsOf = (queue: string): Column<Message>[] => [
   { title: "Order", width: 76, kind: "number minor", cell: (row) => row.queuingOrder },
-  { title: "Status", width: 104, cell: status },
+  { title: "Status", width: 104, cell: (row) => <Status queue={queue} row={row} /> },
   { title: "Type", width: 120, kind: "minor", cell: (row) => typeName(row.messageTypeName) },
   { title: "Key or handle", width: 120, kind: "mono extra", cell: (row) => row.key ?? shortId(row.conversationHandle) },
   BODY,
@@ -20,7 +21,30 @@ const COLUMNS: Column<Message>[] = [
   { title: "Age", width: 80, kind: "number", cell: (row) => age(row.messageEnqueueTime) },
 ];
 
-function status(row: Message) {
+type First = Pick<Message, "conversationHandle" | "messageId" | "retryAt"> | undefined;
+/** Running lookups, which the rows of one conversation share. */
+const lookups = new Map<string, Promise<First>>();
+
+function firstOf(broker: Broker, queue: string, conversation: string): Promise<First> {
+  const lookup = lookups.get(conversation) ?? broker.select(queue, { conversation, status: 1 }).first()
+    // It fails if the conversation has just ended, and then its rows leave the list.
+    .then((row) => (row ? { conversationHandle: conversation, messageId: row.messageId, retryAt: row.retryAt } : undefined), () => undefined)
+    .finally(() => lookups.delete(conversation));
+  lookups.set(conversation, lookup);
+  return lookup;
+}
+
+/** Only the first row of a conversation records that it waits, so each row in sight looks that one up. */
+function Status({ queue, row }: { queue: string; row: Message }): VNode {
+  const { broker, monitor } = useInspection();
+  const [first, setFirst] = useState<First>();
+  useLayoutEffect(() => {
+    if (row.status === 1) void firstOf(broker, queue, row.conversationHandle).then(setFirst);
+  }, [row]);
+  const onHold = monitor.holds.in(queue);
+  if (row.status === 1 && onHold.has(row.messageId)) return <Badge tone="bad">On hold</Badge>;
+  const isBehind = row.status === 1 && first?.conversationHandle === row.conversationHandle && first.messageId !== row.messageId;
+  if (isBehind && (first.retryAt !== null || onHold.has(first.messageId))) return <Badge tone="quiet">Blocked</Badge>;
   return row.retryAt ? <Badge tone="warn">Retrying</Badge> : <Badge tone={row.status === 1 ? "good" : "quiet"}>{STATUSES[row.status]}</Badge>;
 }
 
@@ -41,7 +65,7 @@ export function Messages() {
   }, [queue, wanted, reverse]);
 
   return (
-    <Table noun="message" source={source} columns={COLUMNS} empty={`“${queue}” has no ${wanted === "" ? "" : "such "}messages.`}
+    <Table noun="message" source={source} columns={columnsOf(queue)} empty={`“${queue}” has no ${wanted === "" ? "" : "such "}messages.`}
       actions={(row) => <GoButton view="Conversations" search={row.conversationId}>Show conversation</GoButton>}>
       {queueSelect}
       <Select label="Status" value={wanted} onChange={setWanted}

@@ -11,13 +11,14 @@ const BREAKER_TONES = { disarmed: "good", armed: "warn", triggered: "bad" } as c
 
 export function Overview() {
   const { stats, queues } = useInspection();
+  const failed = stats.failed + sum(queues.map((queue) => queue.onHold));
   const figures = {
-    "Ready": Math.max(0, sum(queues.map((queue) => queue.ready)) - stats.failed),
+    "Ready": Math.max(0, sum(queues.map((queue) => queue.ready)) - failed),
     "Retained": sum(queues.map((queue) => queue.retained)),
     "Endpoints": sum(Object.values(stats.openConversations)),
     "Delayed": stats.delayed,
     "To transmit": stats.transmissionQueued,
-    "Failed": stats.failed,
+    "Failed": failed,
   };
   return (
     <div class="overview">

@@ -2,14 +2,17 @@ import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import type { Broker, PendingFilter, PendingMessage } from "../../index.js";
 import { useInspection } from "../context.js";
-import { ActionButton, Badge, type Tone, useQueueChoice } from "../controls.js";
-import { clipped, countdown, counted } from "../format.js";
+import { ActionButton, Badge, Select, type Tone, useQueueChoice } from "../controls.js";
+import { clipped, countdown, counted, shortId } from "../format.js";
 import { BODY, type Column } from "../grid.js";
 import { Table, type LiveSource } from "../table.js";
 
 const STATES: Record<PendingMessage["state"], [name: string, tone: Tone]> = {
   ready: ["Ready", "good"], delayed: ["Delayed", "quiet"], retrying: ["Retrying", "warn"], failed: ["Failed", "bad"],
 };
+const STATE_CHOICES: [PendingMessage["state"] | "", string][] = [
+  ["", "Any state"], ["ready", "Ready or blocked"], ["delayed", "Delayed"], ["retrying", "Retrying"], ["failed", "Failed"],
+];
 /** How much of a key a sentence quotes. */
 const KEY_LENGTH = 80;
 const GONE = "Nothing changed: the message is already done, or was cancelled or replaced.";
@@ -17,12 +20,25 @@ const ENDS_BACKOFF = "This also ends the queue’s back-off, and any pause that 
 
 const COLUMNS: Column<PendingMessage>[] = [
   { title: "Key", width: 120, kind: "mono", cell: (row) => row.key ?? "–" },
-  { title: "State", width: 100, cell: ({ state }) => <Badge tone={STATES[state][1]}>{STATES[state][0]}</Badge> },
+  { title: "State", width: 100, cell: badge },
   { title: "Attempts", width: 84, kind: "number extra", cell: (row) => row.attempts },
-  { title: "Last error", width: 220, kind: "wide minor", cell: (row) => row.lastError ?? "–" },
+  { title: "Reason", width: 300, kind: "wide minor", cell: reason },
   { title: "Due", width: 104, kind: "minor", cell: (row) => countdown(row.dueAt) },
-  BODY,
+  { title: "Id", width: 96, kind: "mono extra", cell: (row) => shortId(row.messageId) },
+  { ...BODY, width: 140 },
 ];
+
+function badge({ state, running, blockedBy, lastError }: PendingMessage): VNode {
+  if (running) return <Badge tone="good">Running</Badge>;
+  if (state === "ready" && blockedBy !== null) return <Badge tone="quiet">Blocked</Badge>;
+  if (state === "ready" && lastError !== null) return <Badge tone="warn">Waiting</Badge>;
+  return <Badge tone={STATES[state][1]}>{STATES[state][0]}</Badge>;
+}
+
+function reason({ blockedBy, lastError }: PendingMessage): string {
+  if (blockedBy === null) return lastError ?? "–";
+  return `Waits for ${shortId(blockedBy)}${lastError === null ? "" : `. ${lastError}`}`;
+}
 
 /** With the key, the broker finds the message without reading the queue. */
 const only = ({ key, messageId }: PendingMessage): PendingFilter => ({ key, messageId });
@@ -43,16 +59,19 @@ async function retry(broker: Broker, queue: string, row: PendingMessage): Promis
 }
 
 export function Pending(): VNode {
-  const { broker } = useInspection();
+  const { broker, place } = useInspection();
   const [queue, queueSelect] = useQueueChoice();
   const [key, setKey] = useState("");
-  const filter: PendingFilter = key === "" ? {} : { key };
+  const [state, setState] = useState<PendingMessage["state"] | "">(place.state ?? "");
+  const filter: PendingFilter = { ...(key !== "" && { key }), ...(state !== "" && { state }) };
   const source = useMemo<LiveSource<PendingMessage>>(() => ({
     rows: () => broker.pending(queue, filter),
     near: (row) => broker.pending(queue, only(row)),
     key: (row) => row.messageId,
     isAffected: (change) => change.delayed || change.queues.includes(queue),
-  }), [queue, key]);
+    // `running` ends when a tab closes. A search for one state may read the whole queue, so it is not repeated.
+    isVolatile: state === "" || state === "ready",
+  }), [queue, key, state]);
 
   const actions = (row: PendingMessage): VNode => (
     <>
@@ -73,14 +92,16 @@ export function Pending(): VNode {
   const retryAll = async (): Promise<string> => `Made ${counted(await broker.retryNow(queue, filter), "message")} ready.`;
 
   const withKey = key === "" ? "" : ` with the key “${clipped(key, KEY_LENGTH)}”`;
+  const chosen = state === "" ? withKey : `${withKey} in the state “${state}”`;
   return (
-    <Table noun="pending message" source={source} columns={COLUMNS} actions={actions} empty={`“${queue}” has no pending messages${withKey}.`}>
+    <Table noun="pending message" source={source} columns={COLUMNS} actions={actions} empty={`“${queue}” has no pending messages${chosen}.`}>
       <input type="search" aria-label="Exact key" placeholder="Exact key" value={key} onInput={(event) => setKey(event.currentTarget.value)} />
       {queueSelect}
-      <ActionButton label="Retry all" question={`Retry all messages of “${queue}”${withKey}?`} run={retryAll}
+      <Select label="State" value={state} options={STATE_CHOICES} onChange={(value) => setState(value as typeof state)} />
+      <ActionButton label="Retry all" question={`Retry all messages of “${queue}”${chosen}?`} run={retryAll}
         consequence={`The retrying and failed ones become ready, including any that the text filter hides. Delayed ones stay. ${ENDS_BACKOFF}`} />
-      <ActionButton label="Cancel all" question={`Cancel all pending messages of “${queue}”${withKey}?`} isDestructive run={cancelAll}
-        consequence={"They are deleted in every state, including any that the text filter hides or that arrive before you confirm. "
+      <ActionButton label="Cancel all" question={`Cancel all pending messages of “${queue}”${chosen}?`} isDestructive run={cancelAll}
+        consequence={"They are deleted, including any that the text filter hides or that arrive before you confirm. "
           + "Those being handled and those of dialogs stay. This can’t be undone."} />
     </Table>
   );

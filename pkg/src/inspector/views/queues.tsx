@@ -13,7 +13,8 @@ const POISON_LIMIT = 5;
 const COLUMNS: Column<Queue>[] = [
   { title: "Queue", width: 140, kind: "wide", cell: (queue) => queue.name },
   { title: "Status", width: 108, cell: status },
-  { title: "Ready", width: 76, kind: "number", cell: (queue) => number(queue.ready) },
+  { title: "Ready", width: 76, kind: "number", cell: (queue) => number(queue.ready - queue.onHold) },
+  { title: "On hold", width: 76, kind: "number minor", cell: ({ onHold }) => <span class={onHold > 0 ? "bad" : "quiet"}>{number(onHold)}</span> },
   { title: "Retained", width: 96, kind: "number minor", cell: (queue) => (queue.isRetentionEnabled || queue.retained > 0 ? number(queue.retained) : "–") },
   { title: "Oldest", width: 96, kind: "number minor", cell: (queue) => age(queue.oldestReady) },
   { title: "Readers", width: 96, kind: "number extra", cell: (queue) => number(queue.readers) },

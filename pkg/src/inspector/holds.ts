@@ -1,0 +1,75 @@
+// Finds the messages that are on hold. The broker keeps no count of them, and a search reads the whole queue, so it is repeated only when needed.
+import type { Broker } from "../index.js";
+import { Pacer } from "./pacer.js";
+
+const NONE: ReadonlySet<string> = new Set();
+/** Rows that are read before the page gets a turn. Memory storage never yields on its own. */
+const SLICE = 1_000;
+
+export class Holds {
+  /** Resolves when every queue has been searched once. */
+  readonly searched: Promise<void>;
+  readonly #broker: Broker;
+  readonly #signal: AbortSignal;
+  readonly #pacer: Pacer;
+  readonly #ids = new Map<string, ReadonlySet<string>>();
+  /** Queues that may have a hold that is not known yet. */
+  readonly #suspected = new Set<string>();
+  /** Queues that have changed since their last search began. */
+  readonly #changed = new Set<string>();
+
+  constructor(broker: Broker, notify: () => void, signal: AbortSignal) {
+    this.#broker = broker;
+    this.#signal = signal;
+    let done = (): void => {};
+    this.searched = new Promise((resolve) => { done = resolve; });
+    // The monitor reads the list of queues too, and shows that error.
+    this.#pacer = new Pacer(() => this.#update(notify).then(done, done), signal);
+    broker.addEventListener("message-failed", ({ detail }) => {
+      if (detail.next !== "hold") return;
+      this.#suspected.add(detail.queue);
+      this.#pacer.request();
+    }, { signal });
+    broker.addEventListener("changed", ({ detail }) => {
+      for (const queue of detail.queues) this.#changed.add(queue);
+      this.#pacer.request();
+    }, { signal });
+    this.#pacer.request();
+  }
+
+  /** The ids of a queue's messages on hold. */
+  in(queue: string): ReadonlySet<string> {
+    return this.#ids.get(queue) ?? NONE;
+  }
+
+  async #update(notify: () => void): Promise<void> {
+    for (const { name } of await this.#broker.queues()) {
+      const hasChanged = this.#changed.delete(name);
+      if (!this.#suspected.delete(name) && this.#ids.has(name) && !(hasChanged && this.in(name).size > 0)) continue;
+      try {
+        this.#ids.set(name, await this.#search(name));
+        notify();
+      } catch {
+        // The Pending view shows why this queue can't be read. The next change tries again.
+        this.#suspected.add(name);
+      }
+    }
+  }
+
+  async #search(queue: string): Promise<ReadonlySet<string>> {
+    if (this.#signal.aborted || await this.#broker.count(queue, { status: 1 }) === 0) return NONE;
+    // Read first: a message that moves to the error queue in between changes its own queue, which corrects the result.
+    const inErrorQueue = new Set<string>();
+    for await (const { messageId } of this.#broker.failed({ failedQueue: queue })) inErrorQueue.add(messageId);
+    const ids = new Set<string>();
+    let rows = 0;
+    // The filter `state` would search in one storage transaction, and hold up the application's commits for that long.
+    for await (const { messageId, state } of this.#broker.pending(queue)) {
+      if (state === "delayed" || this.#signal.aborted) break;
+      if (state === "failed" && !inErrorQueue.has(messageId)) ids.add(messageId);
+      rows += 1;
+      if (rows % SLICE === 0) await new Promise((resume) => setTimeout(resume));
+    }
+    return ids;
+  }
+}
