@@ -1,6 +1,6 @@
 // Holds what a receiver must publish while the server has no room for it, and publishes it when there is room.
 // Memory is enough for this: a sender keeps each message until it is acknowledged, and its resend causes the same publication again.
-import { pause } from "./reader.js";
+import { sleep } from "../util/waiting.js";
 
 const FIRST_RETRY = 100;
 const SLOWEST_RETRY = 5_000;
@@ -74,7 +74,7 @@ export class Outbox {
     let delay = FIRST_RETRY;
     let wasReported = false;
     while (this.#held.size > 0 && this.#listeners > 0) {
-      await pause(delay, this.#idle.signal);
+      await sleep(delay, this.#idle.signal);
       const rounds = await Promise.all(this.#bySubject().map((publications) => this.#publishInTurn(publications)));
       const failed = rounds.find((round) => "error" in round);
       if (failed !== undefined && !wasReported) this.#report(failed.error);

@@ -1,5 +1,6 @@
 // Reads one queue of the server for as long as it is listened to.
 import type { ConsumerMessages, JsMsg } from "@nats-io/jetstream";
+import { sleep } from "../util/waiting.js";
 
 /** As many as the server has under way to one reader. */
 const BATCH = 100;
@@ -33,7 +34,7 @@ export async function readOn(reading: Reading, signal: AbortSignal): Promise<voi
       await reading.check();
       reading.report(error);
     }
-    await pause(Math.min(SLOWEST_RETRY, RETRY * 2 ** failures), signal);
+    await sleep(Math.min(SLOWEST_RETRY, RETRY * 2 ** failures), signal);
     failures += 1;
   }
 }
@@ -74,7 +75,7 @@ async function drained(messages: ConsumerMessages): Promise<void> {
   const { sub } = messages as ConsumerMessages & { sub?: { drain?(): Promise<void> } };
   const late = new AbortController();
   try {
-    await Promise.race([sub?.drain?.(), pause(DRAINED, late.signal)]);
+    await Promise.race([sub?.drain?.(), sleep(DRAINED, late.signal)]);
   } catch {
     // Without a connection nothing comes any more.
   }
@@ -89,16 +90,4 @@ function handBack(message: JsMsg): void {
   } catch {
     // The connection is gone: the server hands the message out again by itself.
   }
-}
-
-export function pause(ms: number, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const end = (): void => {
-      clearTimeout(timer);
-      signal.removeEventListener("abort", end);
-      resolve();
-    };
-    const timer = setTimeout(end, ms);
-    signal.addEventListener("abort", end);
-  });
 }
