@@ -6,11 +6,14 @@
 //! [`LOST`]. The repair of damaged records does the rest.
 //!
 //! Chromium is certain only about a missing file. It reports an emptied one as it reports a lack of memory, so such a
-//! value is read again at each tick of the watchdog, and replaced only if it keeps failing.
+//! value is read again at each tick of the watchdog, and replaced only if it keeps failing while a new large value
+//! can be written and read.
 
 use std::cell::{Cell, RefCell};
+use std::iter::successors;
 use std::rc::Rc;
 
+use futures_util::future::join3;
 use wasm_bindgen_futures::spawn_local;
 
 use super::super::{Change, Direction, Key, LOST, Mode, Range, Session, Source, StoreName};
@@ -22,6 +25,8 @@ use crate::base::error::{Error, Result};
 
 /// Ticks for which a doubtful value must fail: one minute.
 const PATIENCE: u32 = 12;
+/// The size of the value that shows whether large values can be read at all.
+const PROBE_BYTES: usize = 1 << 20;
 /// Keys that are tried beyond a read's limit, because the rollback has restored what its transaction had deleted.
 const SLACK: u32 = 256;
 /// How many failed reads may be repeated in a row when nothing is replaced. Another tab may have been first.
@@ -70,8 +75,27 @@ impl Connection {
         for (store, key, ticks) in self.losses.doubtful.take() {
             let connection = Rc::clone(self);
             // After a failure of another kind, the next read of the value starts over.
-            spawn_local(async move { _ = connection.check(store, key, ticks + 1).await });
+            spawn_local(async move {
+                let is_general = ticks >= PATIENCE && connection.probe().await.is_err();
+                _ = connection.check(store, key, if is_general { 0 } else { ticks + 1 }).await;
+            });
         }
+    }
+
+    /// Writes, reads and deletes a value that gets a file of its own.
+    async fn probe(self: &Rc<Self>) -> Result<()> {
+        let begin = |mode| IndexedDbSession::begin(Rc::clone(self), &[StoreName::Meta], mode).map(Box::new);
+        // Noise, because Chromium compresses a value first.
+        let noise = successors(Some(1_u32), |last| Some(last.wrapping_mul(1_664_525).wrapping_add(1_013_904_223)));
+        let bytes: Vec<u8> = noise.flat_map(u32::to_le_bytes).take(PROBE_BYTES).collect();
+        let key = Key::from("probe");
+        // All three are requested at once, so that no other probe comes between them.
+        let (writer, reader, cleaner) = (begin(Mode::Relaxed)?, begin(Mode::ReadOnly)?, begin(Mode::Relaxed)?);
+        writer.write(Change::Put(StoreName::Meta, key.clone(), Value::from_bytes(&bytes)))?;
+        cleaner.write(Change::Delete(StoreName::Meta, key.clone()))?;
+        let (written, read, deleted) =
+            join3(writer.commit(), reader.get(StoreName::Meta, &key), cleaner.commit()).await;
+        written.and(read).and(deleted)
     }
 
     /// Reads one value that has failed for `ticks`, and replaces it if it is lost.
@@ -81,7 +105,7 @@ impl Connection {
         let writer = Box::new(IndexedDbSession::begin(Rc::clone(self), &[store], Mode::ReadWrite)?);
         let turn = writer.count(store.into(), &Range::between(key.clone(), key.clone()));
         let Err(error) = reader.get(store, &key).await else { return Ok(()) };
-        if read_failure(&error).ok_or(error)? == ReadFailure::Doubtful && ticks < PATIENCE {
+        if read_failure(&error).ok_or(error)? == ReadFailure::Doubtful && ticks <= PATIENCE {
             let mut doubtful = self.losses.doubtful.borrow_mut();
             match doubtful.iter_mut().find(|(other, known, _)| *other == store && *known == key) {
                 Some((.., longest)) => *longest = ticks.max(*longest),

@@ -165,19 +165,20 @@ const emptiedTwice = (failBriefly, read, failForGood) => async (page, [file]) =>
   await page.step(failForGood);
 };
 
-withFiles("a read that fails for less than a minute costs no message, and one that goes on failing does", 1, async (h, _, t) => {
+const storeDoubtful = async (h, _, t) => {
   const timers = h.holdTimers((ms) => ms === 5_000);
   const seen = h.spy();
   const broker = await t.openWith();
   await broker.enqueueMany("mail", [h.state.doomed(), "next"]);
-  /** Fires the watchdog's timer. A read of the doubtful body queues behind its check. */
+  /** Fires the watchdog's timer. The two reads queue behind the probe and the check of the doubtful body. */
   const tick = async () => {
     await timers.fire(5_000);
-    const transaction = seen.databases[0].transaction("bodies", "readwrite");
-    await h.done(transaction.objectStore("bodies").count());
+    for (const store of ["meta", "bodies"]) await h.done(seen.databases[0].transaction(store, "readwrite").objectStore(store).count());
   };
   Object.assign(h.state, { broker, tick });
-}, emptiedTwice(async (h) => {
+};
+
+withFiles("a read that fails for less than a minute costs no message, and one that goes on failing does", 1, storeDoubtful, emptiedTwice(async (h) => {
   await h.rejects(h.state.broker.select("mail").toArray(), { code: "StorageUnavailable" });
   for (let count = 0; count < 11; count += 1) await h.state.tick();
 }, async (h) => {
@@ -185,9 +186,25 @@ withFiles("a read that fails for less than a minute costs no message, and one th
   h.equal(h.state.names(await h.state.broker.select("mail").toArray()), ["doomed", "next"]);
 }, async (h) => {
   await h.state.tick();
+  await h.state.tick();
   h.equal(h.bodies(await h.state.broker.receive("mail")), ["next"]);
   h.equal((await h.state.reasons(h.state.broker)).length, 1);
 }));
+
+withFiles("while no large value can be read, a read that goes on failing costs no message", 1, storeDoubtful, async (page, [file]) => {
+  const bytes = readFileSync(file);
+  writeFileSync(file, "");
+  await page.step(async (h) => {
+    h.patch(IDBObjectStore.prototype, "get", (get) => function (key) {
+      if (key === "probe") throw new DOMException("Failed to read large IndexedDB value", "UnknownError");
+      return get.call(this, key);
+    });
+    await h.rejects(h.state.broker.select("mail").toArray(), { code: "StorageUnavailable" });
+    for (let count = 0; count < 15; count += 1) await h.state.tick();
+  });
+  writeFileSync(file, bytes);
+  await page.step(async (h) => h.equal(h.state.names(await h.state.broker.select("mail").toArray()), ["doomed", "next"]));
+});
 
 withFiles("a relay has the same patience", 1, async (h, _, t) => {
   let now = performance.now();
