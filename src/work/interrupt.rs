@@ -51,11 +51,16 @@ impl From<Interrupt> for Error {
         match interrupt {
             Interrupt::Failed(error) => error,
             // The definitions were read in the same storage transaction.
-            Interrupt::StaleCatalog | Interrupt::StaleRecords | Interrupt::NeedsFlush | Interrupt::NeedsRead | Interrupt::Expired(_) => Self::new(
+            Interrupt::StaleCatalog => Self::new(
                 ErrorCode::StorageCorrupt,
-                "A record of the object store \"queues\" is missing, or does not belong to the definitions that are stored beside it. It was left as it is. Delete the broker with deleteBroker to begin anew.",
+                "A record of the object store \"queues\" is missing, or does not match the stored definitions. Nothing was changed. Reload the page, and report it if it goes on.",
             )
             .with("store", StoreName::Queues.name()),
+            // These say nothing about the stored data.
+            Interrupt::StaleRecords | Interrupt::NeedsFlush | Interrupt::NeedsRead | Interrupt::Expired(_) => Self::new(
+                ErrorCode::StorageUnavailable,
+                "The broker was interrupted and could not finish the call. Nothing was written: try again, and report it if it goes on.",
+            ),
             Interrupt::GroupHeld(group) | Interrupt::NeedsLock(group) => Self::new(
                 ErrorCode::GroupLocked,
                 format!("Another reader holds the conversation group {group}. Try again, or raise `lockTimeout` in openBroker."),
@@ -106,5 +111,18 @@ pub(crate) fn pass_over<T>(outcome: Outcome<T>, problem: &mut Option<Error>) -> 
             Ok(None)
         }
         outcome => outcome.map(Some),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_interrupt_that_escapes_is_retryable_and_advises_no_deletion() {
+        for error in [Interrupt::NeedsRead, Interrupt::NeedsFlush, Interrupt::StaleRecords].map(Error::from) {
+            assert!(error.is_retryable() && !error.to_string().contains("deleteBroker"), "{error}");
+        }
+        assert!(!Error::from(Interrupt::StaleCatalog).to_string().contains("deleteBroker"));
     }
 }
