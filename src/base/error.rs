@@ -257,6 +257,18 @@ impl Error {
         self.details().iter().any(|(name, _)| *name == "repeat")
     }
 
+    /// The same storage error, where the browser also gives it for a File that it can't read.
+    #[cfg(target_arch = "wasm32")]
+    pub(crate) fn marked_as_maybe_file(mut self) -> Self {
+        self.0.message.push_str(" If a body holds a File, check that it has not been changed or deleted.");
+        self.with("mayBeFile", true)
+    }
+
+    /// Whether a File in one body may have caused this storage error.
+    pub(crate) fn may_be_file(&self) -> bool {
+        self.details().iter().any(|(name, _)| *name == "mayBeFile")
+    }
+
     /// The same error with what caused it.
     #[must_use]
     pub fn caused_by(mut self, cause: Value) -> Self {

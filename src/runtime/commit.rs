@@ -1,8 +1,8 @@
 //! Group commit: verbs that were issued together share one storage transaction.
 //!
 //! Verbs issued while a storage transaction runs wait for the next one, so ten thousand calls without `await` need only
-//! a handful. A refused verb fails alone. If the shared transaction fails and the storage itself is intact (a full
-//! quota, a value that cannot be stored), the batch is split until the failing verbs are isolated. Order is kept.
+//! a handful. A refused verb fails alone. If the shared transaction fails and the storage may be intact (a full
+//! quota, a File that is gone), the batch is split until the failing verbs are isolated. Order is kept.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::VecDeque;
@@ -152,7 +152,7 @@ impl Core {
                     if error.code() == ErrorCode::StorageLost && !error.is_rolled_back() {
                         self.announce(&self.anything_changed());
                     }
-                    if part.len() == 1 || error.is_storage() {
+                    if part.len() == 1 || (error.is_storage() && !error.may_be_file()) {
                         part.into_iter().for_each(|command| drop(command.answer.send(Err(error.clone().into()))));
                     } else {
                         // In order: what was issued first is committed first.

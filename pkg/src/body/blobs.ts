@@ -33,6 +33,13 @@ async function standFor(blob: Blob, clone: unknown, name: string): Promise<Stand
   }
 }
 
+/** Rejects with NotCloneable if a File in a cloned body can't be read. */
+export async function checkFiles(clone: unknown, name: string): Promise<void> {
+  for (const { value } of places(root(clone, name))) {
+    if (tagOf(value) === "File") await standFor(value as File, clone, name);
+  }
+}
+
 /** jsdom's Blob can be read only by a FileReader. */
 export function bytesOf(blob: Blob): Promise<ArrayBuffer> {
   return blob.arrayBuffer?.() ?? new Promise((resolve, reject): void => {

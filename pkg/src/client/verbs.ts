@@ -1,10 +1,10 @@
 import { describe, items, text } from "../util/check.js";
 import { checkSize, columnsOf, namePart, takeBodies, takeBody, type Body } from "./bodies.js";
-import { unpack } from "../body/blobs.js";
+import { checkFiles, unpack } from "../body/blobs.js";
 import { receiveAlone, receiveIn } from "./codec-receive.js";
 import { BegunConversation } from "./conversation.js";
 import { reasonOf, rethrowOf, type Core } from "./core.js";
-import { invalid, refuse } from "../util/errors.js";
+import { invalid, isOwn, refuse } from "../util/errors.js";
 import { together, type Line } from "./line.js";
 import { expand, idText, idTexts } from "../body/messages.js";
 import { dialogOptions, endOptions, enqueueOptions, groupOptions, outgoing, receiveOptions, receiveOwnOptions, sendManyOptions, sendOptions, timerOptions, timerTimeout, type Enqueuing, type Receiving } from "./outgoing.js";
@@ -29,6 +29,12 @@ export interface Route {
 }
 
 const first = (ids: Uint8Array): string => idText(ids, 0);
+
+/** Fails a call that stores bodies, and names the part at fault. IndexedDB does not say whether a File was the cause, so they are read here. */
+function rejectBodies(error: unknown, bodies: readonly Body[], name: (index: number) => string): Promise<never> {
+  if (!isOwn(error) || error.details["mayBeFile"] !== true) throw namePart(error, bodies, name);
+  return Promise.all(bodies.map(({ value }, index) => checkFiles(value, name(index)))).then(() => Promise.reject(error));
+}
 
 /** The verbs. Arguments are read and bodies are cloned at the call; each call is one promise hop away from the wasm side. */
 export class VerbCalls implements Verbs {
@@ -63,7 +69,7 @@ export class VerbCalls implements Verbs {
         return raw.send(handles, messageType, taken.value, taken.packing, taken.size, headers, when, signal);
       };
       return this.#route.line.run(target, task, together([late?.ready, taken.ready]))
-        .then<MessageId | MessageId[], never>(several ? idTexts : first, (error) => { throw namePart(reasonOf(this.#route.core, error, signal), [taken], () => "body"); });
+        .then<MessageId | MessageId[], never>(several ? idTexts : first, (error) => rejectBodies(reasonOf(this.#route.core, error, signal), [taken], () => "body"));
     } catch (error) {
       return refuse(error);
     }
@@ -89,7 +95,7 @@ export class VerbCalls implements Verbs {
         return raw.sendMany(handle, columns, ...columnsOf(bodies), headers, when, signal);
       };
       return this.#route.line.run(target, task, together([late?.ready, ...bodies.map(({ ready }) => ready)]))
-        .then(idTexts, (error) => { throw namePart(reasonOf(this.#route.core, error, signal), bodies, name); });
+        .then(idTexts, (error) => rejectBodies(reasonOf(this.#route.core, error, signal), bodies, name));
     });
   }
 
@@ -116,7 +122,7 @@ export class VerbCalls implements Verbs {
       return raw.enqueue(queue, ...columnsOf(bodies), headers, options, signal);
     };
     return this.#route.line.run(target, task, together([late?.ready, ...bodies.map(({ ready }) => ready)]))
-      .then((ids) => ids, (error) => { throw namePart(reasonOf(this.#route.core, error, signal), bodies, name); });
+      .then((ids) => ids, (error) => rejectBodies(reasonOf(this.#route.core, error, signal), bodies, name));
   }
 
   receive<B = any>(queue: string, options?: ReceiveOptions): Promise<Message<B>[]> {
@@ -148,7 +154,7 @@ export class VerbCalls implements Verbs {
       const given = ms === undefined || (name === "" && body === undefined) ? undefined : { name, body };
       const taken: Body = takeBody(this.#route.core, given, "options");
       return this.#route.line.run(target, (raw) => raw.beginConversationTimer(handle, ms, name, taken.value, taken.packing, taken.size), taken.ready)
-        .then(nothing, (error) => { throw namePart(reasonOf(this.#route.core, error), [taken], () => "options"); });
+        .then(nothing, (error) => rejectBodies(reasonOf(this.#route.core, error), [taken], () => "options"));
     });
   }
 
@@ -190,7 +196,7 @@ export class VerbCalls implements Verbs {
       const target = this.#route.target();
       const taken: Body = takeBody(this.#route.core, state, "state");
       return this.#route.line.run(target, (raw) => raw.setGroupState(id, taken.value, taken.packing, taken.size), taken.ready)
-        .then(nothing, (error) => { throw namePart(reasonOf(this.#route.core, error), [taken], () => "state"); });
+        .then(nothing, (error) => rejectBodies(reasonOf(this.#route.core, error), [taken], () => "state"));
     });
   }
 

@@ -16,6 +16,10 @@ const SERVER_LOST: &str = "Database server lost";
 /// Chromium's error for a value whose file it can't read.
 const LARGE_VALUE: &str = "read large IndexedDB value";
 
+/// The errors of Chromium, WebKit and Firefox for a File that has changed or gone. Each has other causes too.
+const BLOB_NOT_WRITTEN: [&str; 3] =
+    ["Failed to write blobs", "Error preparing Blob/File data", "reasons unrelated to the database itself"];
+
 /// Why the browser could not read a value that it keeps in a file.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum ReadFailure {
@@ -48,6 +52,7 @@ pub(super) fn from_exception(exception: JsValue) -> Error {
             "The browser gives this site no more space. Delete data, or free space on the device, and try again.",
         ),
         "DataCloneError" => Error::new(ErrorCode::NotCloneable, format!("The value can't be stored: {text}")),
+        _ if BLOB_NOT_WRITTEN.iter().any(|words| text.contains(words)) => refused(&name, &text).marked_as_maybe_file(),
         _ => refused(&name, &text),
     };
     error.caused_by(Value(exception))

@@ -2,7 +2,10 @@
  * Blobs where the store refuses them: their bytes are kept, and made Blobs again. WebKitGTK under automation is such a store; in the
  * other browsers `put` is made to refuse them.
  */
-import { browserName, inPage } from "../fixtures/harness.mjs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { browserName, inPage, withPages } from "../fixtures/harness.mjs";
 
 const inStore = (title, body) =>
   inPage(title, `(h, pb, browser) => { if (browser !== "webkit") h.refuseBlobs(); return (${body})(h, pb); }`, { argument: browserName });
@@ -103,3 +106,26 @@ inStore("a Blob counts for maxMessageBytes, is cloned at the call, and a bad nei
   const [first, last, ...more] = h.bodies(await broker.receive("kitchen"));
   h.equal([await first.blob.text(), first.n, await last.text(), more], ["first", 1, "last", []]);
 });
+
+withPages("a File that was deleted from disk fails alone, with its cause", 1, async ([page]) => {
+  const folder = mkdtempSync(join(tmpdir(), "pocket-broker-file-"));
+  try {
+    writeFileSync(join(folder, "photo.jpg"), "pixels");
+    const input = await page.page.evaluateHandle(() => document.body.appendChild(Object.assign(document.createElement("input"), { type: "file" })));
+    await input.uploadFile(join(folder, "photo.jpg"));
+    // Chromium takes a missing file for an empty one, unless it has seen its size.
+    await input.evaluate(({ files }) => files[0].size);
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
+  await page.run(async (h) => {
+    const [broker, [photo]] = [await h.openShop(), document.querySelector("input").files];
+    await broker.enqueue("counter", new Blob(["the first Blob waits for a probe"]));
+    const settled = await Promise.allSettled(["a", { photo }, "b", "c"].map((body) => broker.enqueue("kitchen", body)));
+    h.equal(settled.map(({ reason }) => reason?.code), [undefined, "NotCloneable", undefined, undefined]);
+    h.equal([settled[1].reason.details.path, settled[1].reason.cause instanceof DOMException], ["body.photo", true]);
+    const error = await h.rejects(broker.transaction((tx) => tx.enqueue("kitchen", photo)), { code: "StorageUnavailable" });
+    h.match(error.message, /holds a File/);
+    h.equal(h.bodies(await broker.receive("kitchen")), ["a", "b", "c"]);
+  });
+}, { skip: browserName === "webkit" && "its driver can't choose a file" });
