@@ -1,5 +1,6 @@
 //! Pending messages: listing, cancelling, replacing, retrying, holding and expiring them, and relaying staged ones.
 
+mod attempts;
 mod cancel;
 mod costs;
 mod custom_store;

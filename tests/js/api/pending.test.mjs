@@ -75,14 +75,14 @@ inPage("a pending message has exactly its documented fields, in every state", as
   const now = t.START;
   const ids = await t.fillKey(broker, "a");
   const plain = await broker.enqueue("notes", new Map([[1n, new Date(5)]]), { headers: { trace: "t1" } });
-  const common = { key: "a", headers: {}, attempts: 0, lastError: null, dueAt: null };
+  const common = { key: "a", headers: {}, attempts: 0, lastError: null, dueAt: null, running: false, blockedBy: null, mayBeApplied: false };
   const rows = await broker.pending("notes").toArray();
   const { dueAt } = rows[1];
   h.ok(dueAt instanceof Date && dueAt > now, `the retry is due at ${dueAt}`);
   h.equal(rows, [
-    { ...common, messageId: ids.failed, body: "failed", state: "failed", attempts: 1, lastError: "refused" },
-    { ...common, messageId: ids.retrying, body: "retrying", state: "retrying", attempts: 1, lastError: "broken", dueAt },
-    { ...common, messageId: ids.ready, body: "ready", state: "ready" },
+    { ...common, messageId: ids.failed, body: "failed", state: "failed", attempts: 1, lastError: "refused", mayBeApplied: true },
+    { ...common, messageId: ids.retrying, body: "retrying", state: "retrying", attempts: 1, lastError: "broken", dueAt, mayBeApplied: true },
+    { ...common, messageId: ids.ready, body: "ready", state: "ready", blockedBy: ids.retrying },
     { ...common, messageId: plain, body: new Map([[1n, new Date(5)]]), state: "ready", key: null, headers: { trace: "t1" } },
     { ...common, messageId: ids.delayed, body: "delayed", state: "delayed", dueAt: new Date(now + t.HOUR) },
   ]);
@@ -268,7 +268,7 @@ inPage("a custom delayed store with `select`: its messages are listed, replaced 
   await h.until(() => store.rows.size === 5, "the handoff");
   await shows(["1 delayed", "2 delayed", "3 delayed", "4 delayed"]);
   h.equal(await broker.pending("notes", { key: "d" }).toArray(),
-    [{ messageId: ids[3], key: "d", body: 4, headers: { trace: "t1" }, state: "delayed", attempts: 0, lastError: null, dueAt: new Date(t.START + t.HOUR + 4) }]);
+    [{ messageId: ids[3], key: "d", body: 4, headers: { trace: "t1" }, state: "delayed", attempts: 0, lastError: null, dueAt: new Date(t.START + t.HOUR + 4), running: false, blockedBy: null, mayBeApplied: false }]);
 
   // The first replacement is replaced before it can have reached the store.
   await Promise.all([later(5, "a", { replace: true }), later(6, "a", { replace: true })]);

@@ -153,3 +153,12 @@ staysFlat("waits for a lock that are given up leave nothing behind", async (h, p
     return sizes;
   });
 });
+
+staysFlat("a running activation does not keep the promises of idle()", async (h, pb, resources) => {
+  const activation = (await h.openShop()).activate("kitchen", () => {});
+  await activation.idle();
+  const before = await resources.baseline();
+  for (let call = 0; call < 200; call += 1) await resources.track(activation.idle());
+  await resources.assertAtMost(before);
+  return [resources.wasmBytes()];
+});

@@ -4,7 +4,7 @@ import { withPages } from "../fixtures/harness.mjs";
 import { forReplay } from "../fixtures/http-tests.mjs";
 
 for (const last of ["hold", "error-queue"]) {
-  forReplay(`a refused request shows the answer, and retryNow sends a new key that later attempts keep (${last})`, async (h, _, t) => {
+  forReplay(`a refused request shows the answer, and retryNow sends a new key until an attempt may have been applied (${last})`, async (h, _, t) => {
     const server = t.scriptedServer([422, {}, "no title"], 503, "drop", [400, {}, "too long"], 503, 200);
     const options = { recoverability: { finally: t.data.last } };
     const first = await t.open();
@@ -30,7 +30,7 @@ for (const last of ["hold", "error-queue"]) {
     await retry({ messageId });
     await clock.advance(10 * t.MINUTE);
     const keys = server.requests.map(({ key }) => key);
-    h.equal([keys[0], keys.map((key) => keys.indexOf(key)), await shown()], [messageId, [0, 1, 1, 1, 4, 4], []]);
+    h.equal([keys[0], keys.map((key) => keys.indexOf(key)), await shown()], [messageId, [0, 1, 1, 1, 1, 1], []]);
   }, { last });
 }
 

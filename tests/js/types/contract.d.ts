@@ -210,10 +210,11 @@ export interface RowFilter {
   status?: Message["status"] | readonly Message["status"][]; conversation?: ConversationRef; group?: GroupId; key?: Key; messageType?: string;
   after?: number; limit?: number; reverse?: boolean;
 }
-export interface PendingFilter { key?: Key | null; messageId?: MessageId }
+export interface PendingFilter { key?: Key | null; messageId?: MessageId; state?: PendingMessage<unknown>["state"] }
 export interface PendingMessage<B> {
   messageId: MessageId; key: string | null; body: B; headers: Record<string, string>;
   state: "ready" | "delayed" | "retrying" | "failed"; attempts: number; lastError: string | null; dueAt: Date | null;
+  running: boolean; blockedBy: MessageId | null; mayBeApplied: boolean;
 }
 export interface FailedFilter { messageId?: MessageId; key?: Key; failedQueue?: string; failedBefore?: Instant; limit?: number }
 export interface Rows<R> extends AsyncIterable<R> { toArray(): Promise<R[]>; first(): Promise<R | undefined> }

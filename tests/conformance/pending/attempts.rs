@@ -1,0 +1,209 @@
+//! What `pending` and the next handler learn from attempts: running, blocked, possibly applied, and unfinished ones.
+
+use pocket_broker::clock::Clock;
+use pocket_broker::definitions::Status;
+use pocket_broker::{Assessment, Outage, PendingState, Precedents, ReceiveOptions};
+
+use super::*;
+
+mount! {
+    a_received_message_runs_in_every_tab_and_blocks_its_key,
+    the_first_of_a_key_blocks_messages_on_later_pages,
+    may_be_applied_survives_hold_error_queue_and_later_refusals,
+    may_be_applied_survives_expiry_and_a_move_to_its_own_lane,
+    a_withdrawn_batch_marks_only_the_messages_that_it_may_have_applied,
+    a_message_that_a_redrive_overtakes_keeps_its_failure_headers,
+    tolerated_unfinished_attempts_count_down_and_leave_the_queue_on,
+    only_retry_now_resets_server_failures,
+    named_waits_and_deferrals_do_not_lengthen_the_back_off,
+    an_outage_is_shown_until_it_ends_or_the_queue_is_empty,
+    a_queue_that_is_off_is_an_obstacle,
+    a_state_filter_lists_cancels_and_retries_only_that_state,
+}
+
+fn assessment(change: impl FnOnce(&mut Assessment)) -> Assessment {
+    let mut assessment = Assessment::default();
+    change(&mut assessment);
+    assessment
+}
+
+async fn activated(broker: &Broker) -> (Rc<Transaction>, Precedents) {
+    let transaction = broker.begin().expect("the broker is open");
+    transaction.tolerate_unfinished();
+    let rows =
+        transaction.receive(QUEUE, ReceiveOptions { activated: true, ..top_of(1) }).await.expect("the queue is on");
+    (transaction, rows[0].precedents().cloned().unwrap_or_default())
+}
+
+/// Postpones the next message. Returns its precedents and its wait.
+async fn postpone(shop: &Shop, after: Option<f64>, assessment: Assessment) -> (Precedents, f64) {
+    let (transaction, precedents) = activated(&shop.broker).await;
+    transaction.assess(assessment);
+    let recovered = fail_with(&transaction, FailureKind::Later(after), Then::Hold, Report::default()).await;
+    (precedents, recovered.retry_at.expect("it waits") - shop.clock().now())
+}
+
+async fn applied(shop: &Shop) -> Vec<bool> {
+    list(&shop.broker, &all()).await.iter().map(PendingMessage::may_be_applied).collect()
+}
+
+async fn a_received_message_runs_in_every_tab_and_blocks_its_key(shop: &Shop) {
+    enqueue_many(shop, 0..3, keyed("a")).await;
+    shop.enqueue_key(QUEUE, "b", "b").await;
+    let tab = shop.another_tab().await;
+    let shown = async |broker: &Broker| {
+        let rows = list(broker, &all()).await;
+        let blocker = |row: &PendingMessage| rows.iter().position(|other| Some(&*other.message_id) == row.blocked_by());
+        rows.iter().map(|row| (row.is_running(), blocker(row))).collect::<Vec<_>>()
+    };
+    let (transaction, _) = handle(&shop.broker, 2).await;
+    for broker in [&shop.broker, &tab] {
+        assert_eq!(shown(broker).await, [(true, None), (true, None), (false, Some(0)), (false, None)]);
+    }
+    transaction.withdraw().await;
+    assert_eq!(shown(&tab).await, [(false, None), (false, Some(0)), (false, Some(0)), (false, None)]);
+    tab.close().await;
+}
+
+async fn the_first_of_a_key_blocks_messages_on_later_pages(shop: &Shop) {
+    enqueue_many(shop, 0..600, keyed("a")).await;
+    let rows = list(&shop.broker, &all()).await;
+    assert_eq!(rows.iter().filter(|row| row.blocked_by() == Some(&rows[0].message_id)).count(), 599);
+}
+
+async fn may_be_applied_survives_hold_error_queue_and_later_refusals(shop: &Shop) {
+    enqueue_many(shop, 0..2, keyed("a")).await;
+    let mut before = false;
+    for (count, then, expected) in [
+        (0, Then::Hold, false),
+        (0, Then::ErrorQueue, false),
+        (1, Then::Hold, true),
+        (0, Then::ErrorQueue, true),
+        (0, Then::Hold, true),
+    ] {
+        let (transaction, precedents) = activated(&shop.broker).await;
+        assert_eq!(precedents.applied == [0], std::mem::replace(&mut before, expected));
+        transaction.assess(assessment(|it| it.applied = Some(count)));
+        fail_with(&transaction, FailureKind::Unrecoverable, then, Report::default()).await;
+        assert_eq!(applied(shop).await, [expected, false]);
+        assert_eq!(retry_now(&shop.broker, &all()).await, 1);
+    }
+}
+
+async fn may_be_applied_survives_expiry_and_a_move_to_its_own_lane(shop: &Shop) {
+    enqueue(shop, "m", expiring(5_000.0, EnqueueOptions { ordered: false, ..EnqueueOptions::default() })).await;
+    make_retrying(&shop.broker).await;
+    shop.pass(5_000.0).await;
+    assert_eq!(states(&shop.broker, &all()).await, ["m failed"]);
+    assert_eq!(applied(shop).await, [true]);
+}
+
+async fn a_withdrawn_batch_marks_only_the_messages_that_it_may_have_applied(shop: &Shop) {
+    enqueue_many(shop, 0..4, keyed("a")).await;
+    for (count, expected) in [(Some(2), [true, true, false, false]), (None, [true, true, true, false])] {
+        let (transaction, _) = handle(&shop.broker, 3).await;
+        transaction.assess(assessment(|it| it.applied = count));
+        transaction.withdraw().await;
+        assert_eq!(applied(shop).await, expected);
+    }
+}
+
+async fn a_message_that_a_redrive_overtakes_keeps_its_failure_headers(shop: &Shop) {
+    enqueue_many(shop, 0..2, keyed("a")).await;
+    make_failed(&shop.broker, Then::ErrorQueue).await;
+    let report = Report { headers: vec![("HttpRetryKey", "new".into())], ..Report::default() };
+    fail_with(&handle(&shop.broker, 1).await.0, FailureKind::Unrecoverable, Then::Hold, report).await;
+    assert_eq!(retry_now(&shop.broker, &all()).await, 2);
+    make_retrying(&shop.broker).await;
+    assert_eq!(states(&shop.broker, &all()).await, ["1 ready", "0 retrying"]);
+    let rows = list(&shop.broker, &all()).await;
+    assert_eq!(rows[0].headers.field("HttpRetryKey").text().as_deref(), Some("new"));
+    assert_eq!(rows[0].blocked_by(), Some(&*rows[1].message_id));
+}
+
+async fn tolerated_unfinished_attempts_count_down_and_leave_the_queue_on(shop: &Shop) {
+    shop.enqueue_key(QUEUE, "a", "m").await;
+    for died in 0..23u64 {
+        let tab = shop.tab_without_locks().await;
+        let (transaction, precedents) = activated(&tab).await;
+        assert_eq!(precedents.attempts_left, (died > 0).then(|| 20u64.saturating_sub(died)));
+        std::mem::forget((transaction, tab));
+    }
+    assert!(!list(&shop.broker, &all()).await[0].is_running());
+    postpone(shop, Some(1.0), assessment(|it| it.applied = Some(0))).await;
+    shop.pass(1.0).await;
+    let (precedents, _) = postpone(shop, None, Assessment::default()).await;
+    assert_eq!((precedents.attempts_left, precedents.applied), (None, vec![0]));
+}
+
+async fn only_retry_now_resets_server_failures(shop: &Shop) {
+    shop.enqueue_key(QUEUE, "a", "m").await;
+    let fail =
+        async |counts| postpone(shop, None, assessment(|it| it.is_server_failure = counts)).await.0.server_failures;
+    for (counts, before) in [(true, 0), (false, 1), (true, 1)] {
+        assert_eq!(fail(counts).await, before);
+        shop.broker.resume().await.expect("the broker is open");
+    }
+    assert_eq!(fail(true).await, 2);
+    retry_now(&shop.broker, &all()).await;
+    assert_eq!(fail(true).await, 0);
+}
+
+async fn named_waits_and_deferrals_do_not_lengthen_the_back_off(shop: &Shop) {
+    shop.enqueue_key(QUEUE, "a", "m").await;
+    for (after, is_deferral, wait) in [
+        (Some(5.0), false, 5.0),
+        (None, true, 1e3),
+        (None, true, 2e3),
+        (None, false, 1e3),
+        (None, true, 4e3),
+        (None, false, 2e3),
+    ] {
+        assert_eq!(postpone(shop, after, assessment(|it| it.is_deferral = is_deferral)).await.1, wait);
+        shop.pass(wait).await;
+    }
+}
+
+async fn an_outage_is_shown_until_it_ends_or_the_queue_is_empty(shop: &Shop) {
+    let outage = Outage { destination: "server".into(), reason: "down".into() };
+    let shown = async || list(&shop.broker, &all()).await[0].obstacles().map(|obstacles| obstacles.outages.clone());
+    for key in ["a", "b", "c"] {
+        shop.enqueue_key(QUEUE, key, "m").await;
+    }
+    let fail = async || postpone(shop, None, assessment(|it| it.outage = Some(outage.clone()))).await.0.outages;
+    assert_eq!((fail().await, fail().await), (vec![], vec!["server".into()]));
+    assert_eq!(shown().await, Some(vec![outage.clone()]));
+    shop.broker.end_outage(QUEUE, "server").await.expect("the queue exists");
+    assert_eq!(shown().await, None);
+    fail().await;
+    cancel(&shop.broker, &all()).await;
+    shop.enqueue_key(QUEUE, "a", "m").await;
+    assert_eq!(shown().await, None);
+}
+
+async fn a_queue_that_is_off_is_an_obstacle(shop: &Shop) {
+    shop.enqueue_key(QUEUE, "a", "m").await;
+    shop.switch(QUEUE, Status::Off).await;
+    assert!(list(&shop.broker, &all()).await[0].obstacles().is_some_and(|obstacles| obstacles.is_off));
+}
+
+async fn a_state_filter_lists_cancels_and_retries_only_that_state(shop: &Shop) {
+    use PendingState::{Delayed, Failed, Ready, Retrying};
+    let broker = &shop.broker;
+    for (state, body, retried) in [(Failed, "a1", 1), (Retrying, "a2", 1), (Ready, "a3", 0), (Delayed, "a4", 0)] {
+        for filter in [all(), key("a")] {
+            one_in_each_state(shop, "a").await;
+            let page =
+                broker.pending_with(QUEUE, &filter, Some(state), None, Extent::All).await.expect("it can be listed");
+            assert_eq!(page.rows.iter().map(|row| show_body(&row.body)).collect::<Vec<_>>(), [body]);
+            let mut others = states(broker, &all()).await;
+            others.retain(|other| !other.starts_with(body));
+            assert_eq!(broker.cancel_pending_with(QUEUE, &filter, Some(state)).await.expect("it works"), 1);
+            assert_eq!(states(broker, &all()).await, others);
+            cancel(broker, &all()).await;
+            one_in_each_state(shop, "a").await;
+            assert_eq!(broker.retry_now_with(QUEUE, &filter, Some(state)).await.expect("it works"), retried);
+            cancel(broker, &all()).await;
+        }
+    }
+}

@@ -1,0 +1,122 @@
+// A request is applied once: redirects, idempotency keys, giving up, and results that can't be stored.
+import assert from "node:assert/strict";
+import { allowErrors, withPages } from "../fixtures/harness.mjs";
+import { forBothSenders, forReplay } from "../fixtures/http-tests.mjs";
+
+allowErrors("A critical error (recovery)");
+
+forBothSenders("a 404 after a redirect fails even a repeated DELETE, names the final URL and keeps the key", async (h, _, t) => {
+  for (const [method, ...before] of [["DELETE", 503], ["POST"]]) {
+    const server = t.scriptedServer(...before, [404, {}, null, { redirected: true, url: "https://app.example/login" }], 200);
+    const sender = await t.open({ fetch: server.fetch, init: { method } });
+    await sender.add("a");
+    await sender.start();
+    await sender.advance(5_000);
+    h.match((await sender.failed())[0].exceptionMessage, /404\..*redirect to https:\/\/app\.example\/login/);
+    await sender.broker.returnToSource();
+    await sender.settle();
+    h.equal([server.requests.length, new Set(server.requests.map(({ key }) => key)).size], [before.length + 2, 1]);
+  }
+});
+
+forReplay("a web page from another path counts as redirected, unless the application gave its own fetch", async (h, _, t) => {
+  const page = (path, type = "text/html") => [200, { "Content-Type": type }, "<h1>Sign in</h1>", { url: location.origin + path }];
+  const cases = [[page("/login"), false, 1], [page("/login"), true, 0], [page("/api/x?saved"), false, 0], [page("/login", "text/plain"), false, 0]];
+  for (const [answer, isGiven, failed] of cases) {
+    const { fetch } = t.scriptedServer(answer);
+    const sender = await t.open(isGiven ? { fetch } : {});
+    const restore = h.patch(globalThis, "fetch", () => fetch);
+    await sender.add("a");
+    await sender.start();
+    restore();
+    h.equal([(await sender.failed()).length, await sender.waiting()], [failed, []]);
+  }
+});
+
+forReplay("after a refusal, the key is new only if no attempt may have been applied", async (h, _, t) => {
+  let isOnline = true;
+  Object.defineProperty(navigator, "onLine", { configurable: true, get: () => isOnline });
+  h.afterwards(() => { delete navigator.onLine; });
+  const cases = [[401, false], [429, false], ["drop", false, false], ["drop", true], [500, true], [423, true], [[409, { "Retry-After": "1" }], true]];
+  for (const [first, mayBeApplied, online = true] of cases) {
+    isOnline = online;
+    const server = t.scriptedServer(first, 422, 200);
+    const sender = await t.open({ fetch: server.fetch });
+    const id = await sender.add("a");
+    await sender.start();
+    await sender.advance(5_000);
+    const row = await sender.broker.pending("requests", { state: "failed" }).first();
+    await sender.broker.retryNow("requests", { state: "failed" });
+    await sender.settle();
+    h.equal([row.mayBeApplied, server.requests[2].key === id], [mayBeApplied, mayBeApplied], `${first}`);
+  }
+});
+
+forReplay("in the batch of a handler around replay, a refused request and those behind it are not marked as applied", async (h, _, t) => {
+  const { broker, add } = await t.open();
+  for (const body of "123") await add("a", body);
+  const send = t.replay({ fetch: t.scriptedServer(200, 422).fetch });
+  await broker.drain("requests", (messages, tx) => send(messages, tx), { top: 3, recoverability: { finally: "hold" } });
+  h.equal((await broker.pending("requests").toArray()).map(({ state, mayBeApplied }) => [state, mayBeApplied]), [["failed", false], ["ready", false]]);
+});
+
+forReplay("maxServerFailures counts 5xx and lost answers, fails the request with its key, and starts again after retryNow", async (h, _, t) => {
+  const server = t.scriptedServer(500, [503, { "Retry-After": "1" }], 401, "drop", 502, "drop");
+  const sender = await t.open({ fetch: server.fetch, maxServerFailures: 3 });
+  await sender.add("a");
+  await sender.start();
+  for (const [requests, text] of [[5, /502\. .*`maxServerFailures` \(3\)/], [8, /can't be reached.*`maxServerFailures`/]]) {
+    await sender.advance(t.MINUTE);
+    const { state, lastError } = await sender.broker.pending("requests").first();
+    h.equal([state, server.requests.length], ["failed", requests]);
+    h.match(lastError, text);
+    await sender.broker.retryNow("requests");
+  }
+  h.equal(new Set(server.requests.map(({ key }) => key)).size, 1);
+  await h.rejects((async () => t.replay({ maxServerFailures: 0 }))(), { code: "InvalidArgument", details: { argument: "maxServerFailures" } });
+});
+
+forReplay("request removes a message without sending it by returning done, and sends it by returning null", async (h, _, t) => {
+  const server = t.scriptedServer(200);
+  const sender = await t.open({ fetch: server.fetch, request: (_request, { key }) => (key === "old" ? "done" : null) });
+  for (const key of ["old", "new"]) await sender.add(key);
+  await sender.start();
+  h.equal([server.requests.map(({ body }) => body), await sender.broker.pending("requests").toArray()], [["new"], []]);
+});
+
+forReplay("drains on a full disk send a request once, and the work of onResponse commits when there is room", async (h, _, t) => {
+  const server = t.scriptedServer([201, {}, "7"]);
+  const { broker, add } = await t.open();
+  await broker.define({ queues: { ids: {} } });
+  await add("a");
+  const drain = () => broker.drain("requests", t.replay({ fetch: server.fetch, onResponse: async (response, _message, tx) => { await tx.enqueue("ids", await response.text()); } }));
+  const free = t.fillDisk(h);
+  h.equal([(await drain()).remaining, (await drain()).remaining], [1, 1]);
+  h.match((await broker.pending("requests").first()).lastError, /can't be stored.*QuotaExceeded/);
+  free();
+  h.equal([(await drain()).handled, server.requests.length, h.bodies(await broker.receive("ids"))], [1, 1, ["7"]]);
+});
+
+withPages("while its result can't be stored, no tab sends a request again and each says why", 2, async (pages) => {
+  const name = `full-${crypto.randomUUID()}`;
+  const onEach = (step) => Promise.all(pages.map((page) => page.step(step, name)));
+  await onEach(async (h, _, name) => {
+    const t = await import("/fixtures/http-senders.mjs");
+    const server = t.fakeServer(({ body }) => Number(body));
+    Object.assign(h.state, { t, server }, await t.openSender(h, "replay", { fetch: server.fetch, name, readers: 2 }));
+  });
+  await pages[0].step((h) => Promise.all(["200", "422"].map((status) => h.state.add(status))));
+  await onEach(async (h) => {
+    h.state.free = h.state.t.fillDisk(h);
+    h.state.start();
+    const isExplained = ({ lastError }) => /result can't be stored/.test(lastError);
+    await h.until(async () => (await h.state.broker.pending("requests").toArray()).every(isExplained), "the reasons");
+  });
+  const sent = await onEach(async (h) => {
+    h.state.free();
+    await h.until(async () => await h.state.broker.count("requests") === 0, "the commits");
+    h.equal((await h.state.broker.pending("requests").toArray()).map(({ lastError }) => lastError), ["The server answered 422."]);
+    return h.state.server.requests.map(({ body }) => body);
+  });
+  assert.deepEqual(sent.flat().sort(), ["200", "422"]);
+}, { locks: true });

@@ -1,0 +1,137 @@
+// A request goes soon, or `pending` says why not.
+import assert from "node:assert/strict";
+import { withPages } from "../fixtures/harness.mjs";
+import { forReplay } from "../fixtures/http-tests.mjs";
+
+forReplay("an untouched request says that its origin is down or paused, also after reopening, until the origin answers", async (h, _, t) => {
+  for (const [answer, text] of [[503, /requests to https:\/\/down\.example are failing.*503/], [[429, { "Retry-After": "60" }], /down\.example has asked for a pause/]]) {
+    const server = t.fakeServer(() => answer);
+    const first = await t.open({ url: "https://down.example/" });
+    for (let key = 0; key < 10; key += 1) await first.add(`${key}`);
+    await first.broker.drain("requests", t.replay({ fetch: server.fetch }));
+    await first.broker.close();
+    const { broker, add, advance } = await t.open({ clock: first.clock, name: first.broker.name });
+    await add("elsewhere");
+    const reason = async (key) => (await broker.pending("requests", { key }).first()).lastError;
+    h.match(await reason(7), text);
+    h.equal(await reason("elsewhere"), null);
+    await advance(t.MINUTE);
+    const once = new AbortController();
+    server.answer = () => once.abort() ?? 200;
+    await broker.drain("requests", t.replay({ fetch: server.fetch }), { signal: once.signal });
+    await h.until(async () => await reason(7) === null, "the reason to go");
+  }
+});
+
+forReplay("a message says that its queue or its activation is off", async (h, _, t) => {
+  const { broker, add } = await t.open();
+  await add("a");
+  for (const option of ["status", "activation"]) {
+    await broker.alterQueue("requests", { [option]: "off" });
+    h.match((await broker.pending("requests").first()).lastError, new RegExp(`is off.*${option}: "on"`));
+    await broker.alterQueue("requests", { [option]: "on" });
+    h.equal((await broker.pending("requests").first()).lastError, null);
+  }
+});
+
+forReplay("without any timer, an activation that is off stops, and notices that it is switched on", async (h, _, t) => {
+  const { broker, add } = await t.open();
+  await add("a");
+  await broker.alterQueue("requests", { activation: "off" });
+  h.holdTimers((ms) => ms >= 100);
+  await broker.activate("requests", () => {}).stop();
+  await new Promise((handled) => {
+    broker.activate("requests", handled);
+    broker.alterQueue("requests", { activation: "on" });
+  });
+});
+
+forReplay("a clock that is set back does not postpone the next probe", async (h, _, t) => {
+  const time = t.steppedClock();
+  const server = t.fakeServer(() => "drop");
+  const { broker, add } = await t.open({ clock: time });
+  for (let key = 0; key < 10; key += 1) await add(`${key}`);
+  const activation = broker.activate("requests", t.replay({ fetch: server.fetch }));
+  await activation.idle();
+  server.answer = () => 200;
+  for (const ms of [-30_000, 2_000]) {
+    time.step(ms);
+    await activation.idle();
+  }
+  h.equal(await broker.count("requests"), 0);
+});
+
+forReplay("after the waits that a callback has asked for, the first failure waits a second at most", async (h, pb, t) => {
+  for (const [after, keys] of [[10_000, 1], [undefined, 1], [undefined, 6]]) {
+    let isReady = false;
+    const sender = await t.open({ fetch: t.scriptedServer(500).fetch, request() { if (!isReady) throw new pb.RetryLater(after); } });
+    const waits = [];
+    sender.broker.addEventListener("message-failed", ({ detail }) => isReady && waits.push(detail.retryAt - sender.clock.now()));
+    for (let key = 0; key < keys; key += 1) await sender.add(`${key}`);
+    await sender.start();
+    await sender.advance(t.MINUTE);
+    isReady = true;
+    while (waits.length === 0) await sender.advance(5_000);
+    h.ok(waits[0] <= 1_000, `${waits[0]} ms`);
+  }
+});
+
+forReplay("after a timeout, uploads go one at a time until one succeeds, and small requests pass them", async (h, _, t) => {
+  const timeout = 777_000;
+  const timers = h.holdTimers((ms) => ms === timeout);
+  const answers = [];
+  const server = t.fakeServer(({ body }) => (body === "small" ? 200 : new Promise((answer) => answers.push(answer))));
+  const { broker, add } = await t.open();
+  for (const key of "abc") await add(key, "x".repeat(200_000));
+  const activation = broker.activate("requests", t.replay({ fetch: server.fetch, timeout }), { maxReaders: 4 });
+  await h.until(() => answers.length === 3, "three uploads");
+  await timers.fire(timeout);
+  await activation.idle();
+  await broker.retryNow("requests");
+  await add("small");
+  await h.until(async () => answers.length > 3 && await broker.count("requests") === 3, "the small request");
+  h.equal(answers.length, 4);
+  answers[3](200);
+  await h.until(() => answers.length === 6, "the other two together");
+});
+
+withPages("a live list in another tab shows when a message begins and ceases to run", 2, async ([sending, showing]) => {
+  const name = await showing.step(async (h, pb) => {
+    const broker = await h.open({ definitions: { queues: { jobs: {} } } });
+    await broker.enqueue("jobs", 1);
+    h.state.live = pb.watch(broker, async (views) => (await views.pending("jobs").first()).running);
+    h.afterwards(h.state.live.subscribe(() => {}));
+    return broker.name;
+  });
+  const shows = (running) => showing.step((h, _, running) => h.until(() => h.state.live.getSnapshot() === running, `running: ${running}`), running);
+  await shows(false);
+  await sending.step(async (h, _, name) => { (await h.open({}, name)).activate("jobs", () => new Promise(() => {})); }, name);
+  await shows(true);
+  await sending.reload();
+  await shows(false);
+}, { locks: true });
+
+withPages("twenty reloads fail the message of an own handler and no request, and switch a queue off only with rollback", 1, async ([page]) => {
+  const name = `reloads-${crypto.randomUUID()}`;
+  const load = async (h, _, { name, round }) => {
+    const { replay } = await import("pocket-broker/http");
+    const queues = { requests: {}, own: {}, rollback: {}, unguarded: { poisonMessageHandling: false } };
+    const broker = await h.open({ definitions: { queues } }, name);
+    return Promise.all(Object.keys(queues).map(async (queue) => {
+      if (round === 0) await broker.enqueue(queue, { url: location.href, method: "GET", headers: {} });
+      await new Promise((settled) => {
+        const hang = () => new Promise(() => settled());
+        const recoverability = { finally: queue === "rollback" ? queue : "hold" };
+        broker.activate(queue, queue === "requests" ? replay({ fetch: hang }) : hang, { recoverability }).idle().then(settled, settled);
+      });
+      const { running, state, lastError } = await broker.pending(queue).first();
+      return running ? "running" : `${state}: ${lastError.slice(0, 16)}`;
+    }));
+  };
+  for (let round = 0; round < 20; round += 1) {
+    assert.deepEqual(await page.step(load, { name, round }), Array(4).fill("running"));
+    await page.reload();
+    await page.step((h) => h.until(async () => (await navigator.locks.query()).held.length === 0, "the locks of the last page"));
+  }
+  assert.deepEqual(await page.step(load, { name, round: 20 }), ["running", "failed: Twenty attempts ", "ready: The queue is off", "running"]);
+}, { locks: true, timeout: 120_000 });
