@@ -104,7 +104,7 @@ impl Broker {
         self.end_waits(Resume::Conversations(handles)).await
     }
 
-    /// Ends an [`Outage`](crate::model::Outage) of a queue, because its destination has answered.
+    /// Ends an [`Outage`](crate::model::history::Outage) of a queue, because its destination has answered.
     ///
     /// # Errors
     /// `QueueNotFound`; storage errors.

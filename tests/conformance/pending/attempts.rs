@@ -43,8 +43,11 @@ async fn postpone(shop: &Shop, after: Option<f64>, assessment: Assessment) -> (P
     (precedents, recovered.retry_at.expect("it waits") - shop.clock().now())
 }
 
+/// In the order of the bodies, because a redriven message is listed last.
 async fn applied(shop: &Shop) -> Vec<bool> {
-    list(&shop.broker, &all()).await.iter().map(PendingMessage::may_be_applied).collect()
+    let mut rows = list(&shop.broker, &all()).await;
+    rows.sort_by_key(|row| show_body(&row.body));
+    rows.iter().map(PendingMessage::may_be_applied).collect()
 }
 
 async fn a_received_message_runs_in_every_tab_and_blocks_its_key(shop: &Shop) {
