@@ -1,6 +1,8 @@
 // Views that note what they are asked for, so that `watch` knows which commits concern it.
 import type { Views } from "../types/broker.js";
 import type { BrokerEvents } from "../types/events.js";
+import type { Rows } from "../types/messages.js";
+import type { PendingFilter, PendingMessage } from "../types/pending.js";
 
 export type Changed = BrokerEvents["changed"];
 type Topic = Exclude<keyof Changed, "queues"> | "everything";
@@ -9,14 +11,22 @@ type Topic = Exclude<keyof Changed, "queues"> | "everything";
 export class Footprint {
   readonly queues = new Set<string>();
   readonly topics = new Set<Topic>();
+  /** The pending messages that were running. */
+  readonly running: [queue: string, filter: PendingFilter][] = [];
 
   isTouchedBy(changed: Changed): boolean {
     return changed.queues.some((queue) => this.queues.has(queue)) || [...this.topics].some((topic) => topic === "everything" || changed[topic]);
   }
+
+  /** Whether one of those has ceased to run. A failure counts, so that the next read reports it. */
+  async hasStopped(views: Views): Promise<boolean> {
+    const rows = await Promise.all(this.running.map(([queue, filter]) => views.pending(queue, filter).first().catch(() => undefined)));
+    return rows.some((row) => !row?.running);
+  }
 }
 
 /** The same views. Each leaves its mark before it reads, so a commit during the read is not missed. */
-export function tracked(views: Views, { queues, topics }: Footprint): Views {
+export function tracked(views: Views, { queues, topics, running }: Footprint): Views {
   const ofQueue = (queue: string): Views => (queues.add(queue), views);
   const of = (topic: Topic): Views => (topics.add(topic), views);
   return {
@@ -24,7 +34,9 @@ export function tracked(views: Views, { queues, topics }: Footprint): Views {
     count: (queue, filter) => ofQueue(queue).count(queue, filter),
     pending: (queue, filter) => {
       topics.add("delayed");
-      return ofQueue(queue).pending(queue, filter);
+      return observed(ofQueue(queue).pending(queue, filter), (row: PendingMessage) => {
+        if (row.running) running.push([queue, { key: row.key, messageId: row.messageId }]);
+      });
     },
     conversation: (conversation) => of("conversations").conversation(conversation),
     conversations: (filter) => of("conversations").conversations(filter),
@@ -36,5 +48,20 @@ export function tracked(views: Views, { queues, topics }: Footprint): Views {
     // Any queue may be the error queue of some context.
     failed: (filter) => of("everything").failed(filter),
     stats: () => of("everything").stats(),
+  };
+}
+
+/** The same rows. `see` is called with each one that is read. */
+function observed<R>(rows: Rows<R>, see: (row: R) => void): Rows<R> {
+  const seen = (row: R): R => {
+    see(row);
+    return row;
+  };
+  return {
+    toArray: () => rows.toArray().then((all) => all.map(seen)),
+    first: () => rows.first().then((row) => row && seen(row)),
+    async *[Symbol.asyncIterator]() {
+      for await (const row of rows) yield seen(row);
+    },
   };
 }

@@ -7,6 +7,9 @@ import type { Definitions } from "../types/definitions.js";
 import type { Live } from "../types/live.js";
 import { Footprint, tracked, type Changed } from "./watch-views.js";
 
+/** How often a message that is shown as running is checked, in milliseconds. A tab that dies sends no notification. */
+const RECHECK = 3_000;
+
 /**
  * A live value: runs `read`, and runs it again after each commit of any tab that touches what it read through `views`. Commits that come
  * during a read cause one more read, however many they are. It is a Svelte store, and fits React's `useSyncExternalStore`.
@@ -53,6 +56,7 @@ class Watch<T> implements Live<T> {
   /** How many commits the running or last read accounts for; undefined when another read is due. */
   #asOf: number | undefined;
   #reading: Promise<void> | undefined;
+  #recheck: ReturnType<typeof setTimeout> | undefined;
   #snapshot: { value: T } | undefined;
   #failure: { error: unknown; isThrown?: true } | undefined;
   /** The application has read `error`, so failures need no report. */
@@ -84,6 +88,7 @@ class Watch<T> implements Live<T> {
     this.#subscribers.add(subscriber);
     if (!this.#heard.isClosed) this.#listen("addEventListener");
     this.#catchUp();
+    this.#recheckRunning();
     return () => {
       this.#subscribers.delete(subscriber);
       if (this.#subscribers.size === 0) this.#stopListening();
@@ -124,7 +129,20 @@ class Watch<T> implements Live<T> {
     globalThis.document?.[method]("visibilitychange", this.#shown);
   }
 
-  readonly #stopListening = (): void => this.#listen("removeEventListener");
+  readonly #stopListening = (): void => {
+    clearTimeout(this.#recheck);
+    this.#listen("removeEventListener");
+  };
+
+  #recheckRunning(): void {
+    clearTimeout(this.#recheck);
+    if (this.#footprint.running.length === 0 || this.#subscribers.size === 0 || this.#heard.isClosed) return;
+    this.#recheck = setTimeout(async () => {
+      if (await this.#footprint.hasStopped(this.#broker)) this.#asOf = undefined;
+      this.#catchUp();
+      this.#recheckRunning();
+    }, RECHECK);
+  }
 
   readonly #changed = (event: Event): void => {
     const isCurrent = this.#asOf === this.#heard.commits - 1 && this.#failure === undefined;
@@ -143,6 +161,7 @@ class Watch<T> implements Live<T> {
     // In a microtask: `read` is the application's, and must not run inside of its render.
     this.#reading = Promise.resolve().then(() => this.#readOnce()).then((isNews) => {
       this.#reading = undefined;
+      this.#recheckRunning();
       if (isNews) this.#tell();
       if (this.#subscribers.size > 0) this.#catchUp();
     });

@@ -1,15 +1,12 @@
 // Adds up the reports of every Broker that has the database open, in any tab or worker.
 import type { Broker } from "../index.js";
 import type { Notice } from "../wasm/raw.js";
+import { EMPTY_NOTICE } from "../client/hints.js";
 import { reportChannel, type Report } from "../features/report.js";
 
 /** A Broker that has missed this many questions is no longer listed: its tab was closed or frozen. */
 const MISSED = 6;
-/** A complete notice that says nothing, so that a Broker which does not know `inspect` ignores it. */
-const QUESTION: Notice = {
-  inspect: true, queues: [], enqueued: [], states: [], dropped: [], disabled: [], transmitted: [], unsent: [], failed: [], critical: [],
-  conversations: false, delayed: false, transmission: false, archive: false, outgoing: false, released: false, due: null,
-};
+const QUESTION: Notice = { ...EMPTY_NOTICE, inspect: true };
 
 export interface Totals { enqueued: number; received: number; transmitted: number; rollbacks: number }
 

@@ -70,7 +70,8 @@ pub(crate) async fn pending(
             return Ok(Page { rows, next: None });
         }
         match page.next {
-            Some(next) if extent == Extent::Page && !rows.is_empty() => {
+            // A search for a rare state returns empty pages, so that it does not hold up writers.
+            Some(next) if extent == Extent::Page && (!rows.is_empty() || query.state.is_some()) => {
                 return Ok(Page { rows, next: Some([f64::from(part)].into_iter().chain(next).collect()) });
             }
             Some(_) => driver.changes.conversations.clear(),

@@ -40,10 +40,11 @@ forReplay("without any timer, an activation that is off stops, and notices that 
   await broker.alterQueue("requests", { activation: "off" });
   h.holdTimers((ms) => ms >= 100);
   await broker.activate("requests", () => {}).stop();
-  await new Promise((handled) => {
+  const [message] = await new Promise((handled) => {
     broker.activate("requests", handled);
     broker.alterQueue("requests", { activation: "on" });
   });
+  h.equal(message.key, "a");
 });
 
 forReplay("a clock that is set back does not postpone the next probe", async (h, _, t) => {
