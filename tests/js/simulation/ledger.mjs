@@ -45,6 +45,12 @@ export class Change {
   }
 }
 
+/** @type {(world: World, change: Change) => void} A staged change enters its queue after those that were staged before it. */
+export const noteEntry = ({ changes }, change) => {
+  change.hasEntered = true;
+  for (const earlier of changes.slice(0, changes.indexOf(change))) earlier.hasEntered ||= earlier.isStaged && change.isStaged;
+};
+
 /** @type {(one: Change, other: Change) => boolean} */
 export const precedes = (one, other) => one.options.key === other.options.key && one.storedAt < other.madeAt;
 
@@ -67,8 +73,14 @@ export const isAmbiguous = (attempt) => {
 export const isServerFailure = ({ end, answer, onLine }) => onLine.includes(true) && (answer ? answer.status >= 500 && !answer.retryAfter : end !== undefined);
 
 /** @type {(world: World, change: Change) => boolean} */
-export const mayHaveFailed = ({ settings }, { attempts }) => attempts.some(({ answer }) => answer?.redirect || [400, 422].includes(answer?.status))
-  || attempts.filter(isServerFailure).length >= settings.maxServerFailures;
+export const mayHaveFailed = ({ settings, jumps }, { attempts }) => attempts.some(({ answer }) => answer?.redirect || [400, 422].includes(answer?.status))
+  || attempts.filter(isServerFailure).length >= settings.maxServerFailures
+  // These are retried for an hour by the device's clock.
+  || attempts.some(({ answer, beganAt }) => [409, 423].includes(answer?.status) && jumps.some((at) => at > beganAt));
+
+/** @type {(world: World, change: Change) => boolean} Whether so many requests have failed that its origin may back off as a whole. */
+export const mayBeDown = ({ changes }, { url }) =>
+  changes.filter((other) => new URL(other.url).origin === new URL(url).origin && !other.attempts.every(isSuccess)).length >= 5;
 
 /** @type {(change: Change) => boolean} */
 const mayBeCancelled = ({ cancels }) => cancels.some(({ count }) => count !== 0);

@@ -9,6 +9,7 @@ import { checkSending } from "./checks/sending.mjs";
 import { settle } from "./checks/soon.mjs";
 import { Clock } from "./clock.mjs";
 import { FAULTS } from "./faults.mjs";
+import { noteEntry } from "./ledger.mjs";
 import { MISHAPS, Server } from "./server.mjs";
 import { ACTIONS, press, save } from "./user.mjs";
 
@@ -78,7 +79,10 @@ export class World {
   constructor(seed) {
     this.chance = new Chance(seed);
     this.settings = settingsOf(this.chance);
-    this.network.on("send", (attempt) => checkSending(this, attempt));
+    this.network.on("send", (attempt) => {
+      noteEntry(this, attempt.change);
+      checkSending(this, attempt);
+    });
   }
 
   /** @type {(text: string) => void} */

@@ -53,7 +53,6 @@ export class Network extends EventEmitter {
     /** @type {Attempt} */
     const attempt = { change, tab, key: new Headers(headers).get("idempotency-key"), beganAt: clock.now, onLine: [this.seemsOnline] };
     log(`${tab.name} sends ${change.name} with the key ${attempt.key}`);
-    change.hasEntered = true;
     this.emit("send", attempt);
     change.attempts.push(attempt);
 

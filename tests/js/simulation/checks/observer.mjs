@@ -1,7 +1,7 @@
 // Reads `pending` in a random tab, and compares it with the ledger.
 import { QUEUE, SOURCE } from "../app.mjs";
 import { resultOf } from "../browser/storage.mjs";
-import { describe, isAmbiguous, mayBeGone, mayHaveFailed, precedes } from "../ledger.mjs";
+import { describe, isAmbiguous, mayBeDown, mayBeGone, mayHaveFailed, precedes } from "../ledger.mjs";
 
 /** @import { PendingMessage } from "../../../../pkg/src/types/pending.js" */
 /** @import { Change } from "../ledger.mjs" */
@@ -96,19 +96,20 @@ export class Observer {
     const last = change.attempts.at(-1);
     const isSending = last !== undefined && last.end === undefined;
     const others = this.rows.filter((other) => other !== row && other.key === row.key);
-    // A build without these fields is judged by what they would say.
-    const { running = isSending, blockedBy = others.find((other) => !precedes(change, other.change) || change.options.delay)?.messageId } = row;
+    // A build without `blockedBy` is judged by what that would say.
+    const { running, blockedBy = others.find((other) => !precedes(change, other.change) || change.options.delay)?.messageId } = row;
 
-    if (state === "ready" && !running && !blockedBy && !lastError && isReaderFree) yield ["silence: no reason", STANDSTILL];
+    if (state === "ready" && !isSending && !running && !blockedBy && !lastError && isReaderFree) yield ["silence: no reason", STANDSTILL];
     if (["retrying", "failed"].includes(state) && !lastError) yield ["silence: no lastError"];
     if (blockedBy && !others.some(({ messageId }) => messageId === blockedBy)) yield ["silence: wrong blockedBy"];
     if (state === "failed" && !mayHaveFailed(world, change)) yield ["soon: failed without cause"];
-    // Full storage can take no mark.
-    if (isSending && !running && last.beganAt > world.fullUntil + 1_000) yield ["silence: not shown as running"];
+    // Full storage can take no mark, and a jump of the clock can end a lease.
+    const isHeld = isSending && last.beganAt > 1_000 + Math.max(world.fullUntil, ...(world.settings.hasLocks ? [] : world.jumps));
+    if (isHeld && running === false) yield ["silence: not shown as running"];
     if (row.mayBeApplied === false && !running && !world.storage.isFull && change.attempts.some(isAmbiguous)) yield ["once: mayBeApplied is false"];
 
     const isBackingOff = state === "retrying" && last?.answer && isAmbiguous(last) && !last.answer.retryAfter && lastError?.includes(`answered ${last.answer.status}`);
     const earned = 1_000 * 2 ** (change.attempts.length - 1);
-    if (isBackingOff && world.jumps.every((at) => at < last.beganAt) && dueAt - world.clock.wall() > earned) yield ["soon: inflated back-off"];
+    if (isBackingOff && !mayBeDown(world, change) && world.jumps.every((at) => at < last.beganAt) && dueAt - world.clock.wall() > earned) yield ["soon: inflated back-off"];
   }
 }
