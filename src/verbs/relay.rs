@@ -215,7 +215,11 @@ impl StagedRecord {
         let ready_at = self.options.delay.map_or(staged_at, |delay| delay.due(staged_at).max(staged_at));
         let time_to_live = self.pending.time_to_live.unwrap_or(queue.time_to_live);
         let is_delayed = self.options.delay.is_some() && ready_at > polled_at.min(now);
-        enqueue.options.delay = is_delayed.then_some(Delay::At(ready_at));
+        enqueue.options.delay = is_delayed.then_some(match self.options.delay {
+            // It stays relative, so that it does not grow if the clock is set back later.
+            Some(Delay::After(_)) if ready_at >= now => Delay::After(ready_at - now),
+            _ => Delay::At(ready_at),
+        });
         enqueue.age = now - staged_at;
         enqueue.pending.time_to_live = Some(time_to_live - (now - ready_at).max(0.0));
     }

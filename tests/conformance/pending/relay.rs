@@ -14,6 +14,7 @@ use super::super::support::transact;
 use super::*;
 
 mount! {
+    l19_a_staged_delay_does_not_grow_when_the_clock_is_set_back,
     a_batch_is_one_commit_that_keeps_ids_and_order,
     a_batch_of_an_old_revision_is_refused_however_late_it_comes,
     of_two_relays_in_one_group_commit_only_the_first_succeeds,
@@ -300,4 +301,11 @@ async fn a_damaged_checkpoint_starts_over_and_a_newer_one_is_refused(shop: &Shop
     store(Value::from("garbage")).await;
     commit(&shop.broker, 0, &batch(shop, &["2"])).await;
     assert_eq!(drain(&shop.broker).await, ["2"]);
+}
+
+async fn l19_a_staged_delay_does_not_grow_when_the_clock_is_set_back(shop: &Shop) {
+    let records = numbered([staged(shop, "later", delayed("a", 500.0))]);
+    shop.clock().advance(-3_600_000.0);
+    commit(&shop.broker, 0, &records).await;
+    assert_eq!((shop.pass(-3_600_000.0).await, shop.pass(499.0).await, shop.pass(2.0).await), (0, 0, 1));
 }
