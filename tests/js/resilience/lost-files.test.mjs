@@ -206,7 +206,7 @@ withFiles("while no large value can be read, a read that goes on failing costs n
   await page.step(async (h) => h.equal(h.state.names(await h.state.broker.select("mail").toArray()), ["doomed", "next"]));
 });
 
-withFiles("a relay has the same patience", 1, async (h, _, t) => {
+const stageDoubtful = async (h, _, t) => {
   let now = performance.now();
   h.patch(performance, "now", () => () => now);
   h.holdTimers((ms) => ms === t.POLL);
@@ -215,7 +215,23 @@ withFiles("a relay has the same patience", 1, async (h, _, t) => {
   await broker.enqueue("mail", "first");
   await app.stage([h.state.doomed()]);
   Object.assign(h.state, { broker, app, pass: () => { now += t.POLL; } });
-}, emptiedTwice(async (h) => {
+};
+
+withFiles("a relay keeps an unreadable record for as long as no new large value can be stored and read", 1, stageDoubtful, async (page, [file]) => {
+  writeFileSync(file, "");
+  await page.step(async (h) => {
+    h.patch(IDBObjectStore.prototype, "put", (put) => function (value, key) { return value instanceof Float64Array ? this.transaction.abort() : put.call(this, value, key); });
+    const relay = h.state.broker.relay(h.state.app.source);
+    for (let count = 0; count < 30; count += 1) {
+      await h.rejects(relay.idle(), { code: "StorageUnavailable" });
+      h.state.pass();
+    }
+    await relay.stop();
+    h.equal([await h.state.broker.count("error"), (await h.state.app.keys()).length], [0, 1]);
+  });
+});
+
+withFiles("a relay has the same patience", 1, stageDoubtful, emptiedTwice(async (h) => {
   h.state.relay ??= h.state.broker.relay(h.state.app.source);
   for (let count = 0; count < 12; count += 1) {
     await h.rejects(h.state.relay.idle(), { code: "StorageUnavailable" });

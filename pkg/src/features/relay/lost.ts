@@ -1,5 +1,5 @@
 // Staged records that the browser has lost. `src/store/indexed_db/lost.rs` describes the fault, and treats the broker's own records alike.
-import { shown } from "../../util/errors.js";
+import { safely, shown } from "../../util/errors.js";
 
 /** The body of the record that is staged in place of a lost one. */
 export const LOST = "The browser has lost the file that held a staged message, and with it the queue and the body. Stage the message again if it has not arrived.";
@@ -24,11 +24,30 @@ export class Doubt {
   constructor(readonly key: IDBValidKey) {}
 
   /** Counts a failure, and returns whether the record is to be given up. */
-  fail(): boolean {
+  async fail(): Promise<boolean> {
     if (performance.now() - this.#last >= PAUSE) {
       this.#last = performance.now();
       this.#failures += 1;
     }
-    return this.#failures >= PATIENCE;
+    if (this.#failures < PATIENCE) return false;
+    this.#failures = 0;
+    return canReadLargeValues();
   }
+}
+
+/** Writes and reads a value that gets a file of its own, in a temporary database. If that fails too, the record is not to blame. */
+function canReadLargeValues(): Promise<boolean> {
+  const name = "pocket-broker:probe";
+  return new Promise<boolean>((resolve) => {
+    const opening = indexedDB.open(name);
+    // Noise, because Chromium compresses a value first.
+    opening.onupgradeneeded = () => opening.result.createObjectStore(name).put(Float64Array.from({ length: 1 << 17 }, Math.random), 0);
+    opening.onerror = () => resolve(false);
+    opening.onsuccess = () => {
+      const read = safely(() => opening.result.transaction(name).objectStore(name).get(0));
+      opening.result.close();
+      if (read === undefined) resolve(false);
+      else read.onsuccess = read.onerror = ({ type }) => resolve(type === "success");
+    };
+  }).finally(() => indexedDB.deleteDatabase(name));
 }

@@ -141,7 +141,9 @@ export class Source {
       if (failure !== "lost" && failure !== "doubtful") continue;
       if (failure === "doubtful") {
         if (this.#doubt?.key !== key) this.#doubt = new Doubt(key);
-        if (!this.#doubt.fail()) return isReplaced;
+        if (!await this.#doubt.fail()) return isReplaced;
+        // The cause may have passed just before the probe.
+        if (await this.#transact("readonly", (store) => resultOf(store.get(key))).then(() => true, () => false)) return isReplaced;
       }
       await this.#transact("readwrite", async (store): Promise<void> => {
         // Another relay may have been first.
