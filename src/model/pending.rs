@@ -104,14 +104,15 @@ pub struct PendingMessage {
     pub due_at: Option<Instant>,
     /// Where it is stored. `None`: it is delayed.
     pub(crate) address: Option<RowAddress>,
-    /// Its group, while it is running.
-    pub(crate) running_in: Option<Rc<str>>,
+    /// Its group, if it is in the queue.
+    pub(crate) group: Option<Rc<str>>,
+    pub(crate) is_running: bool,
     pub(crate) blocked_by: Option<Rc<str>>,
     pub(crate) may_be_applied: bool,
     pub(crate) obstacles: Option<Rc<Obstacles>>,
 }
 
-/// What keeps the messages of a queue from their handlers.
+/// What keeps a message from its handler.
 #[derive(Clone, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub struct Obstacles {
@@ -119,6 +120,8 @@ pub struct Obstacles {
     pub is_off: bool,
     /// Its activation is off.
     pub is_activation_off: bool,
+    /// Without Web Locks: another context, which may have died, has the lease of the message's group.
+    pub is_leased: bool,
     /// The destinations that asked for a pause.
     pub pauses: Vec<Pause>,
     /// The destinations that are down.
@@ -128,7 +131,7 @@ pub struct Obstacles {
 impl PendingMessage {
     /// Whether a transaction of any context has received it and still holds its group.
     pub fn is_running(&self) -> bool {
-        self.running_in.is_some()
+        self.is_running
     }
 
     /// The id of the message that it waits for: the first of its key or dialog.
@@ -141,7 +144,7 @@ impl PendingMessage {
         self.may_be_applied
     }
 
-    /// Of a ready or retrying message: the obstacles of its queue, if it has any.
+    /// Of a ready or retrying message: its obstacles, if it has any.
     pub fn obstacles(&self) -> Option<&Obstacles> {
         self.obstacles.as_deref()
     }
@@ -168,7 +171,8 @@ impl PendingMessage {
                 last_error,
                 due_at: message.retry_at.filter(|_| state == PendingState::Retrying),
                 address,
-                running_in: None,
+                group: failed.is_none().then_some(message.conversation_group_id),
+                is_running: false,
                 blocked_by: None,
                 may_be_applied: failed.is_some_and(|failed| failed.may_be_applied),
                 obstacles: None,
@@ -188,7 +192,8 @@ impl PendingMessage {
             last_error: None,
             due_at: Some(message.time),
             address: None,
-            running_in: None,
+            group: None,
+            is_running: false,
             blocked_by: None,
             may_be_applied: false,
             obstacles: None,

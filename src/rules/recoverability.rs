@@ -123,13 +123,14 @@ impl Recover {
         Ok(recovered)
     }
 
-    /// Takes the row's retry state from its endpoint. Of another row's state, only the headers are kept.
+    /// Takes the row's retry state from its endpoint. Of another row's state, the headers and server failures are kept.
     fn take_retry(&self, work: &mut UnitOfWork<'_>, side: &mut EndpointRecord) -> Retry {
         let own = side.retry_of(self.row).cloned().unwrap_or_else(|| Retry::new(self.row));
-        if let Some(other) =
-            forget(work, self.id, side).filter(|other| other.row != self.row && !other.headers.is_undefined())
+        if let Some(Retry { row, headers, server_failures, .. }) = forget(work, self.id, side)
+            && row != self.row
+            && (!headers.is_undefined() || server_failures > 0)
         {
-            side.attempted.overtaken = Some(Box::new(Retry { headers: other.headers, ..Retry::new(other.row) }));
+            side.attempted.overtaken = Some(Box::new(Retry { headers, server_failures, ..Retry::new(row) }));
         }
         own
     }

@@ -71,6 +71,10 @@ impl Attempts {
         self.has_lanes.get()
     }
 
+    pub(crate) fn has_marks(&self) -> bool {
+        !self.marked.borrow().is_empty()
+    }
+
     /// Whether the verb may be the transaction's first receive from its queue.
     pub(crate) fn may_begin(&self, core: &Core, verb: &Verb) -> bool {
         let Verb::Receive(name, _) = verb else { return false };

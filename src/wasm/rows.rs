@@ -128,14 +128,15 @@ pub(super) struct RawPending<'a> {
 struct RawObstacles<'a> {
     is_off: bool,
     is_activation_off: bool,
+    is_leased: bool,
     paused: Vec<&'a str>,
     outages: &'a [Outage],
 }
 
 impl<'a> From<&'a Obstacles> for RawObstacles<'a> {
-    fn from(Obstacles { is_off, is_activation_off, pauses, outages }: &'a Obstacles) -> Self {
+    fn from(Obstacles { is_off, is_activation_off, is_leased, pauses, outages }: &'a Obstacles) -> Self {
         let paused = pauses.iter().map(|pause| &*pause.destination).collect();
-        Self { is_off: *is_off, is_activation_off: *is_activation_off, paused, outages }
+        Self { is_off: *is_off, is_activation_off: *is_activation_off, is_leased: *is_leased, paused, outages }
     }
 }
 

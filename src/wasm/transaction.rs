@@ -44,6 +44,12 @@ impl RawTransaction {
         self.transaction.is_open()
     }
 
+    /// Whether what it has received is marked as in flight.
+    #[wasm_bindgen(getter, js_name = isMarked)]
+    pub fn is_marked(&self) -> bool {
+        self.transaction.is_marked()
+    }
+
     /// Makes it a transaction of an activation's reader.
     #[wasm_bindgen(js_name = forReader)]
     pub fn for_reader(&self, tolerates_unfinished: bool) {

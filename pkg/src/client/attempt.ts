@@ -1,6 +1,7 @@
 // One call of a handler or a transport: gives it the stored history, and turns its results into back-offs and a report to store.
 import type { AttemptContext, AttemptResult, Evidence, Past, Retry } from "../util/attempts.js";
 import type { Backoff, Backoffs } from "./backoff.js";
+import { fallbackMarks } from "./fallback-marks.js";
 import { outageText, pauseText } from "./wait-reasons.js";
 import type { RawAssessment, RawHistory, RawPrecedents, RawReport } from "../wasm/raw.js";
 
@@ -8,6 +9,8 @@ import type { RawAssessment, RawHistory, RawPrecedents, RawReport } from "../was
 export interface Earlier {
   readonly history?: RawHistory | undefined;
   readonly precedents?: RawPrecedents | undefined;
+  /** Of an activation: whether the database had room for the mark of this attempt. */
+  readonly isMarked?: boolean;
   /** Results that stand although they were not stored, by message id. */
   readonly results?: ReadonlyMap<string, AttemptResult>;
 }
@@ -41,10 +44,15 @@ export class Attempt implements AttemptContext {
 
   async run<T>(messageId: string, destination: string, send: (past: Past) => AttemptResult<T> | Promise<AttemptResult<T>>): Promise<AttemptResult<T>> {
     this.#backoffs.hasRequests = true;
+    const { isMarked } = this.#earlier;
+    if (isMarked !== undefined && fallbackMarks.has(messageId)) this.#note(messageId, "possible");
     const past = this.#past(messageId);
+    const needsMark = isMarked === false && !past.mayBeApplied;
+    if (needsMark) fallbackMarks.add(messageId);
     const noted = this.#note(messageId, "possible");
     const result = this.withhold(destination) ?? await send(past);
     if (this.#isOver) return result;
+    if (needsMark && result.effect !== "possible") fallbackMarks.delete(messageId);
     noted.effect = result.effect;
     this.results.set(messageId, result);
     const retry = result.kind === "retry" ? result : undefined;

@@ -76,6 +76,9 @@ export class UnitOfWork {
   /** A reader's transaction stays open if the storage is too full for its `commit` or `recover`. */
   get isOpen(): boolean { return safely(() => this.#raw.isOpen) === true; }
 
+  /** Whether what it has received is marked as in flight. A full disk takes no mark. */
+  get isMarked(): boolean { return this.#raw.isMarked; }
+
   #openRaw(): RawTransaction {
     if (this.#state === "open") return this.#raw;
     throw this.#closed ?? new BrokerError("TransactionClosed", `This transaction is over (${this.#state}): its verbs work only until its work settles. Begin another with broker.transaction.`,

@@ -8,6 +8,7 @@ import { brokerStats, dateOrNull, delayedMessage, endpoint, expand, expandArchiv
 import type { Batch, Page, RawBroker, RawDelayed, RawFailedFilter, RawPending, RawTransmissionRow } from "../wasm/raw.js";
 import { conversationHandle } from "./refs.js";
 import { RowPages } from "./rows.js";
+import { fallbackMarks } from "./fallback-marks.js";
 import { waitReason } from "./wait-reasons.js";
 import { wasAttempted } from "../util/attempts.js";
 import type { Views } from "../types/broker.js";
@@ -44,7 +45,7 @@ export class ViewCalls implements Omit<Views, "delayed"> {
 
   pending(queue: string, filter?: unknown): Rows<PendingMessage<any>> {
     return this.#rows(() => [text(queue, "queue"), pendingFilter(filter)] as const, (raw, [name, given], token, all) => raw.pending(name, given, token, all),
-      async (rows) => (await this.#decodedPending(rows)).map((row) => this.#explained(queue, row)));
+      async (rows) => this.#explained(queue, await this.#decodedPending(rows)));
   }
 
   archive(filter?: unknown): ReturnType<Views["archive"]> {
@@ -113,12 +114,15 @@ export class ViewCalls implements Omit<Views, "delayed"> {
     return codec === undefined ? rows : Promise.all(rows.map((row) => codec.row(row)));
   }
 
-  #explained(queue: string, row: RawPending): PendingMessage {
-    const message = pendingMessage(row);
+  #explained(queue: string, rows: RawPending[]): PendingMessage[] {
     const { hints } = this.#core;
-    message.lastError = waitReason(message, row.obstacles, hints.stallOf(queue, message));
-    message.mayBeApplied ||= wasAttempted(message.headers) || hints.isUnstored(message.messageId);
-    return message;
+    const sent = fallbackMarks.all();
+    return rows.map((row) => {
+      const message = pendingMessage(row);
+      message.lastError = waitReason(message, row.obstacles, hints.stallOf(queue, message));
+      message.mayBeApplied ||= wasAttempted(message.headers) || sent.includes(message.messageId) || hints.isUnstored(message.messageId);
+      return message;
+    });
   }
 
   /** A failed message with a damaged body is shown as it is stored, so that it can be found and cancelled. */

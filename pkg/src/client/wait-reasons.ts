@@ -15,6 +15,7 @@ export function waitReason(message: PendingMessage, obstacles: RawObstacles | un
   const general = offText(obstacles) ?? (state === "ready" && blockedBy === null ? stall : undefined);
   if (general !== undefined) return lastError === null ? general : `${general} The last failure: ${lastError}`;
   if (obstacles === undefined || lastError !== null || blockedBy !== null) return lastError;
+  if (obstacles.isLeased) return "Not handled yet: another tab holds the lock of its key. If that tab has closed, the lock ends within 150 s.";
   const origin = destinationOf(message);
   if (obstacles.paused.includes(origin)) return pauseText(origin);
   return obstacles.outages.find(({ destination }) => destination === origin || destination === EVERYWHERE)?.reason ?? null;

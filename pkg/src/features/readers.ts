@@ -2,6 +2,7 @@
 import type { Attempt } from "../client/attempt.js";
 import { reasonOf, type Core } from "../client/core.js";
 import { counting } from "../client/failure-events.js";
+import { fallbackMarks } from "../client/fallback-marks.js";
 import { UnitOfWork } from "../client/transaction.js";
 import { expand } from "../body/messages.js";
 import type { AttemptResult, HandlerFailure, HandlerResult } from "../util/attempts.js";
@@ -128,7 +129,7 @@ export class Readers {
   #decode(unit: UnitOfWork, batches: Batch[]): Message[] | Promise<Message[]> {
     const { codec } = this.#pool.core;
     if (batches.length === 0) return [];
-    unit.earlier = { history: batches[0]?.history, precedents: batches[0]?.precedents };
+    unit.earlier = { history: batches[0]?.history, precedents: batches[0]?.precedents, isMarked: unit.isMarked };
     if (codec === undefined) return expand(batches);
     return Promise.race([unit.stopped, codec.batches(batches, (error) => this.#damaged.set(unit, error)).then(expand)]);
   }
@@ -259,7 +260,11 @@ export class Readers {
     for (let tries = 1; ; tries += 1) {
       try {
         const stored = await write(tries === 1);
-        for (const id of ids) core.unstored.delete(id);
+        if (stored === null) return null;
+        for (const id of unit.attempt?.results.keys() ?? []) {
+          core.unstored.delete(id);
+          fallbackMarks.delete(id);
+        }
         core.hints.stored(queue, ids);
         return stored;
       } catch (error) {

@@ -39,7 +39,7 @@ export interface RawFilter {
 export interface RawPendingFilter { key?: string; messageId?: string; state?: PendingMessage["state"] }
 export interface RawPending extends Omit<PendingMessage, "headers" | "dueAt"> { headers: Headers | null | undefined; packing: number; dueAt: number | null; obstacles?: RawObstacles }
 /** What keeps the messages of a queue from their handlers. `paused` has destinations. */
-export interface RawObstacles { isOff: boolean; isActivationOff: boolean; paused: string[]; outages: RawOutage[] }
+export interface RawObstacles { isOff: boolean; isActivationOff: boolean; isLeased: boolean; paused: string[]; outages: RawOutage[] }
 export interface RawOutage { destination: string; reason: string }
 export interface RawFailedFilter { messageId?: string; key?: string; failedQueue?: string; failedBefore?: number; limit?: number }
 export interface RawArchiveFilter extends RawFilter { queue?: string; conversationId?: string }
@@ -232,6 +232,7 @@ export interface RawTransaction extends RawVerbs {
   /** It stays open if the storage is too full for its result. `toleratesUnfinished`: attempts that never ended do not switch the queue off. */
   forReader(toleratesUnfinished: boolean): void;
   readonly isOpen: boolean;
+  readonly isMarked: boolean;
   assess(assessment: RawAssessment): void;
   /** Rolls back, and resolves when the end of the attempt is stored. */
   withdraw(): Promise<void>;

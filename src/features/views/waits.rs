@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use crate::base::EndpointId;
+use crate::context::locks::Sharing;
 use crate::model::{Class, EndpointRecord, Obstacles, PendingMessage, PendingState};
 use crate::rules::message_reader::read_id;
 use crate::rules::recoverability;
@@ -23,7 +24,7 @@ pub(super) async fn explain(driver: &mut Driver<'_>, queue: &str, messages: &mut
             continue;
         };
         message.may_be_applied = side.may_be_applied(row);
-        message.running_in = side.is_in_flight(row).then(|| conversation.group(id.role));
+        message.is_running = side.is_in_flight(row);
         message.blocked_by = heads.get(&id).filter(|_| row != head(side) && !conversation.is_unordered()).cloned();
         message.obstacles = obstacles.clone().filter(|_| message.state != PendingState::Failed);
     }
@@ -32,15 +33,18 @@ pub(super) async fn explain(driver: &mut Driver<'_>, queue: &str, messages: &mut
 
 /// A tab that dies leaves its marks behind, so a marked message is running only while its group is held.
 pub(super) async fn confirm_running(core: &Core, messages: &mut [PendingMessage]) {
-    let is_elsewhere =
-        |message: &PendingMessage| message.running_in.as_ref().is_some_and(|group| !core.locks.is_held_here(group));
-    let held = if messages.iter().any(is_elsewhere) { core.locks.held_in_origin().await } else { Vec::new() };
+    let is_here = |message: &PendingMessage| message.group.as_ref().is_some_and(|group| core.locks.is_held_here(group));
+    // A lease outlives its tab, so it can hold up a message that has no mark.
+    let has_leases = matches!(core.host.sharing, Sharing::Leases);
+    let is_unknown = |message: &PendingMessage| (has_leases || message.is_running) && !is_here(message);
+    let held = if messages.iter().any(is_unknown) { core.locks.held_in_origin().await } else { Vec::new() };
     for message in messages {
-        message
-            .running_in
-            .take_if(|group| !core.locks.is_held_here(group) && !held.iter().any(|name| **name == **group));
-        if message.is_running() {
+        let is_elsewhere = is_unknown(message) && held.iter().any(|name| message.group.as_deref() == Some(name));
+        message.is_running &= is_elsewhere || is_here(message);
+        if message.is_running {
             (message.blocked_by, message.obstacles) = (None, None);
+        } else if is_elsewhere && message.state == PendingState::Ready {
+            Rc::make_mut(message.obstacles.get_or_insert_default()).is_leased = true;
         }
     }
 }
@@ -50,6 +54,7 @@ fn obstacles(work: &mut UnitOfWork<'_>, queue: &str) -> Outcome<Option<Rc<Obstac
     let obstacles = Obstacles {
         is_off: !queue.receive_enabled,
         is_activation_off: !queue.activation,
+        is_leased: false,
         pauses: recoverability::pauses(work, queue.number)?,
         outages: work.queue(queue.number)?.outages.clone(),
     };

@@ -129,6 +129,11 @@ impl Transaction {
         self.stays_open_when_full.set(true);
     }
 
+    /// Whether what it has received is marked as in flight. On a full disk it is not, and a crash leaves no trace.
+    pub fn is_marked(&self) -> bool {
+        self.attempts.has_marks()
+    }
+
     /// Describes the attempt, before it is rolled back or recovered. A rollback stores only [`Assessment::applied`].
     pub fn assess(&self, assessment: Assessment) {
         self.attempts.assessment.replace(assessment);

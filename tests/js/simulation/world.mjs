@@ -53,6 +53,8 @@ export class World {
   storage = new Storage();
   locks = new Locks();
   broadcasts = new Set();
+  /** @type {Record<string, string>} The content of localStorage. */
+  localItems = {};
   network = new Network(this);
   server = new Server(this);
   observer = new Observer(this);

@@ -44,7 +44,7 @@ export const SLOW = [
 ];
 
 /** What the quick suite runs in Firefox and WebKit: storage, locks, Blobs and the page lifecycle differ between engines. */
-const ENGINE_SPECIFIC = ["blobs", "lifecycle", "stage"];
+const ENGINE_SPECIFIC = ["blobs", "closing-tab", "lifecycle", "stage"];
 
 /** What the quick suite runs without Web Locks, in Chromium. */
 const QUICK_WITHOUT_LOCKS = ["transaction"];

@@ -97,6 +97,23 @@ forReplay("drains on a full disk send a request once, and the work of onResponse
   h.equal([(await drain()).handled, server.requests.length, h.bodies(await broker.receive("ids"))], [1, 1, ["7"]]);
 });
 
+forReplay("a request that was cut off while the disk was full keeps its key after a refusal", async (h, _, t) => {
+  const server = t.scriptedServer(new Promise(() => {}), 400, 200);
+  const first = await t.open({ fetch: server.fetch });
+  const id = await first.add("a");
+  const free = t.fillDisk(h);
+  first.start();
+  await h.until(() => server.requests.length === 1, "the request");
+  await first.broker.close();
+  free();
+  const second = await t.open({ fetch: server.fetch, name: first.broker.name });
+  h.ok((await second.broker.pending("requests").first()).mayBeApplied);
+  await second.start();
+  await second.broker.retryNow("requests");
+  await second.settle();
+  h.equal([server.requests.map(({ key }) => key), Object.keys(localStorage).filter((key) => key.includes(id))], [[id, id, id], []]);
+});
+
 withPages("while its result can't be stored, no tab sends a request again and each says why", 2, async (pages) => {
   const name = `full-${crypto.randomUUID()}`;
   const onEach = (step) => Promise.all(pages.map((page) => page.step(step, name)));

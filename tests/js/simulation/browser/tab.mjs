@@ -65,7 +65,7 @@ export class Tab {
 
   /** @returns {Record<string, unknown>} */
   #globals() {
-    const { clock, network, storage, locks, broadcasts, settings, log } = this.#world;
+    const { clock, network, storage, locks, broadcasts, localItems, settings, log } = this.#world;
     const chance = this.#world.chance.fork();
     const openedAt = clock.now;
     const timeOrigin = clock.wall();
@@ -104,7 +104,13 @@ export class Tab {
       // The real ones depend on Node's event loop, its garbage collector or its version.
       WebAssembly: extend(WebAssembly, { instantiate: async (module, imports) => new WebAssembly.Instance(module, imports) }),
       FinalizationRegistry: class { register() {} unregister() {} },
-      localStorage: undefined,
+      localStorage: new Proxy(localItems, {
+        get: (_, method) => ({
+          getItem: (key) => localItems[key] ?? null,
+          setItem: (key, value) => this.isClosed || Reflect.set(localItems, key, value),
+          removeItem: (key) => this.isClosed || delete localItems[key],
+        })[method],
+      }),
       process: undefined,
     };
   }

@@ -1,0 +1,15 @@
+// A request is marked as in flight before it is sent, so that it keeps its idempotency key if its tab dies. When the database is too full for
+// that mark, it goes to localStorage, which has a quota of its own. Workers have no localStorage.
+import { safely } from "../util/errors.js";
+
+const PREFIX = "pocket-broker-sent:";
+
+// Node prints a warning when its localStorage is read.
+const withStorage = <T>(use: (storage: Storage) => T): T | undefined => safely(() => globalThis.document && use(localStorage));
+
+export const fallbackMarks = {
+  has: (messageId: string): boolean => withStorage((storage) => storage.getItem(PREFIX + messageId)) === "1",
+  add: (messageId: string): void => withStorage((storage) => storage.setItem(PREFIX + messageId, "1")),
+  delete: (messageId: string): void => withStorage((storage) => storage.removeItem(PREFIX + messageId)),
+  all: (): string[] => (withStorage(Object.keys) ?? []).filter((key) => key.startsWith(PREFIX)).map((key) => key.slice(PREFIX.length)),
+};
