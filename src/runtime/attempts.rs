@@ -71,8 +71,9 @@ impl Attempts {
         self.has_lanes.get()
     }
 
-    pub(crate) fn has_marks(&self) -> bool {
-        !self.marked.borrow().is_empty()
+    /// Whether the start of an attempt has been committed.
+    pub(crate) fn has_begun(&self) -> bool {
+        !self.first.borrow().is_empty()
     }
 
     /// Whether the verb may be the transaction's first receive from its queue.

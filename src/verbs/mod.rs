@@ -109,7 +109,7 @@ pub(crate) enum Verb {
     /// Counts a transaction's attempt on these endpoints, for poison detection, and clears its marks on lanes.
     Attempts(Vec<EndpointId>, Marks, Attempt),
     /// Applies the retry policy after a handler has failed.
-    Recover(Recover),
+    Recover(Box<Recover>),
     /// Ends the retry delay of conversations.
     Resume(Resume),
     Redrive(Redrive),

@@ -50,7 +50,7 @@ export class Attempt implements AttemptContext {
     const needsMark = isMarked === false && !past.mayBeApplied;
     if (needsMark) fallbackMarks.add(messageId);
     const noted = this.#note(messageId, "possible");
-    const result = this.withhold(destination) ?? await send(past);
+    const result = this.#withhold(destination) ?? await send(past);
     if (this.#isOver) return result;
     if (needsMark && result.effect !== "possible") fallbackMarks.delete(messageId);
     noted.effect = result.effect;
@@ -74,17 +74,14 @@ export class Attempt implements AttemptContext {
     this.deadline = Math.max(this.deadline, performance.now() + ms);
   }
 
-  /** Why a destination must not be contacted now, if so. If it is down and a probe is due, this attempt becomes the probe. */
-  withhold(destination: string): Retry | undefined {
+  /** Whether a destination is up, or this attempt probes it. If a probe is due, this attempt becomes the probe. */
+  claim(destination: string): boolean {
     const backoff = this.#backoffs.of(destination);
-    const withheld = { kind: "retry", effect: "unsent", health: "unknown", isDeferral: true } as const;
-    const after = backoff.pauseLeft;
-    if (after > 0) return { ...withheld, after, isFirm: true, reason: pauseText(destination) };
-    if (!backoff.isDown || backoff.prober === this) return undefined;
-    if (backoff.prober !== undefined || backoff.probeIn > 0 || this.#isOver) return { ...withheld, reason: outageText(destination) };
+    if (!backoff.isDown || backoff.prober === this) return true;
+    if (backoff.prober !== undefined || backoff.probeIn > 0 || this.#isOver) return false;
     backoff.prober = this;
     this.#probed.push(backoff);
-    return undefined;
+    return true;
   }
 
   /** Counts a failure against a destination. */
@@ -109,6 +106,16 @@ export class Attempt implements AttemptContext {
   end(): void {
     this.#isOver = true;
     for (const backoff of this.#probed) if (backoff.prober === this) backoff.prober = undefined;
+  }
+
+  /** Why a destination must not be contacted now, if so. */
+  #withhold(destination: string): Retry | undefined {
+    const backoff = this.#backoffs.of(destination);
+    const withheld = { kind: "retry", effect: "unsent", health: "unknown", isDeferral: true } as const;
+    const until = backoff.renewPause();
+    const after = backoff.pauseLeft;
+    if (after > 0) return { ...withheld, after, isFirm: true, reason: pauseText(destination), ...(until !== undefined && { pause: { destination, until } }) };
+    return this.claim(destination) ? undefined : { ...withheld, reason: outageText(destination) };
   }
 
   #past(messageId: string): Past {

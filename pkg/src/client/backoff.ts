@@ -10,6 +10,7 @@ const FIRST_WAIT = 2_000;
 export const LONGEST_WAIT = 60_000;
 /** A new message may probe ahead of the back-off, at most once in so many milliseconds. */
 const EARLY_PROBES = 10_000;
+const NO_PAUSE = { since: 0, until: 0, end: 0 };
 const MOST_SUSPECTS = 10_000;
 
 /** The random fraction by which a wait is shortened, so that devices that failed together do not retry together. */
@@ -33,8 +34,8 @@ export class Backoff {
   /** When the next probe may begin; undefined while the destination is up. */
   #nextProbe: number | undefined;
   #nextEarlyProbe = -Infinity;
-  /** A copy of the stored pause, and so by the broker's clock. */
-  #pause = { since: 0, until: 0 };
+  /** A copy of the stored pause, by the broker's clock, and its end by the monotonic one. */
+  #pause = NO_PAUSE;
   /** The messages that have failed since the last success, and how often in all. */
   readonly #failed = new Set<string>();
   #failures = 0;
@@ -52,12 +53,8 @@ export class Backoff {
   /** Whether messages have failed since the last success. */
   get isFailing(): boolean { return this.#failures > 0; }
 
-  /** What is left of the pause that the server asked for. A pause that began in the future is over: the clock was set back. */
-  get pauseLeft(): number {
-    const now = this.#clock.now();
-    if (this.#pause.since > now + 1_000 || this.#pause.until <= now) this.endPause();
-    return Math.max(0, this.#pause.until - now);
-  }
+  /** What is left of the pause that the server asked for. */
+  get pauseLeft(): number { return this.#isPauseVoid() ? 0 : Math.max(0, Math.min(this.#pause.until - this.#clock.now(), this.#pause.end - this.#clock.monotonic())); }
 
   /** How long until the next probe, or 0. */
   get probeIn(): number { return Math.max(0, (this.#nextProbe ?? 0) - this.#clock.monotonic()); }
@@ -72,10 +69,21 @@ export class Backoff {
 
   pause(until: number): void {
     const since = this.#clock.now();
-    if (until - since > this.pauseLeft) this.#pause = { since, until };
+    if (until - since > this.pauseLeft) this.#pause = { since, until, end: this.#clock.monotonic() + until - since };
   }
 
-  endPause(): void { this.#pause = { since: 0, until: 0 }; }
+  endPause(): void { this.#pause = NO_PAUSE; }
+
+  /** Begins a void pause again, for the time that it had left. Returns its new end, which is to be stored. */
+  renewPause(): number | undefined {
+    const left = Math.round(this.#pause.end - this.#clock.monotonic());
+    if (left <= 0 || !this.#isPauseVoid()) return undefined;
+    this.pause(this.#clock.now() + left);
+    return this.#pause.until;
+  }
+
+  /** Like the engine, it ignores a pause that began in the future: the clock was set back. */
+  #isPauseVoid(): boolean { return this.#pause.since > this.#clock.now() + 1_000; }
 
   fail(messageId: string, { isProbe, isDeferral }: Cause): void {
     if (!isDeferral && !this.#hasFailedRequest) {

@@ -61,7 +61,8 @@ function refuseUnset<F extends object>(filter: F, value: unknown, names: readonl
 }
 
 export function retryFilter(value: unknown): RawPendingFilter {
-  return refuseUnset(pendingFilter(value), value, ["key", "messageId", "state"]);
+  const { state, ...which } = refuseUnset(pendingFilter(value), value, ["key", "messageId", "state"]);
+  return { ...refuseUnset(which, value, ["key", "messageId"]), ...(state && { state }) };
 }
 
 export function cancelFilter(value: unknown): RawPendingFilter {

@@ -52,7 +52,7 @@ export class Hints {
     const own = this.#unstored.get(messageId);
     if (own !== undefined) return `The attempt is over, but its result can't be stored yet. ${own}`;
     const error = this.#stalled.get(queue);
-    return error === undefined || running ? undefined : `Not handled yet: the queue's readers are waiting after an error. ${error}`;
+    return error === undefined || running ? undefined : `Not handled yet: an error holds up the whole queue. ${error}`;
   }
 
   #send(news: Pick<Hint, "queue" | "storage">): void {

@@ -100,7 +100,7 @@ export class Backlog {
   /** Begins an attempt. If its destination is down and a probe is due, it is the probe. */
   begin(rows: Message[], earlier: Earlier): Attempt {
     const attempt = new Attempt(this.backoffs, rows, earlier);
-    if (rows[0] !== undefined && this.isRestricted) attempt.withhold(this.#destination(rows[0]));
+    if (rows[0] !== undefined && this.isRestricted) attempt.claim(this.#destination(rows[0]));
     return attempt;
   }
 
@@ -122,12 +122,13 @@ export class Backlog {
     const destination = this.#destination(message);
     const backoff = this.backoffs.all.get(destination);
     const isOutage = backoff?.isDown && attempt.results.get(message.messageId)?.health !== "unknown";
+    const cause = failure.kind === "later" ? ` One of them reports: ${failure.message}` : "";
     return {
       // The back-off decides when a probe's message is tried again. A short wait of its own would only cost storage transactions.
       ...(isLasting && (backoff?.probes ?? 0) > 0 && { after: Math.round(LONGEST_WAIT * (1 - this.#jitter)) }),
       ...failure,
       ...attempt.report(),
-      ...(isOutage && { outage: { destination, reason: `${outageText(destination)} The latest: ${failure.message}` } }),
+      ...(isOutage && { outage: { destination, reason: outageText(destination) + cause } }),
       jitter: this.#jitter,
     };
   }

@@ -42,7 +42,7 @@ function listenTo(broker: Broker): Heard {
  * at once, but these would mistake it for a change.
  */
 function waitsForChange(listener: (value: never) => void): boolean {
-  const source = Function.prototype.toString.call(listener);
+  const source = String(listener);
   // Compilers turn default and rest parameters into `arguments[…]`.
   return /^[^(=]*\((\s|\/\*[^*]*\*\/)*\)/.test(source) && !/^function\b.*\barguments\[/s.test(source);
 }

@@ -97,7 +97,7 @@ async function callFor(settings: ReplaySettings, message: Message<StoredRequest>
   const other: unknown = await settings.request(request, message, tx) ?? request;
   if (other === "done") return other;
   if (other === request) return { input: url, init: { ...init, headers: new Headers(request.headers) } };
-  if (Object.prototype.toString.call(other) !== "[object Request]") throw new TypeError(`\`request\` must return a Request or nothing, not ${describe(other)}. To send nothing, return "done".`);
+  if (Object.prototype.toString.call(other) !== "[object Request]") throw new TypeError(`\`request\` must return a Request or nothing, not ${typeof other === "string" ? JSON.stringify(other) : describe(other)}. To send nothing, return "done".`);
   return callInstead(other as Request, [...given, ...[...headers].filter(([name]) => name === KEY_HEADER)]);
 }
 

@@ -67,6 +67,6 @@ export function recordOf(queue: unknown, body: unknown, given: unknown): StagedV
     // The array makes it throw where Chromium gives null for a clone that it could not build.
     return stagedValue(queue as string, structuredClone([snapshot(body, "body")])[0], given ? options : undefined);
   } catch (cause) {
-    throw cause instanceof BrokerError ? cause : new BrokerError("NotCloneable", `\`body\` can't be stored: ${cause}`, { cause });
+    throw cause instanceof BrokerError ? cause : new BrokerError("NotCloneable", `\`body\` can't be stored: ${cause} For a Request, pass \`await toStoredRequest(request)\`.`, { cause });
   }
 }

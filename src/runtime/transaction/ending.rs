@@ -158,8 +158,10 @@ impl Transaction {
         let assessment = self.attempts.assessment.borrow().clone();
         let recover = Recover { id, row, attempts, marks, failure, policy, holds, report, assessment };
         let purpose = if is_open { Purpose::CommitOf(self.number) } else { Purpose::Commit };
-        let outcome =
-            self.core.commit(Rc::new(Verb::Recover(recover)), purpose, 0, None, Some(Rc::clone(&self.tally))).await;
+        let outcome = self
+            .core
+            .commit(Rc::new(Verb::Recover(Box::new(recover))), purpose, 0, None, Some(Rc::clone(&self.tally)))
+            .await;
         let outcome = outcome.map_err(Error::from);
         if is_open && self.reopen_after(&outcome) {
             self.first.replace(first);

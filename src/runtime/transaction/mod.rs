@@ -131,7 +131,7 @@ impl Transaction {
 
     /// Whether what it has received is marked as in flight. On a full disk it is not, and a crash leaves no trace.
     pub fn is_marked(&self) -> bool {
-        self.attempts.has_marks()
+        self.attempts.has_begun()
     }
 
     /// Describes the attempt, before it is rolled back or recovered. A rollback stores only [`Assessment::applied`].

@@ -364,3 +364,12 @@ inPage("QueueFull is a BrokerError, also from a transaction, and `replace` still
   await broker.enqueue("notes", 5);
   h.equal(await t.states(broker), ["2 ready", "4 ready", "5 ready"]);
 });
+
+inPage("cancel and retryNow refuse an unknown state, and a key or id without a value beside a state", async (h, _, t) => {
+  const broker = await t.open();
+  await t.fillKey(broker, "a");
+  for (const filter of [{ state: "held" }, { state: undefined }, { state: "failed", messageId: undefined }, { state: "failed", key: null }]) {
+    for (const method of ["cancel", "retryNow"]) await h.rejects(broker[method]("notes", filter), { code: "InvalidArgument" });
+  }
+  h.equal(await broker.cancel("notes", { state: "failed" }), 1);
+});

@@ -62,6 +62,27 @@ forReplay("a clock that is set back does not postpone the next probe", async (h,
   h.equal(await broker.count("requests"), 0);
 });
 
+forReplay("a clock that is set back neither ends nor lengthens the pause of an origin", async (h, _, t) => {
+  const time = t.steppedClock();
+  const server = t.scriptedServer([503, { "Retry-After": "20" }], 200);
+  const { broker, add } = await t.open({ clock: time });
+  for (const key of "abc") await add(key);
+  const activation = broker.activate("requests", t.replay({ fetch: server.fetch }));
+  for (const [ms, isPaused] of [[0, true], [5_000, true], [-3_600_000, true], [14_999, true], [1, false]]) {
+    time.step(ms);
+    await activation.idle();
+    h.equal(/asked for a pause/.test((await broker.pending("requests", { key: "c" }).first())?.lastError), isPaused, `after ${ms} ms`);
+  }
+  h.ok(server.requests.some(({ body }) => body === "c"));
+});
+
+forReplay("a request that was not sent does not show another one's final failure", async (h, _, t) => {
+  const sender = await t.open({ fetch: t.scriptedServer(500).fetch, maxServerFailures: 1 });
+  for (let key = 0; key < 10; key += 1) await sender.add(`${key}`);
+  await sender.start();
+  h.match((await sender.broker.pending("requests", { state: "ready" }).first()).lastError, /^Not sent yet: .* are failing\.$/);
+});
+
 forReplay("after the waits that a callback has asked for, the first failure waits a second at most", async (h, pb, t) => {
   for (const [after, keys] of [[10_000, 1], [undefined, 1], [undefined, 6]]) {
     let isReady = false;

@@ -153,7 +153,7 @@ is<Same<H.HttpTransportOptions, Parameters<typeof C.httpTransport>[0]>>();
 is<Mutual<typeof H.toStoredRequest, typeof C.toStoredRequest>>();
 is<Mutual<Parameters<typeof H.replay>, Parameters<typeof C.replay>>>();
 is<Equal<H.Verdict, C.Verdict>>();
-is<Equal<Exclude<keyof H.ReplayOptions, keyof C.HttpOptions>, "request" | "onResponse">>();
+is<Equal<Exclude<keyof H.ReplayOptions, keyof C.HttpOptions>, "request" | "onResponse" | "maxServerFailures">>();
 is<Equal<Parameters<NonNullable<H.ReplayOptions["onResponse"]>>, [Response, P.Message<H.StoredRequest>, P.Transaction]>>();
 is<Equal<Parameters<NonNullable<H.ReplayOptions["request"]>>, [Request, P.Message<H.StoredRequest>, P.Transaction]>>();
 is<Equal<ReturnType<typeof H.replay>, P.Handler<H.StoredRequest>>>();
