@@ -11,6 +11,8 @@ import { World } from "./world.mjs";
 const REPEATED = 25;
 /** How many seeds are shown for each rule. */
 const SHOWN = 5;
+/** A thread ends after so many seeds, because the heap keeps some of each run. */
+const PER_THREAD = 200;
 
 /** @type {(name: string, fallback: number) => number} */
 const setting = (name, fallback) => {
@@ -36,15 +38,22 @@ const runSeeds = async (seeds) => {
 
 /** @type {(seeds: number[], jobs: number) => Promise<Violation[]>} */
 const runInThreads = async (seeds, jobs) => {
-  const workers = Array.from({ length: jobs }, (_, job) => new Worker(new URL(import.meta.url), { workerData: seeds.filter((seed) => seed % jobs === job) }));
-  return (await Promise.all(workers.map((worker) => once(worker, "message")))).flat(2).sort((one, other) => one.seed - other.seed);
+  const size = Math.min(PER_THREAD, Math.ceil(seeds.length / jobs));
+  const [left, found] = [[...seeds], []];
+  await Promise.all(Array.from({ length: jobs }, async () => {
+    while (left.length > 0) {
+      const [violations] = await once(new Worker(new URL(import.meta.url), { workerData: left.splice(0, size) }), "message");
+      found.push(...violations);
+    }
+  }));
+  return found.sort((one, other) => one.seed - other.seed);
 };
 
 if (isMainThread) {
   const from = setting("FROM", 1);
   const seeds = process.env.SEED ? [setting("SEED", 1)] : Array.from({ length: setting("SEEDS", 200) }, (_, index) => from + index);
   const jobs = Math.min(setting("JOBS", availableParallelism()), seeds.length);
-  const found = await (jobs > 1 ? runInThreads(seeds, jobs) : runSeeds(seeds));
+  const found = await (seeds.length > 1 ? runInThreads(seeds, jobs) : runSeeds(seeds));
   for (const rule of new Set(found.map((each) => each.rule).sort())) {
     const cases = found.filter((each) => each.rule === rule);
     console.log(`✖ ${rule} (${cases.length} of ${seeds.length} seeds)`);
