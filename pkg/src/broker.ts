@@ -243,7 +243,7 @@ export class PocketBroker extends Target implements Broker {
     if (this.#core.closed !== undefined) return;
     if (notice.inspect) return void this.#reporter.send(false);
     if (notice.hint) return this.#core.hints.receive(notice.hint);
-    for (const activation of this.#owner.activations) queueMicrotask(() => activation.notify(notice));
+    for (const { backlog } of this.#owner.activations) queueMicrotask(() => backlog.notify(notice));
     announce(this, notice);
     this.#routes.servicesChanged();
   }

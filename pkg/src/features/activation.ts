@@ -15,7 +15,6 @@ import { thrown, workOf, type Work } from "./handlers.js";
 import { INITIAL, transition, type PoolEvent } from "./pool-state.js";
 import { Readers } from "./readers.js";
 import type { UnitOfWork } from "../client/transaction.js";
-import type { Notice } from "../wasm/raw.js";
 import type { Activation, ActivationOptions } from "../types/activation.js";
 import type { Views } from "../types/broker.js";
 import type { Message } from "../types/messages.js";
@@ -62,7 +61,7 @@ export class ReaderPool implements Activation {
     this.#owner = owner;
     this.#maxReaders = settings.maxReaders;
     this.#isDrain = isDrain;
-    this.backlog = new Backlog(owner.core, queue, owner.events, () => this.#dispatch({ type: "recheck" }));
+    this.backlog = new Backlog(owner.core, queue, owner.events, (event) => this.#dispatch(event));
     this.#readers = new Readers({
       core: owner.core, open: owner.open, queue, backlog: this.backlog, work, settings, isDrain,
       stopping: this.#stopping.signal,
@@ -111,14 +110,6 @@ export class ReaderPool implements Activation {
   /** The broker has closed. */
   close(): void {
     this.#dispatch({ type: "stop", fatal: { error: closedError(this.#owner.core) } });
-  }
-
-  /** Any context has committed. */
-  notify({ queues, enqueued }: Notice): void {
-    const isEnqueued = enqueued.includes(this.queue);
-    if (!isEnqueued && !queues.includes(this.queue)) return;
-    this.backlog.notify(isEnqueued);
-    this.#dispatch({ type: isEnqueued || this.backlog.hasNews ? "work" : "change" });
   }
 
   #dispatch(event: PoolEvent): void {

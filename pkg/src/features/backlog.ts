@@ -8,10 +8,11 @@ import { openRaw, type Core } from "../client/core.js";
 import { outageText } from "../client/wait-reasons.js";
 import { destinationOf, EVERYWHERE } from "../util/attempts.js";
 import { safely } from "../util/errors.js";
-import type { RawAssessment, RawFailure } from "../wasm/raw.js";
+import type { Notice, RawAssessment, RawFailure } from "../wasm/raw.js";
 import { isOffline } from "../util/retry-later.js";
 import { transition, UNLISTED, type BacklogEvent, type Listed } from "./backlog-state.js";
 import { GroupIndex, isReceivable, type Groups } from "./group-index.js";
+import type { PoolEvent } from "./pool-state.js";
 import type { Views } from "../types/broker.js";
 import type { Message } from "../types/messages.js";
 
@@ -32,15 +33,17 @@ export class Backlog {
   readonly #core: Core;
   readonly #queue: string;
   readonly #views: Pick<Views, "select">;
+  readonly #tellPool: (event: PoolEvent) => void;
   /** One for the whole activation: messages that failed together are then woken by one storage transaction. */
   readonly #jitter = jitter();
   #state = UNLISTED;
 
-  constructor(core: Core, queue: string, views: Pick<Views, "select">, wake: () => void) {
+  constructor(core: Core, queue: string, views: Pick<Views, "select">, tellPool: (event: PoolEvent) => void) {
+    this.#tellPool = tellPool;
     this.#core = core;
     this.#queue = queue;
     this.#views = views;
-    this.backoffs = new Backoffs(core, { queue, recovered: (handles) => this.#resume(handles), resumed: wake });
+    this.backoffs = new Backoffs(core, { queue, recovered: (handles) => this.#resume(handles), resumed: () => tellPool({ type: "recheck" }) });
   }
 
   /** Whether some messages must be passed over. */
@@ -69,9 +72,12 @@ export class Backlog {
   /** For how many milliseconds the activation may sleep if no event comes. */
   get sleep(): number { return this.isRestricted ? Math.min(Math.ceil(this.dueIn), REFRESH) : 0; }
 
-  /** A commit has touched the queue. `isReady`: a message has become ready. */
-  notify(isReady: boolean): void {
-    this.#dispatch({ type: isReady ? "work" : "change" });
+  /** Some context has committed. */
+  notify({ queues, enqueued }: Notice): void {
+    const isEnqueued = enqueued.includes(this.#queue);
+    if (!isEnqueued && !queues.includes(this.#queue)) return;
+    this.#dispatch({ type: isEnqueued ? "work" : "change" });
+    this.#tellPool({ type: isEnqueued || this.hasNews ? "work" : "change" });
   }
 
   close(): void {
