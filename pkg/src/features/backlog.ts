@@ -18,6 +18,8 @@ import type { Message } from "../types/messages.js";
 
 /** The queue is read again after so many milliseconds without an event, because a hint from another tab can be lost. */
 const REFRESH = 30_000;
+/** A timer does not count the time for which the device has slept, so the clock is read this often. That needs no storage. */
+const LONGEST_SLEEP = 4_000;
 /** With more groups than this to ask again, reading the whole queue is cheaper. */
 const MOST_BUSY = 16;
 /** So many groups are asked for a probe before their list counts as outdated. */
@@ -57,8 +59,9 @@ export class Backlog {
   /** Whether it is restricted, and `take` may find more than last time. */
   get hasNews(): boolean {
     const listed = this.#listed;
-    if (!this.isRestricted || listed?.news === "none") return false;
-    if (listed?.news !== "change") return true;
+    if (!this.isRestricted) return false;
+    if (listed === undefined || !this.#isIndexCurrent()) return true;
+    if (listed.news !== "change") return listed.news === "work";
     // A change counts only when there is nothing else to take, so that handling many messages does not read the queue after each.
     const open = this.#open();
     return open.every(({ ready }) => ready.size === 0) && (listed.exhausted.length > 0 || open.some(({ busy, behind }) => busy.size + behind.size > 0));
@@ -70,7 +73,7 @@ export class Backlog {
   }
 
   /** For how many milliseconds the activation may sleep if no event comes. */
-  get sleep(): number { return this.isRestricted ? Math.min(Math.ceil(this.dueIn), REFRESH) : 0; }
+  get sleep(): number { return this.isRestricted ? Math.min(Math.ceil(this.dueIn), LONGEST_SLEEP) : 0; }
 
   /** Some context has committed. */
   notify({ queues, enqueued }: Notice): void {
@@ -89,7 +92,7 @@ export class Backlog {
   async take(receive: Receive): Promise<Message[]> {
     while (this.#state.name === "resuming") await this.#state.commit;
     const blocked = this.#blocked();
-    if (blocked.length === 0 || this.#isAllDown() !== this.#listed?.index.isAsOne) this.#dispatch({ type: "outdated" });
+    if (!this.#isIndexCurrent()) this.#dispatch({ type: "outdated" });
     if (blocked.length === 0) return receive();
     for (const [destination, backoff] of blocked) {
       const rows = backoff.probes === 0 && !this.#listed && this.#isDue(destination, backoff) ? await this.#takeNewest(destination, receive) : [];
@@ -171,6 +174,11 @@ export class Backlog {
 
   #isRecent(at: number): boolean { return this.backoffs.clock.monotonic() - at < REFRESH; }
 
+  #isIndexCurrent(): boolean {
+    const [then, now] = [this.#listed?.index.blocked, this.#blocked()];
+    return now.length > 0 && then?.length === now.length && now.every(([destination]) => then.includes(destination));
+  }
+
   #isAllDown(): boolean { return this.backoffs.all.get(EVERYWHERE)?.isDown === true; }
 
   #destination(message: Message): string { return this.#isAllDown() ? EVERYWHERE : destinationOf(message); }
@@ -211,7 +219,7 @@ export class Backlog {
 
   /** Adds the messages that `known` lacks. Without it, reads the whole queue into a new index. */
   async #read(known: GroupIndex | undefined, exhausted: readonly string[]): Promise<void> {
-    const index = known ?? new GroupIndex(this.#isAllDown());
+    const index = known ?? new GroupIndex(this.#blocked().map(([destination]) => destination));
     const at = this.backoffs.clock.monotonic();
     this.#dispatch({ type: "read", index, at, exhausted });
     try {

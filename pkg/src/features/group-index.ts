@@ -20,15 +20,15 @@ export const isReceivable = (message: Message): boolean => message.retryAt === n
 
 export class GroupIndex {
   readonly byDestination: Map<string, Groups> = new Map();
-  /** All messages count as having one destination. */
-  readonly isAsOne: boolean;
+  /** The destinations that were blocked when it was made. Their lists are not kept up to date. */
+  readonly blocked: readonly string[];
   /** The queuing order of the last message that was added. */
   cursor: number | undefined;
   /** The destination of each group's first message. */
   readonly #first = new Map<string, string>();
 
-  constructor(isAsOne: boolean) {
-    this.isAsOne = isAsOne;
+  constructor(blocked: readonly string[]) {
+    this.blocked = blocked;
   }
 
   of(destination: string): Groups {
@@ -40,7 +40,7 @@ export class GroupIndex {
   /** `isNew`: it has come since the queue was first read. */
   add(message: Message, isNew: boolean): void {
     const { conversationGroupId: group, key, lastError, queuingOrder } = message;
-    const destination = this.isAsOne ? EVERYWHERE : destinationOf(message);
+    const destination = this.blocked.includes(EVERYWHERE) ? EVERYWHERE : destinationOf(message);
     const groups = this.of(destination);
     const first = this.#first.get(group);
     if (isNew && lastError === null) groups.arrival = group;

@@ -76,6 +76,17 @@ forReplay("a clock that is set back neither ends nor lengthens the pause of an o
   h.ok(server.requests.some(({ body }) => body === "c"));
 });
 
+forReplay("when one origin's pause ends during another's, all of its requests go", async (h, _, t) => {
+  const server = t.scriptedServer(500, [429, { "Retry-After": "5" }], [429, { "Retry-After": "600" }], 200);
+  const sender = await t.open({ fetch: server.fetch });
+  for (const key of "ab") await sender.add(key);
+  await sender.broker.enqueue("requests", await t.toStoredRequest(new Request("https://paused.example/")));
+  await sender.start();
+  await sender.broker.cancel("requests", { key: "b" });
+  await sender.advance(5_000);
+  h.equal((await sender.waiting()).length, 1);
+});
+
 forReplay("a request that was not sent does not show another one's final failure", async (h, _, t) => {
   const sender = await t.open({ fetch: t.scriptedServer(500).fetch, maxServerFailures: 1 });
   for (let key = 0; key < 10; key += 1) await sender.add(`${key}`);
