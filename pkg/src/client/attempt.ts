@@ -97,9 +97,11 @@ export class Attempt implements AttemptContext {
     const counts = { sent: Math.max(this.#earlier.history?.sent ?? 0, upToLast("refused", "possible")), applied: upToLast("possible") };
     const [messageId = "", last] = [...this.results].at(-1) ?? [];
     if (last?.kind !== "retry") return { ...counts, headers: last?.kind === "fail" ? last.headers : undefined };
-    const { isFirm, pause, isDeferral = false, isServerFailure = false } = last;
+    const { isFirm, pause, after = 0, isDeferral = false, isServerFailure = false } = last;
     const refusedSince = last.effect === "unsent" ? this.#past(messageId).refusedSince : last.refusedSince;
-    return { ...counts, refusedSince, isFirm, isDeferral, isServerFailure, ...(pause && { destination: pause.destination, pausedUntil: pause.until }) };
+    // The clock may have been set back since the answer came.
+    const paused = pause && { destination: pause.destination, pausedUntil: Math.min(pause.until, this.now() + after) };
+    return { ...counts, refusedSince, isFirm, isDeferral, isServerFailure, ...paused };
   }
 
   /** Lets another attempt probe. A handler that was given up on may still be running, and is ignored from here on. */

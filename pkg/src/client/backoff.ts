@@ -188,12 +188,22 @@ export class Backoffs {
     safely(() => this.#channel?.addEventListener("message", ({ data }) => {
       if (data === null) this.resume();
       else if (data === this.#owner.queue) this.retryNow();
+      else if (data?.queue === this.#owner.queue && this.all.get(data?.up)?.isDown) {
+        this.succeed(data.up, "");
+        this.#owner.resumed();
+      }
     }));
   }
 
   succeed(destination: string, messageId: string): void {
     const waiting = this.all.get(destination)?.succeed(messageId);
     if (waiting !== undefined) this.#owner.recovered(waiting);
+  }
+
+  /** Tells the queue's other activations that a destination answers again, so that they need not wait for their own probes. */
+  announceUp(destination: string): void {
+    this.#listen();
+    safely(() => this.#channel?.postMessage({ queue: this.#owner.queue, up: destination }));
   }
 
   resume(): void {

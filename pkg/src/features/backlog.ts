@@ -118,8 +118,10 @@ export class Backlog {
     this.backoffs.succeed(EVERYWHERE, message.messageId);
     for (const destination of attempt.outages) {
       const isUp = destination === EVERYWHERE || (destination === destinationOf(message) && attempt.results.get(message.messageId)?.health === "up");
+      if (!isUp) continue;
+      this.backoffs.announceUp(destination);
       // If this fails, the next attempt tries again.
-      if (isUp) safely(() => openRaw(this.#core).endOutage(this.#queue, destination).catch(() => {}));
+      safely(() => openRaw(this.#core).endOutage(this.#queue, destination).catch(() => {}));
     }
   }
 
@@ -136,7 +138,6 @@ export class Backlog {
       // The back-off decides when a probe's message is tried again. A short wait of its own would only cost storage transactions.
       ...(isLasting && (backoff?.probes ?? 0) > 0 && { after: Math.round(LONGEST_WAIT * (1 - this.#jitter)) }),
       ...failure,
-      ...attempt.report(),
       ...(isOutage && { outage: { destination, reason: outageText(destination) + cause } }),
       jitter: this.#jitter,
     };

@@ -9,7 +9,7 @@ import type { AttemptResult, HandlerFailure, HandlerResult } from "../util/attem
 import { BrokerError, isBrokerError } from "../util/errors.js";
 import { nextTurn } from "../util/turns.js";
 import { sleep } from "../util/waiting.js";
-import type { Batch, RawTransaction } from "../wasm/raw.js";
+import type { Batch, RawRecovered, RawTransaction } from "../wasm/raw.js";
 import type { Message } from "../types/messages.js";
 import type { Settings } from "./activation-settings.js";
 import type { Backlog } from "./backlog.js";
@@ -298,7 +298,8 @@ export class Readers {
     const attempt = unit.attempt as Attempt;
     const failure = backlog.fail(attempt, message, failureOf(result, message, queue, core.name), !isDrain);
     counting.set(message.messageId, result.error);
-    const recovered = await this.#store(taken, () => unit.recover(failure, settings.policy, result.error)).finally(() => counting.delete(message.messageId));
+    const recover = (): Promise<RawRecovered | null> => unit.recover({ ...failure, ...attempt.report() }, settings.policy, result.error);
+    const recovered = await this.#store(taken, recover).finally(() => counting.delete(message.messageId));
     if (recovered === null) {
       this.#remember(unit);
       return false;

@@ -3,9 +3,9 @@ import type { AttemptContext, AttemptResult, Evidence, FailureHeaders, Past, Ret
 import { describe } from "../util/check.js";
 import { safely } from "../util/errors.js";
 import { drain, named, readRefusal, retryAfter, type Arrived } from "./answer.js";
-import { fetchWithin, inTurn, textOf, TimedOut, uploadOf, type Call } from "./call.js";
+import { fetchWithin, inTurn, isTimeoutOf, textOf, TimedOut, uploadOf, type Call } from "./call.js";
 import type { RequestSettings } from "./options.js";
-import type { Upload } from "./uploads.js";
+import { uploadTimedOutBefore, type Upload } from "./uploads.js";
 import { decide, isRedirected, redirectNote, type Asked, type Decision } from "./verdict.js";
 import { errorKind, isOffline, waitOf } from "../util/retry-later.js";
 
@@ -18,6 +18,7 @@ export interface Job<T> {
   readonly onResponse: ((response: Response) => unknown) | undefined;
   /** An attempt that the broker's history lacks may have taken effect. */
   readonly wasAttempted: boolean;
+  readonly lastError?: string | null;
   readonly maxServerFailures?: number | undefined;
   /** Reads the response to a request that is done. */
   readonly read: (arrived: Arrived) => Promise<T>;
@@ -30,6 +31,7 @@ export interface Job<T> {
 /** Never rejects, except with the signal's reason. Gives undefined if it was too late to begin. */
 export async function attempt<T>(job: Job<T>, settings: RequestSettings, context: AttemptContext, signal: AbortSignal): Promise<AttemptResult<T> | undefined> {
   const upload = await uploadOf(job.call, settings);
+  if (isTimeoutOf(upload, job.lastError)) uploadTimedOutBefore(upload);
   // The context has the result before the connection is free, so that the next request in line sees a pause.
   return inTurn(upload, signal, async () => (job.isLate?.() ? undefined : context.run(job.messageId, job.destination, (past) => {
     if (Number.isFinite(upload.limit)) context.extend?.(upload.limit);

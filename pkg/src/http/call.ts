@@ -14,6 +14,12 @@ const connections = new Gates(() => MOST_AT_ONCE);
 
 export class TimedOut extends Error {}
 
+const timeoutText = (what: string, ms: number): string => `${what} took longer than \`timeout\`, ${ms} ms.`;
+const ANSWER = "The answer";
+
+/** Whether a message's `lastError` is the timeout of this request. */
+export const isTimeoutOf = ({ limit }: Upload, lastError: string | null | undefined): boolean => lastError === timeoutText(ANSWER, limit);
+
 /** Does something that is given up after `ms`, or with the signal, and is told so by a signal of its own: whatever it does then, nobody waits for it. */
 export async function limited<T>(ms: number, signal: AbortSignal, what: string, work: (own: AbortController) => Promise<T>): Promise<T> {
   const own = new AbortController();
@@ -28,7 +34,7 @@ export async function limited<T>(ms: number, signal: AbortSignal, what: string, 
       abort = () => stop(signal.reason);
       signal.throwIfAborted();
       signal.addEventListener("abort", abort, { once: true });
-      if (ms <= LONGEST_TIMER) timer = setTimeout(() => stop(new TimedOut(`${what} took longer than \`timeout\`, ${ms} ms.`)), ms);
+      if (ms <= LONGEST_TIMER) timer = setTimeout(() => stop(new TimedOut(timeoutText(what, ms))), ms);
       work(own).then(resolve, reject);
     });
   } finally {
@@ -61,7 +67,7 @@ export async function exchange<T>(call: Call, settings: RequestSettings, signal:
 /** Sends a request now, and reads its answer within its time limit. */
 export function fetchWithin<T>(call: Call, settings: RequestSettings, upload: Upload, signal: AbortSignal, read: (arrived: Arrived) => Promise<T>): Promise<T> {
   const began = performance.now();
-  return limited(upload.limit, signal, "The answer", async (own) => {
+  return limited(upload.limit, signal, ANSWER, async (own) => {
     // With "error", a redirect looks like a network error, and a request that was applied would be retried for ever.
     const forbidsRedirects = (call.init.redirect ?? (call.input as Request).redirect) === "error";
     // Not as a method: the browser's own fetch refuses a `this`.

@@ -71,7 +71,7 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
   }
   if (call === "done") return context.run(messageId, destination, () => ({ kind: "done", ...unsent }));
   return await attempt({
-    messageId, call, destination, maxServerFailures,
+    messageId, call, destination, maxServerFailures, lastError: message.lastError,
     wasAttempted: wasAttempted(message.headers),
     onResponse: onResponse && ((response) => onResponse(response, message, tx)),
     read: async ({ response }) => onResponse && response.clone(),

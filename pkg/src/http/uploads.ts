@@ -6,8 +6,13 @@ import { Gates, MOST_AT_ONCE } from "./gates.js";
 /** A smaller body takes under a second on a slow link, and does not wait for uploads. In bytes. */
 const SMALLEST = 10_000;
 
-/** By origin, while uploads go one at a time: the rate that the last one to time out would have needed, in bytes per millisecond. */
-const congested = new Map<string, number>();
+/**
+ * By origin, while uploads go one at a time. `rate`: what the last one to time out would have needed, in bytes per millisecond.
+ * `retries`: about how many of those that timed out are still to come.
+ */
+const congested = new Map<string, { readonly rate: number; retries: number }>();
+/** The origins that have ever been congested in this context. */
+const known = new Set<string>();
 const gates = new Gates((origin) => (congested.has(origin) ? 1 : MOST_AT_ONCE));
 
 export interface Upload {
@@ -25,16 +30,24 @@ export function inUploadTurn<T>(upload: Upload, signal: AbortSignal, send: () =>
   return gates.run(upload.origin, signal, () => (congested.has(upload.origin) ? acrossTabs(upload, signal, send) : send()));
 }
 
-export function uploadTimedOut({ origin, size, limit }: Upload): void {
-  if (size >= SMALLEST) congested.set(origin, size / limit);
+export function uploadTimedOut({ origin, size, limit }: Upload, count = 1): void {
+  if (size < SMALLEST) return;
+  known.add(origin);
+  congested.set(origin, { rate: size / limit, retries: Math.min((congested.get(origin)?.retries ?? 0) + count, MOST_AT_ONCE) });
 }
 
-/** Ends the congestion, unless other uploads are waiting and this one was so slow that they would time out together again. */
+/** Its last attempt timed out. If that was in another tab or before a reload, this context need not find it out again. */
+export function uploadTimedOutBefore(upload: Upload): void {
+  if (!known.has(upload.origin)) uploadTimedOut(upload, MOST_AT_ONCE);
+}
+
+/** Ends the congestion, unless other uploads are to come and this one was so slow that they would time out together again. */
 export function uploadSucceeded({ origin, size }: Upload, ms: number): void {
-  const needed = congested.get(origin);
-  if (needed === undefined || size < SMALLEST) return;
-  if (size / ms > needed * MOST_AT_ONCE) congested.delete(origin);
-  else if (!gates.hasWaiting(origin)) void isWantedElsewhere(origin).then((isWanted) => isWanted || congested.delete(origin));
+  const congestion = congested.get(origin);
+  if (congestion === undefined || size < SMALLEST) return;
+  congestion.retries = Math.max(0, congestion.retries - 1);
+  if (size / ms > congestion.rate * MOST_AT_ONCE) congested.delete(origin);
+  else if (congestion.retries === 0 && !gates.hasWaiting(origin)) void isWantedElsewhere(origin).then((isWanted) => isWanted || congested.delete(origin));
 }
 
 async function isWantedElsewhere(origin: string): Promise<boolean> {

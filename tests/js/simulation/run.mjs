@@ -11,6 +11,8 @@ import { World } from "./world.mjs";
 const REPEATED = 25;
 /** How many seeds are shown for each rule. */
 const SHOWN = 5;
+/** A run from seed 1 includes these rare cases: a dead tab's lease, an overtaken retry, a full disk with a clock jump, uploads of several tabs. */
+const RARE = [1007, 2194, 2418, 3632, 7382, 9652, 9850];
 /** A thread ends after so many seeds, because the heap keeps some of each run. */
 const PER_THREAD = 200;
 
@@ -52,6 +54,7 @@ const runInThreads = async (seeds, jobs) => {
 if (isMainThread) {
   const from = setting("FROM", 1);
   const seeds = process.env.SEED ? [setting("SEED", 1)] : Array.from({ length: setting("SEEDS", 200) }, (_, index) => from + index);
+  if (from === 1 && !process.env.SEED) seeds.push(...RARE.filter((seed) => seed > seeds.length));
   const jobs = Math.min(setting("JOBS", availableParallelism()), seeds.length);
   const found = await (seeds.length > 1 ? runInThreads(seeds, jobs) : runSeeds(seeds));
   for (const rule of new Set(found.map((each) => each.rule).sort())) {
