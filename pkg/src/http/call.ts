@@ -79,7 +79,7 @@ export function fetchWithin<T>(call: Call, settings: RequestSettings, upload: Up
       throw new Error(`${textOf(cause).replace(/\.$/, "")}: ${whyUnanswered(call)}`, { cause });
     }
     if (typeof (response as Partial<Response> | undefined)?.status !== "number") throw new TypeError(`\`fetch\` must resolve with a Response, not ${describe(response)}.`);
-    if (response.ok && !own.signal.aborted) uploadSucceeded(upload, performance.now() - began);
+    if (response.ok && !own.signal.aborted) uploadSucceeded(upload, began);
     return read({ response, cut: () => own.abort() });
   }).catch((error: unknown) => {
     if (error instanceof TimedOut) uploadTimedOut(upload);

@@ -8,9 +8,9 @@ const SMALLEST = 10_000;
 
 /**
  * By origin, while uploads go one at a time. `rate`: what the last one to time out would have needed, in bytes per millisecond.
- * `retries`: about how many of those that timed out are still to come.
+ * `retries`: about how many of those that timed out are still to come. `since`: the first timeout, by `performance.now()`.
  */
-const congested = new Map<string, { readonly rate: number; retries: number }>();
+const congested = new Map<string, { readonly rate: number; readonly since: number; retries: number }>();
 /** The origins that have ever been congested in this context. */
 const known = new Set<string>();
 const gates = new Gates((origin) => (congested.has(origin) ? 1 : MOST_AT_ONCE));
@@ -33,7 +33,8 @@ export function inUploadTurn<T>(upload: Upload, signal: AbortSignal, send: () =>
 export function uploadTimedOut({ origin, size, limit }: Upload, count = 1): void {
   if (size < SMALLEST) return;
   known.add(origin);
-  congested.set(origin, { rate: size / limit, retries: Math.min((congested.get(origin)?.retries ?? 0) + count, MOST_AT_ONCE) });
+  const { since = performance.now(), retries = 0 } = congested.get(origin) ?? {};
+  congested.set(origin, { rate: size / limit, since, retries: Math.min(retries + count, MOST_AT_ONCE) });
 }
 
 /** Its last attempt timed out. If that was in another tab or before a reload, this context need not find it out again. */
@@ -42,11 +43,12 @@ export function uploadTimedOutBefore(upload: Upload): void {
 }
 
 /** Ends the congestion, unless other uploads are to come and this one was so slow that they would time out together again. */
-export function uploadSucceeded({ origin, size }: Upload, ms: number): void {
+export function uploadSucceeded({ origin, size }: Upload, began: number): void {
   const congestion = congested.get(origin);
   if (congestion === undefined || size < SMALLEST) return;
-  congestion.retries = Math.max(0, congestion.retries - 1);
-  if (size / ms > congestion.rate * MOST_AT_ONCE) congested.delete(origin);
+  // An upload that was already under way is no retry.
+  if (began >= congestion.since) congestion.retries = Math.max(0, congestion.retries - 1);
+  if (size / (performance.now() - began) > congestion.rate * MOST_AT_ONCE) congested.delete(origin);
   else if (congestion.retries === 0 && !gates.hasWaiting(origin)) void isWantedElsewhere(origin).then((isWanted) => isWanted || congested.delete(origin));
 }
 
