@@ -10,6 +10,9 @@ use serde::{Deserialize, Serialize};
 use crate::base::{BLUR, Instant, Value};
 use crate::model::record::{Fields, Read};
 
+/// The header of a [`Report`] that gives a refused request a new idempotency key.
+pub(crate) const RETRY_KEY: &str = "HttpRetryKey";
+
 /// What is known about earlier attempts, for messages that are handed to a handler or a transport.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct History {

@@ -12,8 +12,8 @@ use std::rc::Rc;
 use crate::base::{EndpointId, Instant};
 use crate::model::message::header_object;
 use crate::model::{
-    Assessment, Class, Due, EndpointRecord, Failed, Failure, FailureKind, Finally, NEVER, Next, Pause, Recoverability,
-    Recovered, Report, Retry, due,
+    Assessment, Class, Due, EndpointRecord, Failed, Failure, FailureKind, Finally, NEVER, Next, Pause, RETRY_KEY,
+    Recoverability, Recovered, Report, Retry, due,
 };
 use crate::rules::poison::{self, Attempt};
 use crate::rules::removal::Marks;
@@ -70,6 +70,11 @@ impl Recover {
             side.attempt_counts.unfinished = 0;
         }
         let report = &self.report;
+        let mut headers = report.headers.clone();
+        // After a takeover, another attempt may have begun since the handler asked for a new key.
+        if self.assessment.applied.is_some() && side.may_be_applied(self.row) {
+            headers.retain(|(name, _)| *name != RETRY_KEY);
+        }
         // From here on `retry` says whether the row may have been sent.
         side.attempt_counts.was_begun = false;
         (retry.is_unsent, retry.refused_since, retry.is_firm) =
@@ -93,8 +98,8 @@ impl Recover {
                 moved = Some(unread);
             }
         }
-        if (next == Next::ErrorQueue || wait == Some(NEVER)) && !report.headers.is_empty() {
-            retry.headers = retry.headers.merged(&header_object(&report.headers));
+        if (next == Next::ErrorQueue || wait == Some(NEVER)) && !headers.is_empty() {
+            retry.headers = retry.headers.merged(&header_object(&headers));
         }
         let until = wait.map(|wait| work.now + wait);
         let mut recovered = Recovered {

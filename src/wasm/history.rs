@@ -8,7 +8,7 @@ use wasm_bindgen::JsValue;
 use super::convert::read;
 use crate::base::Result;
 use crate::model::record::float;
-use crate::model::{History, Report};
+use crate::model::{History, RETRY_KEY, Report};
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -68,7 +68,7 @@ impl FailureHeaders {
         let all = [
             ("HttpStatus", self.status),
             ("HttpBody", self.body),
-            ("HttpRetryKey", self.retry_key),
+            (RETRY_KEY, self.retry_key),
             ("HttpAttempted", self.attempted),
         ];
         all.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()

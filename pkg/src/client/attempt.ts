@@ -44,15 +44,14 @@ export class Attempt implements AttemptContext {
 
   async run<T>(messageId: string, destination: string, send: (past: Past) => AttemptResult<T> | Promise<AttemptResult<T>>): Promise<AttemptResult<T>> {
     this.#backoffs.hasRequests = true;
-    const { isMarked } = this.#earlier;
-    if (isMarked !== undefined && fallbackMarks.has(messageId)) this.#note(messageId, "possible");
+    this.#noteFallbackMark(messageId);
     const past = this.#past(messageId);
-    const needsMark = isMarked === false && !past.mayBeApplied;
-    if (needsMark) fallbackMarks.add(messageId);
+    const needsMark = this.#earlier.isMarked === false;
+    if (needsMark) fallbackMarks.add(messageId, 1);
     const noted = this.#note(messageId, "possible");
     const result = this.#withhold(destination) ?? await send(past);
     if (this.#isOver) return result;
-    if (needsMark && result.effect !== "possible") fallbackMarks.delete(messageId);
+    if (needsMark && result.effect !== "possible") fallbackMarks.add(messageId, -1);
     noted.effect = result.effect;
     this.results.set(messageId, result);
     const retry = result.kind === "retry" ? result : undefined;
@@ -92,6 +91,8 @@ export class Attempt implements AttemptContext {
   /** What is stored with a failure. Empty if the handler or transport is not that of the HTTP entry. */
   report(): RawReport & RawAssessment {
     if (this.#effects.length === 0) return {};
+    // Another tab may have taken the message over since it was sent.
+    for (const id of this.results.keys()) this.#noteFallbackMark(id);
     const upToLast = (...effects: Evidence["effect"][]): number =>
       this.#effects.reduce((count, { index, effect }) => (effects.includes(effect) ? Math.max(count, index + 1) : count), 0);
     const counts = { sent: Math.max(this.#earlier.history?.sent ?? 0, upToLast("refused", "possible")), applied: upToLast("possible") };
@@ -136,6 +137,10 @@ export class Attempt implements AttemptContext {
     const noted = { index: this.#indexOf(messageId), effect };
     this.#effects.push(noted);
     return noted;
+  }
+
+  #noteFallbackMark(messageId: string): void {
+    if (this.#earlier.isMarked !== undefined && fallbackMarks.has(messageId)) this.#note(messageId, "possible");
   }
 
   #indexOf(messageId: string): number {

@@ -13,6 +13,7 @@ mount! {
     may_be_applied_survives_expiry_and_a_move_to_its_own_lane,
     a_withdrawn_batch_marks_only_the_messages_that_it_may_have_applied,
     a_message_that_a_redrive_overtakes_keeps_its_failure_headers,
+    a_refusal_stores_no_new_key_if_another_reader_has_taken_the_message_over,
     tolerated_unfinished_attempts_count_down_and_leave_the_queue_on,
     only_retry_now_resets_server_failures,
     named_waits_and_deferrals_do_not_lengthen_the_back_off,
@@ -122,6 +123,21 @@ async fn a_message_that_a_redrive_overtakes_keeps_its_failure_headers(shop: &Sho
     let rows = list(&shop.broker, &all()).await;
     assert_eq!(rows[0].headers.field("HttpRetryKey").text().as_deref(), Some("new"));
     assert_eq!(rows[0].blocked_by(), Some(&*rows[1].message_id));
+}
+
+async fn a_refusal_stores_no_new_key_if_another_reader_has_taken_the_message_over(shop: &Shop) {
+    shop.enqueue_key(QUEUE, "a", "m").await;
+    let tab = shop.tab_without_locks().await;
+    let (refused, _) = activated(&shop.broker).await;
+    let (other, _) = activated(&tab).await;
+    refused.assess(assessment(|it| it.applied = Some(0)));
+    let headers = vec![("HttpStatus", "400".into()), ("HttpRetryKey", "new".into())];
+    fail_with(&refused, FailureKind::Unrecoverable, Then::ErrorQueue, Report { headers, ..Report::default() }).await;
+    other.withdraw().await;
+    let row = list(&shop.broker, &all()).await.remove(0);
+    assert!(row.may_be_applied());
+    assert_eq!(["HttpStatus", "HttpRetryKey"].map(|name| row.headers.field(name).is_undefined()), [false, true]);
+    tab.close().await;
 }
 
 async fn tolerated_unfinished_attempts_count_down_and_leave_the_queue_on(shop: &Shop) {
