@@ -11,7 +11,7 @@ import { World } from "./world.mjs";
 const REPEATED = 25;
 /** How many seeds are shown for each rule. */
 const SHOWN = 5;
-/** A run from seed 1 includes these rare cases: a dead tab's lease, an overtaken retry, a full disk with a clock jump, uploads of several tabs. */
+/** A run from seed 1 includes these rare cases: a dead tab's lease, an overtaken retry, a full disk with a clock jump, overlapping attempts, uploads of several tabs. */
 const RARE = [1007, 2194, 2418, 3632, 7382, 9652, 9850, 16028, 19285];
 /** A thread ends after so many seeds, because the heap keeps some of each run. */
 const PER_THREAD = 200;
