@@ -71,10 +71,17 @@ export function workOf(handler: unknown): Work {
   const sender = (handle as { [SENDER]?: Sender })[SENDER];
   if (sender !== undefined) return { isReplay: true, run: ([message], tx, context) => sender(message as Message, tx, context) };
   const run = async (messages: Message[], tx: Transaction): Promise<HandlerResult> => {
-    await handle(messages, tx);
+    refuseUncalled(await handle(messages, tx));
     return { kind: "done" };
   };
   return { isReplay: false, run };
+}
+
+/** `() => replay()` would remove requests without sending them. */
+function refuseUncalled(result: unknown): void {
+  if (typeof result === "function" && safely(() => Object.hasOwn(result, SENDER))) {
+    throw new UnrecoverableError("The handler returned `replay()` without calling it, so nothing was sent. Pass `replay()` itself as the handler, not `() => replay()`.");
+  }
 }
 
 type Handle = (messages: Message[], tx: Transaction) => unknown;
@@ -97,7 +104,7 @@ async function each(own: ReadonlyMap<string, (message: Message, tx: Transaction)
   for (const message of messages) {
     const { messageTypeName: type, conversationHandle: handle } = message;
     const handleOne = own.get(type);
-    if (handleOne !== undefined) await handleOne(message, tx);
+    if (handleOne !== undefined) refuseUncalled(await handleOne(message, tx));
     else if (type === SystemMessage.EndDialog || type === SystemMessage.Error) {
       ended.add(handle);
       await tx.endConversation(handle);

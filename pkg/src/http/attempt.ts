@@ -6,7 +6,7 @@ import { drain, named, readRefusal, retryAfter, type Arrived } from "./answer.js
 import { fetchWithin, inTurn, isTimeoutOf, textOf, TimedOut, uploadOf, type Call } from "./call.js";
 import type { RequestSettings } from "./options.js";
 import { uploadTimedOutBefore, type Upload } from "./uploads.js";
-import { decide, isRedirected, redirectNote, type Asked, type Decision } from "./verdict.js";
+import { decide, isKeyInUse, isRedirected, redirectNote, type Asked, type Decision } from "./verdict.js";
 import { errorKind, isOffline, waitOf } from "../util/retry-later.js";
 
 /** One message, and what differs between `replay` and the transport. */
@@ -53,6 +53,11 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
   const { refusedSince } = turn.past;
   const wasOffline = isOffline();
   let isAnswered = false;
+  // Firefox fails a page's requests when the user reloads or leaves it, well before `pagehide`. That is not the server's failure.
+  let isLeaving = false;
+  const onLeave = (): void => { isLeaving = true; };
+  const page = turn.maxServerFailures === undefined ? undefined : globalThis.document?.defaultView;
+  page?.addEventListener("beforeunload", onLeave);
   try {
     return await fetchWithin(turn.call, settings, turn.upload, signal, async (arrived) => {
       isAnswered = true;
@@ -64,10 +69,12 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
     signal.throwIfAborted();
     const neverLeft = !isAnswered && !(cause instanceof TimedOut) && wasOffline && isOffline();
     const evidence = { effect: neverLeft ? "unsent" : "possible", health: "down" } as const;
-    const isServerFailure = !isAnswered && !wasOffline && !isOffline();
+    const isServerFailure = !isAnswered && !isLeaving && !wasOffline && !isOffline();
     const note = isServerFailure ? givingUp(turn) : undefined;
     if (note !== undefined) return { kind: "fail", reason: sentences(textOf(cause), note), headers: turn.keyHeaders(true), ...evidence };
     return { kind: "retry", after: requestedWait(cause), reason: textOf(cause), cause, refusedSince, isServerFailure, ...evidence };
+  } finally {
+    page?.removeEventListener("beforeunload", onLeave);
   }
 }
 
@@ -105,7 +112,7 @@ async function conclude<T>(turn: Turn<T>, arrived: Arrived, asked: Asked, decisi
 
 /** Only a direct 4xx shows that the request was not applied. A 423 and a retried 409 may mean that the server is still applying it. */
 function effectOf({ response: { status } }: Arrived, asked: Asked, isRetried: boolean): Evidence["effect"] {
-  const mayBeRunning = status === 423 || (status === 409 && isRetried);
+  const mayBeRunning = status === 423 || asked.isKeyInUse || (status === 409 && isRetried);
   return status >= 400 && status < 500 && !asked.isRedirected && !mayBeRunning ? "refused" : "possible";
 }
 
@@ -145,6 +152,7 @@ async function askedBy<T>({ call: { input, init }, past, context }: Turn<T>, arr
     isRepeated: past.isRepeated,
     // The application's own `fetch` may send the request to another URL on purpose.
     isRedirected: isFetchGiven ? arrived.response.redirected : await isRedirected(arrived, url),
+    isKeyInUse: await isKeyInUse(arrived),
     refusedFor: past.refusedSince === undefined ? 0 : context.now() - past.refusedSince,
   };
 }

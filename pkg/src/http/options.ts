@@ -72,7 +72,7 @@ export function replayOptions(given: ReplayOptions | undefined): ReplaySettings 
 
 function requestSettings({ headers, timeout, fetch: own, idempotencyKey }: HttpOptions): RequestSettings {
   return {
-    headers: async () => (typeof headers === "function" ? toHeaders(await headers()) : new Headers(headers)),
+    headers: async () => (typeof headers === "function" ? returnedHeaders(await headers()) : new Headers(headers)),
     fixedHeaders: typeof headers === "function" ? undefined : [...new Headers(headers)],
     timeout: timeout ?? TIMEOUT,
     isTimeoutGiven: timeout !== undefined,
@@ -108,6 +108,14 @@ function readHeaders(value: unknown, argument: string): NonNullable<HttpOptions[
     return toHeaders(value as HeadersInit);
   } catch (error) {
     throw invalid(argument, `${expected} (${shown(error).message})`);
+  }
+}
+
+function returnedHeaders(given: HeadersInit): Headers {
+  try {
+    return toHeaders(given);
+  } catch (cause) {
+    throw new TypeError(`\`headers\` must return an object of header names and values, an array of pairs or a Headers (${shown(cause).message})`, { cause });
   }
 }
 

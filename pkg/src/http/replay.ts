@@ -4,7 +4,7 @@ import { describe } from "../util/check.js";
 import { errorKind, isOffline } from "../util/retry-later.js";
 import { report } from "../util/unheard.js";
 import { attempt, deferral, standaloneContext } from "./attempt.js";
-import { limited, textOf, type Call } from "./call.js";
+import { limited, textOf, TimedOut, type Call } from "./call.js";
 import { KEY_HEADER, newKey, setKey } from "./key.js";
 import { replayOptions, type ReplaySettings } from "./options.js";
 import { fromStoredRequest } from "./stored-request.js";
@@ -48,7 +48,8 @@ function resultOf(result: AttemptResult): HandlerResult {
   if (result.kind === "fail") return { kind: "unrecoverable", error: cause ?? new UnrecoverableError(reason) };
   // A postponed message is not logged, so a mistake in a callback would be retried in silence. Offline, callbacks are expected to fail.
   const isMistake = result.isDeferral && "cause" in result && errorKind(cause) !== "later" && !(result.effect === "unsent" && isOffline());
-  if (isMistake) report("A callback of replay threw, and the request will be retried", cause, "If that is intended, throw RetryLater.");
+  if (isMistake && cause instanceof TimedOut) report("A callback of replay has not ended, and the request will be retried", new Error(reason), "Pass `request.signal` to what it awaits.");
+  else if (isMistake) report("A callback of replay threw, and the request will be retried", cause, "If that is intended, throw RetryLater.");
   return { kind: "later", after: result.after, error: new RetryLater(result.after, reason, cause === undefined ? undefined : { cause }) };
 }
 
@@ -63,7 +64,7 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
     // What `onResponse` did on the earlier transaction was rolled back.
     if (earlier?.kind === "done" && earlier.value !== undefined) await onResponse?.((earlier.value as Response).clone(), message, tx);
     if (earlier !== undefined) return earlier;
-    call = await limited(settings.timeout, tx.signal, "Making the request", () => callFor(settings, message, tx));
+    call = await limited(settings.timeout, tx.signal, "Making the request", ({ signal }) => callFor(settings, message, tx, signal));
   } catch (cause) {
     tx.signal.throwIfAborted();
     const isFinal = errorKind(cause) === "unrecoverable";
@@ -80,7 +81,7 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
   }, settings, context, tx.signal) as AttemptResult;
 }
 
-async function callFor(settings: ReplaySettings, message: Message<StoredRequest>, tx: Transaction): Promise<Call | "done"> {
+async function callFor(settings: ReplaySettings, message: Message<StoredRequest>, tx: Transaction, signal: AbortSignal): Promise<Call | "done"> {
   const { url, init } = fromStoredRequest(message.body);
   const { headers } = init;
   const given = await settings.headers();
@@ -91,13 +92,13 @@ async function callFor(settings: ReplaySettings, message: Message<StoredRequest>
   else if (retryKey !== undefined) setKey(headers, own.startsWith("\"") && settings.idempotencyKey === undefined ? `"${retryKey}"` : retryKey, settings);
   if (settings.request === undefined) return { input: url, init };
 
-  const request = new Request(url, init);
+  const request = new Request(url, { ...init, signal });
   // Firefox has no `body` on a request, so `new Request(url, request)` would lose it.
   if (init.body !== undefined && (request as Partial<Request>).body === undefined) Object.defineProperty(request, "body", { value: init.body });
   const other: unknown = await settings.request(request, message, tx) ?? request;
   if (other === "done") return other;
   if (other === request) return { input: url, init: { ...init, headers: new Headers(request.headers) } };
-  if (Object.prototype.toString.call(other) !== "[object Request]") throw new TypeError(`\`request\` must return a Request or nothing, not ${typeof other === "string" ? JSON.stringify(other) : describe(other)}. To send nothing, return "done".`);
+  if (Object.prototype.toString.call(other) !== "[object Request]") throw new TypeError(`\`request\` must return a Request or nothing, not ${typeof other === "string" ? JSON.stringify(other) : describe(other)}. To remove the message unsent, return "done"; to fail it, throw UnrecoverableError.`);
   return callInstead(other as Request, [...given, ...[...headers].filter(([name]) => name === KEY_HEADER)]);
 }
 

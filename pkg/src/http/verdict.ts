@@ -4,8 +4,10 @@ import { named, readUpTo, text, type Arrived } from "./answer.js";
 
 /** A 403, or a 409 or 423 that may come from an attempt that is still running, is retried for so many milliseconds. */
 const PATIENCE = 3_600_000;
-/** So many bytes show whether a body is a web page. */
+/** So many bytes show what kind of body it is. */
 const SNIFFED = 1_024;
+/** How idempotency middleware says that it is still working on a key. */
+const KEY_IN_USE = /idempoten|request.{0,20}in.progress|in.progress request/i;
 
 export type Decision =
   | { readonly verdict: "done" }
@@ -21,6 +23,7 @@ export interface Asked {
   /** An earlier attempt may have reached the server. */
   readonly isRepeated: boolean;
   readonly isRedirected: boolean;
+  readonly isKeyInUse: boolean;
   /** For how many milliseconds the server has refused it. */
   readonly refusedFor: number;
 }
@@ -39,7 +42,7 @@ export async function decide(arrived: Arrived, asked: Asked): Promise<Decision> 
   if (status < 400) return ambiguous(`${answered}${asked.isRedirected ? ` from ${response.url}` : ""}, which does not say whether it applied the request. Decide in \`onResponse\`.`);
   if (status >= 500 || [408, 425, 429].includes(status)) return { verdict: "retry", reason: `${answered}.` };
   if (status === 401) return { verdict: "retry", reason: `${answered}. The request is retried with the credentials that are current then.` };
-  if (status === 403 || status === 423 || (status === 409 && (asked.isRepeated || headers.has("retry-after")))) {
+  if (status === 403 || status === 423 || (status === 409 && (asked.isRepeated || asked.isKeyInUse || headers.has("retry-after")))) {
     if (asked.refusedFor >= PATIENCE) return { verdict: "fail", note: status === 403 ? "It has refused the request for an hour." : `It has answered so for an hour. ${IF_APPLIED}` };
     const why = status === 403 ? "credentials may change" : "an earlier attempt may still be running";
     return { verdict: "retry", isRefusal: true, reason: `${answered}. The request is retried for an hour, because ${why}.` };
@@ -66,6 +69,11 @@ export async function isRedirected(arrived: Arrived, sentTo: string): Promise<bo
   if (redirected || !url || url === sentTo) return redirected;
   const [sent, final] = [new URL(sentTo), new URL(url, sentTo)];
   return (sent.origin !== final.origin || sent.pathname !== final.pathname) && isWebPage(arrived);
+}
+
+/** A browser resends a request by itself if a reused connection drops, so even a first attempt can find its key in use. */
+export async function isKeyInUse({ response }: Arrived): Promise<boolean> {
+  return response.status === 409 && KEY_IN_USE.test(text(await readUpTo({ response: response.clone(), cut: () => {} }, SNIFFED, true)));
 }
 
 export function redirectNote({ response }: Arrived, asked: Asked): string | undefined {

@@ -52,6 +52,42 @@ forReplay("after a refusal, the key is new only if no attempt may have been appl
   }
 });
 
+forReplay("a first 409 keeps the key if its body says that the key is in use, also when onResponse fails it", async (h, _, t) => {
+  const inUse = ["A request is outstanding for this Idempotency-Key", "A previous request is still in progress for this key.", '{"code":"REQUEST_IN_PROGRESS"}'];
+  for (const body of [...inUse, "The inspection is in progress."]) {
+    for (const verdict of [undefined, "fail"]) {
+      const server = t.scriptedServer([409, {}, body], 200);
+      const sender = await t.open({ fetch: server.fetch, onResponse: () => verdict });
+      const id = await sender.add("a");
+      await sender.start();
+      const { state } = await sender.broker.pending("requests").first();
+      await sender.broker.retryNow("requests");
+      await sender.settle();
+      h.equal([state, server.requests[1].key === id], [inUse.includes(body) && !verdict ? "retrying" : "failed", inUse.includes(body)], body);
+    }
+  }
+});
+
+forReplay("a handler that returns replay() without calling it fails the request", async (h, _, t) => {
+  for (const handler of [() => t.replay(), { DEFAULT: () => t.replay() }]) {
+    const { broker, add } = await t.open();
+    await add("a");
+    await broker.drain("requests", handler);
+    h.match((await broker.pending("requests", { state: "failed" }).first()).lastError, /Pass `replay\(\)` itself/);
+  }
+});
+
+forReplay("maxServerFailures does not count a request that fails while its page unloads", async (h, _, t) => {
+  const server = t.fakeServer(() => dispatchEvent(new Event("beforeunload")) && "drop");
+  const sender = await t.open({ fetch: server.fetch, maxServerFailures: 1 });
+  await sender.add("a");
+  await sender.start();
+  h.equal((await sender.broker.pending("requests").first()).state, "retrying");
+  server.answer = () => "drop";
+  await sender.advance(5_000);
+  h.equal((await sender.broker.pending("requests").first()).state, "failed");
+});
+
 forReplay("in the batch of a handler around replay, a refused request and those behind it are not marked as applied", async (h, _, t) => {
   const { broker, add } = await t.open();
   for (const body of "123") await add("a", body);

@@ -1,7 +1,9 @@
 // A request goes soon, or `pending` says why not.
 import assert from "node:assert/strict";
-import { withPages } from "../fixtures/harness.mjs";
+import { allowErrors, withPages } from "../fixtures/harness.mjs";
 import { forReplay } from "../fixtures/http-tests.mjs";
+
+allowErrors("A callback of replay");
 
 forReplay("an untouched request says that its origin is down or paused, also after reopening, until the origin answers", async (h, _, t) => {
   for (const [answer, text] of [[503, /requests to https:\/\/down\.example are failing.*503/], [[429, { "Retry-After": "60" }], /down\.example has asked for a pause/]]) {
@@ -107,6 +109,21 @@ forReplay("after the waits that a callback has asked for, the first failure wait
     while (waits.length === 0) await sender.advance(5_000);
     h.ok(waits[0] <= 1_000, `${waits[0]} ms`);
   }
+});
+
+forReplay("when request outlasts the timeout, the signal of its argument aborts", async (h, _, t) => {
+  const { broker, add } = await t.open();
+  await add("a");
+  let given;
+  await broker.drain("requests", t.replay({ timeout: 1, request: (request) => new Promise(() => { given = request; }) }));
+  h.match(given.signal.reason.message, /took longer than `timeout`/);
+});
+
+forReplay("when headers returns no headers, lastError names the option", async (h, _, t) => {
+  const sender = await t.open({ headers: () => "Bearer x" });
+  await sender.add("a");
+  await sender.start();
+  h.match((await sender.waiting())[0].reason, /`headers` must return an object/);
 });
 
 forReplay("after a timeout, uploads go one at a time until one succeeds, and small requests pass them", async (h, _, t) => {
