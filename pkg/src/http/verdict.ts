@@ -34,7 +34,7 @@ const IF_APPLIED = "If this means that an earlier attempt was applied, return \"
 /** Leaves the response's body unread. */
 export async function decide(arrived: Arrived, asked: Asked): Promise<Decision> {
   const { response } = arrived;
-  const { status, type, headers } = response;
+  const { status, type } = response;
   const answered = `The server answered ${named(response)}`;
   if (response.ok) return decideSuccess(arrived, asked);
   if (type === "opaque") return ambiguous("The answer can't be read, because the request has the mode \"no-cors\". Let the server allow this origin (CORS), or decide in `onResponse`.");
@@ -42,7 +42,7 @@ export async function decide(arrived: Arrived, asked: Asked): Promise<Decision> 
   if (status < 400) return ambiguous(`${answered}${asked.isRedirected ? ` from ${response.url}` : ""}, which does not say whether it applied the request. Decide in \`onResponse\`.`);
   if (status >= 500 || [408, 425, 429].includes(status)) return { verdict: "retry", reason: `${answered}.` };
   if (status === 401) return { verdict: "retry", reason: `${answered}. The request is retried with the credentials that are current then.` };
-  if (status === 403 || status === 423 || (status === 409 && (asked.isRepeated || asked.isKeyInUse || headers.has("retry-after")))) {
+  if (status === 403 || status === 423 || (status === 409 && (asked.isRepeated || asked.isKeyInUse))) {
     if (asked.refusedFor >= PATIENCE) return { verdict: "fail", note: status === 403 ? "It has refused the request for an hour." : `It has answered so for an hour. ${IF_APPLIED}` };
     const why = status === 403 ? "credentials may change" : "an earlier attempt may still be running";
     return { verdict: "retry", isRefusal: true, reason: `${answered}. The request is retried for an hour, because ${why}.` };
@@ -73,7 +73,7 @@ export async function isRedirected(arrived: Arrived, sentTo: string): Promise<bo
 
 /** A browser resends a request by itself if a reused connection drops, so even a first attempt can find its key in use. */
 export async function isKeyInUse({ response }: Arrived): Promise<boolean> {
-  return response.status === 409 && KEY_IN_USE.test(text(await readUpTo({ response: response.clone(), cut: () => {} }, SNIFFED, true)));
+  return response.status === 409 && (response.headers.has("retry-after") || KEY_IN_USE.test(text(await readUpTo({ response: response.clone(), cut: () => {} }, SNIFFED, true))));
 }
 
 export function redirectNote({ response }: Arrived, asked: Asked): string | undefined {

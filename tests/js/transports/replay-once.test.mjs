@@ -52,11 +52,11 @@ forReplay("after a refusal, the key is new only if no attempt may have been appl
   }
 });
 
-forReplay("a first 409 keeps the key if its body says that the key is in use, also when onResponse fails it", async (h, _, t) => {
-  const inUse = ["A request is outstanding for this Idempotency-Key", "A previous request is still in progress for this key.", '{"code":"REQUEST_IN_PROGRESS"}'];
+forReplay("a first 409 keeps the key if Retry-After or its body says that the key is in use, also when onResponse fails it", async (h, _, t) => {
+  const inUse = ["A request is outstanding for this Idempotency-Key", "A previous request is still in progress for this key.", '{"code":"REQUEST_IN_PROGRESS"}', "Wait."];
   for (const body of [...inUse, "The inspection is in progress."]) {
     for (const verdict of [undefined, "fail"]) {
-      const server = t.scriptedServer([409, {}, body], 200);
+      const server = t.scriptedServer([409, body === "Wait." ? { "Retry-After": "5" } : {}, body], 200);
       const sender = await t.open({ fetch: server.fetch, onResponse: () => verdict });
       const id = await sender.add("a");
       await sender.start();
