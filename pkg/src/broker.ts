@@ -19,6 +19,7 @@ import { thrown } from "./features/handlers.js";
 import { EMPTY_NOTICE, Hints } from "./client/hints.js";
 import { Line } from "./client/line.js";
 import { brokerStats, onHold } from "./body/messages.js";
+import { OutcomeWaits } from "./features/outcome.js";
 import { Passes } from "./features/relay/pass.js";
 import { relaySource, RunningRelay } from "./features/relay/relay.js";
 import { REPORT, Reporter, type Report } from "./features/report.js";
@@ -37,6 +38,7 @@ import type { DelayedMessages } from "./types/delayed.js";
 import type { Delivery, Route } from "./types/transmission.js";
 import type { BrokerStats, ConversationEndpoint, ConversationGroup, FailedFilter, Message, QueueInfo, RowFilter, Rows } from "./types/messages.js";
 import type { Relay, RelaySource } from "./types/outbox.js";
+import type { Outcome, OutcomeFilter } from "./types/outcomes.js";
 import type { PendingFilter, PendingMessage } from "./types/pending.js";
 import type { BeginDialog, Conversation, ConversationRef, EndOptions, EndResult, EnqueueOptions, GroupRef, Instant, MessageId, OutgoingMessage, ReceiveOptions, SendOptions, TimerOptions } from "./types/verbs.js";
 import { bodyKey } from "./client/validation.js";
@@ -56,6 +58,7 @@ export class PocketBroker extends Target implements Broker {
   readonly #views: ViewCalls;
   readonly #open = new Set<UnitOfWork>();
   readonly #owner: Owner;
+  readonly #outcomes: OutcomeWaits;
   readonly #routes: Routes;
   readonly #reporter: Reporter;
   /** What handlers have put off, here or anywhere, is tried at once. */
@@ -75,7 +78,7 @@ export class PocketBroker extends Target implements Broker {
   #closing: Promise<void> | undefined;
   #announced = false;
 
-  constructor(name: string, raw: RawBroker, settings: Pick<Core, "maxMessageBytes" | "codec" | "hasOwnClock">) {
+  constructor(name: string, raw: RawBroker, settings: Pick<Core, "maxMessageBytes" | "codec" | "hasOwnClock" | "sleep">) {
     super();
     this.name = name;
     this.instanceId = raw.instanceId;
@@ -88,6 +91,7 @@ export class PocketBroker extends Target implements Broker {
     this.#owner = { core, open: this.#open, events: this as unknown as Owner["events"], activations: new Set() };
     this.#views = new ViewCalls(core, () => this.#verbs);
     this.#verbs = new VerbCalls({ core, line: this.#line, target: () => openRaw(core), views: this.#views, speaker: () => this.#verbs });
+    this.#outcomes = new OutcomeWaits(core, this.#views);
     this.#routes = new Routes(core, (envelopes, context, via) => deliver(core, envelopes, context, via));
     this.#reporter = new Reporter(this.instanceId, async () => ({
       stats: brokerStats(await raw.stats().catch(rethrowOf(core)), core.activations),
@@ -174,6 +178,10 @@ export class PocketBroker extends Target implements Broker {
     return new RunningRelay(this.#core, this, names);
   }
 
+  outcome<R>(queue: string, messageId: MessageId, options?: { timeout?: number; signal?: AbortSignal }): Promise<Outcome<R>> {
+    return this.#outcomes.wait<R>(queue, messageId, options);
+  }
+
   async cancel(queue: string, filter: PendingFilter): Promise<number> {
     const [name, which] = reading(() => [text(queue, "queue"), cancelFilter(filter)] as const);
     return this.#inTurn((raw) => raw.changePending(name, which, false));
@@ -244,6 +252,7 @@ export class PocketBroker extends Target implements Broker {
     if (notice.inspect) return void this.#reporter.send(false);
     if (notice.hint) return this.#core.hints.receive(notice.hint);
     for (const { backlog } of this.#owner.activations) queueMicrotask(() => backlog.notify(notice));
+    this.#outcomes.changed(notice.queues);
     announce(this, notice);
     this.#routes.servicesChanged();
   }
@@ -319,6 +328,7 @@ export class PocketBroker extends Target implements Broker {
     onTrap.delete(this.#terminate);
     globalThis.removeEventListener?.("online", this.#resume);
     this.#routes.close();
+    this.#outcomes.close();
     for (const unit of this.#open) {
       const error = closedError(this.#core);
       unit.stop(error, error);
@@ -354,6 +364,7 @@ export class PocketBroker extends Target implements Broker {
   select<B = any>(queue: string, filter?: RowFilter): Rows<Message<B>> { return this.#views.select<B>(queue, filter); }
   count(queue: string, filter?: RowFilter): Promise<number> { return this.#views.count(queue, filter); }
   pending(queue: string, filter?: PendingFilter): Rows<PendingMessage<any>> { return this.#views.pending(queue, filter); }
+  outcomes<R>(queue: string, filter?: OutcomeFilter): Rows<Outcome<R>> { return this.#views.outcomes<R>(queue, filter); }
   queues(): Promise<QueueInfo[]> { return this.#views.queues(); }
   conversation(conversation: ConversationRef): ReturnType<Views["conversation"]> { return this.#views.conversation(conversation); }
   conversations(filter?: Parameters<Views["conversations"]>[0]): Rows<ConversationEndpoint> { return this.#views.conversations(filter); }

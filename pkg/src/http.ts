@@ -12,7 +12,7 @@ import type { HttpTransportOptions, StoredRequest } from "./types/http.js";
 import type { Transport } from "./types/transmission.js";
 
 export { replay } from "./http/replay.js";
-export type { HttpOptions, HttpTransportOptions, ReplayOptions, StoredRequest, Verdict } from "./types/http.js";
+export type { HttpOptions, HttpTransportOptions, ReplayOptions, ReplayResult, StoredRequest, Verdict } from "./types/http.js";
 
 /**
  * A request as data, to be stored: `enqueue(queue, await toStoredRequest(request))`. It is the function of `pocket-broker/outbox`, with errors of the main entry's class.

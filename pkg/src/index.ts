@@ -31,7 +31,8 @@ export type { Definitions, PriorityRule, QueueOptions, SentBy, ServiceChange, Se
 export type { BrokerStats, ConversationEndpoint, ConversationGroup, ConversationState, FailedFilter, FailedMessage, Message, QueueInfo, RowFilter, Rows, TransmissionRow } from "./types/messages.js";
 export type { NamesOf } from "./types/names.js";
 export type { Relay, RelaySource } from "./types/outbox.js";
-export type { Key, PendingFilter, PendingMessage } from "./types/pending.js";
+export type { Outcome, OutcomeFilter } from "./types/outcomes.js";
+export type { Dependency, Key, PendingFilter, PendingMessage } from "./types/pending.js";
 export type { Received, Selected, SystemMessages } from "./types/receiving.js";
 export type { BodyOf, QueueBodyOf, Sends } from "./types/sending.js";
 export type { Acknowledgement, Delivery, Envelope, MessageEnvelope, Route, SendResult, Transport } from "./types/transmission.js";

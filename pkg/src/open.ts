@@ -67,7 +67,7 @@ export async function openBroker(name: string, openOptions?: OpenOptions): Promi
     }).then((raw) => verified(raw, codec, signal), rethrow);
   store?.opens(opening, codec);
   const raw = await unlessAborted(opening, signal, closeQuietly);
-  broker = new PocketBroker(name, raw, { maxMessageBytes, codec, hasOwnClock: clock !== undefined });
+  broker = new PocketBroker(name, raw, { maxMessageBytes, codec, hasOwnClock: clock !== undefined, sleep: clock?.functions.sleep });
   if (storage !== "memory") broker.detectLoss(lastInstanceId);
   if (closed !== undefined) broker.closed(closed);
   clock?.hook?.watch(broker.watched());

@@ -1,8 +1,9 @@
 // Rows on their way out: what the wasm side gives in columns, as the objects that the application sees.
 import { unpack } from "./blobs.js";
-import type { Batch, RawDelayed, RawEndpoint, RawPending, RawStats, RawTransmissionRow } from "../wasm/raw.js";
+import type { Batch, RawDelayed, RawEndpoint, RawOutcome, RawPending, RawStats, RawTransmissionRow } from "../wasm/raw.js";
 import { inTurns } from "../util/turns.js";
 import type { DelayedMessage } from "../types/delayed.js";
+import type { Outcome } from "../types/outcomes.js";
 import type { PendingMessage } from "../types/pending.js";
 import type { BrokerStats, ConversationEndpoint, FailedMessage, Message, TransmissionRow } from "../types/messages.js";
 
@@ -115,6 +116,13 @@ export function expandFailed(batches: readonly Batch[]): FailedMessage[] | Promi
 
 export function pendingMessage({ packing, obstacles: _, ...raw }: RawPending): PendingMessage {
   return { ...raw, body: unpack(raw.body, packing), headers: { ...raw.headers }, dueAt: dateOrNull(raw.dueAt) };
+}
+
+const DETAILS = { done: "result", failed: "error", cancelled: "mayBeApplied", replaced: "by" } as const;
+
+/** `body` is its decoded detail. */
+export function outcomeRow<R>({ messageId, key, at, state, body, packing }: RawOutcome & { body: unknown }): Outcome<R> {
+  return { messageId, key, at: new Date(at), state, [DETAILS[state]]: unpack(body, packing) } as Outcome<R>;
 }
 
 export type ArchiveRow = Message & { archivedAt: Date; queue: string };

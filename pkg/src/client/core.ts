@@ -3,7 +3,7 @@ import { BrokerError, fromRaw } from "../util/errors.js";
 import type { AttemptResult } from "../util/attempts.js";
 import type { Hints } from "./hints.js";
 import type { Line } from "./line.js";
-import type { CloseReason, RawBroker } from "../wasm/raw.js";
+import type { CloseReason, RawBroker, RawOpenOptions } from "../wasm/raw.js";
 import { terminated } from "../wasm/trap.js";
 import type { StandardSchemaV1 } from "../types/definitions.js";
 
@@ -15,6 +15,8 @@ export interface Core {
   readonly codec: Codec | undefined;
   /** Whether the application gave a `clock`, whose time may differ from `Date.now()`. */
   readonly hasOwnClock: boolean;
+  /** The `sleep` of that clock, if it has one. */
+  readonly sleep: RawOpenOptions["sleep"];
   /** Keeps the calls outside of transactions in order. */
   readonly line: Line;
   /** The same for `deliver`. */

@@ -72,6 +72,7 @@ export function queueOptions(value: unknown, path: string, found: (schema: Stand
     activation: (activation, at) => oneOf(activation, at, ON_OFF),
     body: (body, at) => validationLetter(body, at, found),
     timeToLive: milliseconds,
+    keepOutcomes: milliseconds,
     maxLength: (length, at) => (length === Infinity ? length : whole(length, at, 0)),
   });
   return { ...rest, ...retention };

@@ -1,6 +1,6 @@
 import { describe, flag, instant, items, keyText, number, oneOf, options, text, whole } from "../util/check.js";
 import { invalid } from "../util/errors.js";
-import type { RawArchiveFilter, RawDelayedFilter, RawEndpointFilter, RawFailedFilter, RawFilter, RawPendingFilter } from "../wasm/raw.js";
+import type { RawArchiveFilter, RawDelayedFilter, RawEndpointFilter, RawFailedFilter, RawFilter, RawOutcomeFilter, RawPendingFilter } from "../wasm/raw.js";
 import { conversationHandle } from "./refs.js";
 
 const STATES = ["SO", "SI", "CO", "DI", "DO", "ER", "CD"] as const;
@@ -51,6 +51,10 @@ export function failedFilter(value: unknown): RawFailedFilter {
 
 export function pendingFilter(value: unknown): RawPendingFilter {
   return options(value, "filter", { key: keyText, messageId: text, state: (state, argument) => oneOf(state, argument, PENDING_STATES) });
+}
+
+export function outcomeFilter(value: unknown): RawOutcomeFilter {
+  return options(value, "filter", { key: keyText, messageId: text });
 }
 
 /** For calls that change messages: a variable without a value is a mistake, and must not select them all. */

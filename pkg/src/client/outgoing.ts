@@ -1,7 +1,8 @@
 // The arguments of the verbs, read once at the call.
 import { abortSignal, anyValue, describe, duration, finiteMilliseconds, flag, instant, isWellFormed, items, keyText, LONGEST_TEXT, longText, milliseconds, options, plain, quoted, text, whole } from "../util/check.js";
 import { BrokerError, invalid } from "../util/errors.js";
-import type { Headers, RawBeginDialog, RawEnd, RawEnqueue, RawReceive, RawWhen } from "../wasm/raw.js";
+import { MOST_DEPENDENCIES } from "../util/staged.js";
+import type { Headers, RawBeginDialog, RawDependency, RawEnd, RawEnqueue, RawReceive, RawWhen } from "../wasm/raw.js";
 import { conversationHandle } from "./refs.js";
 
 /** What the error queue writes into headers itself. */
@@ -43,10 +44,21 @@ export function sendManyOptions(value: unknown): Sending {
   return { signal, when: when(time) };
 }
 
+/** The option `after` of a message for the queue `own`. */
+export function dependencies(value: unknown, own: string): RawDependency[] {
+  const read = (given: unknown, argument: string): RawDependency => {
+    if (typeof given !== "object" || given === null) return { queue: own, key: keyText(given, argument) };
+    const { queue, key } = options(given, argument, { queue: anyValue, key: anyValue });
+    return { queue: text(queue, `${argument}.queue`), key: keyText(key, `${argument}.key`) };
+  };
+  if (!Array.isArray(value)) return [read(value, "after")];
+  return items(value, "after", MOST_DEPENDENCIES).map((given, index) => read(given, `after[${index}]`));
+}
+
 export interface Enqueuing { raw: RawEnqueue; headers: Headers | undefined; signal: AbortSignal | undefined }
 
 /** `many`: one id can't be for several messages. */
-export function enqueueOptions(value: unknown, many: boolean): Enqueuing {
+export function enqueueOptions(queue: string, value: unknown, many: boolean): Enqueuing {
   const { headers: own, signal, ...raw } = options(value, "options", {
     ...sending, headers, key: keyText, replace: flag, timeToLive: milliseconds,
     ordered: flag, priority: (priority: unknown, argument: string) => whole(priority, argument, 1, 10),
@@ -54,7 +66,7 @@ export function enqueueOptions(value: unknown, many: boolean): Enqueuing {
       if (many) throw invalid(argument, "is for one message: give each its own with enqueue");
       return keyText(id, argument);
     },
-    dedupeWindow: milliseconds,
+    dedupeWindow: milliseconds, after: (after: unknown) => dependencies(after, queue),
   });
   when(raw);
   if (raw.replace && raw.key === undefined) throw invalid("replace", "needs `key`, which says what to replace");

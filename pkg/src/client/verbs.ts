@@ -100,13 +100,13 @@ export class VerbCalls implements Verbs {
   }
 
   enqueue(queue: string, body?: unknown, options?: EnqueueOptions): Promise<MessageId> {
-    return this.#call(() => this.#enqueue(queue, [body], () => "body", enqueueOptions(options, false)).then(first));
+    return this.#call(() => this.#enqueue(queue, [body], () => "body", enqueueOptions(queue, options, false)).then(first));
   }
 
   enqueueMany(queue: string, bodies: readonly unknown[], options?: Omit<EnqueueOptions, "dedupeId">): Promise<MessageId[]> {
     return this.#call(() => {
       if (!Array.isArray(bodies)) throw invalid("bodies", `must be an array of bodies, not ${describe(bodies)}`);
-      return this.#enqueue(queue, items(bodies, "bodies"), (index) => `bodies[${index}]`, enqueueOptions(options, true)).then(idTexts);
+      return this.#enqueue(queue, items(bodies, "bodies"), (index) => `bodies[${index}]`, enqueueOptions(queue, options, true)).then(idTexts);
     });
   }
 

@@ -2,10 +2,10 @@ import { text } from "../util/check.js";
 import { SpokenConversation } from "./conversation.js";
 import { openRaw, reasonOf, rethrowOf, type Core } from "./core.js";
 import { reading, refuse, type BrokerError } from "../util/errors.js";
-import { archiveFilter, delayedFilter, endpointFilter, failedFilter, groupFilter, pendingFilter, rowFilter, transmissionFilter } from "./filters.js";
+import { archiveFilter, delayedFilter, endpointFilter, failedFilter, groupFilter, outcomeFilter, pendingFilter, rowFilter, transmissionFilter } from "./filters.js";
 import { AS_IS } from "../body/blobs.js";
-import { brokerStats, dateOrNull, delayedMessage, endpoint, expand, expandArchive, expandFailed, pendingMessage, transmissionRow } from "../body/messages.js";
-import type { Batch, Page, RawBroker, RawDelayed, RawFailedFilter, RawPending, RawTransmissionRow } from "../wasm/raw.js";
+import { brokerStats, dateOrNull, delayedMessage, endpoint, expand, expandArchive, expandFailed, outcomeRow, pendingMessage, transmissionRow } from "../body/messages.js";
+import type { Batch, Page, RawBroker, RawFailedFilter, RawPending } from "../wasm/raw.js";
 import { conversationHandle } from "./refs.js";
 import { RowPages } from "./rows.js";
 import { fallbackMarks } from "./fallback-marks.js";
@@ -14,6 +14,7 @@ import { wasAttempted } from "../util/attempts.js";
 import type { Views } from "../types/broker.js";
 import type { DelayedMessage } from "../types/delayed.js";
 import type { BrokerStats, ConversationEndpoint, ConversationGroup, FailedMessage, Message, QueueInfo, Rows } from "../types/messages.js";
+import type { Outcome } from "../types/outcomes.js";
 import type { PendingMessage } from "../types/pending.js";
 import type { ConversationRef } from "../types/verbs.js";
 import type { VerbCalls } from "./verbs.js";
@@ -46,6 +47,11 @@ export class ViewCalls implements Omit<Views, "delayed"> {
   pending(queue: string, filter?: unknown): Rows<PendingMessage<any>> {
     return this.#rows(() => [text(queue, "queue"), pendingFilter(filter)] as const, (raw, [name, given], token, all) => raw.pending(name, given, token, all),
       async (rows) => this.#explained(queue, await this.#decodedPending(rows)));
+  }
+
+  outcomes<R>(queue: string, filter?: unknown): Rows<Outcome<R>> {
+    return this.#rows(() => [text(queue, "queue"), outcomeFilter(filter)] as const, (raw, [name, given], token, all) => raw.outcomes(name, given, token, all),
+      async (rows) => (await this.#decoded(rows.map((row) => ({ ...row, body: row.detail })))).map(outcomeRow<R>));
   }
 
   archive(filter?: unknown): ReturnType<Views["archive"]> {
@@ -109,7 +115,7 @@ export class ViewCalls implements Omit<Views, "delayed"> {
     return new SpokenConversation(reading(() => conversationHandle(conversation)), this.#speaker(), this);
   }
 
-  #decoded<R extends RawDelayed | RawTransmissionRow>(rows: R[]): R[] | Promise<R[]> {
+  #decoded<R extends { body: unknown; packing: number }>(rows: R[]): R[] | Promise<R[]> {
     const { codec } = this.#core;
     return codec === undefined ? rows : Promise.all(rows.map((row) => codec.row(row)));
   }

@@ -38,6 +38,7 @@ export function tracked(views: Views, { queues, topics, running }: Footprint): V
         if (row.running) running.push([queue, { key: row.key, messageId: row.messageId }]);
       });
     },
+    outcomes: (queue, filter) => ofQueue(queue).outcomes(queue, filter),
     conversation: (conversation) => of("conversations").conversation(conversation),
     conversations: (filter) => of("conversations").conversations(filter),
     transmissionQueue: (filter) => of("transmission").transmissionQueue(filter),

@@ -7,7 +7,8 @@ import type { Inferred, Received, SystemMessages } from "./receiving.js";
 
 /**
  * Handles messages within a transaction, which commits when it has resolved. One function for everything, or one for each message type: then EndDialog
- * and Error without one are answered with END, and other types without one fail at once.
+ * and Error without one are answered with END, and other types without one fail at once. With `keepOutcomes`, what a function resolves with is the
+ * `result` of each message that it was called with.
  */
 export type Handler<B = any> = ((messages: Message<B>[], tx: Transaction) => unknown) | {
   readonly [messageType: string]: (message: Message<B>, tx: Transaction) => unknown;
@@ -66,7 +67,7 @@ export interface Activation extends AsyncDisposable {
   readonly queue: string;
   /** Handlers that run now. */
   readonly readers: number;
-  /** Resolves once nothing is ready for it and no reader runs; what waits for a retry is not ready. */
+  /** Resolves once nothing is ready for it and no reader runs; what waits for a retry or for its `after` is not ready. */
   idle(): Promise<void>;
   /** Takes nothing more. Resolves when the running handlers have settled. */
   stop(): Promise<void>;

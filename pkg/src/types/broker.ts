@@ -7,11 +7,12 @@ import type { Activation, ActivationOptions, HandlerOf } from "./activation.js";
 import type { BrokerStats, ConversationEndpoint, ConversationGroup, ConversationState, FailedFilter, FailedMessage, Message, QueueInfo, RowFilter, Rows, TransmissionRow } from "./messages.js";
 import type { Initiates, NamesOf } from "./names.js";
 import type { Relay, RelaySource } from "./outbox.js";
+import type { Outcome, OutcomeFilter } from "./outcomes.js";
 import type { PendingFilter, PendingMessage } from "./pending.js";
 import type { Inferred, Received, Reply, Selected } from "./receiving.js";
 import type { DefaultContract, DialogOptions, Sendable, SendArguments, Sends, SendsOn } from "./sending.js";
 import type { Delivery, Route } from "./transmission.js";
-import type { Conversation, ConversationRef, GroupId, Instant, Verbs } from "./verbs.js";
+import type { Conversation, ConversationRef, GroupId, Instant, MessageId, Verbs } from "./verbs.js";
 
 /** Where the wasm comes from: its address, a response, its bytes, or a module that is compiled already. */
 export type WasmSource = URL | string | Response | Promise<Response> | BufferSource | WebAssembly.Module;
@@ -83,6 +84,8 @@ export interface Views<D extends Definitions = any> {
   pending<B = Inferred<D>, Q extends NamesOf<D>["queue"] = NamesOf<D>["queue"]>(
     queue: Q, filter?: PendingFilter,
   ): Rows<PendingMessage<Received<D, Q, B>["body"]>>;
+  /** How the queue's enqueued messages have ended, oldest first. Works in `watch`. Errors: QueueNotFound; InvalidArgument without `keepOutcomes`. */
+  outcomes<R = unknown>(queue: NamesOf<D>["queue"], filter?: OutcomeFilter): Rows<Outcome<R>>;
   /** Every queue, "error" included, by name. */
   queues(): Promise<QueueInfo[]>;
   /** Looks nothing up: a handle without a conversation shows when it is used. */
@@ -250,6 +253,16 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
    */
   relay(source?: RelaySource): Relay;
 
+  /**
+   * Resolves when the message has an outcome, whichever tab ends it. It also waits for an unknown id, because the message may still be staged.
+   * Errors: Timeout, Closed, and those of `outcomes`. An abort of `signal` rejects with its reason.
+   */
+  outcome<R = unknown>(queue: NamesOf<D>["queue"], messageId: MessageId, options?: {
+    /** How long to wait, in milliseconds. Default Infinity. */
+    timeout?: number;
+    /** Gives up waiting. */
+    signal?: AbortSignal;
+  }): Promise<Outcome<R>>;
   /**
    * Removes matching enqueued messages in any state, in one commit; {} means all. A message whose handler is running is left and not counted, and
    * the call does not wait for it. Resolves with the number removed. Errors: as `pending`.

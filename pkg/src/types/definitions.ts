@@ -72,6 +72,11 @@ export interface QueueOptions {
    * delayed and retried messages always enter when their time comes. Default Infinity.
    */
   maxLength?: number;
+  /**
+   * Milliseconds for which the outcome of an enqueued message is kept. It stays longer while its key, or a message that names its key in `after`, has
+   * anything pending. Default 0: none is stored.
+   */
+  keepOutcomes?: number;
 }
 
 /** What ALTER SERVICE changes. */

@@ -36,6 +36,21 @@ export interface ReplayOptions extends HttpOptions {
   onResponse?(response: Response, message: Message<StoredRequest>, tx: Transaction): Verdict | void | Promise<Verdict | void>;
 }
 
+/**
+ * The `result` in the outcome of a request that `replay` has sent.
+ * @typeParam B The body.
+ */
+export interface ReplayResult<B = unknown> {
+  /** The status of the response. */
+  status: number;
+  /** Its `Location` header, or null. */
+  location: string | null;
+  /** Its `ETag` header, or null. */
+  etag: string | null;
+  /** The parsed JSON, or else the text. Null above 64 KiB, or if it broke off and the request could not safely be repeated. */
+  body: B | null;
+}
+
 /** Options of `httpTransport`. */
 export interface HttpTransportOptions extends HttpOptions {
   /** Where the messages are POSTed: http or https. What is relative is so to the page. */

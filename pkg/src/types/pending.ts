@@ -3,6 +3,14 @@ import type { MessageId } from "./verbs.js";
 /** Messages with the same key, such as a record's id, are handled in order. At most 1 024 characters. A number is the same key as its decimal text. */
 export type Key = string | number;
 
+/** A key whose pending messages another message waits for. A bare key is of that message's own queue. */
+export type Dependency = Key | {
+  /** The queue of the key. */
+  queue: string;
+  /** The key. */
+  key: Key;
+};
+
 /** Selects pending messages. An absent field matches every message. */
 export interface PendingFilter {
   /** Those that were enqueued with this key, at any priority. The cost does not depend on the other keys. Null counts as absent. */
@@ -27,13 +35,13 @@ export interface PendingMessage<B = unknown> {
   /** As it was enqueued. After a refusal in `replay`, also `HttpStatus` and `HttpBody`. */
   headers: Record<string, string>;
   /**
-   * "ready": it waits for a handler or for earlier messages of its key, or its handler is running. "delayed": its `delay` is not over.
+   * "ready": it waits for a handler or for the message `blockedBy`, or its handler is running. "delayed": its `delay` is not over.
    * "retrying": it waits for its next attempt. "failed": it is on hold or in the error queue, until `retryNow` or `cancel`.
    */
   state: "ready" | "delayed" | "retrying" | "failed";
   /** A handler in some tab or worker has it. If that one hangs, this stays true until another takes the message over. */
   running: boolean;
-  /** The id of the message that has to finish first, which is the first of its key; otherwise null. */
+  /** The id of the message that has to finish first: the first of its key, or one of its `after`. Otherwise null. */
   blockedBy: MessageId | null;
   /** With `replay`: the server may have applied it, so a retry keeps its idempotency key. With another handler: that has been called. True while it is running. */
   mayBeApplied: boolean;

@@ -1,7 +1,7 @@
 import type { Carried, Definitions } from "./definitions.js";
 import type { ConversationEndpoint } from "./messages.js";
 import type { Initiates, IsAny, NamesOf } from "./names.js";
-import type { Key } from "./pending.js";
+import type { Dependency, Key } from "./pending.js";
 import type { Inferred, Received, ReceivedOn } from "./receiving.js";
 import type {
   DefaultContract, DialogOptions, EnqueueArguments, Outgoing, QueueBodyOf, Sendable, SendArguments, Sends, SendsOn, SentIds,
@@ -75,7 +75,7 @@ export interface Verbs<D extends Definitions = any> {
    * with `cleanup` it takes that as well. Nothing can be sent on a lane, and an empty one goes by itself.
    * With a `dedupeId` that a message had less than its `dedupeWindow` ago nothing is stored, and the result is that message's id; in a transaction that
    * is found out at the commit only. What the body has to be says the queue's option `body`.
-   * Errors: QueueNotFound, QueueFull, NotSupported (`replace` with a custom delayed store that has no `select`), ValidationFailed, NotCloneable,
+   * Errors: QueueNotFound, QueueFull, NotSupported (`replace` with a custom delayed store that has no `select`; `after` from or to a message in such a store), ValidationFailed, NotCloneable,
    * MessageTooLarge, Conflict (another tab has altered what the queue takes: enqueue it again).
    */
   enqueue<Q extends NamesOf<D>["lane"]>(queue: Q, ...message: EnqueueArguments<D, Q>): Promise<MessageId>;
@@ -174,10 +174,15 @@ export interface SendOptions {
 export interface EnqueueOptions extends SendOptions {
   /** What keeps an order of its own, an order's number say; at most 1 024 characters. Default: the whole queue is one lane, one message at a time over all tabs. */
   key?: Key;
+  /**
+   * Up to 64 keys. The message reaches no handler until the messages that they have pending now are done. If one of those is cancelled or discarded,
+   * it goes on hold with a `lastError` that begins with "DependencyCancelled".
+   */
+  after?: Dependency | readonly Dependency[];
   /** Needs `key`. In the same commit, first removes what `cancel(queue, { key })` would. With `delay` this is a debounce. Default false. */
   replace?: boolean;
   /**
-   * Milliseconds from the commit, or from the end of the delay. After that the message reaches no handler, and moves to the error queue with
+   * Milliseconds from the commit, or from the end of the delay and of the wait for `after`. After that the message reaches no handler, and moves to the error queue with
    * `exceptionType` "Expired". Infinity: it never expires. Default: the queue's `timeToLive`.
    */
   timeToLive?: number;

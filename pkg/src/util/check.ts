@@ -155,9 +155,9 @@ export function abortSignal(value: unknown, argument = "signal"): AbortSignal {
 const MOST_ITEMS = 1_000_000;
 
 /** A copy of the caller's array, with undefined for holes. It goes by index, because the array's own methods and iterator may do anything. */
-export function items(list: readonly unknown[], argument: string): unknown[] {
+export function items(list: readonly unknown[], argument: string, most = MOST_ITEMS): unknown[] {
   const length = Number(list.length);
-  if (length > MOST_ITEMS) throw invalid(argument, `has ${length} items: pass at most ${MOST_ITEMS} in one call`);
+  if (length > most) throw invalid(argument, `has ${length} items: pass at most ${most} in one call`);
   const copy: unknown[] = [];
   for (let index = 0; index < length; index++) copy.push(list[index]);
   return copy;

@@ -3,6 +3,9 @@
 /** The format that this build writes. A relay leaves a record of a higher format in its store. */
 export const FORMAT = 1;
 
+/** The most keys in one `after`. */
+export const MOST_DEPENDENCIES = 64;
+
 /** The BroadcastChannel that tells relays to read their stores. */
 export const CHANNEL = "pocket-broker:staged";
 

@@ -5,6 +5,7 @@ import type { BrokerErrorCode } from "../types/errors.js";
 import type { BrokerEvents } from "../types/events.js";
 import type { StandardSchemaV1 } from "../types/definitions.js";
 import type { DelayedDeliverySettings, TransactionMode } from "../types/delayed.js";
+import type { Outcome } from "../types/outcomes.js";
 import type { PendingMessage } from "../types/pending.js";
 import type { Acknowledgement, MessageEnvelope } from "../types/transmission.js";
 import type { BrokerStats, ConversationEndpoint, ConversationGroup, QueueInfo, TransmissionRow } from "../types/messages.js";
@@ -20,7 +21,7 @@ export interface RawConversation {
 }
 export interface RawQueueOptions {
   status?: "on" | "off"; retention?: boolean; maxRows?: number; maxAge?: number;
-  poisonMessageHandling?: boolean; archive?: boolean; activation?: "on" | "off"; body?: RawValidation; timeToLive?: number; maxLength?: number;
+  poisonMessageHandling?: boolean; archive?: boolean; activation?: "on" | "off"; body?: RawValidation; timeToLive?: number; maxLength?: number; keepOutcomes?: number;
 }
 export interface RawService { queue?: string; contracts?: string[] }
 export interface RawServiceChange { queue?: string; addContracts?: string[]; dropContracts?: string[] }
@@ -41,6 +42,10 @@ export interface RawPending extends Omit<PendingMessage, "headers" | "dueAt"> { 
 /** What keeps the messages of a queue from their handlers. `paused` has destinations. */
 export interface RawObstacles { isOff: boolean; isActivationOff: boolean; isLeased: boolean; paused: string[]; outages: RawOutage[] }
 export interface RawOutage { destination: string; reason: string }
+export type RawOutcomeFilter = Omit<RawPendingFilter, "state">;
+/** `detail` is the field that belongs to the state. */
+export interface RawOutcome extends Pick<Outcome, "messageId" | "key" | "state"> { at: number; detail: unknown; packing: number }
+export interface RawDependency { queue: string; key: string }
 export interface RawFailedFilter { messageId?: string; key?: string; failedQueue?: string; failedBefore?: number; limit?: number }
 export interface RawArchiveFilter extends RawFilter { queue?: string; conversationId?: string }
 export interface RawEndpointFilter { service?: string; state?: string; group?: string; conversationId?: string; createdBefore?: number }
@@ -72,7 +77,7 @@ export interface RawDelayedStore {
   count?(signal: AbortSignal): Promise<number>;
 }
 /** `timeout`: milliseconds to wait; absent or 0: not at all. */
-export interface RawEnqueue extends RawWhen { key?: string; ordered?: boolean; dedupeId?: string; dedupeWindow?: number; priority?: number; replace?: boolean; timeToLive?: number }
+export interface RawEnqueue extends RawWhen { key?: string; ordered?: boolean; dedupeId?: string; dedupeWindow?: number; priority?: number; replace?: boolean; timeToLive?: number; after?: RawDependency[] }
 /** Where a staged record goes. With a `problem` it goes to the error queue instead. */
 export interface RawTarget extends RawEnqueue { queue: string; problem?: BrokerError }
 /** The checkpoint of a relay's source, with a key and 16 bytes of `ids` per receipt. `full` names queues; it is null if the batch was stale. */
@@ -126,7 +131,7 @@ export interface Batch {
   /** Of the first batch that activation receives. */
   history?: RawHistory; precedents?: RawPrecedents;
   /** Of the first row. */
-  attempts: number; retryAt: number | null; lastError: string | null; isOnHold: boolean;
+  attempts: number; retryAt: number | null; lastError: string | null; isOnHold: boolean; isBlocked: boolean;
   archivedAt?: number; queue?: string;
   /** In the error queue: where and how it failed. */
   failed?: { queue: string; name: string; message: string; stack: string; endpoint: string; at: number; attempts: number };
@@ -233,6 +238,8 @@ export interface RawTransaction extends RawVerbs {
   forReader(toleratesUnfinished: boolean): void;
   readonly isOpen: boolean;
   readonly isMarked: boolean;
+  /** For the outcome of a received message. Call it before `commit`. */
+  setResult(messageId: string, value: unknown, packing: number, size: number): void;
   assess(assessment: RawAssessment): void;
   /** Rolls back, and resolves when the end of the attempt is stored. */
   withdraw(): Promise<void>;
@@ -268,6 +275,9 @@ export interface RawBroker extends RawVerbs {
   select(queue: string | undefined, filter: RawFilter, token: Token, all: boolean): Promise<Page<Batch>>;
   count(queue: string, filter: RawFilter): Promise<number>;
   pending(queue: string, filter: RawPendingFilter, token: Token, all: boolean): Promise<Page<RawPending>>;
+  /** By the cached definitions, which are current after a receive. */
+  keepsOutcomes(queue: string): boolean;
+  outcomes(queue: string, filter: RawOutcomeFilter, token: Token, all: boolean): Promise<Page<RawOutcome>>;
   /** `retry`: `retryNow`; otherwise `cancel`. */
   changePending(queue: string, filter: RawPendingFilter, retry: boolean): Promise<number>;
   /** `ids`: the texts, joined. `numbers`: each record's key and staging time. An undefined target repeats the one before. */

@@ -43,7 +43,7 @@ export interface QueueOptions {
   archive?: boolean;
   activation?: "on" | "off";
   body?: Validation;
-  timeToLive?: number; maxLength?: number;
+  timeToLive?: number; maxLength?: number; keepOutcomes?: number;
 }
 export interface PriorityRule { contract?: string; localService?: string; remoteService?: string; level: number }
 
@@ -89,7 +89,7 @@ export type Instant = Date | number | string | { readonly epochMilliseconds: num
 export interface SendOptions { delay?: number; deliverAt?: Instant; headers?: Record<string, string | number>; signal?: AbortSignal }
 export interface OutgoingMessage { messageType?: string; body?: unknown; headers?: Record<string, string | number> }
 export interface EnqueueOptions extends SendOptions {
-  key?: Key; replace?: boolean; timeToLive?: number;
+  key?: Key; replace?: boolean; timeToLive?: number; after?: Dependency | readonly Dependency[];
   ordered?: boolean;
   dedupeId?: Key; dedupeWindow?: number;
   priority?: number;
@@ -145,6 +145,7 @@ export interface Views {
   select<B = any>(queue: string, filter?: RowFilter): Rows<Message<B>>;
 
   count(queue: string, filter?: RowFilter): Promise<number>;
+  outcomes<R>(queue: string, filter?: { key?: Key | null; messageId?: MessageId }): Rows<Outcome<R>>;
   pending<B = any>(queue: string, filter?: PendingFilter): Rows<PendingMessage<B>>;
   queues(): Promise<QueueInfo[]>;
 
@@ -186,6 +187,7 @@ export interface Broker extends Verbs, Views, EventTarget, AsyncDisposable {
   request(dialog: BeginDialog & { timeout?: number; signal?: AbortSignal }, messageType: string, body?: unknown, options?: SendOptions): Promise<Message>;
 
   relay(source?: { database: string; store: string }): Relay;
+  outcome<R>(queue: string, messageId: MessageId, options?: { timeout?: number; signal?: AbortSignal }): Promise<Outcome<R>>;
   cancel(queue: string, filter: PendingFilter): Promise<number>;
   retryNow(queue: string, filter?: PendingFilter): Promise<number>;
   returnToSource(filter?: FailedFilter): Promise<number>;
@@ -210,6 +212,9 @@ export interface RowFilter {
   status?: Message["status"] | readonly Message["status"][]; conversation?: ConversationRef; group?: GroupId; key?: Key; messageType?: string;
   after?: number; limit?: number; reverse?: boolean;
 }
+export type Dependency = Key | { queue: string; key: Key };
+export type Outcome<R = unknown> = { messageId: MessageId; key: string | null; at: Date } & (
+  { state: "done"; result: R } | { state: "failed"; error: string } | { state: "cancelled"; mayBeApplied: boolean } | { state: "replaced"; by: MessageId });
 export interface PendingFilter { key?: Key | null; messageId?: MessageId; state?: PendingMessage<unknown>["state"] }
 export interface PendingMessage<B> {
   messageId: MessageId; key: string | null; body: B; headers: Record<string, string>;

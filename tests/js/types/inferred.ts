@@ -4,7 +4,7 @@ import type {
   BodyOf, Broker, Conversation, Definitions, Handler, HandlerOf, Live, Message, NamesOf, PendingMessage, QueueBodyOf,
   Received, Selected, Sends, Transaction, Verbs, Views,
 } from "pocket-broker";
-import { replay, type StoredRequest } from "pocket-broker/http";
+import { replay, type ReplayResult, type StoredRequest } from "pocket-broker/http";
 import { handleSync, registerBackgroundSync } from "pocket-broker/service-worker";
 import { is, type Equal } from "./exact";
 import { broker, dialog, order, shop, type Mail, type Order, type Shop } from "./shop";
@@ -84,7 +84,10 @@ for await (const { key, messageId } of broker.pending("mail")) await broker.retr
 const counts = [await broker.cancel("mail", { messageId: id }), await broker.retryNow("mail")] as const;
 is<Equal<typeof counts, readonly [number, number]>>();
 await broker.enqueue("mail", { to: "ada" }, { key: 7, replace: true, timeToLive: 1_000 });
-await broker.define({ queues: { bounded: { timeToLive: 1_000, maxLength: 10 } } });
+await broker.enqueue("mail", { to: "ada" }, { after: [7, { queue: "jobs", key: "a" }] });
+const ended = await broker.outcome<ReplayResult<Mail>>("jobs", "id");
+if (ended.state === "done") is<Equal<typeof ended.result.body, Mail | null>>();
+await broker.define({ queues: { bounded: { timeToLive: 1_000, maxLength: 10, keepOutcomes: 1 } } });
 await broker.drain("mail", sendMail, { recoverability: { finally: "hold" } });
 
 // ── without `initiates`, a service may be on either side ──

@@ -59,13 +59,13 @@ export async function relayBatch(core: Core, source: string, known: Checkpoint, 
 function itemOf(core: Core, { key, staged }: Entry, check: ((body: unknown) => void) | undefined): Item {
   try {
     if (staged.isForeign) throw staged.body === LOST ? new BrokerError("StorageCorrupt", LOST) : new BrokerError("InvalidArgument", FOREIGN);
-    const given = staged.options === undefined ? undefined : enqueueOptions(staged.options, false);
+    const given = staged.options === undefined ? undefined : enqueueOptions(staged.queue, staged.options, false);
     check?.(staged.body);
     const body = takeClone(core, staged.body);
     checkSize(core, body.size, given?.headers, () => "body");
     return { key, staged, target: { queue: text(staged.queue, "queue"), ...given?.raw }, headers: given?.headers, body };
   } catch (error) {
-    const headers = safely(() => enqueueOptions(staged.options, false).headers);
+    const headers = safely(() => enqueueOptions(staged.queue, staged.options, false).headers);
     return { key, staged, target: failedTarget(staged, error), headers, body: takeUnlimited(core, staged.body) };
   }
 }

@@ -1,0 +1,114 @@
+// `broker.outcome`. Each call reads its own outcome, and reads it again when the watcher of its queue wakes it.
+import { type Core, openRaw } from "../client/core.js";
+import { groupOptions } from "../client/outgoing.js";
+import type { Views } from "../types/broker.js";
+import type { Outcome } from "../types/outcomes.js";
+import { unlessAborted } from "../util/abort.js";
+import { LONGEST_TIMER, text } from "../util/check.js";
+import { BrokerError, reading } from "../util/errors.js";
+import { sleep } from "../util/waiting.js";
+import type { Token } from "../wasm/raw.js";
+
+/** Milliseconds between looks without a notification. A tab that dies right after its commit sends none. */
+const POLL = 15_000;
+/** So many calls are all woken by each change. For more, the watcher reads the newest outcomes and wakes only their calls. */
+const FEW = 4;
+/** Milliseconds between two such reads, which would otherwise follow every commit of a busy queue. */
+const PACE = 50;
+
+interface Call { readonly messageId: string; wake?: (value?: unknown) => void }
+
+/** The calls that wait on one queue. `news` aborts when the queue changes, and `over` when the last call ends. */
+interface Watcher { readonly calls: Set<Call>; news: AbortController; readonly over: AbortController }
+
+export class OutcomeWaits {
+  readonly #core: Core;
+  readonly #views: Pick<Views, "outcomes">;
+  readonly #watchers = new Map<string, Watcher>();
+
+  constructor(core: Core, views: Pick<Views, "outcomes">) {
+    this.#core = core;
+    this.#views = views;
+  }
+
+  async wait<R>(name: unknown, id: unknown, given: unknown): Promise<Outcome<R>> {
+    const [queue, messageId, { timeout = Infinity, signal }] = reading(() => [text(name, "queue"), text(id, "messageId"), groupOptions(given)] as const);
+    const call: Call = { messageId };
+    const leave = this.#join(queue, call);
+    const ended = new AbortController();
+    let isLate = timeout === 0;
+    if (!isLate && timeout < Infinity) {
+      void this.#sleep(timeout, ended.signal).then((): void => {
+        isLate = true;
+        call.wake?.();
+      });
+    }
+    try {
+      for (;;) {
+        // Both before the read, so that nothing during it is missed.
+        const isLast = isLate;
+        const woken = new Promise((resolve): void => { call.wake = resolve; });
+        const outcome = await unlessAborted(this.#views.outcomes<R>(queue, { messageId }).first(), signal);
+        if (outcome !== undefined) return outcome;
+        if (isLast) break;
+        await unlessAborted(woken, signal);
+      }
+    } finally {
+      ended.abort();
+      leave();
+    }
+    throw new BrokerError("Timeout", `The message ${JSON.stringify(messageId)} has no outcome after ${timeout} ms. It is pending, staged or unknown, or its outcome has expired.`,
+      { retryable: true, details: { queue, messageId, timeout } });
+  }
+
+  changed(queues: readonly string[]): void {
+    for (const queue of queues) this.#watchers.get(queue)?.news.abort();
+  }
+
+  /** The next read of each call rejects. */
+  close(): void {
+    for (const { calls } of this.#watchers.values()) for (const call of calls) call.wake?.();
+  }
+
+  /** By the broker's clock, as the timeout of `receive`. */
+  #sleep(ms: number, signal: AbortSignal): Promise<void> {
+    const inRealTime = (): Promise<void> => sleep(ms > LONGEST_TIMER ? Infinity : ms, signal);
+    return this.#core.sleep?.(ms, signal).catch(inRealTime) ?? inRealTime();
+  }
+
+  /** Returns the function that removes the call again. */
+  #join(queue: string, call: Call): () => void {
+    const watcher = this.#watchers.get(queue) ?? { calls: new Set(), news: new AbortController(), over: new AbortController() };
+    this.#watchers.set(queue, watcher);
+    if (watcher.calls.add(call).size === 1) void this.#watch(queue, watcher);
+    return (): void => {
+      watcher.calls.delete(call);
+      if (watcher.calls.size > 0) return;
+      this.#watchers.delete(queue);
+      watcher.over.abort();
+      watcher.news.abort();
+    };
+  }
+
+  async #watch(queue: string, watcher: Watcher): Promise<void> {
+    const { calls, over } = watcher;
+    let lastPage: Token = null;
+    const newest = async (): Promise<Set<string>> => {
+      const ids = new Set<string>();
+      for (;;) {
+        const { rows, next } = await openRaw(this.#core).outcomes(queue, {}, lastPage, false);
+        for (const { messageId } of rows) ids.add(messageId);
+        if (!next || calls.size === 0) return ids;
+        lastPage = next;
+      }
+    };
+    while (calls.size > 0) {
+      await sleep(POLL, watcher.news.signal);
+      watcher.news = new AbortController();
+      // After a failure all calls read for themselves, and report it if it lasts.
+      const ids = calls.size > FEW ? await newest().catch((): undefined => undefined) : undefined;
+      for (const call of calls) if (ids?.has(call.messageId) ?? true) call.wake?.();
+      if (ids !== undefined) await sleep(PACE, over.signal);
+    }
+  }
+}
