@@ -3,7 +3,7 @@
 import { BrokerError, invalid } from "../util/errors.js";
 import { epochOf, INSTANT } from "../util/instant.js";
 import { snapshot } from "../util/snapshot.js";
-import { type StagedValue, stagedValue } from "../util/staged.js";
+import { MOST_DEPENDENCIES, type StagedValue, stagedValue } from "../util/staged.js";
 import { tagOf } from "../util/tag.js";
 
 /** A test of a value, what it expects in words, and a conversion to apply first. A staged record holds only the converted forms. */
@@ -32,6 +32,7 @@ const ENQUEUE: Record<string, Rule> = {
     "an object of strings or finite numbers",
     (value) => isObject(value) && Object.fromEntries(Object.entries(value as object).map(([name, text]) => [name, asText(text)])),
   ],
+  after: [(value) => (value as unknown[]).length <= MOST_DEPENDENCIES, `at most ${MOST_DEPENDENCIES} keys`, (value) => (Array.isArray(value) ? value : [value])],
   signal: [(value) => tagOf(value) === "AbortSignal", "an AbortSignal"],
 };
 
@@ -55,9 +56,17 @@ export function checkOptions(options: unknown, rules: Record<string, Rule>): Rec
   return copy;
 }
 
+function dependency(given: unknown, own: unknown): object {
+  const { queue, key, ...others } = isObject(given) ? given as Record<string, unknown> : { queue: own, key: given };
+  if (Object.keys(others).length > 0) throw invalid("after", "must be a key, { queue, key }, or an array of them");
+  return { queue: check(queue, "after.queue", NAME), key: check(key, isObject(given) ? "after.key" : "after", KEY) };
+}
+
 export function recordOf(queue: unknown, body: unknown, given: unknown): StagedValue {
   check(queue, "queue", NAME);
-  const { signal, ...options } = checkOptions(given, ENQUEUE);
+  const { signal, after = [], ...options } = checkOptions(given, ENQUEUE);
+  // An older relay would refuse even an empty list.
+  if ((after as unknown[]).length > 0) options["after"] = Array.from(after as unknown[], (each) => dependency(each, queue));
   (signal as AbortSignal | undefined)?.throwIfAborted();
   if (options["replace"] && options["key"] === undefined) throw invalid("replace", "needs `key`");
   if (options["ordered"] === false && options["key"] !== undefined) throw invalid("key", "and `ordered: false` exclude each other");

@@ -1,7 +1,7 @@
 // What the entry `pocket-broker/outbox` and the relay agree on. All of it is covered by the storage promise.
 
-/** The format that this build writes. A relay leaves a record of a higher format in its store. */
-export const FORMAT = 1;
+/** The newest format. A relay leaves a record of a higher one in its store. Only a record with `after` has format 2, so that older relays take all others. */
+export const FORMAT = 2;
 
 /** The most keys in one `after`. */
 export const MOST_DEPENDENCIES = 64;
@@ -31,8 +31,8 @@ export interface Staged {
 /** A value of a staging store. It has one field, so that none can be mistaken for the store's in-line key. */
 export interface StagedValue { pocketBroker: Staged }
 
-export function stagedValue(queue: string, body: unknown, options: unknown): StagedValue {
-  return { pocketBroker: { format: FORMAT, messageId: crypto.randomUUID?.() ?? uuid(), stagedAt: Date.now(), queue, body, options } };
+export function stagedValue(queue: string, body: unknown, options: { after?: unknown } | undefined): StagedValue {
+  return { pocketBroker: { format: options?.after ? FORMAT : 1, messageId: crypto.randomUUID?.() ?? uuid(), stagedAt: Date.now(), queue, body, options } };
 }
 
 /** A random UUID. Pages on plain HTTP have no `crypto.randomUUID`. */

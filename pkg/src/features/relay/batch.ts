@@ -2,12 +2,12 @@
 import { isCodecError } from "../../body/codec.js";
 import { type Body, checkSize, columnsOf, takeClone, takeUnlimited } from "../../client/bodies.js";
 import { type Core, openRaw, reasonOf } from "../../client/core.js";
-import { enqueueOptions } from "../../client/outgoing.js";
+import { dependencies, enqueueOptions } from "../../client/outgoing.js";
 import { queueCheck } from "../../client/validation.js";
 import { keyText, text } from "../../util/check.js";
 import { BrokerError, fromRaw, safely } from "../../util/errors.js";
 import type { Staged } from "../../util/staged.js";
-import type { Headers, RawTarget } from "../../wasm/raw.js";
+import type { Headers, RawDependency, RawTarget } from "../../wasm/raw.js";
 import { LOST } from "./lost.js";
 import type { Entry, Receipts } from "./source.js";
 
@@ -17,12 +17,17 @@ export interface Checkpoint extends Receipts { revision: number }
 /** `isStale`: another relay was first, and nothing was stored. `size`: the bytes of the bodies. */
 export interface Relayed { checkpoint: Checkpoint; isStale: boolean; size: number }
 
-/** The queues whose records stay staged, each with its error unless it is only full. */
+/** The queues whose records stay staged, each with its error unless it is only full or waits for another of them. */
 export type Blocked = Map<string, BrokerError | undefined>;
 
 interface Item extends Entry { target: RawTarget; headers?: Headers | undefined; body: Body }
 
 const FOREIGN = "The staging store had a value that `stage` did not write. It is the body of this message. Keep other data in another store.";
+
+/** The dependencies of a record, even if its other options are invalid. */
+export function afterOf({ queue, options }: Staged): RawDependency[] {
+  return safely(() => dependencies((options as { after?: unknown } | undefined)?.after ?? [], queue)) ?? [];
+}
 
 /** Commits the entries whose queues are not blocked, and adds to `blocked`. undefined: the definitions have changed, so read again. */
 export async function relayBatch(core: Core, source: string, known: Checkpoint, entries: readonly Entry[], blocked: Blocked): Promise<Relayed | undefined> {
@@ -36,6 +41,8 @@ export async function relayBatch(core: Core, source: string, known: Checkpoint, 
       validations.set(queue, raw.bodyOf(queue));
       checks.set(queue, queueCheck(core, queue));
     }
+    // What it has to wait for may still be staged.
+    if (!blocked.has(queue) && afterOf(entry.staged).some((other) => blocked.has(other.queue))) blocked.set(queue, undefined);
     const item = blocked.has(queue) ? undefined : itemOf(core, entry, checks.get(queue));
     // This context lacks the queue's validator. That is not the record's fault, and another relay may have it.
     if (item?.target.problem?.details["missing"] === true) blocked.set(queue, item.target.problem);
@@ -70,10 +77,11 @@ function itemOf(core: Core, { key, staged }: Entry, check: ((body: unknown) => v
   }
 }
 
-/** It keeps the key, so that `pending` and `cancel` find the failed message. */
-function failedTarget({ queue, options }: Staged, error: unknown): RawTarget {
+/** It keeps the key, so that `pending` and `cancel` find the failed message, and the dependencies, which a replacement inherits. */
+function failedTarget(staged: Staged, error: unknown): RawTarget {
+  const { queue, options } = staged;
   const key = safely(() => keyText((options as { key: unknown }).key, "key"));
-  return { queue, problem: fromRaw(error), ...(key !== undefined && { key }) };
+  return { queue, problem: fromRaw(error), after: afterOf(staged), ...(key !== undefined && { key }) };
 }
 
 /** Waits for the body. If a working codec refuses it twice, the record fails and keeps its body as it was staged. */

@@ -5,7 +5,7 @@ import type { EnqueueOptions } from "../../types/verbs.js";
 import { unlessAborted } from "../../util/abort.js";
 import { BrokerError, isBrokerError } from "../../util/errors.js";
 import { FORMAT } from "../../util/staged.js";
-import { type Blocked, type Checkpoint, relayBatch } from "./batch.js";
+import { afterOf, type Blocked, type Checkpoint, relayBatch } from "./batch.js";
 import { readFailure } from "./lost.js";
 import { type Entry, type Position, type Receipts, Source } from "./source.js";
 
@@ -74,7 +74,7 @@ export class Passes {
 
   /** undefined: what it knew was outdated, so it has to start again. */
   async #fromStart(signal: AbortSignal | undefined): Promise<Passed | undefined> {
-    const blocked: Blocked = new Map();
+    let blocked: Blocked = new Map();
     let position: Position | undefined;
     let [limit, last, firstLeft] = [FIRST_PAGE, -Infinity, Infinity];
     await this.#deleteRelayed();
@@ -84,6 +84,7 @@ export class Passes {
       const page = await unlessAborted(this.#source.read(position, limit, signal).finally(() => signal?.aborted && this.disconnect()), signal);
       if (page === undefined) return undefined;
       const { entries, keys } = batchOf(page.entries);
+      const blockedBefore = new Map(blocked);
       const relayed = await relayBatch(this.#core, this.#name, this.#checkpoint, entries, blocked).catch((error: unknown) => {
         // Each record that is moved frees space for the next.
         if (isBrokerError(error, "QuotaExceeded") && entries.length > 1) return null;
@@ -91,6 +92,8 @@ export class Passes {
       });
       if (relayed === undefined) return undefined;
       if (relayed === null) {
+        // A later record of the batch must not hold up an earlier one.
+        blocked = blockedBefore;
         limit = 1;
         continue;
       }
@@ -131,6 +134,7 @@ function batchOf(page: Entry[]): { entries: Entry[]; keys: number } {
   const end = page.findIndex(({ staged }): boolean => {
     const { key, replace } = (staged.options ?? {}) as EnqueueOptions;
     seen.add(key);
+    for (const other of afterOf(staged)) seen.add(other.key);
     if (replace) replaced.add(key);
     return staged.format > FORMAT || keys() > MAX_KEYS;
   });

@@ -25,11 +25,11 @@ const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/;
 
 const stagedIn = (value: unknown): Staged | undefined => (value as Partial<StagedValue> | null | undefined)?.pocketBroker;
 
-/** Whether it is a staged record, of this format or a newer one. */
+/** Whether it is a staged record, of a known format or a newer one. */
 function isStaged(key: IDBValidKey | undefined, value: unknown): boolean {
   const { format, messageId, stagedAt, queue }: Partial<Staged> = stagedIn(value) ?? {};
   if (typeof key !== "number" || typeof format !== "number") return false;
-  return format > FORMAT || (format === FORMAT && typeof messageId === "string" && UUID.test(messageId) && Number.isFinite(stagedAt) && typeof queue === "string");
+  return format > FORMAT || ((format === 1 || format === FORMAT) && typeof messageId === "string" && UUID.test(messageId) && Number.isFinite(stagedAt) && typeof queue === "string");
 }
 
 function resultOf<T>(request: IDBRequest<T>): Promise<T> {
