@@ -27,6 +27,11 @@ impl Key {
         Self::List(parts.into())
     }
 
+    /// An optional text as a part of a key.
+    pub(crate) fn text_or_zero(text: Option<&Rc<str>>) -> Self {
+        text.cloned().map_or(Self::Number(0.0), Self::Text)
+    }
+
     /// The key as a value.
     pub(crate) fn to_value(&self) -> Value {
         match self {
@@ -101,6 +106,7 @@ impl Ord for Key {
         match (self, other) {
             // `+ 0.0` makes the two zeros one key, as IndexedDB does.
             (Self::Number(a), Self::Number(b)) => (a + 0.0).total_cmp(&(b + 0.0)),
+            (Self::Text(a), Self::Text(b)) if a.is_ascii() => a.cmp(b),
             (Self::Text(a), Self::Text(b)) => a.encode_utf16().cmp(b.encode_utf16()),
             (Self::List(a), Self::List(b)) => a.cmp(b),
             (a, b) => a.kind().cmp(&b.kind()),
@@ -129,7 +135,7 @@ impl PartialEq for Key {
 impl Eq for Key {}
 
 /// One end of a [`Range`].
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Bound {
     /// No limit.
     Open,
@@ -140,7 +146,7 @@ pub enum Bound {
 }
 
 /// A contiguous range of keys.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Range {
     /// Where it begins.
     pub lower: Bound,

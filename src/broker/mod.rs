@@ -17,6 +17,7 @@ mod codec;
 pub(crate) mod deliver;
 pub(crate) mod deprecated;
 mod lifecycle;
+mod outcomes;
 mod pending;
 mod relay;
 mod signals;
@@ -33,7 +34,7 @@ use crate::broker::deliver::MAX_INBOUND_CONVERSATIONS;
 use crate::context::host::Host;
 use crate::features::custom_store::poller::{keep_polling_store, poll_store};
 use crate::features::transmitter::keep_transmitting;
-use crate::model::{Definitions, QueueLimits, QueueOptions, ServiceChange, Tally, Validation};
+use crate::model::{Definitions, Limits, QueueLimits, QueueOptions, ServiceChange, Tally, Validation};
 use crate::runtime::batch::Cancelled;
 use crate::runtime::call::{Call, unexpected, with_groups};
 use crate::runtime::core::{Core, Listener};
@@ -138,7 +139,7 @@ impl Broker {
     /// # Errors
     /// `QueueNotFound`.
     pub async fn alter_queue(&self, name: &str, options: QueueOptions) -> Result<()> {
-        self.call(Call::Verb(Verb::AlterQueue(name.into(), options, QueueLimits::default())), None).await.map(drop)
+        self.call(Call::Verb(Verb::AlterQueue(name.into(), options, Limits::default())), None).await.map(drop)
     }
 
     /// Sets the default time to live of a queue's messages, or its maximum length.
@@ -146,6 +147,7 @@ impl Broker {
     /// # Errors
     /// `QueueNotFound`, `InvalidArgument`.
     pub async fn limit_queue(&self, name: &str, limits: QueueLimits) -> Result<()> {
+        let limits = Limits { time_to_live: limits.time_to_live, max_length: limits.max_length, keep_outcomes: None };
         self.call(Call::Verb(Verb::AlterQueue(name.into(), QueueOptions::default(), limits)), None).await.map(drop)
     }
 

@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use super::Broker;
 use crate::base::Result;
+use crate::model::Dependency;
 use crate::runtime::call::Call;
 use crate::verbs::relay::{Relay, Relayed, StagedRecord};
 use crate::verbs::{Answer, Verb};
@@ -24,6 +25,20 @@ impl Broker {
     /// # Errors
     /// Storage errors, after which the relay repeats the steps.
     pub async fn relay(&self, source: &str, revision: u64, records: Vec<StagedRecord>) -> Result<Relayed> {
+        self.relay_after(source, revision, records.into_iter().map(|record| (record, Vec::new())).collect()).await
+    }
+
+    /// [`relay`](Self::relay) of records that each have an `after`: see [`Broker::enqueue_after`]. While a record stays staged,
+    /// the relay must also leave later ones whose `after` names its queue.
+    ///
+    /// # Errors
+    /// As `relay`.
+    pub async fn relay_after(
+        &self,
+        source: &str,
+        revision: u64,
+        records: Vec<(StagedRecord, Vec<Dependency>)>,
+    ) -> Result<Relayed> {
         self.commit_relay(Relay { source: Rc::from(source), revision, records, polled_at: 0.0, validated_by: None })
             .await
     }
@@ -32,7 +47,11 @@ impl Broker {
         // A record whose delay is over enters its queue directly. It must not overtake delayed messages that are due.
         let now = self.core.host.clock.now();
         relay.polled_at = now;
-        if relay.records.iter().any(|record| record.options.delay.is_some_and(|by| by.due(record.staged_at) <= now)) {
+        if relay
+            .records
+            .iter()
+            .any(|(record, _)| record.options.delay.is_some_and(|by| by.due(record.staged_at) <= now))
+        {
             self.poll_due().await?;
         }
         extract!(self.call(Call::Verb(Verb::Relay(relay)), None).await?, Answer::Relayed(relayed) => relayed)

@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::Broker;
 use crate::base::{Body, Instant, Result};
 use crate::features::custom_store::api::{cancel_in_store, recall, withdraw};
-use crate::model::{Delay, OutgoingMessage, Rows};
+use crate::model::{Delay, Dependency, OutgoingMessage, Rows};
 use crate::runtime::batch::Cancelled;
 use crate::runtime::call::{Call, unexpected};
 use crate::runtime::transaction::Transaction;
@@ -132,7 +132,7 @@ macro_rules! shared_verbs {
                 messages: Vec<OutgoingMessage>,
                 options: EnqueueOptions,
             ) -> Result<Vec<Uuid>> {
-                let call = enqueue(queue, messages, options, PendingOptions::default());
+                let call = enqueue(queue, messages, options);
                 ids(self.call(call, None).await?)
             }
 
@@ -148,8 +148,26 @@ macro_rules! shared_verbs {
                 options: EnqueueOptions,
                 pending: PendingOptions,
             ) -> Result<Vec<Uuid>> {
+                self.enqueue_after(queue, messages, options, pending, Vec::new()).await
+            }
+
+            /// [`enqueue_with`](Self::enqueue_with) of messages that reach no reader until all messages are done that the
+            /// keys of `after` have pending at the commit. If one of those is cancelled, they are put on hold.
+            ///
+            /// # Errors
+            /// As `enqueue_with`; `InvalidArgument` for more than 64 keys; `NotSupported` if a message in a custom store
+            /// would wait or be waited for.
+            pub async fn enqueue_after(
+                &self,
+                queue: &str,
+                messages: Vec<OutgoingMessage>,
+                options: EnqueueOptions,
+                pending: PendingOptions,
+                after: Vec<Dependency>,
+            ) -> Result<Vec<Uuid>> {
                 let given = messages.iter().map(|message| message.id).collect();
-                match self.call(enqueue(queue, messages, options, pending), None).await? {
+                let enqueue = Enqueue::new(queue.into(), messages, (options, pending), after);
+                match self.call(Call::Verb(Verb::Enqueue(enqueue)), None).await? {
                     Answer::Done => Ok(given),
                     answer => ids(answer),
                 }
@@ -188,7 +206,7 @@ impl Broker {
         options: EnqueueOptions,
         cancelled: Option<Cancelled>,
     ) -> Result<Option<Uuid>> {
-        match self.call(enqueue(queue, messages, options, PendingOptions::default()), cancelled).await? {
+        match self.call(enqueue(queue, messages, options), cancelled).await? {
             Answer::Duplicate(first) => Ok(Some(first)),
             _ => Ok(None),
         }
@@ -239,7 +257,7 @@ impl Transaction {
     /// # Errors
     /// As [`Broker::enqueue`].
     pub async fn enqueue(&self, queue: &str, messages: Vec<OutgoingMessage>, options: EnqueueOptions) -> Result<()> {
-        self.call(enqueue(queue, messages, options, PendingOptions::default()), None).await.map(drop)
+        self.call(enqueue(queue, messages, options), None).await.map(drop)
     }
 
     /// `SEND` at a later time; a delay counts from the commit. Returns the ids of the messages.
@@ -283,8 +301,8 @@ fn send(to: Vec<Rc<str>>, messages: Vec<OutgoingMessage>, delay: Option<Delay>) 
     Call::Verb(Verb::Send(Send { to, messages, delay, validated_by: None }))
 }
 
-fn enqueue(queue: &str, messages: Vec<OutgoingMessage>, options: EnqueueOptions, pending: PendingOptions) -> Call {
-    Call::Verb(Verb::Enqueue(Enqueue { queue: queue.into(), messages, options, pending, age: 0.0, validated_by: None }))
+fn enqueue(queue: &str, messages: Vec<OutgoingMessage>, options: EnqueueOptions) -> Call {
+    Call::Verb(Verb::Enqueue(Enqueue::new(queue.into(), messages, (options, PendingOptions::default()), Vec::new())))
 }
 
 fn cancel(id: &str) -> Call {

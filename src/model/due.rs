@@ -12,9 +12,10 @@
 //! | endpoint in state CD is removed | of the conversation | conversation |
 //! | transmission may be retried | of the side | |
 //! | a message of a lane may have expired | of the side | |
+//! | outcomes expire, from the stamp on (the list is a fifth part of the key) | of the queue | |
 //!
-//! Exactly one record of `conversations`, `seen` or `queues` refers to each row by its time and stamp. Two kinds have
-//! no such record: late delivery, and the back-off of a delayed message. The latter has the message's time and stamp in
+//! Exactly one record of `conversations`, `seen`, `members` or `queues` refers to each row by its time and stamp, except
+//! for late delivery, the outcomes of one key, and the back-off of a delayed message. The last has the message's time and stamp in
 //! its key, and stays until that time even if the message is gone.
 
 use std::rc::Rc;
@@ -49,6 +50,8 @@ pub(crate) enum DueKind {
     Transmit,
     /// A message of a lane may have expired.
     Expiry,
+    /// Outcomes of a queue expire, or those of one key.
+    Outcomes(Option<Rc<str>>),
 }
 
 /// The key of a due row.
@@ -88,6 +91,11 @@ impl Due {
         Some(Self { at: side.expiry?.at, stamp: 0, kind: DueKind::Expiry, number: id.number() })
     }
 
+    /// The row at which a list of outcomes is checked, from the stamp `from` on.
+    pub(crate) fn outcomes(queue: u32, list: Option<Rc<str>>, at: Instant, from: u64) -> Self {
+        Self { at, stamp: from, kind: DueKind::Outcomes(list), number: queue.into() }
+    }
+
     pub(crate) fn key(&self) -> Key {
         let kind: u32 = match self.kind {
             DueKind::Timer => 0,
@@ -100,9 +108,10 @@ impl Due {
             DueKind::Closed => 7,
             DueKind::Transmit => 8,
             DueKind::Expiry => 9,
+            DueKind::Outcomes(_) => 10,
         };
         let mut parts = vec![self.at.into(), float(self.stamp).into(), kind.into(), float(self.number).into()];
-        if let DueKind::Dedupe(id) = &self.kind {
+        if let DueKind::Dedupe(id) | DueKind::Outcomes(Some(id)) = &self.kind {
             parts.push(Key::Text(Rc::clone(id)));
         }
         Key::List(parts)
@@ -125,6 +134,7 @@ impl Due {
                 7 => DueKind::Closed,
                 8 => DueKind::Transmit,
                 9 => DueKind::Expiry,
+                10 => DueKind::Outcomes(parts.optional_text()?),
                 other => return Err(Unreadable::Format(other)),
             };
             Ok(Self { at, stamp, kind, number })
@@ -144,7 +154,9 @@ impl Due {
                 Some(EndpointId::from_number(self.number).conversation)
             }
             DueKind::Lifetime | DueKind::Closed => Some(self.number),
-            DueKind::Dedupe(_) | DueKind::Retention | DueKind::Delivery | DueKind::PutBack => None,
+            DueKind::Dedupe(_) | DueKind::Retention | DueKind::Delivery | DueKind::PutBack | DueKind::Outcomes(_) => {
+                None
+            }
         }
     }
 

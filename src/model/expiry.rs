@@ -32,6 +32,14 @@ impl Expiry {
         }
     }
 
+    /// Adds a row that may be ahead of those that were added before.
+    pub(crate) fn insert(expiry: &mut Option<Self>, number: u64, at: Instant) {
+        if let Some(known) = expiry.as_mut().filter(|_| at < NEVER) {
+            (known.from, known.latest) = (known.from.min(number), NEVER);
+        }
+        Self::add(expiry, number, at);
+    }
+
     /// Whether rows expire in their order, so that a scan can stop at the first one that has not.
     pub(crate) fn is_sorted(&self) -> bool {
         self.latest < NEVER

@@ -40,7 +40,7 @@ impl FailedAt {
 
     /// The key of its lookup in `members`. `number` is that of its lane in the error queue.
     pub(crate) fn lookup(&self, number: u64) -> Key {
-        let key = self.key().cloned().map_or(Key::Number(0.0), Key::Text);
+        let key = Key::text_or_zero(self.key());
         Key::list(["f".into(), key, Key::Text(Rc::clone(&self.queue)), record::float(number).into()])
     }
 

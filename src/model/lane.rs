@@ -6,10 +6,12 @@
 use std::rc::Rc;
 
 use num_traits::ToPrimitive;
+use uuid::Uuid;
 
 use crate::base::{Role, Value};
 use crate::model::conversation::Conversation;
 use crate::model::conversation::endpoint::EndpointRecord;
+use crate::model::dependency::MessageRef;
 use crate::model::failure::FailedAt;
 use crate::model::record::{self, Fields, Read, Unreadable};
 use crate::store::{Key, Range};
@@ -140,6 +142,24 @@ impl Conversation {
 
     pub(crate) fn has_failed(&self) -> bool {
         self.failed().is_some()
+    }
+
+    /// The queue that `enqueue` put its messages into. `None`: they came by a dialog.
+    pub(crate) fn enqueued_to(&self) -> Option<&Rc<str>> {
+        match &self.lane.as_ref()?.failed {
+            Some(failed) => failed.lane.as_ref().map(|_| &failed.queue),
+            None => Some(&self.target_service),
+        }
+    }
+
+    /// One of its messages, if they were enqueued.
+    pub(crate) fn message(&self, id: Uuid) -> Option<MessageRef> {
+        Some(MessageRef { queue: Rc::clone(self.enqueued_to()?), key: self.lane.as_ref()?.enqueue_key().cloned(), id })
+    }
+
+    /// Whether any of its messages may have a node.
+    pub(crate) fn is_linked(&self) -> bool {
+        self.side(ROLE).is_some_and(|side| side.links.is_some())
     }
 
     /// Whether it is a lane with nothing in it.

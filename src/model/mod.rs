@@ -12,6 +12,7 @@ pub mod conversation;
 pub(crate) mod countdown;
 pub mod definitions;
 pub(crate) mod delayed;
+pub(crate) mod dependency;
 pub(crate) mod due;
 pub(crate) mod expiry;
 pub(crate) mod failure;
@@ -19,6 +20,7 @@ pub(crate) mod history;
 pub(crate) mod lane;
 pub mod message;
 pub(crate) mod notification;
+pub(crate) mod outcome;
 pub(crate) mod pending;
 pub(crate) mod queue;
 pub(crate) mod ready_index;
@@ -38,13 +40,14 @@ pub(crate) use conversation::reorder::Ahead;
 pub(crate) use conversation::{Conversation, Held, Interval, Outgoing, State, System, SystemRow, Timer};
 pub(crate) use definitions::catalog::{Catalog, Contract, Kind, MessageType, QueueDefinition, ServiceDefinition};
 pub(crate) use definitions::{
-    DEFAULT, Definitions, ERROR_QUEUE, FIRST_QUEUE, MAX_NAME, PriorityRule, QueueLimits, QueueOptions, SentBy,
+    DEFAULT, Definitions, ERROR_QUEUE, FIRST_QUEUE, Limits, MAX_NAME, PriorityRule, QueueLimits, QueueOptions, SentBy,
     ServiceChange, ServiceOptions, Validation,
 };
 pub(crate) use delayed::run::RunKey;
 pub(crate) use delayed::settings::DelayedSettings;
 pub(crate) use delayed::store::{DelayedFilter, DelayedMessage, DelayedMessageStore, Fetched, TransactionMode};
 pub(crate) use delayed::{CLAIM, Delay, Delayed, Handoff, Shift, To};
+pub(crate) use dependency::{Dependency, MessageRef};
 pub(crate) use due::{Due, DueKind};
 pub(crate) use expiry::{Expiry, NEVER};
 pub(crate) use failure::{FailedAt, Failure, FailureKind, Finally, Loss, Next, Recoverability, Recovered, Thrown};
@@ -52,6 +55,7 @@ pub(crate) use history::{Assessment, History, Pause, Precedents, RETRY_KEY, Repo
 pub(crate) use lane::{Lane, LaneKey};
 pub(crate) use message::{Class, OutgoingMessage, RUN_ROWS, Row, Run, Status};
 pub(crate) use notification::{Checkpoint, Critical, Dropped, ElectionMessage, Failed, Notification, RoleKind};
+pub(crate) use outcome::{Finished, MessageOutcome, OutcomeState};
 pub(crate) use pending::{Obstacles, PendingFilter, PendingMessage, PendingState};
 pub(crate) use queue::{Counters, Queue};
 pub(crate) use ready_index::{HeldEntry, OutgoingEntry, ReadyEntry};

@@ -134,7 +134,7 @@ impl PendingMessage {
         self.is_running
     }
 
-    /// The id of the message that it waits for: the first of its key or dialog.
+    /// The id of the message that it waits for: one of its dependencies, or else the first of its key or dialog.
     pub fn blocked_by(&self) -> Option<&str> {
         self.blocked_by.as_deref()
     }

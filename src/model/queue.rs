@@ -152,6 +152,8 @@ pub(crate) struct Queue {
     pub(crate) pauses: Vec<Pause>,
     /// Kept until the destination answers or the queue is empty.
     pub(crate) outages: Vec<Outage>,
+    /// A dependency was cancelled since the last `retryNow` of the whole queue. Only then does that read all lanes.
+    pub(crate) has_dependents_on_hold: bool,
 }
 
 impl Queue {
@@ -166,6 +168,7 @@ impl Queue {
             oldest_due: None,
             pauses: Vec::new(),
             outages: Vec::new(),
+            has_dependents_on_hold: false,
         }
     }
 
@@ -212,6 +215,7 @@ impl Queue {
             oldest_due: fields.any().number(),
             pauses: fields.list()?.iter().map(Pause::read).collect::<Read<_>>()?,
             outages: fields.list()?.iter().map(Outage::read).collect::<Read<_>>()?,
+            has_dependents_on_hold: fields.flag()?,
         })
     }
 
@@ -220,9 +224,10 @@ impl Queue {
         record.extend(record::values(&[self.stamp, self.next_order, self.end_of_orders, self.index_version]));
         record.push(Value::list(self.services.iter().map(|(service, counters)| counters.record(*service)).collect()));
         record.push(self.oldest_due.map_or_else(Value::null, Value::from));
-        if !self.pauses.is_empty() || !self.outages.is_empty() {
+        if !self.pauses.is_empty() || !self.outages.is_empty() || self.has_dependents_on_hold {
             record.push(Value::list(self.pauses.iter().map(Pause::record).collect()));
             record.push(Value::list(self.outages.iter().map(Outage::record).collect()));
+            record.push(Value::from(self.has_dependents_on_hold));
         }
         Value::list(record)
     }

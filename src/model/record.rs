@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use num_traits::ToPrimitive;
+use uuid::Uuid;
 
 use crate::base::{Error, ErrorCode, Value};
 use crate::store::{Key, LOST, StoreName};
@@ -121,6 +122,11 @@ impl Fields {
     /// The next field, a text.
     pub(crate) fn text(&mut self) -> Read<Rc<str>> {
         self.optional_text()?.ok_or(Unreadable::Field("a text is missing"))
+    }
+
+    /// The next field, the text of a message id.
+    pub(crate) fn id(&mut self) -> Read<Uuid> {
+        Uuid::try_parse(&self.text()?).map_err(|_| Unreadable::Field("the id of a message is missing"))
     }
 
     /// The next field, a text or nothing.

@@ -26,11 +26,15 @@ pub(crate) struct Numbers {
     pub(crate) delayed: u64,
     /// When the latest back-off, delay or other relative wait began. See [`crate::rules::clock_skew`].
     pub(crate) waited: Instant,
+    /// How many delayed messages have a node. At 0, dispatch looks for none.
+    pub(crate) delayed_nodes: u64,
+    /// The stamp of the definitions that last changed a `keepOutcomes`, for verbs that read no queue's record.
+    pub(crate) outcomes_stamp: u64,
 }
 
 impl Default for Numbers {
     fn default() -> Self {
-        Self { next: [1; 5], delayed: 0, waited: f64::MIN }
+        Self { next: [1; 5], delayed: 0, waited: f64::MIN, delayed_nodes: 0, outcomes_stamp: 0 }
     }
 }
 
@@ -41,7 +45,7 @@ impl Numbers {
 
     /// A rebuilt record. The start of the latest wait is unknown, so it is set to make the next poll check all waits.
     pub(crate) fn beginning_with(next: [u64; 5], delayed: u64) -> Self {
-        Self { next, delayed, waited: f64::MAX }
+        Self { next, delayed, waited: f64::MAX, ..Self::default() }
     }
 
     pub(crate) fn read(record: Option<&Value>) -> Result<Self> {
@@ -55,6 +59,8 @@ impl Numbers {
             }
             numbers.delayed = fields.optional_number()?.unwrap_or(0);
             numbers.waited = Some(fields.any()).and_then(|waited| waited.number()).unwrap_or(f64::MIN);
+            numbers.delayed_nodes = fields.optional_number()?.unwrap_or(0);
+            numbers.outcomes_stamp = fields.optional_number()?.unwrap_or(0);
             Ok(())
         };
         read().map_err(|problem: crate::model::record::Unreadable| problem.at(StoreName::Meta, &Self::key()))?;
@@ -66,6 +72,7 @@ impl Numbers {
         record.extend(self.next.map(crate::model::record::value));
         record.push(crate::model::record::value(self.delayed));
         record.push(Value::from(self.waited));
+        record.extend(crate::model::record::values(&[self.delayed_nodes, self.outcomes_stamp]));
         Value::list(record)
     }
 

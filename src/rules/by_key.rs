@@ -4,28 +4,28 @@
 use std::rc::Rc;
 
 use num_traits::ToPrimitive;
+use uuid::Uuid;
 
 use crate::base::Value;
 use crate::model::delayed::run::Run;
-use crate::model::lane::{LaneRecord, named, names_of_key};
+use crate::model::lane::{LaneRecord, ROLE, named, names_of_key};
 use crate::model::pending::{delayed_lookups, failed_lookups};
-use crate::model::{Conversation, LaneKey, RunKey};
+use crate::model::{Conversation, Dependency, EndpointRecord, Lane, LaneKey, RunKey};
+use crate::rules::delayed::handoff;
 use crate::store::StoreName;
-use crate::work::{Outcome, UnitOfWork, for_all};
+use crate::work::{Outcome, ReadSet, Request, UnitOfWork, for_all};
 
 /// The lanes of a key: those of `service`, and those in the error queue, wherever their messages failed.
 pub(crate) fn lanes(work: &mut UnitOfWork<'_>, service: Option<u32>, key: &Rc<str>) -> Outcome<Vec<Conversation>> {
     // Both are requested before the first `?`, so that they share one read phase.
     let own = service.map(|service| work.read_range(StoreName::Members, names_of_key(service, key), None, named));
-    let failed = work.get_keys(StoreName::Members, failed_lookups(Some(key)), None);
+    let failed = work.member_keys(failed_lookups(Some(key)), None);
     let mut numbers: Vec<u64> = failed?.iter().filter_map(failed_lane).collect();
     numbers.extend(own.transpose()?.unwrap_or_default());
-    // Lanes that the same commit has begun are not stored yet. One for a single message may be in the error queue.
-    for (lane, number) in work.changes.lanes.iter() {
-        let is_of_key = Some(lane.service) == service && lane.key.text() == Some(key);
-        if (is_of_key || matches!(lane.key, LaneKey::Own(_))) && !numbers.contains(number) {
-            numbers.push(*number);
-        }
+    // Lanes that the same commit has begun are not stored yet.
+    for priority in 1..=10 {
+        let lane = service.map(|service| Lane { service, priority, key: LaneKey::Text(Rc::clone(key)) });
+        numbers.extend(lane.and_then(|lane| work.changes.lanes.get(&lane)).filter(|number| !numbers.contains(number)));
     }
     let mut lanes = read_all(work, &numbers)?;
     lanes.retain(|lane| lane.lane.as_ref().and_then(LaneRecord::enqueue_key) == Some(key));
@@ -39,7 +39,10 @@ pub(crate) fn failed_lane(lookup: &Value) -> Option<u64> {
 
 /// Those of the conversations that exist, read in one phase.
 pub(crate) fn read_all(work: &mut UnitOfWork<'_>, numbers: &[u64]) -> Outcome<Vec<Conversation>> {
-    work.need(numbers.iter().copied(), [])?;
+    // `need` also waits for unrelated reads, which would keep a caller from collecting those of many keys.
+    if !numbers.iter().all(|number| work.changes.has_read(*number)) {
+        work.need(numbers.iter().copied(), [])?;
+    }
     let mut found = Vec::new();
     for number in numbers {
         found.extend(work.conversation(*number)?.map(|conversation| *conversation));
@@ -58,4 +61,48 @@ pub(crate) fn delayed(work: &mut UnitOfWork<'_>, queue: &Rc<str>, key: &Rc<str>)
         Ok(())
     })?;
     Ok(runs)
+}
+
+/// Where the pending messages of a key are.
+pub(crate) struct KeyMessages {
+    pub(crate) lanes: Vec<Conversation>,
+    /// Those in the built-in delayed store.
+    pub(crate) delayed: Vec<Uuid>,
+    pub(crate) is_in_custom_store: bool,
+}
+
+impl KeyMessages {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.lanes.is_empty() && self.delayed.is_empty() && !self.is_in_custom_store
+    }
+}
+
+/// Finds the pending messages of a key, with the changes of this unit of work.
+pub(crate) fn pending(work: &mut UnitOfWork<'_>, Dependency { queue, key }: &Dependency) -> Outcome<KeyMessages> {
+    let service = work.catalog.services.get(queue).map(|service| service.number);
+    // All are requested before the first `?`, so that they share their read phases.
+    let names = if work.context.host.delayed_store.is_some() { handoff::names(work) } else { Ok(Vec::new()) };
+    let (runs, mut lanes) = (delayed(work, queue, key), lanes(work, service, key)?);
+    lanes.retain(|lane| lane.enqueued_to() == Some(queue) && lane.side(ROLE).is_some_and(EndpointRecord::has_pending));
+
+    let changed = &work.changes.delayed;
+    let stored = runs?.into_iter().flat_map(|run| run.messages).map(|delayed| delayed.id);
+    let mut delayed: Vec<Uuid> = stored.filter(|id| !changed.contains_key(id)).collect();
+    let own = Some((Rc::clone(queue), Some(Rc::clone(key))));
+    let mut is_in_custom_store = names?.iter().any(|(id, name)| name.lane == own && !changed.contains_key(id));
+    for added in changed.values().filter_map(|shift| shift.to.as_ref()) {
+        if added.to.queue_and_key() == Some((queue, Some(key))) {
+            is_in_custom_store |= added.handoff.is_some();
+            delayed.push(added.id);
+        }
+    }
+    Ok(KeyMessages { lanes, delayed, is_in_custom_store })
+}
+
+/// Requests the lookups that [`pending`] reads first.
+pub(crate) fn prefetch(reads: &mut ReadSet, service: u32, Dependency { queue, key }: &Dependency) {
+    reads.want_range(StoreName::Members, names_of_key(service, key), None);
+    for range in [failed_lookups(Some(key)), delayed_lookups(Some((key, queue)))] {
+        drop(reads.answer(Request::Keys(StoreName::Members, range, None)));
+    }
 }

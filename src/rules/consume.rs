@@ -6,6 +6,8 @@
 
 use std::rc::Rc;
 
+use uuid::Uuid;
+
 use crate::base::{EndpointId, Error, ErrorCode};
 use crate::model::{Class, EndpointRecord, Interval, System, message};
 use crate::rules::{poison, recoverability, sweep};
@@ -25,6 +27,8 @@ pub(crate) struct Consume {
     pub(crate) from: u64,
     pub(crate) to: u64,
     pub(crate) system: Vec<(System, u64)>,
+    /// In a lane: the ids of the messages.
+    pub(crate) ids: Vec<Uuid>,
     /// The runs that the rows were in.
     pub(crate) runs: Vec<ConsumedRun>,
     /// A lower bound for the order of the remaining rows in sequence; `None` if none remain.

@@ -9,15 +9,17 @@
 use std::rc::Rc;
 
 use crate::base::{EndpointId, Instant};
+use crate::model::dependency::Node;
 use crate::model::lane::ROLE;
 use crate::model::message::system;
 use crate::model::{
-    Class, Conversation, Critical, ERROR_QUEUE, FIRST_QUEUE, FailedAt, Failure, Lane, NEVER, Retry, Row, Run,
-    ServiceDefinition, Thrown,
+    Class, Conversation, Critical, ERROR_QUEUE, FIRST_QUEUE, FailedAt, Failure, Lane, NEVER, OutcomeState, Retry, Row,
+    Run, ServiceDefinition, Thrown,
 };
 use crate::rules::consume::{Consume, ConsumedRun};
+use crate::rules::dependencies::nodes;
 use crate::rules::message_reader::read_row;
-use crate::rules::{arrival, lane, recoverability, retention};
+use crate::rules::{arrival, lane, outcomes, recoverability, retention};
 use crate::work::{Interrupt, Outcome, UnitOfWork};
 
 /// An unread row that is to be moved.
@@ -72,6 +74,7 @@ impl Unread {
                 })
                 .into_iter()
                 .collect(),
+            ids: Vec::new(),
             left: None,
             is_lane: conversation.lane.is_some(),
             is_unordered: false,
@@ -97,14 +100,25 @@ pub(crate) fn dead_letter(work: &mut UnitOfWork<'_>, unread: Unread, retry: &Ret
         may_be_applied: unread.may_be_applied(&conversation),
     };
     unread.consume(work)?;
-    put(work, failed, unread.row.with_headers(&retry.headers))
+    let node = nodes::of_row(work, &conversation, unread.row.id)?;
+    put_with(work, failed, unread.row.with_headers(&retry.headers), node)
 }
 
 /// Adds a row to the error queue, in a new lane. It does not expire there, or after a redrive.
 pub(crate) fn put(work: &mut UnitOfWork<'_>, failed: FailedAt, row: Row) -> Outcome<()> {
+    put_with(work, failed, row, None)
+}
+
+/// [`put`] for a message that may have a node.
+pub(crate) fn put_with(work: &mut UnitOfWork<'_>, failed: FailedAt, row: Row, node: Option<Node>) -> Outcome<()> {
+    let error = Rc::clone(&failed.error.message);
     let (service, missing) = service(work)?;
     work.changes.notification.critical.extend(missing);
     let mut lane = lane::of_one(work, (service.number, &service.name), 5, Some(failed))?;
+    nodes::follow(work, node, &mut lane, (Class::Received, 0))?;
+    if let Some(message) = lane.message(row.id) {
+        outcomes::set(work, &message, Some(OutcomeState::Failed { error }));
+    }
     arrival::arrive(work, &mut lane, ROLE, vec![Row { expires: NEVER, ..row }], false)?;
     work.save(lane);
     Ok(())

@@ -10,6 +10,7 @@ use crate::base::{EndpointId, Instant};
 use crate::model::message::count;
 use crate::model::record::float;
 use crate::model::{Class, Conversation, Due, DueKind, Expiry, FailedAt, Lane, NEVER, Row, Thrown};
+use crate::rules::dependencies::nodes;
 use crate::rules::message_reader::{copy_row, read_runs};
 use crate::rules::{error_queue, removal};
 use crate::work::{Expired, Outcome, UnitOfWork, for_all};
@@ -41,6 +42,7 @@ impl Expire {
         let Some(lane) = work.conversation(id.conversation)? else { return Ok(()) };
         let in_flight = removal::in_flight(&lane, |group| Ok(is_locked || work.try_lock(group)?))?;
         let found = scan(work, &lane, id, (number, in_flight.received), true)?;
+        read_nodes(work, &lane, &found)?;
         // The lane's summary stays as it is, because earlier rows were not scanned.
         dead_letter(work, &lane, id, found.expired)
     }
@@ -67,6 +69,7 @@ pub(crate) fn when_due(work: &mut UnitOfWork<'_>, rows: &[Due]) -> Outcome<()> {
         };
         room = room.saturating_sub(found.expired.len());
         let rest = found.rest.map(|rest| Expiry { latest: expiry.latest, ..rest });
+        read_nodes(work, &lane, &found)?;
         scans.push((id, lane, found.expired, rest));
         Ok(())
     })?;
@@ -101,7 +104,7 @@ fn scan(
         let runs = read_runs(work, (id, Class::Received), next, page)?;
         let Some(last) = runs.back().map(|run| run.last).filter(|last| *last >= next) else { break };
         for (run, index) in runs.iter().flat_map(|run| (0..run.count).map(move |index| (run, index))) {
-            let (number, at) = (run.first() + count(index), run.expires_at(index));
+            let (number, at) = (run.first() + count(index), side.expires_at(run, index));
             if number < next || at == NEVER || side.skip_gap(number) != number {
                 continue;
             }
@@ -125,6 +128,10 @@ fn scan(
     let earliest: Instant = now + float(scanned.saturating_sub(RUNS));
     found.rest.iter_mut().for_each(|rest| rest.at = rest.at.max(earliest));
     Ok(found)
+}
+
+fn read_nodes(work: &mut UnitOfWork<'_>, lane: &Conversation, scan: &Scan) -> Outcome<()> {
+    for_all(scan.expired.iter(), &mut |(_, row)| nodes::of_row(work, lane, row.id).map(drop))
 }
 
 fn dead_letter(
@@ -160,7 +167,8 @@ fn dead_letter(
             may_be_applied: side.may_be_applied((Class::Received, number)),
         };
         work.changes.notification.failed.push(failed.notification(text(row.id)));
-        error_queue::put(work, failed, row)?;
+        let node = nodes::of_row(work, lane, row.id)?;
+        error_queue::put_with(work, failed, row, node)?;
     }
     Ok(())
 }

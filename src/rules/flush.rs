@@ -7,12 +7,13 @@ use crate::context::cache::IndexChange;
 use crate::model::record::{self, float};
 use crate::model::{Class, Conversation, Due, EndpointRecord, HeldEntry, Lane, OutgoingEntry, ReadyEntry, message};
 use crate::rules::delayed::pending::flush_delayed;
-use crate::rules::lane;
 use crate::rules::remote::name::flush_names;
+use crate::rules::{lane, outcomes};
 use crate::store::{Change, Key, StoreName};
 use crate::work::{Outcome, Pending, UnitOfWork};
 
 pub(crate) fn flush(work: &mut UnitOfWork<'_>) -> Outcome<()> {
+    outcomes::flush(work)?;
     flush_delayed(work)?;
     remove_empty_lanes(work)?;
     work.claim_orders()?;
@@ -40,6 +41,10 @@ pub(crate) fn flush(work: &mut UnitOfWork<'_>) -> Outcome<()> {
         };
         work.changes.writes.extend(write);
     }
+    work.changes.writes.extend(work.changes.members.iter().map(|(key, record)| match record {
+        Some(record) => Change::Put(StoreName::Members, key.clone(), record.clone()),
+        None => Change::Delete(StoreName::Members, key.clone()),
+    }));
     let changed = work.changes.queues.iter().filter(|(_, cached)| cached.dirty);
     let writes = changed.map(|(number, cached)| match &cached.current {
         Some(queue) => Change::Put(StoreName::Queues, Key::from(*number), queue.record()),
@@ -105,19 +110,29 @@ fn remember_queue(work: &UnitOfWork<'_>, id: EndpointId) {
     }
 }
 
-/// Makes an endpoint's ready-index entries match its record: a ready entry while it has unread rows and no retry wait,
+/// Makes an endpoint's ready-index entries match its record: a ready entry while it has rows to receive,
 /// a held entry while rows are held, and an outgoing entry while rows await transmission. Likewise its due rows.
 fn reconcile(work: &mut UnitOfWork<'_>, id: EndpointId, arrivals: &BTreeMap<EndpointId, u64>) {
     let Some(cached) = work.changes.conversations.get_mut(&id.conversation) else { return };
     let before = cached.stored.as_ref().and_then(|stored| stored.side(id.role));
-    // After a retry wait, the oldest unread row may be older than the rows that just arrived.
-    let has_waited = before.is_some_and(EndpointRecord::waits);
+    let was_blocked = before.is_some_and(EndpointRecord::is_blocked);
+    // After a wait, the oldest unread row may be older than the rows that just arrived.
+    let has_waited = was_blocked || before.is_some_and(EndpointRecord::waits);
     if let Some(side) = cached.current.as_mut().and_then(|conversation| conversation.side_mut(id.role).as_mut()) {
         let arrived = arrivals.get(&id).copied().unwrap_or(side.first_order);
         let entry = if has_waited { side.first_order } else { side.entry.unwrap_or(arrived) };
-        side.entry = (side.unread > 0 && !side.waits()).then_some(entry);
+        side.entry = side.is_ready().then_some(entry);
         side.held_entry = (side.held_count() > 0).then(|| side.held_entry.unwrap_or(arrived));
         side.expiry = side.expiry.filter(|_| side.cursor < side.next_expected);
+        if !side.has_pending() {
+            side.links = None;
+        }
+        if was_blocked
+            && side.is_ready()
+            && let Some(queue) = work.catalog.queue_of(side.service)
+        {
+            work.changes.notification.enqueue(&queue.name);
+        }
     }
     let queue = |side: &EndpointRecord| work.catalog.queue_of(side.service).map_or(0, |queue| queue.number);
     let entry = |conversation: &Option<Box<Conversation>>| {

@@ -84,7 +84,7 @@ fn begin(
     });
     work.move_state(&conversation, ROLE, lane.service, None, Some(State::Conversing))?;
     if let Some(failed) = conversation.failed() {
-        work.write(Change::Put(StoreName::Members, failed.lookup(number), record::empty()));
+        work.set_member(failed.lookup(number), Some(record::empty()));
         touch_source(work, failed);
         work.count(lane.service, |counters| counters.failed += 1)?;
     }
@@ -112,7 +112,7 @@ pub(crate) fn remove(work: &mut UnitOfWork<'_>, mut conversation: Box<Conversati
     membership::leave(work, &conversation, ROLE)?;
     work.move_state(&conversation, ROLE, side.service, Some(side.state), None)?;
     if let Some(failed) = conversation.failed() {
-        work.write(Change::Delete(StoreName::Members, failed.lookup(conversation.number)));
+        work.set_member(failed.lookup(conversation.number), None);
         touch_source(work, failed);
         work.count(side.service, |counters| counters.failed = counters.failed.saturating_sub(1))?;
     }

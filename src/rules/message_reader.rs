@@ -7,6 +7,7 @@ use num_traits::ToPrimitive;
 
 use crate::base::ids::text;
 use crate::base::{Body, EndpointId, Error, Result};
+use crate::model::delayed::run::read_ids;
 use crate::model::message::{self, count};
 use crate::model::{Class, Conversation, Owner, Row, Rows, Run, Status, System};
 use crate::rules::consume::{Consume, ConsumedRun};
@@ -61,8 +62,8 @@ pub(crate) struct Readable {
     system: Vec<(System, u64)>,
 }
 
-/// The rows an endpoint can receive, if any. Excludes rows the transaction has received, endpoints it has ENDed, and
-/// endpoints on hold.
+/// The rows an endpoint can receive, if any. Excludes rows the transaction has received, endpoints it has ENDed,
+/// endpoints on hold, and the rows from a blocked one on.
 pub(crate) fn readable(work: &UnitOfWork<'_>, conversation: &Conversation, id: EndpointId) -> Option<Readable> {
     if work.changes.ended.contains(&id) {
         return None;
@@ -75,7 +76,7 @@ pub(crate) fn readable(work: &UnitOfWork<'_>, conversation: &Conversation, id: E
         side.system.iter().filter(|row| !row.held).map(|row| (row.kind, row.number)).filter(is_new).collect();
     system.sort_unstable();
     let from = taken.map_or(side.cursor, |taken| side.skip_gap(taken.cursor.max(side.cursor)));
-    let to = side.visible_end().max(from);
+    let to = side.visible_end().min(side.first_blocked().unwrap_or(END)).max(from);
     (from < to || !system.is_empty()).then_some(Readable { from, to, system })
 }
 
@@ -127,6 +128,7 @@ pub(crate) fn read_rows(
             from,
             to: from,
             system: Vec::new(),
+            ids: Vec::new(),
             runs: Vec::new(),
             left: None,
             is_lane: conversation.lane.is_some(),
@@ -165,9 +167,13 @@ fn fill(
         let row = Rows::of(&work.catalog, owner, &run, 0, run.count, Status::RetainedReceived);
         rows.push(put_large_bodies(work, &run, 0, run.count, row)?);
         consume.system.push((kind, number));
+        if consume.is_lane && kind == System::Returned {
+            consume.ids.extend(read_ids(&run.columns.ids));
+        }
     }
 
-    let (runs, unread) = conversation.side(id.role).map_or((0, 0), |side| (side.runs, side.unread_in_sequence()));
+    let Some(side) = conversation.side(id.role) else { return Ok(()) };
+    let (runs, unread) = (side.runs, side.unread_in_sequence());
     let mut ahead = VecDeque::new();
     while consume.to < readable.to && !allowance.is_used_up() {
         let run = match ahead.pop_front().or_else(|| work.context.runs.get(id, consume.to)) {
@@ -187,7 +193,7 @@ fn fill(
         let from = usize::try_from(consume.to - first).unwrap_or(usize::MAX);
         let mut to = from;
         while to < run.count && first + count(to) < readable.to && allowance.take(run.size_of(to)) {
-            if run.expires_at(to) <= work.now {
+            if side.expires_at(&run, to) <= work.now {
                 let (number, is_locked) = (first + count(to), work.holds(&owner.group_id));
                 return Err(Interrupt::Expired(Box::new(Expired { side: id, number, is_locked })));
             }
@@ -210,6 +216,9 @@ fn fill(
         let part = Rows::of(&work.catalog, owner, &run, from, to, Status::RetainedReceived);
         rows.push(put_large_bodies(work, &run, from, to, part)?);
         consume.to = first + count(to);
+        if consume.is_lane {
+            consume.ids.extend(read_ids(&run.columns.ids.byte_slice(from * 16, to * 16)));
+        }
         consume.runs.push(ConsumedRun {
             first,
             last: run.last,

@@ -12,12 +12,12 @@ use std::rc::Rc;
 use crate::base::{EndpointId, Instant};
 use crate::model::message::header_object;
 use crate::model::{
-    Assessment, Class, Due, EndpointRecord, Failed, Failure, FailureKind, Finally, NEVER, Next, Pause, RETRY_KEY,
-    Recoverability, Recovered, Report, Retry, due,
+    Assessment, Class, Due, EndpointRecord, Failed, Failure, FailureKind, Finally, NEVER, Next, OutcomeState, Pause,
+    RETRY_KEY, Recoverability, Recovered, Report, Retry, due,
 };
 use crate::rules::poison::{self, Attempt};
 use crate::rules::removal::Marks;
-use crate::rules::{clock_skew, error_queue};
+use crate::rules::{clock_skew, error_queue, outcomes};
 use crate::work::{Outcome, UnitOfWork};
 
 /// The cap, in milliseconds, for waits that keep growing.
@@ -199,9 +199,13 @@ pub(crate) fn keep(
         }
         None => None,
     };
+    let (row, error) = (retry.row, retry.error.clone().filter(|_| retry.is_on_hold()));
     side.retry = Some(Box::new(retry));
     // Loads the queue's record: the entry changes, so the flush must invalidate cached receive orders.
     work.count(side.service, |_| {})?;
+    if let Some(error) = error {
+        outcomes::set_for_row(work, &conversation, row, Some(OutcomeState::Failed { error }))?;
+    }
     work.save(conversation);
     Ok(())
 }

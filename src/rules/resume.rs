@@ -6,9 +6,10 @@ use std::rc::Rc;
 use crate::base::{Decoded, EndpointId, Instant};
 use crate::model::message::count;
 use crate::model::{Due, NEVER, Retry};
+use crate::rules::outcomes;
 use crate::rules::recoverability::end_outage;
 use crate::store::{Bound, Key, Range, StoreName};
-use crate::work::{Outcome, UnitOfWork};
+use crate::work::{Outcome, UnitOfWork, for_all};
 
 /// Which waits end early. A wait that a server asked for never does.
 #[derive(Debug)]
@@ -53,12 +54,19 @@ type IsMeant<'a> = &'a dyn Fn(&Retry, &Rc<str>) -> bool;
 /// Ends the waits of some of these endpoints for `retryNow`, which also resets their server failures. Returns how many.
 pub(crate) fn retry_now(work: &mut UnitOfWork<'_>, sides: &[EndpointId], is_meant: IsMeant<'_>) -> Outcome<u64> {
     let ended = end_waits(work, sides, is_meant)?;
-    for id in &ended {
-        let Some(mut conversation) = work.conversation(id.conversation)? else { continue };
-        let retry = conversation.side_mut(id.role).iter_mut().flat_map(|side| &mut side.retry);
-        retry.for_each(|retry| retry.server_failures = 0);
+    for_all(ended.iter(), &mut |id| {
+        let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(()) };
+        let Some(retry) = conversation.side_mut(id.role).as_mut().and_then(|side| side.retry.as_mut()) else {
+            return Ok(());
+        };
+        retry.server_failures = 0;
+        // Only the end of a hold clears the error.
+        if let (row, None) = (retry.row, &retry.error) {
+            outcomes::set_for_row(work, &conversation, row, None)?;
+        }
         work.save(conversation);
-    }
+        Ok(())
+    })?;
     Ok(count(ended.len()))
 }
 

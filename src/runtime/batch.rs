@@ -109,6 +109,8 @@ async fn run_verbs(
             driver.hand_over().await?;
         }
         let outcome = run_verb(driver, command).await?;
+        // So does the release of a dependent, which changes its node.
+        is_index_usable &= driver.changes.members.is_empty();
         if let (Ok(_), Verb::All(..), Purpose::CommitOf(transaction)) = (&outcome, &*command.verb, command.purpose) {
             locks.set_committing(transaction);
         }

@@ -52,7 +52,7 @@ pub enum Durability {
 }
 
 /// Which way a range is read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Direction {
     /// Lowest key first.
     Forward,
@@ -61,7 +61,7 @@ pub enum Direction {
 }
 
 /// What a range is read from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Source {
     /// A store, by its primary keys.
     Store(StoreName),

@@ -6,7 +6,8 @@
 /// The version that this build writes. IndexedDB's version number is the number of the last step.
 ///
 /// Step 1 creates the object stores. Step 2 changes only records, in `rules::upgrade`; its number keeps older builds out.
-pub const VERSION: u32 = 2;
+/// So does that of step 3, which adds dependencies and outcomes and changes no stored record.
+pub const VERSION: u32 = 3;
 
 /// An object store of the broker's database. `docs/storage-format.md` lists the keys and values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -22,6 +23,7 @@ pub enum StoreName {
     /// Both sides of each conversation.
     Conversations,
     /// Lookups: group members and state, lanes, reusable dialogs, delayed and failed messages, and remote conversations.
+    /// Also dependencies and outcomes.
     Members,
     /// Runs of messages.
     Messages,

@@ -5,8 +5,7 @@ use std::rc::Rc;
 use crate::base::{EndpointId, Error};
 use crate::model::definitions::Status;
 use crate::model::{
-    FIRST_QUEUE, HeldEntry, Queue, QueueDefinition, QueueLimits, QueueOptions, ReadyEntry, ServiceChange,
-    ServiceDefinition,
+    FIRST_QUEUE, HeldEntry, Limits, Queue, QueueDefinition, QueueOptions, ReadyEntry, ServiceChange, ServiceDefinition,
 };
 use crate::rules::arrival;
 use crate::rules::definitions::define::{Defining, set_options};
@@ -19,7 +18,7 @@ pub(crate) fn alter_queue(
     work: &mut UnitOfWork<'_>,
     name: &str,
     options: &QueueOptions,
-    limits: QueueLimits,
+    limits: Limits,
 ) -> Outcome<()> {
     // Flush earlier verbs first, so that no run is half in the queue and half held.
     work.after_others()?;

@@ -11,6 +11,7 @@ use crate::rules::dedupe::DedupeKey;
 use crate::rules::delayed::change::find;
 use crate::rules::delayed::handoff;
 use crate::rules::delayed::schedule::check_lifetime;
+use crate::rules::finish;
 use crate::store::{Change, StoreName};
 use crate::verbs::custom_store::change;
 use crate::verbs::errors;
@@ -76,6 +77,7 @@ impl Cancel {
             work.write(Change::Delete(StoreName::Bodies, delayed.body_key()));
         }
         work.shift(delayed.id, found.in_run(), None);
+        finish::cancelled_delayed(work, delayed.message())?;
         Ok(true)
     }
 }

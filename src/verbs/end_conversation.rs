@@ -12,7 +12,7 @@ use crate::rules::dropped::{HAS_ENDED, IS_GONE, drop_rows, drop_stored};
 use crate::rules::local_delivery::drop_outgoing;
 use crate::rules::remote::closed;
 use crate::rules::send::{append_last_word, change_state};
-use crate::rules::{archive, arrival, poison, recoverability, reuse, sweep};
+use crate::rules::{archive, arrival, finish, poison, recoverability, reuse, sweep};
 use crate::store::{Change, StoreName};
 use crate::verbs::end_lane::end_lane;
 use crate::verbs::errors;
@@ -97,6 +97,9 @@ impl End {
             archived = archive::copy(work, &conversation, role, &queue.name, conversation.lane.is_some() && !cleanup)?;
         }
         if conversation.lane.is_some() {
+            if cleanup {
+                finish::discarded(work, &conversation)?;
+            }
             return end_lane(work, conversation, archived, cleanup);
         }
         let discarded = discard_pending(work, &mut conversation, role, &side)?;

@@ -4,26 +4,35 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
+use crate::base::ids::text;
 use crate::base::{Error, Result};
 use crate::context::Context;
+use crate::model::dependency::{Location, Node};
 use crate::model::expiry::check_time_to_live;
-use crate::model::lane::{ROLE, UNORDERED_LANES};
+use crate::model::lane::UNORDERED_LANES;
 use crate::model::message::count;
 use crate::model::record::float;
-use crate::model::{Catalog, DEFAULT, Delay, Lane, LaneKey, OutgoingMessage, QueueDefinition, Row, To};
+use crate::model::{
+    Catalog, DEFAULT, Delay, Dependency, Lane, LaneKey, MessageRef, OutcomeState, OutgoingMessage, QueueDefinition,
+    Row, To,
+};
 use crate::rules::dedupe::DedupeKey;
 use crate::rules::delayed::schedule::schedule;
-use crate::rules::{arrival, lane};
+use crate::rules::dependencies::cycles::Search;
+use crate::rules::dependencies::{arrival, link, nodes};
+use crate::rules::{by_key, lane, outcomes};
 use crate::store::StoreName;
 use crate::verbs::errors;
 use crate::verbs::pending::{Scope, cancel};
 use crate::verbs::send::row;
-use crate::work::{Outcome, ReadSet, UnitOfWork};
+use crate::work::{Outcome, Purpose, ReadSet, UnitOfWork};
 
 /// The default time for which a `dedupe_id` is remembered, in milliseconds.
 pub const DEDUPE_WINDOW: f64 = 300_000.0;
 /// The longest key and id, in code points.
 const MAX_TEXT: usize = 1_024;
+/// The most keys in `after`.
+const MAX_DEPENDENCIES: usize = 64;
 /// The longest window: a hundred years.
 const MAX_WINDOW: f64 = 3_155_760_000_000.0;
 
@@ -78,6 +87,9 @@ pub(crate) struct Enqueue {
     pub(crate) messages: Vec<OutgoingMessage>,
     pub(crate) options: EnqueueOptions,
     pub(crate) pending: PendingOptions,
+    pub(crate) after: Vec<Dependency>,
+    /// How much of its time to live a relayed message has used up, unless it has to wait.
+    pub(crate) lived: f64,
     /// How long a relayed message has been staged. Its dedupe window counts from then.
     pub(crate) age: f64,
     /// The catalog that the bodies were validated against, if they were validated.
@@ -85,6 +97,15 @@ pub(crate) struct Enqueue {
 }
 
 impl Enqueue {
+    pub(crate) fn new(
+        queue: Rc<str>,
+        messages: Vec<OutgoingMessage>,
+        (options, pending): (EnqueueOptions, PendingOptions),
+        after: Vec<Dependency>,
+    ) -> Self {
+        Self { queue, messages, options, pending, after, lived: 0.0, age: 0.0, validated_by: None }
+    }
+
     pub(crate) fn check(&self) -> Result<()> {
         let options = &self.options;
         if !options.ordered && options.key.is_some() {
@@ -98,8 +119,12 @@ impl Enqueue {
         if !((1.0..=10.0).contains(&options.priority) && options.priority.fract() == 0.0) {
             return Err(Error::invalid_argument("priority", "is not a whole number from 1 to 10"));
         }
-        for (argument, text) in [("key", &options.key), ("dedupeId", &options.dedupe_id)] {
-            if text.as_deref().is_some_and(|text| text.chars().take(MAX_TEXT + 1).count() > MAX_TEXT) {
+        if self.after.len() > MAX_DEPENDENCIES {
+            return Err(Error::invalid_argument("after", "has more than 64 dependencies"));
+        }
+        let keys = self.after.iter().map(|dependency| ("after", Some(&dependency.key)));
+        for (argument, text) in keys.chain([("key", options.key.as_ref()), ("dedupeId", options.dedupe_id.as_ref())]) {
+            if text.is_some_and(|text| text.chars().take(MAX_TEXT + 1).count() > MAX_TEXT) {
                 return Err(Error::invalid_argument(argument, "is longer than 1 024 characters"));
             }
         }
@@ -123,40 +148,94 @@ impl Enqueue {
         }
 
         self.options.delay.iter().try_for_each(|delay| delay.check(work.now))?;
-        if self.pending.replace || queue.max_length < f64::INFINITY {
-            self.make_room(work, &queue)?;
+        for dependency in &self.after {
+            work.look_up(|catalog| catalog.queue(&dependency.queue))?;
+        }
+        if !self.after.is_empty() {
+            self.check_store(work)?;
+        }
+        if self.pending.replace {
+            let start = work.changes.savepoint();
+            let (enqueued, node) = self.store(work, &queue, true)?;
+            if !node.map_or(Ok(false), |node| Search::default().reaches(work, &node, &node))? {
+                return Ok(enqueued);
+            }
+            // The replacement would wait for itself.
+            work.changes.back_to(&start);
+        }
+        Ok(self.store(work, &queue, false)?.0)
+    }
+
+    /// Also returns the node that the messages have, apart from their ids.
+    fn store(
+        &self,
+        work: &mut UnitOfWork<'_>,
+        queue: &QueueDefinition,
+        replace: bool,
+    ) -> Outcome<(Enqueued, Option<Node>)> {
+        if replace || queue.max_length < f64::INFINITY {
+            self.make_room(work, queue, replace)?;
         }
         let time_to_live = self.pending.time_to_live.unwrap_or(queue.time_to_live).ceil();
-        if let Some(delay) = self.options.delay {
-            return self.later(work, queue.number, (delay, time_to_live));
-        }
+        let left = (time_to_live - self.lived).ceil();
         // The messages are invisible until the commit, even to their own transaction.
-        if work.is_dry_run() {
-            return Ok(Enqueued::Now);
-        }
+        let Some(first) = self.messages.first().map(|first| self.message(first.id)).filter(|_| !work.is_dry_run())
+        else {
+            let ids = self.options.delay.map(|delay| self.later(work, None, (delay, left))).transpose()?;
+            return Ok((ids.map_or(Enqueued::Now, Enqueued::Later), None));
+        };
         let service = work.look_up(|catalog| catalog.service(&self.queue))?;
-        let shares = self.shares(service.number);
+        let shares = if self.options.delay.is_none() { self.shares(service.number) } else { Vec::new() };
         // An unreadable lane fails the verb here, before any effect.
         lane::read_ahead(work, shares.iter().map(|(lane, _)| lane))?;
-        if let (Some(id), Some(message)) = (self.dedupe_key(queue.number), self.messages.first())
-            && let Some(first) = id.take_for(work, message.id, self.options.dedupe_window, self.age)?
-        {
-            return Ok(Enqueued::Before(first));
+        let dedupe = self.dedupe_key(queue.number);
+        if let Some(earlier) = dedupe.as_ref().map(|id| id.find_for(work, self.age)).transpose()?.flatten() {
+            // A transaction and `stage` have returned the id already.
+            if work.purpose != Purpose::Commit && earlier != first.id {
+                outcomes::set(work, &first, Some(OutcomeState::Replaced { by: text(earlier) }));
+            }
+            return Ok((Enqueued::Before(earlier), None));
+        }
+
+        let (mut id, replaced) = (first.id, std::mem::take(&mut work.changes.finished));
+        let node = link::node(work, first, &self.after, &replaced)?;
+        let node_of = |id| node.clone().map(|node| Node { message: self.message(id), time_to_live, ..node });
+        let mut enqueued = Enqueued::Now;
+        if let Some(delay) = self.options.delay {
+            node.as_ref().map_or(Ok(()), |_| self.check_store(work))?;
+            let ids = self.later(work, dedupe.as_ref(), (delay, left))?;
+            for mut node in ids.iter().copied().filter_map(node_of) {
+                nodes::move_to(work, &mut node, Location::Delayed)?;
+            }
+            (id, enqueued) = (ids.first().copied().unwrap_or(id), Enqueued::Later(ids));
         }
         for (lane, messages) in shares {
-            let mut conversation = lane::open(&lane, work, &service.name)?;
-            let expires = work.now + time_to_live;
-            let rows = messages.into_iter().map(|message| Row { expires, ..row(work.now, DEFAULT.into(), message) });
-            let rows = rows.collect();
-            arrival::arrive(work, &mut conversation, ROLE, rows, false)?;
-            work.save(conversation);
+            let nodes = messages.iter().filter_map(|message| node_of(message.id)).collect();
+            let (now, expires) = (work.now, work.now + left);
+            let rows = messages.into_iter().map(|message| Row { expires, ..row(now, DEFAULT.into(), message) });
+            arrival::arrive(work, (&lane, &service.name), rows.collect(), nodes)?;
         }
-        Ok(Enqueued::Now)
+        // A delayed message takes the dedupe key now, not when it is due.
+        dedupe.map(|key| key.take_for(work, id, self.options.dedupe_window, self.age)).transpose()?;
+        replaced
+            .iter()
+            .for_each(|old| outcomes::set(work, &old.message, Some(OutcomeState::Replaced { by: text(id) })));
+        Ok((enqueued, node))
+    }
+
+    /// Refuses messages that have nodes and would go to a custom store.
+    fn check_store(&self, work: &UnitOfWork<'_>) -> Outcome<()> {
+        let is_custom = self.options.delay.is_some() && work.context.host.delayed_store.is_some();
+        if is_custom { work.reject(link::in_custom_store()) } else { Ok(()) }
+    }
+
+    pub(super) fn message(&self, id: Uuid) -> MessageRef {
+        MessageRef { queue: Rc::clone(&self.queue), key: self.options.key.clone(), id }
     }
 
     /// Removes the messages that are replaced, then checks `maxLength`. A duplicate does neither.
-    fn make_room(&self, work: &mut UnitOfWork<'_>, queue: &QueueDefinition) -> Outcome<()> {
-        let replaced = self.options.key.as_ref().filter(|_| self.pending.replace);
+    fn make_room(&self, work: &mut UnitOfWork<'_>, queue: &QueueDefinition, replace: bool) -> Outcome<()> {
+        let replaced = self.options.key.as_ref().filter(|_| replace);
         let dedupe = self.dedupe_key(queue.number);
         if replaced.is_some() {
             cancel::check_store(work)?;
@@ -189,12 +268,8 @@ impl Enqueue {
         Ok(())
     }
 
-    /// Schedules the messages, with a time to live. The dedupe key is recorded now, not when they are due.
-    fn later(&self, work: &mut UnitOfWork<'_>, queue: u32, when: (Delay, f64)) -> Outcome<Enqueued> {
-        let dedupe = self.dedupe_key(queue).filter(|_| !work.is_dry_run());
-        if let Some(first) = dedupe.as_ref().map(|id| id.find_for(work, self.age)).transpose()?.flatten() {
-            return Ok(Enqueued::Before(first));
-        }
+    /// Schedules the messages, with a time to live. Returns their ids.
+    fn later(&self, work: &mut UnitOfWork<'_>, dedupe: Option<&DedupeKey>, when: (Delay, f64)) -> Outcome<Vec<Uuid>> {
         let (priority, message_type) = (self.priority(), Rc::from(DEFAULT));
         let lane = |message| To::Lane { queue: Rc::clone(&self.queue), key: self.lane_key(message), priority };
         // Unordered messages are grouped by lane, so that each lane's are stored together.
@@ -203,21 +278,21 @@ impl Enqueue {
         let messages: Vec<(usize, &OutgoingMessage)> =
             if self.options.ordered { all().collect() } else { (0..UNORDERED_LANES).flat_map(of_slot).collect() };
         let lanes = messages.iter().map(|(_, message)| (lane(message), Rc::clone(&message_type), *message)).collect();
-        let stored = schedule(work, when, dedupe.as_ref().map(|key| &key.id), lanes)?;
+        let stored = schedule(work, when, dedupe.map(|key| &key.id), lanes)?;
         let mut ids = stored.clone();
         for ((index, _), id) in messages.into_iter().zip(stored) {
             ids.get_mut(index).into_iter().for_each(|place| *place = id);
         }
-        if let (Some(id), Some(first)) = (dedupe, ids.first()) {
-            id.take_for(work, *first, self.options.dedupe_window, self.age)?;
-        }
-        Ok(Enqueued::Later(ids))
+        Ok(ids)
     }
 
     pub(super) fn prefetch(&self, context: &Context, reads: &mut ReadSet) {
         let catalog = context.catalog();
         let (Ok(queue), Ok(service)) = (catalog.queue(&self.queue), catalog.service(&self.queue)) else { return };
         reads.want_queue(queue.number);
+        for key in &self.after {
+            catalog.services.get(&key.queue).into_iter().for_each(|of| by_key::prefetch(reads, of.number, key));
+        }
         self.dedupe_key(queue.number).into_iter().for_each(|id| reads.want(StoreName::Seen, id.key()));
         for (lane, _) in self.shares(service.number) {
             match context.lanes.get(&lane) {

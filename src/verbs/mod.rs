@@ -46,15 +46,18 @@ pub(crate) use redrive::{FailedFilter, Redrive};
 pub(crate) use send::Send;
 pub(crate) use timer::{BeginTimer, TimerOptions};
 
+use std::cell::RefCell;
 use std::rc::Rc;
 
 use uuid::Uuid;
 
 use crate::base::{Body, EndpointId, Result};
-use crate::model::{Definitions, Finally, Loss, QueueLimits, QueueOptions, Recovered, Rows, ServiceChange};
+use crate::model::{Definitions, Dependency, Finally, Limits, Loss, QueueOptions, Recovered, Rows, ServiceChange};
 use crate::rules::consume::Consume;
 use crate::rules::definitions::define;
+use crate::rules::dependencies::link;
 use crate::rules::expiry::Expire;
+use crate::rules::finish;
 use crate::rules::poison::{self, Attempt};
 use crate::rules::recoverability::Recover;
 use crate::rules::removal::Marks;
@@ -69,7 +72,7 @@ use crate::verbs::pending::ChangePending;
 use crate::verbs::receive::{Received, check_timeout, receive};
 use crate::verbs::receive_next::ReceiveNext;
 use crate::verbs::redrive::Redriven;
-use crate::verbs::relay::{Relay, Relayed, StagedRecord};
+use crate::verbs::relay::{Relay, Relayed};
 use crate::work::{Interrupt, Outcome, UnitOfWork};
 
 /// A verb with its arguments. All verbs share this one type, and so one call path, which keeps the wasm small.
@@ -84,7 +87,7 @@ pub(crate) enum Verb {
     /// The next group of a queue, and how long to wait for one.
     GetConversationGroup(Rc<str>, Option<f64>),
     /// Removes the rows that a transaction received.
-    Consume(Vec<Consume>),
+    Consume(Vec<Consume>, Results),
     BeginTimer(BeginTimer),
     End(End),
     Move(Move),
@@ -92,8 +95,8 @@ pub(crate) enum Verb {
     SetGroupState(Rc<str>, Body),
     /// Checks that a group state that a transaction read is unchanged.
     CheckGroupState(StateRead),
-    Define(Definitions, Vec<QueueLimits>),
-    AlterQueue(Rc<str>, QueueOptions, QueueLimits),
+    Define(Definitions, Vec<Limits>),
+    AlterQueue(Rc<str>, QueueOptions, Limits),
     AlterService(Rc<str>, ServiceChange),
     DropService(Rc<str>),
     DropQueue(Rc<str>),
@@ -124,6 +127,9 @@ pub(crate) enum Verb {
     /// A transaction's verbs, all or nothing, and how often the page had been suspended when its commit was requested.
     All(Vec<Rc<Verb>>, u64),
 }
+
+/// What a transaction has made of its messages, sorted by their ids.
+pub(crate) type Results = Rc<RefCell<Vec<(Uuid, Body)>>>;
 
 /// A verb's result.
 #[derive(Debug)]
@@ -196,6 +202,7 @@ impl Verb {
                     return Err(Interrupt::NeedsFlush);
                 }
                 work.check_leases()?;
+                link::read_ahead(work, &verbs.iter().flat_map(|verb| verb.after()).collect::<Vec<_>>())?;
                 for verb in verbs {
                     verb.run_one(work)?;
                 }
@@ -206,6 +213,14 @@ impl Verb {
     }
 
     fn run_one(&self, work: &mut UnitOfWork<'_>) -> Outcome<Answer> {
+        let answer = self.answer(work)?;
+        if !matches!(answer, Answer::More(_)) {
+            finish::settle(work)?;
+        }
+        Ok(answer)
+    }
+
+    fn answer(&self, work: &mut UnitOfWork<'_>) -> Outcome<Answer> {
         match self {
             Self::BeginDialog(begun) => begun.run(work),
             Self::Send(send) => send.run(work).map(|ids| ids.map_or(Answer::Done, Answer::Delayed)),
@@ -221,16 +236,16 @@ impl Verb {
                 let Received { rows, consumes } = receive(work, queue, options)?;
                 if !work.is_dry_run() {
                     for consume in &consumes {
-                        consume.run(work)?;
+                        finish::received(work, consume, &[])?;
                     }
                 }
                 Ok(Answer::Received(rows, consumes))
             }
             Self::ReceiveNext(next) => next.run(work).map(|found| Answer::Received(found.rows, found.consumes)),
             Self::GetConversationGroup(queue, _) => get_conversation_group(work, queue).map(Answer::Group),
-            Self::Consume(consumes) => {
+            Self::Consume(consumes, results) => {
                 for consume in consumes {
-                    consume.run(work)?;
+                    finish::received(work, consume, &results.borrow())?;
                 }
                 Ok(Answer::Done)
             }
@@ -272,6 +287,10 @@ impl Verb {
         }
     }
 
+    fn after(&self) -> &[Dependency] {
+        if let Self::Enqueue(enqueue) = self { &enqueue.after } else { &[] }
+    }
+
     /// Whether it finds messages through records that earlier verbs of the batch may have changed without a flush.
     fn reads_lookups(&self) -> bool {
         match self {
@@ -283,7 +302,7 @@ impl Verb {
     /// Adds the rows that it consumes to `found`. Returns whether it does nothing else.
     pub(crate) fn consumes<'a>(&'a self, found: &mut Vec<&'a Consume>) -> bool {
         match self {
-            Self::Consume(consumes) => {
+            Self::Consume(consumes, _) => {
                 found.extend(consumes);
                 true
             }
@@ -318,8 +337,10 @@ impl Verb {
             // Records of `members` may point to a delayed message, which the repair then looks up.
             Self::Repair((store, _)) => !matches!(store, StoreName::Delayed | StoreName::Members | StoreName::Archive),
             Self::Send(send) => send.delay.is_none(),
-            Self::Enqueue(enqueue) => enqueue.options.delay.is_none() && !enqueue.pending.replace,
-            Self::Relay(relay) => relay.records.iter().all(StagedRecord::is_plain),
+            Self::Enqueue(enqueue) => {
+                enqueue.options.delay.is_none() && !enqueue.pending.replace && enqueue.after.is_empty()
+            }
+            Self::Relay(relay) => relay.records.iter().all(|(record, after)| record.is_plain() && after.is_empty()),
             Self::Define(..) | Self::AlterQueue(..) | Self::AlterService(..) => false,
             Self::DropService(_) | Self::DropQueue(_) => false,
             Self::Attempts(.., attempt) => attempt.is_harmless(),
@@ -334,7 +355,7 @@ impl Verb {
             Self::Send(Send { messages, .. }) | Self::Enqueue(Enqueue { messages, .. }) => {
                 messages.iter().map(|message| message.body.size).sum()
             }
-            Self::Relay(relay) => relay.records.iter().map(|record| record.message.body.size).sum(),
+            Self::Relay(relay) => relay.records.iter().map(|(record, _)| record.message.body.size).sum(),
             Self::BeginTimer(timer) => timer.size(),
             Self::Custom(step) => step.size(),
             Self::Transmit(step) => step.size(),

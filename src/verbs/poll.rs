@@ -11,7 +11,7 @@ use crate::rules::clock_skew::Scan;
 use crate::rules::delayed::due::read_due;
 use crate::rules::remote::closed;
 use crate::rules::send::change_state;
-use crate::rules::{arrival, clock_skew, dedupe, expiry, local_delivery, resume};
+use crate::rules::{arrival, clock_skew, dedupe, expiry, local_delivery, outcomes, resume};
 use crate::store::{Bound, Key, Range, StoreName};
 use crate::verbs::{Answer, Verb};
 use crate::work::{Interrupt, Outcome, UnitOfWork};
@@ -111,7 +111,7 @@ impl Poll {
                     resume::when_due(work, due)?;
                     0
                 }
-                (DueKind::PutBack, None) => 0,
+                (DueKind::PutBack | DueKind::Outcomes(_), None) => 0,
                 (DueKind::Transmit, None) => {
                     work.changes.notification.outgoing = true;
                     0
@@ -122,6 +122,9 @@ impl Poll {
                 }
                 (_, None) => expire(work, due)?,
             };
+        }
+        if outcomes::expiry::when_due(work, &rows)? {
+            next = [next, work.changes.notification.due].into_iter().flatten().reduce(f64::min);
         }
         if expiry::is_due(work) {
             next = Some(now);

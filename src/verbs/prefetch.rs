@@ -31,8 +31,10 @@ impl Verb {
             Self::Enqueue(enqueue) => enqueue.prefetch(context, reads),
             Self::Relay(relay) => {
                 reads.want(StoreName::Meta, RelayCheckpoint::key(&relay.source));
-                let first =
-                    relay.records.first().and_then(|first| Some(context.catalog().queues.get(&first.queue)?.number));
+                let first = relay
+                    .records
+                    .first()
+                    .and_then(|(first, _)| Some(context.catalog().queues.get(&first.queue)?.number));
                 first.into_iter().for_each(|queue| reads.want_queue(queue));
             }
             Self::Pending(change) => {
@@ -70,7 +72,7 @@ impl Verb {
                 side.into_iter().for_each(|side| reads.want_conversation(side.conversation));
             }
             Self::CheckGroupState(read) => reads.want(StoreName::Members, membership::state_key(&read.group)),
-            Self::Consume(consumes) => {
+            Self::Consume(consumes, _) => {
                 consumes.iter().for_each(|consume| prefetch_endpoint(context, reads, consume.side))
             }
             Self::Attempts(sides, ..) => sides.iter().for_each(|side| prefetch_endpoint(context, reads, *side)),

@@ -7,11 +7,13 @@ use serde::Deserialize;
 
 use crate::base::ids::text;
 use crate::base::{Decoded, Role};
+use crate::model::dependency::Node;
 use crate::model::lane::{ROLE, named, names_of};
 use crate::model::{Class, Conversation, FailedAt, Lane, LaneKey, Row, State, message};
+use crate::rules::dependencies::{self, nodes};
 use crate::rules::error_queue::Unread;
 use crate::rules::send::send;
-use crate::rules::{arrival, by_key, error_queue, lane};
+use crate::rules::{arrival, by_key, error_queue, finish, lane, outcomes};
 use crate::store::{Key, StoreName};
 use crate::verbs::end_lane::end_lane;
 use crate::work::{Outcome, UnitOfWork, for_all, pass_over};
@@ -110,7 +112,11 @@ impl Redrive {
         if !work.try_lock(&conversation.group(ROLE))? {
             return Ok(false);
         }
-        if self.discard { end_lane(work, conversation, 0, true).map(|_| true) } else { candidate.give_back(work) }
+        if !self.discard {
+            return candidate.give_back(work);
+        }
+        finish::discarded(work, &conversation)?;
+        end_lane(work, conversation, 0, true).map(|_| true)
     }
 }
 
@@ -141,6 +147,7 @@ pub(super) struct Candidate {
     order: u64,
     failed: Rc<FailedAt>,
     row: Row,
+    node: Option<Node>,
 }
 
 impl Candidate {
@@ -151,31 +158,36 @@ impl Candidate {
         let (Some(failed), Some(side)) = (failed.cloned(), unread) else { return Ok(None) };
         let unread = Unread::read(work, conversation.id_of(ROLE), (Class::Received, side.cursor))?;
         let is_meant = filter.message_id.as_ref().is_none_or(|wanted| **wanted == *text(unread.row.id));
-        Ok(is_meant.then_some(Self { number, order: side.first_order, failed, row: unread.row }))
+        let node = nodes::of_row(work, &conversation, unread.row.id)?;
+        Ok(is_meant.then_some(Self { number, order: side.first_order, failed, row: unread.row, node }))
     }
 
     /// Returns the message to where it failed. False: that endpoint or queue is gone, and the message stays.
     pub(super) fn give_back(self, work: &mut UnitOfWork<'_>) -> Outcome<bool> {
-        let Self { number, failed, row, .. } = self;
+        let Self { number, failed, row, node, .. } = self;
         let Some(conversation) = work.conversation(number)? else { return Ok(false) };
         let Some((mut target, role)) = source(work, &failed)? else {
             work.changes.notification.failed.push(failed.notification(text(row.id)));
             return Ok(false);
         };
+        conversation.message(row.id).iter().for_each(|message| outcomes::set(work, message, None));
         end_lane(work, conversation, 0, true)?;
-        match (failed.was_delayed, &failed.lane) {
+        match (failed.was_delayed, Lane::of(&target)) {
             // A message that never arrived is sent again.
             (true, None) => send(work, target, role, vec![Row { time: work.now, ..row }])?,
-            (true, Some(_)) => {
-                arrival::arrive(work, &mut target, role, vec![Row { time: work.now, ..row }], false)?;
+            (true, Some(lane)) => {
                 work.save(target);
+                let (rows, nodes) = (vec![Row { time: work.now, ..row }], node.into_iter().collect());
+                dependencies::arrival::arrive(work, (&lane, &failed.queue), rows, nodes)?;
             }
             (false, _) => {
+                let returned = (Class::System, target.side(role).map_or(0, |side| side.next_system));
+                nodes::follow(work, node, &mut target, returned)?;
                 arrival::give_back(work, &mut target, role, row, failed.sequence)?;
                 if let Some(side) = target.side_mut(role)
                     && failed.may_be_applied
                 {
-                    side.set_may_be_applied((Class::System, side.next_system.saturating_sub(1)));
+                    side.set_may_be_applied(returned);
                 }
                 work.save(target);
             }

@@ -7,12 +7,13 @@
 
 use std::rc::Rc;
 
-use uuid::Uuid;
-
 use crate::base::ids::text;
 use crate::base::{Error, ErrorCode, Instant};
 use crate::model::relay::{Receipt, RelayCheckpoint};
-use crate::model::{Catalog, DEFAULT, Delay, FailedAt, NEVER, OutgoingMessage, QueueDefinition, Thrown, Unreadable};
+use crate::model::{
+    Catalog, DEFAULT, Delay, Dependency, FailedAt, NEVER, OutgoingMessage, QueueDefinition, Thrown, Unreadable,
+};
+use crate::rules::dependencies::link;
 use crate::rules::error_queue;
 use crate::store::{Change, StoreName};
 use crate::verbs::send::row;
@@ -48,31 +49,24 @@ pub enum Relayed {
     Committed {
         /// The new checkpoint, or the old one if no record was taken.
         checkpoint: RelayCheckpoint,
-        /// The queues that were full. No later record for them may be relayed before those that were left.
+        /// The queues that were full, or have a record that names such a queue in `after`.
+        /// No later record for them may be relayed before those that were left.
         full: Vec<Rc<str>>,
     },
 }
+
+/// A record and its `after`.
+pub(crate) type Staged = (StagedRecord, Vec<Dependency>);
 
 #[derive(Debug)]
 pub(crate) struct Relay {
     pub(crate) source: Rc<str>,
     pub(crate) revision: u64,
-    pub(crate) records: Vec<StagedRecord>,
+    pub(crate) records: Vec<Staged>,
     /// Set just before the commit. The delayed messages that were due by then have been dispatched.
     pub(crate) polled_at: Instant,
     /// The catalog that the bodies were validated against, if they were validated.
     pub(crate) validated_by: Option<Rc<Catalog>>,
-}
-
-/// What has become of a batch's records so far.
-#[derive(Default)]
-struct Progress {
-    receipts: Vec<Receipt>,
-    full: Vec<Rc<str>>,
-    /// The messages that were refused after they had effects, as a `replace` that finds the queue still full.
-    refused: Vec<(Uuid, Error)>,
-    /// The unit of work still has the effects of the last of those.
-    needs_undo: bool,
 }
 
 impl Relay {
@@ -83,7 +77,24 @@ impl Relay {
             return Ok(Relayed::Stale(before));
         }
         work.purpose = Purpose::Relay;
-        let Progress { receipts, full, .. } = self.take_all(work)?;
+        link::read_ahead(work, &self.records.iter().flat_map(|(_, after)| after).collect::<Vec<_>>())?;
+        let (catalog, mut receipts, mut full) = (Rc::clone(&work.catalog), Vec::new(), Vec::new());
+        let together =
+            |(a, first): &Staged, (b, next): &Staged| first.is_empty() && next.is_empty() && a.goes_with(b, &catalog);
+        for_all(self.records.chunk_by(together), &mut |records| {
+            let Some((first, after)) = records.first().filter(|(first, _)| !full.contains(&first.queue)) else {
+                return Ok(());
+            };
+            let messages = records.iter().map(|(record, _)| record.message.clone()).collect();
+            let enqueue =
+                Enqueue::new(Rc::clone(&first.queue), messages, (first.options.clone(), first.pending), after.clone());
+            if !after.iter().any(|key| full.contains(&key.queue)) && self.take(work, first, enqueue)? {
+                receipts.extend(records.iter().map(|(record, _)| Receipt { key: record.key, id: record.message.id }));
+            } else {
+                full.push(Rc::clone(&first.queue));
+            }
+            Ok(())
+        })?;
         if receipts.is_empty() {
             return Ok(Relayed::Committed { checkpoint: before, full });
         }
@@ -101,68 +112,31 @@ impl Relay {
         }
     }
 
-    /// A refused record must change nothing. There is only one savepoint, so the batch starts over without running it.
-    fn take_all(&self, work: &mut UnitOfWork<'_>) -> Outcome<Progress> {
-        let (catalog, start) = (Rc::clone(&work.catalog), work.changes.mark());
-        let mut progress = Progress::default();
-        loop {
-            for_all(self.records.chunk_by(|a, b| a.goes_with(b, &catalog)), &mut |records| {
-                let Some(first) = records.first().filter(|_| !progress.needs_undo) else { return Ok(()) };
-                if self.take(work, first, records, &mut progress)? {
-                    let receipts = records.iter().map(|record| Receipt { key: record.key, id: record.message.id });
-                    progress.receipts.extend(receipts);
-                }
-                Ok(())
-            })?;
-            if !progress.needs_undo {
-                return Ok(progress);
-            }
-            work.changes.back_to(&start);
-            progress = Progress { refused: progress.refused, ..Progress::default() };
-        }
-    }
-
-    /// Enqueues or dead-letters records that go together. False: they stay staged.
-    fn take(
-        &self,
-        work: &mut UnitOfWork<'_>,
-        first: &StagedRecord,
-        records: &[StagedRecord],
-        progress: &mut Progress,
-    ) -> Outcome<bool> {
-        if progress.full.contains(&first.queue) {
-            return Ok(false);
-        }
+    /// Enqueues or dead-letters records that go together. False: their queue is full.
+    fn take(&self, work: &mut UnitOfWork<'_>, first: &StagedRecord, mut enqueue: Enqueue) -> Outcome<bool> {
         let queue = match work.look_up(|catalog| catalog.queue(&first.queue)) {
             Ok(queue) => self.check_validation(work, &queue).map(|()| Ok(queue))?,
             Err(Interrupt::Failed(error)) if error.code() == ErrorCode::QueueNotFound => Err(error),
             Err(interrupt) => return Err(interrupt),
         };
-        let mut enqueue = first.enqueue(records);
         if let Some(problem) = first.problem.clone().or_else(|| enqueue.check().err().as_ref().map(Thrown::from)) {
             return dead_letter(work, &enqueue, &problem, false);
         }
-        let effects = work.changes.effects;
-        let outcome = match progress.refused.iter().find(|(id, _)| *id == first.message.id) {
-            Some((_, error)) => Err(error.clone().into()),
-            None => queue.map_err(Interrupt::from).and_then(|queue| {
-                first.count_from_staging(&mut enqueue, &queue, work.now, self.polled_at);
-                enqueue.run(work)
-            }),
-        };
+        let start = work.changes.savepoint();
+        let outcome = queue.map_err(Interrupt::from).and_then(|_| {
+            first.count_from_staging(&mut enqueue, work.now, self.polled_at);
+            enqueue.run(work)
+        });
         let error = match outcome {
             Err(Interrupt::Failed(error)) if is_refusal(&error) => error,
             outcome => return outcome.map(|_| true),
         };
-        if work.changes.effects != effects {
-            progress.refused.push((first.message.id, error));
-            progress.needs_undo = true;
-        } else if error.code() == ErrorCode::QueueFull {
-            progress.full.push(Rc::clone(&first.queue));
+        work.changes.back_to(&start);
+        if error.code() == ErrorCode::QueueFull {
+            Ok(false)
         } else {
-            return dead_letter(work, &enqueue, &Thrown::from(&error), true);
+            dead_letter(work, &enqueue, &Thrown::from(&error), true)
         }
-        Ok(false)
     }
 
     /// Refuses the batch if its bodies were validated by other definitions of the queue, or by none.
@@ -196,24 +170,12 @@ impl StagedRecord {
             && catalog.queues.get(&self.queue).is_some_and(has_no_limit)
     }
 
-    fn enqueue(&self, records: &[Self]) -> Enqueue {
-        Enqueue {
-            queue: Rc::clone(&self.queue),
-            messages: records.iter().map(|record| record.message.clone()).collect(),
-            options: self.options.clone(),
-            pending: self.pending,
-            age: 0.0,
-            validated_by: None,
-        }
-    }
-
     /// Subtracts the time that the record was staged from its delay, then from its time to live. A delay that was over
     /// at `polled_at` is dropped, so that later records can't overtake this one.
-    fn count_from_staging(&self, enqueue: &mut Enqueue, queue: &QueueDefinition, now: Instant, polled_at: Instant) {
+    fn count_from_staging(&self, enqueue: &mut Enqueue, now: Instant, polled_at: Instant) {
         // The clock may have been set back.
         let staged_at = self.staged_at.min(now);
         let ready_at = self.options.delay.map_or(staged_at, |delay| delay.due(staged_at).max(staged_at));
-        let time_to_live = self.pending.time_to_live.unwrap_or(queue.time_to_live);
         let is_delayed = self.options.delay.is_some() && ready_at > polled_at.min(now);
         enqueue.options.delay = is_delayed.then_some(match self.options.delay {
             // It stays relative, so that it does not grow if the clock is set back later.
@@ -221,7 +183,7 @@ impl StagedRecord {
             _ => Delay::At(ready_at),
         });
         enqueue.age = now - staged_at;
-        enqueue.pending.time_to_live = Some(time_to_live - (now - ready_at).max(0.0));
+        enqueue.lived = (now - ready_at).max(0.0);
     }
 }
 
@@ -236,6 +198,12 @@ fn is_refusal(error: &Error) -> bool {
 /// Moves the messages to the error queue. An invalid one is quarantined, because a redrive would skip its validation.
 fn dead_letter(work: &mut UnitOfWork<'_>, enqueue: &Enqueue, error: &Thrown, is_valid: bool) -> Outcome<bool> {
     for message in &enqueue.messages {
+        // It keeps its dependencies for a redrive. If it can't, it is quarantined too.
+        let after = if enqueue.check().is_ok() { enqueue.after.as_slice() } else { &[] };
+        let (node, is_valid) = match link::node(work, enqueue.message(message.id), after, &[]) {
+            Err(Interrupt::Failed(error)) if is_refusal(&error) => (None, false),
+            node => (node?, is_valid),
+        };
         let failed = FailedAt {
             queue: Rc::clone(&enqueue.queue),
             handle: "".into(),
@@ -250,7 +218,7 @@ fn dead_letter(work: &mut UnitOfWork<'_>, enqueue: &Enqueue, error: &Thrown, is_
             may_be_applied: false,
         };
         work.changes.notification.failed.push(failed.notification(text(message.id)));
-        error_queue::put(work, failed, row(work.now, DEFAULT.into(), message))?;
+        error_queue::put_with(work, failed, row(work.now, DEFAULT.into(), message), node)?;
     }
     Ok(true)
 }

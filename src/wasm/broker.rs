@@ -150,6 +150,17 @@ impl RawBroker {
         })
     }
 
+    /// The outcomes of a queue's messages.
+    pub fn outcomes(&self, queue: String, filter: JsValue, token: JsValue, all: bool) -> Promise {
+        checked(|| Ok(self.see(View::Outcomes(queue.into(), read_or_default(&filter, "filter")?), token, all)))
+    }
+
+    /// Whether a queue has `keepOutcomes`, by the cached definitions.
+    #[wasm_bindgen(js_name = keepsOutcomes)]
+    pub fn keeps_outcomes(&self, queue: &str) -> bool {
+        self.member.core.catalog().keeps_outcomes(queue)
+    }
+
     /// Cancels pending messages, or with `retry` makes them ready. Resolves to how many.
     #[wasm_bindgen(js_name = changePending)]
     pub fn change_pending(&self, queue: String, filter: JsValue, retry: bool) -> Promise {

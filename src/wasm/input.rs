@@ -8,7 +8,7 @@ use wasm_bindgen::JsValue;
 use super::convert::{Opaque, read, read_or_default};
 use crate::base::{Body, Result, Value};
 use crate::model::{
-    Failure, FailureKind, Finally, PendingFilter, PendingState, QueueLimits, Recoverability, RowQuery, Thrown,
+    Failure, FailureKind, Finally, Limits, PendingFilter, PendingState, Recoverability, RowQuery, Thrown,
 };
 use crate::verbs::Verb;
 
@@ -58,10 +58,10 @@ pub(super) fn pending_filter(filter: &JsValue) -> Result<(PendingFilter, Option<
 pub(super) fn define(definitions: &JsValue) -> Result<Verb> {
     #[derive(Default, Deserialize)]
     #[serde(default)]
-    struct Limits {
-        queues: Vec<(String, QueueLimits)>,
+    struct Queues {
+        queues: Vec<(String, Limits)>,
     }
-    let Limits { queues } = read_or_default(definitions, "definitions")?;
+    let Queues { queues } = read_or_default(definitions, "definitions")?;
     let limits = queues.into_iter().map(|(_, limits)| limits).collect();
     Ok(Verb::Define(read_or_default(definitions, "definitions")?, limits))
 }

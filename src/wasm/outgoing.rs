@@ -10,7 +10,7 @@ use wasm_bindgen::JsValue;
 use super::convert::{read, read_or_default};
 use super::output;
 use crate::base::{Body, Part, Result, Value};
-use crate::model::{Delay, OutgoingMessage};
+use crate::model::{Delay, Dependency, OutgoingMessage};
 use crate::runtime::core::Core;
 use crate::verbs::{Enqueue, EnqueueOptions, PendingOptions, Send, Verb};
 
@@ -96,9 +96,9 @@ pub(super) fn enqueue(
     let headers = (!headers.is_undefined()).then(|| Part::from(Value(headers)));
     messages.iter_mut().for_each(|message| message.headers.clone_from(&headers));
     let ids = ids(&messages);
-    let (options, pending) = enqueue_options(options)?;
-    let validated_by = Some(core.catalog());
-    Ok((Verb::Enqueue(Enqueue { queue: queue.into(), messages, options, pending, age: 0.0, validated_by }), ids))
+    let (options, pending, after) = enqueue_options(options)?;
+    let enqueue = Enqueue::new(queue.into(), messages, (options, pending), after);
+    Ok((Verb::Enqueue(Enqueue { validated_by: Some(core.catalog()), ..enqueue }), ids))
 }
 
 #[derive(Default, Deserialize)]
@@ -111,9 +111,10 @@ struct RawEnqueue {
     dedupe_window: Option<f64>,
     replace: Option<bool>,
     time_to_live: Option<f64>,
+    after: Option<Vec<Dependency>>,
 }
 
-pub(super) fn enqueue_options(given: &JsValue) -> Result<(EnqueueOptions, PendingOptions)> {
+pub(super) fn enqueue_options(given: &JsValue) -> Result<(EnqueueOptions, PendingOptions, Vec<Dependency>)> {
     let raw: RawEnqueue = read_or_default(given, "options")?;
     let usual = EnqueueOptions::default();
     let options = EnqueueOptions {
@@ -124,7 +125,8 @@ pub(super) fn enqueue_options(given: &JsValue) -> Result<(EnqueueOptions, Pendin
         dedupe_window: raw.dedupe_window.unwrap_or(usual.dedupe_window),
         delay: delay(given)?,
     };
-    Ok((options, PendingOptions { replace: raw.replace.unwrap_or_default(), time_to_live: raw.time_to_live }))
+    let pending = PendingOptions { replace: raw.replace.unwrap_or_default(), time_to_live: raw.time_to_live };
+    Ok((options, pending, raw.after.unwrap_or_default()))
 }
 
 #[derive(Default, Deserialize)]

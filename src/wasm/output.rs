@@ -13,7 +13,7 @@ use crate::features::views::stats::BrokerStats;
 use crate::features::views::{Page, QueryResult, View};
 use crate::model::record::float;
 use crate::model::stats::Counts;
-use crate::model::{Recovered, State};
+use crate::model::{MessageOutcome, Recovered, State};
 use crate::verbs::Answer;
 
 /// The result of a verb, or `done` if it has none of its own.
@@ -50,6 +50,7 @@ pub(super) fn result(view: Option<&View>, result: &QueryResult) -> Result<JsValu
     match result {
         QueryResult::Rows(batches) => page(batches, Batch::from),
         QueryResult::Pending(messages) => page(messages, RawPending::from),
+        QueryResult::Outcomes(outcomes) => page(outcomes, RawOutcome::from),
         // A custom store's count plus our own can exceed 2^53.
         QueryResult::Count(count) => write(&float(*count)),
         QueryResult::Groups(groups) => write(groups),
@@ -66,6 +67,24 @@ pub(super) fn result(view: Option<&View>, result: &QueryResult) -> Result<JsValu
 
 fn page<'a, T, Raw: Serialize>(page: &'a Page<T>, raw: fn(&'a T) -> Raw) -> Result<JsValue> {
     write(&Page { rows: page.rows.iter().map(raw).collect(), next: page.next.clone() })
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct RawOutcome<'a> {
+    message_id: &'a str,
+    key: Option<&'a str>,
+    at: f64,
+    state: &'static str,
+    detail: Opaque,
+    packing: u32,
+}
+
+impl<'a> From<&'a MessageOutcome> for RawOutcome<'a> {
+    fn from(MessageOutcome { message_id, key, at, state }: &'a MessageOutcome) -> Self {
+        let (state, detail, packing) = state.parts();
+        Self { message_id, key: key.as_deref(), at: *at, state, detail: Opaque(detail.0), packing }
+    }
 }
 
 #[derive(Serialize)]

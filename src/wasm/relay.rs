@@ -16,7 +16,7 @@ use super::output;
 use crate::base::Result;
 use crate::model::record::float;
 use crate::model::{OutgoingMessage, Thrown};
-use crate::verbs::relay::{Relay, Relayed, StagedRecord};
+use crate::verbs::relay::{Relay, Relayed, Staged, StagedRecord};
 
 #[wasm_bindgen]
 impl RawBroker {
@@ -65,17 +65,17 @@ struct Problem {
     code: Option<Rc<str>>,
 }
 
-fn records(messages: Vec<OutgoingMessage>, numbers: &[f64], targets: &Array) -> Result<Vec<StagedRecord>> {
-    let mut records: Vec<StagedRecord> = Vec::new();
+fn records(messages: Vec<OutgoingMessage>, numbers: &[f64], targets: &Array) -> Result<Vec<Staged>> {
+    let mut records: Vec<Staged> = Vec::new();
     for ((message, &[key, staged_at]), target) in messages.into_iter().zip(numbers.as_chunks().0).zip(targets.iter()) {
         records.push(match records.last().filter(|_| target.is_undefined()) {
-            Some(previous) => StagedRecord { key, staged_at, message, ..previous.clone() },
+            Some((previous, after)) => (StagedRecord { key, staged_at, message, ..previous.clone() }, after.clone()),
             None => {
                 let RawTarget { queue, problem } = read(&target, "target")?;
                 let problem =
                     problem.map(|Problem { message, code }| Thrown { name: "BrokerError".into(), message, code });
-                let (options, pending) = enqueue_options(&target)?;
-                StagedRecord { key, staged_at, queue, message, options, pending, problem }
+                let (options, pending, after) = enqueue_options(&target)?;
+                (StagedRecord { key, staged_at, queue, message, options, pending, problem }, after)
             }
         });
     }

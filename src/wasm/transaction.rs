@@ -101,6 +101,12 @@ impl RawTransaction {
         self.transaction.put_back();
     }
 
+    /// Sets the result in the outcome of a received message.
+    #[wasm_bindgen(js_name = setResult)]
+    pub fn set_result(&self, message_id: &str, value: JsValue, packing: u32, size: f64) -> Result<(), JsValue> {
+        self.transaction.set_result(message_id, input::body(value, packing, size)).map_err(|error| to_js(&error))
+    }
+
     /// Commits.
     pub fn commit(&self) -> Promise {
         let transaction = Rc::clone(&self.transaction);

@@ -7,12 +7,10 @@ use uuid::Uuid;
 
 use crate::base::{Body, EndpointId, Error, Instant, Role, Value};
 use crate::context::cache::IndexChange;
-use crate::model::columns::run_length;
-use crate::model::message::{self, count};
-use crate::model::{
-    Checkpoint, Class, Conversation, Counts, Lane, Notification, Numbers, Queue, Row, Run, Shift, System,
-};
-use crate::store::Change;
+use crate::model::outcome::{Finished, OutcomeChange};
+use crate::model::{Checkpoint, Conversation, Counts, Lane, Notification, Numbers, Queue, Row, Shift, System};
+use crate::store::{Change, Key};
+use crate::work::pending::Pending;
 
 /// A record as it is stored, and as it will be.
 #[derive(Clone, Debug)]
@@ -32,45 +30,6 @@ impl<T: Clone> Cached<T> {
         if std::mem::take(&mut self.dirty) {
             self.stored.clone_from(&self.current);
         }
-    }
-}
-
-/// Consecutive rows of one endpoint and class that are not in a run yet.
-#[derive(Debug)]
-pub(crate) struct Pending {
-    pub(crate) side: EndpointId,
-    pub(crate) class: Class,
-    /// The service whose queue numbers them.
-    pub(crate) service: u32,
-    /// Whether that queue shows them.
-    pub(crate) is_visible: bool,
-    /// The number of the first within side and class.
-    pub(crate) first: u64,
-    pub(crate) sequence: u64,
-    pub(crate) rows: Vec<Row>,
-}
-
-impl Pending {
-    /// Splits the rows into runs whose orders start at `first_order`, each with the large bodies that are stored separately.
-    pub(crate) fn runs(&self, first_order: u64) -> Vec<(Run, Vec<message::LargeBody>)> {
-        let mut runs = Vec::new();
-        let mut done = 0;
-        let mut rest = self.rows.as_slice();
-        while !rest.is_empty() {
-            let (rows, remaining) = rest.split_at(run_length(rest.iter().map(|row| &row.body)));
-            runs.push(Run::of(
-                self.side,
-                self.class,
-                self.is_visible.then_some(self.service),
-                first_order + done,
-                self.first + done,
-                self.sequence + done,
-                rows,
-            ));
-            done += message::count(rows.len());
-            rest = remaining;
-        }
-        runs
     }
 }
 
@@ -115,6 +74,10 @@ pub(crate) struct ChangeSet {
     pub(crate) seen: BTreeMap<(u32, Rc<str>), Noted>,
     /// Changes to delayed messages.
     pub(crate) delayed: BTreeMap<Uuid, Shift>,
+    /// The records of [`UnitOfWork::set_member`](super::UnitOfWork::set_member). `None`: deleted.
+    pub(crate) members: BTreeMap<Key, Option<Value>>,
+    pub(crate) finished: Vec<Finished>,
+    pub(crate) outcomes: Vec<OutcomeChange>,
     /// The rest of a claimed block of conversation numbers: the next number and the end.
     pub(crate) block: (u64, u64),
     /// Writes that concern no cached record.
@@ -126,12 +89,14 @@ pub(crate) struct ChangeSet {
     pub(crate) counts: Counts,
     /// The number of effects since the last flush.
     pub(crate) effects: u64,
-    undo: Vec<Undo>,
+    pub(super) undo: Vec<Undo>,
+    /// The queues that `undo` has since the latest savepoint.
+    saved_queues: Vec<u32>,
 }
 
 /// How to undo one effect.
 #[derive(Debug)]
-enum Undo {
+pub(super) enum Undo {
     Conversation {
         number: u64,
         current: Option<Box<Conversation>>,
@@ -150,11 +115,15 @@ enum Undo {
     Lane(Lane, Option<u64>),
     DedupeKey((u32, Rc<str>), Option<Noted>),
     Delayed(Uuid, Option<Shift>),
+    Member(Key, Option<Option<Value>>),
 }
 
 /// A savepoint for [`ChangeSet::back_to`].
 #[derive(Debug)]
 pub(crate) struct Mark {
+    undo: usize,
+    finished: usize,
+    outcomes: usize,
     effects: u64,
     numbers: Option<Numbers>,
     block: (u64, u64),
@@ -199,13 +168,24 @@ impl ChangeSet {
         self.conversations.values_mut().for_each(Cached::handed_over);
         self.queues.values_mut().for_each(Cached::handed_over);
         self.delayed.clear();
+        self.members.clear();
+        self.outcomes.clear();
         self.effects = 0;
     }
 
-    /// Sets a savepoint. Only the latest one is valid.
+    /// Sets the first savepoint of a verb. Earlier ones become invalid.
     pub(crate) fn mark(&mut self) -> Mark {
         self.undo.clear();
+        self.savepoint()
+    }
+
+    /// Sets a savepoint within a verb.
+    pub(crate) fn savepoint(&mut self) -> Mark {
+        self.saved_queues.clear();
         Mark {
+            undo: self.undo.len(),
+            finished: self.finished.len(),
+            outcomes: self.outcomes.len(),
             effects: self.effects,
             numbers: self.numbers,
             block: self.block,
@@ -220,7 +200,10 @@ impl ChangeSet {
 
     /// Undoes the effects since the savepoint.
     pub(crate) fn back_to(&mut self, mark: &Mark) {
-        while let Some(undo) = self.undo.pop() {
+        self.saved_queues.clear();
+        while self.undo.len() > mark.undo
+            && let Some(undo) = self.undo.pop()
+        {
             match undo {
                 Undo::Conversation { number, current, dirty } => {
                     if let Some(cached) = self.conversations.get_mut(&number) {
@@ -249,6 +232,8 @@ impl ChangeSet {
                 Undo::DedupeKey(key, None) => _ = self.seen.remove(&key),
                 Undo::Delayed(id, Some(before)) => _ = self.delayed.insert(id, before),
                 Undo::Delayed(id, None) => _ = self.delayed.remove(&id),
+                Undo::Member(key, Some(before)) => _ = self.members.insert(key, before),
+                Undo::Member(key, None) => _ = self.members.remove(&key),
             }
         }
         self.effects = mark.effects;
@@ -257,6 +242,8 @@ impl ChangeSet {
         self.pending.truncate(mark.pending);
         self.ended.truncate(mark.ended);
         self.late.truncate(mark.late);
+        self.finished.truncate(mark.finished);
+        self.outcomes.truncate(mark.outcomes);
         self.writes.truncate(mark.writes);
         self.notification.back_to(mark.checkpoint);
         self.counts = mark.counts;
@@ -312,7 +299,8 @@ impl ChangeSet {
     fn queue_to_change(&mut self, number: u32) -> Option<&mut Queue> {
         self.effects += 1;
         let cached = self.queues.get_mut(&number)?;
-        if !self.undo.iter().any(|undo| matches!(undo, Undo::Queue { number: noted, .. } if *noted == number)) {
+        if !self.saved_queues.contains(&number) {
+            self.saved_queues.push(number);
             self.undo.push(Undo::Queue { number, current: cached.current.clone(), dirty: cached.dirty });
         }
         cached.dirty = true;
@@ -336,40 +324,26 @@ impl ChangeSet {
         self.undo.push(Undo::Delayed(id, before));
     }
 
+    pub(super) fn set_member(&mut self, key: Key, record: Option<Value>) {
+        self.effects += 1;
+        let before = self.members.insert(key.clone(), record);
+        self.undo.push(Undo::Member(key, before));
+    }
+
+    pub(crate) fn note_finished(&mut self, finished: Finished) {
+        self.effects += 1;
+        self.finished.push(finished);
+    }
+
+    pub(crate) fn note_outcome(&mut self, change: OutcomeChange) {
+        self.effects += 1;
+        self.outcomes.push(change);
+    }
+
     pub(crate) fn remove_queue(&mut self, number: u32) {
         self.change_queue(number, |_| {});
         if let Some(cached) = self.queues.get_mut(&number) {
             cached.current = None;
-        }
-    }
-
-    /// Adds pending rows, merged into the previous entry of their endpoint and class if they continue it. That puts
-    /// them ahead of rows that other endpoints got in between. With `keeps_order`, only the service's last entry is merged into.
-    pub(crate) fn append(&mut self, added: Pending, keeps_order: bool) {
-        let is_own = |pending: &Pending| pending.side == added.side && pending.class == added.class;
-        let follows = |pending: &Pending| {
-            let same = is_own(pending) && pending.is_visible == added.is_visible && added.class != Class::System;
-            same && pending.first + count(pending.rows.len()) == added.first
-        };
-        let last = self
-            .pending
-            .iter_mut()
-            .enumerate()
-            .rev()
-            .find(|(_, pending)| is_own(pending) || (keeps_order && pending.service == added.service));
-        match last.filter(|(_, pending)| follows(pending)) {
-            Some((index, pending)) => {
-                self.undo.push(Undo::Rows(index, pending.rows.len()));
-                pending.rows.extend(added.rows);
-            }
-            None => self.pending.push(added),
-        }
-    }
-
-    /// Discards pending rows. The emptied entries stay, because the undo log refers to entries by index.
-    pub(crate) fn drop_rows(&mut self, is_dropped: &dyn Fn(&Pending) -> bool) {
-        for (index, pending) in self.pending.iter_mut().enumerate().filter(|(_, pending)| is_dropped(pending)) {
-            self.undo.push(Undo::Dropped(index, std::mem::take(&mut pending.rows)));
         }
     }
 }

@@ -11,12 +11,15 @@
 pub(crate) mod change_set;
 pub(crate) mod interrupt;
 mod locking;
+mod members;
+mod pending;
 mod pipeline;
 pub(crate) mod read_set;
 pub(crate) mod sequences;
 
-pub(crate) use change_set::{Cached, ChangeSet, Pending};
+pub(crate) use change_set::{Cached, ChangeSet};
 pub(crate) use interrupt::{Expired, Interrupt, Outcome, for_all, pass_over};
+pub(crate) use pending::Pending;
 pub(crate) use read_set::{ReadSet, Request};
 
 use std::collections::BTreeMap;

@@ -1,7 +1,6 @@
 //! The reads of a unit of work. Requests are collected and fetched together, in as few phases as possible.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
@@ -22,9 +21,8 @@ const PAGE: u32 = 256;
 const RUNS: u32 = 64;
 
 /// A read request.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Request {
-    Get(StoreName, Key),
     Range(Source, Range, Option<u32>, Direction),
     /// Primary keys, as values.
     Keys(StoreName, Range, Option<u32>),
@@ -32,16 +30,17 @@ pub(crate) enum Request {
     Sides(u32),
     /// Each service's counters, recomputed from its endpoints.
     Recount,
+    Get(StoreName, Key),
 }
 
 /// Fetched results, and requests still to be fetched.
 #[derive(Debug, Default)]
 pub(crate) struct ReadSet {
-    /// Values by their keys: a batch may ask for thousands.
-    values: BTreeMap<(StoreName, Key), Option<Value>>,
-    answers: Vec<(Request, Rc<[Value]>)>,
-    gets: BTreeSet<(StoreName, Key)>,
-    requests: Vec<Request>,
+    /// Maps, because a batch may ask for thousands.
+    answers: BTreeMap<Request, Vec<Value>>,
+    requests: BTreeSet<Request>,
+
+    /// Sorted.
     conversations: Vec<u64>,
     /// A ranged read has not found the queued conversations.
     has_tried_span: bool,
@@ -51,12 +50,10 @@ pub(crate) struct ReadSet {
 impl ReadSet {
     /// The result of a request. If it is not fetched yet, queues it and returns [`Interrupt::NeedsRead`].
     pub(crate) fn answer(&mut self, request: Request) -> Outcome<&[Value]> {
-        match self.answers.iter().position(|(other, _)| *other == request).and_then(|index| self.answers.get(index)) {
-            Some((_, answer)) => Ok(answer),
+        match self.answers.get(&request) {
+            Some(answer) => Ok(answer),
             None => {
-                if !self.requests.contains(&request) {
-                    self.requests.push(request);
-                }
+                self.requests.insert(request);
                 Err(Interrupt::NeedsRead)
             }
         }
@@ -64,22 +61,12 @@ impl ReadSet {
 
     /// Like [`Self::answer`], for the value of one key.
     pub(crate) fn value(&mut self, store: StoreName, key: Key) -> Outcome<Option<Value>> {
-        let place = (store, key);
-        match self.values.get(&place) {
-            Some(value) => Ok(value.clone()),
-            None => {
-                self.gets.insert(place);
-                Err(Interrupt::NeedsRead)
-            }
-        }
+        Ok(self.answer(Request::Get(store, key))?.first().cloned())
     }
 
     /// Queues the read of a key.
     pub(crate) fn want(&mut self, store: StoreName, key: Key) {
-        let place = (store, key);
-        if !self.values.contains_key(&place) {
-            self.gets.insert(place);
-        }
+        drop(self.answer(Request::Get(store, key)));
     }
 
     /// Queues the read of a range.
@@ -88,8 +75,8 @@ impl ReadSet {
     }
 
     pub(crate) fn want_conversation(&mut self, number: u64) {
-        if self.conversations.last() != Some(&number) && !self.conversations.contains(&number) {
-            self.conversations.push(number);
+        if let Err(index) = self.conversations.binary_search(&number) {
+            self.conversations.insert(index, number);
         }
     }
 
@@ -100,7 +87,7 @@ impl ReadSet {
 
     /// The record that [`Self::want_stored`] asked for, if it was fetched and exists.
     pub(crate) fn stored(&self, number: u64) -> Option<&Value> {
-        self.values.get(&(StoreName::Conversations, Key::from(float(number))))?.as_ref()
+        self.answers.get(&Request::Get(StoreName::Conversations, Key::from(float(number))))?.first()
     }
 
     pub(crate) fn want_queue(&mut self, number: u32) {
@@ -111,18 +98,17 @@ impl ReadSet {
 
     /// Forgets the results, which a flush makes stale.
     pub(crate) fn clear(&mut self) {
-        self.values.clear();
         self.answers.clear();
     }
 
     /// Whether no request is queued.
     pub(crate) fn is_complete(&self) -> bool {
-        self.requests.is_empty() && self.gets.is_empty() && self.conversations.is_empty() && self.queues.is_empty()
+        self.requests.is_empty() && self.conversations.is_empty() && self.queues.is_empty()
     }
 
     /// The conversations and queues that are queued, unless anything else is.
     pub(crate) fn only_records(&self) -> Option<(&[u64], &[u32])> {
-        (self.requests.is_empty() && self.gets.is_empty()).then_some((&self.conversations, &self.queues))
+        self.requests.is_empty().then_some((&self.conversations, &self.queues))
     }
 
     /// Fetches all queued requests concurrently.
@@ -140,24 +126,25 @@ impl ReadSet {
         if span.is_some() {
             self.conversations = std::mem::take(&mut conversations);
         }
-        let (queues, wanted) = (std::mem::take(&mut self.queues), std::mem::take(&mut self.gets));
-        let mut all = std::mem::take(&mut self.requests);
+        let queues = std::mem::take(&mut self.queues);
+        let mut all: Vec<Request> = std::mem::take(&mut self.requests).into_iter().collect();
         let others = all.len();
         all.extend(span.map(|span| Request::Range(StoreName::Conversations.into(), span, None, Direction::Forward)));
         let spans = all.len() - others;
         conversations.iter().for_each(|number| all.push(Request::Get(StoreName::Conversations, float(*number).into())));
         queues.iter().for_each(|number| all.push(Request::Get(StoreName::Queues, Key::from(*number))));
-        all.extend(wanted.iter().map(|(store, key)| Request::Get(*store, key.clone())));
+
         let mut answers = pipeline(all.iter().map(|request| ask(tx, request))).await?.into_iter();
         let mut next = || answers.next().unwrap_or_default();
         for request in all.into_iter().take(others) {
-            self.answers.push((request, next().into()));
+            self.answers.insert(request, next());
         }
         if spans > 0 {
-            for record in next() {
+            // From the end, where removing a number moves no others.
+            for record in next().into_iter().rev() {
                 // A record without a readable number is read again by key, so that the error can name it.
                 let number = record.item(1).number().and_then(|number| number.to_u64());
-                if let Some(index) = self.conversations.iter().position(|wanted| Some(*wanted) == number) {
+                if let Some(index) = number.and_then(|number| self.conversations.binary_search(&number).ok()) {
                     changes.read_conversation(self.conversations.remove(index), Some(&record));
                 }
             }
@@ -168,7 +155,6 @@ impl ReadSet {
             let queue = next().first().map(|record| Queue::from_record(number, record)).transpose()?;
             changes.queues.insert(number, Cached::read(queue));
         }
-        wanted.into_iter().for_each(|place| _ = self.values.insert(place, next().pop()));
         Ok(())
     }
 }

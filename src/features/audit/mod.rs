@@ -11,9 +11,12 @@
 //! | a delayed message | is counted, by its endpoint too, and found by its id and its key |
 //! | a lane | has one endpoint, something in it, and a record that names it; a failed one is found by its key |
 //! | an unread row that expires | is covered by its lane's summary; only a lane has such rows, or gaps |
+//! | a node | leads to its message, and agrees with its lane and with the ranks that it waits for |
+//! | an outcome | is in its lists, in a queue that keeps outcomes |
 //! | an endpoint that is gone | leaves nothing, or runs that are listed for the sweep |
 
 pub(crate) mod delayed;
+mod dependencies;
 pub(crate) mod rows;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -62,6 +65,7 @@ struct Audit {
     due: BTreeSet<Key>,
     swept: BTreeSet<EndpointId>,
     waiting: delayed::Waiting,
+    related: dependencies::Related,
     found: Vec<String>,
 }
 
@@ -80,6 +84,7 @@ impl Audit {
             due: keys(tx, StoreName::Due).await?,
             swept: BTreeSet::new(),
             waiting: delayed::Waiting::read(tx).await?,
+            related: dependencies::Related::read(tx).await?,
             found: Vec::new(),
         };
         for (key, record) in records(tx, StoreName::Queues).await? {
@@ -155,6 +160,8 @@ impl Audit {
             }
         }
         self.check_delayed(&conversations, &mut expected);
+        self.check_nodes(&conversations, &mut expected);
+        self.check_outcomes(&mut expected);
         self.check_orphans(&conversations);
         self.check_counters(&expected.counters);
         let stored = [

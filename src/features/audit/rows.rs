@@ -226,7 +226,7 @@ fn check_interval(class: Class, interval: Interval, runs: &[&Run], problems: &mu
 }
 
 fn check_entries(side: &EndpointRecord, runs: &[Run], problems: &mut Vec<String>) {
-    if side.entry.is_some() != (side.unread > 0 && !side.waits()) {
+    if side.entry.is_some() != side.is_ready() {
         problems.push(format!(
             "{} rows are unread, and its turn is {:?}; retry: {:?}",
             side.unread, side.entry, side.retry
@@ -294,7 +294,8 @@ fn check_removals(conversation: &Conversation, side: &EndpointRecord, runs: &[Ru
         problems.push(format!("the row of its retry {:?} is gone", side.retry));
     }
     let rows = runs.iter().filter(|run| run.class == Class::Received);
-    let rows = rows.flat_map(|run| (0..run.count).map(|index| (run.first() + count(index), run.expires_at(index))));
+    let rows =
+        rows.flat_map(|run| (0..run.count).map(|index| (run.first() + count(index), side.expires_at(run, index))));
     let mut before = f64::NEG_INFINITY;
     for (number, at) in rows.filter(|(number, at)| *at < NEVER && is_unread((Class::Received, *number))) {
         let is_in_order = (std::mem::replace(&mut before, at)..).contains(&at);

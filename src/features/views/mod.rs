@@ -5,6 +5,7 @@ pub(crate) mod archived;
 pub(crate) mod delayed;
 pub(crate) mod endpoints;
 pub(crate) mod groups;
+mod outcomes;
 pub(crate) mod pending;
 pub(crate) mod queues;
 pub(crate) mod select;
@@ -30,7 +31,9 @@ use crate::features::views::select::{Selection, select};
 use crate::features::views::stats::{BrokerStats, gauges};
 use crate::features::views::transmission::{TransmissionRow, transmission_queue};
 use crate::features::views::transmittable::is_transmittable;
-use crate::model::{DelayedFilter, DelayedMessage, PendingMessage, RowQuery, Rows, Services};
+use crate::model::{
+    DelayedFilter, DelayedMessage, MessageOutcome, PendingFilter, PendingMessage, RowQuery, Rows, Services,
+};
 use crate::runtime::core::Core;
 use crate::runtime::driver::{Driver, SCOPE};
 use crate::store::{Mode, StoreName, transact};
@@ -68,6 +71,7 @@ pub(crate) enum View {
     SelectFailed(RowQuery),
     Count(Rc<str>, RowQuery),
     Pending(PendingQuery),
+    Outcomes(Rc<str>, PendingFilter),
     Queues,
     Stats,
     Conversations(EndpointFilter),
@@ -89,6 +93,7 @@ pub(crate) enum View {
 pub(crate) enum QueryResult {
     Rows(Page<Rows>),
     Pending(Page<PendingMessage>),
+    Outcomes(Page<MessageOutcome>),
     Count(u64),
     Queues(Vec<QueueInfo>),
     Stats(BrokerStats),
@@ -189,6 +194,10 @@ async fn answer(
             select(driver, Selection::of(None), filter, position, extent).await.map(QueryResult::Rows)
         }
         View::Pending(query) => pending(driver, query, position, extent).await.map(QueryResult::Pending),
+        View::Outcomes(queue, filter) => driver
+            .look(|work| outcomes::outcomes(work, (queue, filter), position, extent))
+            .await
+            .map(QueryResult::Outcomes),
         View::Count(queue, filter) => count_rows(driver, queue, filter).await.map(QueryResult::Count),
         View::Conversations(filter) => {
             conversations(driver, filter, position, extent).await.map(QueryResult::Endpoints)

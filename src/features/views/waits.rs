@@ -3,9 +3,14 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use uuid::Uuid;
+
 use crate::base::EndpointId;
+use crate::base::ids::text;
 use crate::context::locks::Sharing;
-use crate::model::{Class, EndpointRecord, Obstacles, PendingMessage, PendingState};
+use crate::model::conversation::links::LinkState;
+use crate::model::{Class, EndpointRecord, MessageRef, Obstacles, PendingMessage, PendingState};
+use crate::rules::dependencies::nodes;
 use crate::rules::message_reader::read_id;
 use crate::rules::recoverability;
 use crate::runtime::core::Core;
@@ -16,7 +21,8 @@ use crate::work::{Outcome, UnitOfWork, for_all, pass_over};
 pub(super) async fn explain(driver: &mut Driver<'_>, queue: &str, messages: &mut [PendingMessage]) -> Outcome<()> {
     let obstacles = driver.look(|work| obstacles(work, queue)).await?;
     let heads = driver.look(|work| head_ids(work, messages)).await?;
-    for message in messages {
+    let dependencies = driver.look(|work| dependencies(work, messages)).await?;
+    for (message, dependency) in messages.iter_mut().zip(dependencies) {
         let Some((id, row)) = message.address else { continue };
         let conversation =
             driver.changes.conversations.get(&id.conversation).and_then(|cached| cached.current.as_ref());
@@ -26,6 +32,11 @@ pub(super) async fn explain(driver: &mut Driver<'_>, queue: &str, messages: &mut
         message.may_be_applied = side.may_be_applied(row);
         message.is_running = side.is_in_flight(row);
         message.blocked_by = heads.get(&id).filter(|_| row != head(side) && !conversation.is_unordered()).cloned();
+        match dependency {
+            Dependencies::Met => {}
+            Dependencies::Pending(id) => message.blocked_by = Some(id),
+            Dependencies::Cancelled(error) => (message.state, message.last_error) = (PendingState::Failed, Some(error)),
+        }
         message.obstacles = obstacles.clone().filter(|_| message.state != PendingState::Failed);
     }
     Ok(())
@@ -47,6 +58,38 @@ pub(super) async fn confirm_running(core: &Core, messages: &mut [PendingMessage]
             Rc::make_mut(message.obstacles.get_or_insert_default()).is_leased = true;
         }
     }
+}
+
+/// What has become of the messages that a message's `after` names.
+enum Dependencies {
+    Met,
+    /// With the id of one of them.
+    Pending(Rc<str>),
+    /// With the text of the hold.
+    Cancelled(Rc<str>),
+}
+
+fn dependencies(work: &mut UnitOfWork<'_>, messages: &[PendingMessage]) -> Outcome<Vec<Dependencies>> {
+    let mut found = Vec::new();
+    for_all(messages.iter(), &mut |message| {
+        let node = blocked(work, message).map(|message| nodes::get(work, &message)).transpose()?.flatten();
+        found.push(match node.as_ref().map(|node| (&node.hold, node.unmet().next())) {
+            Some((Some(error), _)) => Dependencies::Cancelled(Rc::clone(error)),
+            Some((_, Some(wait))) => nodes::first_ranked(work, &wait.on)?
+                .map_or(Dependencies::Met, |first| Dependencies::Pending(text(first.message.id))),
+            _ => Dependencies::Met,
+        });
+        Ok(())
+    })?;
+    Ok(found)
+}
+
+/// The message, if its lane says that it is not released.
+fn blocked(work: &UnitOfWork<'_>, message: &PendingMessage) -> Option<MessageRef> {
+    let (id, (Class::Received, number)) = message.address? else { return None };
+    let lane = work.changes.conversations.get(&id.conversation)?.current.as_ref()?;
+    lane.side(id.role)?.link_state(number).filter(|state| !matches!(state, LinkState::Expires(_)))?;
+    lane.message(Uuid::try_parse(&message.message_id).ok()?)
 }
 
 fn obstacles(work: &mut UnitOfWork<'_>, queue: &str) -> Outcome<Option<Rc<Obstacles>>> {

@@ -5,8 +5,9 @@
 use std::rc::Rc;
 
 use super::attempted::Attempted;
+use super::links::Links;
 use super::reorder::Ahead;
-use super::{Held, Interval, Outgoing, State, SystemRow, Timer};
+use super::{Held, Interval, Outgoing, State, System, SystemRow, Timer};
 use crate::model::attempts::{AttemptCounts, Retry};
 use crate::model::expiry::Expiry;
 use crate::model::message::{Class, Run};
@@ -63,6 +64,7 @@ pub(crate) struct EndpointRecord {
     pub(crate) gaps: Vec<Interval>,
     /// In a lane: set while an unread row may have a time to live.
     pub(crate) expiry: Option<Expiry>,
+    pub(crate) links: Option<Links>,
 }
 
 impl EndpointRecord {
@@ -101,6 +103,7 @@ impl EndpointRecord {
             ahead: Ahead::default(),
             gaps: Vec::new(),
             expiry: None,
+            links: None,
         }
     }
 
@@ -155,6 +158,23 @@ impl EndpointRecord {
     /// Whether it is in a back-off after a failure, or on hold. RECEIVE skips it until that ends.
     pub(crate) fn waits(&self) -> bool {
         self.retry.as_ref().is_some_and(|retry| retry.until.is_some())
+    }
+
+    /// Whether it needs an entry in the ready index.
+    pub(crate) fn is_ready(&self) -> bool {
+        self.unread > 0 && !self.waits() && !self.is_blocked()
+    }
+
+    /// Whether it has any unread message, in the queue or held.
+    pub(crate) fn has_pending(&self) -> bool {
+        self.cursor < self.next_expected || self.system.iter().any(|row| row.kind == System::Returned)
+    }
+
+    pub(crate) fn is_unread(&self, (class, number): (Class, u64)) -> bool {
+        match class {
+            Class::System => self.system.iter().any(|row| row.number == number),
+            _ => (self.cursor..self.next_expected).contains(&number) && self.skip_gap(number) == number,
+        }
     }
 
     /// Whether a row is the next of its class to be received.

@@ -33,6 +33,7 @@ impl EndpointRecord {
     pub(crate) fn advance(&mut self, number: u64) {
         let cursor = self.skip_gap(number);
         self.cursor = cursor;
+        self.links.iter_mut().for_each(|links| links.set(0, cursor, None));
         self.gaps.retain(|gap| gap.from > cursor);
     }
 
@@ -43,6 +44,7 @@ impl EndpointRecord {
             return;
         }
         self.unread = self.unread.saturating_sub(self.count_between(from, to.min(self.visible_end())));
+        self.links.iter_mut().for_each(|links| links.set(from, to, None));
         self.gaps.retain(|gap| {
             let touches = gap.from <= to && from <= gap.to;
             if touches {

@@ -21,6 +21,7 @@
 mod attempted;
 pub(crate) mod endpoint;
 mod gaps;
+pub(crate) mod links;
 pub(crate) mod record;
 pub(crate) mod reorder;
 mod state;

@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use super::attempted::Attempted;
 use super::endpoint::EndpointRecord;
+use super::links::Links;
 use super::reorder::Ahead;
 use super::{Conversation, Held, Interval, Outgoing, State, System, SystemRow, Timer};
 use crate::base::{Bits, Instant, Result, Value};
@@ -189,7 +190,8 @@ impl EndpointRecord {
         // Trailing fields are left out while they have their defaults.
         let has_attempts =
             self.retry.is_some() || self.attempt_counts.was_begun || self.attempted != Attempted::default();
-        let needs_removals = !self.gaps.is_empty() || self.expiry.is_some() || has_attempts;
+        let needs_attempts = has_attempts || self.links.is_some();
+        let needs_removals = !self.gaps.is_empty() || self.expiry.is_some() || needs_attempts;
         let is_ahead = self.ahead != Ahead::default();
         if self.delayed > 0 || is_ahead || needs_removals {
             side.push(record::value(self.delayed));
@@ -200,9 +202,10 @@ impl EndpointRecord {
         if needs_removals {
             side.extend([intervals(&self.gaps), self.expiry.map_or_else(Value::null, Expiry::record)]);
         }
-        if has_attempts {
+        if needs_attempts {
             side.push(self.attempted.record());
         }
+        side.extend(self.links.as_ref().map(Links::record));
         Value::list(side)
     }
 }
@@ -266,6 +269,7 @@ fn read_side(value: &Value) -> Read<Option<EndpointRecord>> {
     } else {
         side.attempted = Attempted::read(&attempted)?;
     }
+    side.links = Links::read(&fields.any())?;
     Ok(Some(side))
 }
 

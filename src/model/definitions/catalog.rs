@@ -89,6 +89,8 @@ pub(crate) struct QueueDefinition {
     /// Both are infinity if there is no limit.
     pub(crate) time_to_live: f64,
     pub(crate) max_length: f64,
+    /// In milliseconds. 0: it stores no outcomes.
+    pub(crate) keep_outcomes: f64,
 }
 
 impl QueueDefinition {
@@ -108,6 +110,7 @@ impl QueueDefinition {
             Value::from(self.body.letter()),
             Value::from(self.time_to_live),
             Value::from(self.max_length),
+            Value::from(self.keep_outcomes),
         ]);
         Value::list(record)
     }
@@ -168,6 +171,10 @@ impl Catalog {
 
     pub(crate) fn message_type(&self, name: &str) -> Result<&MessageType> {
         self.message_types.get(name).ok_or_else(|| not_found(ErrorCode::MessageTypeNotFound, "message type", name))
+    }
+
+    pub(crate) fn keeps_outcomes(&self, queue: &str) -> bool {
+        self.queues.get(queue).is_some_and(|queue| queue.keep_outcomes > 0.0)
     }
 
     pub(crate) fn queue_by_number(&self, number: u32) -> Option<&QueueDefinition> {
@@ -294,6 +301,7 @@ fn read_queue(name: Rc<str>, fields: &mut Fields) -> Read<QueueDefinition> {
         body: Validation::from_letter(&fields.text()?).ok_or(Unreadable::Field("an unknown validation"))?,
         time_to_live: fields.any().number().unwrap_or(f64::INFINITY),
         max_length: fields.any().number().unwrap_or(f64::INFINITY),
+        keep_outcomes: fields.any().number().unwrap_or(0.0),
     })
 }
 

@@ -161,6 +161,15 @@ pub struct QueueLimits {
     pub max_length: Option<f64>,
 }
 
+/// [`QueueLimits`], and the options that the public types lack.
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct Limits {
+    pub(crate) time_to_live: Option<f64>,
+    pub(crate) max_length: Option<f64>,
+    pub(crate) keep_outcomes: Option<f64>,
+}
+
 /// Options of a service.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]

@@ -24,6 +24,7 @@ use uuid::{Builder, Uuid};
 use crate::base::ids::text;
 use crate::base::{Body, Decoded, EndpointId, Error, Instant, Part, Result, Role, Value};
 use crate::model::countdown::Countdown;
+use crate::model::dependency::MessageRef;
 use crate::model::lane::LaneKey;
 use crate::model::message::{self, Class, Row};
 use crate::model::record::{Fields, Read, Unreadable, float};
@@ -219,6 +220,12 @@ impl Delayed {
     /// The handle of the endpoint that sends it.
     pub(crate) fn handle(&self) -> Option<&Rc<str>> {
         self.to.handle()
+    }
+
+    /// `None`: it is for a dialog.
+    pub(crate) fn message(&self) -> Option<MessageRef> {
+        let (queue, key) = self.to.queue_and_key()?;
+        Some(MessageRef { queue: Rc::clone(queue), key: key.cloned(), id: self.id })
     }
 
     /// The message with another delivery time, as requested at `now`.

@@ -9,15 +9,16 @@ use crate::model::definitions::{Status, check_name};
 use crate::model::expiry::check_time_to_live;
 use crate::model::message::system;
 use crate::model::{
-    Catalog, Contract, DEFAULT, Definitions, FIRST_QUEUE, Kind, MessageType, Number, PriorityRule, Queue,
-    QueueDefinition, QueueLimits, QueueOptions, SentBy, ServiceDefinition, ServiceOptions, Validation,
+    Catalog, Contract, DEFAULT, Definitions, FIRST_QUEUE, Kind, Limits, MessageType, Number, PriorityRule, Queue,
+    QueueDefinition, QueueOptions, SentBy, ServiceDefinition, ServiceOptions, Validation,
 };
 use crate::rules::local_delivery::deliver_later;
+use crate::rules::outcomes;
 use crate::store::{Change, StoreName};
 use crate::work::{Cached, Interrupt, Outcome, UnitOfWork};
 
 /// `CREATE` for every definition that does not exist yet. `limits` are those of its queues, in their order.
-pub(crate) fn define(work: &mut UnitOfWork<'_>, definitions: &Definitions, limits: &[QueueLimits]) -> Outcome<()> {
+pub(crate) fn define(work: &mut UnitOfWork<'_>, definitions: &Definitions, limits: &[Limits]) -> Outcome<()> {
     // Messages sent by earlier verbs may be waiting for a service defined here.
     work.after_others()?;
     // Detects a stale catalog before comparing with it.
@@ -140,13 +141,7 @@ impl Defining {
         Ok(())
     }
 
-    fn queue(
-        &mut self,
-        work: &mut UnitOfWork<'_>,
-        name: &str,
-        options: &QueueOptions,
-        limits: QueueLimits,
-    ) -> Outcome<()> {
+    fn queue(&mut self, work: &mut UnitOfWork<'_>, name: &str, options: &QueueOptions, limits: Limits) -> Outcome<()> {
         check_name("queue", name)?;
         if let Some(known) = self.catalog.queues.get(name) {
             let mut queue = known.clone();
@@ -274,6 +269,7 @@ impl Defining {
         let dropped = self.dropped_queues.iter().map(|queue| queue.number);
         let known = numbers.iter().copied().filter(|number| !self.new_queues.contains(number));
         work.need([], known.chain(dropped))?;
+        outcomes::reconfigure(work, &self.catalog)?;
         for number in self.new_queues {
             work.changes
                 .queues
@@ -308,6 +304,7 @@ pub(crate) fn new_queue(name: &str, number: u32) -> QueueDefinition {
         body: Validation::None,
         time_to_live: f64::INFINITY,
         max_length: f64::INFINITY,
+        keep_outcomes: 0.0,
     }
 }
 
@@ -324,7 +321,7 @@ pub(crate) fn implicit_service(queue: &QueueDefinition, number: u32) -> ServiceD
 /// 2^53, up to which a JavaScript number holds every integer exactly.
 const MAX_BOUND: f64 = 9_007_199_254_740_992.0;
 
-pub(crate) fn set_options(queue: &mut QueueDefinition, options: &QueueOptions, limits: QueueLimits) -> Result<()> {
+pub(crate) fn set_options(queue: &mut QueueDefinition, options: &QueueOptions, limits: Limits) -> Result<()> {
     for (argument, bound) in [("maxRows", options.max_rows), ("maxAge", options.max_age)] {
         if bound.is_some_and(|bound| !(0.0..=MAX_BOUND).contains(&bound)) {
             return Err(Error::invalid_argument(argument, "is not a number from 0 to 2^53"));
@@ -334,6 +331,10 @@ pub(crate) fn set_options(queue: &mut QueueDefinition, options: &QueueOptions, l
     if limits.max_length.is_some_and(|length| !(length >= 0.0 && length.floor() == length)) {
         return Err(Error::invalid_argument("maxLength", "is not a whole number from 0 on"));
     }
+    if limits.keep_outcomes.is_some_and(|ms| ms.is_nan() || ms < 0.0) {
+        return Err(Error::invalid_argument("keepOutcomes", "is not a number of milliseconds from 0 on"));
+    }
+    queue.keep_outcomes = limits.keep_outcomes.unwrap_or(queue.keep_outcomes);
     queue.time_to_live = limits.time_to_live.unwrap_or(queue.time_to_live);
     queue.max_length = limits.max_length.unwrap_or(queue.max_length);
     if let Some(retention) = options.retention {

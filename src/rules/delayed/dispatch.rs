@@ -6,13 +6,14 @@ use crate::base::ids::text;
 use crate::base::{Body, EndpointId, Error, ErrorCode, Instant};
 use crate::model::countdown::Countdown;
 use crate::model::delayed::Place;
-use crate::model::lane::ROLE;
+use crate::model::dependency::Node;
 use crate::model::message::count;
 use crate::model::{Delayed, FailedAt, Lane, Row, State, Thrown, To, due};
+use crate::rules::dependencies::{arrival, nodes};
 use crate::rules::repair::NO_BODY;
 use crate::rules::send::send;
-use crate::rules::{arrival, clock_skew, error_queue, lane};
-use crate::work::{Interrupt, Outcome, UnitOfWork};
+use crate::rules::{clock_skew, error_queue};
+use crate::work::{Interrupt, Outcome, UnitOfWork, for_all};
 
 /// The first and the longest back-off, in milliseconds, of a message whose sender's queue is off.
 const WAIT: f64 = 1_000.0;
@@ -80,12 +81,22 @@ fn on_conversation(work: &mut UnitOfWork<'_>, handle: &Rc<str>, run: &[Delayed])
 
 fn into_lane(work: &mut UnitOfWork<'_>, to: &To, run: &[Delayed]) -> Outcome<u64> {
     let Some((lane, service)) = lane_of(work, to) else { return Ok(0) };
-    let mut conversation = lane::open(&lane, work, &service)?;
-    let rows = rows(work, run);
-    arrival::arrive(work, &mut conversation, ROLE, rows, false)?;
-    work.save(conversation);
+    let (rows, nodes) = (rows(work, run), nodes_of(work, run)?);
+    arrival::arrive(work, (&lane, &service), rows, nodes)?;
     work.changes.counts.delayed_dispatched += count(run.len());
     Ok(count(run.len()))
+}
+
+/// The nodes of those messages that have one.
+pub(super) fn nodes_of(work: &mut UnitOfWork<'_>, messages: &[Delayed]) -> Outcome<Vec<Node>> {
+    let mut found = Vec::new();
+    // The built-in store's dispatch has read the numbers. A custom store's messages have no nodes.
+    if work.changes.numbers.is_some_and(|numbers| numbers.delayed_nodes > 0) {
+        for_all(messages.iter().filter_map(Delayed::message), &mut |message| {
+            nodes::get(work, &message).map(|node| found.extend(node))
+        })?;
+    }
+    Ok(found)
 }
 
 /// The destination lane and the name of its service.
@@ -166,5 +177,6 @@ pub(crate) fn fail_one(work: &mut UnitOfWork<'_>, delayed: &Delayed, error: &Err
         may_be_applied: false,
     };
     work.changes.notification.failed.push(failed.notification(text(row.id)));
-    error_queue::put(work, failed, row)
+    let node = nodes_of(work, std::slice::from_ref(delayed))?.pop();
+    error_queue::put_with(work, failed, row, node)
 }

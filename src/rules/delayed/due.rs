@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::dispatch::{body_lost, dispatch, fail, lane_of, leave, put_back};
+use super::dispatch::{body_lost, dispatch, fail, lane_of, leave, nodes_of, put_back};
 use super::runs::{delete_marked, marked_bodies};
 use crate::base::{EndpointId, Error, Instant, Value};
 use crate::model::delayed::run::{Mark, Run, read_ids};
@@ -216,6 +216,9 @@ impl Due {
         let Some((first, last)) = self.span.clone() else { return Ok(0) };
         self.need_conversations(work, Vec::new())?;
         work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(self.count))?;
+        // Reads them in one phase.
+        nodes_of(work, &self.messages)?;
+        let has_lost = !self.unreadable.is_empty();
         work.changes.notification.delayed = true;
         work.write(Change::DeleteRange(StoreName::Delayed, Range::between(first, last)));
         // All of an endpoint's runs up to its last one here are in the batch, so one range covers their marks.
@@ -241,6 +244,9 @@ impl Due {
         }
         for together in due.chunk_by(|one, other| one.to == other.to) {
             moved += send(work, together)?;
+        }
+        if has_lost {
+            repair::dependencies::hold_dependents_of_lost(work, true)?;
         }
         Ok(moved)
     }

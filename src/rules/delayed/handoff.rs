@@ -21,7 +21,7 @@ use crate::base::{EndpointId, Value};
 use crate::model::delayed::Place;
 use crate::model::message::count;
 use crate::model::record::{self, float};
-use crate::model::{Delayed, Fields, Handoff, Read, Unreadable};
+use crate::model::{Delayed, Fields, Handoff, Read};
 use crate::store::{Bound, Change, Key, Range, StoreName};
 use crate::work::{Outcome, UnitOfWork};
 
@@ -244,8 +244,7 @@ pub(crate) fn mark_record(id: Uuid) -> Value {
 }
 
 fn read_mark(record: &Value) -> Read<Uuid> {
-    let mut fields = Fields::open(record)?;
-    Uuid::try_parse(&fields.text()?).map_err(|_| Unreadable::Field("the id of a message is missing"))
+    Fields::open(record)?.id()
 }
 
 /// The range of rows after a stamp.

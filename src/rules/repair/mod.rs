@@ -9,6 +9,7 @@
 
 pub(crate) mod conversations;
 pub(crate) mod delayed;
+pub(crate) mod dependencies;
 mod lanes;
 pub(crate) mod others;
 pub(crate) mod rows;
@@ -62,10 +63,17 @@ impl From<bool> for RepairOutcome {
 pub(crate) fn repair(work: &mut UnitOfWork<'_>, place: &RecordAddress) -> Outcome<RepairOutcome> {
     // Earlier verbs of this storage transaction may have changed the record.
     work.after_others()?;
-    match place {
+    let outcome = match place {
         (StoreName::Conversations, key) => conversations::repair(work, key),
         place => quarantine_at(work, place).map(RepairOutcome::from),
+    }?;
+    let (store, _) = place;
+    let has_messages =
+        matches!(store, StoreName::Conversations | StoreName::Messages | StoreName::Bodies | StoreName::Delayed);
+    if has_messages && outcome == RepairOutcome::Yes {
+        dependencies::hold_dependents_of_lost(work, *store == StoreName::Delayed)?;
     }
+    Ok(outcome)
 }
 
 /// Repairs the record that `error` names, within the current verb. Returns false if it cannot, as for a conversation.

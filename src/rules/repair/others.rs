@@ -2,10 +2,14 @@
 
 use super::{Lost, delayed, lost_in, problem_of, raw_row};
 use crate::base::{Body, EndpointId, Value};
+use crate::model::dependency::NODES;
 use crate::model::due::{timer_body, timer_record};
-use crate::model::{Conversation, Due, DueKind, FailedAt, Lane, Queue, record};
+use crate::model::outcome::OUTCOMES;
+use crate::model::{Conversation, Due, DueKind, FailedAt, Lane, MessageOutcome, Queue, record};
 use crate::rules::dedupe::{self, DedupeKey};
 use crate::rules::remote::name::{name_of, read_side};
+use crate::rules::repair::dependencies::repair_node;
+use crate::rules::repair::quarantine_record;
 use crate::rules::reuse::{Reuse, named};
 use crate::rules::{error_queue, membership};
 use crate::store::{Change, Key, Range, StoreName};
@@ -51,6 +55,8 @@ pub(crate) fn repair_member(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<boo
                 _ => Ok(false),
             }
         }
+        [Key::Text(kind), ..] if &**kind == NODES => repair_node(work, key, &record),
+        [Key::Text(kind), ..] if &**kind == OUTCOMES => repair_outcome(work, key, record),
         [Key::Text(kind), ..] if &**kind == "c" => repair_remote_name(work, key, &record),
         [Key::Text(kind), service, ..] if matches!(&**kind, "l" | "r") => {
             let service = match service {
@@ -61,6 +67,15 @@ pub(crate) fn repair_member(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<boo
         }
         _ => Ok(false),
     }
+}
+
+/// Quarantines an outcome, so that the others can be listed. Its entries expire as usual.
+fn repair_outcome(work: &mut UnitOfWork<'_>, key: &Key, record: Value) -> Outcome<bool> {
+    if let Err(problem) = MessageOutcome::read(&record) {
+        quarantine_record(work, (StoreName::Members, key), (record, 0), Vec::new(), problem)?;
+        work.set_member(key.clone(), None);
+    }
+    Ok(true)
 }
 
 /// Rebuilds the name of a lane or reusable dialog, by scanning the service's conversations.
@@ -188,7 +203,13 @@ pub(crate) fn repair_queue(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool
     // The current time is a version that no context has cached a receive order for.
     let index_version = num_traits::ToPrimitive::to_u64(&work.now).unwrap_or_default();
     let oldest_due = due.map(|due| due.at);
-    let queue = Queue { index_version, services, oldest_due, ..Queue::new(number, catalog.stamp) };
+    let queue = Queue {
+        index_version,
+        services,
+        oldest_due,
+        has_dependents_on_hold: true,
+        ..Queue::new(number, catalog.stamp)
+    };
     work.write(Change::Put(StoreName::Queues, key.clone(), queue.record()));
     work.changes.notification.touch(&definition.name);
     Ok(true)

@@ -4,6 +4,7 @@
 use super::number;
 use crate::model::delayed::all_messages;
 use crate::model::delayed::run::count_messages;
+use crate::model::dependency::{Location, NODES, Node};
 use crate::model::message::count;
 use crate::model::{Due, FIRST_QUEUE, Numbers, Queue, Run};
 use crate::rules::delayed::handoff;
@@ -59,6 +60,12 @@ pub(crate) fn repair(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> {
     let delayed = work.get_keys(StoreName::Delayed, all_messages(), None)?;
     let stamps = delayed.iter().filter_map(|key| number(&Key::from_value(&key.item(1))?));
     let (delayed, stamp) = (count_messages(delayed) + in_handoff, stamps.fold(stamp, u64::max));
+    let nodes = work.get_range(StoreName::Members, Range::prefix(vec![NODES.into()]), None)?;
+    let (mut stamp, mut delayed_nodes) = (stamp, 0);
+    for node in nodes.iter().filter_map(|record| Node::read(record).ok()) {
+        stamp = node.waits.iter().map(|wait| wait.rank).chain(node.rank).fold(stamp, u64::max);
+        delayed_nodes += u64::from(node.location == Location::Delayed);
+    }
     let next = [
         conversation.max(of_rows.unwrap_or_default()) + CONVERSATIONS,
         order + ORDERS,
@@ -66,7 +73,8 @@ pub(crate) fn repair(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> {
         u64::from(service) + DEFINITIONS,
         stamp + STAMPS,
     ];
-    let numbers = Numbers::beginning_with(next, delayed);
+    let mut numbers = Numbers::beginning_with(next, delayed);
+    (numbers.delayed_nodes, numbers.outcomes_stamp) = (delayed_nodes, work.catalog.stamp);
     work.write(Change::Put(StoreName::Meta, key.clone(), numbers.record()));
     work.changes.numbers = Some(numbers);
     Ok(true)

@@ -17,8 +17,9 @@ use std::fmt;
 use std::rc::Rc;
 
 use futures_channel::oneshot;
+use uuid::Uuid;
 
-use crate::base::{EndpointId, Error, ErrorCode, Result};
+use crate::base::{Body, EndpointId, Error, ErrorCode, Result};
 use crate::context::group_locks::Caller;
 use crate::model::{Assessment, Class, Loss, Tally};
 use crate::rules::poison::Attempt;
@@ -31,7 +32,7 @@ use crate::runtime::wait_for::wait_for;
 use crate::store::{Mode, StoreName, transact};
 use crate::verbs::custom_store::StepResult;
 use crate::verbs::custom_store::change::Withdrawn;
-use crate::verbs::{Answer, StateRead, Verb};
+use crate::verbs::{Answer, Results, StateRead, Verb};
 use crate::work::{ChangeSet, Interrupt, Outcome, Purpose, ReadSet};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,6 +66,7 @@ pub struct Transaction {
     state: RefCell<Option<State>>,
     waiting: RefCell<Vec<oneshot::Sender<()>>>,
     attempts: Attempts,
+    results: Results,
     /// The first row received: the one that [`Self::recover`] counts a failure against.
     first: RefCell<Option<(EndpointId, (Class, u64))>>,
     /// It has received messages that no handler has had before. Only a successor knows.
@@ -105,6 +107,7 @@ impl Transaction {
             phase: Cell::new(Phase::Open),
             state: RefCell::new(Some(State::default())),
             waiting: RefCell::default(),
+            results: Results::default(),
             first: RefCell::default(),
             is_first_attempt: Cell::new(false),
             stays_open_when_full: Cell::new(false),
@@ -137,6 +140,22 @@ impl Transaction {
     /// Describes the attempt, before it is rolled back or recovered. A rollback stores only [`Assessment::applied`].
     pub fn assess(&self, assessment: Assessment) {
         self.attempts.assessment.replace(assessment);
+    }
+
+    /// Sets the result in the outcome of a message that it has received. The commit stores it, if the queue keeps outcomes.
+    ///
+    /// # Errors
+    /// `InvalidArgument` if `message_id` is not an id.
+    pub fn set_result(&self, message_id: &str, result: Body) -> Result<()> {
+        let id = Uuid::try_parse(message_id)
+            .map_err(|_| Error::invalid_argument("messageId", "is not the id of a message"))?;
+        let mut results = self.results.borrow_mut();
+        let index = results.partition_point(|(other, _)| *other < id);
+        match results.get_mut(index).filter(|(other, _)| *other == id) {
+            Some((_, known)) => *known = result,
+            None => results.insert(index, (id, result)),
+        }
+        Ok(())
     }
 
     /// Whether it was begun by the broker that owns this tally.
@@ -205,7 +224,7 @@ impl Transaction {
                 let first = consumes.first().map(|consume| (consume.side, consume.first()));
                 let mut known = self.first.borrow_mut();
                 *known = known.take().or(first);
-                state.done.push(Rc::new(Verb::Consume(consumes.clone())));
+                state.done.push(Rc::new(Verb::Consume(consumes.clone(), Rc::clone(&self.results))));
             }
             Ok(Answer::Moved(understood)) => state.done.push(Rc::new(Verb::Move(understood.clone()))),
             Ok(Answer::GroupState(_, read)) => state.states_read.extend(read.clone()),

@@ -7,11 +7,12 @@ use uuid::Uuid;
 use crate::base::Instant;
 use crate::base::ids::text;
 use crate::model::delayed::Place;
-use crate::model::{Delay, Delayed, Handoff, Number};
+use crate::model::{Delay, Delayed, Handoff, MessageRef, Number};
 use crate::rules::dedupe::DedupeKey;
 use crate::rules::delayed::handoff;
 use crate::rules::delayed::schedule::check_lifetime;
 use crate::rules::delayed::tombstones::{self, Known, Removal, recall, remember};
+use crate::rules::finish;
 use crate::verbs::change_delayed::{Reschedule, is_gone};
 use crate::work::{Outcome, UnitOfWork};
 
@@ -98,6 +99,7 @@ pub(crate) fn cancel(work: &mut UnitOfWork<'_>, id: Uuid) -> Outcome<bool> {
     {
         DedupeKey { queue: queue.number, id: dedupe_id }.forget(work, id)?;
     }
+    finish::cancelled_delayed(work, name.lane.map(|(queue, key)| MessageRef { queue, key, id }))?;
     work.shift(id, None, None);
     Ok(true)
 }

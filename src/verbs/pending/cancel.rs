@@ -5,18 +5,18 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use super::{PAGE, Part, Scope, after_key, page};
+use super::{Part, Scope, after_key, page};
 use crate::base::Value;
 use crate::base::ids::text;
 use crate::model::delayed::all_messages;
 use crate::model::delayed::run::Run;
-use crate::model::lane::{ROLE, named, names_of};
+use crate::model::lane::ROLE;
 use crate::model::{Class, Conversation, PendingState, RowAddress, System};
 use crate::rules::dedupe::DedupeKey;
 use crate::rules::delayed::tombstones::{Removal, recall, remember};
 use crate::rules::delayed::{due, handoff, runs};
 use crate::rules::message_reader::read_row;
-use crate::rules::{by_key, removal, retention};
+use crate::rules::{by_key, finish, removal, retention};
 use crate::store::{Key, StoreName};
 use crate::verbs::custom_store::change;
 use crate::verbs::{Cancel, errors};
@@ -83,7 +83,7 @@ pub(super) fn listed(work: &mut UnitOfWork<'_>, ids: &[Uuid]) -> Outcome<u64> {
 
 /// Whether its messages came by `enqueue`, and not by a dialog.
 fn is_enqueued(conversation: &Conversation) -> bool {
-    conversation.failed().map_or(conversation.lane.is_some(), |failed| failed.lane.is_some())
+    conversation.enqueued_to().is_some()
 }
 
 /// Removes all messages of these lanes that are not in flight.
@@ -99,7 +99,7 @@ fn lanes(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, lanes: &[Conversation]) -
     Ok(count)
 }
 
-/// Removes those of the rows that are in the scope's state. In the queue, at most one row of a lane is not ready.
+/// Removes those of the rows that are in the scope's state.
 fn remove_in_state(
     work: &mut UnitOfWork<'_>,
     scope: &Scope<'_>,
@@ -107,19 +107,23 @@ fn remove_in_state(
     class: Class,
     rows: Range<u64>,
 ) -> Outcome<u64> {
-    let waiting = lane.side(ROLE).filter(|side| side.waits()).and_then(|side| side.retry.as_deref());
-    let parts = match waiting.filter(|retry| retry.row.0 == class && rows.contains(&retry.row.1)) {
-        _ if scope.has_failed(lane) => vec![(PendingState::Failed, rows)],
-        Some(retry) if scope.state.is_some() => {
-            let (_, number) = retry.row;
-            vec![
-                (PendingState::Ready, rows.start..number),
-                (PendingState::of_waiting(retry), number..number + 1),
-                (PendingState::Ready, number + 1..rows.end),
-            ]
+    let mut waiting = Vec::new();
+    if let Some(side) = lane.side(ROLE).filter(|_| scope.state.is_some() && !scope.has_failed(lane)) {
+        let retry = side.retry.as_deref().filter(|retry| side.waits() && retry.row.0 == class);
+        waiting.extend(retry.map(|retry| (PendingState::of_waiting(retry), retry.row.1..retry.row.1 + 1)));
+        let on_hold = side.spans_on_hold().filter(|_| class == Class::Received);
+        waiting.extend(on_hold.map(|span| (PendingState::Failed, span.from..span.to)));
+    }
+    let (mut parts, mut next) = (Vec::new(), rows.start);
+    for (state, part) in waiting {
+        let part = part.start.max(next)..part.end.min(rows.end);
+        if !part.is_empty() {
+            parts.push((PendingState::Ready, next..part.start));
+            next = part.end;
+            parts.push((state, part));
         }
-        _ => vec![(PendingState::Ready, rows)],
-    };
+    }
+    parts.push((if scope.has_failed(lane) { PendingState::Failed } else { PendingState::Ready }, next..rows.end));
     let meant = parts.into_iter().filter(|(state, _)| scope.has(*state));
     meant.map(|(_, rows)| remove(work, lane, class, rows.start, rows.end)).sum()
 }
@@ -128,6 +132,7 @@ fn remove_in_state(
 fn remove(work: &mut UnitOfWork<'_>, lane: &Conversation, class: Class, from: u64, to: u64) -> Outcome<u64> {
     let id = lane.id_of(ROLE);
     let Some(side) = lane.side(ROLE) else { return Ok(0) };
+    finish::cancelled(work, lane, class, from..to)?;
     let (source, numbers): (_, Vec<u64>) = match (lane.failed(), class) {
         (Some(failed), Class::Received) => (Rc::clone(&failed.handle), (side.cursor..side.next_expected).collect()),
         (_, Class::System) => {
@@ -159,6 +164,7 @@ fn delayed_runs(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, stored: &[Run]) ->
             return Ok(());
         }
         due::forget(work, delayed);
+        finish::cancelled_delayed(work, delayed.message())?;
         count += 1;
         delayed.seen.iter().try_for_each(|id| DedupeKey { queue, id: Rc::clone(id) }.forget(work, delayed.id))
     })?;
@@ -200,10 +206,7 @@ fn all_custom(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, _: Option<&Key>) -> 
 }
 
 fn all_lanes(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, after: Option<&Key>) -> Outcome<(u64, Option<Key>)> {
-    let range = after_key(names_of(scope.service), after);
-    let numbers = work.read_range(StoreName::Members, range.clone(), Some(PAGE), named);
-    let (_, last) = page(work, StoreName::Members, &range, PAGE)?;
-    let found = by_key::read_all(work, &numbers?)?;
+    let (found, last) = scope.lanes(work, after)?;
     Ok((lanes(work, scope, &found)?, last))
 }
 

@@ -12,6 +12,7 @@ use num_traits::ToPrimitive;
 use uuid::Uuid;
 
 use crate::base::Value;
+use crate::model::lane::{named, names_of};
 use crate::model::pending::failed_lookups;
 use crate::model::{Conversation, PendingState, Retry, RowAddress};
 use crate::rules::by_key;
@@ -79,6 +80,14 @@ impl<'a> Scope<'a> {
     /// Whether a conversation holds a message that failed in this queue.
     fn has_failed(&self, conversation: &Conversation) -> bool {
         conversation.failed().is_some_and(|failed| failed.queue == *self.queue)
+    }
+
+    /// A page of the queue's own lanes.
+    fn lanes(&self, work: &mut UnitOfWork<'_>, after: Option<&Key>) -> Outcome<(Vec<Conversation>, Option<Key>)> {
+        let range = after_key(names_of(self.service), after);
+        let numbers = work.read_range(StoreName::Members, range.clone(), Some(PAGE), named);
+        let (_, last) = page(work, StoreName::Members, &range, PAGE)?;
+        Ok((by_key::read_all(work, &numbers?)?, last))
     }
 
     /// A page of the lanes in the error queue that hold this queue's messages.

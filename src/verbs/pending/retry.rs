@@ -7,24 +7,29 @@ use super::{PAGE, Part, Scope, after_key, page};
 use crate::base::EndpointId;
 use crate::model::lane::ROLE;
 use crate::model::{Class, Conversation, Due, PendingState, Retry, RowAddress};
-use crate::rules::{by_key, removal, resume};
+use crate::rules::dependencies::release;
+use crate::rules::{by_key, lane_rows, removal, resume};
 use crate::store::{Key, Range, StoreName};
 use crate::verbs::redrive::{self, FailedFilter};
 use crate::work::{Outcome, UnitOfWork};
 
-pub(super) const PARTS: [Part; 2] = [all_failed, all_waiting];
+pub(super) const PARTS: [Part; 3] = [all_dependents, all_failed, all_waiting];
 
 pub(super) fn key(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, key: &Rc<str>) -> Outcome<u64> {
     let lanes = by_key::lanes(work, Some(scope.service), key)?;
     let sides: Vec<EndpointId> = lanes.iter().map(|lane| lane.id_of(ROLE)).collect();
-    Ok(give_back(work, scope, lanes)?
+    Ok(dependents(work, scope, &lanes, lane_rows::ALL)?
+        + give_back(work, scope, lanes)?
         + resume::retry_now(work, &sides, &|retry, queue| scope.has_waiting(retry, queue))?)
 }
 
 pub(super) fn row(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, (id, row): RowAddress) -> Outcome<u64> {
     let lanes = by_key::read_all(work, &[id.conversation])?;
     let is_meant = |retry: &Retry, queue: &Rc<str>| retry.row == row && scope.has_waiting(retry, queue);
-    Ok(give_back(work, scope, lanes)? + resume::retry_now(work, &[id], &is_meant)?)
+    let rows = row.1..row.1 + u64::from(row.0 == Class::Received);
+    Ok(dependents(work, scope, &lanes, rows)?
+        + give_back(work, scope, lanes)?
+        + resume::retry_now(work, &[id], &is_meant)?)
 }
 
 /// Ends the pauses that servers asked for, and the outages.
@@ -52,6 +57,26 @@ fn give_back(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, lanes: Vec<Conversati
         count += u64::from(candidate.give_back(work)?);
     }
     Ok(count)
+}
+
+/// Retries those of these rows whose dependency was cancelled.
+fn dependents(
+    work: &mut UnitOfWork<'_>,
+    scope: &Scope<'_>,
+    lanes: &[Conversation],
+    rows: std::ops::Range<u64>,
+) -> Outcome<u64> {
+    if scope.has(PendingState::Failed) { release::end_holds(work, lanes, &rows) } else { Ok(0) }
+}
+
+fn all_dependents(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, after: Option<&Key>) -> Outcome<(u64, Option<Key>)> {
+    let queue = work.queue_of(scope.service)?.number;
+    if !scope.has(PendingState::Failed) || !work.queue(queue)?.has_dependents_on_hold {
+        return Ok((0, None));
+    }
+    let (lanes, last) = scope.lanes(work, after)?;
+    work.change_queue(queue, |queue| queue.has_dependents_on_hold = last.is_some());
+    Ok((release::end_holds(work, &lanes, &lane_rows::ALL)?, last))
 }
 
 fn all_failed(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, after: Option<&Key>) -> Outcome<(u64, Option<Key>)> {

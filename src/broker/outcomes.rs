@@ -1,0 +1,58 @@
+//! Outcomes: keeping them, listing them and waiting for one.
+
+use super::Broker;
+use crate::base::{Error, ErrorCode, Result};
+use crate::features::views::{Extent, Page, QueryResult, View};
+use crate::model::{Limits, MessageOutcome, PendingFilter, QueueOptions};
+use crate::runtime::call::Call;
+use crate::runtime::wait_for::wait_for;
+use crate::verbs::receive::check_timeout;
+use crate::verbs::{MaybeNothing, Verb, Wait};
+
+impl Broker {
+    /// Keeps the outcome of each enqueued message of a queue for so many milliseconds, and longer while a pending message
+    /// has its key or names that in `after`. The default is 0, which keeps none.
+    ///
+    /// # Errors
+    /// `QueueNotFound`, `InvalidArgument`.
+    pub async fn keep_outcomes(&self, queue: &str, milliseconds: f64) -> Result<()> {
+        let limits = Limits { keep_outcomes: Some(milliseconds), ..Limits::default() };
+        self.call(Call::Verb(Verb::AlterQueue(queue.into(), QueueOptions::default(), limits)), None).await.map(drop)
+    }
+
+    /// The outcomes of a queue, oldest first. With a key or an id, the cost does not depend on other messages.
+    ///
+    /// # Errors
+    /// `QueueNotFound`; `InvalidArgument`, also if the queue keeps no outcomes.
+    pub async fn outcomes(
+        &self,
+        queue: &str,
+        filter: &PendingFilter,
+        position: Option<&[f64]>,
+        extent: Extent,
+    ) -> Result<Page<MessageOutcome>> {
+        let view = View::Outcomes(queue.into(), filter.clone());
+        extract!(self.see(&view, position, extent).await?, QueryResult::Outcomes(page) => page)
+    }
+
+    /// Waits until a message has an outcome, for `timeout` milliseconds or without a limit. An unknown id is waited for
+    /// too, because its message may still be staged.
+    ///
+    /// # Errors
+    /// As [`Broker::outcomes`]; `Timeout`, `Closed`.
+    pub async fn outcome(&self, queue: &str, message_id: &str, timeout: Option<f64>) -> Result<MessageOutcome> {
+        check_timeout(timeout)?;
+        let filter = PendingFilter { key: None, message_id: Some(message_id.into()) };
+        let wait = Wait { queue: queue.into(), timeout: timeout.unwrap_or(f64::INFINITY) };
+        let look = async || Ok(self.outcomes(queue, &filter, None, Extent::All).await?.rows.pop());
+        wait_for(&self.core, self.core.unique(), &wait, None, look).await?.ok_or_else(|| {
+            Error::new(ErrorCode::Timeout, format!("The message {message_id} had no outcome within the timeout."))
+        })
+    }
+}
+
+impl MaybeNothing for Option<MessageOutcome> {
+    fn is_nothing(&self) -> bool {
+        self.is_none()
+    }
+}

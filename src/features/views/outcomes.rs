@@ -1,0 +1,53 @@
+//! `outcomes`: how a queue's messages have ended, oldest first.
+
+use num_traits::ToPrimitive;
+
+use super::{Extent, Page};
+use crate::base::Error;
+use crate::model::message::count;
+use crate::model::outcome::{Entry, OutcomeKeys};
+use crate::model::record::float;
+use crate::model::{MessageOutcome, PendingFilter};
+use crate::rules::outcomes::entries;
+use crate::store::StoreName;
+use crate::work::{Outcome, UnitOfWork, for_all};
+
+/// The outcomes in a page. Each may have a large result.
+const PAGE: u32 = 64;
+
+pub(super) fn outcomes(
+    work: &mut UnitOfWork<'_>,
+    (queue, filter): (&str, &PendingFilter),
+    position: Option<&[f64]>,
+    extent: Extent,
+) -> Outcome<Page<MessageOutcome>> {
+    filter.check()?;
+    let keys = OutcomeKeys(work.look_up(|catalog| catalog.queue(queue))?.number);
+    work.queue(keys.0)?;
+    if !work.catalog.keeps_outcomes(queue) {
+        let problem =
+            format!("is not set for the queue \"{queue}\", so it stores no outcomes. Set it with define or alterQueue");
+        return Err(Error::invalid_argument("keepOutcomes", &problem).into());
+    }
+    let mut rows = Vec::new();
+    if let Some(id) = &filter.message_id {
+        let found = read(work, keys, &id.to_ascii_lowercase())?.map(|(outcome, _)| outcome);
+        rows.extend(found.filter(|outcome| filter.key.is_none() || filter.key == outcome.key));
+        return Ok(Page { rows, next: None });
+    }
+    let from = position.and_then(|position| position.first()?.to_u64()).unwrap_or(0);
+    let limit = if extent == Extent::Page { PAGE } else { u32::MAX };
+    let page = entries(work, keys, (filter.key.as_ref(), from), limit)?;
+    for_all(page.iter(), &mut |entry| {
+        // After damage, an entry may outlive its outcome.
+        rows.extend(read(work, keys, &entry.id)?.filter(|(_, own)| own == entry).map(|(outcome, _)| outcome));
+        Ok(())
+    })?;
+    let next = page.last().filter(|_| count(page.len()) == u64::from(limit)).map(|last| vec![float(last.stamp + 1)]);
+    Ok(Page { rows, next })
+}
+
+fn read(work: &mut UnitOfWork<'_>, keys: OutcomeKeys, id: &str) -> Outcome<Option<(MessageOutcome, Entry)>> {
+    let read = work.member(keys.outcome(id))?.as_ref().map(MessageOutcome::read).transpose();
+    Ok(read.map_err(|problem| problem.at(StoreName::Members, &keys.outcome(id)))?)
+}

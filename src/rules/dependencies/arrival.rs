@@ -1,0 +1,104 @@
+//! Puts enqueued messages into their lane, blocked if their nodes say so.
+
+use std::rc::Rc;
+
+use super::cycles::Search;
+use super::{nodes, release};
+use crate::model::conversation::links::LinkState;
+use crate::model::dependency::{Location, Node};
+use crate::model::lane::ROLE;
+use crate::model::{Class, Conversation, Lane, NEVER, Row};
+use crate::rules::{arrival, lane, lane_rows, removal};
+use crate::work::{Outcome, UnitOfWork, for_all};
+
+/// A row on its way into a lane.
+struct Arriving {
+    row: Row,
+    node: Option<Node>,
+    /// Its state, if it was in this lane before.
+    state: Option<LinkState>,
+}
+
+/// Appends rows to a lane of the queue. `nodes` has those that exist, in the order of the rows.
+pub(crate) fn arrive(
+    work: &mut UnitOfWork<'_>,
+    (to, queue): (&Lane, &Rc<str>),
+    rows: Vec<Row>,
+    nodes: Vec<Node>,
+) -> Outcome<()> {
+    if nodes.is_empty() {
+        let mut lane = lane::open(to, work, queue)?;
+        arrival::arrive(work, &mut lane, ROLE, rows, false)?;
+        work.save(lane);
+        return Ok(());
+    }
+    let mut nodes = nodes.into_iter().peekable();
+    for row in rows {
+        let node = nodes.next_if(|node| node.message.id == row.id);
+        let mut lane = match node {
+            // It must not hold up the other unordered messages.
+            Some(_) if to.key.is_unordered() => lane::of_one(work, (to.service, queue), to.priority, None)?,
+            _ => lane::open(to, work, queue)?,
+        };
+        let overtaken = match node.as_ref().map(|node| first_dependent(work, &lane, node)).transpose()?.flatten() {
+            Some(from) => take_rows(work, &mut lane, from)?,
+            None => Vec::new(),
+        };
+        append(work, &mut lane, Arriving { row, node, state: None })?;
+        // They were counted when they first arrived.
+        let counts = work.changes.counts;
+        overtaken.into_iter().try_for_each(|arriving| append(work, &mut lane, arriving))?;
+        work.changes.counts = counts;
+        work.save(lane);
+    }
+    Ok(())
+}
+
+fn append(work: &mut UnitOfWork<'_>, lane: &mut Conversation, arriving: Arriving) -> Outcome<()> {
+    let Arriving { mut row, node, state } = arriving;
+    if let (id, Some(mut node), Some(side)) = (lane.id_of(ROLE), node, lane.side_mut(ROLE)) {
+        let (number, links) = (side.next_expected, side.links.get_or_insert_default());
+        match state {
+            Some(LinkState::Expires(at)) => row.expires = at,
+            state => links.set(number, number + 1, state),
+        }
+        if !node.is_released() {
+            row.expires = NEVER;
+        }
+        nodes::move_to(work, &mut node, Location::Row((id, (Class::Received, number))))?;
+        release::update_row(work, lane, &node)?;
+    }
+    arrival::arrive(work, lane, ROLE, vec![row], false)
+}
+
+/// The first row that depends on a message that enters the lane late. Behind that row, the message would never run.
+fn first_dependent(work: &mut UnitOfWork<'_>, lane: &Conversation, late: &Node) -> Outcome<Option<u64>> {
+    let is_awaited = late.rank.is_some() && late.location != Location::Nowhere;
+    let Some(from) = lane.side(ROLE).and_then(|side| side.first_blocked()).filter(|_| is_awaited) else {
+        return Ok(None);
+    };
+    let messages = lane_rows::messages(work, lane, Class::Received, from..u64::MAX)?;
+    nodes::read_ahead(work, &mut messages.iter().map(|(_, message)| message.clone()))?;
+    let mut search = Search::default();
+    for (number, message) in messages {
+        if let Some(node) = nodes::get(work, &message)?
+            && search.reaches(work, &node, late)?
+        {
+            return Ok(Some(number));
+        }
+    }
+    Ok(None)
+}
+
+/// Removes the rows from a blocked one on, to append them again. No handler has had them, so they have no retry state.
+fn take_rows(work: &mut UnitOfWork<'_>, lane: &mut Box<Conversation>, from: u64) -> Outcome<Vec<Arriving>> {
+    let mut taken = Vec::new();
+    for_all(lane_rows::copies(work, lane, from)?.into_iter(), &mut |(number, row)| {
+        let state = lane.side(ROLE).and_then(|side| side.link_state(number));
+        nodes::of_row(work, lane, row.id).map(|node| taken.push(Arriving { row, node, state }))
+    })?;
+    work.changes.drop_rows_from(lane.id_of(ROLE), from);
+    removal::remove(work, lane.id_of(ROLE), Class::Received, from, u64::MAX)?;
+    work.conversation(lane.number)?.into_iter().for_each(|changed| *lane = changed);
+    Ok(taken)
+}

@@ -1,0 +1,70 @@
+//! Finds out whether a message depends on another, through dependencies and the order of lanes.
+//!
+//! Nothing waits for a new message, so only two steps could close a cycle: a replacement takes over a rank, and a
+//! message with a rank enters its lane late. Both ask here first.
+
+use std::collections::BTreeMap;
+
+use super::nodes;
+use crate::model::Dependency;
+use crate::model::dependency::{NODES, Node, Wait};
+use crate::store::Range;
+use crate::work::{Outcome, UnitOfWork};
+
+/// After so many keys all nodes are read at once, because each read runs the verb again.
+const KEYS: usize = 16;
+
+/// The messages that the search has reached so far.
+#[derive(Default)]
+pub(crate) struct Search {
+    keys: BTreeMap<Dependency, Visit>,
+    has_all: bool,
+}
+
+#[derive(Default)]
+struct Visit {
+    /// The highest rank that a reached message waits for.
+    rank: Option<u64>,
+    unreached: Vec<Node>,
+}
+
+impl Search {
+    /// Whether `from`, or the `from` of an earlier call, depends on `target`.
+    pub(crate) fn reaches(&mut self, work: &mut UnitOfWork<'_>, from: &Node, target: &Node) -> Outcome<bool> {
+        let Some((key, rank)) = target.message.dependency().zip(target.rank) else { return Ok(false) };
+        let mut waits: Vec<Wait> = from.unmet().cloned().collect();
+        while let Some(wait) = waits.pop() {
+            if wait.on == key && wait.rank >= rank {
+                return Ok(true);
+            }
+            self.read(work, &wait.on)?;
+            let visit = self.keys.entry(wait.on).or_default();
+            if visit.rank >= Some(wait.rank) {
+                continue;
+            }
+            visit.rank = Some(wait.rank);
+            let is_awaited = |node: &Node| node.rank.is_some_and(|rank| rank <= wait.rank);
+            let rows: Vec<_> = visit.unreached.iter().filter(|node| is_awaited(node)).filter_map(Node::row).collect();
+            let is_ahead = |(lane, number)| rows.iter().any(|row| row.0 == lane && row.1 > number);
+            for node in visit.unreached.extract_if(.., |node| is_awaited(node) || node.row().is_some_and(is_ahead)) {
+                waits.extend(node.unmet().cloned());
+            }
+        }
+        Ok(false)
+    }
+
+    fn read(&mut self, work: &mut UnitOfWork<'_>, key: &Dependency) -> Outcome<()> {
+        if self.has_all || self.keys.contains_key(key) {
+            return Ok(());
+        }
+        self.has_all = self.keys.len() >= KEYS;
+        let range = if self.has_all { Range::prefix(vec![NODES.into()]) } else { key.all(NODES) };
+        for node in nodes::in_range(work, range)? {
+            let visit = node.message.dependency().map(|key| self.keys.entry(key).or_default());
+            if let Some(visit) = visit.filter(|visit| visit.rank.is_none()) {
+                visit.unreached.push(node);
+            }
+        }
+        Ok(())
+    }
+}

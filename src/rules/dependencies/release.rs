@@ -1,0 +1,118 @@
+//! Releases dependents when their dependencies are done, and puts them on hold when one is cancelled.
+
+use std::ops::Range;
+use std::rc::Rc;
+
+use super::nodes;
+use crate::base::ids::text;
+use crate::model::conversation::links::LinkState;
+use crate::model::dependency::{Node, WAITS};
+use crate::model::lane::ROLE;
+use crate::model::message::count;
+use crate::model::{
+    Class, Conversation, Dependency, Expiry, Failed, Finished, NEVER, Next, OutcomeState, Recovered, Thrown,
+};
+use crate::rules::{lane_rows, outcomes};
+use crate::work::{Outcome, UnitOfWork, for_all};
+
+const CANCELLED: &str = "DependencyCancelled";
+
+/// Deletes the nodes of finished messages, and updates the messages that wait for them.
+pub(crate) fn dependents_of(work: &mut UnitOfWork<'_>, finished: &[Finished]) -> Outcome<()> {
+    let mut ranks = Vec::new();
+    for (one, node) in nodes::remove(work, finished)? {
+        let is_done = matches!(one.state, OutcomeState::Done { .. });
+        ranks.extend(node.message.dependency().zip(node.rank).map(|(key, rank)| (key, is_done, rank)));
+    }
+    // The dependents of a key's lowest rank include those of its other ranks.
+    ranks.sort_unstable();
+    ranks.dedup_by(|(key, is_done, _), (first, is_first_done, _)| (key, is_done) == (first, is_first_done));
+
+    let mut changed = Vec::new();
+    for_all(ranks.into_iter(), &mut |(key, is_done, rank)| {
+        let left = nodes::first_ranked(work, &key)?.map_or(u64::MAX, |first| first.rank);
+        let waits = nodes::lookups(work, key.between(WAITS, rank, if is_done { left } else { u64::MAX }), None)?;
+        let hold = (!is_done).then(|| hold_reason(&key));
+        for_all(waits.iter(), &mut |lookup| {
+            let Some(mut node) = nodes::get(work, &lookup.message)? else { return Ok(()) };
+            node.waits.iter_mut().filter(|wait| wait.on == key).for_each(|wait| wait.is_met = wait.rank < left);
+            node.hold = node.hold.or_else(|| hold.clone());
+            nodes::save(work, &node);
+            changed.push(node);
+            Ok(())
+        })
+    })?;
+    update_rows(work, changed)
+}
+
+pub(crate) fn hold_reason(Dependency { queue, key }: &Dependency) -> Rc<str> {
+    format!("{CANCELLED}: This message waited for one with the key \"{key}\" in the queue \"{queue}\", which was cancelled or discarded. Run it anyway with retryNow, or cancel it.").into()
+}
+
+/// Ends the holds of these rows of the lanes, for `retryNow`. Returns how many.
+pub(crate) fn end_holds(work: &mut UnitOfWork<'_>, lanes: &[Conversation], rows: &Range<u64>) -> Outcome<u64> {
+    let mut changed = Vec::new();
+    for_all(lanes.iter(), &mut |lane| {
+        let spans = || lane.side(ROLE).into_iter().flat_map(|side| side.spans_on_hold());
+        let Some((first, last)) = spans().next().zip(spans().last()) else { return Ok(()) };
+        let numbers = first.from.max(rows.start)..last.to.min(rows.end);
+        for_all(lane_rows::messages(work, lane, Class::Received, numbers)?.iter(), &mut |(_, message)| {
+            let node = nodes::get(work, message)?.filter(|node| node.hold.is_some());
+            changed.extend(node.map(|node| Node { hold: None, ..node }));
+            Ok(())
+        })
+    })?;
+    changed.iter().for_each(|node| nodes::save(work, node));
+    let ended = count(changed.len());
+    update_rows(work, changed).map(|()| ended)
+}
+
+fn update_rows(work: &mut UnitOfWork<'_>, mut changed: Vec<Node>) -> Outcome<()> {
+    let lane_of = |node: &Node| node.row().map(|(id, _)| id.conversation);
+    changed.iter().for_each(|node| work.changes.notification.touch(&node.message.queue));
+    // Stable, so that the last change of a node is applied last.
+    changed.sort_by_key(|node| node.location);
+    work.need(changed.iter().filter_map(lane_of), [])?;
+    for nodes in changed.chunk_by(|one, other| lane_of(one) == lane_of(other)) {
+        let lane = nodes.first().and_then(lane_of).map(|number| work.conversation(number)).transpose()?;
+        // A row of the error queue is updated when it returns.
+        let Some(mut lane) = lane.flatten().filter(|lane| !lane.has_failed()) else { continue };
+        nodes.iter().try_for_each(|node| update_row(work, &mut lane, node))?;
+        work.save(lane);
+    }
+    Ok(())
+}
+
+/// Gives a row the state that its node implies.
+pub(super) fn update_row(work: &mut UnitOfWork<'_>, lane: &mut Conversation, node: &Node) -> Outcome<()> {
+    let (Some((_, number)), Some(side)) = (node.row(), lane.side_mut(ROLE)) else { return Ok(()) };
+    let queue = work.queue_of(side.service)?.number;
+    work.change_queue(queue, |queue| queue.has_dependents_on_hold |= node.hold.is_some());
+    let before = side.link_state(number);
+    let state = match before {
+        _ if node.hold.is_some() => Some(LinkState::OnHold),
+        _ if !node.is_released() => Some(LinkState::Blocked),
+        None | Some(LinkState::Expires(_)) => return Ok(()),
+        Some(_) => {
+            let at = work.now + node.time_to_live;
+            Expiry::insert(&mut side.expiry, number, at);
+            (at < NEVER).then_some(LinkState::Expires(at))
+        }
+    };
+    side.links.get_or_insert_default().set(number, number + 1, state);
+    match (&node.hold, before == Some(LinkState::OnHold)) {
+        (None, true) => outcomes::set(work, &node.message, None),
+        (Some(error), false) => {
+            outcomes::set(work, &node.message, Some(OutcomeState::Failed { error: Rc::clone(error) }));
+            work.changes.notification.failed.push(Failed {
+                message_id: text(node.message.id),
+                queue: Rc::clone(&node.message.queue),
+                handle: lane.handle(ROLE),
+                error: Thrown { name: CANCELLED.into(), message: Rc::clone(error), code: None },
+                recovered: Recovered { attempts: 0, next: Next::Delayed, retry_at: None, handle: lane.handle(ROLE) },
+            });
+        }
+        _ => {}
+    }
+    Ok(())
+}

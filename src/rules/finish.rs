@@ -1,0 +1,90 @@
+//! The end of an enqueued message: it gets its outcome, and its dependents are released or put on hold.
+//!
+//! The steps that remove messages only note them. [`settle`] runs at the end of the verb, so a `cancel` never matches
+//! the holds that it causes itself.
+
+use std::ops::Range;
+
+use uuid::Uuid;
+
+use crate::base::Body;
+use crate::model::lane::ROLE;
+use crate::model::{Class, Conversation, Finished, MessageRef, OutcomeState};
+use crate::rules::consume::Consume;
+use crate::rules::dependencies::release;
+use crate::rules::{lane_rows, outcomes};
+use crate::work::{Interrupt, Outcome, UnitOfWork};
+
+/// Consumes received rows, which are then done. `results` is sorted by message id.
+pub(crate) fn received(work: &mut UnitOfWork<'_>, consume: &Consume, results: &[(Uuid, Body)]) -> Outcome<()> {
+    consume.run(work)?;
+    if consume.ids.is_empty() {
+        return Ok(());
+    }
+    let Some(lane) = work.conversation(consume.side.conversation)?.filter(|lane| is_tracked(work, lane)) else {
+        return Ok(());
+    };
+    for message in consume.ids.iter().filter_map(|id| lane.message(*id)) {
+        let result = results.binary_search_by_key(&message.id, |(id, _)| *id).ok().and_then(|index| results.get(index));
+        let result = result.map_or_else(Body::none, |(_, result)| result.clone());
+        let state = match lane.failed() {
+            // A reader of the error queue has not done the message's work.
+            Some(failed) => OutcomeState::Cancelled { may_be_applied: failed.may_be_applied },
+            None => OutcomeState::Done { result: result.value.value(), packing: result.packing },
+        };
+        work.changes.note_finished(Finished { message, is_linked: lane.is_linked(), state });
+    }
+    Ok(())
+}
+
+/// Notes unread rows of a lane as cancelled. The caller removes them afterwards.
+pub(crate) fn cancelled(work: &mut UnitOfWork<'_>, lane: &Conversation, class: Class, rows: Range<u64>) -> Outcome<()> {
+    let Some(side) = lane.side(ROLE).filter(|_| is_tracked(work, lane)) else { return Ok(()) };
+    for (number, message) in lane_rows::messages(work, lane, class, rows)? {
+        let may_be_applied = lane.failed().map_or(side.may_be_applied((class, number)), |failed| failed.may_be_applied);
+        let state = OutcomeState::Cancelled { may_be_applied };
+        work.changes.note_finished(Finished { message, is_linked: lane.is_linked(), state });
+    }
+    Ok(())
+}
+
+/// [`cancelled`] for all rows.
+pub(crate) fn discarded(work: &mut UnitOfWork<'_>, lane: &Conversation) -> Outcome<()> {
+    cancelled(work, lane, Class::System, lane_rows::ALL)?;
+    cancelled(work, lane, Class::Received, lane_rows::ALL)
+}
+
+/// Notes a delayed message as cancelled, unless it is for a dialog.
+pub(crate) fn cancelled_delayed(work: &mut UnitOfWork<'_>, message: Option<MessageRef>) -> Outcome<()> {
+    let Some(message) = message.filter(|_| !work.is_dry_run()) else { return Ok(()) };
+    let numbers = work.numbers()?;
+    if numbers.outcomes_stamp > work.catalog.stamp && !work.is_fresh {
+        return Err(Interrupt::StaleCatalog);
+    }
+    let is_linked = numbers.delayed_nodes > 0;
+    if is_linked || outcomes::are_kept(work, &message.queue) {
+        work.changes.note_finished(Finished {
+            message,
+            is_linked,
+            state: OutcomeState::Cancelled { may_be_applied: false },
+        });
+    }
+    Ok(())
+}
+
+/// Whether the end of a lane's messages has any consequence.
+fn is_tracked(work: &UnitOfWork<'_>, lane: &Conversation) -> bool {
+    !work.is_dry_run() && (lane.is_linked() || lane.enqueued_to().is_some_and(|queue| outcomes::are_kept(work, queue)))
+}
+
+pub(crate) fn settle(work: &mut UnitOfWork<'_>) -> Outcome<()> {
+    if work.changes.finished.is_empty() {
+        return Ok(());
+    }
+    // A copy, because the earlier pages of a verb do not run again after an interrupt.
+    let finished = work.changes.finished.clone();
+    finished.iter().for_each(|one| outcomes::set(work, &one.message, Some(one.state.clone())));
+    release::dependents_of(work, &finished)?;
+    work.changes.finished.clear();
+    Ok(())
+}

@@ -1,0 +1,139 @@
+//! Stores outcomes. Verbs only note them, and the flush writes them, so that a batch needs one read phase for all.
+
+pub(crate) mod expiry;
+
+use std::rc::Rc;
+
+use crate::base::ids::text;
+use crate::model::message::count;
+use crate::model::outcome::{Entry, OutcomeChange, OutcomeKeys};
+use crate::model::{
+    Catalog, Class, Conversation, Dependency, Due, MessageOutcome, MessageRef, NEVER, Number, OutcomeState,
+    QueueDefinition, record,
+};
+use crate::rules::lane_rows;
+use crate::store::{Change, StoreName};
+use crate::work::{Outcome, UnitOfWork, for_all};
+
+pub(crate) fn are_kept(work: &UnitOfWork<'_>, queue: &str) -> bool {
+    work.catalog.keeps_outcomes(queue)
+}
+
+/// Sets or withdraws the outcome of a message, if its queue keeps any.
+pub(crate) fn set(work: &mut UnitOfWork<'_>, message: &MessageRef, state: Option<OutcomeState>) {
+    if are_kept(work, &message.queue) && !work.is_dry_run() {
+        let is_final = !matches!(state, None | Some(OutcomeState::Failed { .. }));
+        work.changes.note_outcome(OutcomeChange::Set(message.clone(), state));
+        work.changes.notification.touch(&message.queue);
+        message.dependency().filter(|_| is_final).iter().for_each(|key| unused(work, key));
+    }
+}
+
+/// [`set`] for an unread row.
+pub(crate) fn set_for_row(
+    work: &mut UnitOfWork<'_>,
+    lane: &Conversation,
+    (class, number): (Class, u64),
+    state: Option<OutcomeState>,
+) -> Outcome<()> {
+    // A message in the error queue stays failed, whatever a handler of that queue does.
+    if !lane.has_failed()
+        && lane.enqueued_to().is_some_and(|queue| are_kept(work, queue))
+        && let Some((_, message)) = lane_rows::messages(work, lane, class, number..number + 1)?.pop()
+    {
+        set(work, &message, state);
+    }
+    Ok(())
+}
+
+/// Notes the end of a message that kept the outcomes of a key.
+pub(crate) fn unused(work: &mut UnitOfWork<'_>, key: &Dependency) {
+    if are_kept(work, &key.queue) {
+        work.changes.note_outcome(OutcomeChange::Unused(key.clone()));
+    }
+}
+
+pub(crate) fn flush(work: &mut UnitOfWork<'_>) -> Outcome<()> {
+    if work.changes.outcomes.is_empty() {
+        return Ok(());
+    }
+    let (changes, catalog) = (work.changes.outcomes.clone(), Rc::clone(&work.catalog));
+    // Its `?` comes last, so that all reads share one phase.
+    let first = work.claim(Number::Stamp, count(changes.len()));
+    for_all((*first.as_ref().unwrap_or(&0)..).zip(changes), &mut |(stamp, change)| match change {
+        OutcomeChange::Set(message, state) => write(work, catalog.queue(&message.queue)?, (message, state), stamp),
+        OutcomeChange::Unused(Dependency { queue, key }) => {
+            let queue = catalog.queue(&queue)?.number;
+            let overdue = OutcomeKeys(queue).due(Some(&key));
+            if work.member(overdue.clone())?.is_some() {
+                work.set_member(overdue, None);
+                work.put_due(&Due::outcomes(queue, Some(key), work.now, 0), record::empty());
+            }
+            Ok(())
+        }
+    })?;
+    first.map(drop)
+}
+
+fn write(
+    work: &mut UnitOfWork<'_>,
+    queue: &QueueDefinition,
+    (message, state): (MessageRef, Option<OutcomeState>),
+    stamp: u64,
+) -> Outcome<()> {
+    let (keys, message_id) = (OutcomeKeys(queue.number), text(message.id));
+    let (due, before) = (work.member(keys.due(None)), work.member(keys.outcome(&message_id))?);
+    if let Some((_, entry)) = before.and_then(|record| MessageOutcome::read(&record).ok()) {
+        delete(work, keys, &entry);
+    }
+    let (due, Some(state)) = (due?, state) else { return Ok(()) };
+    let outcome = MessageOutcome { message_id, key: message.key, at: work.now, state };
+    let entry = outcome.entry(stamp);
+    work.set_member(keys.outcome(&entry.id), Some(outcome.record(stamp)));
+    keys.entries(&entry).into_iter().for_each(|key| work.set_member(key, Some(record::empty())));
+    if due.is_none() && entry.since + queue.keep_outcomes < NEVER {
+        schedule(work, keys, Some(Due::outcomes(queue.number, None, entry.since + queue.keep_outcomes, stamp)));
+    }
+    Ok(())
+}
+
+fn delete(work: &mut UnitOfWork<'_>, keys: OutcomeKeys, entry: &Entry) {
+    work.set_member(keys.outcome(&entry.id), None);
+    keys.entries(entry).into_iter().for_each(|key| work.set_member(key, None));
+}
+
+/// Sets the due row of the queue's list.
+fn schedule(work: &mut UnitOfWork<'_>, keys: OutcomeKeys, due: Option<Due>) {
+    work.set_member(keys.due(None), due.as_ref().map(|due| due.key().to_value()));
+    due.iter().for_each(|due| work.put_due(due, record::empty()));
+}
+
+/// A page of a list, from a stamp on.
+pub(crate) fn entries(
+    work: &mut UnitOfWork<'_>,
+    keys: OutcomeKeys,
+    (list, from): (Option<&Rc<str>>, u64),
+    limit: u32,
+) -> Outcome<Vec<Entry>> {
+    Ok(work.member_keys(keys.list(list, from), Some(limit))?.iter().filter_map(|key| Entry::read(key).ok()).collect())
+}
+
+/// Applies the `keepOutcomes` of new definitions to the stored outcomes.
+pub(crate) fn reconfigure(work: &mut UnitOfWork<'_>, new: &Catalog) -> Outcome<()> {
+    if new.queues.keys().any(|name| new.keeps_outcomes(name) != are_kept(work, name)) {
+        work.change_numbers(|numbers| numbers.outcomes_stamp = new.stamp)?;
+    }
+    for old in Rc::clone(&work.catalog).queues.values().filter(|old| old.keep_outcomes > 0.0) {
+        let keep = new.queue_by_number(old.number).map_or(0.0, |queue| queue.keep_outcomes);
+        if keep == old.keep_outcomes {
+            continue;
+        }
+        let keys = OutcomeKeys(old.number);
+        work.member(keys.due(None))?.and_then(|key| Due::read(&key)).iter().for_each(|due| work.drop_due(due));
+        schedule(work, keys, (keep > 0.0).then(|| Due::outcomes(old.number, None, work.now, 0)));
+        if keep == 0.0 {
+            work.write(Change::DeleteRange(StoreName::Members, keys.all()));
+        }
+    }
+    Ok(())
+}
