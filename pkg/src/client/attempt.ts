@@ -20,6 +20,7 @@ export class Attempt implements AttemptContext {
   readonly results: Map<string, AttemptResult> = new Map();
   /** When the time that `extend` asked for is over, by `performance.now()`. */
   deadline = 0;
+  replayed: Map<string, unknown> | undefined;
   readonly #backoffs: Backoffs;
   readonly #ids: readonly string[];
   readonly #earlier: Earlier;

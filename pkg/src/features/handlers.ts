@@ -6,6 +6,7 @@ import type { RawFailure } from "../wasm/raw.js";
 import { epochOf } from "../util/instant.js";
 import { errorKind, waitOf } from "../util/retry-later.js";
 import { report } from "../util/unheard.js";
+import type { Results } from "./results.js";
 import type { Handler } from "../types/activation.js";
 import type { Transaction } from "../types/broker.js";
 import type { Instant } from "../types/verbs.js";
@@ -63,18 +64,30 @@ function readWait(after: unknown): unknown {
 export interface Work {
   /** The handler is `replay` itself, which takes one message at a time. */
   readonly isReplay: boolean;
-  run(messages: Message[], tx: Transaction, context: AttemptContext): Promise<HandlerResult>;
+  run(messages: Message[], tx: Transaction, context: AttemptContext, results: Results | undefined): Promise<HandlerResult>;
 }
 
 export function workOf(handler: unknown): Work {
   const handle = functionOf(handler);
-  const sender = (handle as { [SENDER]?: Sender })[SENDER];
-  if (sender !== undefined) return { isReplay: true, run: ([message], tx, context) => sender(message as Message, tx, context) };
-  const run = async (messages: Message[], tx: Transaction): Promise<HandlerResult> => {
-    refuseUncalled(await handle(messages, tx));
-    return { kind: "done" };
+  const sender = typeof handler === "function" ? (handler as { [SENDER]?: Sender })[SENDER] : undefined;
+  const run: Work["run"] = async (messages, tx, context, results) => {
+    if (sender === undefined) {
+      await handle(messages, tx, results);
+      return { kind: "done" };
+    }
+    const keep = results?.expect(messages);
+    const result = await sender(messages[0] as Message, tx, context);
+    keep?.(results?.replayed.values().next().value);
+    return result;
   };
-  return { isReplay: false, run };
+  return { isReplay: sender !== undefined, run };
+}
+
+/** Calls a function of the application's, and gives `keep` what it resolves with. */
+async function call<M>(handle: (given: M, tx: Transaction) => unknown, given: M, tx: Transaction, keep: ((value: unknown) => void) | undefined): Promise<void> {
+  const value = await handle(given, tx);
+  refuseUncalled(value);
+  keep?.(value);
 }
 
 /** `() => replay()` would remove requests without sending them. */
@@ -84,11 +97,11 @@ function refuseUncalled(result: unknown): void {
   }
 }
 
-type Handle = (messages: Message[], tx: Transaction) => unknown;
+type Handle = (messages: Message[], tx: Transaction, results: Results | undefined) => Promise<void>;
 
 /** One function, whatever the application gave. */
 function functionOf(handler: unknown): Handle {
-  if (typeof handler === "function") return handler as Handle;
+  if (typeof handler === "function") return (messages, tx, results) => call(handler as () => unknown, messages, tx, results?.expect(messages));
   if (typeof handler !== "object" || handler === null || !isPlain(handler)) {
     throw invalid("handler", `must be a function, or an object with one for each message type, not ${describe(handler)}`);
   }
@@ -96,15 +109,15 @@ function functionOf(handler: unknown): Handle {
   for (const [messageType, handle] of own) {
     if (typeof handle !== "function") throw invalid(`handler[${JSON.stringify(messageType)}]`, `must be a function, not ${describe(handle)}`);
   }
-  return (messages, tx) => each(own as Map<string, Exclude<Handler, Function>[string]>, messages, tx);
+  return (messages, tx, results) => each(own as Map<string, Exclude<Handler, Function>[string]>, messages, tx, results);
 }
 
-async function each(own: ReadonlyMap<string, (message: Message, tx: Transaction) => unknown>, messages: Message[], tx: Transaction): Promise<void> {
+async function each(own: ReadonlyMap<string, (message: Message, tx: Transaction) => unknown>, messages: Message[], tx: Transaction, results: Results | undefined): Promise<void> {
   const ended = new Set<string>();
   for (const message of messages) {
     const { messageTypeName: type, conversationHandle: handle } = message;
     const handleOne = own.get(type);
-    if (handleOne !== undefined) refuseUncalled(await handleOne(message, tx));
+    if (handleOne !== undefined) await call(handleOne, message, tx, results?.expect([message]));
     else if (type === SystemMessage.EndDialog || type === SystemMessage.Error) {
       ended.add(handle);
       await tx.endConversation(handle);

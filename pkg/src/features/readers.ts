@@ -15,6 +15,7 @@ import type { Settings } from "./activation-settings.js";
 import type { Backlog } from "./backlog.js";
 import { failureOf, resultOfThrown, thrown, UnrecoverableError, type Work } from "./handlers.js";
 import type { PoolEvent } from "./pool-state.js";
+import { Results } from "./results.js";
 
 /** From so many rollbacks of one message on there is a pause before the next attempt. */
 const POISON = 5;
@@ -217,8 +218,11 @@ export class Readers {
     const attempt = backlog.begin(rows, { results: core.unstored, ...unit.earlier });
     unit.attempt = attempt;
     try {
-      const result = await this.#call(taken, attempt);
+      const results = core.raw.keepsOutcomes(queue) ? new Results(core, queue) : undefined;
+      attempt.replayed = results?.replayed;
+      const result = await this.#call(taken, attempt, results);
       if (result.kind !== "done") return result;
+      if (results !== undefined && !await this.#addResults(unit, results)) return { kind: "uncounted" };
       if (!await this.#store(taken, (isFirst) => unit.commit(isFirst ? onCommit : undefined).then(() => true))) return { kind: "uncounted" };
       this.handled += rows.length;
       dispatch({ type: "committed" });
@@ -232,12 +236,12 @@ export class Readers {
     }
   }
 
-  async #call({ unit, rows, isAnnounced }: Taken, attempt: Attempt): Promise<HandlerResult> {
+  async #call({ unit, rows, isAnnounced }: Taken, attempt: Attempt, results: Results | undefined): Promise<HandlerResult> {
     const { core, queue, work, settings: { handlerTimeout } } = this.#pool;
     if (this.#damaged.has(unit)) return resultOfThrown(this.#damaged.get(unit));
     if (this.#attemptsLeft(unit) === 0) return resultOfThrown(new UnrecoverableError(UNFINISHED));
     const timers = isAnnounced ? [] : [setTimeout(() => core.hints.running(queue), NOTICEABLE)];
-    const contenders = [unit.stopped, work.run(rows, unit.facade, attempt)];
+    const contenders = [unit.stopped, work.run(rows, unit.facade, attempt, results)];
     if (handlerTimeout !== undefined) {
       contenders.push(new Promise((_, reject) => {
         timers.push(setTimeout(() => reject(new BrokerError("Timeout", `The handler took longer than \`handlerTimeout\`, ${handlerTimeout} ms.`, { retryable: true })), handlerTimeout));
@@ -247,6 +251,21 @@ export class Readers {
       return await Promise.race(contenders);
     } finally {
       for (const timer of timers) clearTimeout(timer);
+    }
+  }
+
+  /** Returns false if they can't be encoded now. That is not the messages' fault, so the attempt is withdrawn. */
+  async #addResults(unit: UnitOfWork, results: Results): Promise<boolean> {
+    try {
+      await results.addTo(unit);
+      return true;
+    } catch (thrownByRaw) {
+      if (unit.isLost) throw thrownByRaw;
+      const error = reasonOf(this.#pool.core, thrownByRaw);
+      this.#remember(unit);
+      this.trouble(error);
+      await unit.withdraw(unit.attempt?.report() ?? {}, error);
+      return false;
     }
   }
 

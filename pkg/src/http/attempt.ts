@@ -20,8 +20,8 @@ export interface Job<T> {
   readonly wasAttempted: boolean;
   readonly lastError?: string | null;
   readonly maxServerFailures?: number | undefined;
-  /** Reads the response to a request that is done. */
-  readonly read: (arrived: Arrived) => Promise<T>;
+  /** Reads the response to a request that is done. If that fails or times out, the request is retried, unless it has called `orElse` with a value. */
+  readonly read: (arrived: Arrived, orElse: (value: T) => void) => Promise<T>;
   /** The headers that decide its idempotency key if it fails and is sent again. */
   readonly keyHeaders: (mayBeApplied: boolean) => FailureHeaders;
   /** Asked when a connection is free: whether it is too late to begin. */
@@ -53,6 +53,7 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
   const { refusedSince } = turn.past;
   const wasOffline = isOffline();
   let isAnswered = false;
+  let unread: AttemptResult<T> | undefined;
   // Firefox fails a page's requests when the user reloads or leaves it, well before `pagehide`. That is not the server's failure.
   let isLeaving = false;
   const onLeave = (): void => { isLeaving = true; };
@@ -62,11 +63,18 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
     return await fetchWithin(turn.call, settings, turn.upload, signal, async (arrived) => {
       isAnswered = true;
       const asked = await askedBy(turn, arrived, settings);
-      const conclusion = async (own: Decision | undefined): Promise<AttemptResult<T>> => conclude(turn, arrived, asked, own ?? await decide(arrived, asked), wasOffline);
+      const conclusion = async (own: Decision | undefined): Promise<AttemptResult<T>> => {
+        const decision = own ?? await decide(arrived, asked);
+        if (decision.verdict !== "done") return conclude(turn, arrived, asked, decision, wasOffline);
+        const value = await turn.read(arrived, (partial): void => { unread = done(partial); });
+        drain(arrived);
+        return done(value);
+      };
       return ask(turn, arrived, asked).then(conclusion, (error: unknown) => ({ ...deferral(error, effectOf(arrived, asked, true)), refusedSince }));
     });
   } catch (cause) {
     signal.throwIfAborted();
+    if (unread !== undefined) return unread;
     const neverLeft = !isAnswered && !(cause instanceof TimedOut) && wasOffline && isOffline();
     const evidence = { effect: neverLeft ? "unsent" : "possible", health: "down" } as const;
     const isServerFailure = !isAnswered && !isLeaving && !wasOffline && !isOffline();
@@ -78,13 +86,10 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
   }
 }
 
-async function conclude<T>(turn: Turn<T>, arrived: Arrived, asked: Asked, decision: Decision, wasOffline: boolean): Promise<AttemptResult<T>> {
+const done = <T>(value: T): AttemptResult<T> => ({ kind: "done", value, effect: "possible", health: "up" });
+
+async function conclude<T>(turn: Turn<T>, arrived: Arrived, asked: Asked, decision: Exclude<Decision, { verdict: "done" }>, wasOffline: boolean): Promise<AttemptResult<T>> {
   const { status, headers } = arrived.response;
-  if (decision.verdict === "done") {
-    const value = await turn.read(arrived);
-    drain(arrived);
-    return { kind: "done", value, effect: "possible", health: "up" };
-  }
   const effect = effectOf(arrived, asked, decision.verdict === "retry");
   const fail = async (health: Evidence["health"], { description, note }: { description?: string; note?: string }): Promise<AttemptResult<T>> => {
     const { description: quoted, body } = await readRefusal(arrived);

@@ -7,18 +7,23 @@ import { attempt, deferral, standaloneContext } from "./attempt.js";
 import { limited, textOf, TimedOut, type Call } from "./call.js";
 import { KEY_HEADER, newKey, setKey } from "./key.js";
 import { replayOptions, type ReplaySettings } from "./options.js";
+import { readResult, withoutBody } from "./result.js";
 import { fromStoredRequest } from "./stored-request.js";
 import { fetchSettingsOf } from "./to-stored-request.js";
 import { RetryLater, SystemMessage, UnrecoverableError } from "../index.js";
 import type { Handler } from "../types/activation.js";
 import type { Transaction } from "../types/broker.js";
-import type { ReplayOptions, StoredRequest } from "../types/http.js";
+import type { ReplayOptions, ReplayResult, StoredRequest } from "../types/http.js";
 import type { Message } from "../types/messages.js";
+
+/** What is kept of the response to a request that is done: a copy for `onResponse`, and the result for its outcome. */
+interface Kept { readonly copy: Response | undefined; readonly result?: ReplayResult }
 
 /**
  * A handler for `activate` and `drain` that sends stored requests. Each gets the message's id as `Idempotency-Key`, the same at each attempt, unless it has one.
  * A request is removed when the answer shows that the server applied it, retried while that can help, and otherwise moved to the error queue; docs/replay.md has the table.
  * Each request commits by itself, whatever `top` is. A conversation that the far side has ended is ended here, too.
+ * With `keepOutcomes`, the result of each request is a {@link ReplayResult}. A handler that wraps this one must return what it resolves with.
  *
  * Errors: InvalidArgument.
  */
@@ -26,18 +31,26 @@ export function replay(options?: ReplayOptions): Handler<StoredRequest> {
   const settings = replayOptions(options);
   const standalone = standaloneContext();
   const sender: Sender = async (message, tx, context) => {
-    const { messageTypeName: type } = message;
-    if (type !== SystemMessage.EndDialog && type !== SystemMessage.Error) return resultOf(await send(settings, message, tx, context));
-    await tx.endConversation(message);
-    return { kind: "done" };
+    const { messageTypeName: type, messageId } = message;
+    if (type === SystemMessage.EndDialog || type === SystemMessage.Error) {
+      await tx.endConversation(message);
+      return { kind: "done" };
+    }
+    const sent = await send(settings, message, tx, context);
+    if (sent.kind === "done") context.replayed?.set(messageId, sent.value?.result);
+    return resultOf(sent);
   };
   // An activation calls the sender. This is for an application's handler that wraps it, which expects an exception.
-  const handler = async (messages: Message<StoredRequest>[], tx: Transaction): Promise<void> => {
+  const handler = async (messages: Message<StoredRequest>[], tx: Transaction): Promise<unknown> => {
     if (typeof tx !== "object" || tx === null) throw new TypeError("The handler from `replay` needs the transaction as its second argument: call it with `(messages, tx)`.");
+    const context = contextOf(tx) ?? standalone;
+    let last: unknown;
     for (const message of messages) {
-      const result = await sender(message, tx, contextOf(tx) ?? standalone);
+      const result = await sender(message, tx, context);
       if (result.kind !== "done") throw result.error;
+      last = context.replayed?.get(message.messageId) ?? last;
     }
+    return last;
   };
   return Object.defineProperty(handler, SENDER, { value: sender });
 }
@@ -53,16 +66,16 @@ function resultOf(result: AttemptResult): HandlerResult {
   return { kind: "later", after: result.after, error: new RetryLater(result.after, reason, cause === undefined ? undefined : { cause }) };
 }
 
-async function send(settings: ReplaySettings, message: Message<StoredRequest>, tx: Transaction, context: AttemptContext): Promise<AttemptResult> {
+async function send(settings: ReplaySettings, message: Message<StoredRequest>, tx: Transaction, context: AttemptContext): Promise<AttemptResult<Kept>> {
   const { messageId } = message;
   const { onResponse, maxServerFailures } = settings;
   const destination = destinationOf(message);
   const unsent = { effect: "unsent", health: "unknown" } as const;
   let call: Call | "done";
   try {
-    const earlier = context.recall?.(messageId);
+    const earlier = context.recall?.(messageId) as AttemptResult<Kept> | undefined;
     // What `onResponse` did on the earlier transaction was rolled back.
-    if (earlier?.kind === "done" && earlier.value !== undefined) await onResponse?.((earlier.value as Response).clone(), message, tx);
+    if (earlier?.kind === "done" && earlier.value?.copy !== undefined) await onResponse?.(earlier.value.copy.clone(), message, tx);
     if (earlier !== undefined) return earlier;
     call = await limited(settings.timeout, tx.signal, "Making the request", ({ signal }) => callFor(settings, message, tx, signal));
   } catch (cause) {
@@ -71,14 +84,22 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
     return context.run(messageId, destination, () => (isFinal ? { kind: "fail", reason: textOf(cause), cause, headers: {}, ...unsent } : deferral(cause)));
   }
   if (call === "done") return context.run(messageId, destination, () => ({ kind: "done", ...unsent }));
-  return await attempt({
+  const { headers } = call.init;
+  return await attempt<Kept>({
     messageId, call, destination, maxServerFailures, lastError: message.lastError,
     wasAttempted: wasAttempted(message.headers),
     onResponse: onResponse && ((response) => onResponse(response, message, tx)),
-    read: async ({ response }) => onResponse && response.clone(),
+    async read(arrived, orElse) {
+      const { response } = arrived;
+      const copy = onResponse && response.clone();
+      if (context.replayed === undefined) return { copy };
+      // Without a key, asking again for the body would apply the request twice.
+      if (!response.ok || !new Headers(headers).has(KEY_HEADER)) orElse({ copy, result: withoutBody(response) });
+      return { copy, result: await readResult(arrived) };
+    },
     // Servers answer a known key with the response that they saved for it.
     keyHeaders: (mayBeApplied) => (mayBeApplied ? {} : { HttpRetryKey: newKey() }),
-  }, settings, context, tx.signal) as AttemptResult;
+  }, settings, context, tx.signal) as AttemptResult<Kept>;
 }
 
 async function callFor(settings: ReplaySettings, message: Message<StoredRequest>, tx: Transaction, signal: AbortSignal): Promise<Call | "done"> {

@@ -75,6 +75,8 @@ export interface AttemptContext {
   run<T>(messageId: string, destination: string, send: (past: Past) => AttemptResult<T> | Promise<AttemptResult<T>>): Promise<AttemptResult<T>>;
   /** The result of an earlier attempt that was not stored. If there is one, the request must not be sent again. */
   recall?(messageId: string): AttemptResult | undefined;
+  /** Only if the queue keeps outcomes: where `replay` puts the result of each request, by message id. */
+  readonly replayed?: Map<string, unknown> | undefined;
   /** The call may take so many milliseconds from now. */
   extend?(ms: number): void;
 }

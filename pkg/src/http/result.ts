@@ -1,0 +1,22 @@
+// The result that `replay` stores in an outcome.
+import type { ReplayResult } from "../types/http.js";
+import { type Arrived, readUpTo, text } from "./answer.js";
+
+const MAX_BODY_BYTES = 65_536;
+
+export function withoutBody({ status, headers }: Response): ReplayResult {
+  return { status, location: headers.get("location"), etag: headers.get("etag"), body: null };
+}
+
+/** Rejects if the body breaks off. It ignores Content-Type, because many servers label JSON as text/html. */
+export async function readResult(arrived: Arrived): Promise<ReplayResult> {
+  const result = withoutBody(arrived.response);
+  const content = await readUpTo(arrived, MAX_BODY_BYTES);
+  if (!content.isWhole) return result;
+  const body = text(content);
+  try {
+    return { ...result, body: JSON.parse(body) };
+  } catch {
+    return { ...result, body };
+  }
+}
