@@ -18,7 +18,7 @@ import { cancelFilter, discardFilter, redriveFilter, retryFilter } from "./clien
 import { thrown } from "./features/handlers.js";
 import { EMPTY_NOTICE, Hints } from "./client/hints.js";
 import { Line } from "./client/line.js";
-import { brokerStats, onHold } from "./body/messages.js";
+import { brokerStats, stuck } from "./body/messages.js";
 import { OutcomeWaits } from "./features/outcome.js";
 import { Passes } from "./features/relay/pass.js";
 import { relaySource, RunningRelay } from "./features/relay/relay.js";
@@ -298,11 +298,11 @@ export class PocketBroker extends Target implements Broker {
   /** For the inspector. */
   [REPORT](): Promise<Report> { return this.#reporter.read(false); }
 
-  /** Whether every message of a queue is on hold, or behind one that is. */
+  /** Whether every message of a queue is on hold, waits for its `after`, or is behind such a one. */
   async #isAllOnHold(queue: string): Promise<boolean> {
     const held = new Set<string>();
     for await (const message of this.select(queue, { status: 1 })) {
-      if (onHold.has(message)) held.add(message.conversationHandle);
+      if (stuck.has(message)) held.add(message.conversationHandle);
       if (!held.has(message.conversationHandle)) return false;
     }
     return true;

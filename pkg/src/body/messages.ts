@@ -58,8 +58,8 @@ function failureHeaders({ queue, name, message, stack, endpoint, at, attempts }:
   };
 }
 
-/** The messages that were on hold when they were read. */
-export const onHold: WeakSet<Message> = /* @__PURE__ */ new WeakSet();
+/** The messages that were on hold, or waiting for their `after`, when they were read. */
+export const stuck: WeakSet<Message> = /* @__PURE__ */ new WeakSet();
 
 /** Appends a batch's rows to `rows`. */
 function expandInto(rows: Message[], batch: Batch): void {
@@ -89,7 +89,7 @@ function expandInto(rows: Message[], batch: Batch): void {
       retryAt: row === 0 ? dateOrNull(batch.retryAt) : null,
       lastError: row === 0 ? batch.lastError : null,
     });
-    if (row === 0 && batch.isOnHold) onHold.add(rows.at(-1) as Message);
+    if (row === 0 && (batch.isOnHold || batch.isBlocked)) stuck.add(rows.at(-1) as Message);
   }
 }
 

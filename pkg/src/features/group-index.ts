@@ -1,5 +1,5 @@
 // The groups of a queue by the destination of their messages, so that a backlog can receive them by name.
-import { onHold } from "../body/messages.js";
+import { stuck } from "../body/messages.js";
 import { destinationOf, EVERYWHERE } from "../util/attempts.js";
 import type { Message } from "../types/messages.js";
 
@@ -16,7 +16,7 @@ export interface Groups {
   arrival?: string | undefined;
 }
 
-export const isReceivable = (message: Message): boolean => message.retryAt === null && !onHold.has(message);
+export const isReceivable = (message: Message): boolean => message.retryAt === null && !stuck.has(message);
 
 export class GroupIndex {
   readonly byDestination: Map<string, Groups> = new Map();

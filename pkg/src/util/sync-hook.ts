@@ -7,7 +7,7 @@ export interface SyncHook {
   resume(queues?: readonly string[]): Promise<void>;
   /** Whether something waits that a route of this context could hand over, now or after a failure. */
   isTransmittable(): Promise<boolean>;
-  /** Whether every message of the queue is on hold, or behind one that is. */
+  /** Whether every message of the queue is on hold, waits for its `after`, or is behind such a one. */
   isAllOnHold(queue: string): Promise<boolean>;
   /** Relays what is staged now, without waiting for room in a full queue. Resolves with whether records are left. */
   relay(source: RelaySource | undefined): Promise<boolean>;
