@@ -33,7 +33,7 @@ export class OutcomeWaits {
 
   async wait<R>(name: unknown, id: unknown, given: unknown): Promise<Outcome<R>> {
     const [queue, messageId, { timeout = Infinity, signal }] = reading(() => [text(name, "queue"), text(id, "messageId"), groupOptions(given)] as const);
-    const call: Call = { messageId };
+    const call: Call = { messageId: messageId.toLowerCase() };
     const leave = this.#join(queue, call);
     const ended = new AbortController();
     let isLate = timeout === 0;

@@ -14,8 +14,8 @@ const { SEED, FROM = 1, CALLS = browserName === "chromium" ? 100_000 : 10_000 } 
 const PER_SEED = 500;
 const MOST_FINDINGS = 60;
 
-// A hostile store may fail before `openBroker` resolves, when nothing can listen yet. A hostile wait or callback is a mistake that has no event.
-const UNHEARD = /A critical error \(\w+\) occurred in the broker "fuzz-[\w-]+-other"|RetryLater uses its default wait|A callback of replay (threw|has not ended)/;
+// A hostile store may fail before `openBroker` resolves, when nothing can listen yet. A hostile wait, callback or result is a mistake that has no event.
+const UNHEARD = /A critical error \(\w+\) occurred in the broker "fuzz-[\w-]+-other"|RetryLater uses its default wait|A callback of replay (threw|has not ended)|was stored as undefined/;
 allowErrors(UNHEARD);
 
 async function bundleLibraries() {

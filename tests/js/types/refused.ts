@@ -61,6 +61,10 @@ broker.activate("mail", (_: Message<Date>[]) => {});
 // @ts-expect-error says '"male"' is not assignable to parameter of type '"counter" |
 broker.pending("male");
 // @ts-expect-error says '"male"' is not assignable to parameter of type '"counter" |
+broker.outcomes("male");
+// @ts-expect-error says 'result' does not exist
+(await broker.outcome("mail", "id")).result;
+// @ts-expect-error says '"male"' is not assignable to parameter of type '"counter" |
 broker.cancel("male", {});
 // @ts-expect-error says '"male"' is not assignable to parameter of type '"counter" |
 broker.retryNow("male");
