@@ -57,6 +57,7 @@ pub struct Rows {
     pub(crate) first: (Class, u64),
     /// The retry state of the first row. Only an endpoint's first unread row has one.
     pub(crate) retry: Option<Box<Retry>>,
+    is_blocked: bool,
     /// Of rows that activation receives: what is known about earlier attempts.
     pub(crate) history: Option<Box<History>>,
     pub(crate) precedents: Option<Box<Precedents>>,
@@ -119,6 +120,7 @@ impl Rows {
             failed: owner.lane.as_ref().and_then(|lane| lane.failed.clone()),
             first,
             retry,
+            is_blocked: owner.is_blocked,
             types,
             validations,
             times: run.times.slice(from, to),
@@ -144,6 +146,11 @@ impl Rows {
     /// Whether the first row is on hold: see [`Recovered::is_on_hold`](crate::model::Recovered::is_on_hold).
     pub fn is_on_hold(&self) -> bool {
         self.retry.as_ref().is_some_and(|retry| retry.is_on_hold())
+    }
+
+    /// Whether their lane gives readers nothing, because its first message waits for a dependency.
+    pub fn is_blocked(&self) -> bool {
+        self.is_blocked
     }
 
     /// Of the first row: what the last attempt failed with.
@@ -229,6 +236,7 @@ pub(crate) struct Owner {
     /// Set if the conversation is a lane.
     pub(crate) lane: Option<LaneRecord>,
     pub(crate) retries: Vec<Retry>,
+    pub(crate) is_blocked: bool,
 }
 
 impl Owner {
@@ -242,6 +250,7 @@ impl Owner {
             far_service: Rc::clone(conversation.service(role.other())),
             contract: Rc::clone(&conversation.contract),
             lane: conversation.lane.clone(),
+            is_blocked: conversation.side(role).is_some_and(|side| side.is_blocked()),
             retries: conversation.side(role).iter().flat_map(|side| side.retries()).cloned().collect(),
         }
     }

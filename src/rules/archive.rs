@@ -197,6 +197,7 @@ impl Archived {
             contract: fields.text()?,
             lane: None,
             retries: Vec::new(),
+            is_blocked: false,
         };
         let (run, lane) = (Run::read(&fields.any())?, fields.any());
         if !lane.is_null() && !lane.is_undefined() {

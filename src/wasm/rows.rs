@@ -38,6 +38,7 @@ pub(super) struct Batch<'a> {
     retry_at: Option<f64>,
     last_error: Option<&'a str>,
     is_on_hold: bool,
+    is_blocked: bool,
     reverse: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     archived_at: Option<f64>,
@@ -77,6 +78,7 @@ impl<'a> From<&'a Rows> for Batch<'a> {
             retry_at: rows.retry_at(),
             last_error: rows.last_error(),
             is_on_hold: rows.is_on_hold(),
+            is_blocked: rows.is_blocked(),
             reverse: rows.is_reversed,
             archived_at,
             queue,

@@ -1,13 +1,16 @@
 //! Pending messages: listing, cancelling, replacing, retrying, holding and expiring them, and relaying staged ones.
 
+mod after;
 mod attempts;
 mod cancel;
 mod costs;
 mod custom_store;
+mod damage;
 mod expiry;
 mod hold;
 mod limits;
 mod list;
+mod outcomes;
 mod races;
 mod relay;
 mod replace;
@@ -18,8 +21,8 @@ use std::rc::Rc;
 use pocket_broker::body::Body;
 use pocket_broker::error::Result;
 use pocket_broker::{
-    Broker, Delay, EnqueueOptions, Extent, FailureKind, OutgoingMessage, PendingFilter, PendingMessage, PendingOptions,
-    Recoverability, Recovered, Report, Transaction,
+    Broker, Delay, Dependency, EnqueueOptions, Extent, FailureKind, OutgoingMessage, PendingFilter, PendingMessage,
+    PendingOptions, Recoverability, Recovered, Report, Transaction,
 };
 use uuid::Uuid;
 
@@ -45,27 +48,32 @@ async fn id_of(broker: &Broker, body: &str) -> PendingFilter {
 
 /// All options of an `enqueue`.
 #[derive(Clone)]
-struct Options(EnqueueOptions, PendingOptions);
+struct Options(EnqueueOptions, PendingOptions, Vec<Dependency>);
 
 impl From<EnqueueOptions> for Options {
     fn from(options: EnqueueOptions) -> Self {
-        Self(options, PendingOptions::default())
+        Self(options, PendingOptions::default(), Vec::new())
     }
 }
 
 fn replacing(options: impl Into<Options>) -> Options {
-    let Options(options, pending) = options.into();
-    Options(options, PendingOptions { replace: true, ..pending })
+    let Options(options, pending, after) = options.into();
+    Options(options, PendingOptions { replace: true, ..pending }, after)
 }
 
 fn expiring(ms: f64, options: impl Into<Options>) -> Options {
-    let Options(options, pending) = options.into();
-    Options(options, PendingOptions { time_to_live: Some(ms), ..pending })
+    let Options(options, pending, after) = options.into();
+    Options(options, PendingOptions { time_to_live: Some(ms), ..pending }, after)
+}
+
+fn after(keys: &[&str], options: impl Into<Options>) -> Options {
+    let Options(options, pending, _) = options.into();
+    Options(options, pending, keys.iter().map(|key| Dependency { queue: QUEUE.into(), key: (*key).into() }).collect())
 }
 
 async fn enqueue_on(broker: &Broker, messages: Vec<OutgoingMessage>, options: impl Into<Options>) -> Result<Vec<Uuid>> {
-    let Options(options, pending) = options.into();
-    broker.enqueue_with(QUEUE, messages, options, pending).await
+    let Options(options, pending, after) = options.into();
+    broker.enqueue_after(QUEUE, messages, options, pending, after).await
 }
 
 async fn enqueue_in(
@@ -73,8 +81,8 @@ async fn enqueue_in(
     message: OutgoingMessage,
     options: impl Into<Options>,
 ) -> Result<Vec<Uuid>> {
-    let Options(options, pending) = options.into();
-    transaction.enqueue_with(QUEUE, vec![message], options, pending).await
+    let Options(options, pending, after) = options.into();
+    transaction.enqueue_after(QUEUE, vec![message], options, pending, after).await
 }
 
 async fn try_enqueue(shop: &Shop, body: &str, options: impl Into<Options>) -> Result<Vec<Uuid>> {

@@ -10,6 +10,8 @@ use super::*;
 mount_with_locks! {
     a_plain_enqueue_and_a_plain_handler_cost_no_more_than_in_format_1,
     a_call_with_a_key_costs_the_same_among_many_keys,
+    ten_thousand_blocked_messages_cause_no_storage_transaction,
+    a_dependent_and_an_outcome_cost_the_same_among_many,
 }
 
 /// Storage transactions, reads and writes.
@@ -20,6 +22,9 @@ async fn cost<T>(shop: &Shop, call: impl Future<Output = T>) -> (u32, u32, u32) 
 }
 
 async fn a_plain_enqueue_and_a_plain_handler_cost_no_more_than_in_format_1(shop: &Shop) {
+    // Dependencies between other messages of the queue must not matter.
+    enqueue(shop, "parent", delayed("parent", 1e6)).await;
+    enqueue(shop, "child", after(&["parent"], keyed("child"))).await;
     let handled = async || handle(&shop.broker, 1).await.0.commit().await.expect("it commits");
     shop.enqueue_key(QUEUE, "warm", "m").await;
     handled().await;
@@ -54,4 +59,32 @@ async fn a_call_with_a_key_costs_the_same_among_many_keys(shop: &Shop) {
     shop.pass(0.0).await;
     settle().await;
     assert_eq!(costs("b").await, among_few);
+}
+
+async fn ten_thousand_blocked_messages_cause_no_storage_transaction(shop: &Shop) {
+    shop.enqueue_key(QUEUE, "a", "a").await;
+    make_failed(&shop.broker, Then::Hold).await;
+    drain(&shop.broker).await;
+    let without = cost(shop, drain(&shop.broker)).await;
+    let count = if cfg!(target_arch = "wasm32") { 10 } else { 1_000 };
+    for name in 0..10 {
+        enqueue_many(shop, 0..count, after(&["a"], expiring(5.0, keyed(&name.to_string())))).await;
+    }
+    assert_eq!(shop.broker.next_due().await.expect("it can be read"), None);
+    assert_eq!(cost(shop, drain(&shop.broker)).await, without);
+}
+
+async fn a_dependent_and_an_outcome_cost_the_same_among_many(shop: &Shop) {
+    outcomes::keep(shop, 1e6).await;
+    let mut costs = Vec::new();
+    for (name, others) in [("warm", 3), ("few", 3), ("many", 200)] {
+        enqueue_many(shop, 0..others, keyed(name)).await;
+        enqueue_many(shop, 0..others, after(&[name], keyed("others"))).await;
+        let one = format!("one of {name}");
+        let enqueued = cost(shop, enqueue(shop, "m", after(&[name], keyed(&one)))).await;
+        let received = cost(shop, shop.receive_top(QUEUE, 1)).await;
+        drain(&shop.broker).await;
+        costs.push([enqueued, received, cost(shop, outcomes::outcomes(shop, &key(&one))).await]);
+    }
+    assert_eq!(costs[1], costs[2]);
 }

@@ -17,6 +17,7 @@ mount! {
     a_time_to_live_survives_the_store,
     cancel_fails_with_the_store_only_if_it_has_changed_nothing,
     a_store_that_cannot_list_is_not_supported,
+    a_message_in_the_store_can_neither_wait_nor_be_waited_for,
 }
 
 async fn open(shop: &Shop, store: &Elsewhere) -> Broker {
@@ -121,5 +122,17 @@ async fn a_store_that_cannot_list_is_not_supported(shop: &Shop) {
     let replace = replacing(keyed("a"));
     refused(enqueue_on(&tab, vec![shop.message("DEFAULT", "a2")], replace).await, ErrorCode::NotSupported);
     assert_eq!(states(&shop.broker, &all()).await, ["a1 ready"]);
+    tab.close().await;
+}
+
+async fn a_message_in_the_store_can_neither_wait_nor_be_waited_for(shop: &Shop) {
+    let tab = open(shop, &shop.elsewhere()).await;
+    enqueue(shop, &tab, "a", keyed("a")).await;
+    enqueue(shop, &tab, "b", after(&["a"], keyed("b"))).await;
+    enqueue(shop, &tab, "c", delayed("c", 5.0)).await;
+    for options in [after(&["a"], delayed("d", 5.0)), after(&["b", "c"], keyed("d")), replacing(delayed("a", 5.0))] {
+        refused(enqueue_on(&tab, vec![shop.message("DEFAULT", "d")], options).await, ErrorCode::NotSupported);
+    }
+    assert_eq!(states(&tab, &all()).await, ["a ready", "b ready", "c delayed"]);
     tab.close().await;
 }

@@ -31,12 +31,14 @@ mount! {
     a_delay_that_ends_during_the_commit_overtakes_nothing,
     replace_fails_if_a_custom_store_cannot_list,
     a_damaged_checkpoint_starts_over_and_a_newer_one_is_refused,
+    a_record_stays_staged_while_one_of_a_queue_that_it_names_does,
+    a_staged_dependent_keeps_its_time_to_live_and_a_failed_one_its_dependencies,
 }
 
 const SOURCE: &str = "app";
 
 fn staged(shop: &Shop, body: &str, options: impl Into<Options>) -> StagedRecord {
-    let (Options(options, pending), message) = (options.into(), shop.message("DEFAULT", body));
+    let (Options(options, pending, _), message) = (options.into(), shop.message("DEFAULT", body));
     let staged_at = shop.clock().now();
     StagedRecord { key: 0.0, staged_at, queue: QUEUE.into(), message, options, pending, problem: None }
 }
@@ -308,4 +310,37 @@ async fn l19_a_staged_delay_does_not_grow_when_the_clock_is_set_back(shop: &Shop
     shop.clock().advance(-3_600_000.0);
     commit(&shop.broker, 0, &records).await;
     assert_eq!((shop.pass(-3_600_000.0).await, shop.pass(499.0).await, shop.pass(2.0).await), (0, 0, 1));
+}
+
+/// Relays records that each wait for some keys of [`QUEUE`].
+async fn relay_after(shop: &Shop, records: &[(StagedRecord, &[&str])]) -> Relayed {
+    let records = records.iter().map(|(record, keys)| (record.clone(), after(keys, keyed("")).2));
+    shop.broker.relay_after(SOURCE, 0, records.collect()).await.expect("it can be stored")
+}
+
+async fn a_record_stays_staged_while_one_of_a_queue_that_it_names_does(shop: &Shop) {
+    shop.broker
+        .limit_queue(QUEUE, QueueLimits { max_length: Some(0.0), time_to_live: None })
+        .await
+        .expect("it is valid");
+    let other = |body| to("counter", staged(shop, body, keyed(body)));
+    let records =
+        [(other("first"), &["a"][..]), (staged(shop, "a", keyed("a")), &[]), (other("b"), &["a"]), (other("c"), &[])];
+    let Relayed::Committed { checkpoint, full } = relay_after(shop, &records).await else { panic!("it is stale") };
+    assert_eq!((checkpoint.receipts.len(), full), (1, vec![QUEUE.into(), "counter".into()]));
+}
+
+async fn a_staged_dependent_keeps_its_time_to_live_and_a_failed_one_its_dependencies(shop: &Shop) {
+    let problem = Some(Thrown { name: "Error".into(), message: "too large".into(), code: None });
+    let records = [
+        (staged(shop, "a", delayed("a", 1_000.0)), &[][..]),
+        (StagedRecord { problem, ..staged(shop, "b", keyed("b")) }, &["a"]),
+        (staged(shop, "c", expiring(10.0, keyed("b"))), &["b"]),
+    ];
+    shop.pass(500.0).await;
+    relay_after(shop, &records).await;
+    assert_eq!(retry_now(&shop.broker, &all()).await, 1);
+    assert_eq!(drain(&shop.broker).await, NONE);
+    shop.pass(500.0).await;
+    assert_eq!(drain(&shop.broker).await, ["a", "b", "c"]);
 }

@@ -1,0 +1,212 @@
+//! `after`: what a message waits for, and what ends the wait.
+
+use pocket_broker::definitions::Status;
+use pocket_broker::error::ErrorCode;
+use pocket_broker::{FailedFilter, PendingState};
+
+use super::super::support::shop::{begin, refused};
+use super::*;
+
+mount! {
+    a_message_is_released_by_the_commit_of_its_last_dependency,
+    messages_that_the_key_gets_later_are_not_waited_for,
+    a_dependency_is_waited_for_in_every_state,
+    a_transaction_waits_for_what_it_has_enqueued_and_not_for_what_it_has_received,
+    a_blocked_message_holds_up_no_unordered_one,
+    a_time_to_live_starts_at_the_release,
+    a_replacement_inherits_dependents_and_dependencies,
+    a_replacement_that_would_close_a_cycle_replaces_nothing,
+    a_due_message_goes_ahead_of_those_of_its_key_that_depend_on_it,
+    a_cancelled_dependency_puts_its_dependents_on_hold,
+    every_way_to_discard_a_dependency_counts_as_cancelling_it,
+    switching_a_queue_on_releases_no_dependent,
+    an_invalid_after_stores_and_replaces_nothing,
+}
+
+/// The body of the message that this one waits for.
+async fn blocker(shop: &Shop, body: &str) -> Option<String> {
+    let messages = list(&shop.broker, &all()).await;
+    let id = messages.iter().find(|message| show_body(&message.body) == body)?.blocked_by()?;
+    messages.iter().find(|message| *message.message_id == *id).map(|message| show_body(&message.body))
+}
+
+async fn a_message_is_released_by_the_commit_of_its_last_dependency(shop: &Shop) {
+    shop.enqueue_key(QUEUE, "a", "a").await;
+    shop.enqueue_key("counter", "b", "b").await;
+    let mut options = after(&["a", "unused"], keyed("c"));
+    options.2.push(Dependency { queue: "counter".into(), key: "b".into() });
+    enqueue(shop, "c1", options).await;
+    shop.enqueue_key(QUEUE, "c", "c2").await;
+    assert_eq!(states(&shop.broker, &key("c")).await, ["c1 ready", "c2 ready"]);
+    assert_eq!([blocker(shop, "c1").await, blocker(shop, "c2").await], [Some("a".into()), Some("c1".into())]);
+    assert_eq!(drain(&shop.broker).await, ["a"]);
+    let tab = shop.another_tab().await;
+    let running = tab.begin().expect("it is open");
+    running.receive("counter", top_of(1)).await.expect("it is on");
+    assert_eq!(drain(&shop.broker).await, NONE);
+    running.commit().await.expect("it commits");
+    assert_eq!(drain(&shop.broker).await, ["c1", "c2"]);
+}
+
+async fn messages_that_the_key_gets_later_are_not_waited_for(shop: &Shop) {
+    shop.enqueue_key(QUEUE, "a", "a1").await;
+    enqueue(shop, "b", after(&["a"], keyed("b"))).await;
+    enqueue(shop, "a2", delayed("a", 10.0)).await;
+    enqueue(shop, "c", after(&["a"], keyed("c"))).await;
+    assert_eq!(drain(&shop.broker).await, ["a1", "b"]);
+    assert_eq!(blocker(shop, "c").await.as_deref(), Some("a2"));
+}
+
+async fn a_dependency_is_waited_for_in_every_state(shop: &Shop) {
+    enqueue(shop, "a", expiring(5.0, delayed("a", 10.0))).await;
+    enqueue(shop, "b", after(&["a"], keyed("b"))).await;
+    let still_waits = async || {
+        assert_eq!(drain(&shop.broker).await, NONE);
+        assert_eq!(blocker(shop, "b").await.as_deref(), Some("a"));
+        retry_now(&shop.broker, &all()).await;
+    };
+    still_waits().await;
+    shop.pass(20.0).await;
+    still_waits().await;
+    make_retrying(&shop.broker).await;
+    still_waits().await;
+    for then in [Then::Hold, Then::ErrorQueue] {
+        make_failed(&shop.broker, then).await;
+        still_waits().await;
+    }
+    assert_eq!(drain(&shop.broker).await, ["a", "b"]);
+}
+
+async fn a_transaction_waits_for_what_it_has_enqueued_and_not_for_what_it_has_received(shop: &Shop) {
+    shop.enqueue_key(QUEUE, "a", "a").await;
+    let (transaction, _) = handle(&shop.broker, 1).await;
+    let calls =
+        [("b", after(&["a"], keyed("b"))), ("c", after(&["b"], delayed("c", 5.0))), ("d", after(&["c"], keyed("d")))];
+    for (body, options) in calls {
+        enqueue_in(&transaction, shop.message("DEFAULT", body), options).await.expect("it is valid");
+    }
+    transaction.commit().await.expect("it commits");
+    assert_eq!(drain(&shop.broker).await, ["b"]);
+    shop.pass(5.0).await;
+    assert_eq!(drain(&shop.broker).await, ["c", "d"]);
+}
+
+async fn a_blocked_message_holds_up_no_unordered_one(shop: &Shop) {
+    let unordered = || EnqueueOptions { ordered: false, ..EnqueueOptions::default() };
+    enqueue(shop, "a", delayed("a", 5.0)).await;
+    enqueue_many(shop, 0..16, after(&["a"], unordered())).await;
+    enqueue(shop, "free", unordered()).await;
+    assert_eq!(drain(&shop.broker).await, ["free"]);
+    shop.pass(5.0).await;
+    assert_eq!(drain(&shop.broker).await.len(), 17);
+}
+
+async fn a_time_to_live_starts_at_the_release(shop: &Shop) {
+    shop.enqueue_key(QUEUE, "a", "a").await;
+    enqueue(shop, "b", after(&["a"], expiring(100.0, keyed("b")))).await;
+    shop.pass(1_000.0).await;
+    shop.receive(QUEUE).await;
+    shop.pass(99.0).await;
+    assert_eq!(states(&shop.broker, &all()).await, ["b ready"]);
+    shop.pass(1.0).await;
+    assert_eq!(states(&shop.broker, &all()).await, ["b failed"]);
+}
+
+async fn a_replacement_inherits_dependents_and_dependencies(shop: &Shop) {
+    enqueue(shop, "a", delayed("a", 5.0)).await;
+    enqueue(shop, "b1", after(&["a"], keyed("b"))).await;
+    enqueue(shop, "c", after(&["b"], keyed("c"))).await;
+    enqueue(shop, "b2", after(&["b"], keyed("b"))).await;
+    enqueue(shop, "b3", replacing(keyed("b"))).await;
+    assert_eq!(drain(&shop.broker).await, NONE);
+    shop.pass(5.0).await;
+    assert_eq!(drain(&shop.broker).await, ["a", "b3", "c"]);
+}
+
+async fn a_replacement_that_would_close_a_cycle_replaces_nothing(shop: &Shop) {
+    // The longer chain makes the search read all nodes at once.
+    for length in [2, 20] {
+        let mut names: Vec<_> = (0..length).map(|number| number.to_string()).collect();
+        shop.enqueue_key(QUEUE, "0", "0").await;
+        for pair in names.windows(2) {
+            enqueue(shop, &pair[1], after(&[&pair[0]], keyed(&pair[1]))).await;
+        }
+        enqueue(shop, "new", replacing(after(&[&names[length - 1]], keyed("0")))).await;
+        names.push("new".into());
+        assert_eq!(drain(&shop.broker).await, names);
+    }
+}
+
+async fn a_due_message_goes_ahead_of_those_of_its_key_that_depend_on_it(shop: &Shop) {
+    enqueue(shop, "due", delayed("a", 5.0)).await;
+    enqueue(shop, "b", after(&["a"], keyed("b"))).await;
+    shop.enqueue_key(QUEUE, "a", "a1").await;
+    enqueue_large(shop, &["a2"], after(&["b"], keyed("a"))).await;
+    enqueue(shop, "a3", delayed("a", 4.0)).await;
+    shop.pass(5.0).await;
+    assert_eq!(drain(&shop.broker).await, ["a1", "due", "b", "a2", "a3"]);
+}
+
+async fn a_cancelled_dependency_puts_its_dependents_on_hold(shop: &Shop) {
+    shop.enqueue_key(QUEUE, "a", "a").await;
+    enqueue_many(shop, 0..2, after(&["a"], keyed("b"))).await;
+    enqueue(shop, "c", after(&["b"], keyed("c"))).await;
+    enqueue(shop, "d", after(&["a"], delayed("d", 5.0))).await;
+    make_failed(&shop.broker, Then::Hold).await;
+    let cancelled = shop.broker.cancel_pending_with(QUEUE, &all(), Some(PendingState::Failed)).await;
+    assert_eq!(cancelled.expect("it can be cancelled"), 1);
+    shop.pass(5.0).await;
+    assert_eq!(drain(&shop.broker).await, NONE);
+    assert_eq!(states(&shop.broker, &all()).await, ["0 failed", "1 failed", "c ready", "d failed"]);
+    let error = list(&shop.broker, &key("d")).await[0].last_error.clone().expect("it says why");
+    assert!(error.starts_with("DependencyCancelled") && error.contains("\"a\""), "{error}");
+    assert_eq!(cancel(&shop.broker, &id_of(&shop.broker, "1").await).await, 1);
+    assert_eq!(retry_now(&shop.broker, &key("c")).await, 1);
+    assert_eq!(blocker(shop, "c").await.as_deref(), Some("0"));
+    assert_eq!(retry_now(&shop.broker, &all()).await, 2);
+    assert_eq!(drain(&shop.broker).await, ["0", "c", "d"]);
+}
+
+async fn every_way_to_discard_a_dependency_counts_as_cancelling_it(shop: &Shop) {
+    for way in ["discard", "receive", "cleanup", "delayed"] {
+        let id = try_enqueue(shop, "a", delayed("a", 5.0)).await.expect("it is valid")[0];
+        enqueue(shop, "b", after(&["a"], keyed("b"))).await;
+        if way != "delayed" {
+            shop.pass(5.0).await;
+        }
+        match way {
+            "delayed" => assert!(shop.broker.cancel(&id.to_string()).await.expect("it is valid")),
+            "cleanup" => drop(shop.clean_up(&make_failed(&shop.broker, Then::Hold).await.handle).await),
+            _ => drop(make_failed(&shop.broker, Then::ErrorQueue).await),
+        }
+        if way == "receive" {
+            shop.receive("error").await;
+        }
+        shop.broker.discard_failed(&FailedFilter::default()).await.expect("it is valid");
+        assert_eq!(states(&shop.broker, &all()).await, ["b failed"], "{way}");
+        cancel(&shop.broker, &all()).await;
+    }
+}
+
+async fn switching_a_queue_on_releases_no_dependent(shop: &Shop) {
+    enqueue(shop, "a", delayed("a", 5.0)).await;
+    shop.switch(QUEUE, Status::Off).await;
+    enqueue(shop, "b", after(&["a"], keyed("b"))).await;
+    shop.switch(QUEUE, Status::On).await;
+    assert_eq!(drain(&shop.broker).await, NONE);
+}
+
+async fn an_invalid_after_stores_and_replaces_nothing(shop: &Shop) {
+    enqueue(shop, "old", after(&["a"; 64], keyed("b"))).await;
+    let mut unknown = replacing(keyed("b"));
+    unknown.2.push(Dependency { queue: "nowhere".into(), key: "a".into() });
+    for (options, code) in [
+        (unknown, ErrorCode::QueueNotFound),
+        (after(&["a"; 65], replacing(keyed("b"))), ErrorCode::InvalidArgument),
+        (after(&[&"a".repeat(1_025)], keyed("b")), ErrorCode::InvalidArgument),
+    ] {
+        refused(enqueue_in(&begin(shop), shop.message("DEFAULT", "new"), options.clone()).await, code);
+        refused(try_enqueue(shop, "new", options).await, code);
+    }
+    assert_eq!(drain(&shop.broker).await, ["old"]);
+}
