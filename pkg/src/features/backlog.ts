@@ -210,7 +210,11 @@ export class Backlog {
     const listed = this.#listed;
     if (listed && !this.hasNews && this.#isRecent(listed.at)) return;
     const open = this.#open();
-    if (open.some(({ busy, behind }) => busy.size + behind.size > MOST_BUSY)) return this.#read(undefined, []);
+    if (open.some(({ busy, behind }) => busy.size + behind.size > MOST_BUSY)) {
+      // Each handled message may release a blocked one, so the listed groups go before the queue is read again.
+      const canWait = listed && this.#isRecent(listed.at) && open.some(({ ready }) => ready.size > 0);
+      return canWait ? undefined : this.#read(undefined, []);
+    }
     for (const { ready, busy } of open) {
       for (const group of busy) ready.add(group);
       busy.clear();

@@ -1,5 +1,4 @@
 /** `after` in the package: its spellings, the relay, and what readers do with blocked messages. The conformance suite has its rules. */
-import { forReplay } from "../fixtures/http-tests.mjs";
 import { inStagingPage } from "../fixtures/staging-tests.mjs";
 
 inStagingPage("every way to enqueue takes each spelling of after at the call, and refuses a bad one", async (h, _, t) => {
@@ -91,21 +90,4 @@ inStagingPage("a sync event finishes a chain across queues in either order, and 
     await new Promise((waitUntil) => dispatchEvent(Object.assign(new Event("sync"), { tag: "pocket-broker", waitUntil }))).finally(end);
     h.equal(seen, [0, 1, 2, 3, 4]);
   }
-});
-
-forReplay("after an outage, the probe finds the few parents among many blocked requests", async (h, _, t) => {
-  const server = t.fakeServer(() => 503);
-  const { broker, add, start, advance } = await t.open({ fetch: server.fetch });
-  const request = await t.toStoredRequest(new Request("/api/x", { method: "POST" }));
-  await broker.define({ queues: { other: {} } });
-  await broker.enqueue("other", 0, { key: 0 });
-  const addBlocked = () => Promise.all(Array.from({ length: 50 }, () => broker.enqueue("requests", request, { key: h.name(), after: { queue: "other", key: 0 } })));
-  await addBlocked();
-  for (const key of "abcde") await add(key);
-  await addBlocked();
-  await start();
-  await advance(5_000);
-  server.answer = () => 200;
-  await advance(2 * t.MINUTE);
-  h.equal(await broker.count("requests"), 100);
 });

@@ -204,3 +204,34 @@ withPages("the online event of one page ends the back-off of another", 2, async 
     return h.state.server.requests.length;
   }), 36);
 });
+
+forReplay("after an outage, the probe finds the few parents among many blocked requests", async (h, _, t) => {
+  const server = t.fakeServer(() => 503);
+  const { broker, add, start, advance } = await t.open({ fetch: server.fetch });
+  const request = await t.toStoredRequest(new Request("/api/x", { method: "POST" }));
+  await broker.define({ queues: { other: {} } });
+  await broker.enqueue("other", 0, { key: 0 });
+  const addBlocked = () => Promise.all(Array.from({ length: 50 }, () => broker.enqueue("requests", request, { key: h.name(), after: { queue: "other", key: 0 } })));
+  await addBlocked();
+  for (const key of "abcde") await add(key);
+  await addBlocked();
+  await start();
+  await advance(5_000);
+  server.answer = () => 200;
+  await advance(2 * t.MINUTE);
+  h.equal(await broker.count("requests"), 100);
+});
+
+forReplay("while another origin is down, releasing 40 children does not read the queue for each", async (h, _, t) => {
+  const { broker, add, start } = await t.open({ fetch: t.fakeServer(({ url }) => (url.includes("down") ? 503 : 200)).fetch, url: "https://down.example/" });
+  const request = await t.toStoredRequest(new Request("/api/x", { method: "POST" }));
+  for (const key of "abcde") await add(key);
+  await Promise.all(Array.from({ length: 80 }, (_, key) => broker.enqueue("requests", request, { key, after: key - 40 })));
+  let reads = 0;
+  h.patch(broker, "select", (select) => (...given) => {
+    reads += 1;
+    return select(...given);
+  });
+  await start();
+  h.equal([await broker.count("requests"), reads < 10], [5, true], `${reads} reads`);
+});
