@@ -16,7 +16,7 @@ use serde::Deserialize;
 use uuid::Uuid;
 
 use crate::base::ids::text;
-use crate::base::{EndpointId, Value};
+use crate::base::{EndpointId, Instant, Value};
 use crate::model::expiry::NEVER;
 use crate::model::message::Class;
 use crate::model::record::{self, Fields, Read, float};
@@ -31,6 +31,9 @@ pub struct Dependency {
     /// The key that the messages were enqueued with.
     pub key: Rc<str>,
 }
+
+/// The most keys in `after`.
+pub(crate) const MAX_DEPENDENCIES: usize = 64;
 
 pub(crate) const NODES: &str = "n";
 pub(crate) const RANKS: &str = "a";
@@ -136,11 +139,21 @@ pub(crate) struct Node {
     pub(crate) time_to_live: f64,
     /// Why it is on hold.
     pub(crate) hold: Option<Rc<str>>,
+    /// When a dependency of a delayed message last ended. That may be after it was due.
+    pub(crate) waited_until: Option<Instant>,
 }
 
 impl Node {
     pub(crate) fn new(message: MessageRef) -> Self {
-        Self { message, location: Location::Nowhere, rank: None, waits: Vec::new(), time_to_live: NEVER, hold: None }
+        Self {
+            message,
+            location: Location::Nowhere,
+            rank: None,
+            waits: Vec::new(),
+            time_to_live: NEVER,
+            hold: None,
+            waited_until: None,
+        }
     }
 
     pub(crate) fn unmet(&self) -> impl Iterator<Item = &Wait> {
@@ -187,6 +200,8 @@ impl Node {
         ]);
         if let Location::Row((id, (class, number))) = self.location {
             record.extend([record::value(id.number()), Value::from(class == Class::System), record::value(number)]);
+        } else if let Some(at) = self.waited_until {
+            record.extend([Value::null(), Value::from(at)]);
         }
         Value::list(record)
     }
@@ -211,6 +226,7 @@ impl Node {
                 }
                 None => Location::Delayed,
             },
+            waited_until: fields.any().number(),
         })
     }
 }

@@ -88,7 +88,8 @@ pub(crate) fn first_order(work: &mut UnitOfWork<'_>, conversation: &Conversation
 fn find_first_order(work: &mut UnitOfWork<'_>, conversation: &Conversation, id: EndpointId) -> Outcome<u64> {
     let Some(readable) = readable(work, conversation, id) else { return Ok(END) };
     let mut first = END;
-    if readable.from < readable.to {
+    // Blocked rows count too, so that the order stays a lower bound after their release.
+    if conversation.side(id.role).is_some_and(|side| readable.from < side.visible_end()) {
         let run = match work.context.runs.get(id, readable.from) {
             Some(run) => run,
             None => cache_runs(work, id, readable.from, work.context.runs.read_ahead(id, readable.from))?

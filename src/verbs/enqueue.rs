@@ -7,7 +7,7 @@ use uuid::Uuid;
 use crate::base::ids::text;
 use crate::base::{Error, Result};
 use crate::context::Context;
-use crate::model::dependency::{Location, Node};
+use crate::model::dependency::{Location, MAX_DEPENDENCIES, Node};
 use crate::model::expiry::check_time_to_live;
 use crate::model::lane::UNORDERED_LANES;
 use crate::model::message::count;
@@ -31,8 +31,6 @@ use crate::work::{Outcome, Purpose, ReadSet, UnitOfWork};
 pub const DEDUPE_WINDOW: f64 = 300_000.0;
 /// The longest key and id, in code points.
 const MAX_TEXT: usize = 1_024;
-/// The most keys in `after`.
-const MAX_DEPENDENCIES: usize = 64;
 /// The longest window: a hundred years.
 const MAX_WINDOW: f64 = 3_155_760_000_000.0;
 
@@ -157,7 +155,7 @@ impl Enqueue {
         if self.pending.replace {
             let start = work.changes.savepoint();
             let (enqueued, node) = self.store(work, &queue, true)?;
-            if !node.map_or(Ok(false), |node| Search::default().reaches(work, &node, &node))? {
+            if node.map_or(Ok(None), |node| Search::default().reaches(work, &node, &node))?.is_none() {
                 return Ok(enqueued);
             }
             // The replacement would wait for itself.

@@ -19,6 +19,12 @@ struct Arriving {
     state: Option<LinkState>,
 }
 
+impl Arriving {
+    fn rank(&self) -> Option<u64> {
+        self.node.as_ref()?.rank
+    }
+}
+
 /// Appends rows to a lane of the queue. `nodes` has those that exist, in the order of the rows.
 pub(crate) fn arrive(
     work: &mut UnitOfWork<'_>,
@@ -33,18 +39,24 @@ pub(crate) fn arrive(
         return Ok(());
     }
     let mut nodes = nodes.into_iter().peekable();
-    for row in rows {
-        let node = nodes.next_if(|node| node.message.id == row.id);
-        let mut lane = match node {
+    let mut rows = rows
+        .into_iter()
+        .map(|row| Arriving { node: nodes.next_if(|node| node.message.id == row.id), row, state: None })
+        .peekable();
+    while let Some(first) = rows.next() {
+        let mut lane = match first.node {
             // It must not hold up the other unordered messages.
             Some(_) if to.key.is_unordered() => lane::of_one(work, (to.service, queue), to.priority, None)?,
             _ => lane::open(to, work, queue)?,
         };
-        let overtaken = match node.as_ref().map(|node| first_dependent(work, &lane, node)).transpose()?.flatten() {
-            Some(from) => take_rows(work, &mut lane, from)?,
-            None => Vec::new(),
-        };
-        append(work, &mut lane, Arriving { row, node, state: None })?;
+        let dependent = first.node.as_ref().map(|node| first_dependent(work, &lane, node)).transpose()?.flatten();
+        let overtaken = dependent.map_or(Ok(Vec::new()), |(from, _)| take_rows(work, &mut lane, from))?;
+        // The next rows that it waits for go along, so that the overtaken ones move only once.
+        let ranks = first.rank().zip(dependent).map_or(0..0, |(lowest, (_, highest))| lowest..highest + 1);
+        append(work, &mut lane, first)?;
+        while let Some(next) = rows.next_if(|next| next.rank().is_some_and(|rank| ranks.contains(&rank))) {
+            append(work, &mut lane, next)?;
+        }
         // They were counted when they first arrived.
         let counts = work.changes.counts;
         overtaken.into_iter().try_for_each(|arriving| append(work, &mut lane, arriving))?;
@@ -64,6 +76,8 @@ fn append(work: &mut UnitOfWork<'_>, lane: &mut Conversation, arriving: Arriving
         }
         if !node.is_released() {
             row.expires = NEVER;
+        } else if let Some(at) = node.waited_until {
+            row.expires = row.expires.max(at + node.time_to_live);
         }
         nodes::move_to(work, &mut node, Location::Row((id, (Class::Received, number))))?;
         release::update_row(work, lane, &node)?;
@@ -71,8 +85,9 @@ fn append(work: &mut UnitOfWork<'_>, lane: &mut Conversation, arriving: Arriving
     arrival::arrive(work, lane, ROLE, vec![row], false)
 }
 
-/// The first row that depends on a message that enters the lane late. Behind that row, the message would never run.
-fn first_dependent(work: &mut UnitOfWork<'_>, lane: &Conversation, late: &Node) -> Outcome<Option<u64>> {
+/// The first row that depends on a message that enters the lane late, and a rank that it waits for. Behind that row,
+/// the message would never run.
+fn first_dependent(work: &mut UnitOfWork<'_>, lane: &Conversation, late: &Node) -> Outcome<Option<(u64, u64)>> {
     let is_awaited = late.rank.is_some() && late.location != Location::Nowhere;
     let Some(from) = lane.side(ROLE).and_then(|side| side.first_blocked()).filter(|_| is_awaited) else {
         return Ok(None);
@@ -82,9 +97,9 @@ fn first_dependent(work: &mut UnitOfWork<'_>, lane: &Conversation, late: &Node) 
     let mut search = Search::default();
     for (number, message) in messages {
         if let Some(node) = nodes::get(work, &message)?
-            && search.reaches(work, &node, late)?
+            && let Some(rank) = search.reaches(work, &node, late)?
         {
-            return Ok(Some(number));
+            return Ok(Some((number, rank)));
         }
     }
     Ok(None)

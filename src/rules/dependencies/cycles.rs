@@ -29,13 +29,14 @@ struct Visit {
 }
 
 impl Search {
-    /// Whether `from`, or the `from` of an earlier call, depends on `target`.
-    pub(crate) fn reaches(&mut self, work: &mut UnitOfWork<'_>, from: &Node, target: &Node) -> Outcome<bool> {
-        let Some((key, rank)) = target.message.dependency().zip(target.rank) else { return Ok(false) };
+    /// If `from` depends on `target`: a rank of the target's key up to which it waits. Messages that earlier calls have
+    /// reached in vain are not searched again.
+    pub(crate) fn reaches(&mut self, work: &mut UnitOfWork<'_>, from: &Node, target: &Node) -> Outcome<Option<u64>> {
+        let Some((key, rank)) = target.message.dependency().zip(target.rank) else { return Ok(None) };
         let mut waits: Vec<Wait> = from.unmet().cloned().collect();
         while let Some(wait) = waits.pop() {
             if wait.on == key && wait.rank >= rank {
-                return Ok(true);
+                return Ok(Some(wait.rank));
             }
             self.read(work, &wait.on)?;
             let visit = self.keys.entry(wait.on).or_default();
@@ -50,7 +51,7 @@ impl Search {
                 waits.extend(node.unmet().cloned());
             }
         }
-        Ok(false)
+        Ok(None)
     }
 
     fn read(&mut self, work: &mut UnitOfWork<'_>, key: &Dependency) -> Outcome<()> {

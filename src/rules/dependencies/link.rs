@@ -3,7 +3,7 @@
 
 use super::nodes;
 use crate::base::{Error, ErrorCode};
-use crate::model::dependency::{Location, Node, RANKS, Wait};
+use crate::model::dependency::{Location, MAX_DEPENDENCIES, Node, RANKS, Wait};
 use crate::model::lane::ROLE;
 use crate::model::message::count;
 use crate::model::{Class, Dependency, Finished, MessageRef, Number, record};
@@ -22,6 +22,10 @@ pub(crate) fn node(
     for (_, old) in nodes::remove(work, replaced)? {
         node.rank = node.rank.into_iter().chain(old.rank).min();
         old.waits.into_iter().for_each(|wait| add(&mut node, wait));
+    }
+    // Met waits only keep outcomes, and must not pile up over many replacements.
+    if node.waits.len() > MAX_DEPENDENCIES {
+        node.waits.retain(|wait| !wait.is_met);
     }
     for_all(after.iter(), &mut |key| wait_for(work, key).map(|wait| add(&mut node, wait)))?;
     let own = node.message.dependency().filter(|_| node.rank.is_some());

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use super::nodes;
 use crate::base::ids::text;
 use crate::model::conversation::links::LinkState;
-use crate::model::dependency::{Node, WAITS};
+use crate::model::dependency::{Location, Node, WAITS};
 use crate::model::lane::ROLE;
 use crate::model::message::count;
 use crate::model::{
@@ -37,6 +37,7 @@ pub(crate) fn dependents_of(work: &mut UnitOfWork<'_>, finished: &[Finished]) ->
             let Some(mut node) = nodes::get(work, &lookup.message)? else { return Ok(()) };
             node.waits.iter_mut().filter(|wait| wait.on == key).for_each(|wait| wait.is_met = wait.rank < left);
             node.hold = node.hold.or_else(|| hold.clone());
+            node.waited_until = (node.location == Location::Delayed).then_some(work.now);
             nodes::save(work, &node);
             changed.push(node);
             Ok(())

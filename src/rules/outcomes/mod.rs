@@ -120,11 +120,12 @@ pub(crate) fn entries(
 
 /// Applies the `keepOutcomes` of new definitions to the stored outcomes.
 pub(crate) fn reconfigure(work: &mut UnitOfWork<'_>, new: &Catalog) -> Outcome<()> {
-    if new.queues.keys().any(|name| new.keeps_outcomes(name) != are_kept(work, name)) {
+    let keep_in = |catalog: &Catalog, number| catalog.queue_by_number(number).map_or(0.0, |queue| queue.keep_outcomes);
+    if new.queues.values().any(|queue| queue.keep_outcomes != keep_in(&work.catalog, queue.number)) {
         work.change_numbers(|numbers| numbers.outcomes_stamp = new.stamp)?;
     }
     for old in Rc::clone(&work.catalog).queues.values().filter(|old| old.keep_outcomes > 0.0) {
-        let keep = new.queue_by_number(old.number).map_or(0.0, |queue| queue.keep_outcomes);
+        let keep = keep_in(new, old.number);
         if keep == old.keep_outcomes {
             continue;
         }

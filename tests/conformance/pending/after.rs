@@ -102,14 +102,18 @@ async fn a_blocked_message_holds_up_no_unordered_one(shop: &Shop) {
 }
 
 async fn a_time_to_live_starts_at_the_release(shop: &Shop) {
-    shop.enqueue_key(QUEUE, "a", "a").await;
-    enqueue(shop, "b", after(&["a"], expiring(100.0, keyed("b")))).await;
-    shop.pass(1_000.0).await;
-    shop.receive(QUEUE).await;
-    shop.pass(99.0).await;
-    assert_eq!(states(&shop.broker, &all()).await, ["b ready"]);
-    shop.pass(1.0).await;
-    assert_eq!(states(&shop.broker, &all()).await, ["b failed"]);
+    // The delayed one is due, but not yet dispatched, when it is released.
+    for options in [keyed("b"), delayed("b", 5.0)] {
+        shop.enqueue_key(QUEUE, "a", "a").await;
+        enqueue(shop, "b", after(&["a"], expiring(100.0, options))).await;
+        shop.clock().advance(1_000.0);
+        shop.receive(QUEUE).await;
+        shop.pass(99.0).await;
+        assert_eq!(states(&shop.broker, &all()).await, ["b ready"]);
+        shop.pass(1.0).await;
+        assert_eq!(states(&shop.broker, &all()).await, ["b failed"]);
+        cancel(&shop.broker, &all()).await;
+    }
 }
 
 async fn a_replacement_inherits_dependents_and_dependencies(shop: &Shop) {
@@ -138,13 +142,13 @@ async fn a_replacement_that_would_close_a_cycle_replaces_nothing(shop: &Shop) {
 }
 
 async fn a_due_message_goes_ahead_of_those_of_its_key_that_depend_on_it(shop: &Shop) {
-    enqueue(shop, "due", delayed("a", 5.0)).await;
+    enqueue_many(shop, 0..2, delayed("a", 5.0)).await;
     enqueue(shop, "b", after(&["a"], keyed("b"))).await;
     shop.enqueue_key(QUEUE, "a", "a1").await;
     enqueue_large(shop, &["a2"], after(&["b"], keyed("a"))).await;
     enqueue(shop, "a3", delayed("a", 4.0)).await;
     shop.pass(5.0).await;
-    assert_eq!(drain(&shop.broker).await, ["a1", "due", "b", "a2", "a3"]);
+    assert_eq!(drain(&shop.broker).await, ["a1", "0", "1", "b", "a2", "a3"]);
 }
 
 async fn a_cancelled_dependency_puts_its_dependents_on_hold(shop: &Shop) {

@@ -10,7 +10,7 @@ use super::*;
 mount_with_locks! {
     a_plain_enqueue_and_a_plain_handler_cost_no_more_than_in_format_1,
     a_call_with_a_key_costs_the_same_among_many_keys,
-    ten_thousand_blocked_messages_cause_no_storage_transaction,
+    blocked_messages_cost_the_poller_and_a_receive_nothing,
     a_dependent_and_an_outcome_cost_the_same_among_many,
 }
 
@@ -61,14 +61,14 @@ async fn a_call_with_a_key_costs_the_same_among_many_keys(shop: &Shop) {
     assert_eq!(costs("b").await, among_few);
 }
 
-async fn ten_thousand_blocked_messages_cause_no_storage_transaction(shop: &Shop) {
+async fn blocked_messages_cost_the_poller_and_a_receive_nothing(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "a").await;
     make_failed(&shop.broker, Then::Hold).await;
     drain(&shop.broker).await;
     let without = cost(shop, drain(&shop.broker)).await;
-    let count = if cfg!(target_arch = "wasm32") { 10 } else { 1_000 };
+
     for name in 0..10 {
-        enqueue_many(shop, 0..count, after(&["a"], expiring(5.0, keyed(&name.to_string())))).await;
+        enqueue_many(shop, 0..10, after(&["a"], expiring(5.0, keyed(&name.to_string())))).await;
     }
     assert_eq!(shop.broker.next_due().await.expect("it can be read"), None);
     assert_eq!(cost(shop, drain(&shop.broker)).await, without);

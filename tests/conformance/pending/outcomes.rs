@@ -88,11 +88,17 @@ async fn a_cancelled_outcome_says_whether_the_message_may_be_applied(shop: &Shop
 }
 
 async fn a_tab_with_older_definitions_stores_outcomes_too(shop: &Shop) {
-    let id = try_enqueue(shop, "a", delayed("a", 5.0)).await.expect("it is valid")[0];
-    let tab = shop.another_tab().await;
-    keep(shop, 100.0).await;
-    tab.cancel(&id.to_string()).await.expect("it is an id");
-    assert_eq!(outcomes(shop, &all()).await, ["a cancelled false"]);
+    for before in [0.0, f64::INFINITY] {
+        keep(shop, before).await;
+        let id = try_enqueue(shop, "a", delayed("a", 5.0)).await.expect("it is valid")[0];
+        let tab = shop.another_tab().await;
+        keep(shop, 100.0).await;
+        shop.pass(0.0).await;
+        tab.cancel(&id.to_string()).await.expect("it is an id");
+        assert_eq!(outcomes(shop, &all()).await, ["a cancelled false"]);
+        shop.pass(100.0).await;
+        assert_eq!(outcomes(shop, &all()).await, NONE);
+    }
 }
 
 async fn replaced_messages_and_duplicates_name_the_one_in_their_place(shop: &Shop) {
