@@ -1,7 +1,9 @@
-// The application that each tab runs: a broker, a relay, and an activation of `replay`.
+// The application that each tab runs: a broker, a relay, and an activation of `replay` for each queue.
 import { resultOf } from "./browser/storage.mjs";
 import { Tab, WASM } from "./browser/tab.mjs";
+import { readParents } from "./checks/after.mjs";
 
+/** @import { Transaction } from "../../../pkg/src/types/broker.js" */
 /** @import { World } from "./world.mjs" */
 
 export const QUEUE = "changes";
@@ -11,7 +13,7 @@ export const SOURCE = { database: "app", store: "outbox" };
 const HUNG = 300_000;
 
 export class App {
-  /** Whether its activation runs. */
+  /** Whether its activations run. */
   isActive = false;
   #world;
 
@@ -25,10 +27,11 @@ export class App {
 
   async #start() {
     const { api, window } = this.tab;
-    const { settings: { maxLength }, log } = this.#world;
+    const { settings: { queues, maxLength, keepOutcomes }, log } = this.#world;
+    const definitions = { queues: Object.fromEntries(queues.map((queue) => [queue, { maxLength, ...(keepOutcomes && { keepOutcomes }) }])) };
     const { error } = await this.call("opening", async () => {
       this.database ??= await resultOf(window.indexedDB.open(SOURCE.database));
-      this.broker = await api.openBroker("field", { wasm: WASM, definitions: { queues: { [QUEUE]: { maxLength } } } });
+      this.broker = await api.openBroker("field", { wasm: WASM, definitions });
       this.#mustLast("the relay", this.broker.relay(SOURCE));
       this.activate();
       log(`${this.tab.name} has opened`);
@@ -37,8 +40,8 @@ export class App {
   }
 
   activate() {
-    const { settings: { faults, maxReaders, top, policy, maxServerFailures }, violate } = this.#world;
-    const request = faults.includes("a callback that asks for waits") ? ({ url }) => this.#prepare(url) : undefined;
+    const { settings: { queues, faults, readsParents, maxReaders, top, policy, maxServerFailures }, violate } = this.#world;
+    const request = readsParents || faults.includes("a callback that asks for waits") ? ({ url }, _, tx) => this.#prepare(url, tx) : undefined;
     let handler = this.tab.api.replay({ request });
     try {
       if (maxServerFailures) handler = this.tab.api.replay({ request, maxServerFailures });
@@ -46,14 +49,15 @@ export class App {
       // The run goes on, to show what a build without the option does.
       violate("error: option refused", error.message);
     }
-    this.activation = this.broker.activate(QUEUE, handler, { maxReaders, top, recoverability: { finally: policy } });
-    this.#mustLast("the activation", this.activation);
+    this.activations = queues.map((queue) => this.broker.activate(queue, handler, { maxReaders, top, recoverability: { finally: policy } }));
+    for (const activation of this.activations) this.#mustLast("an activation", activation);
     this.isActive = true;
   }
 
-  /** @type {(url: string) => void} The `request` callback. */
-  #prepare = (url) => {
-    const { changeAt, isTokenMissing, log } = this.#world;
+  /** @type {(url: string, tx: Transaction) => Promise<void>} The `request` callback. */
+  #prepare = async (url, tx) => {
+    const { changeAt, settings, isTokenMissing, log } = this.#world;
+    if (settings.readsParents) await readParents(this.#world, changeAt(url), tx);
     if (this.tab.isClosed || !isTokenMissing) return;
     log(`${this.tab.name} has no token for ${changeAt(url).name}`);
     throw new this.tab.api.RetryLater(1_000, "There is no token yet.");

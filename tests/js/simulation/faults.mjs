@@ -42,7 +42,7 @@ const restart = async (world, app) => {
   const began = clock.now;
   log(`${app.tab.name} stops its activation`);
   app.isActive = false;
-  await app.call("stop", () => app.activation.stop());
+  await app.call("stop", () => Promise.all(app.activations.map((activation) => activation.stop())));
   if (app.tab.isClosed) return;
   const busyUntil = Math.max(began, ...changes.flatMap(({ attempts }) => attempts.map(({ endedAt }) => endedAt ?? Infinity)));
   if (clock.now > busyUntil + PROMPT && world.fullUntil < began) violate("soon: slow stop", `stop() took ${Math.round(clock.now - began)} ms with no request under way`);

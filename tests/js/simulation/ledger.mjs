@@ -1,5 +1,6 @@
 // What happened to each request, as seen from outside the package, and what follows from that. Times are those of `Clock.now`.
 
+/** @import { Outcome } from "../../../pkg/src/index.js" */
 /** @import { Tab } from "./browser/tab.mjs" */
 /** @import { Answer } from "./server.mjs" */
 /** @import { World } from "./world.mjs" */
@@ -16,7 +17,7 @@
  * @property {boolean[]} onLine `navigator.onLine` before and after it
  */
 
-/** @typedef {{endedAt: number, count?: number}} Call A call of `cancel` or `retryNow`. It has no count while its effect is unknown. */
+/** @typedef {{beganAt: number, endedAt: number, count?: number}} Call A call of `cancel` or `retryNow`. It has no count while its effect is unknown. */
 
 /** One request of the user's. */
 export class Change {
@@ -26,8 +27,12 @@ export class Change {
   storedAt = Infinity;
   /** Its `enqueue` rejected, or its staging transaction aborted. */
   isRefused = false;
-  /** It has been in `pending`, or has left the staging store. */
-  hasEntered = false;
+  /** When it was first known to have been enqueued, or to have left the staging store. */
+  enteredAt = Infinity;
+  /** @type {string[]} The keys in its `after`. No two queues have the same key. */
+  after = [];
+  /** @type {Outcome | undefined} The first final one that was read. */
+  outcome;
   /** A `cancel` of this message alone has counted it. */
   isCancelled = false;
   /** How often the server has applied it. */
@@ -39,23 +44,37 @@ export class Change {
   /** @type {Call[]} */
   retries = [];
 
-  /** @param {{name: string, url: string, method: string, bytes: number, madeAt: number, isStaged: boolean, options: {key: string, delay?: number, replace?: boolean}}} facts */
+  /**
+   * @param {{name: string, queue: string, url: string, method: string, bytes: number, madeAt: number, isStaged: boolean, after: string[],
+   *   options: {key: string, delay?: number, replace?: boolean, after?: unknown}}} facts
+   */
   constructor(facts) {
     Object.assign(this, facts);
   }
 }
 
-/** @type {(world: World, change: Change) => void} A staged change enters its queue after those that were staged before it. */
-export const noteEntry = ({ changes }, change) => {
-  change.hasEntered = true;
-  for (const earlier of changes.slice(0, changes.indexOf(change))) earlier.hasEntered ||= earlier.isStaged && change.isStaged;
+/** @type {(world: World, change: Change) => void} A staged change enters its queue after those that were staged for that queue before it. */
+export const noteEntry = ({ changes, clock }, change) => {
+  const earlier = changes.slice(0, changes.indexOf(change)).filter(({ isStaged, queue }) => isStaged && change.isStaged && queue === change.queue);
+  for (const each of [...earlier, change]) each.enteredAt = Math.min(each.enteredAt, clock.now);
 };
 
 /** @type {(one: Change, other: Change) => boolean} */
 export const precedes = (one, other) => one.options.key === other.options.key && one.storedAt < other.madeAt;
 
+/** @type {(one: Change, other: Change) => boolean} */
+export const mayReplace = (one, other) => one !== other && Boolean(one.options.replace) && one.options.key === other.options.key && !precedes(one, other);
+
+/** @type {(child: Change, parent: Change) => boolean} Whether it must wait while the parent is pending. `enqueue` does not see staged messages. */
+export const awaits = (child, parent) => child.after.includes(parent.options.key)
+  && parent.storedAt < child.madeAt && (child.isStaged || parent.enteredAt < child.madeAt);
+
+/** @type {(world: World, child: Change, parent: Change) => boolean} Either may have taken the place of another change. */
+export const mayAwait = ({ changes }, child, parent) => child !== parent && changes.some((named) => (named === child || mayReplace(child, named))
+  && named.after.includes(parent.options.key) && (parent.madeAt <= named.enteredAt || parent.options.replace));
+
 /** @type {(attempt: Attempt) => boolean} */
-export const isSuccess = ({ answer }) => answer?.status < 300 && !answer.isPage;
+export const isSuccess = ({ answer }) => answer?.status < 300 && !answer.isPage && !answer.isCut;
 
 /** @type {(attempt: Attempt) => boolean} */
 export const isDirect4xx = ({ answer }) => answer?.status >= 400 && answer.status < 500 && !answer.redirect;
@@ -66,7 +85,7 @@ export const seemsUnsent = ({ end, onLine }) => end === "network error" && !onLi
 /** @type {(attempt: Attempt) => boolean} Whether it must set `mayBeApplied`. */
 export const isAmbiguous = (attempt) => {
   const { end, answer } = attempt;
-  return answer ? answer.status >= 500 || Boolean(answer.redirect) || [409, 423].includes(answer.status) : end !== undefined && !seemsUnsent(attempt);
+  return answer ? answer.status >= 500 || Boolean(answer.redirect || answer.isCut) || [409, 423].includes(answer.status) : end !== undefined && !seemsUnsent(attempt);
 };
 
 /** @type {(attempt: Attempt) => boolean} Whether it may count for `maxServerFailures`. */
@@ -83,18 +102,27 @@ export const mayBeDown = ({ changes }, { url }) =>
   changes.filter((other) => new URL(other.url).origin === new URL(url).origin && !other.attempts.every(isSuccess)).length >= 5;
 
 /** @type {(change: Change) => boolean} */
-const mayBeCancelled = ({ cancels }) => cancels.some(({ count }) => count !== 0);
+export const mayBeCancelled = ({ cancels }) => cancels.some(({ count }) => count !== 0);
+
+/** @type {(error: string | null) => boolean} */
+export const isDependencyCancelled = (error) => /(^|The last failure: )DependencyCancelled/.test(error);
+
+/** @type {(world: World, change: Change, error: string | null) => boolean} */
+export const mayHaveFailedWith = (world, change, error) => (isDependencyCancelled(error)
+  ? world.changes.some((parent) => mayAwait(world, change, parent) && mayBeCancelled(parent))
+  : mayHaveFailed(world, change));
 
 /** @type {(change: Change) => boolean} */
-const mayHaveEntered = (change) => !change.isRefused && (!change.isStaged || change.hasEntered || mayBeCancelled(change));
+const mayHaveEntered = (change) => !change.isRefused && (!change.isStaged || change.enteredAt < Infinity || mayBeCancelled(change));
 
 /** @type {(world: World, change: Change) => boolean} Whether it has a reason to leave `pending`. */
 export const mayBeGone = ({ changes }, change) => change.applied > 0 || mayBeCancelled(change)
-  || changes.some((other) => other !== change && other.options.replace && other.options.key === change.options.key && !precedes(other, change) && mayHaveEntered(other));
+  || changes.some((other) => mayReplace(other, change) && mayHaveEntered(other));
 
 /** @type {(attempt: Attempt) => string} */
 export const endOf = ({ end = "running", answer }) => (answer
-  ? `${answer.redirect ? `redirect to ${answer.redirect} ` : ""}${answer.status}${answer.isPage ? " page" : ""}${answer.retryAfter ? ` Retry-After ${answer.retryAfter}` : ""}`
+  ? `${answer.redirect ? `redirect to ${answer.redirect} ` : ""}${answer.status}${answer.isPage ? " page" : ""}${answer.isCut ? " cut off" : ""}`
+    + `${answer.retryAfter ? ` Retry-After ${answer.retryAfter}` : ""}`
   : end);
 
 /** @type {(change: Change) => string} */

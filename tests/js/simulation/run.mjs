@@ -1,4 +1,4 @@
-// Runs SEEDS seeds of the simulation, starting at FROM, in JOBS threads. SEED=17 runs that seed alone and prints its trace.
+// Runs SEEDS seeds of the simulation, starting at FROM, in JOBS threads. SEED=17 runs that seed alone and prints its traces.
 // PACKAGE names the folder of another build, with dist/ and wasm/ in it.
 import { once } from "node:events";
 import { availableParallelism } from "node:os";
@@ -9,9 +9,14 @@ import { World } from "./world.mjs";
 
 /** One seed in so many runs twice, and must give the same trace. */
 const REPEATED = 25;
+/** One seed in so many also has a plain run, without `after` and `keepOutcomes`. */
+const PLAIN = 5;
 /** How many seeds are shown for each rule. */
 const SHOWN = 5;
-/** A run from seed 1 includes these rare cases: a dead tab's lease, an overtaken retry, a full disk with a clock jump, overlapping attempts, uploads of several tabs. */
+/**
+ * A run from seed 1 includes these seeds. Their plain runs have rare cases: a dead tab's lease, an overtaken retry, a full disk with a clock jump,
+ * overlapping attempts, uploads of several tabs. One more random choice in a plain run would change them.
+ */
 const RARE = [1007, 2194, 2418, 3632, 7382, 9652, 9850, 16028, 19285];
 /** A thread ends after so many seeds, because the heap keeps some of each run. */
 const PER_THREAD = 200;
@@ -23,13 +28,16 @@ const setting = (name, fallback) => {
   return value;
 };
 
+/** @type {(seed: number) => [seed: number, isPlain: boolean][]} */
+const runsOf = (seed) => (seed % PLAIN === 0 || RARE.includes(seed) ? [[seed, false], [seed, true]] : [[seed, false]]);
+
 /** @type {(seeds: number[]) => Promise<Violation[]>} */
 const runSeeds = async (seeds) => {
   const found = [];
-  for (const seed of seeds) {
-    const { trace, violations, violate } = await new World(seed).run();
+  for (const [seed, isPlain] of seeds.flatMap(runsOf)) {
+    const { trace, violations, violate } = await new World(seed, isPlain).run();
     if (seed % REPEATED === 1) {
-      const again = await new World(seed).run();
+      const again = await new World(seed, isPlain).run();
       if (again.trace.join() !== trace.join()) violate("error: not repeatable", `a second run has: ${again.trace.find((line, index) => line !== trace[index])}`);
     }
     if (process.env.SEED) console.log(trace.join("\n"));
@@ -59,7 +67,7 @@ if (isMainThread) {
   const found = await (seeds.length > 1 ? runInThreads(seeds, jobs) : runSeeds(seeds));
   for (const rule of new Set(found.map((each) => each.rule).sort())) {
     const cases = found.filter((each) => each.rule === rule);
-    console.log(`✖ ${rule} (${cases.length} of ${seeds.length} seeds)`);
+    console.log(`✖ ${rule} (${new Set(cases.map(({ seed }) => seed)).size} of ${seeds.length} seeds)`);
     for (const { seed, text } of cases.slice(0, SHOWN)) console.log(`    SEED=${seed}: ${text}`);
   }
   const failed = new Set(found.map(({ seed }) => seed)).size;

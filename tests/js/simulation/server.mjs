@@ -3,7 +3,7 @@ import { describe, seemsUnsent } from "./ledger.mjs";
 
 /** @import { Attempt } from "./ledger.mjs" */
 /** @import { World } from "./world.mjs" */
-/** @typedef {{status: number, redirect?: string, isPage?: boolean, retryAfter?: number}} Answer */
+/** @typedef {{status: number, redirect?: string, isPage?: boolean, isCut?: boolean, retryAfter?: number}} Answer */
 /** @typedef {Answer | "network error" | "silence"} Reply */
 
 /** @type {Record<string, (exchange: {serve: (refusal?: Answer) => Answer, attempt: Attempt, pick: Function}) => Reply>} */
@@ -20,6 +20,12 @@ export const MISHAPS = {
   refusal: ({ serve }) => serve({ status: 422 }),
   // A gateway knows no keys. It spares a request that was applied while the browser claimed to be offline: no client could know to keep that key.
   "refusal by a gateway": ({ serve, attempt: { change } }) => (change.applied > 0 && change.attempts.some(seemsUnsent) ? serve() : { status: 400 }),
+};
+
+/** @type {(url: string, answer: Answer) => {status: number, location: string | null, etag: string, body: unknown}} What an answer in JSON says. */
+export const contentOf = (url, { status }) => {
+  const id = new URL(url).pathname.slice(1);
+  return { status, location: status === 201 ? `${url}/saved` : null, etag: `"${id}"`, body: status === 204 ? "" : { id } };
 };
 
 export class Server {
@@ -39,7 +45,9 @@ export class Server {
     if (isCalm) return serve();
     if (broken.has(attempt.change.name)) return { status: 500 };
     const mishap = odds(settings.mishapRate) && pick(settings.mishaps);
-    return mishap ? MISHAPS[mishap]({ serve, attempt, pick }) : serve();
+    if (mishap) return MISHAPS[mishap]({ serve, attempt, pick });
+    const answer = serve();
+    return settings.cutsBodies && answer.status === 201 && odds(settings.mishapRate) ? { ...answer, isCut: true } : answer;
   };
 
   /** @type {(attempt: Attempt, refusal?: Answer) => Answer} */

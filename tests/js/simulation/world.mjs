@@ -1,17 +1,19 @@
 // One run: its settings, its parts, and its story.
-import { App, SOURCE } from "./app.mjs";
+import { App, QUEUE, SOURCE } from "./app.mjs";
 import { Locks } from "./browser/locks.mjs";
 import { Network } from "./browser/network.mjs";
 import { driveStorage, resultOf, Storage } from "./browser/storage.mjs";
 import { Chance } from "./chance.mjs";
+import { checkDependencies } from "./checks/after.mjs";
 import { Observer } from "./checks/observer.mjs";
+import { Outcomes } from "./checks/outcomes.mjs";
 import { checkSending } from "./checks/sending.mjs";
 import { settle } from "./checks/soon.mjs";
 import { Clock } from "./clock.mjs";
 import { FAULTS } from "./faults.mjs";
 import { noteEntry } from "./ledger.mjs";
 import { MISHAPS, Server } from "./server.mjs";
-import { ACTIONS, press, save } from "./user.mjs";
+import { ACTIONS, press, save, saveFamily } from "./user.mjs";
 
 /** @import { Change } from "./ledger.mjs" */
 
@@ -48,6 +50,18 @@ function settingsOf({ pick, odds }) {
   };
 }
 
+/** @param {Chance} chance */
+function relationsOf({ pick, odds }) {
+  return {
+    queues: odds(0.3) ? [QUEUE, "details"] : [QUEUE],
+    // Longer than any jump of the clock.
+    keepOutcomes: 365 * 86_400_000,
+    afterRate: pick([0, 0.3, 0.7]),
+    readsParents: odds(0.5),
+    cutsBodies: odds(0.2),
+  };
+}
+
 export class World {
   clock = new Clock();
   storage = new Storage();
@@ -58,6 +72,7 @@ export class World {
   network = new Network(this);
   server = new Server(this);
   observer = new Observer(this);
+  outcomes = new Outcomes(this);
   /** @type {App[]} Closed ones too. */
   apps = [];
   /** @type {Change[]} */
@@ -77,11 +92,15 @@ export class World {
   violations = new Map();
   #unfinished = 0;
 
-  /** @param {number} seed */
-  constructor(seed) {
+  /**
+   * @param {number} seed
+   * @param {boolean} isPlain a run without `after` and `keepOutcomes`
+   */
+  constructor(seed, isPlain) {
     this.chance = new Chance(seed);
-    this.settings = settingsOf(this.chance);
+    this.settings = { ...settingsOf(this.chance), ...(isPlain ? { queues: [QUEUE] } : relationsOf(this.chance)) };
     this.network.on("send", (attempt) => {
+      attempt.change.messageId ??= attempt.key;
       noteEntry(this, attempt.change);
       checkSending(this, attempt);
     });
@@ -99,6 +118,9 @@ export class World {
 
   /** @type {(url: string) => Change} */
   changeAt = (url) => this.changes.find((change) => change.url === url);
+
+  /** @type {(id: string) => Change | undefined} */
+  changeWith = (id) => this.changes.find(({ messageId }) => messageId === id);
 
   /** @type {() => App[]} */
   activeApps = () => this.apps.filter(({ tab, isActive }) => !tab.isClosed && isActive);
@@ -147,6 +169,7 @@ export class World {
     // A loss counts when two looks have shown it.
     await clock.sleep(BETWEEN_LOOKS);
     await observer.look();
+    checkDependencies(this);
   }
 
   #plan() {
@@ -155,8 +178,8 @@ export class World {
     const times = Array.from({ length: chance.between(2, 7) }, () => chance.between(0, BUSY));
     // Races need things to happen at nearly the same time.
     const moment = () => chance.pick(times) + chance.next() * chance.pick([50, 500, 5_000]);
-    for (const _ of times) {
-      const act = chance.pick(actions);
+    for (const index of times.keys()) {
+      const act = index === 0 && settings.keepOutcomes ? saveFamily : chance.pick(actions);
       later(moment(), async () => act(this, await this.someApp()));
     }
     for (const name of settings.faults) {

@@ -1,17 +1,26 @@
 // `fetch`, over one link whose rate all uploads share.
 import { EventEmitter } from "node:events";
 import { endOf } from "../ledger.mjs";
+import { contentOf } from "../server.mjs";
 
 /** @import { Attempt } from "../ledger.mjs" */
 /** @import { Answer } from "../server.mjs" */
 /** @import { World } from "../world.mjs" */
 /** @import { Tab } from "./tab.mjs" */
 
+/** @type {(text: string) => ReadableStream<Uint8Array>} */
+const cutOff = (text) => new ReadableStream({
+  start: (stream) => stream.enqueue(new TextEncoder().encode(text.slice(0, 4))),
+  pull: (stream) => stream.error(new TypeError("network error")),
+});
+
 /** @type {(url: string, answer: Answer) => Response} */
 const responseOf = (url, answer) => {
-  const { status, redirect, isPage, retryAfter } = answer;
-  const headers = { "content-type": isPage ? "text/html" : "application/json", ...(retryAfter && { "retry-after": retryAfter }) };
-  const body = isPage ? "<!doctype html><p>Welcome" : "{}";
+  const { status, redirect, isPage, isCut, retryAfter } = answer;
+  const { location, etag, body: json } = contentOf(url, answer);
+  const headers = { "content-type": isPage ? "text/html" : "application/json", etag, ...(location && { location }), ...(retryAfter && { "retry-after": retryAfter }) };
+  const text = isPage ? "<!doctype html><p>Welcome" : JSON.stringify(json);
+  const body = isCut ? cutOff(text) : text;
   return Object.defineProperties(new Response(status === 204 ? null : body, { status, headers }), {
     url: { value: new URL(redirect ?? url, url).href },
     redirected: { value: redirect !== undefined },

@@ -1,7 +1,7 @@
-// Reads `pending` in a random tab, and compares it with the ledger.
-import { QUEUE, SOURCE } from "../app.mjs";
+// Reads `pending` and `outcomes` in a random tab, and compares them with the ledger.
+import { SOURCE } from "../app.mjs";
 import { resultOf } from "../browser/storage.mjs";
-import { describe, isAmbiguous, mayBeDown, mayBeGone, mayHaveFailed, precedes } from "../ledger.mjs";
+import { awaits, describe, isAmbiguous, mayAwait, mayBeDown, mayBeGone, mayHaveFailedWith, noteEntry } from "../ledger.mjs";
 
 /** @import { PendingMessage } from "../../../../pkg/src/types/pending.js" */
 /** @import { Change } from "../ledger.mjs" */
@@ -10,6 +10,8 @@ import { describe, isAmbiguous, mayBeDown, mayBeGone, mayHaveFailed, precedes } 
 
 /** After so many milliseconds, a message counts as not advancing. A reader that has missed a notification polls sooner. */
 const STANDSTILL = 20_000;
+/** For so many milliseconds, two views may disagree, and a tab may not have heard of a commit. */
+const BRIEFLY = 2_000;
 
 /** @type {(row: Row) => string} */
 export const show = ({ state, running, blockedBy, mayBeApplied, lastError }) =>
@@ -31,18 +33,22 @@ export class Observer {
   }
 
   async look() {
-    const { clock, changes, changeAt, database, log } = this.#world;
+    const { clock, changes, changeAt, database, outcomes, settings, log } = this.#world;
     const app = await this.#world.someApp();
     const began = clock.now;
     // In the order in which messages move, so that none is missed.
     const records = await resultOf(database.transaction(SOURCE.store).objectStore(SOURCE.store).getAll());
-    const { value, error } = await app.call("pending", () => app.broker.pending(QUEUE).toArray());
+    const list = async (view) => (await Promise.all(settings.queues.map((queue) => app.broker[view](queue).toArray()))).flat();
+    const { value, error } = await app.call("listing", () => Promise.all([list("pending"), settings.keepOutcomes ? list("outcomes") : []]));
     if (error) throw error;
     if (value === undefined) return this.look();
     this.staged = records.map(({ pocketBroker }) => changeAt(pocketBroker.body.url));
-    this.rows = value.map((row) => ({ ...row, change: changeAt(row.body.url) }));
-    for (const { change, messageId } of this.rows) Object.assign(change, { messageId, hasEntered: true, storedAt: Math.min(change.storedAt, clock.now) });
-    for (const change of changes) change.hasEntered ||= change.storedAt < began && !this.staged.includes(change);
+    const [pending, ended] = value;
+    this.rows = pending.map((row) => ({ ...row, change: changeAt(row.body.url) }));
+    for (const { change, messageId } of this.rows) Object.assign(change, { messageId, storedAt: Math.min(change.storedAt, clock.now) });
+    const unstaged = changes.filter((change) => change.storedAt < began && !this.staged.includes(change));
+    for (const change of [...this.rows.map((row) => row.change), ...unstaged]) noteEntry(this.#world, change);
+    outcomes.noteAll(ended);
 
     const shown = [...this.rows.map((row) => `${row.change.name} ${show(row)}`), ...this.staged.map(({ name }) => `${name} staged`)].join("; ");
     if (shown !== this.#shown) log(`${app.tab.name} lists: ${shown || "nothing"}`);
@@ -65,25 +71,34 @@ export class Observer {
     };
 
     for (const change of changes) {
-      const count = this.rows.filter((row) => row.change === change).length;
-      if (count > (change.isCancelled || change.isRefused ? 0 : 1)) suspect("once: surplus message", change, `is listed ${count} times`);
-      if (count === 0 && change.storedAt < began && !this.staged.includes(change) && !mayBeGone(world, change)) {
-        suspect("once: lost", change, "has left pending, but was not applied, cancelled or replaced");
-      }
+      const rows = this.rows.filter((row) => row.change === change);
+      const isGone = rows.length === 0 && change.storedAt < began && !this.staged.includes(change);
+      if (rows.length > (change.isCancelled || change.isRefused ? 0 : 1)) suspect("once: surplus message", change, `is listed ${rows.length} times`);
+      if (isGone && !mayBeGone(world, change)) suspect("once: lost", change, "has left pending, but was not applied, cancelled or replaced");
+      if (world.settings.keepOutcomes) for (const [rule, text] of world.outcomes.doubtsAbout(change, rows[0], isGone)) suspect(rule, change, text, BRIEFLY);
     }
-    const isReaderFree = this.#isReaderFree();
     for (const row of this.rows) {
-      for (const [rule, ms] of this.#doubtsAbout(row, isReaderFree)) suspect(rule, row.change, `is ${show(row)}`, ms);
+      for (const [rule, ms] of this.#doubtsAbout(row, this.#isReaderFree(row.change.queue))) suspect(rule, row.change, `is ${show(row)}`, ms);
     }
   }
 
-  /** @returns {boolean} A message that only waits for a reader is advancing. */
-  #isReaderFree() {
+  /** @type {(row?: Row) => Row | undefined} */
+  blockerOf = (row) => this.rows.find(({ messageId }) => messageId === row?.blockedBy);
+
+  /** @type {(row: Row) => boolean} */
+  #waitsForItself = (row) => {
+    const chain = new Set();
+    for (let next = this.blockerOf(row); next && !chain.has(next); next = this.blockerOf(next)) chain.add(next);
+    return chain.has(row);
+  };
+
+  /** @type {(queue: string) => boolean} A message that only waits for a reader is advancing. */
+  #isReaderFree = (queue) => {
     const { changes, clock, settings, activeApps } = this.#world;
     const sending = changes.filter(({ attempts }) => attempts.some(({ endedAt = Infinity }) => endedAt > clock.now - 1_000));
     const busy = new Set([...sending, ...this.rows.filter(({ running }) => running).map(({ change }) => change)]);
-    return busy.size < activeApps().length * settings.maxReaders;
-  }
+    return [...busy].filter((change) => change.queue === queue).length < activeApps().length * settings.maxReaders;
+  };
 
   /**
    * @param {Row} row
@@ -92,17 +107,18 @@ export class Observer {
    */
   *#doubtsAbout(row, isReaderFree) {
     const world = this.#world;
-    const { change, state, lastError, dueAt } = row;
+    const { change, state, running, blockedBy, lastError, dueAt } = row;
     const last = change.attempts.at(-1);
     const isSending = last !== undefined && last.end === undefined;
     const others = this.rows.filter((other) => other !== row && other.key === row.key);
-    // A build without `blockedBy` is judged by what that would say.
-    const { running, blockedBy = others.find((other) => !precedes(change, other.change) || change.options.delay)?.messageId } = row;
 
     if (state === "ready" && !isSending && !running && !blockedBy && !lastError && isReaderFree) yield ["silence: no reason", STANDSTILL];
     if (["retrying", "failed"].includes(state) && !lastError) yield ["silence: no lastError"];
-    if (blockedBy && !others.some(({ messageId }) => messageId === blockedBy)) yield ["silence: wrong blockedBy"];
-    if (state === "failed" && !mayHaveFailed(world, change)) yield ["soon: failed without cause"];
+    const causes = [...others, ...this.rows.filter((other) => mayAwait(world, change, other.change))];
+    if (blockedBy && !causes.some(({ messageId }) => messageId === blockedBy)) yield ["silence: wrong blockedBy"];
+    if (state === "ready" && !blockedBy && this.rows.some((other) => awaits(change, other.change))) yield ["after: not blocked"];
+    if (this.#waitsForItself(row)) yield ["after: deadlock"];
+    if (state === "failed" && !mayHaveFailedWith(world, change, lastError)) yield ["soon: failed without cause"];
     // Full storage can take no mark, and a jump of the clock can end a lease.
     const isHeld = isSending && last.beganAt > 1_000 + Math.max(world.fullUntil, ...(world.settings.hasLocks ? [] : world.jumps));
     if (isHeld && running === false) yield ["silence: not shown as running"];

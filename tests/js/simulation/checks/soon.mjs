@@ -1,8 +1,10 @@
 // Once the faults have ended, each request must be done or "failed" within two minutes plus the transfer time.
-import { describe } from "../ledger.mjs";
+import { describe, isDependencyCancelled } from "../ledger.mjs";
 import { show } from "./observer.mjs";
 
+/** @import { Change } from "../ledger.mjs" */
 /** @import { World } from "../world.mjs" */
+/** @import { Row } from "./observer.mjs" */
 
 const SOON = 120_000;
 /** Without Web Locks, the groups of a closed tab stay held for so many milliseconds. */
@@ -16,7 +18,18 @@ const startOf = ({ clock, changes, apps, settings }) => Math.max(
     (endedAt === undefined ? beganAt + 30_000 + bytes / 10 : endedAt + 1_000 * (answer?.retryAfter ?? 0)))),
 );
 
-/** @type {(world: World) => Promise<boolean>} Waits until only the user can move anything on. Returns false if a request is late. */
+/** @type {(world: World, queued: Row[]) => Change[]} The staged changes whose queue is full, or that must stay behind such a change. */
+const lackingRoom = ({ observer, settings }, queued) => {
+  const staying = [];
+  for (const change of observer.staged) {
+    const named = [change.queue, ...[change.options.after].flat().map((dependency) => dependency?.queue)];
+    const isFull = queued.filter((row) => row.change.queue === change.queue).length >= settings.maxLength;
+    if (isFull || staying.some(({ queue }) => named.includes(queue))) staying.push(change);
+  }
+  return staying;
+};
+
+/** @type {(world: World) => Promise<boolean>} Waits until only the user can move anything on. Returns false if a request is late or stuck. */
 export const settle = async (world) => {
   const { clock, observer, settings, violate } = world;
   const calmAt = clock.now;
@@ -27,13 +40,18 @@ export const settle = async (world) => {
   for (let pause = 1_000; ; pause = Math.min(2 * pause, 8_000)) {
     await observer.look();
     const { rows, staged } = observer;
-    const queued = rows.filter(({ state }) => state !== "delayed" && (state !== "failed" || settings.policy === "hold"));
-    const isBehind = (row) => queued.includes(row) && queued.find(({ key }) => key === row.key) !== row;
+    const queued = rows.filter(({ state, lastError }) => state !== "delayed" && (state !== "failed" || settings.policy === "hold" || isDependencyCancelled(lastError)));
+    const isBehind = (row) => queued.includes(row) && observer.blockerOf(row) !== undefined;
+    const staying = lackingRoom(world, queued);
     const open = [
       ...rows.filter(({ state }) => state !== "failed").map((row) => ({ change: row.change, text: show(row), isWaiting: isBehind(row) })),
-      ...staged.map((change) => ({ change, text: "staged", isWaiting: queued.length >= settings.maxLength })),
+      ...staged.map((change) => ({ change, text: "staged", isWaiting: staying.includes(change) })),
     ];
-    if (open.every(({ isWaiting }) => isWaiting)) return true;
+    if (open.every(({ isWaiting }) => isWaiting)) {
+      const isStuck = open.length > 0 && rows.every(({ state }) => state !== "failed");
+      if (isStuck) violate("after: deadlock", `${open.map(({ change }) => change.name).join(", ")} all wait, and none has failed`);
+      return !isStuck;
+    }
     // They share the link, so each may have to wait for the bytes of all.
     transfer ??= open.reduce((sum, { change }) => sum + change.bytes / settings.bytesPerMs + settings.roundTrip, 0);
     for (const { change, text, isWaiting } of open) {
