@@ -1,5 +1,6 @@
 /** Runs in the page: the lines that are asked for. A line below its target is run once more, and the second run decides. */
 import { init } from "pocket-broker";
+import { LINES as AFTER } from "./after.mjs";
 import { LINES as BLOCKING } from "./blocking.mjs";
 import { GROWTH_LINES as MANY_DELAYED, LINES as DELAYED } from "./delayed.mjs";
 import { LINES as GROWTH } from "./growth.mjs";
@@ -13,7 +14,7 @@ import { LINES as TRANSMISSION } from "./transmission.mjs";
 
 const ROUNDS = 9;
 const BROWSER = navigator.userAgent.includes("Firefox") ? "firefox" : "chromium";
-const ON_REQUEST = [...GROWTH, ...MANY_DELAYED, ...PENDING];
+const ON_REQUEST = [...GROWTH, ...MANY_DELAYED, ...PENDING, ...AFTER];
 const ALL = [...HANDLERS, ...RIVALS, ...OUTBOX, ...TRANSMISSION, ...BACKLOG_LINES, ...SCALE, ...AGAINST_ITSELF, ...DELAYED, ...BLOCKING, ...ON_REQUEST];
 /** What applications do most comes first. A line's target is a number, null, or a number for each browser. Lines about growth run only on request. */
 export const LINES = ALL.map((line) => ({ ...line, target: line.target?.[BROWSER] ?? line.target, isDefault: !ON_REQUEST.includes(line) }));

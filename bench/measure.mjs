@@ -11,7 +11,7 @@ export const median = (numbers) => {
   return sorted.length % 2 === 1 ? sorted[middle] : (sorted[middle - 1] + sorted[middle]) / 2;
 };
 
-async function timed(work) {
+export async function timed(work) {
   const begun = performance.now();
   await work();
   return performance.now() - begun;
