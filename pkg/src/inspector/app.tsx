@@ -13,12 +13,13 @@ import { Delayed } from "./views/delayed.js";
 import { Errors } from "./views/errors.js";
 import { Groups } from "./views/groups.js";
 import { Messages } from "./views/messages.js";
+import { Outcomes } from "./views/outcomes.js";
 import { Overview } from "./views/overview.js";
 import { Pending } from "./views/pending.js";
 import { Queues } from "./views/queues.js";
 import { Transmission } from "./views/transmission.js";
 
-const VIEWS: Record<Place["view"], FunctionComponent> = { Overview, Queues, Messages, Pending, Conversations, Groups, Delayed, Transmission, Errors, Archive };
+const VIEWS: Record<Place["view"], FunctionComponent> = { Overview, Queues, Messages, Pending, Outcomes, Conversations, Groups, Delayed, Transmission, Errors, Archive };
 const NAMES = Object.keys(VIEWS) as Place["view"][];
 const CLOSED = {
   "closed": "The broker was closed.",
@@ -33,12 +34,15 @@ export function App({ broker, reopen }: { broker: Broker; reopen?: ComponentChil
   const monitor = useMemo(() => new Monitor(broker, redraw), [broker]);
   useLayoutEffect(() => () => monitor.stop(), [monitor]);
   const [place, setPlace] = useState<Place>({ view: "Overview" });
+  const [visit, setVisit] = useState(0);
   const [action, confirm] = useState<Action>();
   const [outcome, setOutcome] = useState("");
   const tabs = useRef<HTMLDivElement>(null);
 
   function go(to: Place) {
     setPlace(to);
+    // A link within a view starts it afresh. Its own tab leaves it as it is.
+    if (to.queue !== undefined) setVisit((count) => count + 1);
     setOutcome("");
     tabs.current?.querySelector<HTMLElement>(`#tab-${to.view}`)?.focus();
   }
@@ -66,7 +70,7 @@ export function App({ broker, reopen }: { broker: Broker; reopen?: ComponentChil
       </div>
       {monitor.error && <p class="banner" role="alert">{monitor.error}</p>}
       <div id="view" role="tabpanel" aria-labelledby={`tab-${place.view}`} tabIndex={place.view === "Overview" ? 0 : undefined}>
-        {snapshot && <InspectionContext.Provider value={{ ...snapshot, broker, monitor, place, go, confirm }}><View /></InspectionContext.Provider>}
+        {snapshot && <InspectionContext.Provider value={{ ...snapshot, broker, monitor, place, go, confirm }}><View key={visit} /></InspectionContext.Provider>}
       </div>
       <div class="statusbar"><span role="status">{outcome}</span><code>{broker.name}</code></div>
       {action && <Confirm action={action} onOutcome={setOutcome} onClose={() => confirm(undefined)} />}

@@ -7,8 +7,9 @@ import type { Monitor, Snapshot } from "./monitor.js";
 
 /** A view, and what it starts with. */
 export interface Place {
-  view: "Overview" | "Queues" | "Messages" | "Pending" | "Conversations" | "Groups" | "Delayed" | "Transmission" | "Errors" | "Archive";
+  view: "Overview" | "Queues" | "Messages" | "Pending" | "Outcomes" | "Conversations" | "Groups" | "Delayed" | "Transmission" | "Errors" | "Archive";
   queue?: string;
+  key?: string;
   state?: PendingMessage["state"];
   search?: string;
 }

@@ -37,6 +37,10 @@ export function Select({ label, value, options, onChange }: SelectProps) {
   );
 }
 
+export function KeyField({ value, onChange }: Pick<SelectProps, "value" | "onChange">): VNode {
+  return <input type="search" aria-label="Exact key" placeholder="Exact key" value={value} onInput={(event) => onChange(event.currentTarget.value)} />;
+}
+
 /** The queue that a view shows, at first the fullest, and the control that chooses it. */
 export function useQueueChoice(): [queue: string, select: VNode] {
   const { queues, place } = useInspection();

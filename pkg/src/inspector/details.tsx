@@ -2,13 +2,13 @@
 import type { ComponentChildren } from "preact";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { clipped, errorText, localTime, number } from "./format.js";
-import type { Entry, Listing } from "./listing.js";
+import { bodyField, bodyOf, type Entry, type Listing } from "./listing.js";
 import { print } from "./print.js";
 
 const BODY_LENGTH = 20_000;
 const FIELD_LENGTH = 4_000;
 /** Fields that explain a problem come first, and get the full width. */
-const PROMINENT: Record<string, string> = { exceptionMessage: "Error", lastError: "Last error", transmissionStatus: "Reason", stackTrace: "Stack trace" };
+const PROMINENT: Record<string, string> = { exceptionMessage: "Error", error: "Error", lastError: "Last error", transmissionStatus: "Reason", stackTrace: "Stack trace" };
 
 interface DetailsProps<R extends object> {
   noun: string;
@@ -32,7 +32,7 @@ export function Details<R extends object>({ noun, entry, listing, isGone, onClos
     if (hadFocus && !buttons.current?.contains(root?.activeElement ?? null)) onFocusLost();
   });
 
-  const fields = Object.entries(entry.row).filter(([name]) => name !== "body");
+  const fields = Object.entries(entry.row).filter(([name]) => name !== bodyField(entry.row));
   return (
     <section class="details" aria-labelledby="details-title" tabIndex={0}>
       <div class="heading">
@@ -44,7 +44,7 @@ export function Details<R extends object>({ noun, entry, listing, isGone, onClos
       {fields.map(([name, value]) => name in PROMINENT && value && (
         <><h3>{PROMINENT[name]}</h3><Text label={PROMINENT[name]}>{fieldText(value)}</Text></>
       ))}
-      {"body" in entry.row && <Body entry={entry} listing={listing} />}
+      {bodyField(entry.row) in entry.row && <Body entry={entry} listing={listing} />}
       <h3>Fields</h3>
       <dl class="fields">
         {fields.map(([name, value]) => !(name in PROMINENT) && <div><dt>{name}</dt><dd>{fieldText(value)}</dd></div>)}
@@ -77,14 +77,15 @@ function Body<R extends object>({ entry, listing }: Pick<DetailsProps<R>, "entry
     return () => stop.abort();
   }, []);
 
-  const text = useMemo(() => (row && "body" in row ? print(row.body, BODY_LENGTH, "  ") : entry.preview), [row]);
+  const text = useMemo(() => (row ? print(bodyOf(row), BODY_LENGTH, "  ") : entry.preview), [row]);
+  const title = bodyField(entry.row) === "result" ? "Result" : "Body";
   return (
     <>
       <div class="heading">
-        <h3>Body</h3>
+        <h3>{title}</h3>
         {row && <button class="link" onClick={() => console.log(row)}>Log to console</button>}
       </div>
-      <div class="body"><Text label="Body">{text}</Text></div>
+      <div class="body"><Text label={title}>{text}</Text></div>
       {row === undefined && <p class="note">{note}</p>}
       {text.length > BODY_LENGTH && <p class="note">Showing the first {number(BODY_LENGTH)} characters. Log it to the console to see all of it.</p>}
     </>

@@ -34,6 +34,10 @@ export interface Entry<R> {
   isBodyDropped: boolean;
 }
 
+/** An outcome's result is treated like a message's body. */
+export const bodyField = (row: object): "body" | "result" => ("result" in row ? "result" : "body");
+export const bodyOf = (row: object): unknown => Reflect.get(row, bodyField(row));
+
 interface Walk<R> {
   rows: AsyncIterator<R> | Iterator<R>;
   entries: Entry<R>[];
@@ -133,17 +137,17 @@ export class Listing<R extends object> {
 
   #add(walk: Walk<R>, row: R): void {
     const key = this.#source.key(row);
-    const body = "body" in row ? row.body : undefined;
+    const body = bodyOf(row);
     const preview = body === undefined ? "" : print(body, PREVIEW_LENGTH);
     // A message that is rescheduled during a walk can turn up twice.
     if (walk.positions.has(key) || !this.#matches(row, preview)) return;
     const isBodyDropped = preview.length > PREVIEW_LENGTH || new Surveyor().look(body).size > KEPT_BYTES;
     walk.positions.set(key, walk.entries.length);
-    walk.entries.push({ key, row: isBodyDropped ? { ...row, body: undefined } : row, preview, isBodyDropped });
+    walk.entries.push({ key, row: isBodyDropped ? { ...row, [bodyField(row)]: undefined } : row, preview, isBodyDropped });
   }
 
   #matches(row: R, preview: string): boolean {
     const contains = (value: unknown) => typeof value === "string" && value.toLowerCase().includes(this.#search);
-    return this.#search === "" || Object.values({ ...row, body: preview }).some(contains);
+    return this.#search === "" || Object.values({ ...row, [bodyField(row)]: preview }).some(contains);
   }
 }

@@ -1,4 +1,4 @@
-/** The inspector's view of pending messages, on a broker that an application runs in another tab. */
+/** The inspector's views of pending messages and outcomes, on a broker that an application runs in another tab. */
 import assert from "node:assert/strict";
 import { inspect, inspectorTests, openShop } from "../support/inspector.mjs";
 import { until } from "../support/on-page.mjs";
@@ -6,17 +6,20 @@ import { until } from "../support/on-page.mjs";
 const { onPage } = inspectorTests();
 const KEY = "[aria-label='Exact key']";
 
-function onNotes(title, body) {
+/** Tests on what `shop[fill]` leaves, with `count` messages in the fullest queue. */
+const onFilled = (fill, count) => (title, body) => {
   onPage(title, async (app, open) => {
     const name = await openShop(app);
-    await app.evaluate(() => globalThis.shop.editNotes(globalThis.broker));
+    await app.evaluate((fill) => globalThis.shop[fill](globalThis.broker), fill);
     const page = await open();
     const ui = await inspect(page, name);
     await ui.view("Pending");
-    await ui.says(".total", /^6 pending messages$/);
+    await ui.says(".total", new RegExp(`^${count} pending messages$`));
     await body(ui, app, page);
   });
-}
+};
+const onNotes = onFilled("editNotes", 6);
+const onRelated = onFilled("relate", 3);
 
 const states = (app) => app.evaluate(async () => (await globalThis.broker.pending("jobs").toArray()).map(({ key, state }) => `${key} ${state}`).sort());
 
@@ -167,4 +170,46 @@ onPage("a row's body and actions are found by its key and id", async (page) => {
   await ui.says(".body", /end"$/);
   await ui.act("Cancel message", /^Cancelled/);
   assert.deepEqual(await page.evaluate(() => globalThis.calls), [["pending", { key: "7", messageId }], ["cancel", { key: "7", messageId }]]);
+});
+
+onRelated("a blocked message leads to what it waits for, in its own queue and in another", async (ui) => {
+  await ui.says("[role=rowgroup] > * > :nth-child(4)", /^Waits for [^|]+\|Waits for [^|]+\|DependencyCancelled/);
+  for (const [body, blocker] of [["caption", "photo-1|Blocked"], ["roof", "<b>visit-2|Failed"]]) {
+    await ui.select(body);
+    await ui.click("button", "Show what it waits for");
+    await ui.hasRows(["Key", "State"], [blocker]);
+  }
+  await ui.select("refused");
+  await ui.act("Cancel message", /^Cancelled the message\.$/, () => ui.says("dialog", /Dependent messages go on hold/));
+  await ui.says("#tab-Pending", /2 on hold/);
+});
+
+onRelated("a dependent is ready once its parent is done, or once it is retried after a cancel", async (ui, app) => {
+  await ui.select("orphan");
+  await ui.says(".details [aria-label='Last error']", /^DependencyCancelled/);
+  await ui.act("Retry now", /^The message is ready again\.$/, () => ui.says("dialog", /although a message that it waited for was cancelled/));
+  await ui.view("Messages");
+  await ui.hasRows(["Status"], ["Blocked", "Blocked", "Ready"]);
+  await app.evaluate(() => globalThis.broker.retryNow("visits").then(() => globalThis.broker.drain("visits", () => {})));
+  await ui.hasRows(["Status"], ["Ready", "Blocked", "Ready"]);
+});
+
+onRelated("outcomes of every kind are listed as text, found by key and kept up to date", async (ui, app) => {
+  await ui.view("Outcomes");
+  await ui.hasRows(["Queue", "Key", "State"], ["visits|visit-1|Replaced", "visits|visit-1|Done", "visits|<b>visit-2|Failed", "visits|visit-3|Cancelled"]);
+  await ui.says("[role=rowgroup] > * > :nth-child(4)", /^By [^|]+\|{ ?id: 41[^|]+\|<b>422<\/b>\|Not applied$/);
+  await ui.select("Done");
+  await ui.says(".details [aria-label=Result]", /long end"/);
+  await ui.set(KEY, "<b>visit-2");
+  await ui.hasRows(["State"], ["Failed"]);
+  await ui.select("Failed");
+  await ui.says(".details [aria-label=Error]", /^<b>422<\/b>$/);
+  await app.evaluate(() => globalThis.broker.retryNow("visits"));
+  await ui.says(".empty", /no outcomes with this key/);
+  await app.evaluate(() => globalThis.broker.drain("visits", () => 42));
+  await ui.says(".details [aria-label=Result]", /^42$/);
+  await ui.view("Queues");
+  await ui.select("photos");
+  await ui.click("button", "Show outcomes");
+  await ui.says(".empty", /^There are no outcomes\. Only a queue with keepOutcomes/);
 });

@@ -145,7 +145,9 @@ onPage("any body is shown as bounded text, and no view treats text as HTML", asy
       { binary: new Uint8Array(1_000_000).fill(171) }, new Map([[new Set([1]), new Date(NaN)]]), { type: "img", props: {}, toString: 1, bidi: "\u202e" },
       { form: new TextEncoder().encode("name\r\nZoë").buffer, long: new TextEncoder().encode("€".repeat(50_000)) }, new DOMPoint(7, 8),
     ]);
-    await broker.define({ queues: { [html]: {} } });
+    await broker.define({ queues: { [html]: { keepOutcomes: Infinity } } });
+    await broker.enqueue(html, html, { key: html });
+    await broker.drain(html, () => html);
     await broker.enqueue(html, html, { key: html, headers: { [html]: html } });
     await broker.enqueue(html, html, { delay: 3_600_000 });
     await shop.fail(broker, [html], html);

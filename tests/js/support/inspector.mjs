@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { pageTests, press, shows } from "./on-page.mjs";
 
-export const VIEWS = ["Overview", "Queues", "Messages", "Pending", "Conversations", "Groups", "Delayed", "Transmission", "Errors", "Archive"];
+export const VIEWS = ["Overview", "Queues", "Messages", "Pending", "Outcomes", "Conversations", "Groups", "Delayed", "Transmission", "Errors", "Archive"];
 
 function serveShop({ url }, response) {
   if (url !== "/inspected-shop.mjs") return false;

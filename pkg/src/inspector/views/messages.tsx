@@ -21,14 +21,22 @@ const columnsOf = (queue: string): Column<Message>[] => [
   { title: "Age", width: 80, kind: "number", cell: (row) => age(row.messageEnqueueTime) },
 ];
 
-type First = Pick<Message, "conversationHandle" | "messageId" | "retryAt"> | undefined;
+type First = Pick<Message, "conversationHandle" | "messageId" | "retryAt"> & { isBlocked: boolean } | undefined;
 /** Running lookups, which the rows of one conversation share. */
 const lookups = new Map<string, Promise<First>>();
 
+/** Only `pending` knows about `after`. Without a key, asking it would read the whole queue. */
+async function isBlocked(broker: Broker, queue: string, { key, messageId }: Message): Promise<boolean> {
+  if (key === null || queue === "error") return false;
+  for await (const row of broker.pending(queue, { key })) if (row.messageId === messageId) return row.blockedBy !== null;
+  return false;
+}
+
 function firstOf(broker: Broker, queue: string, conversation: string): Promise<First> {
   const lookup = lookups.get(conversation) ?? broker.select(queue, { conversation, status: 1 }).first()
+    .then(async (row) => row && { conversationHandle: conversation, messageId: row.messageId, retryAt: row.retryAt, isBlocked: await isBlocked(broker, queue, row) })
     // It fails if the conversation has just ended, and then its rows leave the list.
-    .then((row) => (row ? { conversationHandle: conversation, messageId: row.messageId, retryAt: row.retryAt } : undefined), () => undefined)
+    .catch(() => undefined)
     .finally(() => lookups.delete(conversation));
   lookups.set(conversation, lookup);
   return lookup;
@@ -43,8 +51,9 @@ function Status({ queue, row }: { queue: string; row: Message }): VNode {
   }, [row]);
   const onHold = monitor.holds.in(queue);
   if (row.status === 1 && onHold.has(row.messageId)) return <Badge tone="bad">On hold</Badge>;
-  const isBehind = row.status === 1 && first?.conversationHandle === row.conversationHandle && first.messageId !== row.messageId;
-  if (isBehind && (first.retryAt !== null || onHold.has(first.messageId))) return <Badge tone="quiet">Blocked</Badge>;
+  const hasFirst = row.status === 1 && first?.conversationHandle === row.conversationHandle;
+  const isBehind = hasFirst && first.messageId !== row.messageId && (first.retryAt !== null || onHold.has(first.messageId));
+  if (isBehind || (hasFirst && first.isBlocked)) return <Badge tone="quiet">Blocked</Badge>;
   return row.retryAt ? <Badge tone="warn">Retrying</Badge> : <Badge tone={row.status === 1 ? "good" : "quiet"}>{STATUSES[row.status]}</Badge>;
 }
 

@@ -1,8 +1,9 @@
 import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import type { Broker, PendingFilter, PendingMessage } from "../../index.js";
+import { BlockerButton } from "../blocker.js";
 import { useInspection } from "../context.js";
-import { ActionButton, Badge, Select, type Tone, useQueueChoice } from "../controls.js";
+import { ActionButton, Badge, KeyField, Select, type Tone, useQueueChoice } from "../controls.js";
 import { clipped, countdown, counted, shortId } from "../format.js";
 import { BODY, type Column } from "../grid.js";
 import { Table, type LiveSource } from "../table.js";
@@ -16,6 +17,7 @@ const STATE_CHOICES: [PendingMessage["state"] | "", string][] = [
 /** How much of a key a sentence quotes. */
 const KEY_LENGTH = 80;
 const GONE = "Nothing changed: the message is already done, or was cancelled or replaced.";
+const HOLDS_DEPENDENTS = "Dependent messages go on hold.";
 const ENDS_BACKOFF = "This also ends the queue’s back-off, and any pause that a server asked for.";
 
 const COLUMNS: Column<PendingMessage>[] = [
@@ -44,6 +46,11 @@ function reason({ blockedBy, lastError }: PendingMessage): string {
 const only = ({ key, messageId }: PendingMessage): PendingFilter => ({ key, messageId });
 const canRetry = ({ state }: PendingMessage): boolean => state === "retrying" || state === "failed";
 
+function effectOfRetry({ state, lastError }: PendingMessage): string {
+  if (state !== "failed") return "It becomes ready at once.";
+  return lastError?.includes("DependencyCancelled") ? "It will run although a message that it waited for was cancelled." : "It becomes ready at once, with a new set of attempts.";
+}
+
 async function cancel(broker: Broker, queue: string, row: PendingMessage): Promise<string> {
   if (await broker.cancel(queue, only(row)) > 0) return "Cancelled the message.";
   if (await broker.pending(queue, only(row)).first() === undefined) return GONE;
@@ -61,7 +68,7 @@ async function retry(broker: Broker, queue: string, row: PendingMessage): Promis
 export function Pending(): VNode {
   const { broker, place } = useInspection();
   const [queue, queueSelect] = useQueueChoice();
-  const [key, setKey] = useState("");
+  const [key, setKey] = useState(place.key ?? "");
   const [state, setState] = useState<PendingMessage["state"] | "">(place.state ?? "");
   const filter: PendingFilter = { ...(key !== "" && { key }), ...(state !== "" && { state }) };
   const source = useMemo<LiveSource<PendingMessage>>(() => ({
@@ -77,10 +84,11 @@ export function Pending(): VNode {
     <>
       {canRetry(row) && (
         <ActionButton key="retry" label="Retry now" question="Retry this message now?" run={() => retry(broker, queue, row)}
-          consequence={`It becomes ready at once${row.state === "failed" ? ", with a new set of attempts" : ""}. ${ENDS_BACKOFF}`} />
+          consequence={`${effectOfRetry(row)} ${ENDS_BACKOFF}`} />
       )}
       <ActionButton key="cancel" label="Cancel message" question="Cancel this message?" isDestructive run={() => cancel(broker, queue, row)}
-        consequence="It is deleted, unless its handler is running or it belongs to a dialog. This can’t be undone." />
+        consequence={`It is deleted, unless its handler is running or it belongs to a dialog. ${HOLDS_DEPENDENTS} This can’t be undone.`} />
+      {row.blockedBy !== null && <BlockerButton key={row.blockedBy} queue={queue} ownKey={row.key} blockedBy={row.blockedBy} />}
     </>
   );
 
@@ -95,14 +103,14 @@ export function Pending(): VNode {
   const chosen = state === "" ? withKey : `${withKey} in the state “${state}”`;
   return (
     <Table noun="pending message" source={source} columns={COLUMNS} actions={actions} empty={`“${queue}” has no pending messages${chosen}.`}>
-      <input type="search" aria-label="Exact key" placeholder="Exact key" value={key} onInput={(event) => setKey(event.currentTarget.value)} />
+      <KeyField value={key} onChange={setKey} />
       {queueSelect}
       <Select label="State" value={state} options={STATE_CHOICES} onChange={(value) => setState(value as typeof state)} />
       <ActionButton label="Retry all" question={`Retry all messages of “${queue}”${chosen}?`} run={retryAll}
         consequence={`The retrying and failed ones become ready, including any that the text filter hides. Delayed ones stay. ${ENDS_BACKOFF}`} />
       <ActionButton label="Cancel all" question={`Cancel all pending messages of “${queue}”${chosen}?`} isDestructive run={cancelAll}
         consequence={"They are deleted, including any that the text filter hides or that arrive before you confirm. "
-          + "Those being handled and those of dialogs stay. This can’t be undone."} />
+          + `Those being handled and those of dialogs stay. ${HOLDS_DEPENDENTS} This can’t be undone.`} />
     </Table>
   );
 }

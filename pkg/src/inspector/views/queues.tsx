@@ -55,6 +55,7 @@ export function Queues() {
         )}
         <GoButton view="Messages" queue={name}>Show messages</GoButton>
         <GoButton view="Pending" queue={name}>Show pending</GoButton>
+        <GoButton view="Outcomes" queue={name}>Show outcomes</GoButton>
       </>
     );
   }

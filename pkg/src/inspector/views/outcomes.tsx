@@ -1,0 +1,64 @@
+import type { VNode } from "preact";
+import { useMemo, useState } from "preact/hooks";
+import { isBrokerError, type Broker, type Outcome, type PendingFilter } from "../../index.js";
+import { useInspection } from "../context.js";
+import { Badge, KeyField, Select, type Tone } from "../controls.js";
+import { localTime, shortId } from "../format.js";
+import type { Column } from "../grid.js";
+import { Table, type LiveSource } from "../table.js";
+
+type Row = Outcome & { queue: string };
+
+const STATES: Record<Outcome["state"], [name: string, tone: Tone]> = {
+  done: ["Done", "good"], failed: ["Failed", "bad"], cancelled: ["Cancelled", "warn"], replaced: ["Replaced", "quiet"],
+};
+
+const COLUMNS: Column<Row>[] = [
+  { title: "Queue", width: 110, kind: "minor", cell: (row) => row.queue },
+  { title: "Key", width: 120, kind: "mono", cell: (row) => row.key ?? "–" },
+  { title: "State", width: 100, cell: ({ state }) => <Badge tone={STATES[state][1]}>{STATES[state][0]}</Badge> },
+  { title: "Result", width: 300, kind: "wide mono", cell: summary },
+  { title: "Time", width: 164, kind: "extra", cell: (row) => localTime(row.at) },
+  { title: "Id", width: 96, kind: "mono extra", cell: (row) => shortId(row.messageId) },
+];
+
+function summary(row: Row, preview: string): string {
+  switch (row.state) {
+    case "done": return preview || "–";
+    case "failed": return row.error;
+    case "cancelled": return row.mayBeApplied ? "May have been applied" : "Not applied";
+    case "replaced": return `By ${shortId(row.by)}`;
+  }
+}
+
+/** Without `chosen`, those of every queue. */
+async function* outcomesOf(broker: Broker, chosen: string, filter: Pick<PendingFilter, "key" | "messageId">): AsyncIterable<Row> {
+  for (const queue of chosen === "" ? (await broker.queues()).map(({ name }) => name) : [chosen]) {
+    try {
+      for await (const outcome of broker.outcomes(queue, filter)) yield { queue, ...outcome };
+    } catch (error) {
+      // Only this error tells that a queue keeps none.
+      if (!(isBrokerError(error, "InvalidArgument") && error.message.includes("keepOutcomes"))) throw error;
+    }
+  }
+}
+
+export function Outcomes(): VNode {
+  const { broker, queues, place } = useInspection();
+  const [chosen, setQueue] = useState(place.queue);
+  const [key, setKey] = useState("");
+  const queue = queues.find(({ name }) => name === chosen)?.name ?? "";
+  const source = useMemo<LiveSource<Row>>(() => ({
+    rows: () => outcomesOf(broker, queue, key === "" ? {} : { key }),
+    near: (row) => outcomesOf(broker, row.queue, { messageId: row.messageId }),
+    key: (row) => `${row.queue}/${row.messageId}`,
+    isAffected: (change) => change.queues.some((name) => queue === "" || name === queue),
+  }), [queue, key]);
+
+  return (
+    <Table noun="outcome" source={source} columns={COLUMNS} empty={`There are no outcomes${key === "" ? "" : " with this key"}. Only a queue with keepOutcomes stores them.`}>
+      <KeyField value={key} onChange={setKey} />
+      <Select label="Queue" value={queue} options={[["", "All queues"], ...queues.map(({ name }) => [name, name] as const)]} onChange={setQueue} />
+    </Table>
+  );
+}
