@@ -1,9 +1,9 @@
-/** Pending messages in a database that a build of format 1 wrote. fixtures/schemas/write-1-pending.mjs says what is in it. */
+/** Pending messages in databases that builds of formats 1 and 2 wrote. fixtures/schemas/write-pending.mjs says what is in them. */
 import { readFileSync } from "node:fs";
 import { gunzipSync } from "node:zlib";
 import { inPage } from "../fixtures/harness.mjs";
 
-const saved = JSON.parse(gunzipSync(readFileSync(new URL("../fixtures/schemas/1-pending.json.gz", import.meta.url))));
+const savedIn = (format) => JSON.parse(gunzipSync(readFileSync(new URL(`../fixtures/schemas/${format}-pending.json.gz`, import.meta.url))));
 
 /** The pending messages of "notes", as [body, key, state]. */
 const PENDING = [
@@ -33,10 +33,14 @@ async function setUp(h, pb, { saved, all }) {
     h.equal(await list(broker), rows.filter(([, , state]) => state === "failed"));
     return handled;
   }
-  return { all, ids, name, database, dump, open, list, expectHandled, of: (key) => all.filter((row) => row[1] === key) };
+  return { all, ids, name, clock, notes, database, dump, open, list, expectHandled, of: (key) => all.filter((row) => row[1] === key) };
 }
 
-const withOldDatabase = (title, body) => inPage(title, `async (h, pb, given) => (${body})(h, pb, await (${setUp})(h, pb, given))`, { argument: { saved, all: PENDING } });
+function withOldDatabase(title, body, formats = [1, 2]) {
+  for (const format of formats) {
+    inPage(`${title} (format ${format})`, `async (h, pb, given) => (${body})(h, pb, await (${setUp})(h, pb, given))`, { argument: { saved: savedIn(format), all: PENDING } });
+  }
+}
 
 withOldDatabase("its messages are listed, by key and by id, also when two brokers open it at once", async (h, _, t) => {
   const [broker, second] = await Promise.all([t.open(), t.open()]);
@@ -83,6 +87,24 @@ withOldDatabase("its messages can be retried by key, by id and all at once, and 
   h.equal(handled.filter((body) => body.startsWith("a ")), order.map((body) => `a ${body}`));
 });
 
+withOldDatabase("its messages can be waited for in every state, and get outcomes", async (h, _, t) => {
+  const broker = await t.open();
+  await broker.alterQueue("notes", { keepOutcomes: Infinity });
+  const keys = ["a", "b", "c", "d", "7"];
+  for (const after of keys) await broker.enqueue("notes", `after ${after}`, { key: `after ${after}`, after, priority: 10 });
+  const handled = [];
+  for (const step of [() => {}, () => t.clock.advance(10 * t.notes.HOUR), () => broker.retryNow("notes")]) {
+    await step();
+    await broker.drain("notes", ([{ body }]) => handled.push(body.trim()), { top: 1 });
+  }
+  for (const [body, key] of t.all) {
+    if (key !== null) h.ok(handled.indexOf(body) < handled.indexOf(`after ${key}`), `${body} comes before its dependent in ${handled}`);
+    const { state, result } = await broker.outcome("notes", t.ids[body]);
+    h.equal([state, handled[result - 1]], ["done", body]);
+  }
+  h.equal([handled.length, await t.list(broker)], [t.all.length + keys.length, []]);
+});
+
 withOldDatabase("an upgrade of the records that fails is done at the next open", async (h, _, t) => {
   const restore = h.patch(IDBObjectStore.prototype, "put", (original) => function (value, key) {
     if (key === "birth") throw new DOMException("The disk is full.", "QuotaExceededError");
@@ -92,14 +114,14 @@ withOldDatabase("an upgrade of the records that fails is done at the next open",
   restore();
   h.equal((await t.dump(t.name)).stores.members, t.database.stores.members);
   h.equal(await t.list(await t.open(), { key: "a" }), t.of("a"));
-});
+}, [1]);
 
-withOldDatabase("a build of format 1 can't open it afterwards, and leaves it unchanged", async (h, pb, t) => {
+withOldDatabase("the build that wrote it can't open it afterwards, and leaves it unchanged", async (h, pb, t) => {
   await (await t.open()).close();
   const upgraded = await t.dump(t.name);
-  h.equal(upgraded.version, 2);
-  // Such a build asks for version 1.
-  h.patch(IDBFactory.prototype, "open", (original) => function (name, version) { return original.call(this, name, version && 1); });
+  h.equal(upgraded.version, 3);
+  // Such a build asks for its own version.
+  h.patch(IDBFactory.prototype, "open", (original) => function (name, version) { return original.call(this, name, version && t.database.version); });
   await h.rejects(pb.openBroker(t.name), { code: "VersionTooNew" });
   h.equal(await t.dump(t.name), upgraded);
 });
