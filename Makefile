@@ -80,7 +80,7 @@ git-package: build
 	cp -R pkg/dist pkg/wasm pkg/LICENSE-THIRD-PARTY .
 
 # Filters for the tests that run random seeds. The other tests of the simulations break the broker on purpose, which is slow.
-SEEDED := seeds brokers_hear relays_move
+SEEDED := seeds brokers_hear relays_move dependents_wait
 test-native: ## the rules, the simulations and the doctests, without a browser (QUICK=1: 16 seeds of each simulation; SKIP=text leaves tests out)
 	@.ci/tools rust
 ifeq ($(QUICK),1)
@@ -97,7 +97,7 @@ simulate-js: build ## the simulation of the whole package, in Node (QUICK=1: 200
 	@.ci/tools npm-js
 	SEEDS="$(or $(SEEDS),$(if $(filter 1,$(QUICK)),200,20000))" node tests/js/simulation/run.mjs
 
-simulate-rust: ## the engine's simulations of several tabs, of several brokers and of relays
+simulate-rust: ## the engine's simulations of several tabs, of several brokers, of relays and of dependencies
 	@.ci/tools rust
 	SEEDS="$(or $(SEEDS),20000)" cargo test --profile optimized --test simulation -- $(SEEDED) --nocapture
 

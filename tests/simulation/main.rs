@@ -30,6 +30,7 @@ mod network;
 mod origin;
 mod pending;
 mod readers;
+mod related;
 mod relay;
 mod run;
 mod running;

@@ -12,14 +12,12 @@ mod run;
 mod staging;
 mod world;
 
-use std::panic::{catch_unwind, resume_unwind};
-
+pub(crate) use self::check::audit;
 use self::run::run;
 use self::world::Coverage;
-use crate::number;
-use crate::origin::{Kind, Violation};
+use crate::origin::Kind;
 use crate::sabotage::Sabotage;
-use crate::seeds::check_seeds;
+use crate::seeds::for_seeds;
 
 /// The default number of seeds.
 const SEEDS: u64 = 300;
@@ -28,33 +26,14 @@ const FIRST_SEEDS: u64 = 40;
 /// A sabotage must be noticed within this many seeds.
 const SABOTAGED: u64 = 100;
 
-/// Runs `test` for `SEED`, with a trace, or else for a range of seeds. `name` selects the calling test.
-fn for_seeds(name: &str, test: fn(u64, bool) -> Result<(), Violation>) {
-    let check = |seed, is_traced| {
-        let command = format!("SEED={seed} cargo test --test simulation {name} -- --nocapture");
-        match catch_unwind(|| test(seed, is_traced)) {
-            Ok(Ok(())) => {}
-            Ok(Err(Violation { kind, text })) => panic!("{kind:?} in seed {seed}. Again: {command}\n{text}"),
-            Err(panic) => {
-                println!("A panic in seed {seed}. Again: {command}");
-                resume_unwind(panic);
-            }
-        }
-    };
-    match number("SEED") {
-        Some(seed) => check(seed, true),
-        None => check_seeds(SEEDS, 1, |seed| check(seed, false)),
-    }
-}
-
 #[test]
 fn relays_move_each_committed_record_once_and_in_order() {
-    for_seeds("relays_move_each", |seed, is_traced| run(seed, None, is_traced).map(drop));
+    for_seeds("relays_move_each", SEEDS, |seed, is_traced| run(seed, None, is_traced).map(drop));
 }
 
 #[test]
 fn relays_move_a_batch_as_they_would_its_records_one_at_a_time() {
-    for_seeds("relays_move_a_batch", |seed, is_traced| batch::compare(seed, |_| {}, is_traced));
+    for_seeds("relays_move_a_batch", SEEDS, |seed, is_traced| batch::compare(seed, |_| {}, is_traced));
 }
 
 #[test]

@@ -84,6 +84,16 @@ pub(crate) enum Sabotage {
     IgnoreFull,
     /// The staging store keeps the records of an aborted transaction.
     NoRollback,
+    /// A key of `after` is ignored.
+    NoAfter,
+    /// A receive passes over messages that are free.
+    NoReceive,
+    /// A handler's result is not stored.
+    NoResult,
+    /// Outcomes are deleted too early.
+    ShortMemory,
+    /// Outcomes are never deleted.
+    LongMemory,
 }
 
 impl Sabotage {

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
 use crate::number;
+use crate::origin::Violation;
 
 /// Checks `SEEDS` seeds (default: `usual`), `step` apart, starting at `FROM` (default: 1). The first panic stops all threads.
 pub(crate) fn check_seeds(usual: u64, step: u64, check: impl Fn(u64) + Sync + RefUnwindSafe) {
@@ -32,4 +33,23 @@ pub(crate) fn check_seeds(usual: u64, step: u64, check: impl Fn(u64) + Sync + Re
             resume_unwind(panic);
         }
     });
+}
+
+/// Runs `test` for `SEED`, with a trace, or else for a range of seeds. `name` selects the calling test.
+pub(crate) fn for_seeds(name: &str, usual: u64, test: fn(u64, bool) -> Result<(), Violation>) {
+    let check = |seed, is_traced| {
+        let command = format!("SEED={seed} cargo test --test simulation {name} -- --nocapture");
+        match catch_unwind(|| test(seed, is_traced)) {
+            Ok(Ok(())) => {}
+            Ok(Err(Violation { kind, text })) => panic!("{kind:?} in seed {seed}. Again: {command}\n{text}"),
+            Err(panic) => {
+                println!("A panic in seed {seed}. Again: {command}");
+                resume_unwind(panic);
+            }
+        }
+    };
+    match number("SEED") {
+        Some(seed) => check(seed, true),
+        None => check_seeds(usual, 1, |seed| check(seed, false)),
+    }
 }

@@ -38,7 +38,7 @@ pub(super) fn number_of(message: &Message) -> usize {
     show_body(&message.body).parse().expect("every body is a number")
 }
 
-pub(super) async fn audit(store: &MemoryStore) -> Result<(), Violation> {
+pub(crate) async fn audit(store: &MemoryStore) -> Result<(), Violation> {
     match pocket_broker::audit(store).await {
         Ok(findings) if findings.is_empty() => Ok(()),
         other => Err(Violation { kind: Kind::Unsound, text: format!("{other:?}") }),

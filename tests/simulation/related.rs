@@ -1,0 +1,60 @@
+//! The simulation of dependencies and outcomes. In each round, three tabs make a few calls at once, and one may die or
+//! meet a storage fault. Some order of the calls must explain their answers, `pending` and `outcomes`, and the audit
+//! must be clean. At the end, retrying and handling must empty the queues, and no record may outlast its time.
+//!
+//! `SEED=17 cargo test --test simulation dependents_wait -- --nocapture` traces one seed.
+
+mod apply;
+mod calls;
+mod check;
+mod client;
+mod dice;
+mod model;
+mod run;
+mod world;
+
+use std::collections::BTreeSet;
+
+use self::model::Case;
+use self::run::run;
+use crate::sabotage::Sabotage;
+use crate::seeds::for_seeds;
+
+/// The default number of seeds.
+const SEEDS: u64 = 100;
+/// Every hard case must occur, and every sabotage be noticed, within this many seeds.
+const FIRST_SEEDS: u64 = 150;
+
+#[test]
+fn dependents_wait_and_each_message_has_one_final_outcome() {
+    for_seeds("dependents_wait", SEEDS, |seed, is_traced| run(seed, None, is_traced).map(drop));
+}
+
+#[test]
+fn the_first_runs_reach_cycles_overtaking_and_the_other_hard_cases() {
+    let mut reached = BTreeSet::new();
+    for seed in 1..=FIRST_SEEDS {
+        reached.extend(run(seed, None, false).expect("the model agrees"));
+        if reached.len() == Case::COUNT {
+            return;
+        }
+    }
+    panic!("only {reached:?}");
+}
+
+#[test]
+fn each_sabotage_is_noticed_by_its_check() {
+    for (sabotage, text) in [
+        (Sabotage::NoAfter, "no order gives these answers\nReceive"),
+        (Sabotage::NoAfter, "is blocked by None"),
+        (Sabotage::NoAfter, "is Ready"),
+        (Sabotage::NoReplace, "pending has"),
+        (Sabotage::NoReceive, "gets nothing"),
+        (Sabotage::NoResult, "fate: Done(None) }), not"),
+        (Sabotage::ShortMemory, "has the outcome None"),
+        (Sabotage::LongMemory, "records are left"),
+    ] {
+        let is_noticed = |seed| run(seed, Some(sabotage), false).is_err_and(|found| found.text.contains(text));
+        assert!((1..=FIRST_SEEDS).any(is_noticed), "{sabotage:?} never gives {text:?}");
+    }
+}

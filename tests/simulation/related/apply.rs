@@ -1,0 +1,231 @@
+//! What each call does to the model, and the search for the orders that explain the answers of a round.
+
+use pocket_broker::PendingState;
+use pocket_broker::error::ErrorCode;
+
+use super::calls::{Answer, Call, Enqueue, Id, Step, Verdict};
+use super::model::{Case, EXPIRED, Fate, Message, Model, Place, REFUSED};
+
+/// Every state that the steps can lead to, in any order in which each gets its answer.
+pub(super) fn explain(before: &[Model], steps: &[Step]) -> Vec<Model> {
+    // The index has a bit for each step that has been taken.
+    let mut states = vec![Vec::new(); 1 << steps.len()];
+    states[0] = before.to_vec();
+    for taken in 0..states.len() - 1 {
+        for model in std::mem::take(&mut states[taken]) {
+            for (index, step) in steps.iter().enumerate().filter(|(index, _)| taken >> index & 1 == 0) {
+                let known = &mut states[taken | 1 << index];
+                for next in successors(&model, step) {
+                    if !known.contains(&next) {
+                        known.push(next);
+                    }
+                }
+            }
+        }
+    }
+    states.pop().unwrap_or_default()
+}
+
+fn successors(model: &Model, step: &Step) -> Vec<Model> {
+    let is_unknown = step.answer == Answer::Unknown;
+    if step.answer == Answer::Failed {
+        return vec![model.clone()];
+    }
+    let mut found = Vec::from_iter(is_unknown.then(|| model.clone()));
+    let (mut choices, mut bits) = (0, 0);
+    while choices < 1 << bits {
+        let mut next = Model { choices, ..model.clone() };
+        let answer = next.apply(&step.call, step);
+        (choices, bits) = (choices + 1, next.choices_made.max(bits));
+        next.reach(Case::UnansweredCommit, is_unknown);
+        match answer.filter(|answer| is_unknown || *answer == step.answer) {
+            Some(Answer::Refused(_)) => found.push(model.clone()),
+            Some(_) => found.push(Model { choices: 0, choices_made: 0, ..next }),
+            None => {}
+        }
+    }
+    found
+}
+
+impl Model {
+    /// Returns the right answer, or `None` if the call is impossible now. The broker chooses what a receive gets.
+    fn apply(&mut self, call: &Call, step: &Step) -> Option<Answer> {
+        let received = if let Answer::Ids(ids) = &step.answer { &ids[..] } else { &[] };
+        let mut answer = Answer::Done;
+        match call {
+            Call::Enqueue(call) => {
+                let ids = self.enqueue(call, step.in_transaction);
+                answer = ids.map_or(Answer::Refused(ErrorCode::QueueFull), Answer::Ids);
+            }
+            Call::Relay(records) => answer = Answer::Ids(self.relay(records)),
+            Call::Cancel(filter) => {
+                let ids = self.removable(filter);
+                answer = self.cancel_counted(&ids);
+            }
+            Call::Discard(filter) => {
+                answer = self.cancel_counted(&self.ids(|it| it.matches(filter) && it.is_in_error_queue()));
+            }
+            Call::RetryNow(filter) => {
+                let states = [PendingState::Failed, PendingState::Retrying];
+                answer = self.retry(&self.ids(|it| it.matches(filter) && states.contains(&it.state())));
+            }
+            Call::Redrive(filter) => answer = self.retry(&self.ids(|it| it.matches(filter) && it.is_in_error_queue())),
+            Call::CancelDelayed(id) | Call::Reschedule(id, _)
+                if self.find(*id).is_none_or(|message| message.state() != PendingState::Delayed) =>
+            {
+                return (!step.in_transaction).then_some(Answer::Count(0));
+            }
+            Call::CancelDelayed(id) => answer = self.cancel_counted(&[*id]),
+            Call::Reschedule(id, due) => {
+                let message = Message { place: Place::Delayed(*due), ..self.take(*id) };
+                self.messages.push(message);
+                answer = Answer::Count(1);
+            }
+            Call::End { lane, cleanup } => self.cancel(&self.ids(|it| *cleanup && it.lane == *lane && it.is_in_lane())),
+            Call::Switch { queue, is_on } => self.is_off[*queue] = !is_on,
+            Call::KeepOutcomes(queue, time) => {
+                self.keep[*queue] = *time;
+                self.outcomes.retain(|_, outcome| outcome.queue != *queue || *time > 0);
+            }
+            Call::Poll => self.poll(),
+            // A receive behind a commit that fails gets nothing, and looks at nothing.
+            Call::Receive { .. } if step.answer == Answer::Ids(Vec::new()) => answer = step.answer.clone(),
+            Call::Receive { queue, .. } if self.is_off[*queue] => answer = Answer::Refused(ErrorCode::QueueDisabled),
+            Call::Receive { .. } => answer = self.receive(received, step.in_transaction)?,
+            Call::ReceiveFailed => {
+                let ids = self.ids(|it| received.contains(&it.id) && it.is_in_error_queue());
+                self.cancel(&ids);
+                answer = Answer::Ids(ids);
+            }
+            Call::Handled(ids) => {
+                self.stop(ids)?;
+                ids.iter().for_each(|id| self.finish(*id, Some(*id)));
+            }
+            Call::Commit(calls) => {
+                for call in calls {
+                    if let refused @ Answer::Refused(_) = self.apply(call, step)? {
+                        return Some(refused);
+                    }
+                }
+            }
+            Call::Fail { ids, verdict, .. } => self.stop(ids).map(|()| self.fail(ids[0], *verdict))?,
+            Call::Abandon(ids) => {
+                for message in self.messages.iter_mut().filter(|it| ids.contains(&it.id) && it.place == Place::Running)
+                {
+                    (message.place, message.is_abandoned) = (Place::Queued, true);
+                }
+            }
+        }
+        self.settle();
+        Some(answer)
+    }
+
+    fn cancel_counted(&mut self, ids: &[Id]) -> Answer {
+        self.cancel(ids);
+        Answer::Count(ids.len())
+    }
+
+    /// Returns the records that do not stay staged.
+    fn relay(&mut self, records: &[Enqueue]) -> Vec<Id> {
+        let (mut taken, mut is_full) = (Vec::new(), [false; 3]);
+        for record in records {
+            let queue = record.lane.queue;
+            if is_full[queue] || record.after.iter().any(|(queue, _)| is_full[*queue]) {
+                self.reach(Case::StagedBehindFullQueue, !is_full[queue]);
+                is_full[queue] = true;
+            } else if record.is_invalid {
+                self.add(record, Place::Rejected);
+                self.record(record.ids[0], record.lane, Fate::Failed(REFUSED));
+            } else {
+                is_full[queue] = self.enqueue(record, true).is_none();
+            }
+            taken.extend(record.ids.iter().filter(|_| !is_full[queue]));
+        }
+        taken
+    }
+
+    fn receive(&mut self, ids: &[Id], starts_handler: bool) -> Option<Answer> {
+        for (index, id) in ids.iter().enumerate() {
+            let message = self.find(*id).filter(|message| message.is_free())?;
+            self.ahead_of(message).iter().all(|ahead| ids[..index].contains(ahead)).then_some(())?;
+        }
+        for id in ids {
+            let message = self.get_mut(*id);
+            (message.place, message.was_started, message.is_abandoned) = (Place::Running, true, false);
+            if !starts_handler {
+                self.finish(*id, None);
+            }
+        }
+        Some(Answer::Ids(ids.to_vec()))
+    }
+
+    /// Ends the handler of these messages, if it is running.
+    fn stop(&mut self, ids: &[Id]) -> Option<()> {
+        for id in ids {
+            self.find(*id).filter(|message| message.place == Place::Running)?;
+            self.get_mut(*id).place = Place::Queued;
+        }
+        Some(())
+    }
+
+    fn fail(&mut self, id: Id, verdict: Verdict) {
+        match verdict {
+            Verdict::RetryAtOnce => {}
+            Verdict::RetryIn(time) => self.get_mut(id).place = Place::Retrying(self.now + time),
+            Verdict::Hold => {
+                self.get_mut(id).place = Place::OnHold;
+                let lane = self.get_mut(id).lane;
+                self.record(id, lane, Fate::Failed(REFUSED));
+            }
+            Verdict::ErrorQueue => self.dead_letter(id, REFUSED),
+        }
+    }
+
+    fn dead_letter(&mut self, id: Id, error: &'static str) {
+        let message = Message { place: Place::ErrorQueue, expires: None, ..self.take(id) };
+        self.record(id, message.lane, Fate::Failed(error));
+        self.messages.push(message);
+    }
+
+    fn retry(&mut self, ids: &[Id]) -> Answer {
+        for id in ids {
+            self.outcomes.remove(id);
+            let message = self.get_mut(*id);
+            match message.place {
+                Place::Rejected => self.arrive(*id),
+                Place::ErrorQueue => {
+                    let message = Message { place: Place::Queued, is_returned: true, ..self.take(*id) };
+                    self.messages.push(message);
+                }
+                _ => (message.place, message.is_orphan) = (Place::Queued, false),
+            }
+        }
+        Answer::Count(ids.len())
+    }
+
+    fn poll(&mut self) {
+        let now = self.now;
+        for id in self.ids(|message| message.expires.is_some_and(|at| at <= now)) {
+            let was_released = self.get_mut(id).released_at.is_some();
+            self.reach(Case::ExpiredAfterRelease, was_released);
+            self.dead_letter(id, EXPIRED);
+        }
+        let mut due = Vec::new();
+        for message in &mut self.messages {
+            match message.place {
+                Place::Retrying(at) if at <= now => message.place = Place::Queued,
+                Place::Delayed(at) if at <= now => due.push((at, message.id)),
+                _ => {}
+            }
+        }
+        due.sort_by_key(|(at, _)| *at);
+        for (at, id) in due {
+            self.arrive(id);
+            let message = self.get_mut(id);
+            if message.is_free() {
+                message.expires =
+                    message.time_to_live.take().map(|time| at.max(message.released_at.unwrap_or(0)) + time);
+            }
+        }
+    }
+}
