@@ -84,6 +84,14 @@ withBroker("saved dependents follow a replacement, and go on hold after a cancel
   }
 });
 
+withSaved("3-overdue.json.gz")("a saved dependent that was released after its due time has its whole time to live", async (h, t) => {
+  const broker = await t.open();
+  for (const state of ["ready", "failed"]) {
+    await t.clock.advance(0.6 * t.HOUR);
+    h.equal(await t.list(broker, "notes"), [`overdue: ${state}`]);
+  }
+});
+
 withSaved("staged-2.json.gz")("staged records of format 2 are relayed, and wait for the records that were staged before them", async (h, t) => {
   const { App, openWith, relayOnce } = await import("/fixtures/staging.mjs");
   h.stopClock(t.START);
