@@ -97,14 +97,14 @@ export const saveFamily = async (world, app) => {
   const { chance, clock } = world;
   const family = chance.pick([[1, 2, 3], [3, 4, 1], [1, 3, 1]]);
   for (const [index, record] of family.entries()) {
-    const wish = index === 0 ? { delay: chance.pick([undefined, 500, 8_000]) } : { parents: [family[index - 1]] };
+    const wish = index === 0 ? { delay: chance.pick([undefined, 500, 8_000, 8_000]) } : { parents: [family[index - 1]] };
     if (!app.tab.isClosed) await save(world, app, { record, ...wish });
   }
-  await clock.sleep(chance.pick([0, 300, 5_000]));
+  await clock.sleep(chance.pick([0, 300, 5_000, 5_000]));
   const [other, record] = [await world.someApp(), chance.pick(family.slice(0, 2))];
   await chance.pick([
     () => {},
-    () => press(world, other, "cancel", { key: placeOf(world, record).key }),
+    ...family.slice(0, 2).map((each) => () => press(world, other, "cancel", { key: placeOf(world, each).key })),
     () => save(world, other, { record, replace: true }),
     // This would close a cycle.
     () => save(world, other, { record, replace: true, parents: [family[2]] }),

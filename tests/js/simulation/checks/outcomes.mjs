@@ -44,7 +44,7 @@ export class Outcomes {
     const change = world.changeWith(outcome.messageId);
     const text = `${change ? describe(change) : "an unknown message"} has the outcome ${JSON.stringify(outcome)}`;
     const fits = (one) => !one.isRefused && one.options.key === outcome.key && IS_POSSIBLE[outcome.state](world, one, outcome);
-    if (!candidatesFor(world, outcome.messageId).some(fits)) world.violate(`outcome: wrongly ${outcome.state}`, text);
+    if (!candidatesFor(world, outcome.messageId).some(fits)) return world.violate(`outcome: wrongly ${outcome.state}`, text);
     if (change === undefined || outcome.state === "failed") return;
     if (change.outcome === undefined) world.log(text);
     change.outcome ??= outcome;
