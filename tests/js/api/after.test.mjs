@@ -66,17 +66,17 @@ inStagingPage("drain and idle end while a message is blocked, and its activation
   const { steppedClock } = await import("/fixtures/http-senders.mjs");
   const broker = await t.openWith({ mail: {}, other: {} }, { clock: steppedClock() });
   await broker.enqueue("other", "parent", { key: 1 });
-  await broker.enqueue("mail", "child", { after: { queue: "other", key: 1 } });
+  await broker.enqueueMany("mail", Array(10_000).fill("child"), { after: { queue: "other", key: 1 } });
   const handled = Promise.withResolvers();
-  h.equal(await broker.drain("mail", handled.resolve), { handled: 0, failed: 0, remaining: 1 });
-  await broker.activate("mail", handled.resolve).idle();
+  h.equal(await broker.drain("mail", handled.resolve), { handled: 0, failed: 0, remaining: 10_000 });
+  await broker.activate("mail", handled.resolve, { top: 10_000 }).idle();
   // The look of its waiting receive is over after these reads.
   for (let reads = 0; reads < 3; reads += 1) h.equal((await broker.pending("mail").first()).lastError, null);
   const { transactions } = h.spy();
   for (let reads = 0; reads < 20; reads += 1) await broker.count("other");
   h.equal(transactions.length, 20);
   await broker.receive("other");
-  h.equal(h.bodies(await handled.promise), ["child"]);
+  h.equal((await handled.promise).length, 10_000);
 });
 
 inStagingPage("a sync event finishes a chain across queues in either order, and succeeds if the rest waits for a failed message", async (h, pb, t) => {
