@@ -1,4 +1,4 @@
-/** Pending messages in databases that builds of formats 1 and 2 wrote. fixtures/schemas/write-pending.mjs says what is in them. */
+/** Pending messages in databases that builds of formats 1 and 2 wrote. fixtures/schemas/write-1-pending.mjs says what is in them; 60f9f05 made the same calls for format 2. */
 import { readFileSync } from "node:fs";
 import { gunzipSync } from "node:zlib";
 import { inPage } from "../fixtures/harness.mjs";
