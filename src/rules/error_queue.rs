@@ -18,7 +18,7 @@ use crate::model::{
 };
 use crate::rules::consume::{Consume, ConsumedRun};
 use crate::rules::dependencies::nodes;
-use crate::rules::message_reader::read_row;
+use crate::rules::run_reader::read_row;
 use crate::rules::{arrival, lane, outcomes, recoverability, retention};
 use crate::work::{Interrupt, Outcome, UnitOfWork};
 

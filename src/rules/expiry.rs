@@ -11,7 +11,7 @@ use crate::model::message::count;
 use crate::model::record::float;
 use crate::model::{Class, Conversation, Due, DueKind, Expiry, FailedAt, Lane, NEVER, Row, Thrown};
 use crate::rules::dependencies::nodes;
-use crate::rules::message_reader::{copy_row, read_runs};
+use crate::rules::run_reader::{copy_row, read_runs};
 use crate::rules::{error_queue, removal};
 use crate::work::{Expired, Outcome, UnitOfWork, for_all};
 

@@ -6,7 +6,7 @@ use crate::base::Body;
 use crate::model::lane::ROLE;
 use crate::model::message::count;
 use crate::model::{Class, Conversation, MessageRef, Row, Run, System};
-use crate::rules::message_reader::{copy_row, missing, read_runs};
+use crate::rules::run_reader::{copy_row, missing, read_runs};
 use crate::work::{Outcome, UnitOfWork, for_all};
 
 /// The numbers of all rows.

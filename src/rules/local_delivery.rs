@@ -12,8 +12,8 @@ use crate::model::{
     Class, Conversation, Due, DueKind, EndpointRecord, FIRST_QUEUE, OutgoingEntry, Row, Run, State, ready_index,
 };
 use crate::rules::dropped::{HAS_ENDED, IS_GONE, drop_rows, drop_stored};
-use crate::rules::message_reader::{copy_row, missing, read_runs};
 use crate::rules::repair::quarantine;
+use crate::rules::run_reader::{copy_row, missing, read_runs};
 use crate::rules::{arrival, clock_skew, retention, sweep};
 use crate::store::{Bound, Key, StoreName};
 use crate::work::{Interrupt, Outcome, UnitOfWork};

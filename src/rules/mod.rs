@@ -33,6 +33,7 @@ pub(crate) mod repair;
 pub(crate) mod resume;
 pub(crate) mod retention;
 pub(crate) mod reuse;
+pub(crate) mod run_reader;
 pub(crate) mod send;
 pub(crate) mod sweep;
 pub(crate) mod upgrade;

@@ -13,7 +13,7 @@ use crate::context::group_locks::Caller;
 use crate::rules::consume::Consume;
 use crate::rules::poison::{self, Attempt, ROLLBACKS};
 use crate::rules::receive_order::ReceiveOrder;
-use crate::rules::{message_reader, removal};
+use crate::rules::{removal, run_reader};
 use crate::verbs::receive::{ReceiveOptions, Received, receive};
 use crate::work::change_set::Taken;
 use crate::work::{Outcome, ReadSet, UnitOfWork, pass_over};
@@ -126,7 +126,7 @@ impl Forecast {
         reads.want_queue(self.queue);
         for Candidate { side, runs, .. } in self.candidates.iter().chain(&self.later) {
             reads.want_conversation(side.conversation);
-            runs.iter().for_each(|(from, count)| message_reader::want_runs(reads, *side, *from, *count));
+            runs.iter().for_each(|(from, count)| run_reader::want_runs(reads, *side, *from, *count));
         }
     }
 
@@ -139,7 +139,7 @@ impl Forecast {
         }
         for Candidate { side, runs, .. } in self.candidates.iter().chain(&self.later) {
             if let Some((from, count)) = runs {
-                pass_over(message_reader::cache_runs(work, *side, *from, *count), &mut None)?;
+                pass_over(run_reader::cache_runs(work, *side, *from, *count), &mut None)?;
             }
         }
         Ok(())

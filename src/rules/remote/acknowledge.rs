@@ -3,7 +3,7 @@
 use super::failing;
 use crate::base::Role;
 use crate::model::Conversation;
-use crate::rules::message_reader::read_sent;
+use crate::rules::run_reader::read_sent;
 use crate::rules::{arrival, retention};
 use crate::work::{Outcome, UnitOfWork};
 

@@ -6,7 +6,7 @@ use crate::base::{EndpointId, Role};
 use crate::model::message::{self, count, system};
 use crate::model::{Class, Conversation, Row, Run};
 use crate::rules::dropped::drop_stored;
-use crate::rules::message_reader::{copy_row, missing, read_runs};
+use crate::rules::run_reader::{copy_row, missing, read_runs};
 use crate::rules::{arrival, retention};
 use crate::store::{Change, StoreName};
 use crate::work::{Interrupt, Outcome, Pending, UnitOfWork};

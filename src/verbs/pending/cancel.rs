@@ -15,7 +15,7 @@ use crate::model::{Class, Conversation, PendingState, RowAddress, System};
 use crate::rules::dedupe::DedupeKey;
 use crate::rules::delayed::tombstones::{Removal, recall, remember};
 use crate::rules::delayed::{due, handoff, runs};
-use crate::rules::message_reader::read_row;
+use crate::rules::run_reader::read_row;
 use crate::rules::{by_key, finish, removal, retention};
 use crate::store::{Key, StoreName};
 use crate::verbs::custom_store::change;

@@ -10,8 +10,8 @@ use num_traits::ToPrimitive;
 use crate::base::{EndpointId, Error, ErrorCode, Instant, Role};
 use crate::model::message::count;
 use crate::model::{Class, Conversation, History, MessageEnvelope, OutgoingEntry, Services};
-use crate::rules::message_reader::{copy_row, missing, read_sent};
 use crate::rules::recoverability;
+use crate::rules::run_reader::{copy_row, missing, read_sent};
 use crate::store::{Bound, Key, StoreName};
 use crate::work::{Interrupt, Outcome, UnitOfWork};
 

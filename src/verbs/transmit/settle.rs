@@ -10,9 +10,9 @@ use crate::model::{
     Class, Conversation, FIRST_QUEUE, FailedAt, NEVER, Refusal, Reply, Report, Row, SendResult, State, Thrown,
 };
 use crate::rules::dropped::drop_rows;
-use crate::rules::message_reader::{copy_row, read_runs};
 use crate::rules::remote::acknowledge::{acknowledge, release};
 use crate::rules::remote::failing;
+use crate::rules::run_reader::{copy_row, read_runs};
 use crate::rules::{arrival, clock_skew, error_queue, recoverability};
 use crate::work::{Outcome, UnitOfWork};
 
