@@ -7,9 +7,9 @@ import { attempt, deferral, standaloneContext } from "./attempt.js";
 import { limited, textOf, TimedOut, type Call } from "./call.js";
 import { KEY_HEADER, newKey, setKey } from "./key.js";
 import { replayOptions, type ReplaySettings } from "./options.js";
+import { callInstead, requestFor } from "./request-option.js";
 import { readResult, withoutBody } from "./result.js";
 import { fromStoredRequest } from "./stored-request.js";
-import { fetchSettingsOf } from "./to-stored-request.js";
 import { RetryLater, SystemMessage, UnrecoverableError } from "../index.js";
 import type { Handler } from "../types/activation.js";
 import type { Transaction } from "../types/broker.js";
@@ -113,21 +113,10 @@ async function callFor(settings: ReplaySettings, message: Message<StoredRequest>
   else if (retryKey !== undefined) setKey(headers, own.startsWith("\"") && settings.idempotencyKey === undefined ? `"${retryKey}"` : retryKey, settings);
   if (settings.request === undefined) return { input: url, init };
 
-  const request = new Request(url, { ...init, signal });
-  // Firefox has no `body` on a request, so `new Request(url, request)` would lose it.
-  if (init.body !== undefined && (request as Partial<Request>).body === undefined) Object.defineProperty(request, "body", { value: init.body });
+  const request = requestFor(url, { ...init, signal });
   const other: unknown = await settings.request(request, message, tx) ?? request;
   if (other === "done") return other;
   if (other === request) return { input: url, init: { ...init, headers: new Headers(request.headers) } };
   if (Object.prototype.toString.call(other) !== "[object Request]") throw new TypeError(`\`request\` must return a Request or nothing, not ${typeof other === "string" ? JSON.stringify(other) : describe(other)}. To remove the message unsent, return "done"; to fail it, throw UnrecoverableError.`);
-  return callInstead(other as Request, [...given, ...[...headers].filter(([name]) => name === KEY_HEADER)]);
-}
-
-/** Reads the body first: it may be a stream, which browsers can't upload to every server, and whose size the time limit needs. */
-async function callInstead(request: Request, defaults: [string, string][]): Promise<Call> {
-  const headers = new Headers(request.headers);
-  for (const [name, value] of defaults) if (!headers.has(name)) headers.set(name, value);
-  const body = await request.arrayBuffer();
-  const { url, method, mode } = request;
-  return { input: url, init: { method, headers, ...fetchSettingsOf(request), ...(mode !== "cors" && mode !== "navigate" && { mode }), ...(body.byteLength > 0 && { body }) } };
+  return callInstead(other as Request, init, [...given, ...[...headers].filter(([name]) => name === KEY_HEADER)]);
 }

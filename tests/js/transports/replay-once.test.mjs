@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { allowErrors, withPages } from "../fixtures/harness.mjs";
 import { forBothSenders, forReplay } from "../fixtures/http-tests.mjs";
 
-allowErrors("A critical error (recovery)");
+allowErrors("A critical error (recovery)", "A callback of replay threw");
 
 forBothSenders("a 404 after a redirect fails even a repeated DELETE, names the final URL and keeps the key", async (h, _, t) => {
   for (const [method, ...before] of [["DELETE", 503], ["POST"]]) {
@@ -173,3 +173,24 @@ withPages("while its result can't be stored, no tab sends a request again and ea
   });
   assert.deepEqual(sent.flat().sort(), ["200", "422"]);
 }, { locks: true });
+
+forReplay("where a Request has no property body, as in Firefox, one from request keeps the body or is not sent", async (h, _, t) => {
+  const property = Object.getOwnPropertyDescriptor(Request.prototype, "body");
+  h.afterwards(() => property && Object.defineProperty(Request.prototype, "body", property));
+  delete Request.prototype.body;
+  const send = async (request, init) => {
+    const server = t.scriptedServer(200);
+    const sender = await t.open({ fetch: server.fetch, request, init });
+    await sender.add("a", "milk");
+    await sender.start();
+    return server.requests[0]?.body ?? (await sender.broker.pending("requests").first()).lastError;
+  };
+  h.equal(await send((request) => new Request("/api/7", request)), "milk");
+  h.equal(await send((request) => new Request("/api/7", request.clone().clone())), "milk");
+  for (const init of [undefined, { headers: {}, body: new Blob(["JPEG"]) }]) {
+    h.match(await send((request) => new Request("/api/7", new Request(request, { cache: "no-store" })), init), /has no body, so it was not sent/);
+  }
+  h.equal(await send(({ method, headers }) => new Request("/api/7", { method, headers, body: "" })), "");
+  h.equal(await send(({ headers }) => new Request("/api/7", { method: "DELETE", headers })), "");
+  h.equal(await send(({ method }) => new Request("/api/7", { method })), "");
+});

@@ -1,0 +1,35 @@
+// The option `request` of `replay`: the Request that it gets, and the call for one that it returns.
+import type { Call } from "./call.js";
+import { fetchSettingsOf } from "./to-stored-request.js";
+
+/** A Request in Firefox has no `body`, so there `new Request(url, request)` makes one without it. */
+const dropsBodies = (): boolean => !("body" in Request.prototype);
+
+/** A Request that keeps its body as the second argument of `new Request`, in every browser. So do its clones. */
+export function requestFor(url: string, init: RequestInit): Request {
+  const withBody = (request: Request): Request => Object.defineProperties(request, {
+    body: { value: init.body },
+    clone: { value: (): Request => withBody(Request.prototype.clone.call(request)) },
+  });
+  const request = new Request(url, init);
+  return init.body !== undefined && dropsBodies() ? withBody(request) : request;
+}
+
+/** Reads the body first: it may be a stream, which browsers can't upload to every server, and whose size the time limit needs. */
+export async function callInstead(request: Request, stored: RequestInit, defaults: [string, string][]): Promise<Call> {
+  const body = await request.arrayBuffer();
+  if (hasLostBody(request, stored)) {
+    throw new TypeError("The Request from `request` has no body, so it was not sent. This browser drops the body of a Request that is the second argument of "
+      + "`new Request`. Pass `{ method, headers, body }` instead, with `body: \"\"` to send none.");
+  }
+  const headers = new Headers(request.headers);
+  for (const [name, value] of defaults) if (!headers.has(name)) headers.set(name, value);
+  const { url, method, mode } = request;
+  return { input: url, init: { method, headers, ...fetchSettingsOf(request), ...(mode !== "cors" && mode !== "navigate" && { mode }), ...(body.byteLength > 0 && { body }) } };
+}
+
+/** Call it after reading: `bodyUsed` then tells an empty body from none. Another method or a removed Content-Type shows that none is meant. */
+function hasLostBody({ bodyUsed, method, headers }: Request, stored: RequestInit): boolean {
+  if (bodyUsed || stored.body === undefined || !dropsBodies()) return false;
+  return method === stored.method && (headers.has("Content-Type") || !new Headers(stored.headers).has("Content-Type"));
+}
