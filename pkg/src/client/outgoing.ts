@@ -2,6 +2,7 @@
 import { abortSignal, anyValue, describe, duration, finiteMilliseconds, flag, instant, isWellFormed, items, keyText, LONGEST_TEXT, longText, milliseconds, options, plain, quoted, text, whole } from "../util/check.js";
 import { BrokerError, invalid } from "../util/errors.js";
 import { MOST_DEPENDENCIES } from "../util/staged.js";
+import { tagOf } from "../util/tag.js";
 import type { Headers, RawBeginDialog, RawDependency, RawEnd, RawEnqueue, RawReceive, RawWhen } from "../wasm/raw.js";
 import { conversationHandle } from "./refs.js";
 
@@ -47,7 +48,8 @@ export function sendManyOptions(value: unknown): Sending {
 /** The option `after` of a message for the queue `own`. */
 export function dependencies(value: unknown, own: string): RawDependency[] {
   const read = (given: unknown, argument: string): RawDependency => {
-    if (typeof given !== "object" || given === null) return { queue: own, key: keyText(given, argument) };
+    if (typeof given === "string" || typeof given === "number") return { queue: own, key: keyText(given, argument) };
+    if (tagOf(given) !== "Object") throw invalid(argument, `must be a key or { queue, key }, not ${describe(given)}`);
     const { queue, key } = options(given, argument, { queue: anyValue, key: anyValue });
     return { queue: text(queue, `${argument}.queue`), key: keyText(key, `${argument}.key`) };
   };

@@ -16,6 +16,7 @@ const asText = (value: unknown): unknown => (Number.isFinite(value) ? String(val
 const FLAG: Rule = [(value) => typeof value === "boolean", "true or false"];
 export const NAME: Rule = [(value) => isText(value) && /^.{1,128}$/su.test(value as string), "a string of 1 to 128 characters"];
 const KEY: Rule = [(value) => isText(value) && /^.{0,1024}$/su.test(value as string), "a finite number or a string of 0 to 1024 characters", asText];
+const QUEUE_AND_KEY: Rule = [(value) => isObject(value) && Object.keys(value as object).every((name) => name === "queue" || name === "key"), "a key or { queue, key }"];
 const DURATION: Rule = [(value) => Number.isFinite(value) && (value as number) >= 0, "a finite number of milliseconds from 0 on"];
 const ENQUEUE: Record<string, Rule> = {
   key: KEY,
@@ -32,7 +33,7 @@ const ENQUEUE: Record<string, Rule> = {
     "an object of strings or finite numbers",
     (value) => isObject(value) && Object.fromEntries(Object.entries(value as object).map(([name, text]) => [name, asText(text)])),
   ],
-  after: [(value) => (value as unknown[]).length <= MOST_DEPENDENCIES, `at most ${MOST_DEPENDENCIES} keys`, (value) => (Array.isArray(value) ? value : [value])],
+  after: [(value) => !Array.isArray(value) || value.length <= MOST_DEPENDENCIES, `at most ${MOST_DEPENDENCIES} keys`],
   signal: [(value) => tagOf(value) === "AbortSignal", "an AbortSignal"],
 };
 
@@ -56,17 +57,23 @@ export function checkOptions(options: unknown, rules: Record<string, Rule>): Rec
   return copy;
 }
 
-function dependency(given: unknown, own: unknown): object {
-  const { queue, key, ...others } = isObject(given) ? given as Record<string, unknown> : { queue: own, key: given };
-  if (Object.keys(others).length > 0) throw invalid("after", "must be a key, { queue, key }, or an array of them");
-  return { queue: check(queue, "after.queue", NAME), key: check(key, isObject(given) ? "after.key" : "after", KEY) };
+function dependency(given: unknown, argument: string, own: unknown): object {
+  if (isText(given) || typeof given === "number") return { queue: own, key: check(given, argument, KEY) };
+  const { queue, key } = check(given, argument, QUEUE_AND_KEY) as Record<string, unknown>;
+  return { queue: check(queue, `${argument}.queue`, NAME), key: check(key, `${argument}.key`, KEY) };
+}
+
+/** The option `after` of a message for the queue `own`. */
+function dependencies(after: unknown, own: unknown): object[] {
+  return Array.isArray(after) ? Array.from(after, (each, index) => dependency(each, `after[${index}]`, own)) : [dependency(after, "after", own)];
 }
 
 export function recordOf(queue: unknown, body: unknown, given: unknown): StagedValue {
   check(queue, "queue", NAME);
   const { signal, after = [], ...options } = checkOptions(given, ENQUEUE);
+  const awaited = dependencies(after, queue);
   // An older relay would refuse even an empty list.
-  if ((after as unknown[]).length > 0) options["after"] = Array.from(after as unknown[], (each) => dependency(each, queue));
+  if (awaited.length > 0) options["after"] = awaited;
   (signal as AbortSignal | undefined)?.throwIfAborted();
   if (options["replace"] && options["key"] === undefined) throw invalid("replace", "needs `key`");
   if (options["ordered"] === false && options["key"] !== undefined) throw invalid("key", "and `ordered: false` exclude each other");

@@ -13,7 +13,11 @@ inStagingPage("every way to enqueue takes each spelling of after at the call, an
     (call) => app.write((store) => call((...message) => t.stage(store, ...message))).then(() => t.relayOnce(broker, app.source)),
     (call) => call(outbox.enqueue).then(() => t.relayOnce(broker)),
   ];
-  const bad = [true, NaN, [null], new Array(1), [["a"]], new Set(["a"]), { key: "a" }, { queue: "mail" }, { queue: "mail", key: "a", id: 1 }, Array(65).fill(0), "k".repeat(1_025)];
+  const bad = [
+    [true, /`after` must be a key or \{ queue, key \}/], [new Set(["a"]), /`after` must be a key or/], [NaN, /`after` must be .*finite number/], ["k".repeat(1_025), /`after` .*1 ?024/],
+    [[0, null], /`after\[1\]` must be a key or/], [new Array(1), /`after\[0\]` must be a key or/], [[["a"]], /`after\[0\]` must be a key or/], [Array(65).fill(0), /`after` .*at most 64/],
+    [{ key: "a" }, /`after\.queue` must be/], [[{ queue: "mail" }], /`after\[0\]\.key` must be/], [{ queue: "mail", key: "a", id: 1 }, /`after/],
+  ];
   for (const way of ways) {
     for (const [after, blockedBy] of [[0, here], [Array(64).fill("0"), here], [{ queue: "other", key: "" }, there], [[], null], [null, null]]) {
       const key = h.name();
@@ -24,7 +28,7 @@ inStagingPage("every way to enqueue takes each spelling of after at the call, an
       });
       h.equal((await broker.pending("mail", { key }).first()).blockedBy, blockedBy, `${way}`);
     }
-    for (const after of bad) h.match(await way((enqueue) => enqueue("mail", 1, { after })).catch(({ code, message }) => `${code} ${message}`), /^InvalidArgument `after/, `${way}`);
+    for (const [after, text] of bad) h.match(await way((enqueue) => enqueue("mail", 1, { after })).catch(({ code, message }) => code === "InvalidArgument" && message), text, `${way}`);
   }
   await h.rejects(broker.enqueue("mail", 1, { after: { queue: "missing", key: 1 } }), { code: "QueueNotFound" });
   await h.rejects((await broker.beginDialog({ from: "other", to: "mail" })).send("DEFAULT", 1, { after: 0 }), { code: "InvalidArgument" });
