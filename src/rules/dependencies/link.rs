@@ -1,7 +1,7 @@
 //! Finds what a new message waits for: what the keys of its `after` have pending, and what the messages that it replaces
 //! waited for.
 
-use super::nodes;
+use super::{nodes, release};
 use crate::base::{Error, ErrorCode};
 use crate::model::dependency::{Location, MAX_DEPENDENCIES, Node, RANKS, Wait};
 use crate::model::lane::ROLE;
@@ -29,6 +29,9 @@ pub(crate) fn node(
     }
     for_all(after.iter(), &mut |key| wait_for(work, key).map(|wait| add(&mut node, wait)))?;
     let own = node.message.dependency().filter(|_| node.rank.is_some());
+    if let Some((key, rank)) = own.as_ref().zip(node.rank) {
+        release::announce_blocker(work, key, rank)?;
+    }
     if let Some(wait) = node.waits.iter_mut().find(|wait| Some(&wait.on) == own.as_ref()) {
         // Of its own key, a replacement waits only for the messages that are left.
         let last = nodes::lookups(work, wait.on.between(RANKS, 0, wait.rank + 1), None)?.pop();

@@ -16,6 +16,8 @@ use crate::rules::{lane_rows, outcomes};
 use crate::work::{Outcome, UnitOfWork, for_all};
 
 const CANCELLED: &str = "DependencyCancelled";
+/// The most dependents that are read only to notify their queues. With more, all queues are notified.
+const ANNOUNCED: u32 = 256;
 
 /// Deletes the nodes of finished messages, and updates the messages that wait for them.
 pub(crate) fn dependents_of(work: &mut UnitOfWork<'_>, finished: &[Finished]) -> Outcome<()> {
@@ -32,6 +34,9 @@ pub(crate) fn dependents_of(work: &mut UnitOfWork<'_>, finished: &[Finished]) ->
     for_all(ranks.into_iter(), &mut |(key, is_done, rank)| {
         let left = nodes::first_ranked(work, &key)?.map_or(u64::MAX, |first| first.rank);
         let waits = nodes::lookups(work, key.between(WAITS, rank, if is_done { left } else { u64::MAX }), None)?;
+        if left < u64::MAX {
+            announce_blocker(work, &key, left)?;
+        }
         let hold = (!is_done).then(|| hold_reason(&key));
         for_all(waits.iter(), &mut |lookup| {
             let Some(mut node) = nodes::get(work, &lookup.message)? else { return Ok(()) };
@@ -44,6 +49,18 @@ pub(crate) fn dependents_of(work: &mut UnitOfWork<'_>, finished: &[Finished]) ->
         })
     })?;
     update_rows(work, changed)
+}
+
+/// Notifies the queues of the messages that wait for a rank of the key, because their `blockedBy` may have changed.
+pub(super) fn announce_blocker(work: &mut UnitOfWork<'_>, key: &Dependency, rank: u64) -> Outcome<()> {
+    let waits = nodes::lookups(work, key.between(WAITS, rank, u64::MAX), Some(ANNOUNCED))?;
+    let notification = &mut work.changes.notification;
+    if count(waits.len()) < u64::from(ANNOUNCED) {
+        waits.iter().for_each(|wait| notification.touch(&wait.message.queue));
+    } else {
+        work.catalog.queues.keys().for_each(|queue| notification.touch(queue));
+    }
+    Ok(())
 }
 
 pub(crate) fn hold_reason(Dependency { queue, key }: &Dependency) -> Rc<str> {

@@ -11,6 +11,7 @@ mount! {
     a_message_is_released_by_the_commit_of_its_last_dependency,
     messages_that_the_key_gets_later_are_not_waited_for,
     a_dependency_is_waited_for_in_every_state,
+    a_commit_that_changes_blocked_by_names_the_queue_of_the_dependent,
     a_transaction_waits_for_what_it_has_enqueued_and_not_for_what_it_has_received,
     a_blocked_message_holds_up_no_unordered_one,
     a_time_to_live_starts_at_the_release,
@@ -55,6 +56,26 @@ async fn messages_that_the_key_gets_later_are_not_waited_for(shop: &Shop) {
     enqueue(shop, "c", after(&["a"], keyed("c"))).await;
     assert_eq!(drain(&shop.broker).await, ["a1", "b"]);
     assert_eq!(blocker(shop, "c").await.as_deref(), Some("a2"));
+}
+
+async fn a_commit_that_changes_blocked_by_names_the_queue_of_the_dependent(shop: &Shop) {
+    let is_named = || shop.notices().iter().any(|notice| notice.queues.contains(&"counter".into()));
+    // With 300 dependents ahead of it, the commit does not read as far as the one in the other queue.
+    for (name, others) in [("few", 1), ("many", 300)] {
+        shop.enqueue_key(QUEUE, name, "first").await;
+        shop.enqueue_key(QUEUE, name, "second").await;
+        enqueue_many(shop, 0..others, after(&[name], keyed("others"))).await;
+        shop.enqueue_key(QUEUE, name, "third").await;
+        let Options(options, pending, after) = after(&[name], keyed("child"));
+        let messages = vec![shop.message("DEFAULT", "child")];
+        shop.broker.enqueue_after("counter", messages, options, pending, after).await.expect("it is valid");
+        shop.notices();
+        shop.receive_top(QUEUE, 1).await;
+        assert!(is_named(), "one of its dependencies is done, among {name}");
+        enqueue(shop, "replacement", replacing(keyed(name))).await;
+        assert!(is_named(), "its dependencies are replaced, among {name}");
+        drain(&shop.broker).await;
+    }
 }
 
 async fn a_dependency_is_waited_for_in_every_state(shop: &Shop) {
