@@ -27,7 +27,7 @@ export function BlockerButton({ queue, ownKey, blockedBy: messageId }: BlockerPr
     for (const [name, filter] of searches) {
       const found = await broker.pending(name, { ...filter, messageId }).first();
       if (shown.signal.aborted) return;
-      if (found) return go({ view: "Pending", queue: name, key: found.key ?? "", search: messageId });
+      if (found) return go({ view: "Pending", queue: name, key: found.key ?? "", search: messageId, selected: messageId });
     }
     setNote("That message is no longer pending.");
   }

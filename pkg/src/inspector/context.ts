@@ -12,6 +12,8 @@ export interface Place {
   key?: string;
   state?: PendingMessage["state"];
   search?: string;
+  /** The key of the row to select, in the sense of `Source`. */
+  selected?: string;
 }
 
 export interface Inspection extends Snapshot {

@@ -31,7 +31,8 @@ interface TableProps<R> {
 }
 
 export function Table<R extends object>({ noun, source, columns, empty, actions, children }: TableProps<R>) {
-  const [search, setSearch] = useState(useInspection().place.search ?? "");
+  const { place } = useInspection();
+  const [search, setSearch] = useState(place.search ?? "");
   const listing = useListing(source, search);
   const grid = useRef<HTMLDivElement>(null);
   const [selection, setSelection] = useState<{ listing: Listing<R>; entry: Entry<R> }>();
@@ -39,6 +40,14 @@ export function Table<R extends object>({ noun, source, columns, empty, actions,
   const index = listing.indexOf(chosen?.key);
   // A row that has left the list stays on display: on a busy queue it would otherwise vanish while it is being read.
   const entry = listing.entries[index ?? -1] ?? chosen;
+
+  const toSelect = useRef(place.selected);
+  useLayoutEffect(() => {
+    const found = listing.entries[listing.indexOf(toSelect.current) ?? -1];
+    if (found === undefined) return;
+    toSelect.current = undefined;
+    setSelection({ listing, entry: found });
+  });
 
   const focusGrid = () => grid.current?.focus({ preventScroll: true });
   function close() {

@@ -173,13 +173,13 @@ onPage("a row's body and actions are found by its key and id", async (page) => {
 });
 
 onRelated("a blocked message leads to what it waits for, in its own queue and in another", async (ui) => {
-  await ui.says("[role=rowgroup] > * > :nth-child(4)", /^Waits for [^|]+\|Waits for [^|]+\|DependencyCancelled/);
-  for (const [body, blocker] of [["caption", "photo-1|Blocked"], ["roof", "<b>visit-2|Failed"]]) {
-    await ui.select(body);
+  await ui.says("[role=rowgroup] > * > :nth-child(4)", /^Waits for \w\w…\w+\|Waits for “photo-1”\|DependencyCancelled/);
+  await ui.select("caption");
+  for (const [blocker, body] of [["photo-1|Blocked", /roof/], ["<b>visit-2|Failed", /refused/]]) {
     await ui.click("button", "Show what it waits for");
     await ui.hasRows(["Key", "State"], [blocker]);
+    await ui.says(".details .body", body);
   }
-  await ui.select("refused");
   await ui.act("Cancel message", /^Cancelled the message\.$/, () => ui.says("dialog", /Dependent messages go on hold/));
   await ui.says("#tab-Pending", /2 on hold/);
 });

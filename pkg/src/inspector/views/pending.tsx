@@ -37,9 +37,11 @@ function badge({ state, running, blockedBy, lastError }: PendingMessage): VNode 
   return <Badge tone={STATES[state][1]}>{STATES[state][0]}</Badge>;
 }
 
-function reason({ blockedBy, lastError }: PendingMessage): string {
+function reason({ key, blockedBy, lastError }: PendingMessage, _: string, other: (id: string) => PendingMessage | undefined): string {
   if (blockedBy === null) return lastError ?? "–";
-  return `Waits for ${shortId(blockedBy)}${lastError === null ? "" : `. ${lastError}`}`;
+  const itsKey = other(blockedBy)?.key ?? key;
+  const name = itsKey === null || itsKey === key ? shortId(blockedBy) : `“${clipped(itsKey, KEY_LENGTH)}”`;
+  return `Waits for ${name}${lastError === null ? "" : `. ${lastError}`}`;
 }
 
 /** With the key, the broker finds the message without reading the queue. */
