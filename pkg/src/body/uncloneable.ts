@@ -10,7 +10,8 @@ import { inside, pathOf, places, root, type Place } from "./walk.js";
 const TRIALS = 1_000;
 
 const ADVICE: Readonly<Record<string, string>> = {
-  Promise: "await it first", URL: "send its href", URLSearchParams: "send its text", Headers: "send Object.fromEntries(headers)", FormData: "send [...formData]",
+  Promise: "await it first", URL: "send its href", URLSearchParams: "send its text", Headers: "send Object.fromEntries(headers)",
+  FormData: "send [...formData], or for `replay` put it into a Request and pass that to toStoredRequest",
   Request: "keep its url, method, headers and body with toStoredRequest from \"pocket-broker/http\"", Response: "send its status, headers and body", Conversation: "send its handle", Broker: "leave it out", Transaction: "leave it out",
   SharedArrayBuffer: "send a copy of its bytes", VideoFrame: "send its pixels or an encoded Blob",
 };

@@ -51,6 +51,7 @@ export function dependencies(value: unknown, own: string): RawDependency[] {
     if (typeof given === "string" || typeof given === "number") return { queue: own, key: keyText(given, argument) };
     if (tagOf(given) !== "Object") throw invalid(argument, `must be a key or { queue, key }, not ${describe(given)}`);
     const { queue, key } = options(given, argument, { queue: anyValue, key: anyValue });
+    if (queue === undefined) throw invalid(argument, "must be a key or { queue, key }. For a key of the same queue, pass the key alone");
     return { queue: text(queue, `${argument}.queue`), key: keyText(key, `${argument}.key`) };
   };
   if (!Array.isArray(value)) return [read(value, "after")];

@@ -5,7 +5,7 @@ import type { Views } from "../types/broker.js";
 import type { Outcome } from "../types/outcomes.js";
 import { unlessAborted } from "../util/abort.js";
 import { LONGEST_TIMER, text } from "../util/check.js";
-import { BrokerError, reading } from "../util/errors.js";
+import { BrokerError, invalid, reading } from "../util/errors.js";
 import { sleep } from "../util/waiting.js";
 import type { Token } from "../wasm/raw.js";
 
@@ -32,6 +32,7 @@ export class OutcomeWaits {
   }
 
   async wait<R>(name: unknown, id: unknown, given: unknown): Promise<Outcome<R>> {
+    if (id === undefined) throw invalid("messageId", "is missing: call outcome(queue, messageId)");
     const [queue, messageId, { timeout = Infinity, signal }] = reading(() => [text(name, "queue"), text(id, "messageId"), groupOptions(given)] as const);
     const call: Call = { messageId: messageId.toLowerCase() };
     const leave = this.#join(queue, call);

@@ -16,7 +16,8 @@ const asText = (value: unknown): unknown => (Number.isFinite(value) ? String(val
 const FLAG: Rule = [(value) => typeof value === "boolean", "true or false"];
 export const NAME: Rule = [(value) => isText(value) && /^.{1,128}$/su.test(value as string), "a string of 1 to 128 characters"];
 const KEY: Rule = [(value) => isText(value) && /^.{0,1024}$/su.test(value as string), "a finite number or a string of 0 to 1024 characters", asText];
-const QUEUE_AND_KEY: Rule = [(value) => isObject(value) && Object.keys(value as object).every((name) => name === "queue" || name === "key"), "a key or { queue, key }"];
+const HEADER: Rule = [isText, "a string or a finite number", asText];
+const QUEUE_AND_KEY: Rule = [(value) => isObject(value) && "queue" in (value as object) && Object.keys(value as object).every((name) => name === "queue" || name === "key"), "a key or { queue, key }"];
 const DURATION: Rule = [(value) => Number.isFinite(value) && (value as number) >= 0, "a finite number of milliseconds from 0 on"];
 const ENQUEUE: Record<string, Rule> = {
   key: KEY,
@@ -29,9 +30,9 @@ const ENQUEUE: Record<string, Rule> = {
   dedupeWindow: DURATION,
   priority: [(value) => Number.isInteger(value) && (value as number) > 0 && (value as number) <= 10, "a whole number from 1 to 10"],
   headers: [
-    (value) => isObject(value) && Object.values(value as object).every(isText),
+    isObject,
     "an object of strings or finite numbers",
-    (value) => isObject(value) && Object.fromEntries(Object.entries(value as object).map(([name, text]) => [name, asText(text)])),
+    (value) => isObject(value) && Object.fromEntries(Object.entries(value as object).map(([name, text]) => [name, check(text, `headers[${JSON.stringify(name)}]`, HEADER)])),
   ],
   after: [(value) => !Array.isArray(value) || value.length <= MOST_DEPENDENCIES, `at most ${MOST_DEPENDENCIES} keys`],
   signal: [(value) => tagOf(value) === "AbortSignal", "an AbortSignal"],

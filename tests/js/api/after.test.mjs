@@ -16,7 +16,7 @@ inStagingPage("every way to enqueue takes each spelling of after at the call, an
   const bad = [
     [true, /`after` must be a key or \{ queue, key \}/], [new Set(["a"]), /`after` must be a key or/], [NaN, /`after` must be .*finite number/], ["k".repeat(1_025), /`after` .*1 ?024/],
     [[0, null], /`after\[1\]` must be a key or/], [new Array(1), /`after\[0\]` must be a key or/], [[["a"]], /`after\[0\]` must be a key or/], [Array(65).fill(0), /`after` .*at most 64/],
-    [{ key: "a" }, /`after\.queue` must be/], [[{ queue: "mail" }], /`after\[0\]\.key` must be/], [{ queue: "mail", key: "a", id: 1 }, /`after/],
+    [{ key: "a" }, /`after` must be a key or/], [[{ queue: "mail" }], /`after\[0\]\.key` must be/], [{ queue: "mail", key: "a", id: 1 }, /`after/],
   ];
   for (const way of ways) {
     for (const [after, blockedBy] of [[0, here], [Array(64).fill("0"), here], [{ queue: "other", key: "" }, there], [[], null], [null, null]]) {

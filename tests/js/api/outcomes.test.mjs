@@ -37,6 +37,7 @@ test("a queue without keepOutcomes refuses both calls, and never inspects a resu
   h.match((await h.rejects(broker.outcome("other", id), { code: "InvalidArgument" })).message, /keepOutcomes/);
   await h.rejects(broker.outcomes("other").first(), { code: "InvalidArgument" });
   await h.rejects(broker.outcome("missing", id), { code: "QueueNotFound" });
+  h.match((await h.rejects(broker.outcome(id), { code: "InvalidArgument" })).message, /call outcome\(queue, messageId\)/);
 });
 
 test("a batch shares its result, each function of an object has its own, and readers get copies", async (h, _, t) => {

@@ -148,7 +148,7 @@ inStagingPage("bad arguments are refused with their name, and nothing is staged"
   for (const options of [
     "key", { kye: 1 }, { key: {} }, { key: Number.NaN }, { key: "k".repeat(1_025) }, { replace: true }, { key: 1, replace: 1 }, { key: 1, ordered: false },
     { delay: -1 }, { delay: "5" }, { delay: Infinity }, { delay: 1, deliverAt: 1 }, { deliverAt: new Date(Number.NaN) }, { timeToLive: -1 }, { priority: 11 },
-    { dedupeId: true }, { dedupeWindow: -1 }, { headers: new Headers() }, { signal: {} },
+    { dedupeId: true }, { dedupeWindow: -1 }, { headers: new Headers() }, { headers: { parent: undefined } }, { after: { key: 1 } }, { after: [1, true] }, { signal: {} },
   ]) {
     const [own, brokers] = [await errorOf(outbox.enqueue("mail", 1, options)), await errorOf(broker.enqueue("mail", 1, options))];
     h.ok(pb.isBrokerError(own, "InvalidArgument"), JSON.stringify(options));

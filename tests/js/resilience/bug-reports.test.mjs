@@ -83,7 +83,7 @@ inPage("a backing store that will not open is reported, and never deleted", asyn
 inPage("FormData and other live objects are refused with advice", async (h) => {
   const broker = await h.openShop();
   for (const [value, advice] of [
-    [new FormData(), /\.\.\.formData/], [new Request("/"), /method/], [new Headers(), /fromEntries/],
+    [new FormData(), /\.\.\.formData.*toStoredRequest/], [new Request("/"), /method/], [new Headers(), /fromEntries/],
     [new URL(location.href), /href/], [new AbortController().signal, /AbortSignal/], [new ReadableStream(), /ReadableStream/],
   ]) {
     h.match((await h.rejects(broker.enqueue("kitchen", { value }), { code: "NotCloneable", details: { path: "body.value" } })).message, advice);
