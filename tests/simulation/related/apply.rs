@@ -3,7 +3,7 @@
 use pocket_broker::PendingState;
 use pocket_broker::error::ErrorCode;
 
-use super::calls::{Answer, Call, Enqueue, Id, Step, Verdict};
+use super::calls::{Answer, Call, Enqueue, Filter, Id, Step, Verdict};
 use super::model::{Case, EXPIRED, Fate, Message, Model, Place, REFUSED};
 
 /// Every state that the steps can lead to, in any order in which each gets its answer.
@@ -63,13 +63,17 @@ impl Model {
                 answer = self.cancel_counted(&ids);
             }
             Call::Discard(filter) => {
-                answer = self.cancel_counted(&self.ids(|it| it.matches(filter) && it.is_in_error_queue()));
+                let ids = self.unlocked_failed(filter, step);
+                answer = self.cancel_counted(&ids);
             }
             Call::RetryNow(filter) => {
                 let states = [PendingState::Failed, PendingState::Retrying];
                 answer = self.retry(&self.ids(|it| it.matches(filter) && states.contains(&it.state())));
             }
-            Call::Redrive(filter) => answer = self.retry(&self.ids(|it| it.matches(filter) && it.is_in_error_queue())),
+            Call::Redrive(filter) => {
+                let ids = self.unlocked_failed(filter, step);
+                answer = self.retry(&ids);
+            }
             Call::CancelDelayed(id) | Call::Reschedule(id, _)
                 if self.find(*id).is_none_or(|message| message.state() != PendingState::Delayed) =>
             {
@@ -118,6 +122,14 @@ impl Model {
         }
         self.settle();
         Some(answer)
+    }
+
+    /// A redrive or a discard leaves a message whose lock another tab has, even if that tab's call then fails.
+    fn unlocked_failed(&mut self, filter: &Filter, step: &Step) -> Vec<Id> {
+        let contested = self.ids(|it| step.rivals.iter().any(|rival| it.matches(rival)));
+        let mut ids = self.ids(|it| it.matches(filter) && it.is_in_error_queue());
+        ids.retain(|id| !(contested.contains(id) && self.choose()));
+        ids
     }
 
     fn cancel_counted(&mut self, ids: &[Id]) -> Answer {

@@ -117,4 +117,6 @@ pub(super) struct Step {
     pub(super) call: Call,
     pub(super) answer: Answer,
     pub(super) in_transaction: bool,
+    /// The filters of other tabs' redrives and discards that ended without a count. They may have held locks.
+    pub(super) rivals: Vec<Filter>,
 }

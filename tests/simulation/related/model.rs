@@ -154,7 +154,7 @@ impl Model {
         self.cases.extend(is_reached.then_some(case));
     }
 
-    fn choose(&mut self) -> bool {
+    pub(super) fn choose(&mut self) -> bool {
         self.choices_made += 1;
         self.choices >> (self.choices_made - 1) & 1 == 1
     }

@@ -64,6 +64,17 @@ fn handled(calls: &[Call]) -> Vec<Id> {
     calls.iter().flat_map(ids).collect()
 }
 
+/// The [`Step::rivals`] of a tab's calls.
+fn rivals_of(tab: usize, calls: &[Planned], answers: &[Answer]) -> Vec<Filter> {
+    let rival = |(other, answer): (&Planned, &Answer)| match (&other.call, answer) {
+        (Call::Redrive(filter) | Call::Discard(filter), Answer::Failed | Answer::Unknown) if other.tab != tab => {
+            Some(*filter)
+        }
+        _ => None,
+    };
+    calls.iter().zip(answers).filter_map(rival).collect()
+}
+
 impl Run {
     fn define(&mut self) {
         let broker = self.world.caller(OBSERVER).broker;
@@ -117,14 +128,20 @@ impl Run {
                     answer = self.world.race(&[self.plan(OBSERVER, Call::Poll)], None).0.remove(0);
                 }
             }
-            steps.push(Step { call, answer, in_transaction: caller.transaction.is_some() });
+            let rivals = rivals_of(tab, calls, &answers);
+            steps.push(Step { call, answer, in_transaction: caller.transaction.is_some(), rivals });
         }
         let abandoned = abandoned.into_iter().filter(|ids| !ids.is_empty()).map(Call::Abandon);
-        steps.extend(abandoned.map(|call| Step { call, answer: Answer::Done, in_transaction: false }));
+        steps.extend(abandoned.map(|call| Step {
+            call,
+            answer: Answer::Done,
+            in_transaction: false,
+            rivals: Vec::new(),
+        }));
         let before = self.compare(&steps)?;
         self.check_progress(&before, &steps, victim.is_none())?;
         // The audit is slow, and most damage lasts.
-        if self.dice.chance.one_in(4) || self.is_traced || self.models[0].messages.is_empty() {
+        if self.dice.chance.one_in(4) || self.models[0].messages.is_empty() {
             let store = self.world.store.clone();
             self.world.complete(async move { audit(&store).await })?;
         }
