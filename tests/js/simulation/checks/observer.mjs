@@ -4,6 +4,7 @@ import { resultOf } from "../browser/storage.mjs";
 import { awaits, describe, isAmbiguous, mayAwait, mayBeDown, mayBeGone, mayHaveFailedWith, noteEntry } from "../ledger.mjs";
 
 /** @import { PendingMessage } from "../../../../pkg/src/types/pending.js" */
+/** @import { App } from "../app.mjs" */
 /** @import { Change } from "../ledger.mjs" */
 /** @import { World } from "../world.mjs" */
 /** @typedef {PendingMessage & {change: Change}} Row */
@@ -24,6 +25,8 @@ export class Observer {
   staged = [];
   /** @type {Map<string, number>} Since when each suspicion has held at every look. */
   #suspicions = new Map();
+  /** @type {App[]} Those that were active at the last look. */
+  #apps = [];
   #shown = "";
   #world;
 
@@ -77,8 +80,11 @@ export class Observer {
       if (isGone && !mayBeGone(world, change)) suspect("once: lost", change, "has left pending, but was not applied, cancelled or replaced");
       if (world.settings.keepOutcomes) for (const [rule, text] of world.outcomes.doubtsAbout(change, rows[0], isGone)) suspect(rule, change, text, BRIEFLY);
     }
+    // If all tabs of the last look have closed, there may have been no reader in between.
+    const hadReaders = this.#apps.some(({ tab }) => !tab.isClosed);
+    this.#apps = world.activeApps();
     for (const row of this.rows) {
-      for (const [rule, ms] of this.#doubtsAbout(row, this.#isReaderFree(row.change.queue))) suspect(rule, row.change, `is ${show(row)}`, ms);
+      for (const [rule, ms] of this.#doubtsAbout(row, hadReaders && this.#isReaderFree(row.change.queue))) suspect(rule, row.change, `is ${show(row)}`, ms);
     }
   }
 
