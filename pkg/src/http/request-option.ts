@@ -28,7 +28,10 @@ export async function callInstead(request: Request, stored: RequestInit, default
   return { input: url, init: { method, headers, ...fetchSettingsOf(request), ...(mode !== "cors" && mode !== "navigate" && { mode }), ...(body.byteLength > 0 && { body }) } };
 }
 
-/** Call it after reading: `bodyUsed` then tells an empty body from none. Another method or a removed Content-Type shows that none is meant. */
+/**
+ * Call it after reading the request: `bodyUsed` is then false only if it has no body, not even an empty one.
+ * If the callback has changed the method or removed Content-Type, it has left out the body on purpose.
+ */
 function hasLostBody({ bodyUsed, method, headers }: Request, stored: RequestInit): boolean {
   if (bodyUsed || stored.body === undefined || !dropsBodies()) return false;
   return method === stored.method && (headers.has("Content-Type") || !new Headers(stored.headers).has("Content-Type"));

@@ -12,7 +12,7 @@ export interface Place {
   key?: string;
   state?: PendingMessage["state"];
   search?: string;
-  /** The key of the row to select, in the sense of `Source`. */
+  /** The `Source.key` of the row to select: in Pending, a message id. */
   selected?: string;
 }
 

@@ -17,7 +17,7 @@ export interface Column<R> {
   width: number;
   /** Any of: wide, number, mono, and "extra" or "minor" for what is hidden first or second as the table narrows. */
   kind?: string;
-  /** `other` finds another row that the list has read, by its key. */
+  /** `other` finds another row that the list has read, by its `Source.key`. */
   cell(row: R, preview: string, other: (key: string) => R | undefined): ComponentChildren;
 }
 
@@ -83,7 +83,7 @@ export function Grid<R extends object>({ element, label, columns, listing, selec
       <div key={entry?.key ?? index} id={entry && rowId(entry.key)} role="row" aria-rowindex={index + 2} aria-selected={index === selected}
         style={{ top: `${index * ROW_HEIGHT}px` }} onClick={onClick}>
         {entry === undefined ? <div role="gridcell" class="quiet">Loading…</div> : columns.map((column) => {
-          const content = column.cell(entry.row, entry.preview, (key) => listing.entries[listing.indexOf(key) ?? -1]?.row);
+          const content = column.cell(entry.row, entry.preview, (key) => listing.entryOf(key)?.row);
           return <div role="gridcell" {...layout(column)}>{typeof content === "string" ? clipped(content, CELL_LENGTH) : content}</div>;
         })}
       </div>

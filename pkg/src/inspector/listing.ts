@@ -79,6 +79,10 @@ export class Listing<R extends object> {
     return key === undefined ? undefined : this.#walk?.positions.get(key);
   }
 
+  entryOf(key: string | undefined): Entry<R> | undefined {
+    return this.entries[this.indexOf(key) ?? -1];
+  }
+
   refresh(): void {
     this.#pacer.request();
   }

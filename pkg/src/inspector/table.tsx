@@ -39,11 +39,12 @@ export function Table<R extends object>({ noun, source, columns, empty, actions,
   const chosen = selection?.listing === listing ? selection.entry : undefined;
   const index = listing.indexOf(chosen?.key);
   // A row that has left the list stays on display: on a busy queue it would otherwise vanish while it is being read.
-  const entry = listing.entries[index ?? -1] ?? chosen;
+  const entry = listing.entryOf(chosen?.key) ?? chosen;
 
+  // The row that a link leads to is selected once, when the list has read it.
   const toSelect = useRef(place.selected);
   useLayoutEffect(() => {
-    const found = listing.entries[listing.indexOf(toSelect.current) ?? -1];
+    const found = listing.entryOf(toSelect.current);
     if (found === undefined) return;
     toSelect.current = undefined;
     setSelection({ listing, entry: found });
