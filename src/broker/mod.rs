@@ -40,6 +40,7 @@ use crate::runtime::call::{Call, unexpected, with_groups};
 use crate::runtime::core::{Core, Listener};
 use crate::runtime::transaction::Transaction;
 use crate::runtime::wait_for::wait_for;
+use crate::verbs::redrive::SizeLimit;
 use crate::verbs::{Answer, FailedFilter, Redrive, Verb};
 use crate::work::Purpose;
 
@@ -54,6 +55,7 @@ pub struct Broker {
     pub(crate) core: Rc<Core>,
     lock_timeout: f64,
     max_inbound: u64,
+    pub(crate) size_limit: SizeLimit,
     tally: Rc<Tally>,
     closed: Cell<bool>,
     listeners: RefCell<Vec<u64>>,
@@ -92,6 +94,7 @@ impl Broker {
             core,
             lock_timeout: LOCK_TIMEOUT,
             max_inbound: MAX_INBOUND_CONVERSATIONS,
+            size_limit: SizeLimit::default(),
             closed: Cell::new(false),
             listeners: RefCell::default(),
             routes: RefCell::default(),
@@ -204,7 +207,8 @@ impl Broker {
         let limit = filter.limit();
         let (mut count, mut from) = (0, None);
         loop {
-            let page = Redrive { filter: filter.clone(), key: key.clone(), discard, from, limit: limit - count };
+            let (filter, key, size_limit) = (filter.clone(), key.clone(), self.size_limit.clone());
+            let page = Redrive { filter, key, discard, from, limit: limit - count, size_limit };
             let Answer::Redriven(page) = self.call(Call::Verb(Verb::Redrive(page)), None).await? else {
                 return Err(unexpected());
             };

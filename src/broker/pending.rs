@@ -74,7 +74,32 @@ impl Broker {
         filter: &PendingFilter,
         state: Option<PendingState>,
     ) -> Result<u64> {
-        let count = self.change_pending(queue, filter, state, Action::Cancel).await?;
+        self.cancel_as(queue, filter, state, Action::Cancel).await
+    }
+
+    /// [`cancel_pending_with`](Self::cancel_pending_with), also for messages that a transaction has received. That
+    /// transaction's commit fails with `TransactionClosed`; it learns of it earlier from
+    /// [`Transaction::check_received`](crate::Transaction::check_received). If it commits first, its messages are not counted.
+    ///
+    /// # Errors
+    /// As `cancel_pending`.
+    pub async fn cancel_running(
+        &self,
+        queue: &str,
+        filter: &PendingFilter,
+        state: Option<PendingState>,
+    ) -> Result<u64> {
+        self.cancel_as(queue, filter, state, Action::CancelRunning).await
+    }
+
+    async fn cancel_as(
+        &self,
+        queue: &str,
+        filter: &PendingFilter,
+        state: Option<PendingState>,
+        action: Action,
+    ) -> Result<u64> {
+        let count = self.change_pending(queue, filter, state, action).await?;
         if self.core.host.delayed_store.is_none()
             || !PendingState::Delayed.matches(state)
             || (filter.message_id.is_some() && count > 0)
@@ -82,7 +107,7 @@ impl Broker {
             return Ok(count);
         }
         // The custom store is asked last, so that the commit above keeps its place among the caller's other calls.
-        match self.cancel_listed(queue, filter, state).await {
+        match self.cancel_listed(queue, filter, state, action).await {
             // An error would say that nothing has changed. Only messages of other senders can be left.
             Err(error) if count > 0 => {
                 self.core.warn("fetch", (&error).into());
@@ -93,16 +118,22 @@ impl Broker {
     }
 
     /// Cancels the matching messages that the custom store lists.
-    async fn cancel_listed(&self, queue: &str, filter: &PendingFilter, state: Option<PendingState>) -> Result<u64> {
+    async fn cancel_listed(
+        &self,
+        queue: &str,
+        filter: &PendingFilter,
+        state: Option<PendingState>,
+        action: Action,
+    ) -> Result<u64> {
         let listed = list_for(&self.core, queue).await?;
         let listed = listed.iter().map(PendingMessage::of_delayed).filter(|message| filter.has(message));
         let ids: Vec<Uuid> = listed.filter_map(|message| Uuid::try_parse(&message.message_id).ok()).collect();
         match &filter.message_id {
             Some(id) if !ids.is_empty() && self.cancel(id).await? => Ok(1),
             // It may have been dispatched meanwhile.
-            Some(_) => self.change_pending(queue, filter, state, Action::Cancel).await,
+            Some(_) => self.change_pending(queue, filter, state, action).await,
             None if ids.is_empty() => Ok(0),
-            None => self.commit_change(queue, state, Action::Cancel, Target::Listed(ids)).await,
+            None => self.commit_change(queue, state, action, Target::Listed(ids)).await,
         }
     }
 
@@ -150,7 +181,7 @@ impl Broker {
                 return Ok(0);
             }
             let mut count = self.commit_change(queue, state, action, Target::Row(found.flatten())).await?;
-            if action == Action::Cancel && found == Some(None) {
+            if action != Action::Retry && found == Some(None) {
                 count = self.cancel(id).await?.into();
             }
             if count > 0 || found.is_none() {
@@ -166,7 +197,8 @@ impl Broker {
         action: Action,
         target: Target,
     ) -> Result<u64> {
-        let change = ChangePending { queue: Rc::from(queue), state, action, target, count: 0 };
+        let size_limit = self.size_limit.clone();
+        let change = ChangePending { queue: Rc::from(queue), state, action, target, size_limit, count: 0 };
         extract!(self.call(Call::Verb(Verb::Pending(change)), None).await?, Answer::Count(count) => count)
     }
 

@@ -49,6 +49,11 @@ impl FailedAt {
         self.attempts == 0 && self.error.code.is_some()
     }
 
+    /// Whether a relay has quarantined the message, and only for its size.
+    pub(crate) fn was_too_large(&self) -> bool {
+        self.is_quarantined() && self.was_delayed && self.error.is_too_large()
+    }
+
     /// The `failed` entry of the commit's notification.
     pub(crate) fn notification(&self, message_id: Rc<str>) -> Failed {
         let handle = Rc::clone(&self.handle);
@@ -174,6 +179,12 @@ pub struct Thrown {
     pub code: Option<Rc<str>>,
 }
 
+impl Thrown {
+    pub(crate) fn is_too_large(&self) -> bool {
+        self.code.as_deref() == Some(ErrorCode::MessageTooLarge.name())
+    }
+}
+
 impl From<&Error> for Thrown {
     fn from(error: &Error) -> Self {
         Self { name: "BrokerError".into(), message: error.to_string().into(), code: Some(error.code().name().into()) }
@@ -249,6 +260,8 @@ pub(crate) enum Loss {
     LockStolen,
     /// The page was suspended: frozen, or put into the back/forward cache.
     Suspended,
+    /// A message that it has received was cancelled.
+    Cancelled,
 }
 
 impl Loss {
@@ -261,6 +274,10 @@ impl Loss {
             Self::Suspended => (
                 "suspended",
                 "The page was put away or frozen while the transaction was open. It was rolled back, so that others can go on: begin another one.",
+            ),
+            Self::Cancelled => (
+                "cancelled",
+                "The transaction was rolled back, because a message that it had received was cancelled or is gone.",
             ),
         };
         Error::new(ErrorCode::TransactionClosed, text).with("reason", reason)

@@ -107,6 +107,8 @@ pub struct PendingMessage {
     /// Its group, if it is in the queue.
     pub(crate) group: Option<Rc<str>>,
     pub(crate) is_running: bool,
+    /// While it is running: the number by which its transaction has marked it.
+    pub(crate) reader: u64,
     pub(crate) blocked_by: Option<Rc<str>>,
     pub(crate) may_be_applied: bool,
     pub(crate) obstacles: Option<Rc<Obstacles>>,
@@ -173,6 +175,7 @@ impl PendingMessage {
                 address,
                 group: failed.is_none().then_some(message.conversation_group_id),
                 is_running: false,
+                reader: 0,
                 blocked_by: None,
                 may_be_applied: failed.is_some_and(|failed| failed.may_be_applied),
                 obstacles: None,
@@ -194,6 +197,7 @@ impl PendingMessage {
             address: None,
             group: None,
             is_running: false,
+            reader: 0,
             blocked_by: None,
             may_be_applied: false,
             obstacles: None,

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use crate::base::{EndpointId, Error, ErrorCode};
-use crate::model::{Class, EndpointRecord, Interval, System, message};
+use crate::model::{Class, EndpointRecord, Interval, Loss, System, message};
 use crate::rules::{poison, recoverability, sweep};
 use crate::store::{Change, StoreName};
 use crate::work::change_set::Taken;
@@ -78,15 +78,24 @@ impl Consume {
         self.system.first().map_or((Class::Received, self.from), |(_, number)| (Class::System, *number))
     }
 
+    /// Whether all of its rows are still unread.
+    pub(crate) fn is_unread(&self, side: &EndpointRecord) -> bool {
+        side.count_between(self.from.max(side.cursor), self.to) == self.to - self.from
+            && self
+                .system
+                .iter()
+                .all(|(kind, number)| side.system.iter().any(|row| (row.kind, row.number) == (*kind, *number)))
+    }
+
     /// Moves the cursor. Fails if the endpoint has changed since the read, so no row is received twice.
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         let conversation = work.conversation(self.side.conversation)?;
         let Some(mut conversation) = conversation.filter(|conversation| conversation.side(self.side.role).is_some())
         else {
-            let error = Error::new(
-                ErrorCode::ConversationNotFound,
-                "A conversation that messages were received from was ended before the transaction committed. It was rolled back.",
-            );
+            let ended = "A conversation that messages were received from was ended before the transaction committed. It was rolled back.";
+            // A lane goes with its last message.
+            let error =
+                if self.is_lane { Loss::Cancelled.error() } else { Error::new(ErrorCode::ConversationNotFound, ended) };
             return Err(work.at_commit(error).into());
         };
         let (handle, group) = (conversation.handle(self.side.role), conversation.group(self.side.role));
@@ -94,12 +103,8 @@ impl Consume {
         // Rows behind a system row may be cancelled while it is handled, which moves the cursor.
         let is_unchanged = group == self.group
             && (side.cursor == self.from || self.from == self.to)
-            && side.count_between(self.from, self.to) == self.to - self.from
             && side.fence == self.fence
-            && self
-                .system
-                .iter()
-                .all(|(kind, number)| side.system.iter().any(|row| (row.kind, row.number) == (*kind, *number)));
+            && self.is_unread(side);
         if !is_unchanged {
             let error = Error::new(
                 ErrorCode::TransactionClosed,

@@ -2,8 +2,8 @@
 //!
 //! Removal never waits for a reader. A transaction marks the rows that it receives as *in flight*, in the storage
 //! transaction that reads them, so rows without a mark can go without the group's lock. A mark counts only while
-//! another transaction holds the group, because a tab that dies leaves its mark behind. If a reader has lost its lock,
-//! or could not store the mark, `rules::consume` refuses its commit.
+//! another transaction holds the group, because a tab that dies leaves its mark behind. If a reader has lost its lock or
+//! could not store the mark, or if `cancel` was told to remove running messages, `rules::consume` refuses its commit.
 
 use std::rc::Rc;
 

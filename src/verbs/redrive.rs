@@ -1,5 +1,6 @@
 //! Redrive: returns failed messages to where they failed, or deletes them. It searches every queue that holds any.
 
+use std::fmt;
 use std::rc::Rc;
 
 use num_traits::ToPrimitive;
@@ -49,6 +50,25 @@ impl FailedFilter {
     }
 }
 
+/// Says whether a message is within a broker's size limits. The package supplies it, because the limits depend on what
+/// a body holds.
+#[derive(Clone, Default)]
+pub(crate) struct SizeLimit(pub(crate) Option<Rc<Allows>>);
+
+type Allows = dyn Fn(&Row) -> bool;
+
+impl SizeLimit {
+    fn allows(&self, row: &Row) -> bool {
+        self.0.as_ref().is_none_or(|allows| allows(row))
+    }
+}
+
+impl fmt::Debug for SizeLimit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("SizeLimit")
+    }
+}
+
 /// Redrives or deletes one page of failed messages.
 #[derive(Debug)]
 pub(crate) struct Redrive {
@@ -59,6 +79,7 @@ pub(crate) struct Redrive {
     /// `None` for the first page.
     pub(crate) from: Option<From>,
     pub(crate) limit: u64,
+    pub(crate) size_limit: SizeLimit,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -113,7 +134,7 @@ impl Redrive {
             return Ok(false);
         }
         if !self.discard {
-            return candidate.give_back(work);
+            return candidate.give_back(work, &self.size_limit);
         }
         finish::discarded(work, &conversation)?;
         end_lane(work, conversation, 0, true).map(|_| true)
@@ -154,7 +175,8 @@ impl Candidate {
     fn read(work: &mut UnitOfWork<'_>, number: u64, filter: &FailedFilter, discard: bool) -> Outcome<Option<Self>> {
         let Some(conversation) = work.conversation(number)? else { return Ok(None) };
         let unread = conversation.side(ROLE).filter(|side| side.cursor < side.visible_end());
-        let failed = conversation.failed().filter(|failed| filter.has(failed) && (discard || !failed.is_quarantined()));
+        let is_candidate = |failed: &FailedAt| discard || !failed.is_quarantined() || failed.was_too_large();
+        let failed = conversation.failed().filter(|failed| filter.has(failed) && is_candidate(failed));
         let (Some(failed), Some(side)) = (failed.cloned(), unread) else { return Ok(None) };
         let unread = Unread::read(work, conversation.id_of(ROLE), (Class::Received, side.cursor))?;
         let is_meant = filter.message_id.as_ref().is_none_or(|wanted| **wanted == *text(unread.row.id));
@@ -162,9 +184,13 @@ impl Candidate {
         Ok(is_meant.then_some(Self { number, order: side.first_order, failed, row: unread.row, node }))
     }
 
-    /// Returns the message to where it failed. False: that endpoint or queue is gone, and the message stays.
-    pub(super) fn give_back(self, work: &mut UnitOfWork<'_>) -> Outcome<bool> {
+    /// Returns the message to where it failed. False: it stays, because it is still too large, or that endpoint or queue
+    /// is gone.
+    pub(super) fn give_back(self, work: &mut UnitOfWork<'_>, size_limit: &SizeLimit) -> Outcome<bool> {
         let Self { number, failed, row, node, .. } = self;
+        if failed.was_too_large() && !size_limit.allows(&row) {
+            return Ok(false);
+        }
         let Some(conversation) = work.conversation(number)? else { return Ok(false) };
         let Some((mut target, role)) = source(work, &failed)? else {
             work.changes.notification.failed.push(failed.notification(text(row.id)));

@@ -35,7 +35,8 @@ pub struct StagedRecord {
     pub options: EnqueueOptions,
     /// As for [`Broker::enqueue_with`](crate::broker::Broker::enqueue_with).
     pub pending: PendingOptions,
-    /// Why the relay has found it invalid. It goes to the error queue, and can't be redriven from there.
+    /// Why the relay has found it invalid. It goes to the error queue, and can't be redriven from there
+    /// unless the code is `MessageTooLarge`.
     pub problem: Option<Thrown>,
 }
 
@@ -119,7 +120,10 @@ impl Relay {
             Err(Interrupt::Failed(error)) if error.code() == ErrorCode::QueueNotFound => Err(error),
             Err(interrupt) => return Err(interrupt),
         };
-        if let Some(problem) = first.problem.clone().or_else(|| enqueue.check().err().as_ref().map(Thrown::from)) {
+        // Invalid options come first: a message that is too large may be redriven, so nothing else may be wrong with it.
+        let invalid = || enqueue.check().err().as_ref().map(Thrown::from);
+        let problem = first.problem.clone().filter(|problem| !problem.is_too_large()).or_else(invalid);
+        if let Some(problem) = problem.or_else(|| first.problem.clone()) {
             return dead_letter(work, &enqueue, &problem, false);
         }
         let start = work.changes.savepoint();

@@ -8,7 +8,7 @@ use wasm_bindgen::prelude::*;
 use super::convert::{read, read_or_default, write};
 use super::error::{checked, promise, to_js};
 use super::registry::{self, Callbacks, Member};
-use super::settings::{Given, Settings};
+use super::settings::{Given, Settings, size_limit};
 use super::transaction::RawTransaction;
 use super::{BrowserBroker, input, output};
 use crate::features::views::{Extent, QueryResult, View};
@@ -54,7 +54,8 @@ impl RawBroker {
     pub fn open(name: String, options: JsValue, on_notification: Function, on_close: Function) -> Promise {
         promise(async move {
             let (settings, given) = (read_or_default::<Settings>(&options, "options")?, Given::read(&options)?);
-            let member = registry::join(&name, &settings, given, Callbacks { on_notification, on_close }).await?;
+            let callbacks = Callbacks { on_notification, on_close, size_limit: size_limit(&options) };
+            let member = registry::join(&name, &settings, given, callbacks).await?;
             Ok(Self { member }.into())
         })
     }
@@ -172,6 +173,16 @@ impl RawBroker {
                 false => member.cancel_pending_with(&queue, &filter, state).await?,
             };
             write(&count)
+        })
+    }
+
+    /// Cancels pending messages, running ones too. Resolves to how many.
+    #[wasm_bindgen(js_name = cancelRunning)]
+    pub fn cancel_running(&self, queue: String, filter: JsValue) -> Promise {
+        let member = Rc::clone(&self.member);
+        promise(async move {
+            let (filter, state) = input::pending_filter(&filter)?;
+            write(&member.cancel_running(&queue, &filter, state).await?)
         })
     }
 

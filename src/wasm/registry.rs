@@ -23,6 +23,7 @@ use crate::context::host::Host;
 use crate::context::locks::Sharing;
 use crate::model::{DelayedMessageStore, ElectionMessage};
 use crate::store::{CloseReason, Durability, IndexedDbOptions, IndexedDbStore, MemoryStore, Store};
+use crate::verbs::redrive::SizeLimit;
 use crate::web::clock::WebClock;
 use crate::web::ids::WebIds;
 use crate::web::lifecycle::Lifecycle;
@@ -30,11 +31,12 @@ use crate::web::locks::WebLocks;
 use crate::web::timer::WebTimer;
 use crate::web::wake::Wake;
 
-/// A broker's callbacks: one for notifications, and one for the reason why it was closed.
+/// A broker's callbacks: for notifications, for the reason why it was closed, and for its size limits.
 #[derive(Clone, Debug)]
 pub(super) struct Callbacks {
     pub(super) on_notification: Function,
     pub(super) on_close: Function,
+    pub(super) size_limit: SizeLimit,
 }
 
 /// A connection and the brokers on it.
@@ -231,7 +233,8 @@ impl Connection {
 
     async fn join(self: Rc<Self>, settings: &Settings, callbacks: Callbacks) -> Result<Rc<Member>> {
         self.open.set(self.open.get() + 1);
-        let broker = self.root.another().with_lock_timeout(settings.lock_timeout);
+        let mut broker = self.root.another().with_lock_timeout(settings.lock_timeout);
+        broker.size_limit = callbacks.size_limit.clone();
         let on_notification = callbacks.on_notification.clone();
         broker.listen(Rc::new(move |notification| invoke(&on_notification, &notification::to_js(notification))));
         let member = Rc::new(Member { broker, connection: Rc::clone(&self), callbacks, is_closed: Cell::new(false) });

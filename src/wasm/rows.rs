@@ -119,6 +119,8 @@ pub(super) struct RawPending<'a> {
     last_error: Option<&'a str>,
     due_at: Option<f64>,
     running: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reader: Option<u64>,
     blocked_by: Option<&'a str>,
     may_be_applied: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -155,6 +157,7 @@ impl<'a> From<&'a PendingMessage> for RawPending<'a> {
             last_error: message.last_error.as_deref(),
             due_at: message.due_at,
             running: message.is_running(),
+            reader: message.is_running().then_some(message.reader),
             blocked_by: message.blocked_by(),
             may_be_applied: message.may_be_applied(),
             obstacles: message.obstacles().map(RawObstacles::from),

@@ -1,15 +1,18 @@
 //! The options of `openBroker`, as the package passes them.
 
-use js_sys::Function;
+use std::rc::Rc;
+
+use js_sys::{Array, Function};
 use serde::Deserialize;
 use wasm_bindgen::JsValue;
 
 use super::convert::{Opaque, read_or_default};
 use super::delayed_store::GivenStore;
 use super::given::method;
-use crate::base::{Result, Value};
-use crate::model::DelayedSettings;
+use crate::base::{Part, Result, Value};
+use crate::model::{DelayedSettings, Row};
 use crate::store::Durability;
+use crate::verbs::redrive::SizeLimit;
 
 /// The plain-data options. `durability` and `delayed` must be the same for all brokers on one connection.
 #[derive(Clone, Debug, Deserialize)]
@@ -60,6 +63,16 @@ impl Given {
         let clock = GivenClock { now: method(options, "now"), sleep: method(options, "sleep") };
         Ok(Self { clock, store: store.map(|store| GivenStore(store.0)), codec: codec.into() })
     }
+}
+
+/// The package's function `fits(body, packing, size, headers)`.
+pub(super) fn size_limit(options: &JsValue) -> SizeLimit {
+    let Some(fits) = method(options, "fits") else { return SizeLimit::default() };
+    SizeLimit(Some(Rc::new(move |Row { body, headers, .. }| {
+        let headers = headers.as_ref().map(Part::value).unwrap_or_default();
+        let arguments = Array::of4(&body.value.value().0, &body.packing.into(), &body.size.into(), &headers.0);
+        fits.apply(&JsValue::UNDEFINED, &arguments).is_ok_and(|answer| answer.is_truthy())
+    })))
 }
 
 /// The application's clock. The package passes the same functions for the same clock, so they can be compared.

@@ -13,6 +13,7 @@ use super::error::{promise, to_js};
 use super::output::{self, RawRecovered};
 use super::{history, input};
 use crate::base::{ErrorCode, Result};
+use crate::model::record::float;
 use crate::runtime::call::Call;
 use crate::runtime::transaction::Transaction;
 use crate::verbs::Verb;
@@ -48,6 +49,19 @@ impl RawTransaction {
     #[wasm_bindgen(getter, js_name = isMarked)]
     pub fn is_marked(&self) -> bool {
         self.transaction.is_marked()
+    }
+
+    /// The number that `pending` gives as `reader` for the messages that it has received.
+    #[wasm_bindgen(getter)]
+    pub fn reader(&self) -> f64 {
+        float(self.transaction.reader())
+    }
+
+    /// Calls the function of `onLost` if a message that it has received was cancelled.
+    #[wasm_bindgen(js_name = checkReceived)]
+    pub fn check_received(&self) -> Promise {
+        let transaction = Rc::clone(&self.transaction);
+        promise(async move { transaction.check_received().await.map(|()| JsValue::UNDEFINED) })
     }
 
     /// Makes it a transaction of an activation's reader.
@@ -135,7 +149,7 @@ impl RawTransaction {
         })
     }
 
-    /// Calls `lost` with the reason if the transaction is rolled back because it lost its locks.
+    /// Calls `lost` with the reason if the transaction is rolled back because it lost its locks or its messages.
     #[wasm_bindgen(js_name = onLost)]
     pub fn on_lost(&self, lost: Function) {
         // The package's callback never throws.

@@ -14,6 +14,7 @@ mod outcomes;
 mod races;
 mod relay;
 mod replace;
+mod running;
 mod upgrade;
 
 use std::rc::Rc;

@@ -200,7 +200,7 @@ impl Transaction {
         }
     }
 
-    /// Rolls back because the locks are lost, and calls `on_lost`. A commit in progress is left to its own checks.
+    /// Rolls back because of a loss, and calls `on_lost`. A commit in progress is left to its own checks.
     pub(crate) fn lose(&self, loss: Loss) {
         if self.is_open() {
             self.core.runs.clear();

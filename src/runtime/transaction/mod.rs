@@ -9,6 +9,7 @@
 //!
 //! The public verb methods are in `broker/verbs.rs`. This module must not use `features` or any later layer.
 
+mod cancellation;
 mod ending;
 mod successor;
 
@@ -22,6 +23,7 @@ use uuid::Uuid;
 use crate::base::{Body, EndpointId, Error, ErrorCode, Result};
 use crate::context::group_locks::Caller;
 use crate::model::{Assessment, Class, Loss, Tally};
+use crate::rules::consume::Consume;
 use crate::rules::poison::Attempt;
 use crate::runtime::attempts::{Attempts, lock_next_ready};
 use crate::runtime::batch::Cancelled;
@@ -42,7 +44,7 @@ enum Phase {
     Over,
     /// Its broker was closed while it was open.
     Closed,
-    /// It lost its locks.
+    /// It lost its locks or its messages.
     Lost(Loss),
     /// Its commit failed.
     Refused(ErrorCode),
@@ -69,6 +71,8 @@ pub struct Transaction {
     results: Results,
     /// The first row received: the one that [`Self::recover`] counts a failure against.
     first: RefCell<Option<(EndpointId, (Class, u64))>>,
+    /// What it has received from lanes, where `cancel` can remove it.
+    cancellable: RefCell<Vec<Consume>>,
     /// It has received messages that no handler has had before. Only a successor knows.
     is_first_attempt: Cell<bool>,
     stays_open_when_full: Cell<bool>,
@@ -109,13 +113,14 @@ impl Transaction {
             waiting: RefCell::default(),
             results: Results::default(),
             first: RefCell::default(),
+            cancellable: RefCell::default(),
             is_first_attempt: Cell::new(false),
             stays_open_when_full: Cell::new(false),
             on_lost: RefCell::default(),
         }
     }
 
-    /// Calls `lost` with the reason if the transaction is rolled back because it lost its locks.
+    /// Calls `lost` with the reason if the transaction is rolled back because it lost its locks or its messages.
     pub fn on_lost(&self, lost: impl FnOnce(&Error) + 'static) {
         self.on_lost.replace(Some(Box::new(lost)));
     }
@@ -161,6 +166,11 @@ impl Transaction {
     /// Whether it was begun by the broker that owns this tally.
     pub(crate) fn is_of(&self, tally: &Rc<Tally>) -> bool {
         Rc::ptr_eq(&self.tally, tally)
+    }
+
+    /// The number by which it marks rows as in flight. No transaction of another context has the same.
+    pub(crate) fn reader(&self) -> u64 {
+        self.attempts.reader
     }
 
     pub(crate) fn is_number(&self, number: u64) -> bool {
@@ -224,6 +234,7 @@ impl Transaction {
                 let first = consumes.first().map(|consume| (consume.side, consume.first()));
                 let mut known = self.first.borrow_mut();
                 *known = known.take().or(first);
+                self.cancellable.borrow_mut().extend(consumes.iter().filter(|consume| consume.is_lane).cloned());
                 state.done.push(Rc::new(Verb::Consume(consumes.clone(), Rc::clone(&self.results))));
             }
             Ok(Answer::Moved(understood)) => state.done.push(Rc::new(Verb::Move(understood.clone()))),

@@ -53,11 +53,11 @@ pub(crate) fn key(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, key: &Rc<str>) -
     Ok(count + delayed_runs(work, scope, &stored)? + custom(work, scope, Some(key))?)
 }
 
-/// Removes one message, unless it came by a dialog or is in flight.
+/// Removes one message, unless it came by a dialog or the scope leaves it in flight.
 pub(super) fn row(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, (id, (class, number)): RowAddress) -> Outcome<u64> {
     let lane = work.conversation(id.conversation)?.filter(|conversation| is_enqueued(conversation));
     let Some(lane) = lane else { return Ok(0) };
-    let from = number.max(removal::first_free(work, &lane, class)?);
+    let from = number.max(scope.first_removable(work, &lane, class)?);
     remove_in_state(work, scope, &lane, class, from..number + 1)
 }
 
@@ -86,12 +86,12 @@ fn is_enqueued(conversation: &Conversation) -> bool {
     conversation.enqueued_to().is_some()
 }
 
-/// Removes all messages of these lanes that are not in flight.
+/// Removes all messages of these lanes that the scope does not leave in flight.
 fn lanes(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, lanes: &[Conversation]) -> Outcome<u64> {
     let mut count = 0;
     for_all(lanes.iter().filter(|lane| is_enqueued(lane)), &mut |lane| {
         for class in [Class::Received, Class::System] {
-            let from = removal::first_free(work, lane, class)?;
+            let from = scope.first_removable(work, lane, class)?;
             count += remove_in_state(work, scope, lane, class, from..u64::MAX)?;
         }
         Ok(())

@@ -14,9 +14,10 @@ use uuid::Uuid;
 use crate::base::Value;
 use crate::model::lane::{named, names_of};
 use crate::model::pending::failed_lookups;
-use crate::model::{Conversation, PendingState, Retry, RowAddress};
-use crate::rules::by_key;
+use crate::model::{Class, Conversation, PendingState, Retry, RowAddress};
+use crate::rules::{by_key, removal};
 use crate::store::{Key, Range, StoreName};
+use crate::verbs::redrive::SizeLimit;
 use crate::verbs::{Answer, Verb};
 use crate::work::{Outcome, UnitOfWork};
 
@@ -27,6 +28,8 @@ const PAGE: u32 = 256;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Action {
     Cancel,
+    /// Also cancels those that are in flight.
+    CancelRunning,
     Retry,
 }
 
@@ -49,6 +52,7 @@ pub(crate) struct ChangePending {
     pub(crate) state: Option<PendingState>,
     pub(crate) action: Action,
     pub(crate) target: Target,
+    pub(crate) size_limit: SizeLimit,
     /// The messages that earlier pages have changed.
     pub(crate) count: u64,
 }
@@ -59,13 +63,22 @@ pub(crate) struct Scope<'a> {
     pub(crate) service: u32,
     /// Only the messages in this state are changed.
     state: Option<PendingState>,
+    /// `cancel` removes messages in flight too.
+    has_running: bool,
+    size_limit: SizeLimit,
 }
 
 impl<'a> Scope<'a> {
     pub(crate) fn of(work: &mut UnitOfWork<'_>, queue: &'a Rc<str>) -> Outcome<Self> {
         let number = work.look_up(|catalog| catalog.queue(queue))?.number;
         work.queue(number)?;
-        Ok(Self { queue, service: work.look_up(|catalog| catalog.service(queue))?.number, state: None })
+        let service = work.look_up(|catalog| catalog.service(queue))?.number;
+        Ok(Self { queue, service, state: None, has_running: false, size_limit: SizeLimit::default() })
+    }
+
+    /// The first row number of a class that `cancel` may remove.
+    fn first_removable(&self, work: &UnitOfWork<'_>, lane: &Conversation, class: Class) -> Outcome<u64> {
+        if self.has_running { Ok(0) } else { removal::first_free(work, lane, class) }
     }
 
     fn has(&self, state: PendingState) -> bool {
@@ -105,8 +118,9 @@ type Part = fn(&mut UnitOfWork<'_>, &Scope<'_>, Option<&Key>) -> Outcome<(u64, O
 impl ChangePending {
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Answer> {
         work.after_others()?;
-        let scope = Scope { state: self.state, ..Scope::of(work, &self.queue)? };
-        let is_cancel = self.action == Action::Cancel;
+        let (has_running, size_limit) = (self.action == Action::CancelRunning, self.size_limit.clone());
+        let scope = Scope { state: self.state, has_running, size_limit, ..Scope::of(work, &self.queue)? };
+        let is_cancel = self.action != Action::Retry;
         if is_cancel {
             cancel::check_store(work)?;
         }

@@ -54,7 +54,7 @@ fn give_back(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, lanes: Vec<Conversati
     }
     let mut count = 0;
     for candidate in redrive::candidates(work, &numbers, &FailedFilter::default(), false)? {
-        count += u64::from(candidate.give_back(work)?);
+        count += u64::from(candidate.give_back(work, &scope.size_limit)?);
     }
     Ok(count)
 }

@@ -24,6 +24,7 @@ mount! {
     a_replace_that_finds_the_queue_full_removes_nothing,
     a_record_for_an_unknown_queue_fails_alone_and_can_be_redriven,
     an_invalid_record_fails_alone_and_is_never_redriven,
+    a_record_that_was_only_too_large_can_be_retried,
     replace_and_dedupe_see_the_earlier_records_of_their_batch,
     a_delay_and_a_time_to_live_count_from_staging,
     a_dedupe_window_counts_from_staging,
@@ -201,6 +202,15 @@ async fn an_invalid_record_fails_alone_and_is_never_redriven(shop: &Shop) {
     assert_eq!(retry_now(&shop.broker, &key("a")).await, 0);
     assert_eq!(states(&shop.broker, &key("a")).await, ["1 failed", "3 failed", "2 ready"]);
     assert_eq!(cancel(&shop.broker, &key("a")).await, 3);
+}
+
+async fn a_record_that_was_only_too_large_can_be_retried(shop: &Shop) {
+    let problem = Thrown { name: "BrokerError".into(), message: "no".into(), code: Some("MessageTooLarge".into()) };
+    let large = |body, options| StagedRecord { problem: Some(problem.clone()), ..staged(shop, body, options) };
+    let invalid = EnqueueOptions { priority: 11.0, ..keyed("a") };
+    commit(&shop.broker, 0, &numbered([large("1", keyed("a")), large("2", invalid)])).await;
+    assert_eq!(retry_now(&shop.broker, &key("a")).await, 1);
+    assert_eq!(states(&shop.broker, &key("a")).await, ["2 failed", "1 ready"]);
 }
 
 async fn replace_and_dedupe_see_the_earlier_records_of_their_batch(shop: &Shop) {

@@ -1,0 +1,52 @@
+//! How an open transaction learns that its messages were cancelled. That only saves work: its commit would be refused.
+
+use super::Transaction;
+use crate::base::{Error, Result};
+use crate::model::Loss;
+use crate::rules::consume::Consume;
+use crate::runtime::driver::{Driver, SCOPE};
+use crate::store::{Mode, transact};
+use crate::work::{ChangeSet, Outcome, ReadSet, UnitOfWork};
+
+impl Transaction {
+    /// Rolls back and calls [`on_lost`](Self::on_lost) if a message that it has received was cancelled. If one of its
+    /// calls is under way, it waits for that and checks again.
+    ///
+    /// # Errors
+    /// `TransactionClosed` if it is rolled back, or has ended otherwise; storage errors.
+    pub async fn check_received(&self) -> Result<()> {
+        let is_calling = self.state.borrow().is_none();
+        self.lose_if_cancelled().await?;
+        if is_calling {
+            // That call may be a receive which read its rows before they were cancelled.
+            self.return_state(self.borrow_state().await?);
+            self.lose_if_cancelled().await?;
+        }
+        Ok(())
+    }
+
+    async fn lose_if_cancelled(&self) -> Result<()> {
+        let received = self.cancellable.borrow().clone();
+        if self.is_open() && !received.is_empty() {
+            let check = transact(&*self.core.host.store, &SCOPE, Mode::ReadOnly, async |tx| {
+                self.core.check_database(tx).await?;
+                let (mut reads, mut changes) = (ReadSet::default(), ChangeSet::default());
+                Driver::new(&self.core, tx, &mut reads, &mut changes).look(|work| are_unread(work, &received)).await
+            });
+            if !check.await.map_err(Error::from)? {
+                self.lose(Loss::Cancelled);
+            }
+        }
+        self.check_open()
+    }
+}
+
+fn are_unread(work: &mut UnitOfWork<'_>, received: &[Consume]) -> Outcome<bool> {
+    for consume in received {
+        let lane = work.conversation(consume.side.conversation)?;
+        if !lane.as_ref().and_then(|lane| lane.side(consume.side.role)).is_some_and(|side| consume.is_unread(side)) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}

@@ -1,0 +1,110 @@
+//! Cancelling messages that a transaction has received.
+
+use std::cell::Cell;
+
+use pocket_broker::error::ErrorCode;
+
+use super::super::support::shop::{Shop, keyed, refused};
+use super::*;
+
+mount! {
+    the_commit_of_a_cancelled_message_is_refused_and_stores_nothing,
+    a_message_that_has_committed_is_not_counted,
+    the_rest_of_a_batch_is_received_again,
+    only_a_transaction_whose_message_was_cancelled_is_lost,
+    a_running_redriven_message_is_cancelled,
+    a_failure_after_the_cancel_does_not_count_against_the_next_message,
+    the_dependents_of_a_running_message_go_on_hold,
+}
+
+async fn cancel_running(broker: &Broker, filter: &PendingFilter) -> u64 {
+    broker.cancel_running(QUEUE, filter, None).await.expect("it can be cancelled")
+}
+
+async fn the_commit_of_a_cancelled_message_is_refused_and_stores_nothing(shop: &Shop) {
+    let other = shop.another_tab().await;
+    for tab in [&shop.broker, &other] {
+        for by in ["all", "key", "id"] {
+            enqueue(shop, "a1", keyed("a")).await;
+            let (transaction, _) = handle(tab, 1).await;
+            enqueue_in(&transaction, shop.message("DEFAULT", "b1"), keyed("b")).await.expect("it is accepted");
+            let filter = match by {
+                "all" => all(),
+                "key" => key("a"),
+                _ => id_of(&shop.broker, "a1").await,
+            };
+            assert_eq!(cancel_running(&shop.broker, &filter).await, 1, "{by}");
+            enqueue(shop, "a2", keyed("a")).await;
+            refused(transaction.commit().await, ErrorCode::TransactionClosed);
+            assert_eq!(drain(&shop.broker).await, ["a2"]);
+        }
+    }
+    other.close().await;
+}
+
+async fn a_message_that_has_committed_is_not_counted(shop: &Shop) {
+    enqueue(shop, "a1", keyed("a")).await;
+    let filter = id_of(&shop.broker, "a1").await;
+    handle(&shop.broker, 1).await.0.commit().await.expect("it commits");
+    assert_eq!(cancel_running(&shop.broker, &filter).await, 0);
+}
+
+async fn the_rest_of_a_batch_is_received_again(shop: &Shop) {
+    for (cancelled, left) in [("0", ["1", "2"]), ("1", ["0", "2"])] {
+        enqueue_many(shop, 0..3, keyed("a")).await;
+        let (transaction, _) = handle(&shop.broker, 2).await;
+        assert_eq!(cancel_running(&shop.broker, &id_of(&shop.broker, cancelled).await).await, 1);
+        shop.assert_sound().await;
+        refused(transaction.commit().await, ErrorCode::TransactionClosed);
+        assert_eq!(drain(&shop.broker).await, left);
+    }
+}
+
+async fn only_a_transaction_whose_message_was_cancelled_is_lost(shop: &Shop) {
+    enqueue_many(shop, 0..3, keyed("a")).await;
+    let (transaction, _) = handle(&shop.broker, 1).await;
+    transaction.receive(QUEUE, top_of(1)).await.expect("it receives");
+    let was_lost = Rc::new(Cell::new(false));
+    let noted = Rc::clone(&was_lost);
+    transaction.on_lost(move |_| noted.set(true));
+
+    assert_eq!(cancel_running(&shop.broker, &id_of(&shop.broker, "2").await).await, 1);
+    transaction.check_received().await.expect("its own messages are still there");
+    assert!(!was_lost.get());
+
+    assert_eq!(cancel_running(&shop.broker, &id_of(&shop.broker, "1").await).await, 1);
+    refused(transaction.check_received().await, ErrorCode::TransactionClosed);
+    assert!(was_lost.get() && transaction.is_lost());
+    assert_eq!(drain(&shop.broker).await, ["0"]);
+}
+
+async fn a_running_redriven_message_is_cancelled(shop: &Shop) {
+    enqueue_many(shop, 0..2, keyed("a")).await;
+    make_failed(&shop.broker, Then::ErrorQueue).await;
+    assert_eq!(retry_now(&shop.broker, &all()).await, 1);
+    let (transaction, bodies) = handle(&shop.broker, 1).await;
+    assert_eq!(
+        (bodies, cancel_running(&shop.broker, &id_of(&shop.broker, "0").await).await),
+        (vec!["0".to_owned()], 1)
+    );
+    refused(transaction.commit().await, ErrorCode::TransactionClosed);
+    assert_eq!(drain(&shop.broker).await, ["1"]);
+}
+
+async fn a_failure_after_the_cancel_does_not_count_against_the_next_message(shop: &Shop) {
+    enqueue_many(shop, 0..2, keyed("a")).await;
+    let (transaction, _) = handle(&shop.broker, 1).await;
+    assert_eq!(cancel_running(&shop.broker, &id_of(&shop.broker, "0").await).await, 1);
+    drop(fail_with(&transaction, FailureKind::Unrecoverable, Then::Hold, Report::default()).await);
+    let next = list(&shop.broker, &all()).await.pop().expect("it is pending");
+    assert_eq!((next.state.name(), next.attempts, next.may_be_applied()), ("ready", 0, false));
+}
+
+async fn the_dependents_of_a_running_message_go_on_hold(shop: &Shop) {
+    enqueue(shop, "parent", keyed("a")).await;
+    enqueue(shop, "child", after(&["a"], keyed("b"))).await;
+    let (transaction, _) = handle(&shop.broker, 1).await;
+    assert_eq!(cancel_running(&shop.broker, &key("a")).await, 1);
+    refused(transaction.commit().await, ErrorCode::TransactionClosed);
+    assert_eq!(states(&shop.broker, &all()).await, ["child failed"]);
+}
