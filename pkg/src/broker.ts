@@ -2,7 +2,7 @@ import { unlessAborted } from "./util/abort.js";
 import { activate, type Drained, type Owner } from "./features/activation.js";
 import { resumeEverywhere } from "./client/backoff.js";
 import { bindMembers } from "./util/bind.js";
-import { abortSignal, instant, options, text } from "./util/check.js";
+import { abortSignal, flag, instant, options, text } from "./util/check.js";
 import type { Watched } from "./util/clock-hook.js";
 import { refuseClone } from "./client/conversation.js";
 import { closedError, openRaw, rethrowOf, type Core } from "./client/core.js";
@@ -78,13 +78,18 @@ export class PocketBroker extends Target implements Broker {
   #closing: Promise<void> | undefined;
   #announced = false;
 
-  constructor(name: string, raw: RawBroker, settings: Pick<Core, "maxMessageBytes" | "codec" | "hasOwnClock" | "sleep">) {
+  constructor(name: string, raw: RawBroker, settings: Pick<Core, "limits" | "codec" | "hasOwnClock" | "sleep">) {
     super();
     this.name = name;
     this.instanceId = raw.instanceId;
     const core: Core = {
       name, raw, ...settings, line: this.#line, incoming: new Line(),
-      hints: new Hints(this, (queue) => { if (core.closed === undefined) announce(this, { ...EMPTY_NOTICE, queues: [queue] }); }), unstored: new Map(),
+      hints: new Hints(this, {
+        changed: (queue) => { if (core.closed === undefined) announce(this, { ...EMPTY_NOTICE, queues: [queue] }); },
+        progress: (report) => { if (core.closed === undefined) queueMicrotask(() => fire(this, "progress", report)); },
+        cancelled: () => queueMicrotask(() => { for (const unit of this.#open) unit.checkReceived(); }),
+      }),
+      unstored: new Map(),
       validators: raw.validators, storesBlobs: undefined, activations: 0, closed: undefined, readers: (queue) => this.#readers(queue),
     };
     this.#core = core;
@@ -99,6 +104,7 @@ export class PocketBroker extends Target implements Broker {
     }));
     globalThis.addEventListener?.("online", this.#resume);
     onTrap.add(this.#terminate);
+    core.hints.opened();
     bindMembers(this);
     refuseClone(this);
   }
@@ -182,9 +188,11 @@ export class PocketBroker extends Target implements Broker {
     return this.#outcomes.wait<R>(queue, messageId, options);
   }
 
-  async cancel(queue: string, filter: PendingFilter): Promise<number> {
-    const [name, which] = reading(() => [text(queue, "queue"), cancelFilter(filter)] as const);
-    return this.#inTurn((raw) => raw.changePending(name, which, false));
+  async cancel(queue: string, filter: PendingFilter, given?: { running?: boolean }): Promise<number> {
+    const [name, which, { running }] = reading(() => [text(queue, "queue"), cancelFilter(filter), options(given, "options", { running: flag })] as const);
+    const count = await this.#inTurn((raw) => (running ? raw.cancelRunning(name, which) : raw.changePending(name, which, false)));
+    if (running && count > 0) this.#core.hints.cancelled();
+    return count;
   }
 
   async retryNow(queue: string, filter?: PendingFilter): Promise<number> {

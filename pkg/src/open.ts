@@ -2,6 +2,7 @@ import { abortSignal, describe, finiteMilliseconds, milliseconds, number, oneOf,
 import { PocketBroker } from "./broker.js";
 import { hookOf, type ClockHook } from "./util/clock-hook.js";
 import { Codec } from "./body/codec.js";
+import { fits, limitsOf } from "./body/limits.js";
 import { functionsFor, lacking, misshapen } from "./features/delayed-store.js";
 import { BrokerError, invalid, isBrokerError, reading, rethrow } from "./util/errors.js";
 import { swapInstanceId } from "./util/eviction.js";
@@ -18,7 +19,6 @@ const DURABILITIES = ["strict", "relaxed"] as const;
 const STORAGES = ["indexeddb", "memory"] as const;
 const MAX_NAME = 128;
 const LOCK_TIMEOUT = 5_000;
-const MAX_MESSAGE_BYTES = 128 * 1024 * 1024;
 
 /**
  * Opens (or creates) the broker that lives in the IndexedDB database `name`, in a window, dedicated, shared or service worker.
@@ -30,7 +30,7 @@ const MAX_MESSAGE_BYTES = 128 * 1024 * 1024;
  */
 export function openBroker<const D extends Definitions = any>(name: string, options?: OpenOptions<D>): Promise<Broker<D>>;
 export async function openBroker(name: string, openOptions?: OpenOptions): Promise<Broker> {
-  const { definitions, durability = "strict", storage = "indexeddb", clock, lockTimeout = LOCK_TIMEOUT, maxMessageBytes = MAX_MESSAGE_BYTES, codec, wasm, signal, lastInstanceId, delayedDelivery: given = {} } = reading(() => {
+  const { definitions, durability = "strict", storage = "indexeddb", clock, lockTimeout = LOCK_TIMEOUT, maxMessageBytes, codec, wasm, signal, lastInstanceId, delayedDelivery: given = {} } = reading(() => {
     checkName(name);
     return options(openOptions, "options", {
       definitions: asGiven<OpenOptions["definitions"]>,
@@ -56,10 +56,11 @@ export async function openBroker(name: string, openOptions?: OpenOptions): Promi
   const delayed = { ...DEFAULTS, transactionMode: store === undefined ? "transaction-scope" as const : "sends-atomic-with-receive" as const, ...settings };
   const glue = await unlessAborted(load(wasm), signal);
   const encoding: Pick<RawOpenOptions, "codec"> = codec === undefined ? {} : { codec: [codec.id, await unlessAborted(codec.sample(), signal)] };
+  const limits = limitsOf(maxMessageBytes, codec !== undefined);
 
   let broker: PocketBroker | undefined;
   let closed: CloseReason | undefined;
-  const opening = glue.RawBroker.open(name, { durability, storage, lockTimeout, delayed, ...(store === undefined ? {} : { store: store.raw }), ...encoding, ...clock?.functions },
+  const opening = glue.RawBroker.open(name, { durability, storage, lockTimeout, delayed, fits: fits.bind(undefined, limits), ...(store === undefined ? {} : { store: store.raw }), ...encoding, ...clock?.functions },
     (notice: Notice) => broker?.noticed(notice),
     (reason: CloseReason) => {
       closed = reason;
@@ -67,7 +68,7 @@ export async function openBroker(name: string, openOptions?: OpenOptions): Promi
     }).then((raw) => verified(raw, codec, signal), rethrow);
   store?.opens(opening, codec);
   const raw = await unlessAborted(opening, signal, closeQuietly);
-  broker = new PocketBroker(name, raw, { maxMessageBytes, codec, hasOwnClock: clock !== undefined, sleep: clock?.functions.sleep });
+  broker = new PocketBroker(name, raw, { limits, codec, hasOwnClock: clock !== undefined, sleep: clock?.functions.sleep });
   if (storage !== "memory") broker.detectLoss(lastInstanceId);
   if (closed !== undefined) broker.closed(closed);
   clock?.hook?.watch(broker.watched());

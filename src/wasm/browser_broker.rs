@@ -42,7 +42,7 @@ impl BrowserBroker {
             // In a separate task, so that no application code runs inside a commit.
             spawn_local(async move { listeners.iter().for_each(|listener| listener(&queues)) });
         });
-        let callbacks = Callbacks { on_notification, on_close: function(drop) };
+        let callbacks = Callbacks { on_notification, on_close: function(drop), size_limit: Default::default() };
         let given = Given { clock: GivenClock { now: None, sleep: None }, store: None, codec: Value::undefined() };
         let member = registry::join(name, &Settings::default(), given, callbacks).await?;
         Ok(Self { member, listeners })

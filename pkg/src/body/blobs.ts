@@ -21,11 +21,18 @@ export async function packBlobs(clone: unknown, blobs: readonly Blob[], name: st
   return { value: replaceAll(clone, new Map(blobs.map((blob, index) => [blob, stands[index] as object]))), blobs: stands };
 }
 
+/** The bytes that stand for Blobs in a packed body. */
+export const packedBlobSize = (packed: unknown): number => (packed as Packed).blobs.reduce((sum, { bytes }) => sum + bytes.byteLength, 0);
+
 async function standFor(blob: Blob, clone: unknown, name: string): Promise<Stand> {
+  const { type } = blob;
+  const bytes = await read(blob, blob, clone, name);
+  return isFile(blob) ? { bytes, type, name: blob.name, lastModified: blob.lastModified } : { bytes, type };
+}
+
+async function read(part: Blob, blob: Blob, clone: unknown, name: string): Promise<ArrayBuffer> {
   try {
-    const { type } = blob;
-    const bytes = await bytesOf(blob);
-    return isFile(blob) ? { bytes, type, name: blob.name, lastModified: blob.lastModified } : { bytes, type };
+    return await bytesOf(part);
   } catch (cause) {
     let path = name;
     for (const place of places(root(clone, name))) if (place.value === blob) path = pathOf(place);
@@ -33,10 +40,11 @@ async function standFor(blob: Blob, clone: unknown, name: string): Promise<Stand
   }
 }
 
-/** Rejects with NotCloneable if a File in a cloned body can't be read. */
+/** Rejects with NotCloneable if a Blob in a cloned body can't be read. One byte shows whether its file has changed or gone. */
 export async function checkFiles(clone: unknown, name: string): Promise<void> {
   for (const { value } of places(root(clone, name))) {
-    if (tagOf(value) === "File") await standFor(value as File, clone, name);
+    const blob = value as Blob;
+    if (tagOf(blob) === "File" || tagOf(blob) === "Blob") await read(blob.size > 1 ? blob.slice(0, 1) : blob, blob, clone, name);
   }
 }
 

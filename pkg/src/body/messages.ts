@@ -114,8 +114,8 @@ export function expandFailed(batches: readonly Batch[]): FailedMessage[] | Promi
   });
 }
 
-export function pendingMessage({ packing, obstacles: _, ...raw }: RawPending): PendingMessage {
-  return { ...raw, body: unpack(raw.body, packing), headers: { ...raw.headers }, dueAt: dateOrNull(raw.dueAt) };
+export function pendingMessage({ packing, obstacles: _, reader: __, ...raw }: RawPending): PendingMessage {
+  return { ...raw, progress: null, body: unpack(raw.body, packing), headers: { ...raw.headers }, dueAt: dateOrNull(raw.dueAt) };
 }
 
 const DETAILS = { done: "result", failed: "error", cancelled: "mayBeApplied", replaced: "by" } as const;

@@ -5,6 +5,8 @@ import { tagOf } from "../util/tag.js";
 export interface Survey {
   /** Bytes, roughly: what the text, the numbers, the buffers and the blobs of it take. */
   size: number;
+  /** The part of `size` that is in Blobs. */
+  blobSize: number;
   /** Bytes beyond `size` that a clone may take in memory: engines allocate the holes of a sparse array. */
   sparse: number;
   /** How many objects are inside one another, on the path that structuredClone takes. */
@@ -34,7 +36,7 @@ export class Surveyor {
   /** The objects directly inside the current one. */
   readonly #inside: object[] = [];
   #body = 0;
-  #found: Survey = { size: 0, sparse: 0, depth: 0, blobs: undefined, refused: false };
+  #found: Survey = { size: 0, blobSize: 0, sparse: 0, depth: 0, blobs: undefined, refused: false };
   /** Whether two of the bodies have an object in common. */
   shares = false;
   readonly #limit: number;
@@ -47,7 +49,7 @@ export class Surveyor {
   /** Looks through the next body. */
   look(body: unknown): Survey {
     this.#body += 1;
-    const found: Survey = this.#found = { size: 0, sparse: 0, depth: 0, blobs: undefined, refused: false };
+    const found: Survey = this.#found = { size: 0, blobSize: 0, sparse: 0, depth: 0, blobs: undefined, refused: false };
     this.#see(body);
     let depth = 0;
     for (let value = this.#next(); value !== undefined; value = this.#next()) {
@@ -132,6 +134,7 @@ export class Surveyor {
       case "Set": return (value as Set<unknown>).forEach((item) => this.#see(item));
       case "Blob": case "File":
         found.size += (value as Blob).size;
+        found.blobSize += (value as Blob).size;
         (found.blobs ??= []).push(value as Blob);
         return;
       case "ImageData": return this.#see((value as ImageData).data);

@@ -21,6 +21,8 @@ export class Attempt implements AttemptContext {
   /** When the time that `extend` asked for is over, by `performance.now()`. */
   deadline = 0;
   replayed: Map<string, unknown> | undefined;
+  /** The id of the message whose request is under way. */
+  sending: string | undefined;
   readonly #backoffs: Backoffs;
   readonly #ids: readonly string[];
   readonly #earlier: Earlier;
@@ -50,7 +52,9 @@ export class Attempt implements AttemptContext {
     const needsMark = this.#earlier.isMarked === false;
     if (needsMark) fallbackMarks.add(messageId, 1);
     const noted = this.#note(messageId, "possible");
+    this.sending = messageId;
     const result = this.#withhold(destination) ?? await send(past);
+    this.sending = undefined;
     if (this.#isOver) return result;
     if (needsMark && result.effect !== "possible") fallbackMarks.add(messageId, -1);
     noted.effect = result.effect;

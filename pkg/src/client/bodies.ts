@@ -2,18 +2,18 @@
 import { AS_IS, ENCODED, packBlobs, WITH_BYTES } from "../body/blobs.js";
 import { cloneBody, cloneObject } from "../body/clone.js";
 import { hasEmulatedBlobs } from "../body/emulated-blobs.js";
+import { NO_LIMITS, type Size, sizeError } from "../body/limits.js";
 import type { Core } from "./core.js";
-import { BrokerError, isOwn } from "../util/errors.js";
+import { isOwn } from "../util/errors.js";
 import { DEEPEST } from "../util/snapshot.js";
 import { SystemMessage } from "../types/messages.js";
 import { Surveyor, type Survey } from "../body/survey.js";
 import { storeFailure, tooDeep } from "../body/uncloneable.js";
 import type { Headers } from "../wasm/raw.js";
 
-export interface Body {
+export interface Body extends Size {
   value: unknown;
   packing: number;
-  size: number;
   /** Present when the body is not ready yet: it is being encoded, or its blobs are being read. Rejects when that fails. */
   ready?: Promise<void>;
 }
@@ -24,14 +24,10 @@ export function takeBody(core: Core, body: unknown, name: string): Body {
   return surveyed(core, value, survey, () => name);
 }
 
-/** Throws MessageTooLarge if a body and its headers together exceed `maxMessageBytes`. `name` is what errors call the body. */
-export function checkSize(core: Core, bodySize: number, headers: Headers | undefined, name: () => string): void {
-  let size = bodySize;
-  if (headers !== undefined) for (const [key, value] of Object.entries(headers)) size += 2 * (key.length + String(value).length);
-  if (size <= core.maxMessageBytes) return;
-  const subject = size === bodySize ? `\`${name()}\` takes` : `\`${name()}\` and its headers take`;
-  throw new BrokerError("MessageTooLarge", `${subject} about ${size} bytes, more than maxMessageBytes (${core.maxMessageBytes}). Send it in parts, or raise maxMessageBytes in openBroker.`,
-    { number: 8459, details: { size, max: core.maxMessageBytes } });
+/** Throws MessageTooLarge if a body and its headers exceed a limit. `name` is what errors call the body. */
+export function checkSize(core: Core, body: Size, headers: Headers | undefined, name: () => string): void {
+  const error = sizeError(core.limits, body, headers, name);
+  if (error !== undefined) throw error;
 }
 
 /** Measures a body that is already a clone, because it was read from storage. */
@@ -43,7 +39,7 @@ export function takeClone(core: Core, body: unknown): Body {
 
 /** The same without the limits of size and depth, for the error queue. */
 export function takeUnlimited(core: Core, body: unknown): Body {
-  return surveyed({ ...core, maxMessageBytes: Infinity }, body, new Surveyor().look(body), () => "body");
+  return surveyed({ ...core, limits: NO_LIMITS }, body, new Surveyor().look(body), () => "body");
 }
 
 /** The same as `takeBody` for a message from outside. The rules read an Error's code and description, so these two bypass the codec, and nothing else does. */
@@ -70,14 +66,14 @@ export function takeBodies(core: Core, bodies: readonly unknown[], name: (index:
   return values.map((value, index) => surveyed(core, value, surveys[index] as Survey, () => name(index)));
 }
 
-function surveyed(core: Core, value: unknown, { size, blobs, refused }: Survey, name: () => string): Body {
-  if (value === undefined) return { value, packing: AS_IS, size: 0 };
+function surveyed(core: Core, value: unknown, { size, blobSize, blobs, refused }: Survey, name: () => string): Body {
+  if (value === undefined) return { value, packing: AS_IS, size: 0, blobSize: 0 };
   if (refused) {
     const failure = storeFailure(value, name());
     if (failure !== undefined) throw failure;
   }
-  checkSize(core, size, undefined, name);
-  const taken: Body = { value, packing: AS_IS, size };
+  const taken: Body = { value, packing: AS_IS, size, blobSize };
+  checkSize(core, taken, undefined, name);
   if (core.codec !== undefined) {
     // The size stays that of the plain body, so that limits are the same with any codec.
     taken.ready = core.codec.encode(value, name()).then((bytes) => { Object.assign(taken, { value: bytes, packing: ENCODED }); });

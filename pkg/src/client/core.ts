@@ -1,4 +1,5 @@
 import type { Codec } from "../body/codec.js";
+import type { Limits } from "../body/limits.js";
 import { BrokerError, fromRaw } from "../util/errors.js";
 import type { AttemptResult } from "../util/attempts.js";
 import type { Hints } from "./hints.js";
@@ -11,7 +12,7 @@ import type { StandardSchemaV1 } from "../types/definitions.js";
 export interface Core {
   readonly name: string;
   readonly raw: RawBroker;
-  readonly maxMessageBytes: number;
+  readonly limits: Limits;
   readonly codec: Codec | undefined;
   /** Whether the application gave a `clock`, whose time may differ from `Date.now()`. */
   readonly hasOwnClock: boolean;

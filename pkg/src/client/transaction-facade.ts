@@ -5,10 +5,18 @@ import type { Transaction, Views } from "../types/broker.js";
 import type { DelayedMessages } from "../types/delayed.js";
 import type { BrokerStats, ConversationEndpoint, ConversationGroup, Message, QueueInfo, RowFilter, Rows } from "../types/messages.js";
 import type { Outcome, OutcomeFilter } from "../types/outcomes.js";
-import type { PendingFilter, PendingMessage } from "../types/pending.js";
+import type { PendingFilter, PendingMessage, Progress } from "../types/pending.js";
 import type { BeginDialog, Conversation, ConversationRef, EndOptions, EndResult, EnqueueOptions, GroupId, GroupRef, MessageId, OutgoingMessage, ReceiveOptions, SendOptions, TimerOptions } from "../types/verbs.js";
+import type { Received } from "./progress.js";
 import type { VerbCalls } from "./verbs.js";
 import type { ViewCalls } from "./views.js";
+
+/** What the facade needs of its unit of work. */
+interface Unit {
+  readonly attempt: AttemptContext | undefined;
+  readonly received: Received[];
+  progress(progress: unknown): void;
+}
 
 /** What `work` gets: the verbs, within the transaction, and the views. */
 export class TransactionFacade implements Transaction {
@@ -16,17 +24,20 @@ export class TransactionFacade implements Transaction {
   readonly #verbs: VerbCalls;
   readonly #views: ViewCalls;
   readonly #conversations: ViewCalls;
-  readonly #attempt: () => AttemptContext | undefined;
+  readonly #unit: Unit;
 
   /** `conversations`: the views of the conversations that are looked up here, which outlive the transaction. */
-  constructor(signal: AbortSignal, verbs: VerbCalls, views: ViewCalls, conversations: ViewCalls, attempt: () => AttemptContext | undefined) {
-    this.#attempt = attempt;
+  constructor(signal: AbortSignal, verbs: VerbCalls, views: ViewCalls, conversations: ViewCalls, unit: Unit) {
+    this.#unit = unit;
     this.signal = signal;
     this.#verbs = verbs;
     this.#views = views;
     this.#conversations = conversations;
     refuseClone(this);
   }
+
+  /** Bound, so that it can be passed as an upload's callback. */
+  get progress(): (progress: Progress) => void { return (progress) => this.#unit.progress(progress); }
 
   beginDialog(options: BeginDialog): Promise<Conversation> { return this.#verbs.beginDialog(options); }
   send(to: ConversationRef, messageType: string, body?: unknown, options?: SendOptions): Promise<MessageId>;
@@ -35,7 +46,12 @@ export class TransactionFacade implements Transaction {
   sendMany(to: ConversationRef, messages: readonly OutgoingMessage[], options?: Omit<SendOptions, "headers">): Promise<MessageId[]> { return this.#verbs.sendMany(to, messages, options); }
   enqueue(queue: string, body?: unknown, options?: EnqueueOptions): Promise<MessageId> { return this.#verbs.enqueue(queue, body, options); }
   enqueueMany(queue: string, bodies: readonly unknown[], options?: Omit<EnqueueOptions, "dedupeId">): Promise<MessageId[]> { return this.#verbs.enqueueMany(queue, bodies, options); }
-  receive<B = any>(queue: string, options?: ReceiveOptions): Promise<Message<B>[]> { return this.#verbs.receive<B>(queue, options); }
+  receive<B = any>(queue: string, options?: ReceiveOptions): Promise<Message<B>[]> {
+    return this.#verbs.receive<B>(queue, options).then((rows) => {
+      this.#unit.received.push({ queue, rows: [...rows] });
+      return rows;
+    });
+  }
   getConversationGroup(queue: string, options?: Parameters<Transaction["getConversationGroup"]>[1]): Promise<GroupId | null> { return this.#verbs.getConversationGroup(queue, options); }
   beginConversationTimer(conversation: ConversationRef, timeout: number | null, options?: TimerOptions): Promise<void> { return this.#verbs.beginConversationTimer(conversation, timeout, options); }
   moveConversation(conversation: ConversationRef, to: GroupRef): Promise<void> { return this.#verbs.moveConversation(conversation, to); }
@@ -58,7 +74,7 @@ export class TransactionFacade implements Transaction {
   archive(filter?: Parameters<Views["archive"]>[0]): ReturnType<Views["archive"]> { return this.#views.archive(filter); }
 
   /** For `replay`. */
-  get [ATTEMPT](): AttemptContext | undefined { return this.#attempt(); }
+  get [ATTEMPT](): AttemptContext | undefined { return this.#unit.attempt; }
 
   get [Symbol.toStringTag](): string { return "Transaction"; }
 }

@@ -5,6 +5,7 @@ import { allDecoded } from "./codec-receive.js";
 import { openRaw, reasonOf, rethrowOf, type Core } from "./core.js";
 import { BrokerError, fromRaw, invalid, isBrokerError, reading, safely } from "../util/errors.js";
 import { Line } from "./line.js";
+import { ProgressThrottle, readProgress, type Received } from "./progress.js";
 import type { RawAssessment, RawFailure, RawRecoverability, RawRecovered, RawTransaction, RawVerbs } from "../wasm/raw.js";
 import { release } from "../wasm/release.js";
 import { TransactionFacade } from "./transaction-facade.js";
@@ -15,11 +16,13 @@ import { ViewCalls } from "./views.js";
 /** A unit of work, from its begin to its outcome. */
 export class UnitOfWork {
   readonly facade: TransactionFacade;
-  /** Rejects when the work is stopped from outside: an abort, `close`, a lost lock. */
+  /** Rejects when the work is stopped from outside: an abort, `close`, a lost lock, a cancelled message. */
   readonly stopped: Promise<never>;
   /** In an activation: what is stored about earlier attempts at its messages, and the present one. */
   earlier: Earlier = {};
   attempt: Attempt | undefined;
+  /** The messages that `progress` reports on. */
+  readonly received: Received[] = [];
   readonly #core: Core;
   readonly #raw: RawTransaction;
   readonly #line = new Line();
@@ -28,6 +31,7 @@ export class UnitOfWork {
   /** What verbs say after the end, when it is more than that it has ended. */
   #closed: BrokerError | undefined;
   #outcome: Promise<void> | undefined;
+  #progress: ProgressThrottle | undefined;
   #stop!: (reason: unknown) => void;
 
   constructor(core: Core) {
@@ -61,7 +65,7 @@ export class UnitOfWork {
       this.#openRaw();
       return openRaw(core);
     });
-    this.facade = new TransactionFacade(this.#controller.signal, verbs, ownViews, views, () => this.attempt);
+    this.facade = new TransactionFacade(this.#controller.signal, verbs, ownViews, views, this);
   }
 
   /** For the package's own readers. */
@@ -86,7 +90,31 @@ export class UnitOfWork {
   }
 
   /** Frees its wasm memory, once it is over. */
-  release(): void { release(this.#raw, () => this.#openRaw()); }
+  release(): void {
+    this.#progress?.end();
+    this.#progress = undefined;
+    release(this.#raw, () => this.#openRaw());
+  }
+
+  /** A report that comes after the end is ignored, because an upload's callback can't know that it is late. */
+  progress(given: unknown): void {
+    const progress = reading(() => readProgress(given));
+    if (this.#state !== "open") return;
+    const { hints } = this.#core;
+    // An activation announces its running messages itself.
+    if (this.#progress === undefined && this.attempt === undefined) for (const { queue } of this.received) hints.running(queue);
+    this.#progress ??= new ProgressThrottle(hints, this.#raw.reader);
+    const only = this.attempt?.sending;
+    for (const { queue, rows } of this.received) {
+      for (const { messageId, key } of rows) if (only === undefined || only === messageId) this.#progress.add({ queue, messageId, key, ...progress });
+    }
+    this.#progress.send();
+  }
+
+  /** Stops it if one of its messages was cancelled. If the check fails, the commit is still refused. */
+  checkReceived(): void {
+    if (this.#state === "open") safely(() => this.#raw.checkReceived().catch(() => {}));
+  }
 
   /** Rolls back from outside. Does nothing once the commit is on its way. */
   stop(reason: unknown, closed?: BrokerError): void {
@@ -148,6 +176,7 @@ export class UnitOfWork {
     const decoded = allDecoded(this.#raw);
     if (decoded !== undefined) await Promise.race([this.stopped, decoded]);
     this.#state = "committing";
+    this.#progress?.flush();
     try {
       const committing = this.#raw.commit();
       this.#outcome = committing.then(() => {}, () => {});

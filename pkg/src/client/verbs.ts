@@ -62,7 +62,7 @@ export class VerbCalls implements Verbs {
       if (signal?.aborted) return Promise.reject(signal.reason);
       const target = this.#route.target();
       const taken = takeBody(this.#route.core, body, "body");
-      checkSize(this.#route.core, taken.size, headers, () => "body");
+      checkSize(this.#route.core, taken, headers, () => "body");
       const late = validate(this.#route.core, "messageType", [messageType], [body], [taken], () => "body");
       const task = (raw: RawVerbs): Promise<Uint8Array> => {
         late?.check();
@@ -85,7 +85,7 @@ export class VerbCalls implements Verbs {
       const name = (index: number): string => `messages[${index}].body`;
       const given = list.map(({ body }) => body);
       const bodies = takeBodies(this.#route.core, given, name);
-      for (const [index, { size }] of bodies.entries()) checkSize(this.#route.core, size, list[index]?.headers, () => name(index));
+      for (const [index, body] of bodies.entries()) checkSize(this.#route.core, body, list[index]?.headers, () => name(index));
       const types = list.map(({ messageType }) => messageType);
       const late = validate(this.#route.core, "messageType", types, given, bodies, name);
       const columns = types.every((type) => type === types[0]) ? types[0] ?? "" : types;
@@ -115,7 +115,7 @@ export class VerbCalls implements Verbs {
     if (signal?.aborted) return Promise.reject(signal.reason);
     const target = this.#route.target();
     const bodies = given.length === 1 ? [takeBody(this.#route.core, given[0], name(0))] : takeBodies(this.#route.core, given, name);
-    if (headers !== undefined) for (const [index, { size }] of bodies.entries()) checkSize(this.#route.core, size, headers, () => name(index));
+    if (headers !== undefined) for (const [index, body] of bodies.entries()) checkSize(this.#route.core, body, headers, () => name(index));
     const late = validate(this.#route.core, "queue", given.map(() => queue), given, bodies, name);
     const task = (raw: RawVerbs): Promise<Uint8Array> => {
       late?.check();

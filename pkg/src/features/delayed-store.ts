@@ -1,6 +1,7 @@
 // A store of the application's own, as the wasm side calls it: in plain values, and with everything checked that it gives.
 import { unlessAborted, unlisten } from "../util/abort.js";
 import { AS_IS, ENCODED } from "../body/blobs.js";
+import { NO_LIMITS } from "../body/limits.js";
 import { takeBody } from "../client/bodies.js";
 import { describe, items } from "../util/check.js";
 import { isCodecError, type Codec } from "../body/codec.js";
@@ -182,7 +183,7 @@ async function fromStore(message: DelayedMessage, opened: Opened): Promise<RawGi
 
 async function measured(value: unknown, opened: Opened): Promise<Pick<RawGivenDelayed, "body" | "packing" | "size">> {
   // What was taken in once is taken out, however large.
-  const core = { maxMessageBytes: Infinity, storesBlobs: undefined, ...opened } as Core;
+  const core = { limits: NO_LIMITS, storesBlobs: undefined, ...opened } as Core;
   const taken = takeBody(core, value, "body");
   await taken.ready;
   return { body: taken.value, packing: taken.packing, size: taken.size };

@@ -107,7 +107,7 @@ async function readBody(core: Core, fields: Record<string, unknown>, encoded: En
   let taken: Body;
   try {
     taken = takeIncoming(core, fields["messageType"], body);
-    checkSize(core, taken.size, Object(fields["headers"]), () => "body");
+    checkSize(core, taken, Object(fields["headers"]), () => "body");
   } catch (error) {
     if (error instanceof BrokerError && error.code === "MessageTooLarge") return { fields, verdict: "large", size: Number(error.details["size"]) };
     throw error;

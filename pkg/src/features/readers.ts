@@ -217,6 +217,7 @@ export class Readers {
     const { unit, rows } = taken;
     const attempt = backlog.begin(rows, { results: core.unstored, ...unit.earlier });
     unit.attempt = attempt;
+    unit.received.push({ queue, rows: [...rows] });
     try {
       const results = core.raw.keepsOutcomes(queue) ? new Results(core, queue) : undefined;
       attempt.replayed = results?.replayed;

@@ -19,7 +19,7 @@ export class Results {
   readonly #bodies = new Map<string, Promise<Body | undefined>>();
 
   constructor(core: Core, queue: string) {
-    this.#core = { ...core, maxMessageBytes: MAX_BYTES };
+    this.#core = { ...core, limits: { message: MAX_BYTES } };
     this.#queue = queue;
   }
 

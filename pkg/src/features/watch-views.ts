@@ -2,31 +2,38 @@
 import type { Views } from "../types/broker.js";
 import type { BrokerEvents } from "../types/events.js";
 import type { Rows } from "../types/messages.js";
-import type { PendingFilter, PendingMessage } from "../types/pending.js";
+import type { PendingMessage, Progress } from "../types/pending.js";
 
 export type Changed = BrokerEvents["changed"];
 type Topic = Exclude<keyof Changed, "queues"> | "everything";
+
+/** The latest progress events, by queue and message id. */
+export type Reported = Map<string, Map<string, Progress>>;
 
 /** What one read has looked at. */
 export class Footprint {
   readonly queues = new Set<string>();
   readonly topics = new Set<Topic>();
-  /** The pending messages that were running. */
-  readonly running: [queue: string, filter: PendingFilter][] = [];
+  /** The pending messages that were running, each with the progress event that it showed. */
+  readonly running: { queue: string; key: string | null; messageId: string; shown: Progress | undefined }[] = [];
 
   isTouchedBy(changed: Changed): boolean {
     return changed.queues.some((queue) => this.queues.has(queue)) || [...this.topics].some((topic) => topic === "everything" || changed[topic]);
   }
 
-  /** Whether one of those has ceased to run. A failure counts, so that the next read reports it. */
+  hasProgressed(reported: Reported): boolean {
+    return this.running.some(({ queue, messageId, shown }) => (reported.get(queue)?.get(messageId) ?? shown) !== shown);
+  }
+
+  /** Whether a running message has ceased to run. A failure counts, so that the next read reports it. */
   async hasStopped(views: Views): Promise<boolean> {
-    const rows = await Promise.all(this.running.map(([queue, filter]) => views.pending(queue, filter).first().catch(() => undefined)));
+    const rows = await Promise.all(this.running.map(({ queue, key, messageId }) => views.pending(queue, { key, messageId }).first().catch(() => undefined)));
     return rows.some((row) => !row?.running);
   }
 }
 
 /** The same views. Each leaves its mark before it reads, so a commit during the read is not missed. */
-export function tracked(views: Views, { queues, topics, running }: Footprint): Views {
+export function tracked(views: Views, { queues, topics, running }: Footprint, reported: Reported): Views {
   const ofQueue = (queue: string): Views => (queues.add(queue), views);
   const of = (topic: Topic): Views => (topics.add(topic), views);
   return {
@@ -35,7 +42,10 @@ export function tracked(views: Views, { queues, topics, running }: Footprint): V
     pending: (queue, filter) => {
       topics.add("delayed");
       return observed(ofQueue(queue).pending(queue, filter), (row: PendingMessage) => {
-        if (row.running) running.push([queue, { key: row.key, messageId: row.messageId }]);
+        if (!row.running) return;
+        const shown = reported.get(queue)?.get(row.messageId);
+        if (shown !== undefined) row.progress = { ...shown };
+        running.push({ queue, key: row.key, messageId: row.messageId, shown });
       });
     },
     outcomes: (queue, filter) => ofQueue(queue).outcomes(queue, filter),

@@ -5,14 +5,15 @@ import { report } from "../util/unheard.js";
 import type { Broker, Views } from "../types/broker.js";
 import type { Definitions } from "../types/definitions.js";
 import type { Live } from "../types/live.js";
-import { Footprint, tracked, type Changed } from "./watch-views.js";
+import { type Answers, remembering } from "./watch-answers.js";
+import { Footprint, tracked, type Changed, type Reported } from "./watch-views.js";
 
 /** How often a message that is shown as running is checked, in milliseconds. A tab that dies sends no notification. */
 const RECHECK = 3_000;
 
 /**
  * A live value: runs `read`, and runs it again after each commit of any tab that touches what it read through `views`. Commits that come
- * during a read cause one more read, however many they are. It is a Svelte store, and fits React's `useSyncExternalStore`.
+ * during a read cause one more read, however many they are. It also runs again when a pending message that it read reports progress. It is a Svelte store, and fits React's `useSyncExternalStore`.
  *
  * Nothing is read until the value is first asked for. Errors: throws InvalidArgument; what `read` rejects with is in {@link Live.error}.
  */
@@ -26,12 +27,19 @@ export function watch<T>(broker: Broker, read: (views: Views) => Promise<T>): Li
 }
 
 /** What a broker has told so far. A watch without subscribers looks here, and so needs no listener that would keep it alive. */
-interface Heard { commits: number; isClosed: boolean }
+interface Heard { commits: number; isClosed: boolean; reported: Reported }
 const heardOf = new WeakMap<Broker, Heard>();
 
 function listenTo(broker: Broker): Heard {
-  const heard = { commits: 0, isClosed: false };
-  broker.addEventListener("changed", () => { heard.commits += 1; });
+  const heard: Heard = { commits: 0, isClosed: false, reported: new Map() };
+  broker.addEventListener("changed", ({ detail }) => {
+    heard.commits += 1;
+    // These queues are read again, and their rows have the progress.
+    for (const queue of detail.queues) heard.reported.delete(queue);
+  });
+  broker.addEventListener("progress", ({ detail: { queue, messageId, loaded, total } }) => {
+    heard.reported.set(queue, (heard.reported.get(queue) ?? new Map()).set(messageId, { loaded, total }));
+  });
   broker.addEventListener("close", () => { heard.isClosed = true; });
   heardOf.set(broker, heard);
   return heard;
@@ -53,6 +61,8 @@ class Watch<T> implements Live<T> {
   readonly #heard: Heard;
   readonly #subscribers = new Set<{ listener: () => void }>();
   #footprint = new Footprint();
+  /** Those of the last read, if it saw a running message. */
+  #answers: Answers | undefined;
   /** How many commits the running or last read accounts for; undefined when another read is due. */
   #asOf: number | undefined;
   #reading: Promise<void> | undefined;
@@ -124,6 +134,7 @@ class Watch<T> implements Live<T> {
   #listen(method: "addEventListener" | "removeEventListener"): void {
     const broker: EventTarget = this.#broker;
     broker[method]("changed", this.#changed);
+    broker[method]("progress", this.#catchUp);
     broker[method]("close", this.#stopListening);
     // A tab that died right after its commit has told nobody: whoever comes back to this one sees the truth.
     globalThis.document?.[method]("visibilitychange", this.#shown);
@@ -156,8 +167,9 @@ class Watch<T> implements Live<T> {
     this.#catchUp();
   };
 
-  #catchUp(): void {
-    if (this.#reading !== undefined || this.#asOf === this.#heard.commits) return;
+  readonly #catchUp = (): void => {
+    const { commits, reported } = this.#heard;
+    if (this.#reading !== undefined || (this.#asOf === commits && !this.#footprint.hasProgressed(reported))) return;
     // In a microtask: `read` is the application's, and must not run inside of its render.
     this.#reading = Promise.resolve().then(() => this.#readOnce()).then((isNews) => {
       this.#reading = undefined;
@@ -165,15 +177,19 @@ class Watch<T> implements Live<T> {
       if (isNews) this.#tell();
       if (this.#subscribers.size > 0) this.#catchUp();
     });
-  }
+  };
 
   /** Whether subscribers have something new to see. */
   async #readOnce(): Promise<boolean> {
+    const answers: Answers = new Map();
+    const views = remembering(this.#broker, answers, this.#asOf === this.#heard.commits ? this.#answers : undefined);
     this.#asOf = this.#heard.commits;
     this.#footprint = new Footprint();
+    this.#answers = undefined;
     const hadFailed = this.#failure !== undefined;
     try {
-      const value = await this.#read(tracked(this.#broker, this.#footprint));
+      const value = await this.#read(tracked(views, this.#footprint, this.#heard.reported));
+      if (this.#footprint.running.length > 0) this.#answers = answers;
       this.#failure = undefined;
       if (this.#snapshot !== undefined && Object.is(this.#snapshot.value, value)) return hadFailed;
       this.#snapshot = { value };

@@ -30,8 +30,8 @@ export interface Job<T> {
 
 /** Never rejects, except with the signal's reason. Gives undefined if it was too late to begin. */
 export async function attempt<T>(job: Job<T>, settings: RequestSettings, context: AttemptContext, signal: AbortSignal): Promise<AttemptResult<T> | undefined> {
-  const upload = await uploadOf(job.call, settings);
-  if (isTimeoutOf(upload, job.lastError)) uploadTimedOutBefore(upload);
+  const upload = await uploadOf(job.call, settings, job.lastError);
+  if (isTimeoutOf(job.call, upload, job.lastError)) uploadTimedOutBefore(upload);
   // The context has the result before the connection is free, so that the next request in line sees a pause.
   return inTurn(upload, signal, async () => (job.isLate?.() ? undefined : context.run(job.messageId, job.destination, (past) => {
     if (Number.isFinite(upload.limit)) context.extend?.(upload.limit);

@@ -4,25 +4,35 @@ import type { Arrived } from "./answer.js";
 import { Gates, MOST_AT_ONCE } from "./gates.js";
 import { inUploadTurn, uploadSucceeded, uploadTimedOut, type Upload } from "./uploads.js";
 import type { RequestSettings } from "./options.js";
+import { sendByXhr } from "./xhr.js";
+import type { Progress } from "../types/pending.js";
 import { isOffline } from "../util/retry-later.js";
 
 /** The slowest upload that the default time limit allows for, in bytes per second. */
 const SLOW_LINK = 10_000;
+/** So many bytes may wait in the buffers of the operating system, after the browser has reported them as sent. */
+const BUFFERED = 4_000_000;
 
 /** Shared by all handlers and transports of this context. */
 const connections = new Gates(() => MOST_AT_ONCE);
 
 export class TimedOut extends Error {}
 
-const timeoutText = (what: string, ms: number): string => `${what} took longer than \`timeout\`, ${ms} ms.`;
-const ANSWER = "The answer";
+export const tookLonger = (what: string, ms: number): string => `${what} took longer than \`timeout\`, ${ms} ms.`;
+const STALLED = "No byte has moved for longer than `timeout`";
+const timeoutText = ({ onProgress }: Call, { limit }: Upload): string => (onProgress === undefined ? tookLonger("The answer", limit) : `${STALLED}, ${limit} ms.`);
+const hasStalled = (lastError: string | null | undefined): boolean => lastError?.startsWith(STALLED) === true;
 
 /** Whether a message's `lastError` is the timeout of this request. */
-export const isTimeoutOf = ({ limit }: Upload, lastError: string | null | undefined): boolean => lastError === timeoutText(ANSWER, limit);
+export const isTimeoutOf = (call: Call, upload: Upload, lastError: string | null | undefined): boolean => hasStalled(lastError) || lastError === timeoutText(call, upload);
 
-/** Does something that is given up after `ms`, or with the signal, and is told so by a signal of its own: whatever it does then, nobody waits for it. */
-export async function limited<T>(ms: number, signal: AbortSignal, what: string, work: (own: AbortController) => Promise<T>): Promise<T> {
+/**
+ * Does something that is given up after `ms`, or with the signal, and is told so by a signal of its own: whatever it does then, nobody waits for it.
+ * `text` is that of the TimedOut. `restart` begins the time again.
+ */
+export async function limited<T>(ms: number, signal: AbortSignal, text: string, work: (own: AbortController, restart: () => void) => Promise<T>): Promise<T> {
   const own = new AbortController();
+  let isOver = false;
   let timer: ReturnType<typeof setTimeout> | undefined;
   let abort = (): void => {};
   try {
@@ -34,10 +44,15 @@ export async function limited<T>(ms: number, signal: AbortSignal, what: string, 
       abort = () => stop(signal.reason);
       signal.throwIfAborted();
       signal.addEventListener("abort", abort, { once: true });
-      if (ms <= LONGEST_TIMER) timer = setTimeout(() => stop(new TimedOut(timeoutText(what, ms))), ms);
-      work(own).then(resolve, reject);
+      const restart = (): void => {
+        clearTimeout(timer);
+        if (ms <= LONGEST_TIMER && !isOver) timer = setTimeout(() => stop(new TimedOut(text)), ms);
+      };
+      restart();
+      work(own, restart).then(resolve, reject);
     });
   } finally {
+    isOver = true;
     clearTimeout(timer);
     signal.removeEventListener("abort", abort);
   }
@@ -47,6 +62,8 @@ export async function limited<T>(ms: number, signal: AbortSignal, what: string, 
 export interface Call {
   readonly input: string | Request;
   readonly init: RequestInit;
+  /** With it, the request goes by XMLHttpRequest, and its time limit counts from the last byte that moved. */
+  readonly onProgress?: (progress: Progress) => void;
 }
 
 export function originOf({ input }: Call): string {
@@ -67,14 +84,16 @@ export async function exchange<T>(call: Call, settings: RequestSettings, signal:
 /** Sends a request now, and reads its answer within its time limit. */
 export function fetchWithin<T>(call: Call, settings: RequestSettings, upload: Upload, signal: AbortSignal, read: (arrived: Arrived) => Promise<T>): Promise<T> {
   const began = performance.now();
-  return limited(upload.limit, signal, ANSWER, async (own) => {
+  return limited(upload.limit, signal, timeoutText(call, upload), async (own, restart) => {
     // With "error", a redirect looks like a network error, and a request that was applied would be retried for ever.
     const forbidsRedirects = (call.init.redirect ?? (call.input as Request).redirect) === "error";
     // Not as a method: the browser's own fetch refuses a `this`.
     const { fetch: send } = settings;
+    const { input, onProgress } = call;
+    const init: RequestInit = { ...call.init, ...(forbidsRedirects && { redirect: "manual" }), signal: own.signal };
     let response: Response;
     try {
-      response = await send(call.input, { ...call.init, ...(forbidsRedirects && { redirect: "manual" }), signal: own.signal });
+      response = await (onProgress === undefined ? send(input, init) : sendByXhr(input as string, init, { onProgress, onMove: restart, limit: upload.limit }));
     } catch (cause) {
       throw new Error(`${textOf(cause).replace(/\.$/, "")}: ${whyUnanswered(call)}`, { cause });
     }
@@ -95,10 +114,14 @@ function whyUnanswered(call: Call): string {
   return `the server can't be reached, or does not allow this page to send the request or to read its answer (CORS).${key} The browser's console says which.`;
 }
 
-/** The size and time limit of a request. `fetch` shows no upload progress, so the default allows for the body on a slow link. */
-export async function uploadOf(call: Call, { timeout, isTimeoutGiven }: RequestSettings): Promise<Upload> {
+/**
+ * The size and time limit of a request. The default allows for the bytes that move unseen on a slow link: with `fetch`, all of them.
+ * With progress it allows for none, unless the last attempt has stalled, because full buffers could make every attempt stall.
+ */
+export async function uploadOf(call: Call, { timeout, isTimeoutGiven }: RequestSettings, lastError?: string | null): Promise<Upload> {
   const size = await sizeOf(call);
-  return { origin: originOf(call), size, limit: isTimeoutGiven ? timeout : timeout + 1_000 * Math.floor(size / SLOW_LINK) };
+  const unseen = call.onProgress === undefined ? size : Math.min(size, hasStalled(lastError) ? BUFFERED : 0);
+  return { origin: originOf(call), size, limit: isTimeoutGiven ? timeout : timeout + 1_000 * Math.floor(unseen / SLOW_LINK) };
 }
 
 /** The bytes of a request's body, or 0 if they can't be known beforehand. */

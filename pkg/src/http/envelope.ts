@@ -1,6 +1,6 @@
 // Envelopes as they are, to an endpoint that speaks the wire protocol: it answers with acknowledgements, and with envelopes for this broker.
 import { judge, readUpTo, retryAfter, text, type Answer } from "./answer.js";
-import { exchange, limited, textOf } from "./call.js";
+import { exchange, limited, textOf, tookLonger } from "./call.js";
 import type { TransportSettings } from "./options.js";
 import type { Acknowledgement, Delivery, Envelope, MessageEnvelope, SendResult, Transport } from "../types/transmission.js";
 
@@ -126,7 +126,7 @@ class Link {
     const body = JSON.stringify(envelopes);
     // A single envelope is always tried: only the server may refuse it for good.
     if (envelopes.length > 1 && body.length >= this.#tooLarge) return { kind: "refused", status: 413, description: "", body: "" };
-    const headers = await limited(settings.timeout, signal, "Asking for the headers", () => settings.headers());
+    const headers = await limited(settings.timeout, signal, tookLonger("Asking for the headers", settings.timeout), () => settings.headers());
     headers.set("content-type", "application/json");
     const call = { input: settings.url, init: { method: "POST", redirect: "manual", headers, body } as const };
     return exchange<Posted>(call, settings, signal, async (arrived) => {

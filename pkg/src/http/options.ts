@@ -1,5 +1,5 @@
 // The options of the HTTP entry, read once.
-import { describe, oneOf, options, positiveMilliseconds, whole } from "../util/check.js";
+import { describe, flag, oneOf, options, positiveMilliseconds, whole } from "../util/check.js";
 import { checked } from "../checked.js";
 import { invalid, shown } from "../util/errors.js";
 import { tagOf } from "../util/tag.js";
@@ -25,6 +25,7 @@ export interface ReplaySettings extends RequestSettings {
   readonly request: ReplayOptions["request"];
   readonly onResponse: ReplayOptions["onResponse"];
   readonly maxServerFailures: number | undefined;
+  readonly progress: boolean;
 }
 
 export interface TransportSettings extends RequestSettings {
@@ -64,9 +65,9 @@ export function replayOptions(given: ReplayOptions | undefined): ReplaySettings 
     if (Array.isArray(given)) throw invalid("options", "must be an object, not an array. To use the handler, pass `replay()` to `activate`, not `replay`");
     const read = options(given, "options", {
       ...READERS, request: readFunction<NonNullable<ReplayOptions["request"]>>, onResponse: readFunction<NonNullable<ReplayOptions["onResponse"]>>,
-      maxServerFailures: (value: unknown, argument: string) => (value === Infinity ? value : whole(value, argument, 1)),
+      maxServerFailures: (value: unknown, argument: string) => (value === Infinity ? value : whole(value, argument, 1)), progress: flag,
     });
-    return { request: read.request, onResponse: read.onResponse, maxServerFailures: read.maxServerFailures, ...requestSettings(read) };
+    return { request: read.request, onResponse: read.onResponse, maxServerFailures: read.maxServerFailures, progress: read.progress ?? false, ...requestSettings(read) };
   });
 }
 

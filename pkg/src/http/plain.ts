@@ -3,7 +3,7 @@ import { contextOf, wasAttempted, type AttemptContext, type AttemptResult, type 
 import { describe } from "../util/check.js";
 import { readUpTo, text, type Arrived } from "./answer.js";
 import { attempt, deferral, standaloneContext } from "./attempt.js";
-import { limited, originOf, textOf, type Call } from "./call.js";
+import { limited, originOf, textOf, tookLonger, type Call } from "./call.js";
 import { KEY_HEADER, newKey, setKey } from "./key.js";
 import { tagOf } from "../util/tag.js";
 import type { TransportSettings } from "./options.js";
@@ -72,7 +72,7 @@ async function sendOne(settings: TransportSettings, envelope: MessageEnvelope, h
     const make = (): Promise<Call | null> => callFor(settings, envelope);
     // Only the application's functions can hang.
     const mayHang = settings.request !== undefined || settings.fixedHeaders === undefined;
-    call = await (mayHang ? limited(settings.timeout, signal, "Making the request", make) : make());
+    call = await (mayHang ? limited(settings.timeout, signal, tookLonger("Making the request", settings.timeout), make) : make());
   } catch (error) {
     if (error instanceof Unsendable) return { status: "refused", code: UNSENDABLE, description: error.message };
     return resultOf(await hook.run<Reply>(messageId, new URL(settings.url).origin, () => deferral(error)), settings);

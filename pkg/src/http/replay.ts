@@ -4,17 +4,21 @@ import { describe } from "../util/check.js";
 import { errorKind, isOffline } from "../util/retry-later.js";
 import { report } from "../util/unheard.js";
 import { attempt, deferral, standaloneContext } from "./attempt.js";
-import { limited, textOf, TimedOut, type Call } from "./call.js";
+import { limited, textOf, TimedOut, tookLonger, type Call } from "./call.js";
 import { KEY_HEADER, newKey, setKey } from "./key.js";
 import { replayOptions, type ReplaySettings } from "./options.js";
 import { callInstead, requestFor } from "./request-option.js";
 import { readResult, withoutBody } from "./result.js";
 import { fromStoredRequest } from "./stored-request.js";
+import { fitsXhr } from "./xhr.js";
 import { RetryLater, SystemMessage, UnrecoverableError } from "../index.js";
 import type { Handler } from "../types/activation.js";
 import type { Transaction } from "../types/broker.js";
 import type { ReplayOptions, ReplayResult, StoredRequest } from "../types/http.js";
 import type { Message } from "../types/messages.js";
+
+/** For the body of a Request from `request`, in milliseconds. Firefox copies it to a temporary file, which can take longer than `timeout`. */
+const TIME_TO_READ = 600_000;
 
 /** What is kept of the response to a request that is done: a copy for `onResponse`, and the result for its outcome. */
 interface Kept { readonly copy: Response | undefined; readonly result?: ReplayResult }
@@ -77,13 +81,14 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
     // What `onResponse` did on the earlier transaction was rolled back.
     if (earlier?.kind === "done" && earlier.value?.copy !== undefined) await onResponse?.(earlier.value.copy.clone(), message, tx);
     if (earlier !== undefined) return earlier;
-    call = await limited(settings.timeout, tx.signal, "Making the request", ({ signal }) => callFor(settings, message, tx, signal));
+    call = await callFor(settings, message, tx);
   } catch (cause) {
     tx.signal.throwIfAborted();
     const isFinal = errorKind(cause) === "unrecoverable";
     return context.run(messageId, destination, () => (isFinal ? { kind: "fail", reason: textOf(cause), cause, headers: {}, ...unsent } : deferral(cause)));
   }
   if (call === "done") return context.run(messageId, destination, () => ({ kind: "done", ...unsent }));
+  if (settings.progress && !settings.isFetchGiven && fitsXhr(call.init)) call = { ...call, onProgress: (progress) => tx.progress(progress) };
   const { headers } = call.init;
   return await attempt<Kept>({
     messageId, call, destination, maxServerFailures, lastError: message.lastError,
@@ -102,7 +107,18 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
   }, settings, context, tx.signal) as AttemptResult<Kept>;
 }
 
-async function callFor(settings: ReplaySettings, message: Message<StoredRequest>, tx: Transaction, signal: AbortSignal): Promise<Call | "done"> {
+/** Reads the Request that the option `request` has returned. */
+type Unread = (signal: AbortSignal) => Promise<Call>;
+
+async function callFor(settings: ReplaySettings, message: Message<StoredRequest>, tx: Transaction): Promise<Call | "done"> {
+  const { timeout } = settings;
+  const made = await limited(timeout, tx.signal, tookLonger("Making the request", timeout), ({ signal }) => make(settings, message, tx, signal));
+  if (typeof made !== "function") return made;
+  const limit = Math.max(timeout, TIME_TO_READ);
+  return limited(limit, tx.signal, `Reading the body of the Request from \`request\` took longer than ${limit} ms.`, ({ signal }) => made(signal));
+}
+
+async function make(settings: ReplaySettings, message: Message<StoredRequest>, tx: Transaction, signal: AbortSignal): Promise<Call | Unread | "done"> {
   const { url, init } = fromStoredRequest(message.body);
   const { headers } = init;
   const given = await settings.headers();
@@ -118,5 +134,6 @@ async function callFor(settings: ReplaySettings, message: Message<StoredRequest>
   if (other === "done") return other;
   if (other === request) return { input: url, init: { ...init, headers: new Headers(request.headers) } };
   if (Object.prototype.toString.call(other) !== "[object Request]") throw new TypeError(`\`request\` must return a Request or nothing, not ${typeof other === "string" ? JSON.stringify(other) : describe(other)}. To remove the message unsent, return "done"; to fail it, throw UnrecoverableError.`);
-  return callInstead(other as Request, init, [...given, ...[...headers].filter(([name]) => name === KEY_HEADER)]);
+  const defaults = [...given, ...[...headers].filter(([name]) => name === KEY_HEADER)];
+  return (reading) => callInstead(other as Request, init, defaults, message.messageId, reading);
 }

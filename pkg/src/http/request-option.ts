@@ -1,6 +1,8 @@
 // The option `request` of `replay`: the Request that it gets, and the call for one that it returns.
+import { bytesOf } from "../body/blobs.js";
 import type { Call } from "./call.js";
-import { fetchSettingsOf } from "./to-stored-request.js";
+import { withBoundary } from "./multipart.js";
+import { blobOf, fetchSettingsOf, LARGE } from "./to-stored-request.js";
 
 /** A Request in Firefox has no `body`, so there `new Request(url, request)` makes one without it. */
 const dropsBodies = (): boolean => !("body" in Request.prototype);
@@ -16,16 +18,18 @@ export function requestFor(url: string, init: RequestInit): Request {
 }
 
 /** Reads the body first: it may be a stream, which browsers can't upload to every server, and whose size the time limit needs. */
-export async function callInstead(request: Request, stored: RequestInit, defaults: [string, string][]): Promise<Call> {
-  const body = await request.arrayBuffer();
+export async function callInstead(request: Request, stored: RequestInit, defaults: [string, string][], messageId: string, signal: AbortSignal): Promise<Call> {
+  const given = await blobOf(request);
   if (hasLostBody(request, stored)) {
     throw new TypeError("The Request from `request` has no body, so it was not sent. This browser drops the body of a Request that is the second argument of "
       + "`new Request`. Pass `{ method, headers, body }` instead, with `body: \"\"` to send none.");
   }
   const headers = new Headers(request.headers);
+  const blob = await withBoundary(given, headers, `pocket-broker-${messageId}`, new Headers(stored.headers).get("Content-Type") ?? "", signal);
+  const body = blob.size >= LARGE ? blob : await bytesOf(blob);
   for (const [name, value] of defaults) if (!headers.has(name)) headers.set(name, value);
   const { url, method, mode } = request;
-  return { input: url, init: { method, headers, ...fetchSettingsOf(request), ...(mode !== "cors" && mode !== "navigate" && { mode }), ...(body.byteLength > 0 && { body }) } };
+  return { input: url, init: { method, headers, ...fetchSettingsOf(request), ...(mode !== "cors" && mode !== "navigate" && { mode }), ...(blob.size > 0 && { body }) } };
 }
 
 /**

@@ -9,7 +9,7 @@ const DEFAULTS = { credentials: "same-origin", redirect: "follow", referrerPolic
 export type FetchSettings = Pick<StoredRequest, keyof typeof DEFAULTS>;
 
 /** From this size on, bytes are kept as a Blob, which need not be in memory. */
-const LARGE = 1024 * 1024;
+export const LARGE: number = 1024 * 1024;
 const TEXT = /^(text\/|application\/(([\w.+-]+\+)?(json|xml)|x-www-form-urlencoded)\b)/i;
 
 /** The browser adds these headers itself, although a service worker sees them. */
@@ -27,15 +27,25 @@ export async function toStoredRequest(request: Request): Promise<StoredRequest> 
   if (!/^https?:/.test(request.url)) throw invalid("request", "must be http or https");
   const headers = Object.fromEntries([...request.headers].filter(([name]) => !OF_THE_BROWSER.test(name)));
   const stored = { url: request.url, method: request.method, headers, ...fetchSettingsOf(request) };
-  let bytes: ArrayBuffer;
+  // Both are cloned now, because the caller may use the request before this call resolves.
+  const [whole, small] = [request.clone(), request.clone()];
   try {
-    bytes = await request.clone().arrayBuffer();
+    const blob = await blobOf(whole);
+    if (blob.size >= LARGE) {
+      // The Blob may only refer to a file, which may be gone.
+      await new Response(blob.slice(-1)).text();
+      return { ...stored, body: blob };
+    }
+    const bytes = await small.arrayBuffer();
+    return bytes.byteLength ? { ...stored, body: TEXT.test(headers["content-type"] ?? "") ? asText(bytes) : bytes } : stored;
   } catch (cause) {
     throw invalid("request", `can't be read: ${cause}`);
   }
-  if (!bytes.byteLength) return stored;
-  // A Blob without a type: the header says what it is.
-  return { ...stored, body: bytes.byteLength >= LARGE ? new Blob([bytes]) : TEXT.test(headers["content-type"] ?? "") ? asText(bytes) : bytes };
+}
+
+/** The body as a Blob without a type: the header says what it is. Firefox reads a clone into memory, but a new Request into a temporary file. */
+export async function blobOf(request: Request): Promise<Blob> {
+  return (await new Request(request).blob()).slice();
 }
 
 /** Returns the bytes as they are if encoding the text would give other ones. */

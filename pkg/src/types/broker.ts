@@ -8,7 +8,7 @@ import type { BrokerStats, ConversationEndpoint, ConversationGroup, Conversation
 import type { Initiates, NamesOf } from "./names.js";
 import type { Relay, RelaySource } from "./outbox.js";
 import type { Outcome, OutcomeFilter } from "./outcomes.js";
-import type { PendingFilter, PendingMessage } from "./pending.js";
+import type { PendingFilter, PendingMessage, Progress } from "./pending.js";
 import type { Inferred, Received, Reply, Selected } from "./receiving.js";
 import type { DefaultContract, DialogOptions, Sendable, SendArguments, Sends, SendsOn } from "./sending.js";
 import type { Delivery, Route } from "./transmission.js";
@@ -36,7 +36,7 @@ export interface OpenOptions<D extends Definitions = Definitions> {
   clock?: Clock;
   /** Milliseconds that a verb waits for a group held by another before GroupLocked; Infinity: as long as it takes. Default 5 000. */
   lockTimeout?: number;
-  /** The largest message, body and headers together, in bytes as estimated at the call. Default 128 MiB. */
+  /** The largest message, body and headers together, in bytes as estimated at the call. By default it is 128 MiB, and without a codec, Blobs may take 4 GiB more. */
   maxMessageBytes?: number;
   /** Encodes bodies and group state before they are stored, for encryption at rest. Fixed when the database is created. Default: none. */
   codec?: BodyCodec;
@@ -153,8 +153,13 @@ export interface Transaction<D extends Definitions = any> extends Verbs<D>, View
     /** Ends the waiting. */
     signal?: AbortSignal;
   }): Promise<GroupId | null>;
-  /** Aborted when it can no longer commit: its own signal, a failure of `work`, `close`, a lost lock, a page that is put away or frozen. Hand it to fetch. */
+  /** Aborted when it can no longer commit: its own signal, a failure of `work`, `close`, a lost lock, a cancelled message, a page that is put away or frozen. Hand it to fetch. */
   readonly signal: AbortSignal;
+  /**
+   * Tells every tab how far this attempt at its messages is, through the event "progress" and `pending`. It is not stored, and may be called at any rate.
+   * Errors: throws InvalidArgument.
+   */
+  progress(progress: Progress): void;
 }
 
 /**
@@ -200,7 +205,8 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
    * anything, fetch included: locks are held meanwhile, no IndexedDB transaction is. An abort of `signal` rolls back
    * and rejects with its reason; once the commit is on its way the call settles with its outcome.
    * Errors of the commit: those of its verbs, TransactionClosed when another reader was faster; when the page was put away or frozen
-   * meanwhile (`details.reason` "suspended"); when the tab had shown no sign of life for 150 s and another one has taken its group over ("robbed").
+   * meanwhile (`details.reason` "suspended"); when the tab had shown no sign of life for 150 s and another one has taken its group over ("robbed");
+   * when a message that it has received was cancelled ("cancelled").
    */
   transaction<T>(work: (tx: Transaction<D>) => Promise<T> | T, options?: {
     /** Rolls back. Default: none. */
@@ -264,10 +270,13 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
     signal?: AbortSignal;
   }): Promise<Outcome<R>>;
   /**
-   * Removes matching enqueued messages in any state, in one commit; {} means all. A message whose handler is running is left and not counted, and
-   * the call does not wait for it. Resolves with the number removed. Errors: as `pending`.
+   * Removes matching enqueued messages in any state, in one commit; {} means all. Without `running`, a message whose handler is running is left and not
+   * counted. The call never waits for a handler. Resolves with the number removed. Errors: as `pending`.
    */
-  cancel(queue: NamesOf<D>["queue"], filter: PendingFilter): Promise<number>;
+  cancel(queue: NamesOf<D>["queue"], filter: PendingFilter, options?: {
+    /** Also removes a message whose handler is running, in any tab: its `tx.signal` aborts, and its commit is refused. A server may still apply its request. */
+    running?: boolean;
+  }): Promise<number>;
   /**
    * Makes matching "retrying" and "failed" messages ready, and ends the queue's back-off and `Retry-After` pauses in every tab. "delayed" ones stay.
    * Default: all. Resolves with the number made ready. Errors: QueueNotFound.

@@ -1,4 +1,5 @@
 import type { ConversationState, Message } from "./messages.js";
+import type { Progress } from "./pending.js";
 import type { Handle, MessageId } from "./verbs.js";
 
 /**
@@ -23,6 +24,15 @@ export interface BrokerEvents {
   "message-enqueued": {
     /** Where. */
     queue: string;
+  };
+  /** A handler has called `tx.progress`. It fires at most ten times a second for an attempt at a message, and always for its last report. */
+  "progress": Progress & {
+    /** The message's queue. */
+    queue: string;
+    /** The message. */
+    messageId: MessageId;
+    /** Its key, or null. */
+    key: string | null;
   };
   /** A queue was switched off. */
   "queue-disabled": {

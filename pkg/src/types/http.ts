@@ -25,6 +25,11 @@ export interface ReplayOptions extends HttpOptions {
    */
   maxServerFailures?: number;
   /**
+   * Reports how much of each body is sent, with `tx.progress`. `timeout` is then the time for which no byte may move. It needs XMLHttpRequest, so a request goes by `fetch`
+   * and reports nothing in a service worker, with the option `fetch`, with `credentials: "omit"`, or with its own `redirect`, `cache`, `referrerPolicy` or `mode`.
+   */
+  progress?: boolean;
+  /**
    * Called before each attempt. May return another request to send, to which `Idempotency-Key` and `headers` are added if missing, or "done" to remove
    * the message without sending it. If it throws anything but UnrecoverableError, the message is retried.
    */

@@ -21,6 +21,14 @@ export interface PendingFilter {
   state?: PendingMessage["state"];
 }
 
+/** How far an attempt is. */
+export interface Progress {
+  /** How much is done; for an upload, in bytes. */
+  loaded: number;
+  /** How much there is, or null if that is unknown. */
+  total: number | null;
+}
+
 /**
  * A message that is not done.
  * @typeParam B The body.
@@ -41,6 +49,8 @@ export interface PendingMessage<B = unknown> {
   state: "ready" | "delayed" | "retrying" | "failed";
   /** A handler in some tab or worker has it. If that one hangs, this stays true until another takes the message over. */
   running: boolean;
+  /** What its running attempt has last reported with `tx.progress`; otherwise null. */
+  progress: Progress | null;
   /** The id of the message that has to finish first: the first of its key, or one of its `after`. Otherwise null. */
   blockedBy: MessageId | null;
   /** With `replay`: the server may have applied it, so a retry keeps its idempotency key. With another handler: that has been called. True while it is running. */

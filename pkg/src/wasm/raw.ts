@@ -38,7 +38,8 @@ export interface RawFilter {
   status?: number[]; conversation?: string; group?: string; key?: string; messageType?: string; after?: number; limit?: number; reverse?: boolean;
 }
 export interface RawPendingFilter { key?: string; messageId?: string; state?: PendingMessage["state"] }
-export interface RawPending extends Omit<PendingMessage, "headers" | "dueAt"> { headers: Headers | null | undefined; packing: number; dueAt: number | null; obstacles?: RawObstacles }
+/** `reader`: of a running one, the `reader` of its transaction. */
+export interface RawPending extends Omit<PendingMessage, "headers" | "dueAt" | "progress"> { reader?: number; headers: Headers | null | undefined; packing: number; dueAt: number | null; obstacles?: RawObstacles }
 /** What keeps the messages of a queue from their handlers. `paused` has destinations. */
 export interface RawObstacles { isOff: boolean; isActivationOff: boolean; isLeased: boolean; paused: string[]; outages: RawOutage[] }
 export interface RawOutage { destination: string; reason: string }
@@ -191,8 +192,14 @@ export interface Notice {
   /** From client/hints.ts, and alone. */
   hint?: Hint;
 }
-/** Without `storage`, only `running` has changed. An `error` of null means that the storage works again. */
-export interface Hint { sender: number; instanceId: string; queue: string; storage?: { messageIds: string[]; error: string | null } }
+/** `to`: the only broker that it is for. */
+export type Hint = News & { sender: number; instanceId: string; to?: number };
+export type News =
+  /** Without `storage`, only `running` has changed. An `error` of null means that the storage works again. */
+  | { kind?: undefined; queue: string; storage?: { messageIds: string[]; error: string | null } }
+  /** Without `reports`, the transaction is over. */
+  | { kind: "progress"; reader: number; reports?: BrokerEvents["progress"][] }
+  | { kind: "cancelled" | "opened" };
 export interface RawFailed extends Omit<RawRecovered, "handle"> { messageId: string; queue: string; conversationHandle: string; error: RawThrown }
 export interface RawThrown { name: string; message: string; code: string | null }
 export type CloseReason = BrokerEvents["close"]["reason"];
@@ -238,6 +245,10 @@ export interface RawTransaction extends RawVerbs {
   forReader(toleratesUnfinished: boolean): void;
   readonly isOpen: boolean;
   readonly isMarked: boolean;
+  /** Identifies it in the rows of `pending`. */
+  readonly reader: number;
+  /** Calls the function of `onLost` if one of its messages was cancelled, and rejects then. */
+  checkReceived(): Promise<void>;
   /** For the outcome of a received message. Call it before `commit`. */
   setResult(messageId: string, value: unknown, packing: number, size: number): void;
   assess(assessment: RawAssessment): void;
@@ -280,6 +291,7 @@ export interface RawBroker extends RawVerbs {
   outcomes(queue: string, filter: RawOutcomeFilter, token: Token, all: boolean): Promise<Page<RawOutcome>>;
   /** `retry`: `retryNow`; otherwise `cancel`. */
   changePending(queue: string, filter: RawPendingFilter, retry: boolean): Promise<number>;
+  cancelRunning(queue: string, filter: RawPendingFilter): Promise<number>;
   /** `ids`: the texts, joined. `numbers`: each record's key and staging time. An undefined target repeats the one before. */
   relay(
     source: string, revision: number, ids: string, numbers: Float64Array, targets: (RawTarget | undefined)[],
@@ -327,7 +339,8 @@ export interface RawBroker extends RawVerbs {
   begin(): RawTransaction;
   close(): Promise<void>;
 }
-export interface RawOpenOptions { durability: "strict" | "relaxed"; storage: "indexeddb" | "memory"; lockTimeout: number; delayed: Required<Omit<DelayedDeliverySettings, "store">>; store?: RawDelayedStore; codec?: [id: string, sample: Uint8Array]; now?: () => number; sleep?: (ms: number, signal: AbortSignal) => Promise<void> }
+/** `fits`: whether a staged message that was too large may be retried. */
+export interface RawOpenOptions { fits(body: unknown, packing: number, size: number, headers: Headers | undefined): boolean; durability: "strict" | "relaxed"; storage: "indexeddb" | "memory"; lockTimeout: number; delayed: Required<Omit<DelayedDeliverySettings, "store">>; store?: RawDelayedStore; codec?: [id: string, sample: Uint8Array]; now?: () => number; sleep?: (ms: number, signal: AbortSignal) => Promise<void> }
 /** The generated module. */
 export interface Glue {
   default(source: { module_or_path: unknown }): Promise<unknown>;

@@ -64,16 +64,19 @@ export async function relayBatch(core: Core, source: string, known: Checkpoint, 
 }
 
 function itemOf(core: Core, { key, staged }: Entry, check: ((body: unknown) => void) | undefined): Item {
+  let target: RawTarget | undefined;
   try {
     if (staged.isForeign) throw staged.body === LOST ? new BrokerError("StorageCorrupt", LOST) : new BrokerError("InvalidArgument", FOREIGN);
     const given = staged.options === undefined ? undefined : enqueueOptions(staged.queue, staged.options, false);
     check?.(staged.body);
+    target = { queue: text(staged.queue, "queue"), ...given?.raw };
     const body = takeClone(core, staged.body);
-    checkSize(core, body.size, given?.headers, () => "body");
-    return { key, staged, target: { queue: text(staged.queue, "queue"), ...given?.raw }, headers: given?.headers, body };
+    checkSize(core, body, given?.headers, () => "body");
+    return { key, staged, target, headers: given?.headers, body };
   } catch (error) {
     const headers = safely(() => enqueueOptions(staged.queue, staged.options, false).headers);
-    return { key, staged, target: failedTarget(staged, error), headers, body: takeUnlimited(core, staged.body) };
+    // With valid options, it keeps them all: one that is only too large can be retried.
+    return { key, staged, target: { ...target, ...failedTarget(staged, error) }, headers, body: takeUnlimited(core, staged.body) };
   }
 }
 

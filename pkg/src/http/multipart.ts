@@ -1,0 +1,77 @@
+// A browser picks a new boundary each time it encodes a FormData. A server that compares a repeated request with the first would see another body.
+
+const CR = 13;
+const CHUNK_BYTES = 256 * 1024;
+/** The first line of a multipart body: a boundary has at most 70 characters. */
+const FIRST_LINE = /^--([ -~]{1,72})\r\n/;
+/** Headers whose value may be computed from the bytes of the body. */
+const SIGNATURE = /digest|md5|sha-?\d|signature|hmac|checksum/;
+
+/**
+ * The same form with `boundary`, which is also set in `headers`. The parts are slices of `body`, so nothing is copied.
+ * Any other body stays as it is, and so does one that is signed or still has the boundary of `storedType`.
+ */
+export async function withBoundary(body: Blob, headers: Headers, boundary: string, storedType: string, signal: AbortSignal): Promise<Blob> {
+  const type = headers.get("Content-Type") ?? "";
+  if (!/^multipart\/form-data\b/i.test(type) || [...headers.keys()].some((name) => SIGNATURE.test(name))) return body;
+  // Not from the header: a callback that copies the stored headers to a new FormData keeps the old boundary there.
+  const [line, first] = FIRST_LINE.exec(await body.slice(0, 76).text()) ?? [];
+  if (line === undefined || first === undefined) return body;
+  // An empty form has only its closing line.
+  const old = line.length === body.size ? first.slice(0, -2) : first;
+  if (type === storedType && type.includes(old)) return body;
+
+  const parts: BlobPart[] = [];
+  let from = 0;
+  for (const end of await endsOf(old, body, signal)) {
+    parts.push(body.slice(from, end - old.length), boundary);
+    from = end;
+  }
+  headers.set("Content-Type", `${type.replace(/;\s*boundary=("[^"]*"|[^;]*)/i, "")}; boundary=${boundary}`);
+  return new Blob([...parts, body.slice(from)]);
+}
+
+/** The offset after each occurrence of the boundary. */
+async function endsOf(boundary: string, body: Blob, signal: AbortSignal): Promise<number[]> {
+  const delimiter = new TextEncoder().encode(`\r\n--${boundary}`);
+  const ends: number[] = [];
+  let offset = 0;
+  // The first one has no line break before it.
+  let matched = 2;
+  for await (const chunk of chunksOf(body)) {
+    signal.throwIfAborted();
+    for (let at = 0; at < chunk.length; at++) {
+      if (matched === 0) at = chunk.indexOf(CR, at);
+      if (at < 0) break;
+      // Only the delimiter's first byte is a CR, so a failed match never hides the start of another.
+      matched = chunk[at] === delimiter[matched] ? matched + 1 : Number(chunk[at] === CR);
+      if (matched === delimiter.length) {
+        ends.push(offset + at + 1);
+        matched = 0;
+      }
+    }
+    offset += chunk.length;
+  }
+  return ends;
+}
+
+/** Reads into one buffer again and again where the browser can. New buffers would pile up before they are collected. */
+async function* chunksOf(blob: Blob): AsyncGenerator<Uint8Array, void> {
+  const stream = blob.stream();
+  let reader: ReadableStreamBYOBReader | ReadableStreamDefaultReader<Uint8Array<ArrayBuffer>>;
+  try {
+    reader = stream.getReader({ mode: "byob" });
+  } catch {
+    reader = stream.getReader();
+  }
+  try {
+    for (let buffer = new ArrayBuffer(CHUNK_BYTES); ;) {
+      const { done, value } = await reader.read(new Uint8Array(buffer));
+      if (done) return;
+      yield value;
+      buffer = value.buffer;
+    }
+  } finally {
+    reader.cancel().catch((): void => {});
+  }
+}

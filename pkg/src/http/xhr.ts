@@ -1,0 +1,143 @@
+// XMLHttpRequest behind the interface of `fetch`, because only it reports upload progress. Its Response goes through the same answer table.
+import type { Progress } from "../types/pending.js";
+import { safely } from "../util/errors.js";
+
+export interface Observer {
+  onProgress(progress: Progress): void;
+  /** Bytes were sent or received. */
+  onMove(): void;
+  /** The caller gives up after so many milliseconds without `onMove`. */
+  readonly limit: number;
+}
+
+type Head = Pick<Response, "status" | "statusText" | "url" | "headers">;
+
+/** In milliseconds. A response whose body takes longer is judged by its headers. */
+const WAIT_FOR_END = 2_000;
+
+/** Whether there is a body to report on, and XMLHttpRequest can send the request as `fetch` would. `init` has no setting that is the default. */
+export function fitsXhr({ body, credentials, redirect, cache, referrerPolicy, mode }: RequestInit): boolean {
+  return typeof XMLHttpRequest === "function" && body !== undefined && credentials !== "omit" && (redirect ?? cache ?? referrerPolicy ?? mode) === undefined;
+}
+
+/** The body of the Response may still be arriving. */
+export function sendByXhr(url: string, { method = "GET", headers = {}, body, credentials, signal }: RequestInit, { onProgress, onMove, limit }: Observer): Promise<Response> {
+  return new Promise((resolve, reject): void => {
+    // A Request drops the headers that a page may not set. XMLHttpRequest would log an error for each.
+    const request = new Request(url, { method, headers });
+    const xhr = new XMLHttpRequest();
+    xhr.open(method, url);
+    xhr.withCredentials = credentials === "include";
+    for (const [name, value] of request.headers) xhr.setRequestHeader(name, value);
+    // Only text can be read while it arrives. In this encoding, each character is one byte.
+    xhr.overrideMimeType("text/plain; charset=x-user-defined");
+
+    let sent = 0;
+    xhr.upload.onprogress = ({ loaded, total, lengthComputable }): void => {
+      if (!lengthComputable || loaded === sent) return;
+      sent = loaded;
+      onMove();
+      onProgress({ loaded, total });
+    };
+    const stream = bodyOf(xhr, onMove);
+    const timing = new Timing(request.url);
+    let head: Head | undefined;
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    const settle = (): void => {
+      xhr.onloadend = null;
+      clearTimeout(timer);
+      const wasRedirected = timing.end();
+      if (head === undefined) reject(new TypeError("The request failed"));
+      else resolve(responseOf(head, stream, wasRedirected || isElsewhere(head, request)));
+    };
+    xhr.onloadend = settle;
+    xhr.onreadystatechange = (): void => {
+      if (xhr.readyState < xhr.HEADERS_RECEIVED || xhr.status === 0) return;
+      xhr.onreadystatechange = null;
+      head = headOf(xhr);
+      onMove();
+      // A redirect back to the same URL shows only at the end of the response.
+      if (isElsewhere(head, request)) settle();
+      else timer = setTimeout(settle, Math.min(WAIT_FOR_END, limit / 2));
+    };
+    signal?.addEventListener("abort", (): void => xhr.abort(), { once: true });
+    // XMLHttpRequest changes the charset in the Content-Type of a string.
+    xhr.send(typeof body === "string" && request.headers.has("Content-Type") ? new Blob([body]) : body as XMLHttpRequestBodyInit);
+  });
+}
+
+function bodyOf(xhr: XMLHttpRequest, onMove: () => void): ReadableStream<Uint8Array> {
+  const listening = new AbortController();
+  return new ReadableStream({
+    start(controller): void {
+      let taken = 0;
+      const take = (): void => {
+        const text = xhr.responseText.slice(taken);
+        taken += text.length;
+        if (text === "") return;
+        onMove();
+        controller.enqueue(bytesOf(text));
+      };
+      xhr.addEventListener("progress", take, { signal: listening.signal });
+      xhr.addEventListener("loadend", (): void => {
+        if (xhr.status === 0) return controller.error(new TypeError("The response broke off"));
+        take();
+        controller.close();
+      }, { signal: listening.signal });
+    },
+    cancel(): void {
+      listening.abort();
+      xhr.abort();
+    },
+  });
+}
+
+/** x-user-defined maps the bytes from 0x80 to U+F780 and above. A byte order mark overrides it, and the text is then decoded already. */
+function bytesOf(text: string): Uint8Array {
+  return /[\x80-\uf77f\uf800-\uffff]/.test(text) ? new TextEncoder().encode(text) : Uint8Array.from(text, (character) => character.charCodeAt(0));
+}
+
+function headOf(xhr: XMLHttpRequest): Head {
+  const headers = new Headers();
+  for (const [, name = "", value = ""] of xhr.getAllResponseHeaders().matchAll(/^(.+?): (.*)$/gm)) safely(() => headers.append(name, value));
+  return { status: xhr.status, statusText: xhr.statusText, url: xhr.responseURL, headers };
+}
+
+const isElsewhere = ({ url }: Head, sent: Request): boolean => url !== "" && url !== sent.url.split("#")[0];
+
+/** The constructor can't set `url` and `redirected`, and refuses some statuses that servers send. */
+function responseOf({ headers, ...head }: Head, body: ReadableStream<Uint8Array>, redirected: boolean): Response {
+  const fields = { ...head, redirected, ok: head.status >= 200 && head.status < 300 };
+  const complete = (response: Response): Response => {
+    const all = { ...fields, clone: (): Response => complete(Response.prototype.clone.call(response)) };
+    for (const [name, value] of Object.entries(all)) Object.defineProperty(response, name, { value, configurable: true });
+    return response;
+  };
+  return complete(new Response(body, { headers }));
+}
+
+/** XMLHttpRequest shows only the final URL. Resource Timing also shows a redirect back to the same one, unless another origin withholds that. */
+class Timing {
+  readonly #url: string;
+  readonly #began = performance.now();
+  readonly #entries: PerformanceEntry[] = [];
+  readonly #observer: PerformanceObserver | undefined;
+
+  constructor(url: string) {
+    this.#url = url;
+    this.#observer = safely(() => {
+      const observer = new PerformanceObserver((list): void => void this.#entries.push(...list.getEntriesByName(url)));
+      observer.observe({ type: "resource" });
+      return observer;
+    });
+  }
+
+  /** Returns whether the request was redirected. Of the entries with its URL, its own began closest to `began`. */
+  end(): boolean {
+    const entries = [...this.#entries, ...this.#observer?.takeRecords() ?? []] as PerformanceResourceTiming[];
+    this.#observer?.disconnect();
+    const distance = ({ startTime }: PerformanceEntry): number => Math.abs(startTime - this.#began);
+    const [own] = entries.filter(({ name, initiatorType }) => name === this.#url && initiatorType === "xmlhttprequest").sort((a, b) => distance(a) - distance(b));
+    return own !== undefined && own.redirectEnd > 0;
+  }
+}
