@@ -1,7 +1,7 @@
 // A browser picks a new boundary each time it encodes a FormData. A server that compares a repeated request with the first would see another body.
+import { inOneBuffer } from "./one-buffer.js";
 
 const CR = 13;
-const CHUNK_BYTES = 256 * 1024;
 /** The first line of a multipart body: a boundary has at most 70 characters. */
 const FIRST_LINE = /^--([ -~]{1,72})\r\n/;
 /** Headers whose value may be computed from the bytes of the body. */
@@ -38,7 +38,9 @@ async function endsOf(boundary: string, body: Blob, signal: AbortSignal): Promis
   let offset = 0;
   // The first one has no line break before it.
   let matched = 2;
-  for await (const chunk of chunksOf(body)) {
+  for (const reader = inOneBuffer(body.stream()).getReader(); ;) {
+    const { done, value: chunk } = await reader.read();
+    if (done) return ends;
     signal.throwIfAborted();
     for (let at = 0; at < chunk.length; at++) {
       if (matched === 0) at = chunk.indexOf(CR, at);
@@ -51,27 +53,5 @@ async function endsOf(boundary: string, body: Blob, signal: AbortSignal): Promis
       }
     }
     offset += chunk.length;
-  }
-  return ends;
-}
-
-/** Reads into one buffer again and again where the browser can. New buffers would pile up before they are collected. */
-async function* chunksOf(blob: Blob): AsyncGenerator<Uint8Array, void> {
-  const stream = blob.stream();
-  let reader: ReadableStreamBYOBReader | ReadableStreamDefaultReader<Uint8Array<ArrayBuffer>>;
-  try {
-    reader = stream.getReader({ mode: "byob" });
-  } catch {
-    reader = stream.getReader();
-  }
-  try {
-    for (let buffer = new ArrayBuffer(CHUNK_BYTES); ;) {
-      const { done, value } = await reader.read(new Uint8Array(buffer));
-      if (done) return;
-      yield value;
-      buffer = value.buffer;
-    }
-  } finally {
-    reader.cancel().catch((): void => {});
   }
 }

@@ -2,6 +2,7 @@
 import type { StoredRequest } from "../types/http.js";
 import { tagOf } from "../util/tag.js";
 import { invalid } from "../util/errors.js";
+import { inOneBuffer } from "./one-buffer.js";
 
 /** The settings of a request that are stored, with the defaults of `fetch`. */
 const DEFAULTS = { credentials: "same-origin", redirect: "follow", referrerPolicy: "", cache: "default" } as const;
@@ -30,7 +31,7 @@ export async function toStoredRequest(request: Request): Promise<StoredRequest> 
   // Both are cloned now, because the caller may use the request before this call resolves.
   const [whole, small] = [request.clone(), request.clone()];
   try {
-    const blob = await blobOf(whole);
+    const blob = await (headers["content-type"]?.startsWith("multipart/") ? copyOfForm(whole) : blobOf(whole));
     if (blob.size >= LARGE) {
       // The Blob may only refer to a file, which may be gone.
       await new Response(blob.slice(-1)).text();
@@ -46,6 +47,11 @@ export async function toStoredRequest(request: Request): Promise<StoredRequest> 
 /** The body as a Blob without a type: the header says what it is. Firefox reads a clone into memory, but a new Request into a temporary file. */
 export async function blobOf(request: Request): Promise<Blob> {
   return (await new Request(request).blob()).slice();
+}
+
+/** In Chromium, the Blob of a form only refers to its files, and so does the database of a private window. The user may delete them. */
+async function copyOfForm(request: Request): Promise<Blob> {
+  return request.body && /Chrome\//.test(globalThis.navigator?.userAgent) ? new Response(inOneBuffer(request.body)).blob() : blobOf(request);
 }
 
 /** Returns the bytes as they are if encoding the text would give other ones. */
