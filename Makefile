@@ -5,7 +5,7 @@ SHELL := /bin/bash
 MAKEFLAGS += --no-builtin-rules --no-print-directory
 .DELETE_ON_ERROR:
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-all build git-package lint-rust lint-js test-native test-browser test-js test-faults test-packaging publish-check site docs test-site torture simulate simulate-rust simulate-js bench bench-gates bench-growth lint size clean
+.PHONY: help demo test test-all build git-package lint-rust lint-js test-native test-browser test-js test-faults test-packaging publish-check site docs test-site torture simulate simulate-rust simulate-js bench bench-gates bench-growth bench-uploads lint size clean
 
 CARGO_BIN := $(or $(CARGO_HOME),$(HOME)/.cargo)/bin
 export PATH := $(CARGO_BIN):$(PATH)
@@ -179,6 +179,10 @@ GATED := handle-keys-8 handle-unordered-8 retention depth dispatch next-of-many 
 bench-gates: build ## the quick lines of the bench that guard against a slowdown: each fails 20 % under its target
 	@.ci/tools npm-js chromium firefox-alone
 	node bench/run.mjs --quick --gate $(GATED:%=--line %)
+
+bench-uploads: build ## the peak memory of staging, relaying and sending files of 150 MB and 1.5 GB
+	@.ci/tools npm-js chromium firefox-alone
+	node bench/upload-memory.mjs
 
 GROWTH := due-of-many next-of-many open-with-many growth-messages growth-delayed growth-retained growth-conversations
 bench-growth: build ## the lines about growth with 1 000 000 of each kind, for a night

@@ -1,5 +1,4 @@
 import type { ConversationState, Message } from "./messages.js";
-import type { Progress } from "./pending.js";
 import type { Handle, MessageId } from "./verbs.js";
 
 /**
@@ -26,13 +25,17 @@ export interface BrokerEvents {
     queue: string;
   };
   /** A handler has called `tx.progress`. It fires at most ten times a second for an attempt at a message, and always for its last report. */
-  "progress": Progress & {
+  "progress": {
     /** The message's queue. */
     queue: string;
     /** The message. */
     messageId: MessageId;
     /** Its key, or null. */
     key: string | null;
+    /** How much is done; for an upload, in bytes. */
+    loaded: number;
+    /** How much there is, or null if that is unknown. */
+    total: number | null;
   };
   /** A queue was switched off. */
   "queue-disabled": {

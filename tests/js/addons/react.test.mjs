@@ -97,6 +97,15 @@ withReact("useWatch follows its broker and deps, and ignores an outdated read", 
   await view.shows(0);
 });
 
+withReact("useWatch shows the progress of a pending message", async (h, _, { mount, useWatch }) => {
+  const { broker, tx } = await (await import("/fixtures/running.mjs")).running();
+  const view = mount(h, () => useWatch(broker, async (views) => (await views.pending("q").first()).progress?.loaded ?? "none"));
+  await view.shows("none");
+  tx.progress({ loaded: 7, total: 9 });
+  await view.shows(7);
+  h.equal(view.value, 7);
+}, ["19"]);
+
 withReact("useActivation calls the latest handler, and restarts only for other options", async (h, _, r) => {
   for (const shape of [(handle) => handle, (handle) => ({ Order: handle })]) {
     const broker = await h.openShop();

@@ -20,7 +20,7 @@ inPage("every method of a broker and of a transaction has a scenario", async (h,
   const verbs = (object) => [...methods(object), ...methods(object.delayed).map((name) => `delayed.${name}`)];
   const all = [...verbs(broker), ...(await broker.transaction(verbs)).map((name) => `${name}, in a transaction`)];
   const covered = scenarios.map((name) => (name.endsWith(", in a transaction") ? name : name.split(/[ ,]/)[0]));
-  const noVerbs = ["noticed", "closed", "watched", "detectLoss", "addEventListener", "removeEventListener"];
+  const noVerbs = ["noticed", "closed", "watched", "detectLoss", "addEventListener", "removeEventListener", "progress, in a transaction"];
   h.equal(all.filter((name) => !covered.includes(name) && !noVerbs.includes(name)).join(), "");
 }, { argument: Object.keys(SCENARIOS) });
 

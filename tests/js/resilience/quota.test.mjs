@@ -23,6 +23,16 @@ withPages("quota: the shared transaction aborts, and only the guilty call fails"
     });
     assert.deepEqual(codes, ["ok", "QuotaExceeded", "ok"]);
     assert.deepEqual(await page.step(async (h) => h.bodies(await h.state.broker.receive("kitchen"))), [{ n: 0 }, "before", "after"]);
+    await page.step(async (h) => {
+      const { dump } = await import("/fixtures/database.mjs");
+      const { openOutbox, toStoredRequest } = await import("/pkg/dist/outbox.js");
+      const { broker } = h.state;
+      const [outbox, before] = [await openOutbox(broker.name), await dump(broker.name)];
+      const video = await toStoredRequest(new Request("/x", { method: "PUT", body: new Blob([new Uint8Array(20_000_000)]) }));
+      for (const store of [broker, outbox]) h.equal(await store.enqueue("kitchen", video).catch(({ code }) => code), "QuotaExceeded");
+      h.equal([await dump(broker.name), await outbox.count()], [before, 0], "no part of a large Blob is left");
+      await broker.enqueue("kitchen", new Blob([new Uint8Array(2_000_000)]));
+    });
   } finally {
     await session.send("Storage.overrideQuotaForOrigin", { origin });
   }

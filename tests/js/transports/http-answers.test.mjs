@@ -1,11 +1,21 @@
-// The answer table of docs/replay.md, through a broker, for `replay` and for the plain transport.
+// The answer table of docs/replay.md, through a broker, for `replay` over `fetch` and over XMLHttpRequest, and for the plain transport.
+import { after } from "node:test";
 import { allowErrors } from "../fixtures/harness.mjs";
-import { forBothSenders, forReplay } from "../fixtures/http-tests.mjs";
+import { forBothSenders, forReplay, overXhr } from "../fixtures/http-tests.mjs";
+import { serveMirror } from "../fixtures/mirror-server.mjs";
+
+const mirror = await serveMirror();
+after(mirror.close);
+const andOverXhr = (declare) => (title, body) => {
+  declare(title, body);
+  overXhr(mirror.url, title, body);
+};
+const [forEachSender, forEachReplay] = [forBothSenders, forReplay].map(andOverXhr);
 
 // Callbacks here throw on purpose. api/unheard.test.mjs tests that this is logged.
-allowErrors("A callback of replay threw");
+allowErrors("A callback of replay threw", mirror.url);
 
-forBothSenders("409 and 412 on a first attempt go to the error queue, with status and body", async (h, _, t) => {
+forEachSender("409 and 412 on a first attempt go to the error queue, with status and body", async (h, _, t) => {
   for (const status of [409, 412, 404, 422]) {
     const server = t.scriptedServer([status, {}, '{"version":7}']);
     const sender = await t.open({ fetch: server.fetch, init: { method: "PUT", headers: { "If-Match": '"6"' } } });
@@ -19,7 +29,7 @@ forBothSenders("409 and 412 on a first attempt go to the error queue, with statu
   }
 });
 
-forBothSenders("a 409 after an attempt that may have arrived is retried with the same key, across a reopening", async (h, _, t) => {
+forEachSender("a 409 after an attempt that may have arrived is retried with the same key, across a reopening", async (h, _, t) => {
   const server = t.scriptedServer("drop", 409, 201);
   const first = await t.open({ fetch: server.fetch });
   await first.add("a");
@@ -32,7 +42,7 @@ forBothSenders("a 409 after an attempt that may have arrived is retried with the
   h.equal([await second.waiting(), await second.failed()], [[], []]);
 });
 
-forBothSenders("an attempt that was cut off by closing the broker counts as one that may have arrived", async (h, _, t) => {
+forEachSender("an attempt that was cut off by closing the broker counts as one that may have arrived", async (h, _, t) => {
   const server = t.fakeServer(() => new Promise(() => {}));
   const first = await t.open({ fetch: server.fetch, init: { method: "DELETE" } });
   await first.add("a");
@@ -45,7 +55,7 @@ forBothSenders("an attempt that was cut off by closing the broker counts as one 
   h.equal([server.requests.length, await second.waiting(), await second.failed()], [2, [], []]);
 });
 
-forBothSenders("an attempt that never left an offline device, and a message behind a retried one, are not repeated ones", async (h, _, t) => {
+forEachSender("an attempt that never left an offline device, and a message behind a retried one, are not repeated ones", async (h, _, t) => {
   let isOnline = false;
   Object.defineProperty(navigator, "onLine", { configurable: true, get: () => isOnline });
   h.afterwards(() => { delete navigator.onLine; });
@@ -76,7 +86,7 @@ forReplay("a request that the application has tried before storing it is a repea
   h.equal([(await sender.waiting()).length, (await sender.failed()).map(({ headers }) => headers.HttpAttempted)], [1, ["false"]]);
 });
 
-forBothSenders("404 and 410 mean done only for a repeated DELETE", async (h, _, t) => {
+forEachSender("404 and 410 mean done only for a repeated DELETE", async (h, _, t) => {
   const failures = async (method, ...answers) => {
     const sender = await t.open({ fetch: t.scriptedServer(...answers).fetch, init: { method } });
     await sender.add("a");
@@ -88,7 +98,7 @@ forBothSenders("404 and 410 mean done only for a repeated DELETE", async (h, _, 
   h.equal([await failures("DELETE", "drop", 404), await failures("DELETE", 502, 410), await failures("DELETE", 404), await failures("PUT", "drop", 404)], [0, 0, 1, 1]);
 });
 
-forBothSenders("403, and a 409 that is retried, reach the error queue after an hour, and the key goes on; 401 never does", async (h, _, t) => {
+forEachSender("403, and a 409 that is retried, reach the error queue after an hour, and the key goes on; 401 never does", async (h, _, t) => {
   for (const answer of [403, [409, { "Retry-After": "600" }], 401]) {
     const server = t.fakeServer(({ body }) => (body === "refused" ? answer : 200));
     const first = await t.open({ fetch: server.fetch });
@@ -108,7 +118,7 @@ forBothSenders("403, and a 409 that is retried, reach the error queue after an h
   }
 });
 
-forBothSenders("an HTML page in answer to a request for JSON is retried; text that is only labelled as HTML is not", async (h, _, t) => {
+forEachSender("an HTML page in answer to a request for JSON is retried; text that is only labelled as HTML is not", async (h, _, t) => {
   const waits = async (accept, answer) => {
     const sender = await t.open({ fetch: t.scriptedServer(answer).fetch, init: { headers: { Accept: accept } } });
     await sender.add("a");
@@ -123,7 +133,7 @@ forBothSenders("an HTML page in answer to a request for JSON is retried; text th
   for (const answer of [[200, html, "OK"], [201, html, '{"note":"<b>"}'], [204, html], [200, { "Content-Type": "application/xml" }, "<ok/>"]]) h.equal(await waits("application/json", answer), undefined, `${answer}`);
 });
 
-forBothSenders("Retry-After is read in every form of RFC 9110", async (h, _, t) => {
+forEachSender("Retry-After is read in every form of RFC 9110", async (h, _, t) => {
   for (const value of ["90", "Sun, 06 Nov 1994 08:50:30 GMT", "Sunday, 06-Nov-94 08:50:30 GMT", "Sun Nov  6 08:50:30 1994"]) {
     const sender = await t.open({ fetch: t.scriptedServer([503, { "Retry-After": value, Date: "Sun, 06 Nov 1994 08:49:00 GMT" }]).fetch });
     await sender.add("a");
@@ -132,7 +142,7 @@ forBothSenders("Retry-After is read in every form of RFC 9110", async (h, _, t) 
   }
 });
 
-forBothSenders("devices that fail at one instant do not retry at one instant", async (h, _, t) => {
+forEachSender("devices that fail at one instant do not retry at one instant", async (h, _, t) => {
   const waits = [];
   for (let device = 0; device < 6; device += 1) {
     const sender = await t.open({ fetch: t.scriptedServer(500).fetch });
@@ -143,7 +153,7 @@ forBothSenders("devices that fail at one instant do not retry at one instant", a
   h.ok(new Set(waits).size > 1 && waits.every((wait) => wait >= 700 && wait <= 1_200), `${waits}`);
 });
 
-forBothSenders("after a refusal, returnToSource sends a new key until an attempt may have been applied, and no header of the error queue", async (h, _, t) => {
+forEachSender("after a refusal, returnToSource sends a new key until an attempt may have been applied, and no header of the error queue", async (h, _, t) => {
   const server = t.scriptedServer(422, 422, 500, 422, 422, 200);
   const sender = await t.open({ fetch: server.fetch });
   await sender.add("a");
@@ -157,7 +167,7 @@ forBothSenders("after a refusal, returnToSource sends a new key until an attempt
   h.equal(server.requests.flatMap(({ headers }) => [...headers.keys()].filter((name) => name.startsWith("http"))), []);
 });
 
-forReplay("a stored request's own key is replaced after a refusal, in the same form", async (h, _, t) => {
+forEachReplay("a stored request's own key is replaced after a refusal, in the same form", async (h, _, t) => {
   for (const [own, form] of [["order-1", /^[\da-f-]{36}$/], ['"order-1"', /^"[\da-f-]{36}"$/]]) {
     const server = t.scriptedServer(422, 200);
     const sender = await t.open({ fetch: server.fetch, init: { headers: { "Idempotency-Key": own } } });
@@ -170,7 +180,7 @@ forReplay("a stored request's own key is replaced after a refusal, in the same f
   }
 });
 
-forBothSenders("idempotencyKey maps the key or leaves the header out", async (h, _, t) => {
+forEachSender("idempotencyKey maps the key or leaves the header out", async (h, _, t) => {
   const send = async (idempotencyKey) => {
     const server = t.scriptedServer(200);
     const sender = await t.open({ fetch: server.fetch, idempotencyKey });
@@ -184,7 +194,7 @@ forBothSenders("idempotencyKey maps the key or leaves the header out", async (h,
   await h.rejects(send(true), { code: "InvalidArgument", details: { argument: "idempotencyKey" } });
 });
 
-forBothSenders("onResponse overrides the table, may read the body, and means a retry if it throws or returns something else", async (h, _, t) => {
+forEachSender("onResponse overrides the table, may read the body, and means a retry if it throws or returns something else", async (h, _, t) => {
   const outcome = async (status, verdict) => {
     const bodies = [];
     const onResponse = async (response, message) => {
@@ -204,7 +214,7 @@ forBothSenders("onResponse overrides the table, may read the body, and means a r
   h.match(await outcome(200, () => "ok"), /must return "done", "retry", "fail" or nothing, not "ok"/);
 });
 
-forReplay("what onResponse does on the transaction commits with done, and only then", async (h, _, t) => {
+forEachReplay("what onResponse does on the transaction commits with done, and only then", async (h, _, t) => {
   const onResponse = async (response, _message, tx) => { await tx.enqueue("answers", response.status); };
   const sender = await t.open({ fetch: t.scriptedServer(500, 201, 422).fetch, onResponse });
   await sender.broker.define({ queues: { answers: {} } });

@@ -35,8 +35,8 @@ interface Verbs extends Pick<C.Verbs, "send" | "sendMany" | "enqueue" | "enqueue
 interface Views extends Pick<C.Views, "select" | "count" | "pending" | "outcomes" | "queues" | "conversations" | "groups" | "stats" | "transmissionQueue" | "archive" | "failed" | "delayed"> {
   conversation(conversation: C.ConversationRef): Pick<Conversation, "handle" | "send" | "sendMany" | "receive" | "beginTimer" | "moveTo" | "end" | "info">;
 }
-interface Transaction extends Verbs, Views, Pick<C.Transaction, "signal" | "getConversationGroup"> {}
-type Events = Pick<C.BrokerEvents, "changed" | "message-enqueued" | "queue-disabled" | "message-dropped" | "message-failed" | "critical-error" | "conversation-changed" | "close">;
+interface Transaction extends Verbs, Views, Pick<C.Transaction, "signal" | "progress" | "getConversationGroup"> {}
+type Events = Pick<C.BrokerEvents, "changed" | "message-enqueued" | "progress" | "queue-disabled" | "message-dropped" | "message-failed" | "critical-error" | "conversation-changed" | "close">;
 interface Broker extends Verbs, Views, EventTarget, AsyncDisposable, Pick<C.Broker, "name" | "instanceId" | "alterQueue" | "dropQueue" | "alterService" | "dropService" | "activate" | "drain" | "request" | "relay" | "outcome" | "cancel" | "retryNow" | "returnToSource" | "discardFailed" | "purgeArchive" | "poll" | "close" | "route" | "transmit" | "deliver"> {
   define(definitions: C.Definitions): Promise<Broker>;
   transaction<T>(work: (tx: Transaction) => Promise<T> | T, options?: { signal?: AbortSignal }): Promise<T>;
@@ -155,7 +155,7 @@ is<Same<H.HttpTransportOptions, Parameters<typeof C.httpTransport>[0]>>();
 is<Mutual<typeof H.toStoredRequest, typeof C.toStoredRequest>>();
 is<Mutual<Parameters<typeof H.replay>, Parameters<typeof C.replay>>>();
 is<Equal<H.Verdict, C.Verdict>>();
-is<Equal<Exclude<keyof H.ReplayOptions, keyof C.HttpOptions>, "request" | "onResponse" | "maxServerFailures">>();
+is<Equal<Exclude<keyof H.ReplayOptions, keyof C.HttpOptions>, "request" | "onResponse" | "maxServerFailures" | "progress">>();
 is<Equal<Parameters<NonNullable<H.ReplayOptions["onResponse"]>>, [Response, P.Message<H.StoredRequest>, P.Transaction]>>();
 is<Equal<Parameters<NonNullable<H.ReplayOptions["request"]>>, [Request, P.Message<H.StoredRequest>, P.Transaction]>>();
 is<Equal<ReturnType<typeof H.replay>, P.Handler<H.StoredRequest>>>();

@@ -166,7 +166,10 @@ export interface Transaction extends Verbs, Views {
   getConversationGroup(queue: string, options?: { timeout?: number; signal?: AbortSignal }): Promise<GroupId | null>;
 
   readonly signal: AbortSignal;
+  progress(progress: Progress): void;
 }
+
+export interface Progress { loaded: number; total: number | null }
 
 export interface Broker extends Verbs, Views, EventTarget, AsyncDisposable {
   readonly name: string;
@@ -188,7 +191,7 @@ export interface Broker extends Verbs, Views, EventTarget, AsyncDisposable {
 
   relay(source?: { database: string; store: string }): Relay;
   outcome<R>(queue: string, messageId: MessageId, options?: { timeout?: number; signal?: AbortSignal }): Promise<Outcome<R>>;
-  cancel(queue: string, filter: PendingFilter): Promise<number>;
+  cancel(queue: string, filter: PendingFilter, options?: { running?: boolean }): Promise<number>;
   retryNow(queue: string, filter?: PendingFilter): Promise<number>;
   returnToSource(filter?: FailedFilter): Promise<number>;
   discardFailed(filter: FailedFilter): Promise<number>;
@@ -219,7 +222,7 @@ export interface PendingFilter { key?: Key | null; messageId?: MessageId; state?
 export interface PendingMessage<B> {
   messageId: MessageId; key: string | null; body: B; headers: Record<string, string>;
   state: "ready" | "delayed" | "retrying" | "failed"; attempts: number; lastError: string | null; dueAt: Date | null;
-  running: boolean; blockedBy: MessageId | null; mayBeApplied: boolean;
+  running: boolean; progress: Progress | null; blockedBy: MessageId | null; mayBeApplied: boolean;
 }
 export interface FailedFilter { messageId?: MessageId; key?: Key; failedQueue?: string; failedBefore?: Instant; limit?: number }
 export interface Rows<R> extends AsyncIterable<R> { toArray(): Promise<R[]>; first(): Promise<R | undefined> }
@@ -397,6 +400,7 @@ export type BrokerErrorCode =
 export interface BrokerEvents {
   "changed": { queues: readonly string[]; conversations: boolean; delayed: boolean; transmission: boolean; archive: boolean };
   "message-enqueued": { queue: string };
+  "progress": { queue: string; messageId: MessageId; key: string | null; loaded: number; total: number | null };
   "queue-disabled": { queue: string; reason: "poison" | "altered" };
   "message-dropped": { reason: string; envelope?: unknown; message?: Partial<Message> };
 
