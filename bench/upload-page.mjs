@@ -45,5 +45,5 @@ export const WAYS = {
   "by hand": byHand,
   "a file": staged((file) => file),
   "a form, with progress": staged(formOf, { progress: true }),
-  "a form from request": staged((file) => file, { request: ({ url }, { body }) => new Request(url, { method: "POST", body: formOf(body.body) }) }),
+  "a form from request": staged((file) => file, { request: async (request) => new Request(request.url, { method: "POST", body: formOf(await request.blob()) }) }),
 };

@@ -11,7 +11,8 @@ const dropsBodies = (): boolean => !("body" in Request.prototype);
 export function requestFor(url: string, init: RequestInit): Request {
   const withBody = (request: Request): Request => Object.defineProperties(request, {
     body: { value: init.body },
-    clone: { value: (): Request => withBody(Request.prototype.clone.call(request)) },
+    // `new Request` for the reason given at `blobOf`.
+    clone: { value: (): Request => withBody(new Request(Request.prototype.clone.call(request))) },
   });
   const request = new Request(url, init);
   return init.body !== undefined && dropsBodies() ? withBody(request) : request;

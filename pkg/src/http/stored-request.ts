@@ -1,10 +1,19 @@
 // A stored request as the arguments of `fetch`.
+import { bytesOf } from "../body/blobs.js";
 import { describe } from "../util/check.js";
 import { tagOf } from "../util/tag.js";
 import { textOf } from "./call.js";
 import { fetchSettingsOf } from "./to-stored-request.js";
 import { UnrecoverableError } from "../index.js";
 import type { StoredRequest } from "../types/http.js";
+
+/** Throws UnrecoverableError if the body is a Blob whose file is gone. Sending it would fail like a server that can't be reached, for ever. */
+export async function checkReadable({ body }: StoredRequest): Promise<void> {
+  if (!(body instanceof Blob)) return;
+  await bytesOf(body.slice(-1)).catch((cause: unknown): never => {
+    throw new UnrecoverableError(`The stored body can't be read, so it was not sent: its file has changed or is gone (${textOf(cause)}).`, { cause });
+  });
+}
 
 /** The arguments of `fetch` for a message's body. Throws UnrecoverableError if the body is no stored request. */
 export function fromStoredRequest(stored: StoredRequest): { url: string; init: RequestInit & { headers: Headers } } {

@@ -133,6 +133,17 @@ withPages("a file that is deleted after it was queued arrives whole, also in a p
   }
 }, needsBlobs);
 
+inPage("a request whose Blob can't be read fails unsent, and says why", withEntries(async (h, _, t) => {
+  const server = t.scriptedServer(200);
+  const { broker, add, start } = await t.openSender(h, "replay", { fetch: server.fetch });
+  await add("a", new Uint8Array(2 ** 20));
+  h.patch(Blob.prototype, "arrayBuffer", () => () => Promise.reject(new DOMException("No such file", "NotFoundError")));
+  await start();
+  const { state, lastError, mayBeApplied } = await broker.pending("requests").first();
+  h.equal([state, mayBeApplied, server.requests], ["failed", false, []]);
+  h.match(lastError, /its file has changed or is gone \(NotFoundError/);
+}));
+
 inPage("a relayed file is stored once, also after a failed attempt and a retry", withEntries(async (h, _, t) => {
   const broker = await h.open({ definitions: { queues: { q: {} } } });
   const outbox = await t.openOutbox(broker.name);
