@@ -56,16 +56,25 @@ impl UnitOfWork<'_> {
 
     /// In a transaction's commit: deletes its leases, and refuses the commit if one is missing or was taken over.
     pub(crate) fn check_leases(&mut self) -> Outcome<()> {
-        let (Purpose::CommitOf(transaction), Some(leases)) = (self.purpose, &self.context.leases) else {
-            return Ok(());
-        };
-        for (group, number) in self.context.locks.leases_of(transaction) {
-            if !self.get(StoreName::Meta, lease::key(&group))?.is_some_and(|record| leases.is_ours(&record, number)) {
-                return self.reject(Loss::LockStolen.error());
-            }
+        let (Purpose::CommitOf(transaction), Some(_)) = (self.purpose, &self.context.leases) else { return Ok(()) };
+        if !self.has_leases(transaction)? {
+            return self.reject(Loss::LockStolen.error());
+        }
+        for (group, _) in self.context.locks.leases_of(transaction) {
             self.write(Change::Delete(StoreName::Meta, lease::key(&group)));
         }
         Ok(())
+    }
+
+    /// Whether each lease that a transaction has written is still its own.
+    pub(crate) fn has_leases(&mut self, transaction: u64) -> Outcome<bool> {
+        let Some(leases) = &self.context.leases else { return Ok(true) };
+        for (group, number) in self.context.locks.leases_of(transaction) {
+            if !self.get(StoreName::Meta, lease::key(&group))?.is_some_and(|record| leases.is_ours(&record, number)) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// Whether the group is free, or ours already, as far as is known.

@@ -80,9 +80,9 @@ function bodyOf(xhr: XMLHttpRequest, onMove: () => void): ReadableStream<Uint8Ar
       };
       xhr.addEventListener("progress", take, { signal: listening.signal });
       xhr.addEventListener("loadend", (): void => {
-        if (xhr.status === 0) return controller.error(new TypeError("The response broke off"));
         take();
-        controller.close();
+        if (xhr.status === 0) controller.error(new TypeError("The response broke off"));
+        else controller.close();
       }, { signal: listening.signal });
     },
     cancel(): void {

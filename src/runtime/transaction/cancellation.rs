@@ -31,22 +31,24 @@ impl Transaction {
             let check = transact(&*self.core.host.store, &SCOPE, Mode::ReadOnly, async |tx| {
                 self.core.check_database(tx).await?;
                 let (mut reads, mut changes) = (ReadSet::default(), ChangeSet::default());
-                Driver::new(&self.core, tx, &mut reads, &mut changes).look(|work| are_unread(work, &received)).await
+                let mut driver = Driver::new(&self.core, tx, &mut reads, &mut changes);
+                driver.look(|work| loss(work, self.number, &received)).await
             });
-            if !check.await.map_err(Error::from)? {
-                self.lose(Loss::Cancelled);
+            if let Some(loss) = check.await.map_err(Error::from)? {
+                self.lose(loss);
             }
         }
         self.check_open()
     }
 }
 
-fn are_unread(work: &mut UnitOfWork<'_>, received: &[Consume]) -> Outcome<bool> {
+fn loss(work: &mut UnitOfWork<'_>, transaction: u64, received: &[Consume]) -> Outcome<Option<Loss>> {
     for consume in received {
         let lane = work.conversation(consume.side.conversation)?;
         if !lane.as_ref().and_then(|lane| lane.side(consume.side.role)).is_some_and(|side| consume.is_unread(side)) {
-            return Ok(false);
+            // After a takeover, the other reader may have finished the message.
+            return Ok(Some(if work.has_leases(transaction)? { Loss::Cancelled } else { Loss::LockStolen }));
         }
     }
-    Ok(true)
+    Ok(None)
 }

@@ -169,6 +169,7 @@ impl Transaction {
     }
 
     /// The number by which it marks rows as in flight. No transaction of another context has the same.
+    #[cfg(target_arch = "wasm32")]
     pub(crate) fn reader(&self) -> u64 {
         self.attempts.reader
     }

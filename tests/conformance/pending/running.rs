@@ -17,6 +17,10 @@ mount! {
     the_dependents_of_a_running_message_go_on_hold,
 }
 
+mount_with_leases! {
+    a_message_that_another_tab_took_over_and_finished_is_not_reported_as_cancelled,
+}
+
 async fn cancel_running(broker: &Broker, filter: &PendingFilter) -> u64 {
     broker.cancel_running(QUEUE, filter, None).await.expect("it can be cancelled")
 }
@@ -76,6 +80,17 @@ async fn only_a_transaction_whose_message_was_cancelled_is_lost(shop: &Shop) {
     refused(transaction.check_received().await, ErrorCode::TransactionClosed);
     assert!(was_lost.get() && transaction.is_lost());
     assert_eq!(drain(&shop.broker).await, ["0"]);
+}
+
+async fn a_message_that_another_tab_took_over_and_finished_is_not_reported_as_cancelled(shop: &Shop) {
+    let other = shop.another_tab().await;
+    enqueue(shop, "a1", keyed("a")).await;
+    let (frozen, _) = handle(&other, 1).await;
+    shop.clock().advance(200_000.0);
+    handle(&shop.broker, 1).await.0.commit().await.expect("it takes over");
+    let error = frozen.check_received().await.expect_err("its message is gone");
+    assert!(error.to_string().contains("another tab took the group over"), "{error}");
+    other.close().await;
 }
 
 async fn a_running_redriven_message_is_cancelled(shop: &Shop) {
