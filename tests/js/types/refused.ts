@@ -68,7 +68,7 @@ broker.outcomes("male");
 broker.cancel("male", {});
 // @ts-expect-error says '"male"' is not assignable to parameter of type '"counter" |
 broker.retryNow("male");
-// @ts-expect-error says Expected 2 arguments, but got 1
+// @ts-expect-error says Expected 2-3 arguments, but got 1
 broker.cancel("mail");
 // @ts-expect-error says 'cc' does not exist on type 'Mail'
 (await broker.pending("mail").first())?.body.cc;
