@@ -129,12 +129,65 @@ onNotes("Cancel says why it removed nothing", async (ui, app) => {
   });
   await ui.set("[aria-label=Queue]", "emails");
   await ui.select("slow");
-  await ui.act("Cancel message", /^Not cancelled: its handler is running\.$/);
   await ui.act("Cancel message", /already done/, () => app.evaluate(() => Promise.all([globalThis.mailer.stop(), globalThis.release()])));
   await ui.set("[aria-label=Queue]", "kitchen");
   await ui.select("soup");
   await ui.act("Cancel message", /^Not cancelled: .*belongs to a dialog\.$/);
   await ui.act("Cancel all", /^Cancelled 0 messages\. The rest .*belong to a dialog/);
+});
+
+/** Starts a handler for each key in "emails", which runs until it is cancelled. Sets the global `running` to their transactions, by key. */
+async function run(ui, app, keys) {
+  await app.evaluate(async (keys) => {
+    globalThis.running = {};
+    for (const key of keys) await globalThis.broker.enqueue("emails", key, { key });
+    globalThis.broker.activate("emails", ([{ body }], tx) => new Promise((resolve) => {
+      globalThis.running[body] = tx;
+      tx.signal.addEventListener("abort", () => resolve());
+    }), { maxReaders: keys.length });
+  }, keys);
+  await until(app, (count) => Object.keys(globalThis.running).length === count, keys.length);
+  await ui.set("[aria-label=Queue]", "emails");
+  await ui.hasRows(["State"], keys.map(() => "Running"));
+}
+
+const report = (app, key, progress) => app.evaluate((key, progress) => globalThis.running[key].progress(progress), key, progress);
+
+onNotes("a running message shows its progress, with or without a total, and needs no read for it", async (ui, app, page) => {
+  await run(ui, app, ["ada", "bob"]);
+  await report(app, "ada", { loaded: 1, total: 4 });
+  await ui.hasRows(["State"], ["Running 25%", "Running"]);
+  await ui.view("Queues");
+  await ui.select("emails");
+  await ui.click("button", "Show pending");
+  await ui.hasRows(["State"], ["Running 25%", "Running"]);
+
+  // A page that counts as hidden reads no list, so only the event can move the bar.
+  await page.evaluate(() => { Object.defineProperty(document, "hidden", { value: true }); });
+  for (const [progress, text, position, spoken] of [
+    [{ loaded: 1500, total: 2000 }, "75%", 0.75, "75%, 1,500 of 2,000"],
+    [{ loaded: 1_200_000, total: null }, "1.2M", -1, "1,200,000 so far"],
+    [{ loaded: 9, total: 8 }, "100%", 1, "100%, 9 of 8"],
+    [{ loaded: 3, total: 0 }, "3", -1, "3 so far"],
+    [{ loaded: 0, total: 8 }, "0%", 0, "0%, 0 of 8"],
+  ]) {
+    await report(app, "ada", progress);
+    await ui.hasRows(["State"], [`Running ${text}`, "Running"]);
+    const bars = await page.evaluate(() => [...globalThis.root.querySelectorAll("progress")].map((bar) => [bar.ariaLabel, bar.position, bar.ariaValueText]));
+    assert.deepEqual(bars, [["Progress of “ada”", position, spoken]]);
+  }
+});
+
+onNotes("Cancel message and Cancel all stop running handlers, and say so first", async (ui, app) => {
+  const warns = () => ui.says("dialog", /A running handler is stopped.*A server may still apply its request/);
+  await run(ui, app, ["ada", "bob", "eve"]);
+  await ui.select("ada");
+  await ui.act("Cancel message", /^Cancelled the message\.$/, warns);
+  await until(app, () => globalThis.running.ada.signal.aborted);
+  await ui.hasRows(["Key", "State"], ["bob|Running", "eve|Running"]);
+  await ui.act("Cancel all", /^Cancelled 2 messages\.$/, warns);
+  await until(app, () => Object.values(globalThis.running).every(({ signal }) => signal.aborted));
+  await ui.says(".empty", /no pending messages/);
 });
 
 onNotes("Retry all and Cancel all apply to the chosen key, or to the queue", async (ui, app) => {

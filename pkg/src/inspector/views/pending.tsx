@@ -6,6 +6,7 @@ import { useInspection } from "../context.js";
 import { ActionButton, Badge, KeyField, Select, type Tone, useQueueChoice } from "../controls.js";
 import { clipped, countdown, counted, shortId } from "../format.js";
 import { BODY, type Column } from "../grid.js";
+import { Running } from "../progress.js";
 import { Table, type LiveSource } from "../table.js";
 
 const STATES: Record<PendingMessage["state"], [name: string, tone: Tone]> = {
@@ -18,11 +19,12 @@ const STATE_CHOICES: [PendingMessage["state"] | "", string][] = [
 const KEY_LENGTH = 80;
 const GONE = "Nothing changed: the message is already done, or was cancelled or replaced.";
 const HOLDS_DEPENDENTS = "Dependent messages go on hold.";
+const STOPS_HANDLER = "A running handler is stopped: its signal aborts and its commit is refused. A server may still apply its request.";
 const ENDS_BACKOFF = "This also ends the queue’s back-off, and any pause that a server asked for.";
 
 const COLUMNS: Column<PendingMessage>[] = [
   { title: "Key", width: 120, kind: "mono", cell: (row) => row.key ?? "–" },
-  { title: "State", width: 100, cell: badge },
+  { title: "State", width: 132, cell: badge },
   { title: "Attempts", width: 84, kind: "number extra", cell: (row) => row.attempts },
   { title: "Reason", width: 300, kind: "wide minor", cell: reason },
   { title: "Due", width: 104, kind: "minor", cell: (row) => countdown(row.dueAt) },
@@ -30,8 +32,9 @@ const COLUMNS: Column<PendingMessage>[] = [
   { ...BODY, width: 140 },
 ];
 
-function badge({ state, running, blockedBy, lastError }: PendingMessage): VNode {
-  if (running) return <Badge tone="good">Running</Badge>;
+function badge(row: PendingMessage): VNode {
+  const { key, messageId, state, running, blockedBy, lastError } = row;
+  if (running) return <Running row={row} name={key === null ? shortId(messageId) : `“${clipped(key, KEY_LENGTH)}”`} />;
   if (state === "ready" && blockedBy !== null) return <Badge tone="quiet">Blocked</Badge>;
   if (state === "ready" && lastError !== null) return <Badge tone="warn">Waiting</Badge>;
   return <Badge tone={STATES[state][1]}>{STATES[state][0]}</Badge>;
@@ -54,10 +57,10 @@ function effectOfRetry({ state, lastError }: PendingMessage): string {
 }
 
 async function cancel(broker: Broker, queue: string, row: PendingMessage): Promise<string> {
-  if (await broker.cancel(queue, only(row)) > 0) return "Cancelled the message.";
+  if (await broker.cancel(queue, only(row), { running: true }) > 0) return "Cancelled the message.";
   if (await broker.pending(queue, only(row)).first() === undefined) return GONE;
   // Only `enqueue` gives a message a key.
-  return row.key === null ? "Not cancelled: its handler is running, or it belongs to a dialog." : "Not cancelled: its handler is running.";
+  return row.key === null ? "Not cancelled: it belongs to a dialog." : "Not cancelled: the message is still pending.";
 }
 
 async function retry(broker: Broker, queue: string, row: PendingMessage): Promise<string> {
@@ -89,15 +92,15 @@ export function Pending(): VNode {
           consequence={`${effectOfRetry(row)} ${ENDS_BACKOFF}`} />
       )}
       <ActionButton key="cancel" label="Cancel message" question="Cancel this message?" isDestructive run={() => cancel(broker, queue, row)}
-        consequence={`It is deleted, unless its handler is running or it belongs to a dialog. ${HOLDS_DEPENDENTS} This can’t be undone.`} />
+        consequence={`It is deleted, unless it belongs to a dialog. ${STOPS_HANDLER} ${HOLDS_DEPENDENTS} This can’t be undone.`} />
       {row.blockedBy !== null && <BlockerButton key={row.blockedBy} queue={queue} ownKey={row.key} blockedBy={row.blockedBy} />}
     </>
   );
 
   async function cancelAll(): Promise<string> {
-    const count = await broker.cancel(queue, filter);
+    const count = await broker.cancel(queue, filter, { running: true });
     const isEmpty = await broker.pending(queue, filter).first() === undefined;
-    return `Cancelled ${counted(count, "message")}.${isEmpty ? "" : " The rest are being handled, belong to a dialog or have just arrived."}`;
+    return `Cancelled ${counted(count, "message")}.${isEmpty ? "" : " The rest belong to a dialog or have just arrived."}`;
   }
   const retryAll = async (): Promise<string> => `Made ${counted(await broker.retryNow(queue, filter), "message")} ready.`;
 
@@ -112,7 +115,7 @@ export function Pending(): VNode {
         consequence={`The retrying and failed ones become ready, including any that the text filter hides. Delayed ones stay. ${ENDS_BACKOFF}`} />
       <ActionButton label="Cancel all" question={`Cancel all pending messages of “${queue}”${chosen}?`} isDestructive run={cancelAll}
         consequence={"They are deleted, including any that the text filter hides or that arrive before you confirm. "
-          + `Those being handled and those of dialogs stay. ${HOLDS_DEPENDENTS} This can’t be undone.`} />
+          + `Those of dialogs stay. ${STOPS_HANDLER} ${HOLDS_DEPENDENTS} This can’t be undone.`} />
     </Table>
   );
 }
