@@ -1,7 +1,7 @@
 /**
  * The server side of the page orders.html. `/orders/in` takes orders as a plain HTTP endpoint does (message-server.mjs): each once by its Idempotency-Key, however often it
  * is offered. In front of it is a network that can be cut, and the endpoint can be told to be slow, busy or unwilling. `/orders/board` shows what arrived and how
- * often, and takes these settings; the network that is cut does not lead there.
+ * often, and takes these settings; the network that is cut does not lead there. `/orders/photos` takes uploads (order-photos.mjs).
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { Readable } from "node:stream";
 import { setTimeout as pause } from "node:timers/promises";
 import { Refused, takeMessages } from "../fixtures/message-server.mjs";
+import { takePhoto } from "./order-photos.mjs";
 
 /** What the endpoint does with an order: takes it; takes it, and the answer is lost; takes its time; 429; 422. */
 const BEHAVIOURS = ["takes", "loses", "slow", "busy", "refuses"];
@@ -47,10 +48,11 @@ function parsed(bytes) {
 /**
  * @param {object} [options]
  * @param {() => Promise<unknown>} [options.slow] what a slow endpoint waits for; by default 5 s
+ * @param {import("./order-photos.mjs").Pace} [options.pace] how fast a photo is read; by default in 8 s
  * @returns {{ handle: (request: import("node:http").IncomingMessage, response: import("node:http").ServerResponse) => boolean, close: () => void }} `handle` is for `serve`;
  *   `close` removes what was remembered
  */
-export function orderServer({ slow = () => pause(5_000) } = {}) {
+export function orderServer({ slow = () => pause(5_000), pace } = {}) {
   const folder = mkdtempSync(join(tmpdir(), "pocket-broker-orders-"));
   let books = 0;
   let book;
@@ -58,7 +60,7 @@ export function orderServer({ slow = () => pause(5_000) } = {}) {
   /** Everything that is remembered. A new one begins when the page starts over. */
   const newBook = () => {
     books += 1;
-    return { file: join(folder, `${books}.jsonl`), network: true, behaviour: "takes", cut: 0, receipts: 0, rows: new Map(), take: undefined };
+    return { file: join(folder, `${books}.jsonl`), network: true, behaviour: "takes", cut: 0, receipts: 0, rows: new Map(), photos: new Map(), take: undefined };
   };
   book = newBook();
 
@@ -118,9 +120,10 @@ export function orderServer({ slow = () => pause(5_000) } = {}) {
   /** Newest first. */
   function board() {
     const { network, behaviour, cut, rows } = book;
+    const photos = [...book.photos.values()].slice(-SHOWN).reverse();
     const all = [...rows.values()];
     const sum = (name) => all.reduce((total, row) => total + row[name], 0);
-    return { network, behaviour, cut, count: all.length, offered: sum("offered"), accepted: sum("accepted"), orders: all.slice(-SHOWN).reverse() };
+    return { network, behaviour, cut, count: all.length, offered: sum("offered"), accepted: sum("accepted"), orders: all.slice(-SHOWN).reverse(), photos };
   }
 
   async function showBoard(request, response) {
@@ -134,7 +137,11 @@ export function orderServer({ slow = () => pause(5_000) } = {}) {
     response.writeHead(200, { "Content-Type": "application/json", "Cache-Control": "no-store" }).end(JSON.stringify(board()));
   }
 
-  const PLACES = { "/orders/in": { methods: ["POST"], answer: takeOrder }, "/orders/board": { methods: ["GET", "PUT", "DELETE"], answer: showBoard } };
+  const PLACES = {
+    "/orders/in": { methods: ["POST"], answer: takeOrder },
+    "/orders/photos": { methods: ["POST"], answer: (request, response) => takePhoto(book, request, response, pace) },
+    "/orders/board": { methods: ["GET", "PUT", "DELETE"], answer: showBoard },
+  };
 
   function handle(request, response) {
     const path = (request.url ?? "").split("?")[0];
