@@ -9,13 +9,15 @@ import { deleteBroker, httpTransport, openBroker } from "./broker.js";
 const DATABASE = "pocket-broker-orders";
 /** The queue that receipts come to. */
 export const BOOK = "book";
+/** The queue of photos that have not arrived. */
+export const PHOTOS = "photos";
 /** The service that is not in this browser. */
 const FAR = "Orders";
 
 const DEFINITIONS = {
   messageTypes: { Order: /** @type {const} */ ("json"), Receipt: /** @type {const} */ ("json") },
   contracts: { Sale: { Order: /** @type {const} */ ("initiator"), Receipt: /** @type {const} */ ("target") } },
-  queues: { [BOOK]: {} },
+  queues: { [BOOK]: {}, [PHOTOS]: {} },
   services: { Book: { queue: BOOK } },
 };
 

@@ -2,7 +2,8 @@
 // Looks over the server's shoulder: what it has, and how it is to behave. None of this goes through the broker, nor through the network that can be cut.
 
 /** @typedef {{ key: string, conversationId: string, table?: string, dish?: string, count?: number, offered: number, accepted: number, tab: string, answer: string }} OfferedOrder */
-/** @typedef {{ network: boolean, behaviour: string, cut: number, count: number, offered: number, accepted: number, orders: OfferedOrder[] }} Board */
+/** @typedef {{ key: string, name: string, bytes: number, read: number, offered: number, accepted: number, state: "receiving" | "arrived" | "broke off" }} OfferedPhoto */
+/** @typedef {{ network: boolean, behaviour: string, cut: number, count: number, offered: number, accepted: number, orders: OfferedOrder[], photos: OfferedPhoto[] }} Board */
 
 const EVERY = 1_000;
 

@@ -2,6 +2,8 @@
 // Opens the order book, gives it its way to the server, and wires the controls.
 import { byId, setText } from "./dom.js";
 import * as book from "./orders-book.js";
+import { retryPhotos, sendPhotos } from "./orders-photos.js";
+import { livePhotos, showOfferedPhotos } from "./orders-photos-view.js";
 import { watchBoard } from "./orders-server.js";
 import { liveBook, showBoard, tableOf, whyWaiting } from "./orders-view.js";
 import { log, logRefusal } from "./view-log.js";
@@ -92,6 +94,7 @@ function wireEvents(broker) {
   });
   broker.addEventListener("transmission-failed", ({ detail }) => log(`${tableOf(detail.conversationHandle)} is waiting. ${whyWaiting(detail.status)}`, { kind: "note" }));
   broker.addEventListener("message-failed", ({ detail }) => {
+    if (detail.queue === book.PHOTOS) return;
     const error = /** @type {{ message?: string }} */ (detail.error);
     log(`An order was refused, and is in the error queue. ${error?.message}`, { kind: "note" });
   });
@@ -112,7 +115,7 @@ function wireServer(broker, board) {
     await board.change({ network: isOn });
     log(isOn ? "The network is on." : "The network is off. New orders wait in this browser.");
     // As the broker does by itself when the browser says “online”.
-    if (isOn) await broker.transmit();
+    if (isOn) await Promise.all([broker.transmit(), retryPhotos(broker)]);
   }).finally(board.refresh));
   byId("behaviour").addEventListener("change", () => void act("The server", async () => {
     const { value, selectedOptions } = /** @type {HTMLSelectElement} */ (byId("behaviour"));
@@ -125,7 +128,7 @@ function wireServer(broker, board) {
 function showNoServer() {
   const notice = byId("no-server");
   notice.hidden = false;
-  setText(notice, "The demo server can’t be reached. Run “make demo” again. Orders wait until then.");
+  setText(notice, "The demo server can’t be reached. Run “make demo” again. Orders and photos wait until then.");
 }
 
 async function start() {
@@ -134,16 +137,19 @@ async function start() {
     document.title = `Tab ${tab} · ${document.title}`;
     const broker = await book.openBook();
     const view = liveBook(broker, (error) => logRefusal("Reading the order book", error));
+    const showPhotos = livePhotos(broker, act);
     const board = watchBoard((found) => {
       byId("no-server").hidden = true;
       const { network } = outcome;
       showBoard(found);
+      showOfferedPhotos(found.photos);
+      showPhotos();
       if (outcome.network !== network) view.refresh();
     }, showNoServer);
     wireBook(broker);
     wireEvents(broker);
     wireServer(broker, board);
-    broker.addEventListener("changed", ({ detail }) => { if (detail.transmission) void board.refresh(); });
+    broker.addEventListener("changed", ({ detail }) => { if (detail.transmission || detail.queues.includes(book.PHOTOS)) void board.refresh(); });
     addEventListener("storage", showTransmitter);
     showTransmitter();
     onPress("start-over", "Start over", async () => {
@@ -157,6 +163,7 @@ async function start() {
     await board.refresh();
     await view.showNow();
     await book.routeOrders(broker, tab, toldOfAttempt);
+    sendPhotos(broker);
     setText(byId("state"), "");
     const panels = byId("panels");
     panels.inert = false;

@@ -1,5 +1,6 @@
 /** The page of the order book, driven as a person would: offline and back, answers that get lost, refusals, a reload in the middle, two tabs. */
 import assert from "node:assert/strict";
+import { EventEmitter, once } from "node:events";
 import { afterEach, beforeEach } from "node:test";
 import { resize } from "../support/browsers.mjs";
 import { alarms, isHidden, isVisible, MARKUP, pageTests, press, shows, showsMarkupAsText, sticksOut, stopClock, until } from "../support/on-page.mjs";
@@ -10,14 +11,31 @@ let server;
 let isGone = false;
 /** Lets the slow server finish. */
 let finish;
+/** The server reads a photo up to this share of it. */
+let readable;
+const reading = new EventEmitter();
+/** As on a host that has only the files. */
+let isStatic = false;
 beforeEach(() => {
   const finished = new Promise((resolve) => { finish = resolve; });
-  server = orderServer({ slow: () => finished });
+  server = orderServer({ slow: () => finished, pace });
   isGone = false;
+  isStatic = false;
+  readable = 0;
 });
 afterEach(() => server.close());
 
+async function pace(share) {
+  while (share > readable) await once(reading, "more");
+}
+
+function readUpTo(share) {
+  readable = share;
+  reading.emit("more");
+}
+
 function handle(request, response) {
+  if (isStatic) return false;
   if (!isGone || !request.url.startsWith("/orders/")) return server.handle(request, response);
   request.socket.destroy();
   return true;
@@ -42,8 +60,20 @@ const taken = (page) => page.$$eval("#offered tbody tr", (all) => all.map(({ dat
 const showsTaken = (page, expected) => shows(() => taken(page), expected, "what the server has");
 const offered = (page) => page.$$eval("#offered tbody tr", (all) => all.map((row) => Number(row.dataset.offered)));
 const triedAtLeast = (page, count) => until(page, (count) => Number(document.querySelector("#waiting tbody tr")?.dataset.attempts) >= count, count);
+const photos = (page, list) => page.$$eval(`#${list} li`, (all) => all.map((row) => `${row.dataset.what}: ${row.querySelector(".t-why").textContent}`));
+const showsPhotos = (page, list, expected) => shows(() => photos(page, list), expected, list);
+const sentBytes = (page) => page.$eval("#photos progress", (bar) => bar.value);
+const sentMoreThan = (page, bytes) => until(page, (bytes) => document.querySelector("#photos progress:not([hidden])")?.value > bytes, bytes);
 
 // ── what a person does ──
+
+/** Not every driver can answer a file dialog. */
+const choosePhoto = (page, name, bytes) => page.$eval("#photo-file", (chooser, name, bytes) => {
+  const chosen = new DataTransfer();
+  chosen.items.add(new File([new Uint8Array(bytes)], name, { type: "image/jpeg" }));
+  chooser.files = chosen.files;
+  chooser.dispatchEvent(new Event("change"));
+}, name, bytes);
 
 async function place(page, dish, table = "Table 1", portions = 1) {
   await page.evaluate((values) => { for (const [id, value] of Object.entries(values)) document.getElementById(id).value = value; }, { dish, table, portions: String(portions) });
@@ -215,6 +245,77 @@ onPage("when the server is gone altogether the page says so, and orders wait; st
   await showsNames(page, "receipts", []);
 });
 
+onPage("a photo waits with its reason over a reload, then shows its progress in every tab, and arrives once", async (page, open) => {
+  await network(page, false);
+  await press(page, "#sample-photo");
+  await until(page, isVisible, "#photos [data-state=retrying]");
+  await page.reload();
+  await opened(page);
+  await showsPhotos(page, "photos", ["soup.bmp: The network is off."]);
+  assert.deepEqual(await alarms(page), []);
+  await showsPhotos(page, "offered-photos", []);
+  const other = await open();
+  await network(page, true);
+  await until(page, isVisible, "#offered-photos [data-state=receiving]");
+  for (const each of [other, page]) await sentMoreThan(each, 0);
+  assert.match(await textOf(page, "#photos .t-why"), /^[\d.]+ [kM]B of 24\.0 MB sent$/);
+
+  await page.focus("#photos button");
+  const before = await sentBytes(page);
+  readUpTo(0.5);
+  for (const each of [other, page]) await sentMoreThan(each, before);
+  assert.equal(await page.evaluate(() => document.activeElement.ariaLabel), "Cancel: soup.bmp");
+  readUpTo(1);
+  for (const each of [other, page]) await showsPhotos(each, "photos", []);
+  await showsPhotos(page, "offered-photos", ["soup.bmp: 24.0 MB, accepted once"]);
+  await told(page, "The server has soup.bmp");
+});
+
+onPage("another tab cancels a photo under way: the server never accepts it, and the next one goes", async (page, open) => {
+  await press(page, "#sample-photo");
+  await until(page, isVisible, "#offered-photos [data-state=receiving]");
+  await choosePhoto(page, MARKUP, 2_000);
+  await showsMarkupAsText(page, "#photos", "#log");
+  await resize(page, 320, 640);
+  assert.deepEqual(await sticksOut(page), []);
+  const other = await open();
+  await until(other, () => document.querySelector("#photos [data-what='soup.bmp'] progress").value > 0);
+  await other.focus("#photos [data-what='soup.bmp'] button");
+  await other.keyboard.press("Enter");
+  await told(other, "soup.bmp is cancelled");
+  await until(other, () => document.activeElement.id === "photos-title");
+  await until(page, () => document.querySelectorAll("#photos li").length === 1);
+  readUpTo(1);
+  await showsPhotos(other, "photos", []);
+  await shows(() => other.$$eval("#offered-photos li", (all) => all.map(({ dataset }) => `${dataset.state}, ${dataset.accepted}`)), ["arrived, 1", "broke off, 0"], "what the server has");
+  await showsMarkupAsText(other, "#offered-photos");
+});
+
+onPage("a photo that is cut off by the network is sent again, and accepted once", async (page) => {
+  await press(page, "#sample-photo");
+  await until(page, isVisible, "#offered-photos [data-state=receiving]");
+  await network(page, false);
+  readUpTo(1);
+  await until(page, isVisible, "#photos [data-state=retrying]");
+  await until(page, isVisible, "#offered-photos [data-state='broke off']");
+  await network(page, true);
+  await showsPhotos(page, "offered-photos", ["soup.bmp: 24.0 MB, accepted once, 2 attempts"]);
+  await showsPhotos(page, "photos", []);
+});
+
+onPage("without the demo server a photo stays in its list with the reason, and can be tried again", async (page) => {
+  isStatic = true;
+  await until(page, isVisible, "#no-server");
+  await choosePhoto(page, "menu.jpg", 2_000);
+  await until(page, () => /^Refused\..*405/.test(document.querySelector("#photos .t-why").textContent));
+  await showsFailed(page, []);
+  assert.doesNotMatch(await textOf(page, "#log"), /An order was refused/);
+  isStatic = false;
+  readUpTo(1);
+  await press(page, "#retry-photos");
+  await showsPhotos(page, "offered-photos", ["menu.jpg: 2 kB, accepted once"]);
+});
+
 onPage("320 pixels wide nothing sticks out, and Tab comes to everything", async (page) => {
   await resize(page, 320, 640);
   await behave(page, "refuses");
@@ -235,7 +336,7 @@ onPage("320 pixels wide nothing sticks out, and Tab comes to everything", async 
     await page.keyboard.press("Tab");
     reached.add(await page.evaluate(() => document.activeElement.id || document.activeElement.dataset.action || ""));
   }
-  for (const id of ["dish", "portions", "table", "attempt", "take", "network", "behaviour", "return", "discard", "log", "start-over"]) assert.ok(reached.has(id), `Tab never came to ${id}`);
+  for (const id of ["dish", "portions", "table", "attempt", "choose-photo", "sample-photo", "take", "network", "behaviour", "return", "discard", "log", "start-over"]) assert.ok(reached.has(id), `Tab never came to ${id}`);
 });
 
 onPage("orders and the server's answers are shown as text, never as HTML", async (page) => {
