@@ -6,7 +6,7 @@ import { driver, inspect, inspectorTests, openShop, VIEWS } from "../support/ins
 import { press, sticksOut, until } from "../support/on-page.mjs";
 import { orderServer } from "../support/orders.mjs";
 
-const orders = orderServer();
+const orders = orderServer({ pace: () => new Promise(() => {}) }); // a photo stays under way
 process.once("exit", orders.close);
 const { onPage, opened } = inspectorTests(orders.handle);
 
@@ -56,6 +56,25 @@ for (const width of [1280, 360]) {
     await audit(page, "a failed message");
     await ui.ask("Retry now");
     await audit(page, "its dialog");
+  });
+
+  onPage(`progress in the inspector and in orders.html, ${width} pixels wide`, async (page) => {
+    await resize(page, width, 800);
+    await visit(page, "orders.html");
+    await press(page, "#sample-photo");
+    await until(page, () => document.querySelector("#photos progress")?.value > 0 && document.querySelector("#offered-photos li"));
+    await audit(page, "a photo under way");
+
+    await visit(page, "inspector.html");
+    await openShop(page);
+    await page.evaluate(async () => {
+      for (const total of [10, null]) await globalThis.broker.enqueue("jobs", total, { key: String(total) });
+      globalThis.broker.activate("jobs", ([{ body }], tx) => new Promise(() => tx.progress({ loaded: 4, total: body })), { maxReaders: 2 });
+    });
+    const ui = await inspect(page);
+    await ui.view("Pending");
+    await ui.hasRows(["State"], ["Running 40%", "Running 4"]);
+    await audit(page, "running messages");
   });
 }
 
