@@ -4,6 +4,7 @@ import { Tab, WASM } from "./browser/tab.mjs";
 import { readParents } from "./checks/after.mjs";
 
 /** @import { Transaction } from "../../../pkg/src/types/broker.js" */
+/** @import { Change } from "./ledger.mjs" */
 /** @import { World } from "./world.mjs" */
 
 export const QUEUE = "changes";
@@ -11,6 +12,9 @@ export const SOURCE = { database: "app", store: "outbox" };
 
 /** No injected fault holds up a call for so many milliseconds, not even the takeover of a lease. */
 const HUNG = 300_000;
+
+/** @type {(world: World, change: Change) => number} The `total` of its progress, which no other change has. */
+export const totalOf = ({ changes }, change) => 1_000_000 + changes.indexOf(change);
 
 export class App {
   /** Whether its activations run. */
@@ -40,8 +44,8 @@ export class App {
   }
 
   activate() {
-    const { settings: { queues, faults, readsParents, maxReaders, top, policy, maxServerFailures }, violate } = this.#world;
-    const request = readsParents || faults.includes("a callback that asks for waits") ? ({ url }, _, tx) => this.#prepare(url, tx) : undefined;
+    const { settings: { queues, faults, readsParents, reportsProgress, maxReaders, top, policy, maxServerFailures }, violate } = this.#world;
+    const request = readsParents || reportsProgress || faults.includes("a callback that asks for waits") ? ({ url }, _, tx) => this.#prepare(url, tx) : undefined;
     let handler = this.tab.api.replay({ request });
     try {
       if (maxServerFailures) handler = this.tab.api.replay({ request, maxServerFailures });
@@ -57,10 +61,22 @@ export class App {
   /** @type {(url: string, tx: Transaction) => Promise<void>} The `request` callback. */
   #prepare = async (url, tx) => {
     const { changeAt, settings, isTokenMissing, log } = this.#world;
+    if (settings.reportsProgress) this.#report(changeAt(url), tx);
     if (settings.readsParents) await readParents(this.#world, changeAt(url), tx);
     if (this.tab.isClosed || !isTokenMissing) return;
     log(`${this.tab.name} has no token for ${changeAt(url).name}`);
     throw new this.tab.api.RetryLater(1_000, "There is no token yet.");
+  };
+
+  /** @type {(change: Change, tx: Transaction) => void} The second report has to wait for the throttle. The third may come after the end. */
+  #report = (change, tx) => {
+    if (this.tab.isClosed) return;
+    const total = totalOf(this.#world, change);
+    change.loaded += 2;
+    const { loaded } = change;
+    tx.progress({ loaded: loaded - 1, total });
+    tx.progress({ loaded, total });
+    this.tab.after(5_000, () => tx.progress({ loaded, total }));
   };
 
   /** @type {(what: string, task: {done: Promise<void>}) => void} */

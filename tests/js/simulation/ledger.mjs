@@ -12,12 +12,22 @@
  * @property {string} key the idempotency key
  * @property {number} beganAt
  * @property {number} [endedAt]
- * @property {"answer" | "network error" | "timeout" | "closed tab"} [end]
+ * @property {"answer" | "network error" | "timeout" | "cancel" | "closed tab"} [end]
  * @property {Answer} [answer] if the tab got it
  * @property {boolean[]} onLine `navigator.onLine` before and after it
  */
 
-/** @typedef {{beganAt: number, endedAt: number, count?: number}} Call A call of `cancel` or `retryNow`. It has no count while its effect is unknown. */
+/**
+ * @typedef {object} Call A call of `cancel` or `retryNow`.
+ * @property {number} beganAt
+ * @property {number} endedAt
+ * @property {number} [count] absent while its effect is unknown
+ * @property {boolean} running it has that option
+ * @property {boolean} [hasResolved]
+ */
+
+/** Milliseconds in which a handler in any tab learns that its message was cancelled. */
+export const NOTICE = 1_000;
 
 /** One request of the user's. */
 export class Change {
@@ -37,6 +47,8 @@ export class Change {
   isCancelled = false;
   /** How often the server has applied it. */
   applied = 0;
+  /** The last `loaded` that a handler has reported. */
+  loaded = 0;
   /** @type {Attempt[]} */
   attempts = [];
   /** @type {Call[]} */
@@ -99,10 +111,23 @@ export const mayHaveFailed = ({ settings, jumps }, { attempts }) => attempts.som
 
 /** @type {(world: World, change: Change) => boolean} Whether so many requests have failed that its origin may back off as a whole. */
 export const mayBeDown = ({ changes }, { url }) =>
-  changes.filter((other) => new URL(other.url).origin === new URL(url).origin && !other.attempts.every(isSuccess)).length >= 5;
+  changes.filter((other) => new URL(other.url).origin === new URL(url).origin && !other.attempts.every((one) => isSuccess(one) || one.end === "cancel")).length >= 5;
 
 /** @type {(change: Change) => boolean} */
 export const mayBeCancelled = ({ cancels }) => cancels.some(({ count }) => count !== 0);
+
+/** @type {(change: Change) => boolean} Whether it may have been cancelled with `running: true`. */
+export const mayBeStopped = ({ cancels }) => cancels.some(({ running, count }) => running && count !== 0);
+
+/** @type {(change: Change, isMeant?: (call: Call) => boolean) => number} Since when it is done or cancelled, because `running: true` leaves nothing. */
+export const stoppedAt = ({ cancels, enteredAt }, isMeant = () => true) =>
+  Math.min(...cancels.filter((call) => call.running && call.hasResolved && enteredAt < call.beganAt && isMeant(call)).map(({ endedAt }) => endedAt));
+
+/** @type {(world: World, attempt: Attempt) => boolean} Full storage can take no mark, and a jump of the clock can end a lease. */
+export const mustBeHeld = ({ fullUntil, settings, jumps }, { beganAt }) => beganAt > 1_000 + Math.max(fullUntil, ...(settings.hasLocks ? [] : jumps));
+
+/** @type {(world: World, change: Change) => boolean} Whether the later changes of its key wait for it. */
+export const keepsItsPlace = (world, change) => !change.options.delay && (world.settings.policy === "hold" || !mayHaveFailed(world, change));
 
 /** @type {(error: string | null) => boolean} */
 export const isDependencyCancelled = (error) => /(^|The last failure: )DependencyCancelled/.test(error);

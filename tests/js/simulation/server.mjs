@@ -1,7 +1,7 @@
 // A server that remembers idempotency keys, and the ways in which an exchange with it goes wrong.
-import { describe, seemsUnsent } from "./ledger.mjs";
+import { describe, keepsItsPlace, mayBeStopped, precedes, seemsUnsent } from "./ledger.mjs";
 
-/** @import { Attempt } from "./ledger.mjs" */
+/** @import { Attempt, Change } from "./ledger.mjs" */
 /** @import { World } from "./world.mjs" */
 /** @typedef {{status: number, redirect?: string, isPage?: boolean, isCut?: boolean, retryAfter?: number}} Answer */
 /** @typedef {Answer | "network error" | "silence"} Reply */
@@ -58,7 +58,17 @@ export class Server {
       change.applied += 1;
       this.#world.log(`the server applies ${change.name}`);
       if (change.applied > 1) this.#world.violate("once: applied twice", describe(change));
+      this.#checkOrder(change);
     }
     return this.#saved.get(key);
+  };
+
+  /** @type {(change: Change) => void} Only a request that was cancelled while it ran may arrive after its key's next one. */
+  #checkOrder = (change) => {
+    const world = this.#world;
+    const next = world.changes.find((other) => precedes(change, other) && other.applied > 0);
+    if (next === undefined || !keepsItsPlace(world, change)) return;
+    if (mayBeStopped(change)) world.log(`${change.name} comes after ${next.name}`);
+    else world.violate("order: applied late", `${describe(change)} is applied after ${describe(next)}`);
   };
 }

@@ -54,21 +54,22 @@ export const save = async (world, app, wish = {}) => {
   if (value && settings.keepOutcomes && chance.odds(0.3)) world.outcomes.waitFor(await world.someApp(), change);
 };
 
-/** @type {(world: World, app: App, verb: "cancel" | "retryNow", filter: {key?: string, messageId?: string}) => Promise<void>} */
-export const press = async ({ changes, clock, openCalls, log }, app, verb, filter) => {
+/** @type {(world: World, app: App, verb: "cancel" | "retryNow", filter: {key?: string, messageId?: string}, running?: boolean) => Promise<void>} */
+export const press = async ({ changes, cancels, clock, openCalls, log }, app, verb, filter, running = false) => {
   const target = filter.messageId && changes.find(({ messageId }) => messageId === filter.messageId);
-  const what = `${verb} of ${target?.name ?? filter.key ?? "all"}`;
+  const what = `${verb} of ${target?.name ?? filter.key ?? "all"}${running ? " (running too)" : ""}`;
   const queue = (target ?? changes.find(({ options }) => options.key === filter.key))?.queue ?? QUEUE;
-  const call = { beganAt: clock.now, endedAt: Infinity };
+  const call = { beganAt: clock.now, endedAt: Infinity, running };
+  if (verb === "cancel") cancels.push(call);
   const note = (change) => {
     if (change.queue !== queue) return;
     if (target ? change === target : [undefined, change.options.key].includes(filter.key)) change[verb === "cancel" ? "cancels" : "retries"].push(call);
   };
   changes.forEach(note);
   openCalls.add(note);
-  const { value, error } = await app.call(what, () => app.broker[verb](queue, filter));
+  const { value, error } = await app.call(what, () => (running ? app.broker.cancel(queue, filter, { running }) : app.broker[verb](queue, filter)));
   openCalls.delete(note);
-  Object.assign(call, { endedAt: clock.now, count: error ? 0 : value });
+  Object.assign(call, { endedAt: clock.now, count: error ? 0 : value, hasResolved: value !== undefined });
   if (target && verb === "cancel" && value > 0) target.isCancelled = true;
   log(`${app.tab.name}: ${what} counts ${call.count}`);
 };
@@ -88,8 +89,34 @@ export const ACTIONS = {
   async replaceDelayed(world, app) {
     for (const wish of [{ record: 1, delay: 20_000 }, { record: 3 }, { record: 1, replace: true }]) if (!app.tab.isClosed) await save(world, app, wish);
   },
-  cancel: (world, app) => press(world, app, "cancel", someFilter(world)),
+  cancel: (world, app) => press(world, app, "cancel", someFilter(world), world.settings.cancelsRunning && world.chance.odds(0.5)),
   retry: (world, app) => press(world, app, "retryNow", world.chance.odds(0.5) ? {} : someFilter(world)),
+};
+
+/** @type {(world: World, ms: number) => Promise<void>} For so long, cancels some requests as they are saved, sent or answered. */
+export const interrupt = async (world, ms) => {
+  const { chance, clock, network, settings, later } = world;
+  let left = 3;
+  const cancel = (odds, within) => ({ change }) => {
+    if (left === 0 || !chance.odds(odds(change))) return;
+    left -= 1;
+    later(chance.next() * chance.pick(within), async () => {
+      const [app, { messageId, options: { key } }] = [await world.someApp(), change];
+      await press(world, app, "cancel", messageId && chance.odds(0.7) ? { messageId } : { key }, true);
+      if (!app.tab.isClosed && chance.odds(0.5)) await save(world, app, { record: Number(key.slice(1)) });
+    });
+  };
+  const step = settings.storageStep;
+  const whenMade = cancel(() => 0.15, [30 * step, 100 * step]);
+  const note = (change) => whenMade({ change });
+  world.openCalls.add(note);
+  network.on("send", cancel(({ bytes }) => (bytes > 100 ? 0.7 : 0.15), [0, settings.roundTrip]));
+  network.on("end", cancel(() => 0.2, [0, 3 * step, 10 * step]));
+  // Only a long upload can be cancelled before the server has it.
+  if (chance.odds(0.5)) await save(world, await world.someApp(), { bytes: 100 * settings.bytesPerMs });
+  await clock.sleep(ms);
+  world.openCalls.delete(note);
+  left = 0;
 };
 
 /** @type {(world: World, app: App) => Promise<void>} Saves a parent, its child and its grandchild, and may then change one of them. */

@@ -5,6 +5,7 @@ import { Network } from "./browser/network.mjs";
 import { driveStorage, resultOf, Storage } from "./browser/storage.mjs";
 import { Chance } from "./chance.mjs";
 import { checkDependencies } from "./checks/after.mjs";
+import { checkCancels } from "./checks/cancel.mjs";
 import { Observer } from "./checks/observer.mjs";
 import { Outcomes } from "./checks/outcomes.mjs";
 import { checkSending } from "./checks/sending.mjs";
@@ -13,9 +14,9 @@ import { Clock } from "./clock.mjs";
 import { FAULTS } from "./faults.mjs";
 import { noteEntry } from "./ledger.mjs";
 import { MISHAPS, Server } from "./server.mjs";
-import { ACTIONS, press, save, saveFamily } from "./user.mjs";
+import { ACTIONS, interrupt, press, save, saveFamily } from "./user.mjs";
 
-/** @import { Change } from "./ledger.mjs" */
+/** @import { Call, Change } from "./ledger.mjs" */
 
 /** Actions and faults begin within so many milliseconds. */
 const BUSY = 12_000;
@@ -59,6 +60,8 @@ function relationsOf({ pick, odds }) {
     afterRate: pick([0, 0.3, 0.7]),
     readsParents: odds(0.5),
     cutsBodies: odds(0.2),
+    cancelsRunning: odds(0.4),
+    reportsProgress: odds(0.3),
   };
 }
 
@@ -77,6 +80,8 @@ export class World {
   apps = [];
   /** @type {Change[]} */
   changes = [];
+  /** @type {Call[]} */
+  cancels = [];
   /** @type {Set<(change: Change) => void>} Calls under way, which may also affect a change that is made now. */
   openCalls = new Set();
   /** @type {Set<string>} The names of the changes that always get 500. */
@@ -170,6 +175,7 @@ export class World {
     await clock.sleep(BETWEEN_LOOKS);
     await observer.look();
     checkDependencies(this);
+    checkCancels(this);
   }
 
   #plan() {
@@ -182,6 +188,7 @@ export class World {
       const act = index === 0 && settings.keepOutcomes ? saveFamily : chance.pick(actions);
       later(moment(), async () => act(this, await this.someApp()));
     }
+    if (settings.cancelsRunning) later(0, () => interrupt(this, BUSY));
     for (const name of settings.faults) {
       later(moment(), async () => {
         log(`fault begins: ${name}`);

@@ -57,7 +57,7 @@ export class Network extends EventEmitter {
   fetch = (tab, url, { headers, signal }) => new Promise((resolve, reject) => {
     if (tab.isClosed) return;
     signal.throwIfAborted();
-    const { clock, changeAt, server, settings, log } = this.#world;
+    const { chance, clock, changeAt, later, server, settings, log } = this.#world;
     const change = changeAt(url);
     /** @type {Attempt} */
     const attempt = { change, tab, key: new Headers(headers).get("idempotency-key"), beganAt: clock.now, onLine: [this.seemsOnline] };
@@ -79,7 +79,12 @@ export class Network extends EventEmitter {
       const reply = this.isUp ? server.reply(attempt) : "network error";
       if (reply !== "silence") clock.after(settings.roundTrip, () => (this.isUp && reply !== "network error" ? finish("answer", reply) : finish("network error")));
     };
-    signal.addEventListener("abort", () => finish("timeout"));
+    signal.addEventListener("abort", () => {
+      if (signal.reason?.details?.reason !== "cancelled") return finish("timeout");
+      // A proxy may have the request already, and pass it on later.
+      if (this.#uploads.has(attempt) && chance.odds(0.5)) later(chance.pick([100, 3_000, 10_000]), arrive);
+      finish("cancel");
+    });
     tab.onClose(() => finish("closed tab"));
     if (this.isUp) this.#share(() => this.#uploads.set(attempt, { left: change.bytes, arrive }));
     else tab.soon(() => finish("network error"));

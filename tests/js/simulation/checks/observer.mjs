@@ -1,7 +1,7 @@
 // Reads `pending` and `outcomes` in a random tab, and compares them with the ledger.
-import { SOURCE } from "../app.mjs";
+import { SOURCE, totalOf } from "../app.mjs";
 import { resultOf } from "../browser/storage.mjs";
-import { awaits, describe, isAmbiguous, mayAwait, mayBeDown, mayBeGone, mayHaveFailedWith, noteEntry } from "../ledger.mjs";
+import { awaits, describe, isAmbiguous, mayAwait, mayBeDown, mayBeGone, mayHaveFailedWith, mustBeHeld, noteEntry, stoppedAt } from "../ledger.mjs";
 
 /** @import { PendingMessage } from "../../../../pkg/src/types/pending.js" */
 /** @import { App } from "../app.mjs" */
@@ -15,8 +15,8 @@ const STANDSTILL = 20_000;
 const BRIEFLY = 2_000;
 
 /** @type {(row: Row) => string} */
-export const show = ({ state, running, blockedBy, mayBeApplied, lastError }) =>
-  [state, running && "running", blockedBy && "blocked", mayBeApplied && "mayBeApplied", lastError && JSON.stringify(lastError)].filter(Boolean).join(" ");
+export const show = ({ state, running, progress, blockedBy, mayBeApplied, lastError }) =>
+  [state, running && "running", progress && `at ${progress.loaded}`, blockedBy && "blocked", mayBeApplied && "mayBeApplied", lastError && JSON.stringify(lastError)].filter(Boolean).join(" ");
 
 export class Observer {
   /** @type {Row[]} */
@@ -77,6 +77,7 @@ export class Observer {
       const rows = this.rows.filter((row) => row.change === change);
       const isGone = rows.length === 0 && change.storedAt < began && !this.staged.includes(change);
       if (rows.length > (change.isCancelled || change.isRefused ? 0 : 1)) suspect("once: surplus message", change, `is listed ${rows.length} times`);
+      if (rows.length > 0 && stoppedAt(change) < began) violate("cancel: still pending", `${describe(change)} is ${show(rows[0])}`);
       if (isGone && !mayBeGone(world, change)) suspect("once: lost", change, "has left pending, but was not applied, cancelled or replaced");
       if (world.settings.keepOutcomes) for (const [rule, text] of world.outcomes.doubtsAbout(change, rows[0], isGone)) suspect(rule, change, text, BRIEFLY);
     }
@@ -84,6 +85,10 @@ export class Observer {
     const hadReaders = this.#apps.some(({ tab }) => !tab.isClosed);
     this.#apps = world.activeApps();
     for (const row of this.rows) {
+      const { change, progress, running } = row;
+      const text = `${describe(change)} is ${show(row)}, with ${JSON.stringify(progress)}`;
+      if (progress && !running) violate("progress: not running", text);
+      if (progress && (progress.total !== totalOf(world, change) || progress.loaded > change.loaded)) violate("progress: never reported", text);
       for (const [rule, ms] of this.#doubtsAbout(row, hadReaders && this.#isReaderFree(row.change.queue))) suspect(rule, row.change, `is ${show(row)}`, ms);
     }
   }
@@ -125,9 +130,9 @@ export class Observer {
     if (state === "ready" && !blockedBy && this.rows.some((other) => awaits(change, other.change))) yield ["after: not blocked"];
     if (this.#waitsForItself(row)) yield ["after: deadlock"];
     if (state === "failed" && !mayHaveFailedWith(world, change, lastError)) yield ["soon: failed without cause"];
-    // Full storage can take no mark, and a jump of the clock can end a lease.
-    const isHeld = isSending && last.beganAt > 1_000 + Math.max(world.fullUntil, ...(world.settings.hasLocks ? [] : world.jumps));
+    const isHeld = isSending && mustBeHeld(world, last);
     if (isHeld && running === false) yield ["silence: not shown as running"];
+    if (isHeld && (row.progress?.loaded ?? 0) !== change.loaded) yield ["progress: not the latest", BRIEFLY];
     if (row.mayBeApplied === false && !running && !world.storage.isFull && change.attempts.some(isAmbiguous)) yield ["once: mayBeApplied is false"];
 
     const isBackingOff = state === "retrying" && last?.answer && isAmbiguous(last) && !last.answer.retryAfter && lastError?.includes(`answered ${last.answer.status}`);

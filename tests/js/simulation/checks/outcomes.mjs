@@ -1,6 +1,6 @@
 // Each message gets one final outcome, which says what has happened to it, and is the same wherever it is read.
 import { isDeepStrictEqual } from "node:util";
-import { describe, isAmbiguous, isSuccess, mayBeCancelled, mayHaveFailedWith, mayReplace } from "../ledger.mjs";
+import { describe, isAmbiguous, isSuccess, mayBeCancelled, mayBeStopped, mayHaveFailedWith, mayReplace } from "../ledger.mjs";
 import { contentOf } from "../server.mjs";
 
 /** @import { Outcome } from "../../../../pkg/src/index.js" */
@@ -21,7 +21,7 @@ const IS_POSSIBLE = {
     if (!mayBeCancelled(change)) return false;
     if (!mayBeApplied) return !change.attempts.some((attempt) => isAmbiguous(attempt) || isSuccess(attempt));
     // A handler that was cut off may have sent it, for all that the broker knows.
-    return change.attempts.length > 0 || apps.some(({ tab }) => tab.isClosed) || jumps.length > 0 || fullUntil > 0;
+    return change.attempts.length > 0 || mayBeStopped(change) || apps.some(({ tab }) => tab.isClosed) || jumps.length > 0 || fullUntil > 0;
   },
   replaced: (world, change, { by }) => !change.isCancelled && candidatesFor(world, by).some((other) => mayReplace(other, change)),
 };
@@ -56,6 +56,9 @@ export class Outcomes {
     this.#listed = listed;
     for (const outcome of listed) this.note(outcome);
   }
+
+  /** @type {(state: Outcome["state"]) => number} At the last look. */
+  countOf = (state) => this.#listed.filter((outcome) => outcome.state === state).length;
 
   /** @type {(app: App, change: Change) => void} */
   waitFor = (app, change) => {

@@ -1,5 +1,5 @@
 // What must hold whenever a request is sent. The server itself reports a request that it applies twice.
-import { describe, isAmbiguous, isDirect4xx, isServerFailure, isSuccess, mayBeGone, mayHaveFailed, precedes } from "../ledger.mjs";
+import { describe, isAmbiguous, isDirect4xx, isServerFailure, isSuccess, keepsItsPlace, mayBeGone, mayBeStopped, NOTICE, precedes, stoppedAt } from "../ledger.mjs";
 
 /** @import { Attempt } from "../ledger.mjs" */
 /** @import { World } from "../world.mjs" */
@@ -9,21 +9,24 @@ const STORING = 2_000;
 
 /** @type {(world: World, attempt: Attempt) => void} */
 export const checkSending = (world, { change, tab, key }) => {
-  const { changes, settings } = world;
+  const { changes, clock, settings } = world;
   const { attempts, retries } = change;
   const violate = (rule, text) => world.violate(rule, `${describe(change)} ${text}`);
   // A jump of the clock can end a lease. As after any takeover, the attempt is then repeated with the same key.
   const keptItsLock = ({ beganAt, endedAt }) => !world.jumps.some((at) => at > beganAt - STORING && at < Math.max(endedAt, world.fullUntil) + STORING);
 
-  if (change.isRefused || change.isCancelled) violate("once: sent though withdrawn", `was ${change.isRefused ? "not stored" : "cancelled"}`);
+  // The handler that has the message may send it once before it hears of the cancel.
+  const stopped = stoppedAt(change);
+  const isUnaware = stopped < Infinity && mayBeStopped(change) && clock.now <= stopped + NOTICE && attempts.every(({ beganAt }) => beganAt <= stopped);
+  const isCancelled = (change.isCancelled || stopped < Infinity) && !isUnaware;
+  if (change.isRefused || isCancelled) violate("once: sent though withdrawn", `was ${change.isRefused ? "not stored" : "cancelled"}`);
   if (attempts.some((earlier) => earlier.tab === tab && isSuccess(earlier) && keptItsLock(earlier))) violate("once: sent after its success", `is sent again by ${tab.name}`);
   const last = attempts.at(-1);
   if (last && last.key !== key && (!isDirect4xx(last) || attempts.some(isAmbiguous))) violate("once: new key", "gets a new idempotency key");
 
-  const keepsItsPlace = (one) => !one.options.delay && (settings.policy === "hold" || !mayHaveFailed(world, one));
   for (const other of changes) {
-    if (precedes(other, change) && keepsItsPlace(other) && !mayBeGone(world, other)) violate("order", `is sent before ${describe(other)}`);
-    if (precedes(change, other) && keepsItsPlace(change) && other.attempts.length > 0) violate("order", `is sent after ${describe(other)}`);
+    if (precedes(other, change) && keepsItsPlace(world, other) && !mayBeGone(world, other)) violate("order", `is sent before ${describe(other)}`);
+    if (precedes(change, other) && keepsItsPlace(world, change) && other.attempts.length > 0) violate("order", `is sent after ${describe(other)}`);
   }
 
   const countedSince = Math.max(world.fullUntil, ...retries.map(({ endedAt }) => endedAt));
