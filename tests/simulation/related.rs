@@ -2,6 +2,8 @@
 //! meet a storage fault. Some order of the calls must explain their answers, `pending` and `outcomes`, and the audit
 //! must be clean. At the end, retrying and handling must empty the queues, and no record may outlast its time.
 //!
+//! A running message either commits or is cancelled: `cancel_running` races with commits, failures and `check_received`.
+//!
 //! `SEED=17 cargo test --test simulation dependents_wait -- --nocapture` traces one seed.
 
 mod apply;
@@ -53,6 +55,10 @@ fn each_sabotage_is_noticed_by_its_check() {
         (Sabotage::NoResult, "fate: Done(None) }), not"),
         (Sabotage::ShortMemory, "has the outcome None"),
         (Sabotage::LongMemory, "records are left"),
+        (Sabotage::SpareRunning, "no order gives these answers\nCancelRunning"),
+        (Sabotage::NoRefusal, "no order gives these answers\nCommit"),
+        (Sabotage::FalseAlarm, "]) → Refused(TransactionClosed)"),
+        (Sabotage::NoAlarm, "no order gives these answers"),
     ] {
         let is_noticed = |seed| run(seed, Some(sabotage), false).is_err_and(|found| found.text.contains(text));
         assert!((1..=FIRST_SEEDS).any(is_noticed), "{sabotage:?} never gives {text:?}");

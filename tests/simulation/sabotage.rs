@@ -94,6 +94,14 @@ pub(crate) enum Sabotage {
     ShortMemory,
     /// Outcomes are never deleted.
     LongMemory,
+    /// `cancel_running` leaves running messages.
+    SpareRunning,
+    /// The commit of a cancelled message succeeds.
+    NoRefusal,
+    /// `check_received` loses a transaction that has all its messages.
+    FalseAlarm,
+    /// `check_received` looks at nothing.
+    NoAlarm,
 }
 
 impl Sabotage {

@@ -62,6 +62,11 @@ impl Model {
                 let ids = self.removable(filter);
                 answer = self.cancel_counted(&ids);
             }
+            Call::CancelRunning(filter) => {
+                let ids = self.ids(|it| it.matches(filter));
+                self.revoke(&ids);
+                answer = self.cancel_counted(&ids);
+            }
             Call::Discard(filter) => {
                 let ids = self.unlocked_failed(filter, step);
                 answer = self.cancel_counted(&ids);
@@ -101,6 +106,10 @@ impl Model {
                 self.cancel(&ids);
                 answer = Answer::Ids(ids);
             }
+            Call::Check(ids) | Call::Handled(ids) if self.is_any_revoked(ids) => {
+                answer = Answer::Refused(ErrorCode::TransactionClosed);
+            }
+            Call::Check(_) => {}
             Call::Handled(ids) => {
                 self.stop(ids)?;
                 ids.iter().for_each(|id| self.finish(*id, Some(*id)));
@@ -112,8 +121,14 @@ impl Model {
                     }
                 }
             }
+            // The failure of a cancelled message counts against no other.
+            Call::Fail { ids, .. } if self.is_any_revoked(&ids[..1]) => {
+                self.stop(ids)?;
+                self.cases.insert(Case::FailureAfterCancel);
+            }
             Call::Fail { ids, verdict, .. } => self.stop(ids).map(|()| self.fail(ids[0], *verdict))?,
             Call::Abandon(ids) => {
+                self.revoked.retain(|id, _| !ids.contains(id));
                 for message in self.messages.iter_mut().filter(|it| ids.contains(&it.id) && it.place == Place::Running)
                 {
                     (message.place, message.is_abandoned) = (Place::Queued, true);
@@ -174,6 +189,9 @@ impl Model {
     /// Ends the handler of these messages, if it is running.
     fn stop(&mut self, ids: &[Id]) -> Option<()> {
         for id in ids {
+            if self.revoked.remove(id).is_some() {
+                continue;
+            }
             self.find(*id).filter(|message| message.place == Place::Running)?;
             self.get_mut(*id).place = Place::Queued;
         }

@@ -66,6 +66,7 @@ pub(super) enum Call {
     Enqueue(Enqueue),
     Relay(Vec<Enqueue>),
     Cancel(Filter),
+    CancelRunning(Filter),
     RetryNow(Filter),
     Redrive(Filter),
     Discard(Filter),
@@ -87,6 +88,8 @@ pub(super) enum Call {
         top: usize,
     },
     ReceiveFailed,
+    /// `check_received`, in the transaction of these messages.
+    Check(Vec<Id>),
     /// Within a commit: these messages were handled.
     Handled(Vec<Id>),
     Commit(Vec<Call>),

@@ -110,6 +110,7 @@ fn occupants(model: &Model, message: &Message) -> Vec<Id> {
 
 /// The messages that a receive from the queue could get.
 pub(super) fn receivable(model: &Model, queue: usize) -> Vec<Id> {
-    let is_first = |message: &Message| model.ahead_of(message).is_empty() && occupants(model, message).is_empty();
+    let is_held = |message: &Message| model.revoked.values().any(|lane| *lane == message.lane);
+    let is_first = |it: &Message| model.ahead_of(it).is_empty() && occupants(model, it).is_empty() && !is_held(it);
     model.ids(|message| message.lane.queue == queue && !model.is_off[queue] && message.is_free() && is_first(message))
 }

@@ -1,6 +1,6 @@
 //! Makes the calls on a real broker.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
@@ -115,6 +115,12 @@ impl Client {
             Call::Cancel(it) => {
                 return count(broker.cancel_pending_with(QUEUES[it.queue], &self.filter(it), it.state).await?);
             }
+            Call::CancelRunning(it) if self.breaks(Sabotage::SpareRunning) => {
+                return count(broker.cancel_pending_with(QUEUES[it.queue], &self.filter(it), it.state).await?);
+            }
+            Call::CancelRunning(it) => {
+                return count(broker.cancel_running(QUEUES[it.queue], &self.filter(it), it.state).await?);
+            }
             Call::RetryNow(it) => {
                 return count(broker.retry_now_with(QUEUES[it.queue], &self.filter(it), it.state).await?);
             }
@@ -154,12 +160,21 @@ impl Client {
             Call::ReceiveFailed => {
                 return Ok(received(&broker.receive("error", ReceiveOptions::default(), None).await?));
             }
+            Call::Check(_) if self.breaks(Sabotage::FalseAlarm) => {
+                transaction().rollback();
+                return Ok(Answer::Refused(ErrorCode::TransactionClosed));
+            }
+            Call::Check(_) if self.breaks(Sabotage::NoAlarm) => {}
+            Call::Check(_) => check_received(transaction()).await?,
             Call::Commit(calls) => {
                 let handled = calls.iter().flat_map(|call| if let Call::Handled(ids) = call { &ids[..] } else { &[] });
                 for id in handled.filter(|_| !self.breaks(Sabotage::NoResult)) {
                     transaction().set_result(&self.id(*id), body(*id))?;
                 }
-                transaction().commit().await?;
+                match transaction().commit().await {
+                    Err(_) if transaction().is_lost() && self.breaks(Sabotage::NoRefusal) => {}
+                    outcome => outcome?,
+                }
             }
             Call::Fail { queue, ids, verdict } => self.fail(transaction(), *queue, ids[0], *verdict).await?,
             Call::Handled(_) | Call::Abandon(_) => panic!("only the model knows {call:?}"),
@@ -229,6 +244,17 @@ impl Client {
         let after = call.after.iter().filter(|_| !self.breaks(Sabotage::NoAfter));
         (record, after.map(|(queue, key)| Dependency { queue: QUEUES[*queue].into(), key: text(*key) }).collect())
     }
+}
+
+/// The answer, the transaction's state and `on_lost` must say the same.
+async fn check_received(transaction: &Transaction) -> Result<()> {
+    let was_told = Rc::new(Cell::new(false));
+    let told = Rc::clone(&was_told);
+    transaction.on_lost(move |_| told.set(true));
+    let outcome = transaction.check_received().await;
+    let is_refused = outcome.as_ref().is_err_and(|error| error.code() == ErrorCode::TransactionClosed);
+    assert_eq!([was_told.get(), transaction.is_lost(), !transaction.is_open()], [is_refused; 3], "{outcome:?}");
+    outcome
 }
 
 /// The handle of a key's lane, if it has a row.

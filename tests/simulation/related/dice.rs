@@ -78,6 +78,11 @@ impl Dice {
         }
     }
 
+    /// Aims at one of these messages, if any is pending.
+    pub(super) fn cancel_running(&mut self, model: &Model, ids: &[Id]) -> Call {
+        Call::CancelRunning(self.filter(model, |message| ids.contains(&message.id)))
+    }
+
     pub(super) fn keep(&mut self, queue: usize) -> Call {
         Call::KeepOutcomes(queue, self.pick(&[0, 0, 20, 20, 200, FOR_EVER]))
     }

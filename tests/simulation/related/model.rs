@@ -25,6 +25,13 @@ pub(super) enum Case {
     StagedBehindFullQueue,
     DuplicateDropped,
     OutcomeProtected,
+    CancelledWhileRunning,
+    CommitBeforeCancel,
+    CancelBeforeCommit,
+    PartOfBatchCancelled,
+    DependentOfRunningHeld,
+    FailureAfterCancel,
+    LostByCheck,
     UnansweredCommit,
 }
 
@@ -121,6 +128,8 @@ pub(super) struct Model {
     pub(super) now: Seconds,
     /// The pending messages. Those of one lane, of the error queue or of one due time are in their order.
     pub(super) messages: Vec<Message>,
+    /// The messages that were cancelled while they ran, until their transaction ends. It still holds their lane.
+    pub(super) revoked: BTreeMap<Id, Lane>,
     pub(super) outcomes: BTreeMap<Id, Outcome>,
     /// The outcomes that have been too old and unprotected at some moment of this round.
     pub(super) deletable: BTreeSet<Id>,
@@ -215,6 +224,21 @@ impl Model {
                 }
             }
         }
+    }
+
+    /// Before `cancel` removes these messages: dooms the transactions of those that are running.
+    pub(super) fn revoke(&mut self, ids: &[Id]) {
+        for id in self.ids(|message| ids.contains(&message.id) && message.place == Place::Running) {
+            let lane = self.get_mut(id).lane;
+            self.revoked.insert(id, lane);
+            self.cases.insert(Case::CancelledWhileRunning);
+            let is_awaited = self.messages.iter().any(|it| it.waits_for.contains(&id) && !ids.contains(&it.id));
+            self.reach(Case::DependentOfRunningHeld, is_awaited);
+        }
+    }
+
+    pub(super) fn is_any_revoked(&self, ids: &[Id]) -> bool {
+        ids.iter().any(|id| self.revoked.contains_key(id))
     }
 
     /// The matching messages that `cancel` and `replace` remove.

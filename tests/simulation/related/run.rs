@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use pocket_broker::PendingState;
 use pocket_broker::definitions::{Definitions, QueueLimits, QueueOptions};
-use pocket_broker::error::Error;
+use pocket_broker::error::{Error, ErrorCode};
 use pocket_broker::store::{Mode, Range, StoreName, transact};
 
 use super::apply::explain;
@@ -75,6 +75,16 @@ fn rivals_of(tab: usize, calls: &[Planned], answers: &[Answer]) -> Vec<Filter> {
     calls.iter().zip(answers).filter_map(rival).collect()
 }
 
+/// What a transaction has received in this round.
+fn received_by(caller: &Caller, calls: &[Planned], answers: &[Answer]) -> Vec<Id> {
+    let address = |caller: &Caller| caller.transaction.as_ref().map(Rc::as_ptr);
+    let ids = |(other, answer): (&Planned, &Answer)| match (&other.call, answer) {
+        (Call::Receive { .. }, Answer::Ids(ids)) if address(&other.caller) == address(caller) => ids.clone(),
+        _ => Vec::new(),
+    };
+    calls.iter().zip(answers).flat_map(ids).collect()
+}
+
 impl Run {
     fn define(&mut self) {
         let broker = self.world.caller(OBSERVER).broker;
@@ -118,7 +128,11 @@ impl Run {
         let lost = self.handlers.extract_if(.., |handler| has_died && victim == Some(handler.tab));
         let mut abandoned: Vec<_> = lost.map(|handler| handled(&handler.calls)).collect();
         let mut steps = Vec::new();
-        for (Planned { tab, caller, call }, mut answer) in calls.iter().cloned().zip(answers.clone()) {
+        for (Planned { tab, caller, mut call }, mut answer) in calls.iter().cloned().zip(answers.clone()) {
+            if let Call::Check(ids) = &mut call {
+                ids.extend(received_by(&caller, calls, &answers));
+                abandoned.extend(matches!(answer, Answer::Refused(_)).then(|| ids.clone()));
+            }
             if self.is_traced {
                 println!("{:>6} tab {tab}: {call:?} → {answer:?}", self.models[0].now);
             }
@@ -140,6 +154,7 @@ impl Run {
         }));
         let before = self.compare(&steps)?;
         self.check_progress(&before, &steps, victim.is_none())?;
+        self.note_races(&before[0], &steps);
         // The audit is slow, and most damage lasts.
         if self.dice.chance.one_in(4) || self.models[0].messages.is_empty() {
             let store = self.world.store.clone();
@@ -179,6 +194,32 @@ impl Run {
             println!("{:>6} pending: {:?}", "", models[0].ids(|_| true));
         }
         Ok(std::mem::replace(&mut self.models, models))
+    }
+
+    /// Notes the cases that show in the answers. The model keeps nothing of a refused call.
+    fn note_races(&mut self, before: &Model, steps: &[Step]) {
+        let is_aimed_at = |id: &Id| {
+            steps.iter().any(|step| match (&step.call, &step.answer) {
+                (Call::CancelRunning(filter), Answer::Count(_)) => {
+                    before.find(*id).is_some_and(|it| it.matches(filter))
+                }
+                _ => false,
+            })
+        };
+        for Step { call, answer, .. } in steps {
+            let ids = handled(std::slice::from_ref(call));
+            let is_race = ids.iter().any(is_aimed_at);
+            match (call, answer) {
+                (Call::Check(_), Answer::Refused(_)) => _ = self.cases.insert(Case::LostByCheck),
+                (Call::Commit(_), Answer::Done) => self.cases.extend(is_race.then_some(Case::CommitBeforeCancel)),
+                (Call::Commit(_), Answer::Refused(ErrorCode::TransactionClosed)) => {
+                    let is_any_left = ids.iter().any(|id| self.models[0].find(*id).is_some());
+                    self.cases.extend(is_race.then_some(Case::CancelBeforeCommit));
+                    self.cases.extend(is_any_left.then_some(Case::PartOfBatchCancelled));
+                }
+                _ => {}
+            }
+        }
     }
 
     /// A lone receive gets what is free, and those who wait for a message or an outcome are notified.
@@ -266,5 +307,13 @@ impl Run {
 impl Handler {
     fn commit(self) -> Planned {
         Planned { tab: self.tab, caller: self.caller, call: Call::Commit(self.calls) }
+    }
+
+    fn check(&self) -> Planned {
+        Planned { tab: self.tab, caller: self.caller.clone(), call: Call::Check(handled(&self.calls)) }
+    }
+
+    fn is_open(&self) -> bool {
+        self.caller.transaction.as_ref().is_some_and(|transaction| transaction.is_open())
     }
 }

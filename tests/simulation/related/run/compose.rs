@@ -3,9 +3,10 @@
 use pocket_broker::error::ErrorCode;
 
 use super::{Checked, Handler, Run, handled};
-use crate::related::calls::{Answer, Call};
+use crate::related::calls::{Answer, Call, Id};
 use crate::related::client::Caller;
 use crate::related::dice::LONGEST_STEP;
+use crate::related::model::Place;
 use crate::related::world::{Planned, TABS};
 
 impl Run {
@@ -27,6 +28,10 @@ impl Run {
                     let handler = self.handlers.remove(self.dice.chance.below(self.handlers.len()));
                     let end = self.end(handler);
                     tab = end.tab;
+                    // In one tab, only a cancel that is called first can win.
+                    if self.dice.chance.one_in(6) {
+                        calls.push(self.cancel_running(&handled(std::slice::from_ref(&end.call))));
+                    }
                     calls.push(end.clone());
                     if may_receive && matches!(end.call, Call::Commit(_)) && self.dice.chance.one_in(2) {
                         let next = self.begin(tab, 0);
@@ -56,6 +61,7 @@ impl Run {
             }
             tab = (tab + self.dice.pick(&[0, 0, 1])) % TABS;
         }
+        self.add_cancel_and_checks(&mut calls, &starting);
         let answers = self.round(&calls, victim)?;
         for (index, mut handler) in starting {
             match &answers[index] {
@@ -66,7 +72,24 @@ impl Run {
                 _ => handler.caller.transaction.iter().for_each(|transaction| transaction.rollback()),
             }
         }
+        self.handlers.retain(Handler::is_open);
         Ok(())
+    }
+
+    /// A check may also begin while its transaction's receive is under way.
+    fn add_cancel_and_checks(&mut self, calls: &mut Vec<Planned>, starting: &[(usize, Handler)]) {
+        let running = self.models[0].ids(|it| it.place == Place::Running || (it.is_free() && !starting.is_empty()));
+        if !running.is_empty() && self.dice.chance.one_in(8) {
+            calls.push(self.cancel_running(&running));
+        }
+        let handlers = self.handlers.iter().chain(starting.iter().map(|(_, handler)| handler));
+        // Each call doubles the search for an order.
+        calls.extend(handlers.filter(|_| self.dice.chance.one_in(8)).take(1).map(Handler::check));
+    }
+
+    fn cancel_running(&mut self, ids: &[Id]) -> Planned {
+        let (tab, call) = (self.dice.chance.below(TABS), self.dice.cancel_running(&self.models[0], ids));
+        self.plan(tab, call)
     }
 
     fn begin(&mut self, tab: usize, verbs: usize) -> Handler {
@@ -97,7 +120,8 @@ impl Run {
     fn end(&mut self, mut handler: Handler) -> Planned {
         if self.dice.chance.one_in(3) {
             let ids = handled(&handler.calls);
-            let queue = self.models[0].find(ids[0]).expect("it is running").lane.queue;
+            let model = &self.models[0];
+            let queue = model.find(ids[0]).map_or_else(|| model.revoked[&ids[0]], |message| message.lane).queue;
             return Planned { call: Call::Fail { queue, ids, verdict: self.dice.verdict() }, ..handler.commit() };
         }
         let verbs = self.dice.pick(&[0, 0, 1, 2]);
