@@ -1,5 +1,7 @@
 //! What each call does to the model, and the search for the orders that explain the answers of a round.
 
+use std::collections::BTreeSet;
+
 use pocket_broker::PendingState;
 use pocket_broker::error::ErrorCode;
 
@@ -12,18 +14,20 @@ pub(super) fn explain(before: &[Model], steps: &[Step]) -> Vec<Model> {
     let mut states = vec![Vec::new(); 1 << steps.len()];
     states[0] = before.to_vec();
     for taken in 0..states.len() - 1 {
-        for model in std::mem::take(&mut states[taken]) {
+        for model in distinct(std::mem::take(&mut states[taken])) {
             for (index, step) in steps.iter().enumerate().filter(|(index, _)| taken >> index & 1 == 0) {
-                let known = &mut states[taken | 1 << index];
-                for next in successors(&model, step) {
-                    if !known.contains(&next) {
-                        known.push(next);
-                    }
-                }
+                states[taken | 1 << index].extend(successors(&model, step));
             }
         }
     }
-    states.pop().unwrap_or_default()
+    distinct(states.pop().unwrap_or_default())
+}
+
+/// Keeps the first of equal states. A few seeds have too many to compare each with each.
+pub(super) fn distinct(models: Vec<Model>) -> Vec<Model> {
+    let mut seen = BTreeSet::new();
+    let is_first: Vec<_> = models.iter().map(|model| seen.insert(model)).collect();
+    models.into_iter().zip(is_first).filter_map(|(model, is_first)| is_first.then_some(model)).collect()
 }
 
 fn successors(model: &Model, step: &Step) -> Vec<Model> {

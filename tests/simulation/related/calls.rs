@@ -17,7 +17,7 @@ pub(super) type Seconds = u32;
 /// A queue and a key.
 pub(super) type Name = (usize, char);
 
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Lane {
     pub(super) queue: usize,
     pub(super) key: Option<char>,

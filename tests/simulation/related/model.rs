@@ -39,7 +39,7 @@ impl Case {
     pub(super) const COUNT: usize = Self::UnansweredCommit as usize + 1;
 }
 
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Place {
     Delayed(Seconds),
     Queued,
@@ -52,7 +52,7 @@ pub(super) enum Place {
     Rejected,
 }
 
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Message {
     pub(super) id: Id,
     pub(super) lane: Lane,
@@ -103,7 +103,7 @@ impl Message {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Fate {
     /// A handler's result is its message's number.
     Done(Option<Id>),
@@ -115,7 +115,7 @@ pub(super) enum Fate {
     Replaced(Id),
 }
 
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Outcome {
     pub(super) queue: usize,
     pub(super) key: Option<char>,
@@ -123,7 +123,7 @@ pub(super) struct Outcome {
     pub(super) fate: Fate,
 }
 
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Model {
     pub(super) now: Seconds,
     /// The pending messages. Those of one lane, of the error queue or of one due time are in their order.

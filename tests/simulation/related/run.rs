@@ -10,7 +10,7 @@ use pocket_broker::definitions::{Definitions, QueueLimits, QueueOptions};
 use pocket_broker::error::{Error, ErrorCode};
 use pocket_broker::store::{Mode, Range, StoreName, transact};
 
-use super::apply::explain;
+use super::apply::{distinct, explain};
 use super::calls::{Answer, Call, Filter, Id, LIMITED, MAX_LENGTH, QUEUES, Seconds, Step};
 use super::check::{Snapshot, receivable};
 use super::client::{Caller, DAY, ms};
@@ -178,9 +178,7 @@ impl Run {
                 continue;
             }
             cases.push(std::mem::take(&mut model.cases));
-            if !models.contains(&model) {
-                models.push(model);
-            }
+            models.push(model);
         }
         // A case counts only if every explanation has it.
         let Some(cases) = cases.into_iter().reduce(|one, other| &one & &other) else {
@@ -193,7 +191,7 @@ impl Run {
         if self.is_traced {
             println!("{:>6} pending: {:?}", "", models[0].ids(|_| true));
         }
-        Ok(std::mem::replace(&mut self.models, models))
+        Ok(std::mem::replace(&mut self.models, distinct(models)))
     }
 
     /// Notes the cases that show in the answers. The model keeps nothing of a refused call.
