@@ -14,7 +14,7 @@ import { processesOf } from "../tests/js/torture/processes.mjs";
 
 const MEGABYTE = 1_000_000;
 const ALLOWED_MEGABYTES = 50;
-const WAYS = ["by hand", "a file", "a form, with progress", "a form from request"];
+const WAYS = ["by hand", "a file", "a form, with progress", "another URL from request", "a form from request"];
 
 const { values: { browser: browsers, megabytes: sizes } } = parseArgs({
   options: { browser: { type: "string", multiple: true, default: ["chromium", "firefox"] }, megabytes: { type: "string", multiple: true, default: ["150", "1500"] } },
@@ -67,7 +67,7 @@ async function measure(name, way, path, bytes) {
   }
 }
 
-const row = (way, ...cells) => console.log([way.padEnd(24), ...cells.map((cell) => (cell.toFixed?.(0) ?? cell).padStart(14))].join("").trimEnd());
+const row = (way, ...cells) => console.log([way.padEnd(26), ...cells.map((cell) => (cell.toFixed?.(0) ?? cell).padStart(14))].join("").trimEnd());
 
 const folder = await mkdtemp(join(tmpdir(), "pocket-broker-upload-"));
 try {

@@ -45,5 +45,6 @@ export const WAYS = {
   "by hand": byHand,
   "a file": staged((file) => file),
   "a form, with progress": staged(formOf, { progress: true }),
+  "another URL from request": staged((file) => file, { request: (request) => new Request(UPLOAD, request) }),
   "a form from request": staged((file) => file, { request: async (request) => new Request(request.url, { method: "POST", body: formOf(await request.blob()) }) }),
 };

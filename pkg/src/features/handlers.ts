@@ -87,7 +87,7 @@ export function workOf(handler: unknown): Work {
 async function call<M>(handle: (given: M, tx: Transaction) => unknown, given: M, tx: Transaction, keep: ((value: unknown) => void) | undefined): Promise<void> {
   const value = await handle(given, tx);
   refuseUncalled(value);
-  keep?.(value);
+  if (!tx.signal.aborted) keep?.(value);
 }
 
 /** `() => replay()` would remove requests without sending them. */

@@ -62,6 +62,8 @@ export async function limited<T>(ms: number, signal: AbortSignal, text: string, 
 export interface Call {
   readonly input: string | Request;
   readonly init: RequestInit;
+  /** An estimate in bytes, for a body that can't be read. */
+  readonly size?: number;
   /** With it, the request goes by XMLHttpRequest, and its time limit counts from the last byte that moved. */
   readonly onProgress?: (progress: Progress) => void;
 }
@@ -119,7 +121,7 @@ function whyUnanswered(call: Call): string {
  * With progress it allows for none, unless the last attempt has stalled, because full buffers could make every attempt stall.
  */
 export async function uploadOf(call: Call, { timeout, isTimeoutGiven }: RequestSettings, lastError?: string | null): Promise<Upload> {
-  const size = await sizeOf(call);
+  const size = call.size ?? await sizeOf(call);
   const unseen = call.onProgress === undefined ? size : Math.min(size, hasStalled(lastError) ? BUFFERED : 0);
   return { origin: originOf(call), size, limit: isTimeoutGiven ? timeout : timeout + 1_000 * Math.floor(unseen / SLOW_LINK) };
 }

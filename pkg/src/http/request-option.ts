@@ -7,30 +7,65 @@ import { blobOf, fetchSettingsOf, LARGE } from "./to-stored-request.js";
 /** A Request in Firefox has no `body`, so there `new Request(url, request)` makes one without it. */
 const dropsBodies = (): boolean => !("body" in Request.prototype);
 
+/** The stored Blob of each stream that a Request from `requestFor` has handed out. Reading the stream would take as much memory as the Blob is large. */
+const sources = new WeakMap<ReadableStream, Blob>();
+
 /** A Request that keeps its body as the second argument of `new Request`, in every browser. So do its clones. */
 export function requestFor(url: string, init: RequestInit): Request {
+  const { body } = init;
+  const bodyOf = (request: Request): unknown => {
+    if (dropsBodies()) return body;
+    const stream = Reflect.get(Request.prototype, "body", request);
+    if (stream) sources.set(stream, body as Blob);
+    return stream;
+  };
   const withBody = (request: Request): Request => Object.defineProperties(request, {
-    body: { value: init.body },
+    body: { get: (): unknown => bodyOf(request) },
     // `new Request` for the reason given at `blobOf`.
     clone: { value: (): Request => withBody(new Request(Request.prototype.clone.call(request))) },
   });
   const request = new Request(url, init);
-  return init.body !== undefined && dropsBodies() ? withBody(request) : request;
+  return body instanceof Blob || (body !== undefined && dropsBodies()) ? withBody(request) : request;
 }
 
 /** Reads the body first: it may be a stream, which browsers can't upload to every server, and whose size the time limit needs. */
 export async function callInstead(request: Request, stored: RequestInit, defaults: [string, string][], messageId: string, signal: AbortSignal): Promise<Call> {
-  const given = await blobOf(request);
+  const headers = new Headers(request.headers);
+  for (const [name, value] of defaults) if (!headers.has(name)) headers.set(name, value);
+  const { url, method, mode } = request;
+  const unread = request.headers.get("Content-Type")?.startsWith("multipart/") && !await readsForms() ? request.clone() : undefined;
+  let given: Blob;
+  try {
+    given = sourceOf(request) ?? await blobOf(request);
+  } catch (error) {
+    if (unread === undefined) throw error;
+    // Its boundary then differs at each attempt, but it arrives.
+    return { input: unread, init: { headers }, size: new Blob([stored.body as BlobPart]).size };
+  }
   if (hasLostBody(request, stored)) {
     throw new TypeError("The Request from `request` has no body, so it was not sent. This browser drops the body of a Request that is the second argument of "
       + "`new Request`. Pass `{ method, headers, body }` instead, with `body: \"\"` to send none.");
   }
-  const headers = new Headers(request.headers);
   const blob = await withBoundary(given, headers, `pocket-broker-${messageId}`, new Headers(stored.headers).get("Content-Type") ?? "", signal);
   const body = blob.size >= LARGE ? blob : await bytesOf(blob);
-  for (const [name, value] of defaults) if (!headers.has(name)) headers.set(name, value);
-  const { url, method, mode } = request;
   return { input: url, init: { method, headers, ...fetchSettingsOf(request), ...(mode !== "cors" && mode !== "navigate" && { mode }), ...(blob.size > 0 && { body }) } };
+}
+
+function sourceOf({ body, bodyUsed }: Request): Blob | undefined {
+  return dropsBodies() || bodyUsed || !body ? undefined : sources.get(body)?.slice();
+}
+
+let formsAreRead: Promise<boolean> | undefined;
+
+/** WebKitGTK 2.50 can send a form that holds a Blob, but not read it. */
+function readsForms(): Promise<boolean> {
+  const read = async (): Promise<unknown> => {
+    const form = new FormData();
+    form.set("probe", new Blob(["probe"]));
+    return new Response(form).blob();
+  };
+  formsAreRead ??= read().then(() => true, () => false);
+  return formsAreRead;
 }
 
 /**

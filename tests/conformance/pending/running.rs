@@ -1,7 +1,11 @@
 //! Cancelling messages that a transaction has received.
 
 use std::cell::Cell;
+use std::pin::pin;
 
+use futures_util::FutureExt;
+use futures_util::future::join;
+use pocket_broker::ReceiveOptions;
 use pocket_broker::error::ErrorCode;
 
 use super::super::support::shop::{Shop, keyed, refused};
@@ -12,6 +16,7 @@ mount! {
     a_message_that_has_committed_is_not_counted,
     the_rest_of_a_batch_is_received_again,
     only_a_transaction_whose_message_was_cancelled_is_lost,
+    a_check_during_a_receive_covers_what_that_receives,
     a_running_redriven_message_is_cancelled,
     a_failure_after_the_cancel_does_not_count_against_the_next_message,
     the_dependents_of_a_running_message_go_on_hold,
@@ -91,6 +96,16 @@ async fn a_message_that_another_tab_took_over_and_finished_is_not_reported_as_ca
     let error = frozen.check_received().await.expect_err("its message is gone");
     assert!(error.to_string().contains("another tab took the group over"), "{error}");
     other.close().await;
+}
+
+async fn a_check_during_a_receive_covers_what_that_receives(shop: &Shop) {
+    let transaction = shop.broker.begin().expect("it is open");
+    let mut receive = pin!(transaction.receive(QUEUE, ReceiveOptions { timeout: Some(f64::INFINITY), ..top_of(1) }));
+    let mut check = pin!(transaction.check_received());
+    assert!(receive.as_mut().now_or_never().is_none() && check.as_mut().now_or_never().is_none());
+    let (received, ()) = join(receive, enqueue(shop, "a1", keyed("a"))).await;
+    assert_eq!((received.expect("it receives").len(), cancel_running(&shop.broker, &all()).await), (1, 1));
+    refused(check.await, ErrorCode::TransactionClosed);
 }
 
 async fn a_running_redriven_message_is_cancelled(shop: &Shop) {

@@ -66,6 +66,35 @@ inPage("a form that request builds again has the same bytes at every attempt", w
   h.ok(moved.isSame && !moved.last.headers.get("Content-Type").includes("pocket-broker"), "a stored form is sent as it is");
   const signed = await attempts(({ url }) => new Request(url, { method: "POST", body: formOf(large), headers: { "Content-Digest": "sha-256=:x:" } }));
   h.ok(!signed.last.headers.get("Content-Type").includes("pocket-broker"), "a signed body is not changed");
+}), { skip: browserName === "webkit" && "it can't read a form that holds a Blob" });
+
+inPage("a large body that request only passes on is not read, and a form with a file is sent in every browser", withEntries(async (h, _, t) => {
+  const send = async (request) => {
+    let sent;
+    const fetch = async (input, { body, headers }) => {
+      sent = { body: body ?? input, key: headers.get("Idempotency-Key") };
+      return new Response();
+    };
+    const sender = await t.openSender(h, "replay", { fetch, request });
+    const key = await sender.add("a", new Uint8Array(2 ** 20));
+    const reads = [];
+    const restore = h.patch(Request.prototype, "blob", (original) => function () {
+      reads.push(this);
+      return original.call(this);
+    });
+    await sender.start();
+    restore();
+    h.equal([sent.key, await sender.waiting()], [key, []]);
+    return { body: sent.body, reads: reads.length };
+  };
+  for (const request of [(given) => new Request("/api/7", given), (given) => new Request("/api/7", given.clone())]) {
+    const { body, reads } = await send(request);
+    h.equal([body.size, reads], [2 ** 20, "body" in Request.prototype ? 0 : 1]);
+  }
+  const form = new FormData();
+  form.set("photo", new Blob(["JPEG"]));
+  const { body } = await send(({ url }) => new Request(url, { method: "POST", body: form }));
+  h.ok(body.byteLength > 4 || body.bodyUsed === false, "it is read, or passed to fetch as it is");
 }));
 
 inPage("Blobs have a limit of 4 GiB of their own, unless there is a maxMessageBytes or a codec", async (h, pb) => {
