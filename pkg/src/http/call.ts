@@ -4,6 +4,7 @@ import type { Arrived } from "./answer.js";
 import { Gates, MOST_AT_ONCE } from "./gates.js";
 import { inUploadTurn, uploadSucceeded, uploadTimedOut, type Upload } from "./uploads.js";
 import type { RequestSettings } from "./options.js";
+import { LARGE } from "./to-stored-request.js";
 import { sendByXhr } from "./xhr.js";
 import type { Progress } from "../types/pending.js";
 import { isOffline } from "../util/retry-later.js";
@@ -97,7 +98,7 @@ export function fetchWithin<T>(call: Call, settings: RequestSettings, upload: Up
     try {
       response = await (onProgress === undefined ? send(input, init) : sendByXhr(input as string, init, { onProgress, onMove: restart, limit: upload.limit }));
     } catch (cause) {
-      throw new Error(`${textOf(cause).replace(/\.$/, "")}: ${whyUnanswered(call)}`, { cause });
+      throw new Error(`${textOf(cause).replace(/\.$/, "")}: ${whyUnanswered(call)}${upload.size >= LARGE && !isOffline() ? REFUSED_UNREAD : ""}`, { cause });
     }
     if (typeof (response as Partial<Response> | undefined)?.status !== "number") throw new TypeError(`\`fetch\` must resolve with a Response, not ${describe(response)}.`);
     if (response.ok && !own.signal.aborted) uploadSucceeded(upload, began);
@@ -107,6 +108,8 @@ export function fetchWithin<T>(call: Call, settings: RequestSettings, upload: Up
     throw error;
   });
 }
+
+const REFUSED_UNREAD = " A server that refuses a large body without reading it can look the same.";
 
 /** Browsers tell a script nothing about why a request failed. */
 function whyUnanswered(call: Call): string {
@@ -120,10 +123,12 @@ function whyUnanswered(call: Call): string {
  * The size and time limit of a request. The default allows for the bytes that move unseen on a slow link: with `fetch`, all of them.
  * With progress it allows for none, unless the last attempt has stalled, because full buffers could make every attempt stall.
  */
-export async function uploadOf(call: Call, { timeout, isTimeoutGiven }: RequestSettings, lastError?: string | null): Promise<Upload> {
+export async function uploadOf(call: Call, { timeout, isTimeoutGiven, progress }: RequestSettings, lastError?: string | null): Promise<Upload> {
   const size = call.size ?? await sizeOf(call);
   const unseen = call.onProgress === undefined ? size : Math.min(size, hasStalled(lastError) ? BUFFERED : 0);
-  return { origin: originOf(call), size, limit: isTimeoutGiven ? timeout : timeout + 1_000 * Math.floor(unseen / SLOW_LINK) };
+  // With the option `progress`, `timeout` was not meant for a whole upload, even if this one has to go by `fetch`.
+  const isFixed = isTimeoutGiven && (!progress || call.onProgress !== undefined);
+  return { origin: originOf(call), size, limit: isFixed ? timeout : timeout + 1_000 * Math.floor(unseen / SLOW_LINK) };
 }
 
 /** The bytes of a request's body, or 0 if they can't be known beforehand. */

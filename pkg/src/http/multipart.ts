@@ -14,6 +14,8 @@ const SIGNATURE = /digest|md5|sha-?\d|signature|hmac|checksum/;
 export async function withBoundary(body: Blob, headers: Headers, boundary: string, storedType: string, signal: AbortSignal): Promise<Blob> {
   const type = headers.get("Content-Type") ?? "";
   if (!/^multipart\/form-data\b/i.test(type) || [...headers.keys()].some((name) => SIGNATURE.test(name))) return body;
+  // jsdom's Blob can neither be streamed nor be made of Node's.
+  if (typeof Blob.prototype.stream !== "function") return body;
   // Not from the header: a callback that copies the stored headers to a new FormData keeps the old boundary there.
   const [line, first] = FIRST_LINE.exec(await body.slice(0, 76).text()) ?? [];
   if (line === undefined || first === undefined) return body;

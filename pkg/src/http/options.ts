@@ -18,6 +18,8 @@ export interface RequestSettings {
   readonly isTimeoutGiven: boolean;
   readonly fetch: typeof fetch;
   readonly isFetchGiven: boolean;
+  /** Only `replay` has it. */
+  readonly progress?: boolean;
   readonly idempotencyKey: HttpOptions["idempotencyKey"];
 }
 
@@ -25,7 +27,6 @@ export interface ReplaySettings extends RequestSettings {
   readonly request: ReplayOptions["request"];
   readonly onResponse: ReplayOptions["onResponse"];
   readonly maxServerFailures: number | undefined;
-  readonly progress: boolean;
 }
 
 export interface TransportSettings extends RequestSettings {

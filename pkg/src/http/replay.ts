@@ -9,7 +9,7 @@ import { KEY_HEADER, newKey, setKey } from "./key.js";
 import { replayOptions, type ReplaySettings } from "./options.js";
 import { callInstead, requestFor } from "./request-option.js";
 import { readResult, withoutBody } from "./result.js";
-import { checkReadable, fromStoredRequest } from "./stored-request.js";
+import { fromStoredRequest, sendable } from "./stored-request.js";
 import { fitsXhr } from "./xhr.js";
 import { RetryLater, SystemMessage, UnrecoverableError } from "../index.js";
 import type { Handler } from "../types/activation.js";
@@ -120,7 +120,7 @@ async function callFor(settings: ReplaySettings, message: Message<StoredRequest>
 
 async function make(settings: ReplaySettings, message: Message<StoredRequest>, tx: Transaction, signal: AbortSignal): Promise<Call | Unread | "done"> {
   const { url, init } = fromStoredRequest(message.body);
-  await checkReadable(message.body);
+  if (init.body) init.body = await sendable(init.body);
   const { headers } = init;
   const given = await settings.headers();
   for (const [name, value] of given) headers.set(name, value);

@@ -2,6 +2,7 @@
 import { bytesOf } from "../body/blobs.js";
 import type { Call } from "./call.js";
 import { withBoundary } from "./multipart.js";
+import { sendable } from "./stored-request.js";
 import { blobOf, fetchSettingsOf, LARGE } from "./to-stored-request.js";
 
 /** A Request in Firefox has no `body`, so there `new Request(url, request)` makes one without it. */
@@ -47,7 +48,7 @@ export async function callInstead(request: Request, stored: RequestInit, default
       + "`new Request`. Pass `{ method, headers, body }` instead, with `body: \"\"` to send none.");
   }
   const blob = await withBoundary(given, headers, `pocket-broker-${messageId}`, new Headers(stored.headers).get("Content-Type") ?? "", signal);
-  const body = blob.size >= LARGE ? blob : await bytesOf(blob);
+  const body = blob.size >= LARGE ? await sendable(blob) : await bytesOf(blob);
   return { input: url, init: { method, headers, ...fetchSettingsOf(request), ...(mode !== "cors" && mode !== "navigate" && { mode }), ...(blob.size > 0 && { body }) } };
 }
 

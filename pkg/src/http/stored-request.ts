@@ -7,12 +7,20 @@ import { fetchSettingsOf } from "./to-stored-request.js";
 import { UnrecoverableError } from "../index.js";
 import type { StoredRequest } from "../types/http.js";
 
-/** Throws UnrecoverableError if the body is a Blob whose file is gone. Sending it would fail like a server that can't be reached, for ever. */
-export async function checkReadable({ body }: StoredRequest): Promise<void> {
-  if (!(body instanceof Blob)) return;
+/** jsdom's `fetch` is Node's, and neither knows the other's Blob. */
+const isBlob = (body: unknown): body is Blob => body instanceof Blob || tagOf(body) === "Blob";
+
+/**
+ * A stored body as `fetch` can send it. Throws UnrecoverableError for a Blob whose file is gone: sending that would fail for ever,
+ * like a server that can't be reached.
+ */
+export async function sendable(body: BodyInit): Promise<BodyInit> {
+  if (!isBlob(body)) return body;
   await bytesOf(body.slice(-1)).catch((cause: unknown): never => {
     throw new UnrecoverableError(`The stored body can't be read, so it was not sent: its file has changed or is gone (${textOf(cause)}).`, { cause });
   });
+  // Node's `fetch` would send the text "[object Blob]" for a Blob of jsdom.
+  return typeof body.stream === "function" ? body : bytesOf(body);
 }
 
 /** The arguments of `fetch` for a message's body. Throws UnrecoverableError if the body is no stored request. */
@@ -22,7 +30,7 @@ export function fromStoredRequest(stored: StoredRequest): { url: string; init: R
   const { url, method, headers, body } = stored;
   if (typeof url !== "string" || typeof method !== "string") throw wrong("url and method must be strings");
   if (!/^https?:/i.test(url)) throw wrong("its url must be an absolute one, of http or https");
-  const isBody = body === undefined || typeof body === "string" || tagOf(body) === "ArrayBuffer" || body instanceof Blob;
+  const isBody = body === undefined || typeof body === "string" || tagOf(body) === "ArrayBuffer" || isBlob(body);
   if (!isBody) throw wrong(`its body must be a string, an ArrayBuffer or a Blob, not ${describe(body)}`);
   try {
     const init = { method, headers: new Headers(headers), ...fetchSettingsOf(stored), ...(stored.cache === "only-if-cached" && { mode: "same-origin" as const }) };

@@ -40,7 +40,7 @@ export async function toStoredRequest(request: Request): Promise<StoredRequest> 
     const bytes = await small.arrayBuffer();
     return bytes.byteLength ? { ...stored, body: TEXT.test(headers["content-type"] ?? "") ? asText(bytes) : bytes } : stored;
   } catch (cause) {
-    throw invalid("request", `can't be read: ${cause}`);
+    throw invalid("request", `can't be read (${cause}). If its body holds a File, that may have changed or gone`);
   }
 }
 

@@ -117,6 +117,23 @@ test("the time limit ignores the size and starts again when bytes move; after a 
   }
 });
 
+test("where progress has to use fetch, a given timeout still allows for the size", async (h, _, t) => {
+  const timers = h.holdTimers((ms) => ms >= 100_000);
+  const { add, start, waiting } = await t.open({ progress: true, timeout: 7_000, fetch: () => new Promise(() => {}) });
+  await add("a", new Uint8Array(1_000_000));
+  await Promise.all([start(), timers.fire(107_000)]);
+  h.match((await waiting())[0].reason, /107000 ms/);
+});
+
+test("a large request without an answer says that the server may have refused it unread", async (h, _, t) => {
+  for (const size of [10, 2 ** 20]) {
+    const { add, start, waiting } = await t.open({ fetch: t.scriptedServer("drop").fetch });
+    await add("a", new Uint8Array(size));
+    await start();
+    h.equal((await waiting())[0].reason.includes("refuses a large body"), size > 10);
+  }
+});
+
 test("cancel with running cuts the connection, with fetch and with XMLHttpRequest", async (h, _, t) => {
   for (const progress of [false, true]) {
     const mark = crypto.randomUUID();
