@@ -23,7 +23,7 @@ test("Node.js runs the example of docs/testing.md, and exits", async () => {
 });
 
 for (const environment of ["node", "jsdom", "happy-dom"]) {
-  for (const [entry, files] of [["main", "example.test.js outbox.test.js broker.test.js"], ["inline", "broker.test.js"]]) {
+  for (const [entry, files] of [["main", "example.test.js outbox.test.js replay.test.js broker.test.js"], ["inline", "broker.test.js"]]) {
     test(`Vitest, ${environment}, ${entry} entry: in memory and with fake-indexeddb`, async () => {
       const { stdout, stderr } = await run(folder, `NO_COLOR=1 ENTRY=${entry} vitest run --environment ${environment} ${files}`);
       assert.match(stdout, new RegExp(`Test Files +${files.split(" ").length} passed`));
