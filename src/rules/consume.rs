@@ -9,7 +9,7 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use crate::base::{EndpointId, Error, ErrorCode};
-use crate::model::{Class, EndpointRecord, Interval, Loss, System, message};
+use crate::model::{Class, EndpointRecord, Interval, System, message};
 use crate::rules::{poison, recoverability, sweep};
 use crate::store::{Change, StoreName};
 use crate::work::change_set::Taken;
@@ -93,9 +93,12 @@ impl Consume {
         let Some(mut conversation) = conversation.filter(|conversation| conversation.side(self.side.role).is_some())
         else {
             let ended = "A conversation that messages were received from was ended before the transaction committed. It was rolled back.";
-            // A lane goes with its last message.
-            let error =
-                if self.is_lane { Loss::Cancelled.error() } else { Error::new(ErrorCode::ConversationNotFound, ended) };
+            // A lane goes with its last message, so this is the same conflict as a moved cursor.
+            let taken = "Another reader has received the messages meanwhile, or they were cancelled. The transaction was rolled back; run it again and it gets what is there now.";
+            let error = match self.is_lane {
+                true => Error::new(ErrorCode::TransactionClosed, taken),
+                false => Error::new(ErrorCode::ConversationNotFound, ended),
+            };
             return Err(work.at_commit(error).into());
         };
         let (handle, group) = (conversation.handle(self.side.role), conversation.group(self.side.role));

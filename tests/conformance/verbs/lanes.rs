@@ -387,6 +387,6 @@ async fn who_comes_late_is_refused(shop: &Shop) {
     let transaction = late.begin().expect("the broker is open");
     assert_eq!(receive(&transaction, "kitchen").await.len(), 2);
     shop.receive("kitchen").await;
-    refused(transaction.commit().await, ErrorCode::ConversationNotFound);
+    refused(transaction.commit().await, ErrorCode::TransactionClosed);
     assert_nothing_left(shop).await;
 }
