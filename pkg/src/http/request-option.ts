@@ -22,7 +22,7 @@ export function requestFor(url: string, init: RequestInit): Request {
   };
   const withBody = (request: Request): Request => Object.defineProperties(request, {
     body: { get: (): unknown => bodyOf(request) },
-    // `new Request` for the reason given at `blobOf`.
+    // Firefox reads a plain clone into memory, but a new Request into a temporary file.
     clone: { value: (): Request => withBody(new Request(Request.prototype.clone.call(request))) },
   });
   const request = new Request(url, init);

@@ -7,7 +7,7 @@ import { fetchSettingsOf } from "./to-stored-request.js";
 import { UnrecoverableError } from "../index.js";
 import type { StoredRequest } from "../types/http.js";
 
-/** jsdom's `fetch` is Node's, and neither knows the other's Blob. */
+/** Under jsdom, a Blob of Node's is no instance of the global Blob. */
 const isBlob = (body: unknown): body is Blob => body instanceof Blob || tagOf(body) === "Blob";
 
 /**

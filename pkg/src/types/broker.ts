@@ -205,7 +205,7 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
    * anything, fetch included: locks are held meanwhile, no IndexedDB transaction is. An abort of `signal` rolls back
    * and rejects with its reason; once the commit is on its way the call settles with its outcome.
    * Errors of the commit: those of its verbs, TransactionClosed when another reader was faster; when the page was put away or frozen
-   * meanwhile (`details.reason` "suspended"); when the tab had shown no sign of life for 150 s and another one has taken its group over ("robbed");
+   * meanwhile (`details.reason` "suspended"); when the tab had sent no heartbeat for 150 s and another one has taken over its lock ("robbed");
    * when a message that it has received was cancelled ("cancelled").
    */
   transaction<T>(work: (tx: Transaction<D>) => Promise<T> | T, options?: {
