@@ -5,7 +5,7 @@ SHELL := /bin/bash
 MAKEFLAGS += --no-builtin-rules --no-print-directory
 .DELETE_ON_ERROR:
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-all build git-package lint-rust lint-js test-native test-browser test-js test-faults test-packaging publish-check site docs test-site torture simulate simulate-rust simulate-js bench bench-gates bench-growth bench-uploads lint size clean
+.PHONY: help demo test test-all build git-package lint-rust lint-js test-native test-browser test-js test-faults test-packaging test-integrations publish-check site docs test-site torture simulate simulate-rust simulate-js bench bench-gates bench-growth bench-uploads lint size clean
 
 CARGO_BIN := $(or $(CARGO_HOME),$(HOME)/.cargo)/bin
 export PATH := $(CARGO_BIN):$(PATH)
@@ -132,10 +132,16 @@ test-faults: build ## the whole fault matrix in BROWSER=chromium|firefox|webkit 
 	@.ci/tools npm-js $(or $(BROWSER:firefox=firefox-alone),chromium)
 	WHOLE=1 BROWSER=$(BROWSER) node --test --test-reporter=spec tests/js/resilience/fault-matrix.test.mjs
 
+NODE_TEST := node --test --test-concurrency=1 --test-timeout=600000 --test-reporter=spec --test-reporter-destination=stdout \
+	--test-reporter=./tests/packaging/support/count.mjs --test-reporter-destination=stdout
+
 test-packaging: build ## the tarball in fresh projects (bundlers, workers, CSP) and the examples, in Chromium (FILES="name …" narrows it down)
 	@.ci/tools npm-js npm-packaging chromium wasm-target wasm-bindgen
-	node --test --test-concurrency=1 --test-timeout=600000 --test-reporter=spec --test-reporter-destination=stdout \
-		--test-reporter=./tests/packaging/support/count.mjs --test-reporter-destination=stdout $(if $(FILES),$(FILES:%=tests/packaging/*%*.test.mjs),tests/packaging/*.test.mjs)
+	$(NODE_TEST) $(if $(FILES),$(FILES:%=tests/packaging/*%*.test.mjs),tests/packaging/*.test.mjs)
+
+test-integrations: build ## the tarball with real frameworks, plugins and servers, in Chromium (FILES="name …" narrows it down)
+	@.ci/tools npm-js npm-integrations python chromium
+	SUITE=integrations $(NODE_TEST) $(if $(FILES),$(FILES:%=tests/integrations/*%*.test.mjs),tests/integrations/*.test.mjs)
 
 publish-check: build ## check what would go to npm and crates.io; uploads nothing
 	@.ci/tools npm-packaging wasm-target

@@ -2,5 +2,5 @@
 export default async function* count(events) {
   const seen = { "test:pass": 0, "test:fail": 0 };
   for await (const { type } of events) if (type in seen) seen[type] += 1;
-  yield `packaging chromium: ${seen["test:pass"]} passed, ${seen["test:fail"]} failed\n`;
+  yield `${process.env.SUITE ?? "packaging"} chromium: ${seen["test:pass"]} passed, ${seen["test:fail"]} failed\n`;
 }
