@@ -39,6 +39,13 @@ export async function readRefusal(arrived: Arrived): Promise<{ description: stri
   return { description: `The server answered ${named(response)}${quoted === "" ? "." : `: ${quoted}`}`, body };
 }
 
+/** Sets fields that the constructor can't, such as `url` and `redirected`. Its clones have them too. */
+export function withFields(response: Response, fields: Partial<Response>): Response {
+  const all = { ...fields, clone: (): Response => withFields(Response.prototype.clone.call(response), fields) };
+  for (const [name, value] of Object.entries(all)) Object.defineProperty(response, name, { value, configurable: true });
+  return response;
+}
+
 export function named({ status, statusText }: Response): string {
   return statusText === "" ? String(status) : `${status} (${clip(statusText, 100)})`;
 }

@@ -3,8 +3,9 @@ import type { AttemptContext, AttemptResult, Evidence, FailureHeaders, Past, Ret
 import { describe } from "../util/check.js";
 import { safely } from "../util/errors.js";
 import { drain, named, readRefusal, retryAfter, type Arrived } from "./answer.js";
-import { fetchWithin, inTurn, isTimeoutOf, textOf, TimedOut, uploadOf, type Call } from "./call.js";
+import { fetchWithin, inTurn, isTimeoutOf, textOf, TimedOut, uploadOf } from "./call.js";
 import type { RequestSettings } from "./options.js";
+import { targetOf, type Call } from "./target.js";
 import { uploadTimedOutBefore, type Upload } from "./uploads.js";
 import { decide, isKeyInUse, isRedirected, redirectNote, type Asked, type Decision } from "./verdict.js";
 import { errorKind, isOffline, waitOf } from "../util/retry-later.js";
@@ -149,11 +150,11 @@ async function ask<T>({ onResponse }: Job<T>, arrived: Arrived, asked: Asked): P
   }
 }
 
-async function askedBy<T>({ call: { input, init }, past, context }: Turn<T>, arrived: Arrived, { isFetchGiven }: RequestSettings): Promise<Asked> {
-  const { url, method } = typeof input === "string" ? { url: input, method: "GET" } : input;
+async function askedBy<T>({ call, past, context }: Turn<T>, arrived: Arrived, { isFetchGiven }: RequestSettings): Promise<Asked> {
+  const { url, method } = targetOf(call);
   return {
-    method: (init.method ?? method).toUpperCase(),
-    accept: new Headers(init.headers).get("accept") ?? "",
+    method,
+    accept: new Headers(call.init.headers).get("accept") ?? "",
     isRepeated: past.isRepeated,
     // The application's own `fetch` may send the request to another URL on purpose.
     isRedirected: isFetchGiven ? arrived.response.redirected : await isRedirected(arrived, url),

@@ -1,12 +1,13 @@
 // One request: its turn, its time, its answer.
 import { describe, LONGEST_TIMER } from "../util/check.js";
 import type { Arrived } from "./answer.js";
+import { goesNative, withRedirect } from "./capacitor.js";
 import { Gates, MOST_AT_ONCE } from "./gates.js";
 import { inUploadTurn, uploadSucceeded, uploadTimedOut, type Upload } from "./uploads.js";
 import type { RequestSettings } from "./options.js";
+import { originOf, targetOf, type Call } from "./target.js";
 import { LARGE } from "./to-stored-request.js";
 import { sendByXhr } from "./xhr.js";
-import type { Progress } from "../types/pending.js";
 import { isOffline } from "../util/retry-later.js";
 
 /** The slowest upload that the default time limit allows for, in bytes per second. */
@@ -59,20 +60,6 @@ export async function limited<T>(ms: number, signal: AbortSignal, text: string, 
   }
 }
 
-/** What `fetch` takes; the signal is not in it. */
-export interface Call {
-  readonly input: string | Request;
-  readonly init: RequestInit;
-  /** An estimate in bytes, for a body that can't be read. */
-  readonly size?: number;
-  /** With it, the request goes by XMLHttpRequest, and its time limit counts from the last byte that moved. */
-  readonly onProgress?: (progress: Progress) => void;
-}
-
-export function originOf({ input }: Call): string {
-  return new URL(typeof input === "string" ? input : input.url).origin;
-}
-
 /** Runs `work` when a connection to the origin is free. Rejects with the signal's reason. */
 export function inTurn<T>(upload: Upload, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
   return inUploadTurn(upload, signal, () => connections.run(upload.origin, signal, work));
@@ -89,7 +76,7 @@ export function fetchWithin<T>(call: Call, settings: RequestSettings, upload: Up
   const began = performance.now();
   return limited(upload.limit, signal, timeoutText(call, upload), async (own, restart) => {
     // With "error", a redirect looks like a network error, and a request that was applied would be retried for ever.
-    const forbidsRedirects = (call.init.redirect ?? (call.input as Request).redirect) === "error";
+    const forbidsRedirects = targetOf(call).redirect === "error";
     // Not as a method: the browser's own fetch refuses a `this`.
     const { fetch: send } = settings;
     const { input, onProgress } = call;
@@ -98,10 +85,11 @@ export function fetchWithin<T>(call: Call, settings: RequestSettings, upload: Up
     try {
       response = await (onProgress === undefined ? send(input, init) : sendByXhr(input as string, init, { onProgress, onMove: restart, limit: upload.limit }));
     } catch (cause) {
-      throw new Error(`${textOf(cause).replace(/\.$/, "")}: ${whyUnanswered(call)}${upload.size >= LARGE && !isOffline() ? REFUSED_UNREAD : ""}`, { cause });
+      throw new Error(`${textOf(cause).replace(/\.$/, "")}: ${whyUnanswered(call, settings)}${upload.size >= LARGE && !isOffline() ? REFUSED_UNREAD : ""}`, { cause });
     }
     if (typeof (response as Partial<Response> | undefined)?.status !== "number") throw new TypeError(`\`fetch\` must resolve with a Response, not ${describe(response)}.`);
     if (response.ok && !own.signal.aborted) uploadSucceeded(upload, began);
+    if (goesNative(call, settings)) response = await withRedirect(response, call, settings);
     return read({ response, cut: () => own.abort() });
   }).catch((error: unknown) => {
     if (error instanceof TimedOut) uploadTimedOut(upload);
@@ -112,8 +100,9 @@ export function fetchWithin<T>(call: Call, settings: RequestSettings, upload: Up
 const REFUSED_UNREAD = " A server that refuses a large body without reading it can look the same.";
 
 /** Browsers tell a script nothing about why a request failed. */
-function whyUnanswered(call: Call): string {
+function whyUnanswered(call: Call, settings: RequestSettings): string {
   if (isOffline()) return "the device is offline.";
+  if (goesNative(call, settings)) return "the server can't be reached.";
   if (originOf(call) === globalThis.location?.origin) return "the server can't be reached, or redirects to another origin that does not allow this page (CORS).";
   const key = new Headers(call.init.headers).has("idempotency-key") ? " Its Access-Control-Allow-Headers must include Idempotency-Key, unless you pass `idempotencyKey: false`." : "";
   return `the server can't be reached, or does not allow this page to send the request or to read its answer (CORS).${key} The browser's console says which.`;

@@ -3,11 +3,13 @@ import { contextOf, wasAttempted, type AttemptContext, type AttemptResult, type 
 import { describe } from "../util/check.js";
 import { readUpTo, text, type Arrived } from "./answer.js";
 import { attempt, deferral, standaloneContext } from "./attempt.js";
-import { limited, originOf, textOf, tookLonger, type Call } from "./call.js";
+import { limited, textOf, tookLonger } from "./call.js";
+import { forCapacitor } from "./capacitor.js";
 import { KEY_HEADER, newKey, setKey } from "./key.js";
+import { originOf, type Call } from "./target.js";
 import { tagOf } from "../util/tag.js";
 import type { TransportSettings } from "./options.js";
-import { decodeBody, SystemMessage } from "../index.js";
+import { decodeBody, SystemMessage, UnrecoverableError } from "../index.js";
 import { jsonProblem } from "../body/json.js";
 import type { MessageEnvelope, SendResult, Transport } from "../types/transmission.js";
 
@@ -73,6 +75,9 @@ async function sendOne(settings: TransportSettings, envelope: MessageEnvelope, h
     // Only the application's functions can hang.
     const mayHang = settings.request !== undefined || settings.fixedHeaders === undefined;
     call = await (mayHang ? limited(settings.timeout, signal, tookLonger("Making the request", settings.timeout), make) : make());
+    call &&= await forCapacitor(call, settings).catch((error: unknown): never => {
+      throw error instanceof UnrecoverableError ? new Unsendable(error.message) : error;
+    });
   } catch (error) {
     if (error instanceof Unsendable) return { status: "refused", code: UNSENDABLE, description: error.message };
     return resultOf(await hook.run<Reply>(messageId, new URL(settings.url).origin, () => deferral(error)), settings);

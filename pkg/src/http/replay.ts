@@ -4,12 +4,15 @@ import { describe } from "../util/check.js";
 import { errorKind, isOffline } from "../util/retry-later.js";
 import { report } from "../util/unheard.js";
 import { attempt, deferral, standaloneContext } from "./attempt.js";
-import { limited, textOf, TimedOut, tookLonger, type Call } from "./call.js";
+import { limited, textOf, TimedOut, tookLonger } from "./call.js";
+import { forCapacitor } from "./capacitor.js";
 import { KEY_HEADER, newKey, setKey } from "./key.js";
 import { replayOptions, type ReplaySettings } from "./options.js";
-import { callInstead, requestFor } from "./request-option.js";
+import { requestFor } from "./request-for.js";
+import { callInstead } from "./request-option.js";
 import { readResult, withoutBody } from "./result.js";
 import { fromStoredRequest, sendable } from "./stored-request.js";
+import type { Call } from "./target.js";
 import { fitsXhr } from "./xhr.js";
 import { RetryLater, SystemMessage, UnrecoverableError } from "../index.js";
 import type { Handler } from "../types/activation.js";
@@ -82,6 +85,7 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
     if (earlier?.kind === "done" && earlier.value?.copy !== undefined) await onResponse?.(earlier.value.copy.clone(), message, tx);
     if (earlier !== undefined) return earlier;
     call = await callFor(settings, message, tx);
+    if (call !== "done") call = await forCapacitor(call, settings);
   } catch (cause) {
     tx.signal.throwIfAborted();
     const isFinal = errorKind(cause) === "unrecoverable";

@@ -1,33 +1,10 @@
-// The option `request` of `replay`: the Request that it gets, and the call for one that it returns.
+// The option `request` of `replay`: the call for a Request that it returns.
 import { bytesOf } from "../body/blobs.js";
-import type { Call } from "./call.js";
 import { withBoundary } from "./multipart.js";
+import { dropsBodies, sourceOf } from "./request-for.js";
 import { sendable } from "./stored-request.js";
+import type { Call } from "./target.js";
 import { blobOf, fetchSettingsOf, LARGE } from "./to-stored-request.js";
-
-/** A Request in Firefox has no `body`, so there `new Request(url, request)` makes one without it. */
-const dropsBodies = (): boolean => !("body" in Request.prototype);
-
-/** The stored Blob of each stream that a Request from `requestFor` has handed out. Reading the stream would take as much memory as the Blob is large. */
-const sources = new WeakMap<ReadableStream, Blob>();
-
-/** A Request that keeps its body as the second argument of `new Request`, in every browser. So do its clones. */
-export function requestFor(url: string, init: RequestInit): Request {
-  const { body } = init;
-  const bodyOf = (request: Request): unknown => {
-    if (dropsBodies()) return body;
-    const stream = Reflect.get(Request.prototype, "body", request);
-    if (stream) sources.set(stream, body as Blob);
-    return stream;
-  };
-  const withBody = (request: Request): Request => Object.defineProperties(request, {
-    body: { get: (): unknown => bodyOf(request) },
-    // Firefox reads a plain clone into memory, but a new Request into a temporary file.
-    clone: { value: (): Request => withBody(new Request(Request.prototype.clone.call(request))) },
-  });
-  const request = new Request(url, init);
-  return body instanceof Blob || (body !== undefined && dropsBodies()) ? withBody(request) : request;
-}
 
 /** Reads the body first: it may be a stream, which browsers can't upload to every server, and whose size the time limit needs. */
 export async function callInstead(request: Request, stored: RequestInit, defaults: [string, string][], messageId: string, signal: AbortSignal): Promise<Call> {
@@ -50,10 +27,6 @@ export async function callInstead(request: Request, stored: RequestInit, default
   const blob = await withBoundary(given, headers, `pocket-broker-${messageId}`, new Headers(stored.headers).get("Content-Type") ?? "", signal);
   const body = blob.size >= LARGE ? await sendable(blob) : await bytesOf(blob);
   return { input: url, init: { method, headers, ...fetchSettingsOf(request), ...(mode !== "cors" && mode !== "navigate" && { mode }), ...(blob.size > 0 && { body }) } };
-}
-
-function sourceOf({ body, bodyUsed }: Request): Blob | undefined {
-  return dropsBodies() || bodyUsed || !body ? undefined : sources.get(body)?.slice();
 }
 
 let formsAreRead: Promise<boolean> | undefined;

@@ -55,7 +55,7 @@ async function copyOfForm(request: Request): Promise<Blob> {
 }
 
 /** Returns the bytes as they are if encoding the text would give other ones. */
-function asText(bytes: ArrayBuffer): string | ArrayBuffer {
+export function asText(bytes: ArrayBuffer): string | ArrayBuffer {
   try {
     return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
   } catch {

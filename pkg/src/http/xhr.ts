@@ -1,6 +1,8 @@
 // XMLHttpRequest behind the interface of `fetch`, because only it reports upload progress. Its Response goes through the same answer table.
 import type { Progress } from "../types/pending.js";
 import { safely } from "../util/errors.js";
+import { withFields } from "./answer.js";
+import { hasCapacitorHttp } from "./capacitor.js";
 
 export interface Observer {
   onProgress(progress: Progress): void;
@@ -17,7 +19,7 @@ const WAIT_FOR_END = 2_000;
 
 /** Whether there is a body to report on, and XMLHttpRequest can send the request as `fetch` would. `init` has no setting that is the default. */
 export function fitsXhr({ body, credentials, redirect, cache, referrerPolicy, mode }: RequestInit): boolean {
-  return typeof XMLHttpRequest === "function" && body !== undefined && credentials !== "omit" && (redirect ?? cache ?? referrerPolicy ?? mode) === undefined;
+  return typeof XMLHttpRequest === "function" && !hasCapacitorHttp() && body !== undefined && credentials !== "omit" && (redirect ?? cache ?? referrerPolicy ?? mode) === undefined;
 }
 
 /** The body of the Response may still be arriving. */
@@ -105,15 +107,9 @@ function headOf(xhr: XMLHttpRequest): Head {
 
 const isElsewhere = ({ url }: Head, sent: Request): boolean => url !== "" && url !== sent.url.split("#")[0];
 
-/** The constructor can't set `url` and `redirected`, and refuses some statuses that servers send. */
+/** The constructor refuses some statuses that servers send. */
 function responseOf({ headers, ...head }: Head, body: ReadableStream<Uint8Array>, redirected: boolean): Response {
-  const fields = { ...head, redirected, ok: head.status >= 200 && head.status < 300 };
-  const complete = (response: Response): Response => {
-    const all = { ...fields, clone: (): Response => complete(Response.prototype.clone.call(response)) };
-    for (const [name, value] of Object.entries(all)) Object.defineProperty(response, name, { value, configurable: true });
-    return response;
-  };
-  return complete(new Response(body, { headers }));
+  return withFields(new Response(body, { headers }), { ...head, redirected, ok: head.status >= 200 && head.status < 300 });
 }
 
 /** XMLHttpRequest shows only the final URL. Resource Timing also shows a redirect back to the same one, unless another origin withholds that. */

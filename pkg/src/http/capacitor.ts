@@ -1,0 +1,76 @@
+// CapacitorHttp replaces `fetch` and XMLHttpRequest with calls to native code. Those carry only a string or a File intact, and hide redirects.
+import { withFields } from "./answer.js";
+import type { RequestSettings } from "./options.js";
+import { targetOf, type Call } from "./target.js";
+import { asText } from "./to-stored-request.js";
+import { isRedirected } from "./verdict.js";
+import { UnrecoverableError } from "../index.js";
+
+/** What Capacitor's bridge script adds to the page. It keeps the browser's own functions whether or not it replaces them. */
+interface Bridge {
+  Capacitor?: { getServerUrl?(): string };
+  CapacitorWebFetch?: typeof fetch;
+  CapacitorWebXMLHttpRequest?: { fullObject?: unknown };
+}
+
+/** In bytes. A body crosses the bridge as one string, of which native code makes several copies. One that crashed the app would do so at every start. */
+const LARGEST = 32 * 1024 * 1024;
+
+const bridge = globalThis as Bridge;
+
+/** Monitoring tools and zone.js also replace `fetch`, so that alone does not tell. */
+export function hasCapacitorHttp(): boolean {
+  return bridge.CapacitorWebFetch !== undefined && bridge.CapacitorWebFetch !== globalThis.fetch && bridge.CapacitorWebXMLHttpRequest?.fullObject !== globalThis.XMLHttpRequest;
+}
+
+/** Whether native code sends the call. The others go through the web view. */
+export function goesNative(call: Call, settings: RequestSettings): boolean {
+  if (!hasCapacitorHttp() || settings.fetch === bridge.CapacitorWebFetch) return false;
+  const { url, method } = targetOf(call);
+  return !url.startsWith(`${bridge.Capacitor?.getServerUrl?.()}/`) && method !== "GET" && method !== "HEAD";
+}
+
+/** The call in a form that CapacitorHttp sends unchanged. Throws UnrecoverableError if there is none. */
+export async function forCapacitor(call: Call, settings: RequestSettings): Promise<Call> {
+  if (!goesNative(call, settings)) return call;
+  const { input, init } = call;
+  const request = new Request(typeof input === "string" ? input : input.clone(), init);
+  if (request.body === null) return call;
+  if (request.method === "OPTIONS") throw refusal("it drops the body of an OPTIONS request");
+
+  const blob = init.body instanceof Blob ? init.body : await request.blob();
+  if (blob.size > LARGEST) throw refusal(`its body has ${blob.size} bytes, and more than ${LARGEST} may exhaust the app's memory`);
+  // Native code sends no body without this header.
+  const type = request.headers.get("Content-Type") || "application/octet-stream";
+  const headers = new Headers(init.headers);
+  headers.set("Content-Type", type);
+  // Android takes a body of this type as text, and would send a File's base64.
+  const body = type.includes("application/json") || typeof init.body === "string" ? asText(await blob.arrayBuffer()) : fileOf(blob, type);
+  if (body instanceof ArrayBuffer) throw refusal("its Content-Type says JSON, but its body is not UTF-8");
+  return { input, init: { ...init, headers, body }, size: blob.size };
+}
+
+/** The response as the browser's `fetch` would give it. Native code follows every redirect, and only the response's URL shows that. */
+export async function withRedirect(response: Response, call: Call, { isFetchGiven }: RequestSettings): Promise<Response> {
+  const { url, redirect } = targetOf(call);
+  const final = response.url || url;
+  // The application's own `fetch` may send the request to another URL on purpose, so there only a web page counts.
+  const redirected = isFetchGiven ? await isRedirected({ response, cut: (): void => {} }, url) : placeOf(final) !== placeOf(url);
+  if (redirected && redirect !== "follow") return withFields(new Response(), { url, type: "opaqueredirect", status: 0, ok: false });
+  return withFields(new Response(response.body, response), { url: final, redirected });
+}
+
+/** iOS escapes more characters in a URL than browsers do. */
+function placeOf(url: string): string {
+  const { origin, pathname, search } = new URL(url);
+  return `${origin}${pathname}${search}`.replace(/%([\da-f]{2})/gi, (_, hex: string): string => String.fromCharCode(Number.parseInt(hex, 16)));
+}
+
+/** The bridge sends the File's type as a second Content-Type, and the constructor would put a multipart boundary in lower case. */
+function fileOf(blob: Blob, type: string): File {
+  return Object.defineProperty(new File([blob], "body"), "type", { value: type });
+}
+
+function refusal(why: string): UnrecoverableError {
+  return new UnrecoverableError(`The request was not sent through CapacitorHttp: ${why}. To send it through the web view, which needs CORS, pass the option \`fetch: window.CapacitorWebFetch\`.`);
+}
