@@ -1,5 +1,5 @@
 // Bundles the package's entries into dist/, one file each. The declarations come from tsc.
-import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { gzipSync } from "node:zlib";
 import { build } from "esbuild";
@@ -57,6 +57,7 @@ const ENTRIES = {
   shared: { entryPoints: ["src/entries/shared.ts"] },
   // Minifying would drop the annotations that let bundlers remove an unused wasm.
   index: { entryPoints: ["src/entries/file.ts"], external: ["./shared.js"], minify: false },
+  vite: { entryPoints: ["src/entries/vite.ts"], external: ["./shared.js", "*?url"], minify: false },
   inline: { entryPoints: ["src/entries/inline.ts"], external: ["./shared.js"], minify: false, define: { WASM_GZIP_BASE64: `"${wasm}"` } },
   classic: { format: "iife", globalName: "PocketBroker", logOverride: { "empty-import-meta": "silent" } },
   http: beside(),
@@ -91,6 +92,11 @@ for (const file of ["dist/shared.js", "dist/outbox.js"]) {
   const { code } = await minify(readFileSync(file, "utf8"), { module: true, ecma: 2022, compress });
   writeFileSync(file, code);
 }
+
+// No export condition is Vite's alone, but only Vite reads the field `jsnext` of a folder's package.json.
+mkdirSync("dist/by-bundler", { recursive: true });
+writeFileSync("dist/by-bundler/package.json", JSON.stringify({ main: "../index.js", jsnext: "../vite.js" }));
+writeFileSync("dist/production.js", 'export * from "./by-bundler";\n');
 
 // index.d.ts describes these entries.
 rmSync("dist/entries", { recursive: true, force: true });

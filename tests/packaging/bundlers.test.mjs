@@ -57,6 +57,15 @@ for (const [name, entry, command, expected] of [
   });
 }
 
+test("Vite 8: scripts on another origin than the page find the wasm there", async (t) => {
+  const folder = await app("main.js");
+  await run(folder, `"${VITE[8]}" build`);
+  const cdn = await host(t, join(folder, "dist"), { headers: { "Access-Control-Allow-Origin": "*" } });
+  const html = await readFile(join(folder, "dist/index.html"), "utf8");
+  await writeFile(join(folder, "index.html"), html.replace('src="/', `src="${cdn}`));
+  assert.deepEqual(await visit(t, await host(t, folder)), { text: ANSWER, wasm: 1 });
+});
+
 test("Rollup with browser: true and no asset plugin loses the file, and the error says what to do", async (t) => {
   const { url } = await build(t, "main.js", rollup("='{browser:true}'"));
   const { text } = await visit(t, url, { allow: [".wasm"] });
