@@ -26,7 +26,7 @@ export interface ReplayOptions extends HttpOptions {
   maxServerFailures?: number;
   /**
    * Reports how much of each body is sent, with `tx.progress`. An attempt then ends when no byte has moved for `timeout`. It needs XMLHttpRequest, so a request goes by `fetch`
-   * and reports nothing in a service worker, with the option `fetch`, with `credentials: "omit"`, or with its own `redirect`, `cache`, `referrerPolicy` or `mode`.
+   * and reports nothing in a service worker, under CapacitorHttp, with the option `fetch`, with `credentials: "omit"`, or with its own `redirect`, `cache`, `referrerPolicy` or `mode`.
    */
   progress?: boolean;
   /**
