@@ -1,10 +1,11 @@
 // pocket-broker/outbox in a Vite build: the page stages without the engine, and a service worker or a later import() sends.
 import assert from "node:assert/strict";
 import { EventEmitter, once } from "node:events";
-import { cp, readFile } from "node:fs/promises";
+import { cp, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
+import { onlyInTestAll } from "../js/support/quick.mjs";
 import { host, open, outputOf } from "./support/browser.mjs";
 import { filesIn, project, run, VITE } from "./support/project.mjs";
 
@@ -91,5 +92,15 @@ test("a later import() with broker.relay() sends what was staged before it, and 
   assert.equal(wasmRequests(), 1);
 
   await assertSent([await page.evaluate('order("cake")'), "cake"]);
+  await page.close();
+});
+
+test("the page sends by itself when the browser refuses Background Sync", { skip: onlyInTestAll }, async (t) => {
+  await run(folder, `"${VITE[8]}" build --mode fallback`);
+  await writeFile(join(dist, "fallback/sw.js"), "");
+  const { page, assertSent } = await firstLoad(t, join(dist, "fallback"), "fallback");
+  await page.browserContext().setPermission(new URL(page.url()).origin, { permission: { name: "background-sync" }, state: "denied" });
+  await page.evaluate('navigator.serviceWorker.register("/sw.js").then(() => navigator.serviceWorker.ready).then(requestSync)');
+  await assertSent();
   await page.close();
 });

@@ -174,6 +174,28 @@ withPages("while its result can't be stored, no tab sends a request again and ea
   assert.deepEqual(sent.flat().sort(), ["200", "422"]);
 }, { locks: true });
 
+forReplay("where a Request has no property duplex, as in Chrome 105 to 130, one from request keeps the body", async (h, _, t) => {
+  const property = Object.getOwnPropertyDescriptor(Request.prototype, "duplex");
+  h.afterwards(() => property && Object.defineProperty(Request.prototype, "duplex", property));
+  delete Request.prototype.duplex;
+  for (const request of [(given) => new Request("/api/7", given), (given) => new Request("/api/7", given.clone())]) {
+    const server = t.scriptedServer(200);
+    const sender = await t.open({ fetch: server.fetch, request });
+    await sender.add("a", "milk");
+    await sender.start();
+    h.equal(server.requests[0]?.body ?? (await sender.broker.pending("requests").first()).lastError, "milk");
+  }
+});
+
+forReplay("a no-cors request is stored without its mode, and is sent with its idempotency key", async (h, _, t) => {
+  const server = t.scriptedServer(200);
+  const sender = await t.open({ fetch: server.fetch, init: { mode: "no-cors" } });
+  const id = await sender.add("a", "milk");
+  h.equal("mode" in (await sender.broker.pending("requests").first()).body, false);
+  await sender.start();
+  h.equal(server.requests.map(({ key }) => key), [id]);
+});
+
 forReplay("where a Request has no property body, as in Firefox, one from request keeps the body or is not sent", async (h, _, t) => {
   const property = Object.getOwnPropertyDescriptor(Request.prototype, "body");
   h.afterwards(() => property && Object.defineProperty(Request.prototype, "body", property));

@@ -231,7 +231,7 @@ export class Source {
 
 function foreignError({ database, store }: RelaySource): BrokerError {
   return new BrokerError("InvalidArgument", `The store ${JSON.stringify(store)} of the database ${JSON.stringify(database)} has records that are not staged messages. `
-    + "The relay leaves them alone. Name the store that `stage` writes to, and keep other data in another one.");
+    + "The relay leaves them alone. Name the store that `stage` writes to, keep other data in another one, and let no add-on encrypt it.");
 }
 
 function storageError({ database, store }: RelaySource, cause: unknown, hasBegun: boolean): BrokerError {
