@@ -1,14 +1,14 @@
 /** `httpTransport` with a broker: messages leave a page through a bad network, and each is done once, in the order of its conversation. */
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { copyFile, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { crash, discard, openTab } from "../fixtures/crashing.mjs";
 import { serveFaulty } from "../fixtures/faulty-server.mjs";
 import { allowErrors, browserName, inPage as inPageOf, newPage, packageDirectory } from "../fixtures/harness.mjs";
+import { Refused } from "../fixtures/message-server.mjs";
 import { serveScripted } from "../fixtures/scripted-endpoint.mjs";
 import { proxyTo } from "../fixtures/tcp-proxy.mjs";
 import { serveBroker } from "../fixtures/wire-server.mjs";
@@ -171,18 +171,17 @@ const fixture = (name) => join(ROOT, "tests/js/fixtures", name);
 
 test("the page about HTTP shows what is tested here", async () => {
   const shown = [...(await readFile(join(ROOT, "docs/http.md"), "utf8")).matchAll(/^```js\n(.*?)^```$/gms)].map(([, code]) => code);
-  for (const name of ["http-page.js", "message-server.mjs", "http-server-example.mjs"]) assert.ok(shown.includes(await readFile(fixture(name), "utf8")), `docs/http.md does not show ${name} as it is`);
+  assert.ok(shown.includes(await readFile(fixture("http-page.js"), "utf8")), "docs/http.md does not show http-page.js as it is");
 });
 
-test("the page and the server of docs/http.md: an order, and its answer; a restart of the server forgets no key", { timeout: 60_000 }, async () => {
-  // A port that is free, and an origin that is this test's.
-  const code = (await readFile(fixture("http-server-example.mjs"), "utf8")).replace("https://shop.example", "*").replace(".listen(8080)", ".listen(0, \"127.0.0.1\", function () { console.log(this.address().port); })");
-  await copyFile(fixture("message-server.mjs"), join(folder, "message-server.mjs"));
-  await writeFile(join(folder, "example.mjs"), code);
+test("the page of docs/http.md: an order, and its answer; its server stores no refusal, and a restart forgets no success", { timeout: 60_000 }, async () => {
+  const handle = ({ body }) => {
+    if (body.dish === "ice cream") throw new Refused(422, "There is no ice cream.");
+    return { messageType: "Confirmed", body: { minutes: 5 } };
+  };
   const start = async () => {
-    const child = spawn(process.execPath, ["example.mjs"], { cwd: folder, stdio: ["ignore", "pipe", "inherit"] });
-    const [port] = await once(child.stdout, "data");
-    return { url: `http://127.0.0.1:${String(port).trim()}`, stop: async () => { const gone = once(child, "exit"); child.kill(); await gone; } };
+    const { url, close } = await serveFaulty({ file: join(folder, "answers.jsonl"), handle });
+    return { url, stop: close };
   };
   const post = async (url, key, body) => {
     const response = await fetch(`${url}/orders`, { method: "POST", headers: { "Idempotency-Key": key, "Content-Type": "application/json", "X-Message-Type": "Order" }, body: JSON.stringify(body) });
@@ -207,7 +206,7 @@ test("the page and the server of docs/http.md: an order, and its answer; a resta
     await writeFile(join(folder, "answers.jsonl"), `${await readFile(join(folder, "answers.jsonl"), "utf8")}["k3",[2`);
     example = await start();
     assert.deepEqual(await post(example.url, "k2", { dish: "ice cream" }), [200, '{"messageType":"Confirmed","body":{"minutes":5}}'], "the answer that the first one got");
-    assert.deepEqual(await post(example.url, "k1", { dish: "bread" }), [422, "There is no ice cream."]);
+    assert.deepEqual(await post(example.url, "k1", { dish: "bread" }), [200, '{"messageType":"Confirmed","body":{"minutes":5}}'], "a refusal is not stored");
     assert.deepEqual(await post(example.url, "k3", { dish: "bread" }), [200, '{"messageType":"Confirmed","body":{"minutes":5}}']);
     await example.stop();
     example = await start();

@@ -1,4 +1,4 @@
-// What only a real server shows: redirects, cookies, CORS, a slow link, and the sample server of docs/http.md.
+// What only a real server shows: redirects, cookies, CORS, a slow link, and a sample server that remembers keys.
 import assert from "node:assert/strict";
 import { mkdtemp, rm } from "node:fs/promises";
 import { createServer } from "node:http";
