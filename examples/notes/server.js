@@ -66,10 +66,15 @@ async function answer(account, request) {
   }
   if (change.text.length > MAX_LENGTH) return refusal(413, `A note has at most ${MAX_LENGTH} characters.`);
 
-  // A real server records the key and the answer in the transaction that changes the note.
-  if (account.answers.has(key)) console.log(`${account.name}: ignored a repeat of edit ${change.edit}`);
-  else account.answers.set(key, write(account, id, base, change));
-  return account.answers.get(key);
+  const stored = account.answers.get(key);
+  if (stored) {
+    console.log(`${account.name}: ignored a repeat of edit ${change.edit}`);
+    return stored;
+  }
+  const result = write(account, id, base, change);
+  // A stored refusal would answer every retry. A real server stores the success in the transaction that changes the note.
+  if (result.status < 300) account.answers.set(key, result);
+  return result;
 }
 
 /**
