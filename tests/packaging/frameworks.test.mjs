@@ -6,7 +6,10 @@ import { host, open, outputOf } from "./support/browser.mjs";
 import { project, run, VITE } from "./support/project.mjs";
 
 const folder = await project("fixtures/frameworks");
-await run(folder, `"${VITE[8]}" build`);
+// With this target, Vite warns of a top-level await.
+const built = await run(folder, `"${VITE[8]}" build --target es2021 2>&1`);
+
+test("the app has no top-level await", () => assert.doesNotMatch(built.stdout, /Top-level await/));
 
 async function start(t, framework) {
   const page = await open(t, `${await host(t, join(folder, "dist"))}?${framework}`);
