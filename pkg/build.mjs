@@ -43,6 +43,8 @@ const trapGuard = {
       ["wasm = instance.exports", "wasm = trap.guardExports(instance.exports)"],
       ["new Promise(", "trap.trackedPromise("],
       ["arg0.transaction(", "trap.trackedTransaction(arg0, "],
+      // zone.js replaces the global Promise, but async functions still return the native one.
+      ["arg0 instanceof Promise", 'typeof arg0?.then === "function"'],
     ]) {
       if (!glue.includes(from)) throw new Error(`${path} no longer contains "${from}". Adapt trapGuard in build.mjs.`);
       glue = glue.replaceAll(from, to);
