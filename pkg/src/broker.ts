@@ -31,6 +31,7 @@ import { SYNC, type SyncHook } from "./util/sync-hook.js";
 import { transact, type UnitOfWork } from "./client/transaction.js";
 import { onTrap, terminated } from "./wasm/trap.js";
 import { allMade } from "./util/turns.js";
+import { outsideAngular } from "./util/zones.js";
 import type { Activation, ActivationOptions, Handler } from "./types/activation.js";
 import type { Broker, Transaction, Views } from "./types/broker.js";
 import type { Definitions, QueueOptions, ServiceChange, StandardSchemaV1 } from "./types/definitions.js";
@@ -181,7 +182,7 @@ export class PocketBroker extends Target implements Broker {
 
   relay(source?: RelaySource): Relay {
     const names = reading(() => relaySource(source, this.name));
-    return new RunningRelay(this.#core, this, names);
+    return outsideAngular(() => new RunningRelay(this.#core, this, names));
   }
 
   outcome<R>(queue: string, messageId: MessageId, options?: { timeout?: number; signal?: AbortSignal }): Promise<Outcome<R>> {

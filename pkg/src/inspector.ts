@@ -6,6 +6,7 @@
  */
 import { brokerDatabases } from "./inspector/databases.js";
 import type { Broker } from "./types/broker.js";
+import { outsideAngular } from "./util/zones.js";
 
 const Base = (globalThis.HTMLElement ?? Object) as typeof HTMLElement;
 
@@ -71,7 +72,7 @@ export class BrokerInspector extends Base {
   #update(): void {
     // Bundled into this file, but evaluated on first use: the libraries look at browser globals as they load.
     void import("./inspector/mount.js").then(({ mount }) => {
-      if (this.isConnected) mount(this.#root, this.#broker, this.db);
+      if (this.isConnected) outsideAngular(() => mount(this.#root, this.#broker, this.db));
     });
   }
 }

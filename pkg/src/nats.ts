@@ -14,6 +14,7 @@ import { Outbox } from "./nats/outbox.js";
 import { readOn } from "./nats/reader.js";
 import { CLOSED, isTooLarge, Server, wordsFor } from "./nats/server.js";
 import type { MessageEnvelope, SendResult, Transport } from "./types/transmission.js";
+import { keepZone, outsideAngular } from "./util/zones.js";
 
 /** What {@link natsTransport} works with. */
 export interface NatsOptions {
@@ -51,26 +52,26 @@ const HEADER = 256;
 export function natsTransport(options: NatsOptions): Transport {
   const { connection, stream, prefix, onError } = checked(() => readOptions(options));
   const server = checked(() => new Server(connection, new Names(stream, prefix)));
-  const report = (error: Error): void => {
+  const report = keepZone((error: Error): void => {
     try {
       onError?.(error);
     } catch (thrown) {
       // As an event listener's: the page hears of it, and what is under way goes on.
       queueMicrotask(() => { throw thrown; });
     }
-  };
+  });
   // It outlives a call of `listen`, which the broker repeats whenever its services change.
   const outbox = new Outbox((error) => report(asError(error, "Acknowledgements or other answers are waiting for room in the stream")));
   return {
-    send: (envelopes, { signal }) => until(signal, Promise.all(envelopes.map((envelope) => sendOne(server, envelope)))),
+    send: (envelopes, { signal }) => outsideAngular(() => until(signal, Promise.all(envelopes.map((envelope) => sendOne(server, envelope))))),
     /** Rejects when the connection is closed: nobody listens any more then. */
-    async listen(deliver, { services, instanceId, signal, offerAgain }) {
+    listen: (deliver, { services, instanceId, signal, offerAgain }) => outsideAngular(async () => {
       const desk = new Desk(server, outbox, deliver, instanceId, report);
       const queues = [server.names.brokerQueue(instanceId), ...services.map((service) => server.names.serviceQueue(service))];
       // What was handed over before the connection broke may not have arrived. Without a connection there is nothing to watch: those who read say so.
       void server.watch(signal, offerAgain, denialReporter(stream, queues, report)).catch(() => {});
       await outbox.retryDuring(Promise.all(queues.map((queue) => read(server, queue, desk, signal, report))));
-    },
+    }),
   };
 }
 

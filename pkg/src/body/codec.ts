@@ -2,6 +2,7 @@
 import { AS_IS, ENCODED } from "./blobs.js";
 import { describe, text } from "../util/check.js";
 import { tagOf } from "../util/tag.js";
+import { keepZone } from "../util/zones.js";
 import { BrokerError, invalid, isBrokerError, shown } from "../util/errors.js";
 import { idText } from "./messages.js";
 import type { Batch } from "../wasm/raw.js";
@@ -20,14 +21,14 @@ export const isCodecError = (error: unknown): error is BrokerError => isBrokerEr
 
 export class Codec {
   readonly id: string;
-  readonly #given: BodyCodec;
+  readonly #given: Pick<BodyCodec, "encode" | "decode">;
   #sample: unknown;
 
   constructor(value: unknown, argument: string) {
     const given = value as BodyCodec | null;
     if (typeof given?.encode !== "function" || typeof given.decode !== "function") throw invalid(argument, "must have an `id` and the methods encode() and decode()");
     this.id = text(given.id, `${argument}.id`);
-    this.#given = given;
+    this.#given = { encode: keepZone((body) => given.encode(body)), decode: keepZone((bytes) => given.decode(bytes)) };
   }
 
   /** The sample for a new database. It is decoded first: one that never decodes would lock the database for good. */

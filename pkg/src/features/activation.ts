@@ -11,6 +11,7 @@ import { fireCritical } from "../client/events.js";
 import type { Source } from "../client/failure-events.js";
 import { doneOf } from "../util/unheard.js";
 import { sleep } from "../util/waiting.js";
+import { keepZone, outsideAngular } from "../util/zones.js";
 import { thrown, workOf, type Work } from "./handlers.js";
 import { INITIAL, transition, type PoolEvent } from "./pool-state.js";
 import { Readers } from "./readers.js";
@@ -218,6 +219,7 @@ export function activate(owner: Owner, queue: unknown, handler: unknown, given: 
   return reading(() => {
     const [name, work, settings] = [text(queue, "queue"), workOf(handler), activationSettings(given)] as const;
     openRaw(owner.core);
-    return new ReaderPool(owner, name, work, work.isReplay ? { ...settings, top: 1 } : settings, isDrain);
+    const run = keepZone(work.run);
+    return outsideAngular(() => new ReaderPool(owner, name, { ...work, run }, work.isReplay ? { ...settings, top: 1 } : settings, isDrain));
   });
 }

@@ -15,6 +15,7 @@ import { isOffline } from "../util/retry-later.js";
 import type {} from "../types/disposable.js";
 import type { Delivery, MessageEnvelope, Route, SendResult, Transport } from "../types/transmission.js";
 import { validate } from "../client/validation.js";
+import { keepZone } from "../util/zones.js";
 
 /** Messages per call, unless the route says another number. */
 const BATCH = 50;
@@ -26,7 +27,7 @@ export type Deliver = (envelopes: unknown, context: { from?: string } | undefine
 export interface GivenRoute extends AsyncDisposable { remove(): Promise<void> }
 
 /** What is known of a transport that listens. */
-interface Listening { routes: { name: string; number: number }[]; controller: AbortController; services: string }
+interface Listening { routes: { name: string; number: number }[]; controller: AbortController; services: string; begin: () => void }
 
 /** The routes of one broker. */
 export class Routes {
@@ -63,10 +64,10 @@ export class Routes {
   servicesChanged(): void {
     if (this.#listening.size === 0) return;
     const services = this.#core.raw.targets().join("\n");
-    for (const [transport, listening] of this.#listening) {
+    for (const listening of this.#listening.values()) {
       if (listening.services === services) continue;
       listening.controller.abort();
-      this.#begin(transport, listening);
+      listening.begin();
     }
   }
 
@@ -106,9 +107,9 @@ export class Routes {
       known.routes.push(route);
       return;
     }
-    const listening = { routes: [route], controller: new AbortController(), services: "" };
+    const listening: Listening = { routes: [route], controller: new AbortController(), services: "", begin: keepZone(() => this.#begin(transport, listening)) };
     this.#listening.set(transport, listening);
-    this.#begin(transport, listening);
+    listening.begin();
   }
 
   /** In a task of its own: what the application throws is told, and nobody waits for it. */
@@ -167,7 +168,7 @@ function rawTransport(transport: Transport, core: Core, backoffs: Backoffs): Raw
   // A route with several destinations goes on, and the transport holds back the requests for the one that is down.
   const down = (): Backoff | undefined => (backoffs.all.size === 1 ? [...backoffs.all.values()].find(({ isDown }) => isDown) : undefined);
   return {
-    send: async (raws, history, signal) => {
+    send: keepZone(async (raws, history, signal) => {
       // Outside of the wasm side.
       await undefined;
       // A conversation stores only which messages were sent, so each of those may have been applied.
@@ -186,7 +187,7 @@ function rawTransport(transport: Transport, core: Core, backoffs: Backoffs): Raw
         attempt.end();
         running.delete(attempt);
       }
-    },
+    }),
     isSlow: () => isOffline() || down() !== undefined,
     backOff: () => down()?.probeIn ?? 0,
     needsMoreTime: () => [...running].some(({ deadline }) => deadline > performance.now()),

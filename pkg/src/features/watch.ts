@@ -2,6 +2,7 @@ import { bindMembers } from "../util/bind.js";
 import { describe } from "../util/check.js";
 import { invalid, isBrokerError, reading } from "../util/errors.js";
 import { report } from "../util/unheard.js";
+import { keepZone, outsideAngular } from "../util/zones.js";
 import type { Broker, Views } from "../types/broker.js";
 import type { Definitions } from "../types/definitions.js";
 import type { Live } from "../types/live.js";
@@ -59,7 +60,7 @@ class Watch<T> implements Live<T> {
   readonly #broker: Broker;
   readonly #read: (views: Views) => Promise<T>;
   readonly #heard: Heard;
-  readonly #subscribers = new Set<{ listener: () => void }>();
+  readonly #subscribers = new Set<{ listener: () => void; schedule: (task: () => void) => void }>();
   #footprint = new Footprint();
   /** Those of the last read, if it saw a running message. */
   #answers: Answers | undefined;
@@ -76,8 +77,8 @@ class Watch<T> implements Live<T> {
 
   constructor(broker: Broker, read: (views: Views) => Promise<T>) {
     this.#broker = broker;
-    this.#read = read;
-    this.#heard = heardOf.get(broker) ?? listenTo(broker);
+    this.#read = keepZone(read);
+    this.#heard = heardOf.get(broker) ?? outsideAngular(() => listenTo(broker));
     bindMembers(this);
   }
 
@@ -93,12 +94,14 @@ class Watch<T> implements Live<T> {
 
   readonly subscribe = (listener: (value: T | undefined) => void): (() => void) => {
     if (typeof listener !== "function") throw invalid("listener", `must be a function, not ${describe(listener)}`);
-    const subscriber = { listener: () => listener(this.#snapshot?.value) };
+    const subscriber = { listener: () => listener(this.#snapshot?.value), schedule: keepZone((task: () => void) => queueMicrotask(task)) };
     if (!waitsForChange(listener)) subscriber.listener();
     this.#subscribers.add(subscriber);
-    if (!this.#heard.isClosed) this.#listen("addEventListener");
-    this.#catchUp();
-    this.#recheckRunning();
+    outsideAngular(() => {
+      if (!this.#heard.isClosed) this.#listen("addEventListener");
+      this.#catchUp();
+      this.#recheckRunning();
+    });
     return () => {
       this.#subscribers.delete(subscriber);
       if (this.#subscribers.size === 0) this.#stopListening();
@@ -203,7 +206,7 @@ class Watch<T> implements Live<T> {
 
   #tell(): void {
     // Each in a microtask of its own: one that throws is reported as uncaught, and stops no other.
-    for (const subscriber of this.#subscribers) queueMicrotask(() => { if (this.#subscribers.has(subscriber)) subscriber.listener(); });
+    for (const subscriber of this.#subscribers) subscriber.schedule(() => { if (this.#subscribers.has(subscriber)) subscriber.listener(); });
     queueMicrotask(() => {
       const failure = this.#failure;
       if (failure === undefined || failure.isThrown || this.#loops > 0 || this.#isChecked) return;

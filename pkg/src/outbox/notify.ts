@@ -1,4 +1,5 @@
 import { CHANNEL } from "../util/staged.js";
+import { outsideAngular } from "../util/zones.js";
 
 /** The least milliseconds between two notifications. Opening a channel costs about as much as a write. */
 const INTERVAL = 100;
@@ -9,7 +10,7 @@ let timer: ReturnType<typeof setTimeout> | undefined;
 /** Tells the relays of all tabs and workers to read. It may come before the commit, because IndexedDB makes their reads wait for the writing transaction. */
 export function notify(): void {
   try {
-    if (Math.abs(Date.now() - postedAt) < INTERVAL) timer ??= setTimeout(post, INTERVAL);
+    if (Math.abs(Date.now() - postedAt) < INTERVAL) timer ??= outsideAngular(() => setTimeout(post, INTERVAL));
     else post();
   } catch {
     // A sandbox may refuse timers. Relays poll as well.

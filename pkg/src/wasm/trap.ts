@@ -1,6 +1,7 @@
 // A trap (out of memory, or a bug) stops Rust without running a destructor. Left alone, IndexedDB would commit the writes made so far, Web Locks
 // would stay held and promises would never settle. So build.mjs routes wasm-bindgen's exports, promises and transactions through this file.
 import { BrokerError } from "../util/errors.js";
+import { outsideAngular } from "../util/zones.js";
 
 /** Set by the first trap. The instance is not entered again, because its state is unknown. */
 export let terminated: BrokerError | undefined;
@@ -24,7 +25,7 @@ export function guardExports(exports: WebAssembly.Exports): object {
 function guard(call: Function): Function {
   return (...args: unknown[]) => {
     try {
-      if (terminated === undefined) return call(...args);
+      if (terminated === undefined) return outsideAngular(() => call(...args));
     } catch (cause) {
       if (!(cause instanceof WebAssembly.RuntimeError)) throw cause;
       terminated ??= new BrokerError("Terminated", `The WebAssembly instance has stopped (${panic ?? cause}). What was committed is safe. Reload the page or restart the worker.`,
