@@ -9,6 +9,7 @@ import { originOf, targetOf, type Call } from "./target.js";
 import { LARGE } from "./to-stored-request.js";
 import { sendByXhr } from "./xhr.js";
 import { isOffline } from "../util/retry-later.js";
+import { outsideAngular } from "../util/zones.js";
 
 /** The slowest upload that the default time limit allows for, in bytes per second. */
 const SLOW_LINK = 10_000;
@@ -83,7 +84,7 @@ export function fetchWithin<T>(call: Call, settings: RequestSettings, upload: Up
     const init: RequestInit = { ...call.init, ...(forbidsRedirects && { redirect: "manual" }), signal: own.signal };
     let response: Response;
     try {
-      response = await (onProgress === undefined ? send(input, init) : sendByXhr(input as string, init, { onProgress, onMove: restart, limit: upload.limit }));
+      response = await (onProgress === undefined ? send(input, init) : outsideAngular(() => sendByXhr(input as string, init, { onProgress, onMove: restart, limit: upload.limit })));
     } catch (cause) {
       throw new Error(`${textOf(cause).replace(/\.$/, "")}: ${whyUnanswered(call, settings)}${upload.size >= LARGE && !isOffline() ? REFUSED_UNREAD : ""}`, { cause });
     }

@@ -3,6 +3,7 @@ import { describe, flag, oneOf, options, positiveMilliseconds, whole } from "../
 import { checked } from "../checked.js";
 import { invalid, shown } from "../util/errors.js";
 import { tagOf } from "../util/tag.js";
+import { outsideAngular } from "../util/zones.js";
 import type { HttpOptions, HttpTransportOptions, ReplayOptions } from "../types/http.js";
 
 const TIMEOUT = 30_000;
@@ -81,7 +82,7 @@ function requestSettings({ headers, timeout, fetch: own, idempotencyKey }: HttpO
     isFetchGiven: own !== undefined,
     idempotencyKey,
     // The global one is looked up at each call, as any script of the page would do it.
-    fetch: own ?? ((...call) => fetch(...call)),
+    fetch: own ?? ((...call) => outsideAngular(() => fetch(...call))),
   };
 }
 
