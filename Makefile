@@ -195,7 +195,7 @@ bench-growth: build ## the lines about growth with 1 000 000 of each kind, for a
 	@.ci/tools npm-js chromium firefox-alone
 	node bench/run.mjs --largest 1000000 $(GROWTH:%=--line %) --json $(TARGET)/bench-growth.json
 
-lint: lint-rust lint-js ## lint-rust and lint-js, warnings denied
+lint: lint-rust lint-js lint-python ## lint-rust, lint-js and lint-python, warnings denied
 
 # In a folder of its own, so that it does not wait for Cargo's lock while the tests compile.
 lint-rust: export CARGO_TARGET_DIR := $(TARGET)/lint
@@ -216,6 +216,12 @@ lint-js: build ## Biome, and TypeScript's types and doc comments
 	npm --prefix pkg run --silent check
 	node --test --test-reporter=spec tests/js/types/compile.mjs
 	node .ci/docs.mjs
+
+.PHONY: lint-python
+lint-python: ## Ruff on all Python files, and mypy on the example's server
+	@.ci/tools python
+	target/python/bin/ruff check --no-cache
+	cd examples/inspections/server && "$(CURDIR)/target/python/bin/mypy" --cache-dir "$(CURDIR)/target/mypy" .
 
 size: build ## what a page downloads: the outbox entry and the engine, with gzip and Brotli, against their limits
 	@node .ci/size.mjs
