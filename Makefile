@@ -44,6 +44,12 @@ demo: build ## build and serve the demo pages (PORT=8080; PORT=0 picks a free on
 	@.ci/tools npm-js $(if $(ONCE),chromium)
 	@PORT="$(PORT)" ONCE="$(ONCE)" node tests/js/support/demo.mjs
 
+.PHONY: inspections
+inspections: build ## build and serve examples/inspections with its Django server (PORT=8082; PORT=0 picks a free one)
+	@.ci/tools node python
+	@cd examples/inspections && { [ node_modules/.package-lock.json -nt package.json ] || npm install --include=dev --no-fund --no-audit --loglevel=error; }
+	@PORT="$(PORT)" PYTHON="$(CURDIR)/target/python/bin/python" npm --prefix examples/inspections --silent start
+
 test: ## the quick suite, which CI runs, with the time of each step and a count at the end
 	@.ci/test
 

@@ -1,0 +1,63 @@
+// Remembers who signed in, for all tabs, so that the app opens offline. The server trusts only its cookie.
+const KEY = "inspections session";
+const changes = new EventTarget();
+
+export interface Session {
+  /** The user's id on the server. */
+  user: string;
+  name: string;
+  isExpired?: boolean;
+}
+
+export function currentSession(): Session | null {
+  return JSON.parse(localStorage.getItem(KEY) ?? "null");
+}
+
+function setSession(session: Session | null): void {
+  localStorage.setItem(KEY, JSON.stringify(session));
+  changes.dispatchEvent(new Event("change"));
+}
+
+/** Calls `listener` after a change in any tab. */
+export function onSessionChange(listener: () => void): void {
+  changes.addEventListener("change", listener);
+  addEventListener("storage", ({ key }) => {
+    if (key === KEY || key === null) listener();
+  });
+}
+
+export function isSignedIn(user: string): boolean {
+  const session = currentSession();
+  return session?.user === user && !session.isExpired;
+}
+
+export function markExpired(user: string): void {
+  const session = currentSession();
+  if (session?.user === user) setSession({ ...session, isExpired: true });
+}
+
+/** Django changes the token at each sign-in, so it is never stored with a request. */
+export function csrfToken(): string {
+  return document.cookie.match(/(?:^|; )csrftoken=([^;]*)/)?.[1] ?? "";
+}
+
+async function call(method: string, body?: FormData): Promise<Response> {
+  const response = await fetch("/api/session", { method, body, headers: { "X-CSRFToken": csrfToken() } }).catch(() => {
+    throw new Error("The server cannot be reached. Signing in and out needs a connection.");
+  });
+  if (response.status === 400) throw new Error((await response.json()).detail);
+  if (!response.ok) throw new Error(`The server answered ${response.status}. Try again.`);
+  return response;
+}
+
+export async function signIn(credentials: FormData): Promise<void> {
+  await call("GET"); // Sets the CSRF cookie.
+  const response = await call("POST", credentials);
+  setSession(await response.json());
+}
+
+export async function signOut(): Promise<void> {
+  await call("GET");
+  await call("DELETE");
+  setSession(null);
+}
