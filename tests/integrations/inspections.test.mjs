@@ -1,0 +1,276 @@
+// examples/inspections, from its start script to the rows in SQLite.
+import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
+import { readFile, writeFile } from "node:fs/promises";
+import { createRequire } from "node:module";
+import { join } from "node:path";
+import { test } from "node:test";
+import { proxyTo } from "../js/fixtures/tcp-proxy.mjs";
+import { openPage } from "../js/support/browsers.mjs";
+import { ROOT } from "../js/support/paths.mjs";
+import { open } from "../packaging/support/browser.mjs";
+import { newDatabase } from "./support/inspections-database.mjs";
+import { add, addPhoto, click, holdAnswer, itemOf, shows, signIn } from "./support/inspections-page.mjs";
+import { project, run, start } from "./support/project.mjs";
+
+/** @typedef {import("./support/inspections-page.mjs").Page} Page */
+
+const folder = await project("../../examples/inspections");
+const { scripts } = JSON.parse(await readFile(join(ROOT, "examples/inspections/package.json"), "utf8"));
+const AXE = await readFile(createRequire(join(ROOT, "tests/js/")).resolve("axe-core/axe.min.js"), "utf8");
+
+/** Requests fail on purpose. The app does not listen to `message-failed`, so a refusal is logged. */
+const allow = ["/api/", "/icon.svg", "/manifest.webmanifest", /UnrecoverableError: The server answered (400|404|415)/];
+
+const SENT = "Sent.";
+const OFFLINE = "Waiting. Will be sent when you are online.";
+const SIGNED_OUT = "Waiting. Will be sent when you sign in.";
+const UNREACHABLE = "Waiting. The last attempt did not get through. Will try again.";
+const WRONG_FORMAT = "Refused. Only JPEG and PNG photos are accepted.";
+
+/** @type {(state: string, ...texts: string[]) => string[]} */
+const all = (state, ...texts) => texts.map((text) => `${text}: ${state}`);
+/** @type {(bytes: Buffer) => string} */
+const digest = (bytes) => createHash("sha256").update(bytes).digest("hex");
+
+/**
+ * Starts the example with an empty database behind a network that can be cut, and signs in.
+ * @param {import("node:test").TestContext} t
+ */
+async function begin(t) {
+  const database = newDatabase(folder);
+  const server = await start(t, folder, `env PORT=0 PYTHON=python ${database.env} ${scripts.start}`);
+  const network = await proxyTo(server.url);
+  t.after(network.close);
+  const page = await open(t, network.url, { allow, before: (loading) => loading.setViewport({ width: 390, height: 844 }) });
+  page.on("dialog", (dialog) => dialog.accept());
+  // From here on the engine comes from the precache, so a cut cannot break its first load.
+  await page.waitForFunction(() => navigator.serviceWorker.controller, { polling: 20 });
+  await signIn(page, "inspector");
+  await page.waitForSelector("#work", { visible: true });
+  return {
+    ...database, page, network,
+    inspections: () => database.sql("select username, site from inspections_inspection i join auth_user u on u.id = user_id order by i.id"),
+    findings: () => database.sql("select site, text from inspections_finding f join inspections_inspection i on i.id = inspection_id order by f.id"),
+  };
+}
+
+/** @type {(page: Page) => Promise<void>} */
+async function assertAccessible(page) {
+  await page.evaluate(AXE);
+  assert.deepEqual(await page.evaluate("axe.run().then(({ violations }) => violations.map(({ id, nodes }) => [id, nodes[0].html]))"), []);
+  assert.equal(await page.evaluate(() => document.documentElement.scrollWidth > innerWidth), false);
+}
+
+/** Replaces the served files with a build that has another schema version and heading. */
+async function deploy() {
+  const changes = [["src/database.ts", `version(1).stores({ entries: "key,`, `version(2).stores({ entries: "key, kind,`], ["index.html", "</h1>", " 2</h1>"]];
+  const originals = new Map();
+  for (const [name, from, to] of changes) {
+    const source = await readFile(join(folder, name), "utf8");
+    assert.ok(source.includes(from), name);
+    originals.set(name, source);
+    await writeFile(join(folder, name), source.replace(from, to));
+  }
+  await run(folder, "vite build");
+  for (const [name, source] of originals) await writeFile(join(folder, name), source);
+}
+
+test("the types check, the sync code has at most 50 lines, and no other file imports pocket-broker", async () => {
+  await run(folder, "tsc");
+  const lines = (await readFile(join(folder, "src/sync.ts"), "utf8")).trimEnd().split("\n");
+  assert.ok(lines.length <= 50, `${lines.length} lines`);
+  assert.deepEqual(lines.filter((line) => line.length > 120), []);
+  assert.equal((await run(folder, `grep -rl '"pocket-broker' src`)).stdout, "src/sync.ts\n");
+});
+
+test("the start script says how to install missing Python packages", async () => {
+  await run(folder, "python -m venv --without-pip empty");
+  await assert.rejects(run(folder, `PYTHON=empty/bin/python ${scripts.start}`), /lacks Django.*pip install -r server\/requirements.txt/s);
+});
+
+test("every record arrives once and in order, after a day on which everything goes wrong", async (t) => {
+  const { page, network, sql, expireSessions, inspections, findings } = await begin(t);
+  const SITE = "Depot <b>roof</b>";
+  const LATER = ["Leak", "leak.jpeg", "Crack", "scan.webp", "crack.png", "Rust"];
+  const photos = [];
+  /** Each step needs the one before it. */
+  async function step(name, body) {
+    let hasPassed = false;
+    await t.test(name, () => body().then(() => { hasPassed = true; }));
+    assert.ok(hasPassed, name);
+  }
+
+  await step("offline, the user creates related records", async () => {
+    network.cut();
+    await page.setOfflineMode(true);
+    await add(page, SITE);
+    await add(page, "Leak", SITE);
+    photos.push(["Leak", digest(await addPhoto(page, "Leak", { folder, name: "leak.jpeg" }))]);
+    await add(page, "Crack", SITE);
+    await addPhoto(page, "Crack", { folder, name: "scan.webp" });
+    const large = await addPhoto(page, "Crack", { folder, name: "crack.png", side: 600 });
+    assert.ok(large.length > 2 ** 20, "a body of this size is stored as a Blob");
+    photos.push(["Crack", digest(large)]);
+    await add(page, "Rust", SITE);
+    await shows(page, all(OFFLINE, SITE, ...LATER));
+    await assertAccessible(page);
+  });
+
+  await step("the app and its engine load without the server", async () => {
+    await page.setOfflineMode(false);
+    await (await page.createCDPSession()).send("Network.clearBrowserCache");
+    await page.reload();
+    // Only the engine knows these reasons.
+    const waitsFor = (parent, ...texts) => all(`Waiting. Will be sent after its ${parent}.`, ...texts);
+    await shows(page, [
+      ...all(UNREACHABLE, SITE), ...waitsFor("inspection", "Leak"), ...waitsFor("finding", "leak.jpeg"),
+      ...waitsFor("inspection", "Crack"), ...waitsFor("finding", "scan.webp", "crack.png"), ...waitsFor("inspection", "Rust"),
+    ]);
+    assert.deepEqual(await inspections(), []);
+  });
+
+  await step("the answer to the first finding is lost, and the session expires before the retry", async () => {
+    const { arrived } = await holdAnswer(page, "*/api/inspections/*/findings");
+    await page.setOfflineMode(true);
+    await network.restore();
+    await page.setOfflineMode(false);
+    const answer = await arrived;
+    assert.equal(answer.status, 201);
+    await expireSessions();
+    const refused = page.waitForResponse((response) => response.status() === 403);
+    await answer.lose();
+    await refused;
+    await page.waitForSelector("#sign-in ::-p-text(Your session has expired)", { visible: true });
+    await shows(page, [...all(SENT, SITE), ...all(SIGNED_OUT, ...LATER)]);
+    assert.deepEqual(await findings(), [[SITE, "Leak"]]);
+    await assertAccessible(page);
+  });
+
+  await step("a new build takes over while six requests wait", async () => {
+    const script = () => page.$eval("script[type=module]", ({ src }) => src);
+    const old = await script();
+    await deploy();
+    await page.reload();
+    assert.equal(await script(), old, "the service worker still serves the old build");
+    await Promise.all([page.waitForNavigation(), click(page, "#update button")]);
+    await page.waitForSelector("h1::-p-text(Inspections 2)");
+    assert.notEqual(await script(), old);
+    await shows(page, [...all(SENT, SITE), ...all(SIGNED_OUT, ...LATER)]);
+  });
+
+  await step("after sign-in the queue goes on, and a refused photo holds up nothing", async () => {
+    await signIn(page, "inspector", "wrong");
+    await page.waitForSelector("#problem::-p-text(password is wrong)");
+    await signIn(page, "inspector");
+    await shows(page, [...all(SENT, SITE, "Leak", "leak.jpeg", "Crack"), ...all(WRONG_FORMAT, "scan.webp"), ...all(SENT, "crack.png", "Rust")]);
+    await assertAccessible(page);
+  });
+
+  await step("the refused photo is retried, then discarded", async () => {
+    await Promise.all([page.waitForResponse((response) => response.status() === 415), click(page, "[aria-label='Retry scan.webp']")]);
+    await page.reload();
+    await click(page, "[aria-label='Discard scan.webp']");
+    await shows(page, all(SENT, SITE, ...LATER.filter((text) => text !== "scan.webp")));
+    await page.waitForSelector("#summary ::-p-text(Everything is sent)");
+  });
+
+  assert.deepEqual(await inspections(), [["inspector", SITE]]);
+  assert.deepEqual(await findings(), [[SITE, "Leak"], [SITE, "Crack"], [SITE, "Rust"]]);
+  const stored = await sql("select text, content from inspections_photo join inspections_finding f on f.id = finding_id order by f.id");
+  assert.deepEqual(stored.map(([text, hex]) => [text, digest(Buffer.from(hex, "hex"))]), photos);
+
+  const [response] = await Promise.all([page.waitForNavigation(), click(page, "a[href^='/api/']")]);
+  assert.equal((await response.json())[0].site, SITE, "the service worker leaves /api to the server");
+});
+
+test("a session that stays expired for hours fails nothing, and sign-in ends the back-off", async (t) => {
+  const { page, expireSessions, inspections } = await begin(t);
+  await expireSessions();
+  await add(page, "Depot");
+  await shows(page, all(SIGNED_OUT, "Depot"));
+
+  // Two hours later the user signs in, and that session is over before its first request.
+  await page.evaluate(() => {
+    const { now } = Date;
+    const { fetch } = window;
+    Date.now = () => now() + 2 * 3_600_000;
+    window.fetch = async (url, init) => {
+      const response = await fetch(url, init);
+      if (url === "/api/session" && init.method === "POST") await window.afterSignIn();
+      return response;
+    };
+  });
+  let afterSignIn = expireSessions;
+  await page.exposeFunction("afterSignIn", () => afterSignIn());
+  await Promise.all([page.waitForResponse((response) => response.status() === 403), signIn(page, "inspector")]);
+  await shows(page, all(SIGNED_OUT, "Depot"));
+
+  // With the clock stopped, no retry ever becomes due by itself.
+  await page.evaluate(() => {
+    const stopped = Date.now();
+    Date.now = () => stopped;
+  });
+  afterSignIn = () => {};
+  await signIn(page, "inspector");
+  await shows(page, all(SENT, "Depot"));
+  assert.deepEqual(await inspections(), [["inspector", "Depot"]]);
+});
+
+test("one user's records are never shown to or sent as another, whichever tab signs in", async (t) => {
+  const { page, inspections } = await begin(t);
+  // The cookie changes and the app is not told, as after a sign-in on another page of the site.
+  await page.evaluate(() => fetch("/api/session", {
+    method: "POST",
+    headers: { "X-CSRFToken": document.cookie.match(/csrftoken=(\w+)/)[1] },
+    body: new URLSearchParams({ username: "supervisor", password: "supervisor" }),
+  }));
+  await add(page, "Depot");
+  await shows(page, all(SIGNED_OUT, "Depot"));
+  assert.deepEqual(await inspections(), []);
+
+  const other = await openPage(page.browserContext(), page.url(), { allow });
+  await Promise.all([page.waitForNavigation(), other.waitForNavigation(), signIn(other, "supervisor")]);
+  await add(other, "Office");
+  await shows(other, all(SENT, "Office"));
+  await other.close();
+  await shows(page, all(SENT, "Office"));
+  assert.deepEqual(await inspections(), [["supervisor", "Office"]]);
+
+  await Promise.all([page.waitForNavigation(), click(page, "#sign-out")]);
+  await shows(page, []);
+  await signIn(page, "inspector");
+  await shows(page, all(SENT, "Depot"));
+  assert.deepEqual(await inspections(), [["supervisor", "Office"], ["inspector", "Depot"]]);
+});
+
+test("a refused finding holds up later ones, until a retry succeeds or it is discarded with its photos", async (t) => {
+  const { page, sql, findings } = await begin(t);
+  const BEHIND = "Waiting. Will be sent after the previous finding.";
+  await add(page, "Depot");
+  await shows(page, all(SENT, "Depot"));
+  await sql("update inspections_inspection set id = -id");
+  await add(page, "Leak", "Depot");
+  await add(page, "Crack", "Depot");
+  await shows(page, ["Depot: Sent.", "Leak: Refused. No Inspection matches the given query.", ...all(BEHIND, "Crack")]);
+  await sql("update inspections_inspection set id = -id");
+  await click(page, "[aria-label='Retry Leak']");
+  await shows(page, all(SENT, "Depot", "Leak", "Crack"));
+
+  const long = "x".repeat(501);
+  await (await itemOf(page, "Depot")).$eval(".add input", (input, value) => {
+    input.removeAttribute("maxlength");
+    input.value = value;
+    input.form.requestSubmit();
+  }, long);
+  await addPhoto(page, long, { folder, name: "long.png" });
+  await add(page, "Rust", "Depot");
+  await shows(page, [
+    ...all(SENT, "Depot", "Leak", "Crack"), `${long}: Refused. Ensure this field has no more than 500 characters.`,
+    "long.png: Waiting. Will be sent after its finding.", ...all(BEHIND, "Rust"),
+  ]);
+  await click(page, "[data-state=Refused] .discard");
+  await shows(page, all(SENT, "Depot", "Leak", "Crack", "Rust"));
+  assert.deepEqual(await findings(), [["Depot", "Leak"], ["Depot", "Crack"], ["Depot", "Rust"]]);
+  assert.deepEqual(await sql("select id from inspections_photo"), []);
+});
