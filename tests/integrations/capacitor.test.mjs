@@ -10,7 +10,7 @@ import { host, open } from "../packaging/support/browser.mjs";
 import { onAndroid } from "./support/android.mjs";
 
 const APP = fileURLToPath(new URL("fixtures/capacitor", import.meta.url));
-const PAGES = { "/login": [200, "text/html", "<h1>Sign in</h1>"], "/login.json": [200, "application/json", "{}"], "/gone": [404, "text/plain", "No such page"] };
+const PAGES = { "/login": [200, "text/html", "<h1>Sign in</h1>"], "/login.json": [200, "application/json", "{}"], "/reset": [205, "text/plain", ""], "/gone": [404, "text/plain", "No such page"] };
 
 /** The API is on another origin. It allows that only below /cors, and redirects to `?to=`. */
 async function begin(t, { isHttpEnabled = true } = {}) {
@@ -120,6 +120,12 @@ test("`onResponse` sees `redirected`, `url` and \"opaqueredirect\" as in a brows
   assert.deepEqual(await seen("notes?filter[a]=b%20c#top", "{}"), [false, "/notes", false]);
   assert.deepEqual(await seen("notes?to=/login", "{}"), [true, "/login", false]);
   assert.deepEqual(await seen("notes?to=/login", '{ redirect: "manual" }'), [false, "/notes", true]);
+});
+
+test("a 205, for which the bridge can't make a Response, is done", async (t) => {
+  const { page } = await begin(t);
+  const { state, result } = await page.evaluate('send(api + "reset", { body: "a" })');
+  assert.deepEqual([state, result.status], ["done", 205]);
 });
 
 test("a native failure is retried, and its text does not blame CORS", async (t) => {

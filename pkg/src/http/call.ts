@@ -1,7 +1,7 @@
 // One request: its turn, its time, its answer.
 import { describe, LONGEST_TIMER } from "../util/check.js";
 import type { Arrived } from "./answer.js";
-import { goesNative, withRedirect } from "./capacitor.js";
+import { goesNative, resetContent, withRedirect } from "./capacitor.js";
 import { Gates, MOST_AT_ONCE } from "./gates.js";
 import { inUploadTurn, uploadSucceeded, uploadTimedOut, type Upload } from "./uploads.js";
 import type { RequestSettings } from "./options.js";
@@ -82,15 +82,17 @@ export function fetchWithin<T>(call: Call, settings: RequestSettings, upload: Up
     const { fetch: send } = settings;
     const { input, onProgress } = call;
     const init: RequestInit = { ...call.init, ...(forbidsRedirects && { redirect: "manual" }), signal: own.signal };
+    const isNative = goesNative(call, settings);
     let response: Response;
     try {
-      response = await (onProgress === undefined ? send(input, init) : outsideAngular(() => sendByXhr(input as string, init, { onProgress, onMove: restart, limit: upload.limit })));
+      if (onProgress !== undefined) response = await outsideAngular(() => sendByXhr(input as string, init, { onProgress, onMove: restart, limit: upload.limit }));
+      else response = await (isNative ? Promise.resolve(send(input, init)).catch(resetContent) : send(input, init));
     } catch (cause) {
       throw new Error(`${textOf(cause).replace(/\.$/, "")}: ${whyUnanswered(call, settings)}${upload.size >= LARGE && !isOffline() ? REFUSED_UNREAD : ""}`, { cause });
     }
     if (typeof (response as Partial<Response> | undefined)?.status !== "number") throw new TypeError(`\`fetch\` must resolve with a Response, not ${describe(response)}.`);
     if (response.ok && !own.signal.aborted) uploadSucceeded(upload, began);
-    if (goesNative(call, settings)) response = await withRedirect(response, call, settings);
+    if (isNative) response = await withRedirect(response, call, settings);
     return read({ response, cut: () => own.abort() });
   }).catch((error: unknown) => {
     if (error instanceof TimedOut) uploadTimedOut(upload);

@@ -50,6 +50,12 @@ export async function forCapacitor(call: Call, settings: RequestSettings): Promi
   return { input, init: { ...init, headers, body }, size: blob.size };
 }
 
+/** The bridge throws on a 205, because it gives the Response a body. The only other such status, 304, answers no write. */
+export function resetContent(error: unknown): Response {
+  if (error instanceof TypeError && /null body status|body with the given status/.test(error.message)) return new Response(null, { status: 205 });
+  throw error;
+}
+
 /** The response as the browser's `fetch` would give it. Native code follows every redirect, and only the response's URL shows that. */
 export async function withRedirect(response: Response, call: Call, { isFetchGiven }: RequestSettings): Promise<Response> {
   const { url, redirect } = targetOf(call);
