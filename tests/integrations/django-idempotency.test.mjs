@@ -48,7 +48,7 @@ async function signIn(url, name) {
   return { user, credentials, send };
 }
 
-test("the idempotency decorator", async (t) => {
+test("the base class Idempotent", async (t) => {
   const { env, sql, expireSessions } = newDatabase(folder);
   const { url } = await serve(t, env);
   const { user, credentials, send } = await signIn(url, "inspector");
@@ -63,14 +63,14 @@ test("the idempotency decorator", async (t) => {
     return JSON.parse((await send(`api/inspections/${inspection}/findings`, { text: "Leak" })).body).id;
   }
 
-  /** Sends the first half of a photo. `answer` resolves with the whole response. */
-  function beginUpload(path, key) {
+  /** Sends the first half of a body. `answer` resolves with the whole response. */
+  function beginUpload(path, key, body = JPEG, type = "image/jpeg") {
     const { host, hostname, port } = new URL(url);
-    const headers = { ...credentials, Host: host, Connection: "close", "Idempotency-Key": key, "Content-Type": "image/jpeg", "Content-Length": JPEG.length };
+    const headers = { ...credentials, Host: host, Connection: "close", "Idempotency-Key": key, "Content-Type": type, "Content-Length": body.length };
     const socket = connect(Number(port), hostname);
     socket.write(`POST /${path} HTTP/1.1\r\n${Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`).join("")}\r\n`);
-    socket.write(JPEG.subarray(0, 100_000));
-    return { answer: text(socket), cut: () => socket.end(), finish: () => socket.end(JPEG.subarray(100_000)) };
+    socket.write(body.subarray(0, body.length >> 1));
+    return { answer: text(socket), cut: () => socket.end(), finish: () => socket.end(body.subarray(body.length >> 1)) };
   }
 
   await t.test("a repeat gets the same status, body and Location, and adds no row", async () => {
@@ -115,6 +115,38 @@ test("the idempotency decorator", async (t) => {
     assert.deepEqual(await photosAt(finding), []);
     assert.equal((await send(`api/findings/${finding}/photos`, JPEG, { key })).status, 201);
     assert.deepEqual(await photosAt(finding), [[JPEG.toString("hex")]]);
+  });
+
+  await t.test("a cut form is not applied, although Django can parse it", async () => {
+    for (const body of [new FormData(), new URLSearchParams()]) {
+      const key = randomUUID();
+      body.set("site", key);
+      body.set("photo", new Blob([JPEG]));
+      body.set("note", "n".repeat(1_000));
+      const encoded = new Response(body);
+      const [type, bytes] = [encoded.headers.get("Content-Type"), Buffer.from(await encoded.arrayBuffer())];
+      const upload = beginUpload("probe/sites", key, bytes, type);
+      upload.cut();
+      assert.match(await upload.answer, /^HTTP\/1.1 408 .*incomplete/s);
+      assert.equal(await count(key), 0);
+      assert.equal((await send("probe/sites", bytes, { key, headers: { "Content-Type": type } })).status, 201);
+      assert.equal(await count(key), 1);
+    }
+  });
+
+  await t.test("a view set applies POST, PATCH and DELETE once", async () => {
+    async function twice(method, path, body) {
+      const options = { method, key: randomUUID() };
+      const first = await send(path, body, options);
+      assert.deepEqual(await send(path, body, options), first);
+      return first;
+    }
+    const [before, after] = [randomUUID(), randomUUID()];
+    const path = `probe/sites/${JSON.parse((await twice("POST", "probe/sites", { site: before })).body).id}`;
+    assert.equal(JSON.parse((await twice("PATCH", path, { site: after })).body).site, after);
+    assert.deepEqual([await count(before), await count(after)], [0, 1]);
+    assert.equal((await twice("DELETE", path, "")).status, 204);
+    assert.equal(await count(after), 0);
   });
 
   await t.test("a slow upload holds up no other request", async () => {

@@ -9,7 +9,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
-from .idempotency import idempotent
+from .idempotency import Idempotent
 from .models import Finding, Inspection, Photo
 from .photos import PhotoParser
 
@@ -29,12 +29,11 @@ class InspectionSerializer(serializers.ModelSerializer[Inspection]):
         fields = ["id", "site", "findings"]
 
 
-class Inspections(APIView):
+class Inspections(Idempotent):
     def get(self, request: Request) -> Response:
         inspections = Inspection.objects.filter(user=request.user.pk).order_by("id")
         return Response(InspectionSerializer(inspections, many=True).data)
 
-    @idempotent
     def post(self, request: Request) -> Response:
         serializer = InspectionSerializer(data=request.data)
         serializer.is_valid(raise_exception=True)
@@ -42,8 +41,7 @@ class Inspections(APIView):
         return Response(serializer.data, 201)
 
 
-class Findings(APIView):
-    @idempotent
+class Findings(Idempotent):
     def post(self, request: Request, parent: int) -> Response:
         inspection = get_object_or_404(Inspection, pk=parent, user=request.user)
         serializer = FindingSerializer(data=request.data)
@@ -52,10 +50,9 @@ class Findings(APIView):
         return Response(serializer.data, 201)
 
 
-class Photos(APIView):
+class Photos(Idempotent):
     parser_classes = [PhotoParser]
 
-    @idempotent
     def post(self, request: Request, parent: int) -> Response:
         finding = get_object_or_404(Finding, pk=parent, inspection__user=request.user)
         if not request.data:
