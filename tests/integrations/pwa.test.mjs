@@ -7,7 +7,7 @@ import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { host, open } from "../packaging/support/browser.mjs";
 import { VITE } from "../packaging/support/project.mjs";
-import { project, run } from "./support/project.mjs";
+import { project, run, start } from "./support/project.mjs";
 
 /** Builds fixtures/pwa, after `edit` has changed the worker's source. */
 async function build(command, edit = (source) => source) {
@@ -17,6 +17,9 @@ async function build(command, edit = (source) => source) {
   await run(folder, command);
   return join(folder, "dist");
 }
+
+const assertWorkerStarts = (page) => page
+  .waitForFunction("navigator.serviceWorker.getRegistration().then((found) => found?.active?.state === 'activated')", { polling: 50 }).finally(page.check);
 
 /** A page stores an order while the server refuses it, and closes. Then only the worker can send it. */
 async function assertWorkerSends(t, dist, { isWasmRemoved }) {
@@ -31,7 +34,7 @@ async function assertWorkerSends(t, dist, { isWasmRemoved }) {
   }
   const url = await host(t, dist, { handle });
   const page = await open(t, url, { allow: ["/api/orders"] });
-  await page.waitForFunction("navigator.serviceWorker.getRegistration().then((found) => found?.active?.state === 'activated')", { polling: 50 }).finally(page.check);
+  await assertWorkerStarts(page);
   const id = await page.evaluate('order("soup")');
 
   const other = await page.browserContext().newPage();
@@ -67,6 +70,13 @@ test("a worker without the option `wasm` finds the file by itself", async (t) =>
 test("with a relative base, a worker that embeds the wasm sends too", async (t) => {
   const embedding = (source) => withoutWasmOption(source).replace('"pocket-broker"', '"pocket-broker/inline"');
   await assertWorkerSends(t, await build("vite build --base ./", embedding), { isWasmRemoved: true });
+});
+
+test("the dev server runs the worker as a module", async (t) => {
+  const folder = await project("fixtures/pwa");
+  const config = join(folder, "vite.config.js");
+  await writeFile(config, (await readFile(config, "utf8")).replace('"sw.js"', '"sw.js", devOptions: { enabled: true, type: "module" }'));
+  await assertWorkerStarts(await open(t, (await start(t, folder, "vite --host 127.0.0.1 --port 0")).url));
 });
 
 test("Vite 7 also leaves no `import.meta` in a bundle", async () => {
