@@ -36,7 +36,7 @@ export const SLOW = [
   "bug-reports", "corrupt", "eviction", "kill-findings", "lost-files",
   // Further cases of an add-on that has another file in the quick suite.
   "delayed-stores", "docs-nats", "docs-offline-sync", "http-answers", "inspector", "inspector-pending", "nats-conversations", "nats-full", "nats-limits",
-  "nats-server", "outbox", "docs-tus", "zones",
+  "nats-server", "outbox", "docs-tus", "zones", "service-worker",
   // These measure real time.
   "bench-page", "throttling",
   // The demo pages, of which `make demo` checks the first, and other libraries.
