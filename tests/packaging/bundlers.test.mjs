@@ -1,6 +1,6 @@
 // Each row of the table in docs/bundlers.md, except Next.js.
 import assert from "node:assert/strict";
-import { copyFile, readFile, stat, writeFile } from "node:fs/promises";
+import { appendFile, copyFile, readFile, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { ANSWER, host, open, outputOf, visit } from "./support/browser.mjs";
@@ -64,6 +64,17 @@ test("Vite 8: scripts on another origin than the page find the wasm there", asyn
   const html = await readFile(join(folder, "dist/index.html"), "utf8");
   await writeFile(join(folder, "index.html"), html.replace('src="/', `src="${cdn}`));
   assert.deepEqual(await visit(t, await host(t, folder)), { text: ANSWER, wasm: 1 });
+});
+
+test("Vite 8: a script without an http URL, as in an extension, does not look for the wasm at its caller's origin", async (t) => {
+  const folder = await app("main.js");
+  await writeFile(join(folder, "main.js"), 'import { init } from "pocket-broker"; globalThis.init = init;');
+  await run(folder, `"${VITE[8]}" build`);
+  const dist = join(folder, "dist");
+  await appendFile(join(dist, (await filesIn(dist)).find((file) => file.endsWith(".js"))), "\n//# sourceURL=app://local/main.js");
+  const page = await open(t, await host(t, dist));
+  const caller = `${await host(t, folder)}caller.js`;
+  assert.equal(await page.evaluate(`init().then(() => "loaded", String)\n//# sourceURL=${caller}`), "loaded");
 });
 
 test("Rollup with browser: true and no asset plugin loses the file, and the error says what to do", async (t) => {

@@ -6,8 +6,9 @@ export * from "./shared.js";
 
 /** The URL may lack an origin, and a CDN may serve the scripts. Without `import.meta`, only a stack trace names this script's origin. */
 function wasm(): string | URL {
-  const origin = new Error().stack?.match(/https?:\/\/[^/\s]+/)?.[0];
-  return origin === undefined ? url : new URL(url, origin);
+  // The first URL is this script's, whatever its scheme. Later ones are its callers'.
+  const origin = new Error().stack?.match(/[\w-]+:\/\/[^/\s]*/)?.[0];
+  return origin?.startsWith("http") ? new URL(url, origin) : url;
 }
 
 export const init = /* @__PURE__ */ withWasm(load, wasm);
