@@ -1,7 +1,7 @@
 // One request: its turn, its time, its answer.
 import { describe, LONGEST_TIMER } from "../util/check.js";
 import type { Arrived } from "./answer.js";
-import { goesNative, resetContent, withRedirect } from "./capacitor.js";
+import { goesNative, recover205, withRedirect } from "./capacitor.js";
 import { Gates, MOST_AT_ONCE } from "./gates.js";
 import { inUploadTurn, uploadSucceeded, uploadTimedOut, type Upload } from "./uploads.js";
 import type { RequestSettings } from "./options.js";
@@ -86,7 +86,7 @@ export function fetchWithin<T>(call: Call, settings: RequestSettings, upload: Up
     let response: Response;
     try {
       if (onProgress !== undefined) response = await outsideAngular(() => sendByXhr(input as string, init, { onProgress, onMove: restart, limit: upload.limit }));
-      else response = await (isNative ? Promise.resolve(send(input, init)).catch(resetContent) : send(input, init));
+      else response = await (isNative ? Promise.resolve(send(input, init)).catch(recover205) : send(input, init));
     } catch (cause) {
       throw new Error(`${textOf(cause).replace(/\.$/, "")}: ${whyUnanswered(call, settings)}${upload.size >= LARGE && !isOffline() ? REFUSED_UNREAD : ""}`, { cause });
     }

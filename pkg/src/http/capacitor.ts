@@ -51,7 +51,7 @@ export async function forCapacitor(call: Call, settings: RequestSettings): Promi
 }
 
 /** The bridge throws on a 205, because it gives the Response a body. The only other such status, 304, answers no write. */
-export function resetContent(error: unknown): Response {
+export function recover205(error: unknown): Response {
   if (error instanceof TypeError && /null body status|body with the given status/.test(error.message)) return new Response(null, { status: 205 });
   throw error;
 }
