@@ -38,7 +38,8 @@ async function chain(broker, size) {
 const line = (scenario, rounds, shown) => ({
   ...shown,
   against: "1 000",
-  target: 0.67,
+  goal: 0.67,
+  floor: 0.54,
   async run(_, tell) {
     const perMessage = async (size) => await withBroker((broker) => scenario(broker, size), OPTIONS) / size;
     // The first run only warms up.

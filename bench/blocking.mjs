@@ -7,7 +7,7 @@ import { check, median } from "./measure.mjs";
 const LONG_TASK = 50;
 const ROUNDS = 3;
 
-async function longestPause(work) {
+export async function longestPause(work) {
   let [last, longest] = [performance.now(), 0];
   const tick = () => {
     longest = Math.max(longest, performance.now() - last);
@@ -26,28 +26,35 @@ function noise(length) {
   return bytes;
 }
 
-const line = (id, what, count, make) => ({
-  id,
-  title: `the longest pause of the page while it receives ${what} at once`,
+/** `around(measure)` sets the work up, and calls `measure` with a function that resolves with the longest pause of one round. */
+export const pauseLine = (shown, around) => ({
+  ...shown,
   against: `a long task, ${LONG_TASK} ms`,
-  target: null,
-  async run(_, tell) {
-    const broker = await openBroker(`bench-${crypto.randomUUID()}`, { maxMessageBytes: 2 ** 27, definitions: { queues: { rows: {} } } });
-    try {
-      const [value, pauses] = [make(), []];
-      for (let round = 1; round <= ROUNDS; round += 1) {
-        await Promise.all(Array.from({ length: count }, () => broker.enqueue("rows", value)));
-        let rows;
-        pauses.push(await longestPause(async () => { rows = await broker.receive("rows", { top: count }); }));
-        check(rows.filter((row) => row.body.length === value.length).length, count, "whole messages");
-        tell(round, ROUNDS);
-      }
-      const ratios = pauses.map((ms) => LONG_TASK / ms);
-      return { ratio: median(ratios), lowest: Math.min(...ratios), highest: Math.max(...ratios), rounds: ROUNDS, bareMs: LONG_TASK, oursMs: median(pauses) };
-    } finally {
-      await deleteBroker(broker.name);
+  run: (_, tell) => around(async (once) => {
+    const pauses = [];
+    for (let round = 1; round <= ROUNDS; round += 1) {
+      pauses.push(await once());
+      tell(round, ROUNDS);
     }
-  },
+    const ratios = pauses.map((ms) => LONG_TASK / ms);
+    return { ratio: median(ratios), lowest: Math.min(...ratios), highest: Math.max(...ratios), rounds: ROUNDS, bareMs: LONG_TASK, oursMs: median(pauses) };
+  }),
+});
+
+const line = (id, what, count, make) => pauseLine({ id, title: `the longest pause of the page while it receives ${what} at once` }, async (measure) => {
+  const broker = await openBroker(`bench-${crypto.randomUUID()}`, { maxMessageBytes: 2 ** 27, definitions: { queues: { rows: {} } } });
+  try {
+    const value = make();
+    return await measure(async () => {
+      await Promise.all(Array.from({ length: count }, () => broker.enqueue("rows", value)));
+      let rows;
+      const pause = await longestPause(async () => { rows = await broker.receive("rows", { top: count }); });
+      check(rows.filter((row) => row.body.length === value.length).length, count, "whole messages");
+      return pause;
+    });
+  } finally {
+    await deleteBroker(broker.name);
+  }
 });
 
 export const LINES = [

@@ -54,7 +54,8 @@ export const LINES = [
     id: "dispatch",
     title: "1 000 delayed messages that are due are sent",
     against: "sendMany of 1 000, now",
-    target: 0.5,
+    goal: 0.5,
+    floor: 0.4,
     run: ({ rounds }, tell) => withTwo([0, 0], async (now, later) => {
       const operations = 1_000;
       const side = async ({ broker }) => dialog(broker, "small");
@@ -78,7 +79,6 @@ export const LINES = [
     id: "lateness",
     title: "a delay of 100 ms, in a page that is idle and visible",
     against: "100 ms (the last two columns: how long it took, and what it should have)",
-    target: null,
     run: async ({ rounds }, tell) => {
       const name = `bench-${crypto.randomUUID()}`;
       const broker = await openBroker(name, { definitions, durability: "strict" });
@@ -108,7 +108,8 @@ export const GROWTH_LINES = [
     id: "due-of-many",
     title: "10 are due of many that wait",
     against: "10 of 10",
-    target: 0.5,
+    goal: 0.5,
+    floor: 0.4,
     run: (settings, tell) => withTwo(amounts(settings), (few, many) => interleave({
       rounds: settings.rounds, operations: 1, bare: due(few, 10, "small-queue"), ours: due(many, 10, "small-queue"),
     }, tell)),
@@ -117,7 +118,8 @@ export const GROWTH_LINES = [
     id: "next-of-many",
     title: "when is the next of many due?",
     against: "of 10",
-    target: 0.5,
+    goal: 0.5,
+    floor: 0.4,
     run: (settings, tell) => withTwo(amounts(settings), (few, many) => {
       const operations = 50;
       const ask = ({ broker }) => ({ work: async () => { for (let n = 0; n < operations; n += 1) check(Number(await broker.delayed.next()), FAR, "the next"); } });
@@ -128,7 +130,8 @@ export const GROWTH_LINES = [
     id: "open-with-many",
     title: "openBroker while many messages wait",
     against: "while 10 wait",
-    target: 0.66,
+    goal: 0.66,
+    floor: 0.53,
     run: (settings, tell) => withTwo(amounts(settings), async (few, many, names) => {
       await few.broker.close();
       await many.broker.close();

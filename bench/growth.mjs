@@ -33,7 +33,8 @@ export const LINES = Object.entries(KINDS).map(([kind, { add, count }]) => ({
   id: `growth-${kind.split(" ")[0]}`,
   title: `a send and a receive beside many ${kind}`,
   against: "beside 10",
-  target: 0.67,
+  goal: 0.67,
+  floor: 0.54,
   async run({ rounds, largest }, tell) {
     const operations = 20;
     const [brokers, sides] = [[], {}];

@@ -48,7 +48,8 @@ export const LINES = [
     id: "retention",
     title: "receive top 100 with retention on",
     against: "the same with retention off",
-    target: 0.95,
+    goal: 0.95,
+    floor: 0.76,
     run: ({ rounds, quick }, tell) => withBroker(async (broker) => {
       const total = quick ? 1_000 : 3_000;
       const side = (name, left) => {
@@ -71,7 +72,8 @@ export const LINES = [
     id: "depth",
     title: "one receive from a queue holding 100 000 messages",
     against: "from a queue holding 100",
-    target: 0.8,
+    goal: 0.8,
+    floor: 0.64,
     run: ({ rounds }, tell) => withBroker(async (broker) => {
       const operations = 40;
       const side = async (name, count, each) => {

@@ -4,6 +4,8 @@
  */
 export const WARM_UP = 2;
 export const OURS = "pocket-broker";
+/** The side that shows the limit of the storage layout: see probe.mjs. */
+export const PROBE = "probe";
 
 export const median = (numbers) => {
   const sorted = [...numbers].sort((one, two) => one - two);
@@ -36,8 +38,10 @@ export async function race({ rounds, warmUp = WARM_UP, operations, sides, ours =
   }
   const each = Object.fromEntries(names.map((name) => [name, median(times[name]) / operations]));
   const rival = rivals.reduce((best, name) => (each[name] < each[best] ? name : best));
-  const ratios = times[rival].map((ms, round) => ms / times[ours][round]);
-  return { ratio: median(ratios), lowest: Math.min(...ratios), highest: Math.max(...ratios), rounds: ratios.length, bareMs: each[rival], oursMs: each[ours], each };
+  const ratiosOf = (name) => times[rival].map((ms, round) => ms / times[name][round]);
+  const ratios = ratiosOf(ours);
+  const limit = PROBE in sides ? median(ratiosOf(PROBE)) : undefined;
+  return { ratio: median(ratios), limit, lowest: Math.min(...ratios), highest: Math.max(...ratios), rounds: ratios.length, bareMs: each[rival], oursMs: each[ours], each };
 }
 
 /** The same for two sides. */

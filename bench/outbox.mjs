@@ -9,7 +9,7 @@ import { Staging } from "./staging.mjs";
 
 const unique = () => `bench-${crypto.randomUUID()}`;
 
-function enqueueLine(id, rival, target) {
+function enqueueLine(id, rival, marks) {
   const run = async (rounds, tell) => {
     const [operations, name, peerName] = [100, unique(), unique()];
     const [outbox, peer] = [await openOutbox(name), await LIBRARIES[rival](peerName)];
@@ -26,16 +26,16 @@ function enqueueLine(id, rival, target) {
       await deleteBroker(name);
     }
   };
-  return { id, title: "one awaited outbox.enqueue", against: rival, target, run: ({ rounds }, tell) => withDurability("strict", () => run(rounds, tell)) };
+  return { id, title: "one awaited outbox.enqueue", against: rival, ...marks, run: ({ rounds }, tell) => withDurability("strict", () => run(rounds, tell)) };
 }
 
-function relayLine({ operations, optionsOf, ...shown }) {
+function relayLine({ operations, ...shown }) {
   const side = (work, after) => {
     let staging;
     let broker;
     return {
       before: async () => {
-        staging = await Staging.filled(operations, body, optionsOf);
+        staging = await Staging.filled(operations, body);
         broker = await openBroker(unique(), { definitions: { queues: { rows: {} } } });
       },
       work: () => work(staging, broker),
@@ -62,22 +62,23 @@ function relayLine({ operations, optionsOf, ...shown }) {
 const memoryFor = async (records) => await askWorker("./relay-memory.mjs", records) / 2 ** 20;
 
 export const LINES = [
-  enqueueLine("outbox", BARE, 0.9),
-  enqueueLine("outbox-dexie", "Dexie", 1),
+  enqueueLine("outbox", BARE, { goal: 0.9, floor: 0.6 }),
+  enqueueLine("outbox-dexie", "Dexie", { goal: 1, floor: 0.8 }),
   {
     id: "outbox-cold-start",
     title: "import, open, first outbox.enqueue",
     against: "Dexie",
-    target: 1,
+    goal: 1,
+    floor: 0.8,
     run: ({ rounds }, tell) => race({ rounds, operations: 1, rivals: ["Dexie"], sides: { [OURS]: coldStart("outbox"), Dexie: coldStart("Dexie") } }, tell),
   },
-  relayLine({ id: "relay", title: "relay 10 000 records", operations: 10_000, target: 0.5 }),
-  relayLine({ id: "relay-keys", title: "relay 2 000 records, each with its own key and replace", operations: 2_000, optionsOf: (key) => ({ key, replace: true }), target: null }),
+  relayLine({ id: "relay", title: "relay 10 000 records", operations: 10_000, goal: 0.5, floor: 0.4 }),
   {
     id: "relay-memory",
     title: "WebAssembly memory after relaying a large backlog, in MiB",
     against: "a backlog of 10 000",
-    target: 0.9,
+    goal: 0.9,
+    floor: 0.72,
     run: async ({ largest }) => once(await memoryFor(10_000), await memoryFor(largest)),
   },
 ];

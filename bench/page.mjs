@@ -6,13 +6,15 @@ const table = document.querySelector("#lines");
 const form = document.querySelector("form");
 const number = (value, digits) => value.toLocaleString("en", { minimumFractionDigits: digits, maximumFractionDigits: digits });
 
+const isMissed = ({ ratio, goal }) => ratio < (goal ?? 0);
+
 const cell = (row, text, kind = "number") => {
   const made = row.insertCell();
   made.className = kind;
   made.textContent = text;
   return made;
 };
-for (const { id, title, against, target, isDefault } of LINES) {
+for (const { id, title, against, goal, isDefault } of LINES) {
   const row = table.insertRow();
   row.id = id;
   const pick = Object.assign(document.createElement("input"), { type: "checkbox", checked: isDefault, name: id });
@@ -20,7 +22,7 @@ for (const { id, title, against, target, isDefault } of LINES) {
   row.insertCell().append(pick);
   const work = cell(row, title, "");
   work.append(Object.assign(document.createElement("small"), { textContent: `against ${against}` }));
-  cell(row, target === null ? "" : `${target}×`);
+  cell(row, goal === null ? "" : `${goal}×`);
   for (const _ of ["ratio", "ours", "bare"]) cell(row, "");
 }
 
@@ -45,8 +47,8 @@ function tell({ id, state, round, of, result }) {
   row.cells[1].append(plot(result));
   const [ratio, ours, bare] = [...row.cells].slice(3);
   ratio.textContent = `${number(result.ratio, 2)}×`;
-  if (!result.reached) ratio.append(Object.assign(document.createElement("small"), { textContent: "below target" }));
-  if (result.target !== null) ratio.className = `number ${result.reached ? "reached" : "missed"}`;
+  if (isMissed(result)) ratio.append(Object.assign(document.createElement("small"), { textContent: "below the goal" }));
+  if (result.goal !== null) ratio.className = `number ${isMissed(result) ? "missed" : "reached"}`;
   ratio.title = `${number(result.lowest, 2)} to ${number(result.highest, 2)} in ${result.rounds} rounds`;
   ours.textContent = number(result.oursMs, 3);
   bare.textContent = number(result.bareMs, 3);
@@ -63,8 +65,8 @@ form.addEventListener("submit", async (event) => {
       return;
     }
     const results = await runBench({ quick: form.elements.quick.checked, lines, tell });
-    const missed = results.filter((result) => !result.reached).length;
-    status.textContent = missed === 0 ? "Done: every line reaches its target." : `Done: ${missed} below the target.`;
+    const missed = results.filter(isMissed).length;
+    status.textContent = missed === 0 ? "Done: every line reaches its goal." : `Done: ${missed} below the goal.`;
   } catch (error) {
     status.textContent = `Stopped: ${error.message}`;
     throw error;

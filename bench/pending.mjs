@@ -110,7 +110,8 @@ export const LINES = Object.entries(CALLS).map(([name, { call, after }]) => ({
   id: `key-${name}`,
   title: `${name} for one key among many`,
   against: `among ${FEW}`,
-  target: 0.67,
+  goal: 0.67,
+  floor: 0.54,
   shared,
   async run({ rounds, largest }, tell) {
     const side = async (size) => {

@@ -1,7 +1,8 @@
 /** Lines against the libraries that somebody might pick instead: the same work, bodies and durability for all, in turns. */
 import { BARE, LIBRARIES, withDurability } from "./libraries.mjs";
 import { body } from "./lines.mjs";
-import { check, OURS, race } from "./measure.mjs";
+import { check, OURS, PROBE, race } from "./measure.mjs";
+import { withProbe } from "./probe.mjs";
 
 const ALL = Object.keys(LIBRARIES);
 /** The others would need a transaction for each value. */
@@ -21,8 +22,8 @@ const taking = (top, filling) => ({
   },
 });
 
-function line({ job: { fill, work }, operations, libraries = ALL, rivals, bytes = 0, ...shown }) {
-  const run = async (rounds, tell) => {
+function line({ job: { fill, work }, operations, libraries = ALL, rivals, bytes = 0, step, ...shown }) {
+  const run = async (rounds, tell, probe) => {
     const opened = [];
     try {
       for (const library of libraries) {
@@ -41,7 +42,9 @@ function line({ job: { fill, work }, operations, libraries = ALL, rivals, bytes 
           after: async (round) => check(await queue.count(), fill ? 0 : (round + 1) * operations, "the length of the queue"),
         };
       };
-      return await race({ rounds, operations, rivals, sides: Object.fromEntries(opened.map(({ library, queue }) => [library, side(queue)])) }, tell);
+      const sides = Object.fromEntries(opened.map(({ library, queue }) => [library, side(queue)]));
+      if (step) sides[PROBE] = { work: async () => { for (let n = 0; n < operations; n += 1) await step(probe); } };
+      return await race({ rounds, operations, rivals, sides }, tell);
     } finally {
       for (const { database, queue } of opened) {
         await queue.close();
@@ -49,7 +52,7 @@ function line({ job: { fill, work }, operations, libraries = ALL, rivals, bytes 
       }
     }
   };
-  return { ...shown, against: rivals[0], run: ({ rounds }, tell) => withDurability("strict", () => run(rounds, tell)) };
+  return { ...shown, against: rivals[0], run: ({ rounds }, tell) => withDurability("strict", () => withProbe((probe) => run(rounds, tell, probe))) };
 }
 
 /** A new worker has nothing loaded, and the server lets nothing be cached. Starting the worker is not timed. */
@@ -80,16 +83,17 @@ export function coldStart(library) {
 }
 
 export const LINES = [
-  line({ id: "enqueue", title: "enqueue one at a time", job: oneByOne, operations: 100, rivals: ["Dexie"], target: { chromium: 0.7, firefox: 0.6 } }),
-  line({ id: "enqueue-100k", title: "enqueue one at a time, 100 KiB", job: oneByOne, operations: 10, bytes: 102_400, libraries: [OURS, BARE, "Dexie"], rivals: [BARE], target: 0.8 }),
-  line({ id: "enqueue-un-awaited", title: "enqueue 1 000 un-awaited", job: unawaited, operations: 1_000, libraries: [OURS, "localForage"], rivals: ["localForage"], target: 50 }),
-  line({ id: "enqueue-batch", title: "enqueue 10 000 as one batch", job: batch, operations: 10_000, libraries: [OURS, BARE], rivals: [BARE], target: 8 }),
-  line({ id: "take-hundreds", title: "take and finish in hundreds", job: taking(100, batch), operations: 2_000, libraries: WITH_BATCHES, rivals: [BARE], target: 1.2 }),
+  line({ id: "enqueue", title: "enqueue one at a time", job: oneByOne, operations: 100, rivals: ["Dexie"], step: (probe) => probe.changeLane(true), goal: 0.75, floor: 0.5 }),
+  line({ id: "enqueue-100k", title: "enqueue one at a time, 100 KiB", job: oneByOne, operations: 10, bytes: 102_400, libraries: [OURS, BARE, "Dexie"], rivals: [BARE], goal: 0.8, floor: 0.64 }),
+  line({ id: "enqueue-un-awaited", title: "enqueue 1 000 un-awaited", job: unawaited, operations: 1_000, libraries: [OURS, "localForage"], rivals: ["localForage"], goal: 50, floor: 40 }),
+  line({ id: "enqueue-batch", title: "enqueue 10 000 as one batch", job: batch, operations: 10_000, libraries: [OURS, BARE], rivals: [BARE], goal: 8, floor: 6.4 }),
+  line({ id: "take-hundreds", title: "take and finish in hundreds", job: taking(100, batch), operations: 2_000, libraries: WITH_BATCHES, rivals: [BARE], goal: 1.2, floor: 0.96 }),
   {
     id: "cold-start",
     title: "import, instantiate, open, first enqueue",
     against: "Dexie",
-    target: 0.77,
+    goal: 0.77,
+    floor: 0.62,
     run: ({ rounds }, tell) => race({ rounds, operations: 1, rivals: ["Dexie"], sides: { [OURS]: coldStart(OURS), Dexie: coldStart("Dexie") } }, tell),
   },
 ];

@@ -10,7 +10,8 @@ export const LINES = [
     id: "tabs",
     title: "4 tabs empty one queue together",
     against: "one tab does it",
-    target: 0.9,
+    goal: 0.9,
+    floor: 0.72,
     run: ({ rounds }, tell) => withBroker(async (broker) => {
       const [conversations, each, tabs] = [40, 25, 4];
       const total = conversations * each;

@@ -1,4 +1,4 @@
-/** What the bench needs of a server besides files: an endpoint that accepts anything, and the other libraries as modules. */
+/** What the bench needs of a server besides files: endpoints that accept anything, and the other libraries as modules. */
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { ROOT } from "../tests/js/support/paths.mjs";
@@ -6,13 +6,15 @@ import { ROOT } from "../tests/js/support/paths.mjs";
 const { build } = createRequire(join(ROOT, "pkg/package.json"))("esbuild");
 
 const PEERS = new Map(Object.entries({
-  "/bench/peers/dexie.js": 'export { Dexie } from "dexie"',
+  "/bench/peers/dexie.js": 'export { Dexie, liveQuery } from "dexie"',
   "/bench/peers/idb.js": 'export { openDB } from "idb"',
   "/bench/peers/localforage.js": 'export { default as localForage } from "localforage"',
   "/bench/peers/tanstack.js": 'export { IndexedDBAdapter, OutboxManager } from "@tanstack/offline-transactions"',
   "/bench/peers/workbox.js": 'export { Queue, QueueStore } from "workbox-background-sync"',
 }));
 const bundles = new Map();
+/** How long /bench-slow takes to answer, in milliseconds. */
+const SLOW = 20;
 
 /** As an application would ship it: minified, for production. */
 async function bundle(contents) {
@@ -25,6 +27,10 @@ async function bundle(contents) {
 export function handleBench({ url }, response) {
   if (url === "/bench-accept") {
     response.writeHead(200, { "Content-Type": "application/json" }).end("{}");
+    return true;
+  }
+  if (url === "/bench-slow") {
+    setTimeout(() => response.writeHead(200, { "Content-Type": "application/json" }).end("{}"), SLOW);
     return true;
   }
   if (!PEERS.has(url)) return false;

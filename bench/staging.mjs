@@ -26,14 +26,15 @@ export class Staging {
     return this.#db.transaction("outbox", "readwrite", { durability: "strict" }).objectStore("outbox");
   }
 
-  /** Reads and deletes pages until the store is empty, each in one transaction. Resolves with the number of records. */
-  async takeAll(page) {
+  /** Reads and deletes pages until the store is empty, each in one transaction. `use` is awaited after each page. Resolves with the number of records. */
+  async takeAll(page, use) {
     for (let taken = 0; ;) {
       const store = this.#store();
       const [keys, values] = await Promise.all([promised(store.getAllKeys(null, page)), promised(store.getAll(null, page))]);
       if (keys.length === 0) return taken;
       store.delete(IDBKeyRange.bound(keys[0], keys.at(-1)));
       await completed(store.transaction);
+      await use?.(values.length);
       taken += values.length;
     }
   }

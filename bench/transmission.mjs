@@ -51,7 +51,8 @@ export const LINES = [
     id: "http",
     title: "messages over HTTP, 4 conversations",
     against: "4 loops of fetch, nothing stored",
-    target: 0.8,
+    goal: 0.8,
+    floor: 0.64,
     run: ({ rounds, quick }, tell) => withBroker(async (broker) => {
       const each = quick ? 25 : 50;
       const conversations = await Promise.all(Array.from({ length: CONVERSATIONS }, () => dialog(broker, "Far")));
@@ -66,7 +67,8 @@ export const LINES = [
     id: "workbox",
     title: "messages over HTTP, one conversation",
     against: "workbox-background-sync replaying the same requests",
-    target: 1,
+    goal: 1,
+    floor: 0.8,
     run: ({ rounds }, tell) => withBroker(async (broker) => {
       const operations = 50;
       const conversation = await dialog(broker, "Far");

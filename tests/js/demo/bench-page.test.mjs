@@ -23,7 +23,7 @@ test("bench.html runs the chosen line, plots each side and is accessible", async
   await page.click("button");
   await page.waitForFunction(() => /^(Done|Stopped)/.test(document.querySelector("#status").textContent), { timeout: 180_000 });
   assert.match(await page.$eval("#status", (status) => status.textContent), /^Done/);
-  assert.equal((await page.$$("#enqueue .bar")).length, 7);
+  assert.equal((await page.$$("#enqueue .bar")).length, 8);
   for (const value of ["light", "dark"]) {
     await page.emulateMediaFeatures([{ name: "prefers-color-scheme", value }]);
     assert.deepEqual(await violations(page), [], value);

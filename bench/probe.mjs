@@ -1,0 +1,138 @@
+/**
+ * The storage requests that the broker's layout needs for each job, in plain JavaScript and with no logic. No tuning can beat this side of a line.
+ * The records are copies of those that a real broker has stored for one message.
+ */
+import { deleteBroker, openBroker } from "pocket-broker";
+import { completed, promised } from "./bare.mjs";
+import { body } from "./lines.mjs";
+
+const STORES = ["queues", "conversations", "members", "messages", "turns"];
+const SERVICE = 1;
+const PAGE = 500;
+
+/** The keys of message `n`, which has a lane of its own. */
+const keysOf = (n) => ({ conversations: n, members: ["l", SERVICE, `row-${n}`, 5], messages: [2 * n + 1, 1, 0], turns: [1, 0, 5, n, 2 * n + 1] });
+const prefix = (...parts) => IDBKeyRange.bound(parts, [...parts, []]);
+
+export class Probe {
+  #db;
+  #samples = {};
+  /** The messages from `#first` up to `#next` are stored. */
+  #first = 1;
+  #next = 1;
+
+  static async open() {
+    const broker = await openBroker(`bench-${crypto.randomUUID()}`, { definitions: { queues: { rows: {} } } });
+    await broker.enqueue("rows", body(0), { key: "row-0" }).finally(() => broker.close());
+    const probe = new Probe();
+    probe.#db = await promised(indexedDB.open(broker.name));
+    await probe.#write(async (stores) => {
+      for (const name of STORES) {
+        probe.#samples[name] = (await promised(stores[name].getAll())).at(-1);
+        stores[name].clear();
+      }
+    });
+    return probe;
+  }
+
+  #stores(mode) {
+    const transaction = this.#db.transaction(STORES, mode, { durability: "strict" });
+    return Object.fromEntries(STORES.map((name) => [name, transaction.objectStore(name)]));
+  }
+
+  /** Every commit reads and writes the queue's counters. */
+  async #write(work) {
+    const stores = this.#stores("readwrite");
+    const { transaction } = stores.queues;
+    const done = completed(transaction);
+    stores.queues.get(1);
+    await work(stores);
+    stores.queues.put(this.#samples.queues, 1);
+    transaction.commit();
+    await done;
+  }
+
+  #putRun({ messages }, key, order) {
+    messages.put({ ...this.#samples.messages, s: SERVICE, o: order, b: [body(order)] }, key);
+  }
+
+  /** Enqueues messages with new keys in one commit, after one read shows that the keys are new. */
+  addKeys(count) {
+    return this.#write(async (stores) => {
+      await promised(stores.members.getAllKeys(IDBKeyRange.only(keysOf(this.#next).members), count));
+      for (const end = this.#next + count; this.#next < end; this.#next += 1) {
+        const keys = keysOf(this.#next);
+        this.#putRun(stores, keys.messages, this.#next);
+        for (const name of ["conversations", "members", "turns"]) stores[name].put(this.#samples[name], keys[name]);
+      }
+    });
+  }
+
+  async fill(count) {
+    for (let left = count; left > 0; left -= PAGE) await this.addKeys(Math.min(left, PAGE));
+  }
+
+  /** Changes a lane that exists: `adds` enqueues a message, and otherwise one is handled. */
+  changeLane(adds) {
+    return this.#write((stores) => {
+      stores.conversations.get(0);
+      if (adds) this.#putRun(stores, [1, 1, this.#next], this.#next++);
+      stores.conversations.put(this.#samples.conversations, 0);
+    });
+  }
+
+  /** Reads the newest message. */
+  async readLast() {
+    const { queues, conversations, messages } = this.#stores("readonly");
+    const keys = keysOf(this.#next - 1);
+    await promised(queues.get(1));
+    await Promise.all([conversations.get(keys.conversations), messages.get(keys.messages)].map(promised));
+  }
+
+  /** Reads all messages with their lanes, and resolves with their number. */
+  async list() {
+    const { conversations, messages } = this.#stores("readonly");
+    const pages = [];
+    for (let n = this.#first; n < this.#next; n += PAGE) {
+      const runs = messages.index("order").getAll(IDBKeyRange.lowerBound([SERVICE, n]), PAGE);
+      pages.push(Promise.all([runs, conversations.getAll(IDBKeyRange.lowerBound(n), PAGE)].map(promised)));
+    }
+    return (await Promise.all(pages)).reduce((sum, [runs]) => sum + runs.length, 0);
+  }
+
+  /** Reads all lanes, since running messages must stay, and deletes each kind of record by one range. */
+  async cancel() {
+    await this.#write(async ({ conversations, members, messages, turns }) => {
+      await Promise.all([members.getAll(prefix("l", SERVICE)), conversations.getAll()].map(promised));
+      conversations.delete(IDBKeyRange.bound(this.#first, this.#next));
+      members.delete(prefix("l", SERVICE));
+      messages.delete(IDBKeyRange.bound([2 * this.#first], [2 * this.#next]));
+      turns.delete(prefix(1, 0));
+    });
+    this.#first = this.#next;
+  }
+
+  /** One commit deletes the oldest message with its lane, and reads and marks the next. */
+  async handleKey() {
+    const [done, next] = [keysOf(this.#first), keysOf(this.#first + 1)];
+    this.#first += 1;
+    await this.#write(async (stores) => {
+      stores.conversations.get(done.conversations);
+      stores.conversations.get(next.conversations);
+      await promised(stores.messages.get(next.messages));
+      for (const [name, key] of Object.entries(done)) stores[name].delete(key);
+      stores.conversations.put(this.#samples.conversations, next.conversations);
+    });
+  }
+
+  delete() {
+    this.#db.close();
+    return deleteBroker(this.#db.name);
+  }
+}
+
+/** Runs `work` with a probe of its own, and deletes that. */
+export async function withProbe(work) {
+  const probe = await Probe.open();
+  return work(probe).finally(() => probe.delete());
+}
