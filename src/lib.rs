@@ -118,6 +118,7 @@ pub use context::locks::{Guard, Locks, Sharing};
 pub use features::audit::audit;
 pub use features::views::endpoints::{Endpoint, EndpointFilter};
 pub use features::views::groups::{ConversationGroup, HeldBy};
+pub use features::views::pending_changes::PendingChanges;
 pub use features::views::queues::QueueInfo;
 pub use features::views::stats::{BrokerStats, Gauges};
 pub use features::views::transmission::TransmissionRow;

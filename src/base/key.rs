@@ -198,6 +198,19 @@ impl Range {
         !self.is_above(key) && !self.is_below(key)
     }
 
+    /// The keys of its bounds, if it has both.
+    pub(crate) fn ends(&self) -> Option<(&Key, &Key)> {
+        match (&self.lower, &self.upper) {
+            (Bound::Including(a) | Bound::Excluding(a), Bound::Including(b) | Bound::Excluding(b)) => Some((a, b)),
+            _ => None,
+        }
+    }
+
+    /// The indexes of those of the sorted keys that are inside.
+    pub(crate) fn positions_in(&self, keys: &[Key]) -> std::ops::Range<usize> {
+        keys.partition_point(|key| self.is_above(key))..keys.partition_point(|key| !self.is_below(key))
+    }
+
     /// Whether the range begins after `key`.
     fn is_above(&self, key: &Key) -> bool {
         match &self.lower {

@@ -5,10 +5,13 @@ use std::rc::Rc;
 use uuid::Uuid;
 
 use super::Broker;
-use crate::base::Result;
+use crate::base::{Decoded, Result};
+use crate::context::locks::Sharing;
 use crate::features::custom_store::views::list_for;
 use crate::features::views::pending::PendingQuery;
+use crate::features::views::pending_changes::PendingChanges;
 use crate::features::views::{Extent, Page, QueryResult, View};
+use crate::model::record::float;
 use crate::model::{PendingFilter, PendingMessage, PendingState};
 use crate::runtime::call::Call;
 use crate::verbs::pending::{Action, ChangePending, Target};
@@ -47,12 +50,34 @@ impl Broker {
         let listed = list_for(&self.core, queue).await?;
         // Another page would list the custom store again.
         let extent = if listed.is_empty() { extent } else { Extent::All };
-        self.query_pending(
-            PendingQuery { queue: queue.into(), filter: filter.clone(), state, listed },
-            position,
-            extent,
-        )
-        .await
+        self.query_pending(PendingQuery { listed, ..PendingQuery::new(queue, filter, state) }, position, extent).await
+    }
+
+    /// What has changed in the list of [`pending_with`](Self::pending_with). `since` is the
+    /// [`version`](PendingChanges::version) of the last call with the same arguments, or empty for the whole list.
+    /// It reads only the keys that have changed, unless those are many or the broker has a custom delayed message store.
+    ///
+    /// # Errors
+    /// As `pending`.
+    pub async fn pending_changes(
+        &self,
+        queue: &str,
+        filter: &PendingFilter,
+        state: Option<PendingState>,
+        since: &[f64],
+    ) -> Result<PendingChanges> {
+        filter.check()?;
+        self.check_open()?;
+        let query =
+            PendingQuery { listed: list_for(&self.core, queue).await?, ..PendingQuery::new(queue, filter, state) };
+        let mut since = since.to_vec();
+        if !since.is_empty() && matches!(self.core.host.sharing, Sharing::Leases) {
+            // A new lease shows in the messages of its group, and is not logged.
+            let held = self.core.locks.held_in_origin().await;
+            since.extend(held.iter().filter_map(|group| Some(float(Decoded::parse(group)?.side.conversation))));
+        }
+        let result = self.see(&View::PendingChanges(query), Some(&since), Extent::All).await?;
+        extract!(result, QueryResult::PendingChanges(changes) => changes)
     }
 
     /// Removes enqueued messages in any state, and returns how many. A message that a transaction has received is left
@@ -175,7 +200,7 @@ impl Broker {
         // The message may move between the view and the commit. Look again until it stays where it was.
         let mut tried = None;
         loop {
-            let query = PendingQuery { queue: queue.into(), filter: filter.clone(), state, listed: Vec::new() };
+            let query = PendingQuery::new(queue, filter, state);
             let found = self.query_pending(query, None, Extent::All).await?.rows.pop().map(|message| message.address);
             if tried.replace(found).is_some_and(|before| before == found || found.is_none()) {
                 return Ok(0);

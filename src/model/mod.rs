@@ -7,6 +7,7 @@
 //! ([`queue`]), so that reads need not scan.
 
 pub(crate) mod attempts;
+pub(crate) mod change_log;
 pub(crate) mod columns;
 pub mod conversation;
 pub(crate) mod countdown;

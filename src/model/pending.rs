@@ -15,8 +15,11 @@ use serde::Deserialize;
 use crate::base::ids::is_id;
 use crate::base::{Error, Instant, Part, Result, Value};
 use crate::model::attempts::Retry;
+use crate::model::change_log::Changed;
+use crate::model::delayed::Delayed;
 use crate::model::delayed::store::DelayedMessage;
 use crate::model::history::{Outage, Pause};
+use crate::model::record::float;
 use crate::model::rows::{RowAddress, Rows};
 use crate::store::{Key, Range};
 
@@ -81,6 +84,31 @@ impl PendingState {
     }
 }
 
+/// The parts of a list of pending messages, in their order.
+pub(crate) const FAILED: u32 = 0;
+pub(crate) const QUEUED: u32 = 1;
+pub(crate) const DELAYED: u32 = 2;
+
+/// Where a message is in the list of its queue. Places sort as the list does.
+#[derive(Clone, Copy, Debug, PartialEq, PartialOrd)]
+pub(crate) struct ListPlace {
+    pub(crate) part: u32,
+    /// Its queuing order, or the time under which a delayed message is stored.
+    pub(crate) order: f64,
+    /// The number of its conversation, or the stamp of a delayed message.
+    pub(crate) source: u64,
+}
+
+impl ListPlace {
+    pub(crate) fn is_at(self, changed: Changed) -> bool {
+        match changed {
+            Changed::Conversation(number) => self.part != DELAYED && self.source == number,
+            Changed::Delayed(place) => self.part == DELAYED && self.source == place.stamp,
+            Changed::Anywhere => true,
+        }
+    }
+}
+
 /// A message that is not done.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PendingMessage {
@@ -102,6 +130,7 @@ pub struct PendingMessage {
     pub last_error: Option<Rc<str>>,
     /// When a delayed or retrying message becomes ready.
     pub due_at: Option<Instant>,
+    pub(crate) place: ListPlace,
     /// Where it is stored. `None`: it is delayed.
     pub(crate) address: Option<RowAddress>,
     /// Its group, if it is in the queue.
@@ -172,6 +201,11 @@ impl PendingMessage {
                 attempts,
                 last_error,
                 due_at: message.retry_at.filter(|_| state == PendingState::Retrying),
+                place: ListPlace {
+                    part: if failed.is_some() { FAILED } else { QUEUED },
+                    order: float(message.queuing_order),
+                    source: address.map_or(0, |(side, _)| side.conversation),
+                },
                 address,
                 group: failed.is_none().then_some(message.conversation_group_id),
                 is_running: false,
@@ -183,6 +217,13 @@ impl PendingMessage {
         })
     }
 
+    /// A message of the built-in delayed store.
+    pub(crate) fn of_stored(delayed: Delayed) -> Self {
+        let place = ListPlace { part: DELAYED, order: delayed.place.at, source: delayed.place.stamp };
+        Self { place, ..Self::of_delayed(&delayed.into()) }
+    }
+
+    /// A message of a custom store. Those come last.
     pub(crate) fn of_delayed(message: &DelayedMessage) -> Self {
         Self {
             message_id: Rc::clone(&message.message_id),
@@ -194,6 +235,7 @@ impl PendingMessage {
             attempts: 0,
             last_error: None,
             due_at: Some(message.time),
+            place: ListPlace { part: DELAYED, order: f64::INFINITY, source: 0 },
             address: None,
             group: None,
             is_running: false,

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use crate::base::{Instant, Result, Role, Value};
+use crate::model::change_log::ChangeLog;
 use crate::model::conversation::endpoint::EndpointRecord;
 use crate::model::conversation::{Conversation, State};
 use crate::model::due::{Due, DueKind};
@@ -154,6 +155,7 @@ pub(crate) struct Queue {
     pub(crate) outages: Vec<Outage>,
     /// A dependency was cancelled since the last `retryNow` of the whole queue. Only then does that read all lanes.
     pub(crate) has_dependents_on_hold: bool,
+    pub(crate) log: ChangeLog,
 }
 
 impl Queue {
@@ -169,6 +171,7 @@ impl Queue {
             pauses: Vec::new(),
             outages: Vec::new(),
             has_dependents_on_hold: false,
+            log: ChangeLog::default(),
         }
     }
 
@@ -216,6 +219,7 @@ impl Queue {
             pauses: fields.list()?.iter().map(Pause::read).collect::<Read<_>>()?,
             outages: fields.list()?.iter().map(Outage::read).collect::<Read<_>>()?,
             has_dependents_on_hold: fields.flag()?,
+            log: ChangeLog::read(&fields.any()),
         })
     }
 
@@ -224,11 +228,9 @@ impl Queue {
         record.extend(record::values(&[self.stamp, self.next_order, self.end_of_orders, self.index_version]));
         record.push(Value::list(self.services.iter().map(|(service, counters)| counters.record(*service)).collect()));
         record.push(self.oldest_due.map_or_else(Value::null, Value::from));
-        if !self.pauses.is_empty() || !self.outages.is_empty() || self.has_dependents_on_hold {
-            record.push(Value::list(self.pauses.iter().map(Pause::record).collect()));
-            record.push(Value::list(self.outages.iter().map(Outage::record).collect()));
-            record.push(Value::from(self.has_dependents_on_hold));
-        }
+        record.push(Value::list(self.pauses.iter().map(Pause::record).collect()));
+        record.push(Value::list(self.outages.iter().map(Outage::record).collect()));
+        record.extend([Value::from(self.has_dependents_on_hold), self.log.record()]);
         Value::list(record)
     }
 

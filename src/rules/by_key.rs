@@ -12,7 +12,7 @@ use crate::model::lane::{LaneRecord, ROLE, named, names_of_key};
 use crate::model::pending::{delayed_lookups, failed_lookups};
 use crate::model::{Conversation, Dependency, EndpointRecord, Lane, LaneKey, RunKey};
 use crate::rules::delayed::handoff;
-use crate::store::StoreName;
+use crate::store::{Bound, Key, Range, StoreName};
 use crate::work::{Outcome, ReadSet, Request, UnitOfWork, for_all};
 
 /// The lanes of a key: those of `service`, and those in the error queue, wherever their messages failed.
@@ -97,6 +97,16 @@ pub(crate) fn pending(work: &mut UnitOfWork<'_>, Dependency { queue, key }: &Dep
         }
     }
     Ok(KeyMessages { lanes, delayed, is_in_custom_store })
+}
+
+/// Reads which lookups exist near these keys of a service, so that most of the keys that have none need no request.
+pub(crate) fn read_near(reads: &mut ReadSet, service: u32, keys: &[&Rc<str>]) -> Outcome<()> {
+    let order = |key: &&&Rc<str>| Key::Text(Rc::clone(key));
+    let Some((first, last)) = keys.iter().min_by_key(order).zip(keys.iter().max_by_key(order)) else { return Ok(()) };
+    let names = names_of_key(service, last).ends().map(|(_, end)| end.clone());
+    let lanes = names.map(|end| Range { upper: Bound::Including(end), ..names_of_key(service, first) });
+    let ranges = lanes.into_iter().chain([failed_lookups(None), delayed_lookups(None)]);
+    for_all(ranges, &mut |range| reads.read_keys(range))
 }
 
 /// Requests the lookups that [`pending`] reads first.

@@ -8,7 +8,7 @@ use crate::model::record::{self, float};
 use crate::model::{Class, Conversation, Due, EndpointRecord, HeldEntry, Lane, OutgoingEntry, ReadyEntry, message};
 use crate::rules::delayed::pending::flush_delayed;
 use crate::rules::remote::name::flush_names;
-use crate::rules::{lane, outcomes};
+use crate::rules::{change_log, lane, outcomes};
 use crate::store::{Change, Key, StoreName};
 use crate::work::{Outcome, Pending, UnitOfWork};
 
@@ -16,6 +16,7 @@ pub(crate) fn flush(work: &mut UnitOfWork<'_>) -> Outcome<()> {
     outcomes::flush(work)?;
     flush_delayed(work)?;
     remove_empty_lanes(work)?;
+    change_log::flush(work)?;
     work.claim_orders()?;
     let arrivals = flush_rows(work)?;
     let numbers: Vec<u64> =

@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use crate::base::Value;
 use crate::base::ids::text;
-use crate::model::lane::{LaneRecord, ROLE, named};
+use crate::model::lane::{LaneRecord, ROLE, named, names_of_key};
 use crate::model::{Conversation, DEFAULT, EndpointRecord, FailedAt, Lane, LaneKey, State, record};
 use crate::rules::{membership, poison, recoverability, sweep};
 use crate::store::{Change, StoreName};
@@ -22,6 +22,10 @@ pub(crate) fn number(lane: &Lane, work: &mut UnitOfWork<'_>) -> Outcome<Option<u
         if work.conversation(number)?.is_some_and(|conversation| Lane::of(&conversation).as_ref() == Some(lane)) {
             return Ok(Some(number));
         }
+    }
+    // `replace` has looked for the key's lanes of all priorities.
+    if lane.key.text().is_some_and(|key| work.reads.was_empty(StoreName::Members, names_of_key(lane.service, key))) {
+        return Ok(None);
     }
     let Some(record) = work.get(StoreName::Members, lane.name())? else { return Ok(None) };
     named(&record).map(Some).map_err(|problem| problem.at(StoreName::Members, &lane.name()).into())

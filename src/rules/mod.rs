@@ -7,6 +7,7 @@
 pub(crate) mod archive;
 pub(crate) mod arrival;
 pub(crate) mod by_key;
+pub(crate) mod change_log;
 pub(crate) mod clock_skew;
 pub(crate) mod consume;
 pub(crate) mod dedupe;

@@ -11,6 +11,7 @@ pub(crate) mod election;
 mod forecast;
 pub(crate) mod heartbeat;
 pub(crate) mod poller;
+mod range_deletes;
 pub(crate) mod repair;
 mod speculation;
 pub(crate) mod store_poller;

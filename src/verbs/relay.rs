@@ -13,12 +13,16 @@ use crate::model::relay::{Receipt, RelayCheckpoint};
 use crate::model::{
     Catalog, DEFAULT, Delay, Dependency, FailedAt, NEVER, OutgoingMessage, QueueDefinition, Thrown, Unreadable,
 };
+use crate::rules::delayed::handoff;
 use crate::rules::dependencies::link;
-use crate::rules::error_queue;
+use crate::rules::{by_key, error_queue};
 use crate::store::{Change, StoreName};
 use crate::verbs::send::row;
 use crate::verbs::{Enqueue, EnqueueOptions, PendingOptions, errors};
 use crate::work::{Interrupt, Outcome, Purpose, UnitOfWork, for_all};
+
+/// From this many keys of one queue on, their lookups are read by ranges.
+const MANY_KEYS: usize = 8;
 
 /// A record of a staging store: the arguments of one `enqueue`.
 #[derive(Clone, Debug)]
@@ -78,6 +82,7 @@ impl Relay {
             return Ok(Relayed::Stale(before));
         }
         work.purpose = Purpose::Relay;
+        self.read_ahead(work)?;
         link::read_ahead(work, &self.records.iter().flat_map(|(_, after)| after).collect::<Vec<_>>())?;
         let (catalog, mut receipts, mut full) = (Rc::clone(&work.catalog), Vec::new(), Vec::new());
         let together =
@@ -102,6 +107,27 @@ impl Relay {
         let checkpoint = RelayCheckpoint { revision: before.revision + 1, receipts };
         work.write(Change::Put(StoreName::Meta, RelayCheckpoint::key(&self.source), checkpoint.record()));
         Ok(Relayed::Committed { checkpoint, full })
+    }
+
+    /// Reads the lookups of all keys first. Otherwise every record would be enqueued once more for each read phase.
+    fn read_ahead(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
+        for service in Rc::clone(&work.catalog).services.values() {
+            let records =
+                || self.records.iter().map(|(record, _)| record).filter(|record| record.queue == service.name);
+            let mut keys: Vec<_> = records().filter_map(|record| record.options.key.as_ref()).collect();
+            keys.dedup();
+            if keys.len() < MANY_KEYS {
+                continue;
+            }
+            by_key::read_near(work.reads, service.number, &keys)?;
+            for key in records().filter(|record| record.pending.replace).filter_map(|record| record.options.key.clone())
+            {
+                by_key::prefetch(work.reads, service.number, &Dependency { queue: Rc::clone(&service.name), key });
+            }
+            // `replace` needs them for each key.
+            handoff::names(work)?;
+        }
+        work.need([], [])
     }
 
     fn checkpoint(&self, work: &mut UnitOfWork<'_>) -> Outcome<RelayCheckpoint> {

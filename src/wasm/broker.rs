@@ -11,7 +11,7 @@ use super::registry::{self, Callbacks, Member};
 use super::settings::{Given, Settings, size_limit};
 use super::transaction::RawTransaction;
 use super::{BrowserBroker, input, output};
-use crate::features::views::{Extent, QueryResult, View};
+use crate::features::views::{Extent, View};
 use crate::model::Thrown;
 use crate::verbs::Verb;
 
@@ -44,7 +44,7 @@ impl RawBroker {
 }
 
 /// Reads a page token: the `next` of the previous page.
-fn position(token: &JsValue) -> crate::base::Result<Option<Vec<f64>>> {
+pub(super) fn position(token: &JsValue) -> crate::base::Result<Option<Vec<f64>>> {
     read(token, "token")
 }
 
@@ -138,17 +138,6 @@ impl RawBroker {
     /// How many rows `select` would return.
     pub fn count(&self, queue: String, filter: JsValue) -> Promise {
         checked(|| Ok(self.see(View::Count(queue.into(), input::row_query(&filter)?), JsValue::NULL, true)))
-    }
-
-    /// The messages of a queue that are not done.
-    pub fn pending(&self, queue: String, filter: JsValue, token: JsValue, all: bool) -> Promise {
-        let member = Rc::clone(&self.member);
-        promise(async move {
-            let extent = if all { Extent::All } else { Extent::Page };
-            let ((filter, state), position) = (input::pending_filter(&filter)?, position(&token)?);
-            let page = member.pending_with(&queue, &filter, state, position.as_deref(), extent).await?;
-            output::result(None, &QueryResult::Pending(page))
-        })
     }
 
     /// The outcomes of a queue's messages.

@@ -26,6 +26,7 @@ mod outgoing;
 mod output;
 mod page;
 mod panic;
+mod pending;
 mod registry;
 mod relay;
 mod rows;

@@ -7,7 +7,7 @@ use uuid::Uuid;
 use wasm_bindgen::JsValue;
 
 use super::convert::{Opaque, write};
-use super::rows::{Batch, RawDelayed, RawPending, RawTransmissionRow};
+use super::rows::{Batch, RawDelayed, RawTransmissionRow};
 use crate::base::{Body, Result, Value};
 use crate::features::views::stats::BrokerStats;
 use crate::features::views::{Page, QueryResult, View};
@@ -49,7 +49,8 @@ pub(super) fn ids(ids: impl IntoIterator<Item = Uuid>) -> JsValue {
 pub(super) fn result(view: Option<&View>, result: &QueryResult) -> Result<JsValue> {
     match result {
         QueryResult::Rows(batches) => page(batches, Batch::from),
-        QueryResult::Pending(messages) => page(messages, RawPending::from),
+        // `wasm::pending` converts these, over several tasks.
+        QueryResult::Pending(_) | QueryResult::PendingChanges(_) => Ok(JsValue::UNDEFINED),
         QueryResult::Outcomes(outcomes) => page(outcomes, RawOutcome::from),
         // A custom store's count plus our own can exceed 2^53.
         QueryResult::Count(count) => write(&float(*count)),

@@ -129,7 +129,7 @@ pub(super) struct RawPending<'a> {
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct RawObstacles<'a> {
+pub(super) struct RawObstacles<'a> {
     is_off: bool,
     is_activation_off: bool,
     is_leased: bool,

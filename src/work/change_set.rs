@@ -7,6 +7,7 @@ use uuid::Uuid;
 
 use crate::base::{Body, EndpointId, Error, Instant, Role, Value};
 use crate::context::cache::IndexChange;
+use crate::model::change_log::Changed;
 use crate::model::outcome::{Finished, OutcomeChange};
 use crate::model::{Checkpoint, Conversation, Counts, Lane, Notification, Numbers, Queue, Row, Shift, System};
 use crate::store::{Change, Key};
@@ -78,6 +79,8 @@ pub(crate) struct ChangeSet {
     pub(crate) members: BTreeMap<Key, Option<Value>>,
     pub(crate) finished: Vec<Finished>,
     pub(crate) outcomes: Vec<OutcomeChange>,
+    /// For the change logs, each with its queue.
+    pub(crate) logged: Vec<(Rc<str>, Changed)>,
     /// The rest of a claimed block of conversation numbers: the next number and the end.
     pub(crate) block: (u64, u64),
     /// Writes that concern no cached record.
@@ -124,6 +127,7 @@ pub(crate) struct Mark {
     undo: usize,
     finished: usize,
     outcomes: usize,
+    logged: usize,
     effects: u64,
     numbers: Option<Numbers>,
     block: (u64, u64),
@@ -170,6 +174,7 @@ impl ChangeSet {
         self.delayed.clear();
         self.members.clear();
         self.outcomes.clear();
+        self.logged.clear();
         self.effects = 0;
     }
 
@@ -186,6 +191,7 @@ impl ChangeSet {
             undo: self.undo.len(),
             finished: self.finished.len(),
             outcomes: self.outcomes.len(),
+            logged: self.logged.len(),
             effects: self.effects,
             numbers: self.numbers,
             block: self.block,
@@ -244,6 +250,7 @@ impl ChangeSet {
         self.late.truncate(mark.late);
         self.finished.truncate(mark.finished);
         self.outcomes.truncate(mark.outcomes);
+        self.logged.truncate(mark.logged);
         self.writes.truncate(mark.writes);
         self.notification.back_to(mark.checkpoint);
         self.counts = mark.counts;

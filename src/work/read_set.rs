@@ -20,6 +20,9 @@ const PAGE: u32 = 256;
 /// The most runs per request, 4 MiB at most. The browser blocks the page while it deserializes a result.
 const RUNS: u32 = 64;
 
+/// The most keys that [`ReadSet::read_keys`] reads.
+const KEYS: u32 = 512;
+
 /// A read request.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Request {
@@ -33,12 +36,28 @@ pub(crate) enum Request {
     Get(StoreName, Key),
 }
 
+impl Request {
+    /// Whether it asks only for a part of this range of `members` that has none of the range's `keys`.
+    fn finds_none_of(&self, range: &Range, keys: &[Key]) -> bool {
+        match self {
+            Self::Get(StoreName::Members, key) => range.contains(key) && keys.binary_search(key).is_err(),
+            Self::Range(Source::Store(StoreName::Members), part, ..) | Self::Keys(StoreName::Members, part, _) => {
+                let is_inside = part.ends().is_some_and(|(first, last)| range.contains(first) && range.contains(last));
+                is_inside && part.positions_in(keys).is_empty()
+            }
+            _ => false,
+        }
+    }
+}
+
 /// Fetched results, and requests still to be fetched.
 #[derive(Debug, Default)]
 pub(crate) struct ReadSet {
     /// Maps, because a batch may ask for thousands.
     answers: BTreeMap<Request, Vec<Value>>,
     requests: BTreeSet<Request>,
+    /// Ranges of `members`, each with all its keys: see [`Self::read_keys`].
+    known_keys: Vec<(Range, Vec<Key>)>,
 
     /// Sorted.
     conversations: Vec<u64>,
@@ -50,6 +69,9 @@ pub(crate) struct ReadSet {
 impl ReadSet {
     /// The result of a request. If it is not fetched yet, queues it and returns [`Interrupt::NeedsRead`].
     pub(crate) fn answer(&mut self, request: Request) -> Outcome<&[Value]> {
+        if self.known_keys.iter().any(|(range, keys)| request.finds_none_of(range, keys)) {
+            return Ok(&[]);
+        }
         match self.answers.get(&request) {
             Some(answer) => Ok(answer),
             None => {
@@ -62,6 +84,23 @@ impl ReadSet {
     /// Like [`Self::answer`], for the value of one key.
     pub(crate) fn value(&mut self, store: StoreName, key: Key) -> Outcome<Option<Value>> {
         Ok(self.answer(Request::Get(store, key))?.first().cloned())
+    }
+
+    /// Reads the first keys of a range of `members`. Afterwards a request for a part of it without keys needs no read.
+    pub(crate) fn read_keys(&mut self, range: Range) -> Outcome<()> {
+        if self.known_keys.iter().any(|(known, _)| known.lower == range.lower) {
+            return Ok(());
+        }
+        let stored = self.answer(Request::Keys(StoreName::Members, range.clone(), Some(KEYS)))?;
+        let keys: Vec<Key> = stored.iter().filter_map(Key::from_value).collect();
+        let last = keys.last().filter(|_| count(stored.len()) == u64::from(KEYS)).cloned();
+        self.known_keys.push((Range { upper: last.map_or(range.upper, Bound::Including), lower: range.lower }, keys));
+        Ok(())
+    }
+
+    /// Whether a range has been read as a whole, and was empty.
+    pub(crate) fn was_empty(&self, store: StoreName, range: Range) -> bool {
+        self.answers.get(&Request::Range(store.into(), range, None, Direction::Forward)).is_some_and(Vec::is_empty)
     }
 
     /// Queues the read of a key.
@@ -99,6 +138,7 @@ impl ReadSet {
     /// Forgets the results, which a flush makes stale.
     pub(crate) fn clear(&mut self) {
         self.answers.clear();
+        self.known_keys.clear();
     }
 
     /// Whether no request is queued.

@@ -114,8 +114,8 @@ export function expandFailed(batches: readonly Batch[]): FailedMessage[] | Promi
   });
 }
 
-export function pendingMessage({ packing, obstacles: _, reader: __, ...raw }: RawPending): PendingMessage {
-  return { ...raw, progress: null, body: unpack(raw.body, packing), headers: { ...raw.headers }, dueAt: dateOrNull(raw.dueAt) };
+export function pendingMessage({ messageId, key, body, packing, headers, state, attempts, lastError, dueAt, running, blockedBy, mayBeApplied }: RawPending): PendingMessage {
+  return { messageId, key, body: unpack(body, packing), headers: { ...headers }, state, attempts, lastError, dueAt: dateOrNull(dueAt), running, blockedBy, mayBeApplied, progress: null };
 }
 
 const DETAILS = { done: "result", failed: "error", cancelled: "mayBeApplied", replaced: "by" } as const;

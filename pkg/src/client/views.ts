@@ -5,11 +5,13 @@ import { reading, refuse, type BrokerError } from "../util/errors.js";
 import { archiveFilter, delayedFilter, endpointFilter, failedFilter, groupFilter, outcomeFilter, pendingFilter, rowFilter, transmissionFilter } from "./filters.js";
 import { AS_IS } from "../body/blobs.js";
 import { brokerStats, dateOrNull, delayedMessage, endpoint, expand, expandArchive, expandFailed, outcomeRow, pendingMessage, transmissionRow } from "../body/messages.js";
-import type { Batch, Page, RawBroker, RawFailedFilter, RawPending } from "../wasm/raw.js";
+import type { Batch, Page, RawBroker, RawFailedFilter, RawPending, RawPendingFilter } from "../wasm/raw.js";
 import { conversationHandle } from "./refs.js";
+import { applied, currentRow, listReaders, type PendingListReader } from "./pending-list.js";
 import { RowPages } from "./rows.js";
 import { fallbackMarks } from "./fallback-marks.js";
 import { waitReason } from "./wait-reasons.js";
+import { inSlices, nextTurn } from "../util/turns.js";
 import { wasAttempted } from "../util/attempts.js";
 import type { Views } from "../types/broker.js";
 import type { DelayedMessage } from "../types/delayed.js";
@@ -45,8 +47,16 @@ export class ViewCalls implements Omit<Views, "delayed"> {
   }
 
   pending(queue: string, filter?: unknown): Rows<PendingMessage<any>> {
-    return this.#rows(() => [text(queue, "queue"), pendingFilter(filter)] as const, (raw, [name, given], token, all) => raw.pending(name, given, token, all),
-      async (rows) => this.#explained(queue, await this.#decodedPending(rows)));
+    const check = (): readonly [string, RawPendingFilter] => {
+      const checked = [text(queue, "queue"), pendingFilter(filter)] as const;
+      reader = this.#listReader(...checked);
+      return checked;
+    };
+    let reader: PendingListReader | undefined;
+    const rows = this.#rows(check, (raw, [name, given], token, all) => raw.pending(name, given, token, all, nextTurn),
+      (page) => inSlices(page, async (slice) => this.#explained(queue, await this.#decodedPending(slice))));
+    if (reader !== undefined) listReaders.set(rows, reader);
+    return rows;
   }
 
   outcomes<R>(queue: string, filter?: unknown): Rows<Outcome<R>> {
@@ -118,6 +128,16 @@ export class ViewCalls implements Omit<Views, "delayed"> {
   #decoded<R extends { body: unknown; packing: number }>(rows: R[]): R[] | Promise<R[]> {
     const { codec } = this.#core;
     return codec === undefined ? rows : Promise.all(rows.map((row) => codec.row(row)));
+  }
+
+  #listReader(queue: string, filter: RawPendingFilter): PendingListReader {
+    return {
+      read: async (earlier) => {
+        const changes = await this.#ask((raw) => raw.pendingChanges(queue, filter, earlier?.version ?? null, nextTurn));
+        return applied(earlier, changes, await inSlices(changes.rows, (slice) => this.#decodedPending(slice)));
+      },
+      messages: ({ entries, obstacles }) => inSlices(entries, (slice) => this.#explained(queue, slice.map((entry) => currentRow(entry, obstacles)))),
+    };
   }
 
   #explained(queue: string, rows: RawPending[]): PendingMessage[] {

@@ -1,10 +1,15 @@
 // Keeps what the views answered in one read of a `watch`. After a progress event the read runs on those answers, and needs no storage transaction.
+// After a commit, a list of pending messages is brought up to date instead of being read again.
+import { listReaders, type PendingList } from "../client/pending-list.js";
 import type { Views } from "../types/broker.js";
 import type { Rows } from "../types/messages.js";
 import { safely } from "../util/errors.js";
 
 /** By view, arguments and the way in which the rows were read. */
-export type Answers = Map<string, unknown>;
+export class Answers {
+  readonly values = new Map<string, unknown>();
+  readonly pending = new Map<string, PendingList>();
+}
 
 const LISTS = ["select", "pending", "outcomes", "conversations", "transmissionQueue", "archive", "groups", "failed"] as const;
 const VALUES = ["count", "queues", "stats"] as const;
@@ -20,23 +25,32 @@ function keyOf(call: unknown[]): string {
   return safely(() => JSON.stringify(call, (_, value) => value?.handle ?? value?.conversationHandle ?? value)) ?? String(Math.random());
 }
 
-/** The same views. They add their answers to `answers`, and take those of `earlier` instead of reading again. */
-export function remembering(views: Views, answers: Answers, earlier: Answers | undefined): Views {
+/** The same views. They add their answers to `answers`, and take those of `earlier` instead of reading again if they are current. */
+export function remembering(views: Views, answers: Answers, earlier: Answers, isCurrent: boolean): Views {
+  const known = isCurrent ? earlier.values : undefined;
   const answer = async <T>(key: string, ask: () => Promise<T>): Promise<T> => {
-    const value = earlier?.has(key) ? earlier.get(key) as T : await ask();
-    answers.set(key, value);
+    const value = known?.has(key) ? known.get(key) as T : await ask();
+    answers.values.set(key, value);
     return copy(value);
   };
+  const whole = async (key: string, rows: Rows<unknown>): Promise<unknown[]> => {
+    const reader = listReaders.get(rows);
+    if (reader === undefined) return answer(key, () => rows.toArray());
+    const before = earlier.pending.get(key);
+    const pending = isCurrent && before !== undefined ? before : await reader.read(before);
+    answers.pending.set(key, pending);
+    return reader.messages(pending);
+  };
   const list = (key: string, rows: Rows<unknown>): Rows<unknown> => ({
-    toArray: () => answer(key, () => rows.toArray()),
+    toArray: () => whole(key, rows),
     first: () => answer(`first ${key}`, () => rows.first()),
     async *[Symbol.asyncIterator]() {
       const all: unknown[] = [];
-      for await (const row of earlier?.get(key) as unknown[] | undefined ?? rows) {
+      for await (const row of known?.get(key) as unknown[] | undefined ?? rows) {
         all.push(row);
         yield copy(row);
       }
-      answers.set(key, all);
+      answers.values.set(key, all);
     },
   });
   const ask = <T>(name: keyof Views, given: unknown[]): T => Reflect.apply(views[name] as () => T, views, given);

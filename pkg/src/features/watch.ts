@@ -6,7 +6,7 @@ import { keepZone, outsideAngular } from "../util/zones.js";
 import type { Broker, Views } from "../types/broker.js";
 import type { Definitions } from "../types/definitions.js";
 import type { Live } from "../types/live.js";
-import { type Answers, remembering } from "./watch-answers.js";
+import { Answers, remembering } from "./watch-answers.js";
 import { Footprint, tracked, type Changed, type Reported } from "./watch-views.js";
 
 /** How often a message that is shown as running is checked, in milliseconds. A tab that dies sends no notification. */
@@ -62,8 +62,8 @@ class Watch<T> implements Live<T> {
   readonly #heard: Heard;
   readonly #subscribers = new Set<{ listener: () => void; schedule: (task: () => void) => void }>();
   #footprint = new Footprint();
-  /** Those of the last read, if it saw a running message. */
-  #answers: Answers | undefined;
+  /** Those of the last read. */
+  #answers = new Answers();
   /** How many commits the running or last read accounts for; undefined when another read is due. */
   #asOf: number | undefined;
   #reading: Promise<void> | undefined;
@@ -184,15 +184,17 @@ class Watch<T> implements Live<T> {
 
   /** Whether subscribers have something new to see. */
   async #readOnce(): Promise<boolean> {
-    const answers: Answers = new Map();
-    const views = remembering(this.#broker, answers, this.#asOf === this.#heard.commits ? this.#answers : undefined);
+    const answers = new Answers();
+    const views = remembering(this.#broker, answers, this.#answers, this.#asOf === this.#heard.commits);
     this.#asOf = this.#heard.commits;
     this.#footprint = new Footprint();
-    this.#answers = undefined;
+    this.#answers = new Answers();
     const hadFailed = this.#failure !== undefined;
     try {
       const value = await this.#read(tracked(views, this.#footprint, this.#heard.reported));
-      if (this.#footprint.running.length > 0) this.#answers = answers;
+      // Only the progress of a running message repeats a read without a commit.
+      if (this.#footprint.running.length === 0) answers.values.clear();
+      this.#answers = answers;
       this.#failure = undefined;
       if (this.#snapshot !== undefined && Object.is(this.#snapshot.value, value)) return hadFailed;
       this.#snapshot = { value };

@@ -128,6 +128,8 @@ async function sizeOf({ input, init: { body } }: Call): Promise<number> {
   if (typeof input !== "string") return input.clone().blob().then(({ size }) => size, () => 0);
   if (body === undefined || body === null || body instanceof ReadableStream) return 0;
   if (body instanceof ArrayBuffer) return body.byteLength;
+  // Making a Blob takes a call to another process.
+  if (typeof body === "string") return new TextEncoder().encode(body).length;
   return new Blob(body instanceof FormData ? [...body as unknown as Iterable<BlobPart[]>].flat() : [body as BlobPart]).size;
 }
 

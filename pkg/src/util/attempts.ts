@@ -97,13 +97,16 @@ export function contextOf(holder: object): AttemptContext | undefined {
 /** The destination of a handler that names none: all of its messages. */
 export const EVERYWHERE = "";
 
+/** The destination of a body that is no request. No outage holds it up. */
+const NOWHERE = "none";
+
 /** The origin of a stored request. */
 export function destinationOf({ body }: { body: unknown }): string {
   try {
-    return new URL((body as { url: string }).url).origin;
+    const url = (body as { url?: string } | undefined)?.url;
+    return url === undefined ? NOWHERE : new URL(url).origin;
   } catch {
-    // It goes nowhere, so no outage holds it up.
-    return "none";
+    return NOWHERE;
   }
 }
 

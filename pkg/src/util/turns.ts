@@ -35,6 +35,19 @@ export function nextTurn(): Promise<void> {
   });
 }
 
+/** The most rows that `inSlices` maps in one turn. */
+const SLICE = 2_048;
+
+/** Maps a long list slice by slice. For work that costs much less than making a row. */
+export async function inSlices<T, R>(items: readonly T[], map: (slice: T[]) => R[] | Promise<R[]>): Promise<R[]> {
+  const mapped: R[] = [];
+  for (let from = 0; from < items.length; from += SLICE) {
+    if (from > 0) await nextTurn();
+    mapped.push(...await map(items.slice(from, from + SLICE)));
+  }
+  return mapped;
+}
+
 /** The rows that `append` makes of each batch. Results come in the order of the calls: a small one does not overtake a large one. */
 export function inTurns<B extends { count: number }, R>(batches: readonly B[], append: (rows: R[], batch: B) => void): R[] | Promise<R[]> {
   const rows: R[] = [];

@@ -39,7 +39,9 @@ export interface RawFilter {
 }
 export interface RawPendingFilter { key?: string; messageId?: string; state?: PendingMessage["state"] }
 /** `reader`: of a running one, the `reader` of its transaction. */
-export interface RawPending extends Omit<PendingMessage, "headers" | "dueAt" | "progress"> { reader?: number; headers: Headers | null | undefined; packing: number; dueAt: number | null; obstacles?: RawObstacles }
+export interface RawPending extends Omit<PendingMessage, "headers" | "dueAt" | "progress"> { reader?: number; headers: Headers | null | undefined; packing: number; dueAt: number | null; obstacles?: RawObstacles | undefined }
+/** `rows` replace those of these conversations and stamps, or all. `places` has three numbers for each. */
+export interface RawPendingChanges { rows: RawPending[]; places: Float64Array; isWhole: boolean; conversations: number[]; stamps: number[]; obstacles: RawObstacles | null; version: number[] }
 /** What keeps the messages of a queue from their handlers. `paused` has destinations. */
 export interface RawObstacles { isOff: boolean; isActivationOff: boolean; isLeased: boolean; paused: string[]; outages: RawOutage[] }
 export interface RawOutage { destination: string; reason: string }
@@ -285,7 +287,8 @@ export interface RawBroker extends RawVerbs {
   /** Without a queue: of all queues that hold failed messages. */
   select(queue: string | undefined, filter: RawFilter, token: Token, all: boolean): Promise<Page<Batch>>;
   count(queue: string, filter: RawFilter): Promise<number>;
-  pending(queue: string, filter: RawPendingFilter, token: Token, all: boolean): Promise<Page<RawPending>>;
+  pending(queue: string, filter: RawPendingFilter, token: Token, all: boolean, nextTask: () => Promise<void>): Promise<Page<RawPending>>;
+  pendingChanges(queue: string, filter: RawPendingFilter, since: number[] | null, nextTask: () => Promise<void>): Promise<RawPendingChanges>;
   /** By the cached definitions, which are current after a receive. */
   keepsOutcomes(queue: string): boolean;
   outcomes(queue: string, filter: RawOutcomeFilter, token: Token, all: boolean): Promise<Page<RawOutcome>>;

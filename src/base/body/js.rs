@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use js_sys::{Array, Object, Reflect, Uint8Array};
+use js_sys::{Array, Number, Object, Reflect, Uint8Array};
 use wasm_bindgen::prelude::*;
 
 use crate::base::browser::cast;
@@ -87,7 +87,8 @@ impl Value {
 
     /// The number, if it is one.
     pub fn number(&self) -> Option<f64> {
-        self.0.as_f64()
+        // `as_f64` answers through memory, which costs more than these two calls together.
+        if Number::is_finite(&self.0) { Some(self.0.unchecked_into_f64()) } else { self.0.as_f64() }
     }
 
     /// The text, if it is one.

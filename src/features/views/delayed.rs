@@ -8,7 +8,7 @@ use crate::model::delayed::run::Run;
 use crate::model::delayed::{Place, all_messages};
 use crate::model::message::count;
 use crate::model::record::float;
-use crate::model::{Delayed, DelayedFilter, DelayedMessage, NEVER, To};
+use crate::model::{Delayed, DelayedFilter, NEVER, To};
 use crate::rules::delayed::dispatch::LONGEST_WAIT as LONGEST;
 use crate::rules::delayed::handoff::whole;
 use crate::runtime::driver::Driver;
@@ -26,7 +26,7 @@ pub(crate) async fn select_delayed(
     filter: &DelayedFilter,
     position: Option<&[f64]>,
     extent: Extent,
-) -> Outcome<Page<DelayedMessage>> {
+) -> Outcome<Page<Delayed>> {
     let mut left = filter.limit.and_then(|limit| limit.to_u64()).unwrap_or(u64::MAX);
     let mut range = all_messages();
     let mut after = None;
@@ -71,7 +71,7 @@ pub(crate) async fn select_delayed(
                     }
                     bytes += delayed.body.size;
                     left -= 1;
-                    page.rows.push(delayed.into());
+                    page.rows.push(delayed);
                 }
                 let is_full = count(page.rows.len()) >= PAGE_ROWS || bytes >= PAGE_BYTES || looked_at >= PAGE_RECORDS;
                 if left == 0 {

@@ -7,6 +7,7 @@ pub(crate) mod endpoints;
 pub(crate) mod groups;
 mod outcomes;
 pub(crate) mod pending;
+pub(crate) mod pending_changes;
 pub(crate) mod queues;
 pub(crate) mod select;
 pub(crate) mod stats;
@@ -26,6 +27,7 @@ use crate::features::views::delayed::{next_delayed, next_due, select_delayed};
 use crate::features::views::endpoints::{Endpoint, EndpointFilter, conversations, info};
 use crate::features::views::groups::{ConversationGroup, fill_held_by, groups};
 use crate::features::views::pending::{PendingQuery, pending};
+use crate::features::views::pending_changes::{PendingChanges, changes};
 use crate::features::views::queues::{QueueInfo, count_rows, queues};
 use crate::features::views::select::{Selection, select};
 use crate::features::views::stats::{BrokerStats, gauges};
@@ -71,6 +73,8 @@ pub(crate) enum View {
     SelectFailed(RowQuery),
     Count(Rc<str>, RowQuery),
     Pending(PendingQuery),
+    /// Its position is the version of the earlier list.
+    PendingChanges(PendingQuery),
     Outcomes(Rc<str>, PendingFilter),
     Queues,
     Stats,
@@ -93,6 +97,7 @@ pub(crate) enum View {
 pub(crate) enum QueryResult {
     Rows(Page<Rows>),
     Pending(Page<PendingMessage>),
+    PendingChanges(PendingChanges),
     Outcomes(Page<MessageOutcome>),
     Count(u64),
     Queues(Vec<QueueInfo>),
@@ -154,7 +159,7 @@ async fn query_once(
         View::Archive(_) => &[StoreName::Meta, StoreName::Archive],
         View::Delayed(_) | View::NextDelayed => &[StoreName::Meta, StoreName::Delayed, StoreName::Bodies],
         View::NextDue => &[StoreName::Meta, StoreName::Delayed, StoreName::Due, StoreName::Turns],
-        View::Pending(_) => &StoreName::ALL,
+        View::Pending(_) | View::PendingChanges(_) => &StoreName::ALL,
         // The due rows show whether an endpoint is waiting for a retry.
         View::Select(..) | View::SelectFailed(_) | View::Count(..) => &[&SCOPE[..], &[StoreName::Due]].concat(),
         _ => &SCOPE,
@@ -174,7 +179,9 @@ async fn query_once(
     let mut result = result.await?;
     match &mut result {
         QueryResult::Groups(page) => fill_held_by(core, &mut page.rows).await,
-        QueryResult::Pending(page) => waits::confirm_running(core, &mut page.rows).await,
+        QueryResult::Pending(Page { rows, .. }) | QueryResult::PendingChanges(PendingChanges { rows, .. }) => {
+            waits::confirm_running(core, rows).await;
+        }
         _ => {}
     }
     Ok(result)
@@ -194,6 +201,9 @@ async fn answer(
             select(driver, Selection::of(None), filter, position, extent).await.map(QueryResult::Rows)
         }
         View::Pending(query) => pending(driver, query, position, extent).await.map(QueryResult::Pending),
+        View::PendingChanges(query) => {
+            changes(driver, query, position.unwrap_or_default()).await.map(QueryResult::PendingChanges)
+        }
         View::Outcomes(queue, filter) => driver
             .look(|work| outcomes::outcomes(work, (queue, filter), position, extent))
             .await
@@ -204,7 +214,10 @@ async fn answer(
         }
         View::Groups(service) => groups(driver, service.as_deref(), position, extent).await.map(QueryResult::Groups),
         View::Archive(filter) => select_archive(driver, filter, position, extent).await.map(QueryResult::Rows),
-        View::Delayed(filter) => select_delayed(driver, filter, position, extent).await.map(QueryResult::Delayed),
+        View::Delayed(filter) => {
+            let Page { rows, next } = select_delayed(driver, filter, position, extent).await?;
+            Ok(QueryResult::Delayed(Page { rows: rows.into_iter().map(Into::into).collect(), next }))
+        }
         View::TransmissionQueue(sender) => {
             transmission_queue(driver, sender.as_deref(), position, extent).await.map(QueryResult::TransmissionQueue)
         }

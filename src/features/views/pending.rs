@@ -7,20 +7,20 @@ use num_traits::ToPrimitive;
 use uuid::Uuid;
 
 use super::delayed::select_delayed;
-use super::select::{Selection, select};
+use super::select::{Cursor, Selection};
 use super::{Extent, Page, waits};
-use crate::model::{DelayedFilter, DelayedMessage, PendingFilter, PendingMessage, PendingState, RowFilter, RowQuery};
+use crate::model::change_log::Changed;
+use crate::model::pending::{DELAYED, FAILED, QUEUED};
+use crate::model::{
+    Delayed, DelayedFilter, DelayedMessage, PendingFilter, PendingMessage, PendingState, RowFilter, RowQuery,
+};
 use crate::rules::by_key;
 use crate::rules::delayed::handoff::whole;
+use crate::rules::delayed::runs;
 use crate::rules::delayed::tombstones::recall;
 use crate::runtime::driver::Driver;
 use crate::store::StoreName;
-use crate::work::{Outcome, UnitOfWork, for_all};
-
-/// The parts of the view, as the first number of a position. The rest is the position within that part.
-const FAILED: u32 = 0;
-const QUEUED: u32 = 1;
-const DELAYED: u32 = 2;
+use crate::work::{Outcome, UnitOfWork, for_all, pass_over};
 
 /// The arguments of the view.
 #[derive(Clone, Debug)]
@@ -30,9 +30,15 @@ pub(crate) struct PendingQuery {
     pub(crate) state: Option<PendingState>,
     /// What the handoff and a custom store had for the queue a moment ago.
     pub(crate) listed: Vec<DelayedMessage>,
+    /// Only the messages at these places.
+    pub(crate) only: Option<Vec<Changed>>,
 }
 
 impl PendingQuery {
+    pub(crate) fn new(queue: &str, filter: &PendingFilter, state: Option<PendingState>) -> Self {
+        Self { queue: queue.into(), filter: filter.clone(), state, listed: Vec::new(), only: None }
+    }
+
     fn has(&self, message: &PendingMessage) -> bool {
         self.filter.has(message) && message.state.matches(self.state)
     }
@@ -46,6 +52,7 @@ impl PendingQuery {
     }
 }
 
+/// A position is a part of the list, and then the position within that part.
 pub(crate) async fn pending(
     driver: &mut Driver<'_>,
     query: &PendingQuery,
@@ -57,13 +64,19 @@ pub(crate) async fn pending(
     let (part, inner) = position.and_then(<[f64]>::split_first).unzip();
     let mut part = part.and_then(ToPrimitive::to_u32).unwrap_or(FAILED);
     let mut inner = inner.map(<[f64]>::to_vec);
-    let mut rows = Vec::new();
+    let (mut rows, mut cursor) = (Vec::new(), None);
     // Page by page even for a snapshot, so that only the matches stay in memory.
     while part <= DELAYED {
         let page = match part {
             _ if !query.needs(part) => Page { rows: Vec::new(), next: None },
             DELAYED => delayed(driver, query, inner.as_deref()).await?,
-            _ => unread(driver, query, part, inner.as_deref()).await?,
+            _ => {
+                let cursor = match &mut cursor {
+                    Some(cursor) => cursor,
+                    None => cursor.insert(open(driver, query, part, inner.as_deref(), extent).await?),
+                };
+                unread(driver, cursor, queue, part).await?
+            }
         };
         rows.extend(page.rows.into_iter().filter(|message| query.has(message)));
         if filter.message_id.is_some() && !rows.is_empty() {
@@ -74,8 +87,8 @@ pub(crate) async fn pending(
             Some(next) if extent == Extent::Page && (!rows.is_empty() || query.state.is_some()) => {
                 return Ok(Page { rows, next: Some([f64::from(part)].into_iter().chain(next).collect()) });
             }
-            Some(_) => driver.changes.conversations.clear(),
-            None => part += 1,
+            Some(_) => {}
+            None => (part, cursor) = (part + 1, None),
         }
         inner = page.next;
     }
@@ -85,47 +98,72 @@ pub(crate) async fn pending(
     Ok(Page { rows, next: None })
 }
 
-async fn unread(
+async fn open(
     driver: &mut Driver<'_>,
-    PendingQuery { queue, filter, .. }: &PendingQuery,
+    PendingQuery { queue, filter, only, .. }: &PendingQuery,
     part: u32,
     position: Option<&[f64]>,
-) -> Outcome<Page<PendingMessage>> {
+    extent: Extent,
+) -> Outcome<Cursor> {
     let filter =
         RowQuery { filter: RowFilter { status: Some(vec![1.0]), ..RowFilter::default() }, key: filter.key.clone() };
-    let selection = Selection { queue: (part == QUEUED).then_some(queue), shows_held: true };
-    let Page { rows, next } = select(driver, selection, &filter, position, Extent::Page).await?;
+    let selection = Selection { queue: (part == QUEUED).then_some(queue), shows_held: true, only: only.as_deref() };
+    Cursor::open(driver, selection, filter, position, extent).await
+}
+
+async fn unread(driver: &mut Driver<'_>, cursor: &mut Cursor, queue: &str, part: u32) -> Outcome<Page<PendingMessage>> {
+    let Page { rows, next } = cursor.read(driver, Extent::Page).await?;
     let own = rows.iter().filter(|rows| rows.failure_in(queue).is_some() == (part == FAILED));
     let mut rows: Vec<_> = own.flat_map(|rows| PendingMessage::of_rows(rows, queue)).collect();
     if part == QUEUED {
         waits::explain(driver, queue, &mut rows).await?;
     }
+    cursor.forget_passed(driver);
     Ok(Page { rows, next })
 }
 
 async fn delayed(
     driver: &mut Driver<'_>,
-    PendingQuery { queue, filter, .. }: &PendingQuery,
+    PendingQuery { queue, filter, only, .. }: &PendingQuery,
     position: Option<&[f64]>,
 ) -> Outcome<Page<PendingMessage>> {
-    let Page { rows, next } = match &filter.key {
-        Some(key) => Page { rows: driver.look(|work| delayed_of_key(work, queue, key)).await?, next: None },
-        None => {
+    let Page { rows, next } = match (&filter.key, only) {
+        (Some(key), _) => Page { rows: driver.look(|work| delayed_of_key(work, queue, key)).await?, next: None },
+        (_, Some(only)) => Page { rows: driver.look(|work| delayed_at(work, queue, only)).await?, next: None },
+        _ => {
             let filter = DelayedFilter { destination: Some(Rc::clone(queue)), ..DelayedFilter::default() };
             select_delayed(driver, &filter, position, Extent::Page).await?
         }
     };
-    Ok(Page { rows: rows.iter().map(PendingMessage::of_delayed).collect(), next })
+    Ok(Page { rows: rows.into_iter().map(PendingMessage::of_stored).collect(), next })
 }
 
-fn delayed_of_key(work: &mut UnitOfWork<'_>, queue: &Rc<str>, key: &Rc<str>) -> Outcome<Vec<DelayedMessage>> {
+fn delayed_of_key(work: &mut UnitOfWork<'_>, queue: &Rc<str>, key: &Rc<str>) -> Outcome<Vec<Delayed>> {
+    let messages = by_key::delayed(work, queue, key)?.into_iter().flat_map(|run| run.messages).collect();
+    with_bodies(work, messages)
+}
+
+fn delayed_at(work: &mut UnitOfWork<'_>, queue: &Rc<str>, changes: &[Changed]) -> Outcome<Vec<Delayed>> {
     let mut found = Vec::new();
-    for_all(by_key::delayed(work, queue, key)?.into_iter().flat_map(|run| run.messages), &mut |mut delayed| {
+    for_all(changes.iter(), &mut |changed| {
+        let Changed::Delayed(place) = *changed else { return Ok(()) };
+        // An unreadable run goes to the error queue when it is due.
+        let run = pass_over(runs::at(work, place), &mut None)?.flatten();
+        found.extend(run.and_then(|run| run.messages.into_iter().find(|delayed| delayed.place == place)));
+        Ok(())
+    })?;
+    found.retain(|delayed| delayed.to.queue_and_key().is_some_and(|(own, _)| own == queue));
+    with_bodies(work, found)
+}
+
+fn with_bodies(work: &mut UnitOfWork<'_>, messages: Vec<Delayed>) -> Outcome<Vec<Delayed>> {
+    let mut found = Vec::new();
+    for_all(messages.into_iter(), &mut |mut delayed| {
         if delayed.is_large() {
             let body = work.get(StoreName::Bodies, delayed.body_key())?;
             delayed = whole(delayed, body);
         }
-        found.push(delayed.into());
+        found.push(delayed);
         Ok(())
     })?;
     Ok(found)

@@ -6,6 +6,7 @@ use num_traits::ToPrimitive;
 
 use super::streams::{Stream, places, streams};
 use super::{Extent, PAGE_BYTES, PAGE_ROWS, Page};
+use crate::model::change_log::Changed;
 use crate::model::message::count;
 use crate::model::record::float;
 use crate::model::visibility::segments;
@@ -22,11 +23,13 @@ pub(crate) struct Selection<'a> {
     pub(crate) queue: Option<&'a str>,
     /// Rows that are held back because the queue is off are shown as ready.
     pub(crate) shows_held: bool,
+    /// Only the rows of the conversations among these.
+    pub(crate) only: Option<&'a [Changed]>,
 }
 
 impl<'a> Selection<'a> {
     pub(crate) fn of(queue: Option<&'a str>) -> Self {
-        Self { queue, shows_held: false }
+        Self { queue, shows_held: false, only: None }
     }
 }
 
@@ -38,62 +41,102 @@ pub(crate) async fn select(
     position: Option<&[f64]>,
     extent: Extent,
 ) -> Outcome<Page<Rows>> {
-    let whole = |index: usize| position.and_then(|position| position.get(index)).and_then(|number| number.to_u64());
-    let last = whole(0).or_else(|| filter.after.filter(|_| !filter.reverse).and_then(|after| after.to_u64()));
-    let mut left = whole(1).or(filter.limit()).unwrap_or(u64::MAX);
-    let direction = filter.direction();
-    let places = position.and_then(|position| position.get(2..)).unwrap_or_default();
-    let mut streams = driver.look(|work| streams(work, selection, filter, places, last)).await?;
-    let mut page = Page { rows: Vec::new(), next: None };
-    let (mut rows, mut bytes, mut reached) = (0, 0.0, last);
-    loop {
-        // Orders are unique and consecutive within a run, so the streams can be merged run by run.
-        let mut next: Option<(usize, u64)> = None;
-        for (index, stream) in streams.iter_mut().enumerate() {
-            if let Some(order) = stream.peek(driver, direction).await? {
-                let is_before =
-                    next.is_none_or(|(_, other)| if filter.reverse { order > other } else { order < other });
-                next = if is_before { Some((index, order)) } else { next };
-            }
-        }
-        let Some((index, _)) = next else { return Ok(page) };
-        let Some(run) = streams.get(index).and_then(|stream| stream.runs.front()) else { return Ok(page) };
-        let cached = driver.changes.conversations.get(&run.side.conversation);
-        if let Some(conversation) = cached.and_then(|cached| cached.current.as_ref()) {
-            let mut lost = Vec::new();
-            for index in run.large_between(0, if driver.omits_unreadable { run.count } else { 0 }) {
-                lost.extend(driver.tx.get(StoreName::Bodies, &run.body_key(index)).await?.is_none().then_some(index));
-            }
-            for stretch in wanted(filter, conversation, (run, &lost), last, selection.shows_held) {
-                let (from, to, status) = filter.limited(stretch, left);
-                if from >= to {
-                    return Ok(page);
+    Cursor::open(driver, selection, filter.clone(), position, extent).await?.read(driver, extent).await
+}
+
+/// A selection that is read page by page in one storage transaction.
+pub(super) struct Cursor {
+    streams: Vec<Stream>,
+    filter: RowQuery,
+    shows_held: bool,
+    /// The order of the last row that was returned.
+    reached: Option<u64>,
+    /// The rest of the limit.
+    left: u64,
+}
+
+impl Cursor {
+    /// `extent`: how much will be read in all.
+    pub(super) async fn open(
+        driver: &mut Driver<'_>,
+        selection: Selection<'_>,
+        filter: RowQuery,
+        position: Option<&[f64]>,
+        extent: Extent,
+    ) -> Outcome<Self> {
+        let whole = |index: usize| position.and_then(|position| position.get(index)).and_then(|number| number.to_u64());
+        let reached = whole(0).or_else(|| filter.after.filter(|_| !filter.reverse).and_then(|after| after.to_u64()));
+        let left = whole(1).or(filter.limit()).unwrap_or(u64::MAX);
+        let places = position.and_then(|position| position.get(2..)).unwrap_or_default();
+        let mut streams = driver.look(|work| streams(work, selection, &filter, places, reached)).await?;
+        streams.iter_mut().for_each(|stream| stream.reads_all = extent == Extent::All && left == u64::MAX);
+        Ok(Self { streams, filter, shows_held: selection.shows_held, reached, left })
+    }
+
+    /// Drops the cached conversations that the next page does not need.
+    pub(super) fn forget_passed(&self, driver: &mut Driver<'_>) {
+        let mut cached = std::mem::take(&mut driver.changes.conversations);
+        let runs = self.streams.iter().flat_map(|stream| &stream.runs);
+        driver.changes.conversations.extend(runs.filter_map(|run| cached.remove_entry(&run.side.conversation)));
+    }
+
+    /// The next page, or all the rest.
+    pub(super) async fn read(&mut self, driver: &mut Driver<'_>, extent: Extent) -> Outcome<Page<Rows>> {
+        let Self { streams, filter, shows_held, reached, left } = self;
+        let (direction, last) = (filter.direction(), *reached);
+        let mut page = Page { rows: Vec::new(), next: None };
+        let (mut rows, mut bytes) = (0, 0.0);
+        loop {
+            // Orders are unique and consecutive within a run, so the streams can be merged run by run.
+            let mut next: Option<(usize, u64)> = None;
+            for (index, stream) in streams.iter_mut().enumerate() {
+                if let Some(order) = stream.peek(driver, direction).await? {
+                    let is_before =
+                        next.is_none_or(|(_, other)| if filter.reverse { order > other } else { order < other });
+                    next = if is_before { Some((index, order)) } else { next };
                 }
-                let is_full = rows > 0 && (rows + count(to - from) > PAGE_ROWS || bytes >= PAGE_BYTES);
-                if extent == Extent::Page && is_full {
-                    page.next = Some(position_after(&streams, reached, left, filter));
-                    return Ok(page);
+            }
+            let Some((index, _)) = next else { return Ok(page) };
+            let Some(run) = streams.get(index).and_then(|stream| stream.runs.front()) else { return Ok(page) };
+            let cached = driver.changes.conversations.get(&run.side.conversation);
+            if let Some(conversation) = cached.and_then(|cached| cached.current.as_ref()) {
+                let mut lost = Vec::new();
+                for index in run.large_between(0, if driver.omits_unreadable { run.count } else { 0 }) {
+                    lost.extend(
+                        driver.tx.get(StoreName::Bodies, &run.body_key(index)).await?.is_none().then_some(index),
+                    );
                 }
-                let all = to - from;
-                let room = if extent == Extent::Page { PAGE_BYTES - bytes } else { f64::INFINITY };
-                let (from, to) = filter.fitting(run, from, to, room);
-                let mut part =
-                    Rows::of(&driver.catalog, &Owner::of(conversation, run.side.role), run, from, to, status);
-                part = with_large_bodies(driver.tx, run, from, to, part).await?;
-                part.is_reversed = filter.reverse;
-                rows += count(part.count);
-                left -= count(part.count);
-                bytes += (from..to).map(|index| run.size_of(index)).sum::<f64>();
-                reached = Some(if filter.reverse { part.order } else { part.order + count(part.count) - 1 });
-                page.rows.push(part);
-                if to - from < all {
-                    page.next = Some(position_after(&streams, reached, left, filter));
-                    return Ok(page);
+                for stretch in wanted(filter, conversation, (run, &lost), last, *shows_held) {
+                    let (from, to, status) = filter.limited(stretch, *left);
+                    if from >= to {
+                        return Ok(page);
+                    }
+                    let is_full = rows > 0 && (rows + count(to - from) > PAGE_ROWS || bytes >= PAGE_BYTES);
+                    if extent == Extent::Page && is_full {
+                        page.next = Some(position_after(streams, *reached, *left, filter));
+                        return Ok(page);
+                    }
+                    let all = to - from;
+                    let room = if extent == Extent::Page { PAGE_BYTES - bytes } else { f64::INFINITY };
+                    let (from, to) = filter.fitting(run, from, to, room);
+                    let mut part =
+                        Rows::of(&driver.catalog, &Owner::of(conversation, run.side.role), run, from, to, status);
+                    part = with_large_bodies(driver.tx, run, from, to, part).await?;
+                    part.is_reversed = filter.reverse;
+                    rows += count(part.count);
+                    *left -= count(part.count);
+                    bytes += (from..to).map(|index| run.size_of(index)).sum::<f64>();
+                    *reached = Some(if filter.reverse { part.order } else { part.order + count(part.count) - 1 });
+                    page.rows.push(part);
+                    if to - from < all {
+                        page.next = Some(position_after(streams, *reached, *left, filter));
+                        return Ok(page);
+                    }
                 }
             }
-        }
-        if let Some(stream) = streams.get_mut(index) {
-            stream.runs.pop_front();
+            if let Some(stream) = streams.get_mut(index) {
+                stream.runs.pop_front();
+            }
         }
     }
 }

@@ -2,14 +2,17 @@
 
 use std::collections::VecDeque;
 
+use futures_util::future::{OptionFuture, join};
 use num_traits::ToPrimitive;
 
+use super::PAGE_BYTES;
 use super::select::Selection;
-use crate::base::{EndpointId, Error, Result};
+use crate::base::{EndpointId, Error, Result, Role, Value};
+use crate::model::change_log::Changed;
 use crate::model::lane::ROLE;
 use crate::model::message::{self, count};
 use crate::model::record::float;
-use crate::model::{Class, Due, EndpointRecord, RUN_ROWS, ReadyEntry, RowQuery, Run, Unreadable};
+use crate::model::{Class, Conversation, Due, EndpointRecord, RUN_ROWS, ReadyEntry, RowQuery, Run, Unreadable};
 use crate::rules::repair::place_of;
 use crate::rules::{by_key, error_queue};
 use crate::runtime::driver::Driver;
@@ -27,23 +30,41 @@ pub(super) struct Stream {
     /// How many runs the next read asks for.
     batch: u32,
     is_complete: bool,
+    /// All runs are wanted, so the reads grow and overlap with the decoding.
+    pub(super) reads_all: bool,
+    /// The result of the next read, if it has been made.
+    ahead: Option<Vec<Value>>,
 }
 
 /// The runs in the first read (few, since one may fill a page), and in each later read.
 const FIRST_RUNS: u32 = 4;
 const RUNS: u32 = 32;
+/// The runs in one read, if they are small and all are wanted.
+const SMALL_RUNS: u32 = 256;
 
 impl Stream {
     fn new(source: Source, id: Option<f64>, range: Range) -> Self {
-        Self { source, id, range, runs: VecDeque::new(), batch: FIRST_RUNS, is_complete: false }
+        Self {
+            source,
+            id,
+            range,
+            runs: VecDeque::new(),
+            batch: FIRST_RUNS,
+            is_complete: false,
+            reads_all: false,
+            ahead: None,
+        }
     }
 
     /// The first order of the next run, which stays in the stream.
     pub(super) async fn peek(&mut self, driver: &mut Driver<'_>, direction: Direction) -> Outcome<Option<u64>> {
         while self.runs.is_empty() && !self.is_complete {
-            let batch = std::mem::replace(&mut self.batch, RUNS);
-            let records = driver.tx.get_range(self.source, &self.range, Some(batch), direction).await?;
-            self.is_complete = count(records.len()) < u64::from(batch);
+            let tx = driver.tx;
+            let records = match self.ahead.take() {
+                Some(records) => records,
+                None => tx.get_range(self.source, &self.range, Some(self.batch), direction).await?,
+            };
+            self.is_complete = count(records.len()) < u64::from(self.batch);
             let mut omitted = None;
             for (index, record) in records.iter().enumerate() {
                 match Run::read(record) {
@@ -68,7 +89,13 @@ impl Stream {
                     Direction::Backward => self.range.upper = Bound::Excluding(key),
                 }
             }
-            driver.look(|work| work.need(self.runs.iter().map(|run| run.side.conversation), [])).await?;
+            let are_small = self.runs.iter().all(|run| run.columns.size * f64::from(SMALL_RUNS) <= PAGE_BYTES);
+            self.batch = if self.reads_all && self.batch >= RUNS && are_small { SMALL_RUNS } else { RUNS };
+            let ahead = (self.batch == SMALL_RUNS && !self.is_complete)
+                .then(|| tx.get_range(self.source, &self.range, Some(self.batch), direction));
+            let conversations = driver.look(|work| work.need(self.runs.iter().map(|run| run.side.conversation), []));
+            let (conversations, ahead) = join(conversations, OptionFuture::from(ahead)).await;
+            self.ahead = conversations.map(|()| ahead)?.transpose()?;
             let unreadable = &driver.changes.unreadable;
             if let Some(error) = self.runs.iter().find_map(|run| unreadable.get(&run.side.conversation)) {
                 return Err(error.clone().into());
@@ -120,6 +147,7 @@ pub(super) fn streams(
         (Some(handle), _) if number.is_some() => {
             work.find(handle)?.map(|(conversation, role)| (*conversation, role)).into_iter().collect()
         }
+        _ if selection.only.is_some() => changed_endpoints(work, selection)?,
         (_, Some(key)) => by_key::lanes(work, service, key)?.into_iter().map(|lane| (lane, ROLE)).collect::<Vec<_>>(),
         _ => {
             // Orders are unique over all queues, too.
@@ -139,6 +167,15 @@ pub(super) fn streams(
         }
     }
     Ok(streams)
+}
+
+/// Both endpoints of the conversations in [`Selection::only`].
+fn changed_endpoints(work: &mut UnitOfWork<'_>, selection: Selection<'_>) -> Outcome<Vec<(Conversation, Role)>> {
+    let number = |changed: &Changed| if let Changed::Conversation(number) = changed { Some(*number) } else { None };
+    let numbers: Vec<u64> = selection.only.unwrap_or_default().iter().filter_map(number).collect();
+    let mut found = by_key::read_all(work, &numbers)?;
+    found.retain(|conversation| selection.queue.is_some() || conversation.has_failed());
+    Ok(found.into_iter().flat_map(|one| [(one.clone(), Role::Initiator), (one, Role::Target)]).collect())
 }
 
 /// For each stream of an endpoint, its id and the row number at which the next page continues.

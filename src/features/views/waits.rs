@@ -93,7 +93,7 @@ fn blocked(work: &UnitOfWork<'_>, message: &PendingMessage) -> Option<MessageRef
     lane.message(Uuid::try_parse(&message.message_id).ok()?)
 }
 
-fn obstacles(work: &mut UnitOfWork<'_>, queue: &str) -> Outcome<Option<Rc<Obstacles>>> {
+pub(super) fn obstacles(work: &mut UnitOfWork<'_>, queue: &str) -> Outcome<Option<Rc<Obstacles>>> {
     let queue = work.look_up(|catalog| catalog.queue(queue))?;
     let obstacles = Obstacles {
         is_off: !queue.receive_enabled,

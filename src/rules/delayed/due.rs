@@ -10,6 +10,7 @@ use crate::model::delayed::{due_at, marks_of};
 use crate::model::message::count;
 use crate::model::pending::delayed_lookups;
 use crate::model::{Delayed, Lane, RunKey, Shift, Unreadable};
+use crate::rules::change_log::note_delayed;
 use crate::rules::{lane, repair};
 use crate::store::{Bound, Change, Key, Range, StoreName};
 use crate::work::{Interrupt, Outcome, UnitOfWork, for_all, pass_over};
@@ -227,7 +228,10 @@ impl Due {
             work.write(Change::DeleteRange(StoreName::Members, range));
         }
         self.lookups.iter().for_each(|lookup| work.write(Change::Delete(StoreName::Members, lookup.clone())));
-        self.messages.iter().chain(&self.bodiless).for_each(|delayed| forget(work, delayed));
+        for delayed in self.messages.iter().chain(&self.bodiless) {
+            forget(work, delayed);
+            note_delayed(work, delayed);
+        }
         self.unreadable.into_iter().try_for_each(|remains| remains.quarantine(work))?;
         for delayed in &self.bodiless {
             leave(work, delayed.side(), 1)?;

@@ -8,6 +8,7 @@ use crate::model::delayed::run::{Mark, Run, record};
 use crate::model::message::count;
 use crate::model::record::{empty, float};
 use crate::model::{Delayed, RUN_ROWS, RunKey};
+use crate::rules::change_log::note_delayed;
 use crate::store::{Bound, Change, Key, Range, StoreName};
 use crate::work::{Interrupt, Outcome, UnitOfWork, for_all};
 
@@ -39,6 +40,7 @@ pub(crate) fn put(work: &mut UnitOfWork<'_>, messages: &[Rc<Delayed>]) {
     if let Some(lookup) = messages.first().and_then(|first| key.lookup(&first.to)) {
         work.write(Change::Put(StoreName::Members, lookup, empty()));
     }
+    messages.iter().for_each(|delayed| note_delayed(work, delayed));
     work.write(Change::Put(StoreName::Delayed, key.key(), record(messages)));
 }
 
@@ -47,6 +49,7 @@ pub(crate) fn delete(work: &mut UnitOfWork<'_>, run: &Run) {
     if let Some(mark) = run.key.mark().or_else(|| run.lookup()) {
         work.write(Change::Delete(StoreName::Members, mark));
     }
+    run.messages.iter().for_each(|delayed| note_delayed(work, delayed));
     work.write(Change::Delete(StoreName::Delayed, run.key.key()));
 }
 

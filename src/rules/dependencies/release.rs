@@ -3,8 +3,11 @@
 use std::ops::Range;
 use std::rc::Rc;
 
+use num_traits::ToPrimitive;
+
 use super::nodes;
 use crate::base::ids::text;
+use crate::model::change_log::{Changed, LENGTH};
 use crate::model::conversation::links::LinkState;
 use crate::model::dependency::{Location, Node, WAITS};
 use crate::model::lane::ROLE;
@@ -12,12 +15,10 @@ use crate::model::message::count;
 use crate::model::{
     Class, Conversation, Dependency, Expiry, Failed, Finished, NEVER, Next, OutcomeState, Recovered, Thrown,
 };
-use crate::rules::{lane_rows, outcomes};
-use crate::work::{Outcome, UnitOfWork, for_all};
+use crate::rules::{change_log, lane_rows, outcomes};
+use crate::work::{Outcome, UnitOfWork, for_all, pass_over};
 
 const CANCELLED: &str = "DependencyCancelled";
-/// The most dependents that are read only to notify their queues. With more, all queues are notified.
-const ANNOUNCED: u32 = 256;
 
 /// Deletes the nodes of finished messages, and updates the messages that wait for them.
 pub(crate) fn dependents_of(work: &mut UnitOfWork<'_>, finished: &[Finished]) -> Outcome<()> {
@@ -52,15 +53,28 @@ pub(crate) fn dependents_of(work: &mut UnitOfWork<'_>, finished: &[Finished]) ->
 }
 
 /// Notifies the queues of the messages that wait for a rank of the key, because their `blockedBy` may have changed.
+/// With more of them than a change log holds, all queues are notified.
 pub(super) fn announce_blocker(work: &mut UnitOfWork<'_>, key: &Dependency, rank: u64) -> Outcome<()> {
-    let waits = nodes::lookups(work, key.between(WAITS, rank, u64::MAX), Some(ANNOUNCED))?;
-    let notification = &mut work.changes.notification;
-    if count(waits.len()) < u64::from(ANNOUNCED) {
-        waits.iter().for_each(|wait| notification.touch(&wait.message.queue));
-    } else {
-        work.catalog.queues.keys().for_each(|queue| notification.touch(queue));
+    let waits = nodes::lookups(work, key.between(WAITS, rank, u64::MAX), (LENGTH + 1).to_u32())?;
+    if waits.len() > LENGTH {
+        for queue in Rc::clone(&work.catalog).queues.keys() {
+            work.changes.notification.touch(queue);
+            change_log::note(work, queue, Changed::Anywhere);
+        }
+        return Ok(());
     }
-    Ok(())
+    for_all(waits.iter(), &mut |wait| {
+        pass_over(nodes::get(work, &wait.message), &mut None)?.flatten().iter().for_each(|node| announce(work, node));
+        Ok(())
+    })
+}
+
+/// Tells live lists that a message's dependencies have changed.
+fn announce(work: &mut UnitOfWork<'_>, node: &Node) {
+    work.changes.notification.touch(&node.message.queue);
+    if let Some((id, _)) = node.row() {
+        change_log::note(work, &node.message.queue, Changed::Conversation(id.conversation));
+    }
 }
 
 pub(crate) fn hold_reason(Dependency { queue, key }: &Dependency) -> Rc<str> {
@@ -87,7 +101,7 @@ pub(crate) fn end_holds(work: &mut UnitOfWork<'_>, lanes: &[Conversation], rows:
 
 fn update_rows(work: &mut UnitOfWork<'_>, mut changed: Vec<Node>) -> Outcome<()> {
     let lane_of = |node: &Node| node.row().map(|(id, _)| id.conversation);
-    changed.iter().for_each(|node| work.changes.notification.touch(&node.message.queue));
+    changed.iter().for_each(|node| announce(work, node));
     // Stable, so that the last change of a node is applied last.
     changed.sort_by_key(|node| node.location);
     work.need(changed.iter().filter_map(lane_of), [])?;

@@ -5,13 +5,13 @@ use std::rc::Rc;
 
 use uuid::Uuid;
 
-use super::{Part, Scope, after_key, page};
+use super::{PAGE, Part, Scope, after_key, page};
 use crate::base::Value;
 use crate::base::ids::text;
 use crate::model::delayed::all_messages;
 use crate::model::delayed::run::Run;
 use crate::model::lane::ROLE;
-use crate::model::{Class, Conversation, PendingState, RowAddress, System};
+use crate::model::{Class, Conversation, PendingState, ReadyEntry, RowAddress, System, ready_index};
 use crate::rules::dedupe::DedupeKey;
 use crate::rules::delayed::tombstones::{Removal, recall, remember};
 use crate::rules::delayed::{due, handoff, runs};
@@ -25,7 +25,7 @@ use crate::work::{Outcome, UnitOfWork, for_all, pass_over};
 /// The delayed runs examined between two flushes.
 const RUNS: u32 = 32;
 
-pub(super) const PARTS: [Part; 4] = [all_delayed, all_custom, all_lanes, all_failed];
+pub(super) const PARTS: [Part; 5] = [all_delayed, all_custom, all_ready, all_lanes, all_failed];
 
 /// Refuses the call if a custom store may hold messages that can't be found.
 pub(crate) fn check_store(work: &UnitOfWork<'_>) -> Outcome<()> {
@@ -203,6 +203,20 @@ fn all_delayed(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, after: Option<&Key>
 
 fn all_custom(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, _: Option<&Key>) -> Outcome<(u64, Option<Key>)> {
     Ok((if scope.has(PendingState::Delayed) { custom(work, scope, None)? } else { 0 }, None))
+}
+
+/// [`all_lanes`] would find these too, but in the order of their keys. Here they come in the order in which they were
+/// stored, so that their records are read and deleted by ranges.
+fn all_ready(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, after: Option<&Key>) -> Outcome<(u64, Option<Key>)> {
+    if !scope.has(PendingState::Ready) {
+        return Ok((0, None));
+    }
+    let queue = work.look_up(|catalog| catalog.queue(scope.queue))?.number;
+    let (keys, last) = page(work, StoreName::Turns, &after_key(ReadyEntry::of_queue(queue), after), PAGE)?;
+    let sides = keys.iter().filter_map(|key| ready_index::side_of(&Key::from_value(key)?));
+    let mut found = by_key::read_all(work, &sides.map(|side| side.conversation).collect::<Vec<_>>())?;
+    found.retain(|lane| lane.side(ROLE).is_some_and(|side| side.service == scope.service));
+    Ok((lanes(work, scope, &found)?, last))
 }
 
 fn all_lanes(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, after: Option<&Key>) -> Outcome<(u64, Option<Key>)> {

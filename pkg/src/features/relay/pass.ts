@@ -14,8 +14,6 @@ const FIRST_PAGE = 16;
 const MAX_PAGE = 2_048;
 /** Each message key is a lane to read and write. More of them in one commit cost more per record, and keep other writers waiting. */
 const MAX_KEYS = 128;
-/** `replace` also searches by key, so such a key counts as several. */
-const REPLACE_WEIGHT = 4;
 const PAGE_BYTES = 4 * 1024 * 1024;
 
 const NO_RECEIPTS: Receipts = { keys: [], ids: new Uint8Array() };
@@ -127,18 +125,16 @@ export class Passes {
   }
 }
 
-/** The start of a page that one commit can take, and its weighted number of message keys. A record of a newer format may be for any queue, so no later one may pass it. */
+/** The start of a page that one commit can take, and its number of message keys. A record of a newer format may be for any queue, so no later one may pass it. */
 function batchOf(page: Entry[]): { entries: Entry[]; keys: number } {
-  const [seen, replaced] = [new Set<unknown>(), new Set<unknown>()];
-  const keys = (): number => seen.size + (REPLACE_WEIGHT - 1) * replaced.size;
+  const seen = new Set<unknown>();
   const end = page.findIndex(({ staged }): boolean => {
-    const { key, replace } = (staged.options ?? {}) as EnqueueOptions;
+    const { key } = (staged.options ?? {}) as EnqueueOptions;
     seen.add(key);
     for (const other of afterOf(staged)) seen.add(other.key);
-    if (replace) replaced.add(key);
-    return staged.format > FORMAT || keys() > MAX_KEYS;
+    return staged.format > FORMAT || seen.size > MAX_KEYS;
   });
-  if (end !== 0) return { entries: end < 0 ? page : page.slice(0, end), keys: Math.min(keys(), MAX_KEYS) };
+  if (end !== 0) return { entries: end < 0 ? page : page.slice(0, end), keys: Math.min(seen.size, MAX_KEYS) };
   const format = page[0]?.staged.format;
   throw new BrokerError("VersionTooNew", `A staged record has format ${format}, which this build does not know. It stays staged for the newer build: reload the page.`, { details: { format } });
 }

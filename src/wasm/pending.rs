@@ -1,0 +1,97 @@
+//! The methods of `RawBroker` that list pending messages.
+
+use std::rc::Rc;
+
+use js_sys::{Array, Float64Array, Function, Promise};
+use serde::Serialize;
+use wasm_bindgen::prelude::*;
+use wasm_bindgen_futures::JsFuture;
+
+use super::broker::{RawBroker, position};
+use super::convert::{Opaque, write};
+use super::error::promise;
+use super::input;
+use super::rows::{RawObstacles, RawPending};
+use crate::base::Result;
+use crate::features::views::Extent;
+use crate::model::PendingMessage;
+use crate::model::change_log::Changed;
+use crate::model::record::float;
+
+/// The most messages that are converted in one task.
+const ROWS: usize = 1_024;
+
+#[derive(Serialize)]
+struct RawPage {
+    rows: Opaque,
+    next: Option<Vec<f64>>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct RawChanges<'a> {
+    rows: Opaque,
+    /// Three numbers for each row.
+    places: Opaque,
+    is_whole: bool,
+    conversations: Vec<f64>,
+    stamps: Vec<f64>,
+    obstacles: Option<RawObstacles<'a>>,
+    version: Vec<f64>,
+}
+
+#[wasm_bindgen]
+impl RawBroker {
+    /// The messages of a queue that are not done.
+    pub fn pending(&self, queue: String, filter: JsValue, token: JsValue, all: bool, next_task: Function) -> Promise {
+        let member = Rc::clone(&self.member);
+        promise(async move {
+            let extent = if all { Extent::All } else { Extent::Page };
+            let ((filter, state), position) = (input::pending_filter(&filter)?, position(&token)?);
+            let page = member.pending_with(&queue, &filter, state, position.as_deref(), extent).await?;
+            write(&RawPage { rows: in_slices(page.rows, &next_task).await?, next: page.next })
+        })
+    }
+
+    /// What has changed among them since a version.
+    #[wasm_bindgen(js_name = pendingChanges)]
+    pub fn pending_changes(&self, queue: String, filter: JsValue, since: JsValue, next_task: Function) -> Promise {
+        let member = Rc::clone(&self.member);
+        promise(async move {
+            let ((filter, state), since) = (input::pending_filter(&filter)?, position(&since)?.unwrap_or_default());
+            let changes = member.pending_changes(&queue, &filter, state, &since).await?;
+            let (version, mut conversations, mut stamps) = (changes.version(), Vec::new(), Vec::new());
+            for changed in changes.changed.iter().flatten() {
+                match changed {
+                    Changed::Conversation(number) => conversations.push(float(*number)),
+                    Changed::Delayed(place) => stamps.push(float(place.stamp)),
+                    Changed::Anywhere => {}
+                }
+            }
+            let places = changes.rows.iter().map(|row| row.place);
+            let places: Vec<f64> = places.flat_map(|at| [at.part.into(), at.order, float(at.source)]).collect();
+            write(&RawChanges {
+                rows: in_slices(changes.rows, &next_task).await?,
+                places: Opaque(Float64Array::from(places.as_slice()).into()),
+                is_whole: changes.changed.is_none(),
+                conversations,
+                stamps,
+                obstacles: changes.obstacles.as_deref().map(RawObstacles::from),
+                version,
+            })
+        })
+    }
+}
+
+/// An array of the messages. A long one is made over several tasks, so that the page can paint meanwhile.
+async fn in_slices(messages: Vec<PendingMessage>, next_task: &Function) -> Result<Opaque> {
+    let rows = Array::new();
+    for (index, message) in messages.into_iter().enumerate() {
+        if index > 0 && index % ROWS == 0 {
+            // The package's function returns a promise, and never fails.
+            let _ = JsFuture::from(Promise::resolve(&next_task.call0(&JsValue::UNDEFINED).unwrap_or_default())).await;
+        }
+        rows.push(&write(&RawPending::from(&message))?);
+    }
+    Ok(Opaque(rows.into()))
+}
