@@ -205,6 +205,14 @@ inPage("after every kind of commit every watched view is what a fresh read gives
   h.equal(stale.join("\n"), "");
 });
 
+inPage("after an enqueue, a live list of `pending` reads the same few records with 100 keys as with 400", async (h) => {
+  const { costsWith } = await import("/fixtures/live-list-cost.mjs");
+  const change = "enqueue with a new key";
+  const [few, many] = [(await costsWith(100, [change]))[change], (await costsWith(400, [change]))[change]];
+  h.equal(many, few, "400 keys against 100");
+  h.ok(many.requests > 0 && many.requests < 50 && many.records < 50, JSON.stringify(many));
+});
+
 withPages("it follows the commits of another tab", 2, async ([left, right]) => {
   const name = `watch-${crypto.randomUUID()}`;
   await right.step(async (h, { watch }, name) => {

@@ -16,22 +16,22 @@ const NOT_IN_WEBKIT = [
 ];
 
 /** Only there can a driver hide or freeze a page, or switch the colour scheme. Other libraries are compared there, too, and what needs no browser runs once. */
-const IN_CHROMIUM_ALONE = ["accessibility", "bench-page", "comparison", "repository", "shipped", "test-all", "throttling"];
+const IN_CHROMIUM_ALONE = ["accessibility", "bench-page", "comparison", "live-list-requests", "repository", "shipped", "test-all", "throttling"];
 
 /**
  * Files about groups and who holds them: they run again, in every browser, in pages without Web Locks, as on plain http. (The others hold no
  * group, or have Web Locks for their subject.)
  */
 const WITHOUT_LOCKS = [
-  "activation", "conversation", "custom-store", "delayed", "enqueue", "events", "failures", "move", "pages", "pending-tabs", "poison", "receive",
-  "retries", "services", "stats", "stopping", "timers", "transaction", "transmitters", "waiting",
+  "activation", "conversation", "custom-store", "delayed", "enqueue", "events", "failures", "live-list-property", "move", "pages", "pending-tabs",
+  "poison", "receive", "retries", "services", "stats", "stopping", "timers", "transaction", "transmitters", "waiting",
 ];
 
 /** What the quick suite leaves out in Chromium. */
 export const SLOW = [
   // Long runs over features that other files test.
-  "backlog", "delayed-crash", "delayed-elsewhere", "fault-matrix", "fuzz", "leaks", "pages", "pending-tabs", "quota-steps", "readers", "replay-pending",
-  "replay-progress", "two-brokers", "unheard",
+  "backlog", "delayed-crash", "delayed-elsewhere", "fault-matrix", "fuzz", "leaks", "live-list-property", "live-list-requests", "pages", "pending-tabs",
+  "quota-steps", "readers", "replay-pending", "replay-progress", "two-brokers", "unheard",
   // Rare damage, and faults that other projects have reported.
   "bug-reports", "corrupt", "eviction", "kill-findings", "lost-files",
   // Further cases of an add-on that has another file in the quick suite.
