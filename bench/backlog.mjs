@@ -1,6 +1,7 @@
 /** A day's backlog, a key per message, against a hand-written Dexie outbox: listing it, watching it, relaying it and cancelling it. */
 import { deleteBroker, openBroker, watch } from "pocket-broker";
 import { longestPause, pauseLine } from "./blocking.mjs";
+import { fill, ownKey } from "./handlers.mjs";
 import { withDurability } from "./libraries.mjs";
 import { body } from "./lines.mjs";
 import { check, interleave, OURS, PROBE, race } from "./measure.mjs";
@@ -9,25 +10,19 @@ import { Probe } from "./probe.mjs";
 import { Staging } from "./staging.mjs";
 
 const [DAY, LARGE] = [2_000, 20_000];
-/** Calls that share commits while a queue is filled. */
-const PIECE = 1_000;
 /** Changes in one round of a live list. */
 const CHANGES = 10;
 /** Records in one commit of the probe's relay. */
 const BATCH = 500;
 
 const unique = () => `bench-${crypto.randomUUID()}`;
-const ownKey = (n) => ({ key: `row-${n}` });
-const range = (from, to) => Array.from({ length: to - from }, (_, index) => from + index);
 
 /** Each kind of outbox: `open(size)` gives one with so many messages, and `close` deletes it. */
 const OUTBOXES = {
   [OURS]: {
     async open(size) {
       const broker = await openBroker(unique(), { definitions: { queues: { rows: {} } } });
-      for (let from = 0; from < size; from += PIECE) {
-        await Promise.all(range(from, Math.min(size, from + PIECE)).map((n) => broker.enqueue("rows", body(n), ownKey(n))));
-      }
+      await fill(broker, size, ownKey);
       return broker;
     },
     count: (broker) => broker.count("rows"),
@@ -37,7 +32,7 @@ const OUTBOXES = {
     async open(size) {
       const db = new Dexie(unique());
       db.version(1).stores({ rows: "++id" });
-      await db.rows.bulkAdd(range(0, size).map(body));
+      await db.rows.bulkAdd(Array.from({ length: size }, (_, n) => body(n)));
       return db;
     },
     count: (db) => db.rows.count(),

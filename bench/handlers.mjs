@@ -8,7 +8,7 @@ import { Dexie } from "./peers/dexie.js";
 import { withProbe } from "./probe.mjs";
 
 const definitions = { queues: { rows: {} } };
-const ownKey = (n) => ({ key: `row-${n}` });
+export const ownKey = (n) => ({ key: `row-${n}` });
 
 /** Reads the oldest rows, and deletes each after its handler, so that a crash loses none. */
 async function dexieLoop(table, readers, handler) {
@@ -22,7 +22,7 @@ async function dexieLoop(table, readers, handler) {
   }
 }
 
-async function fill(broker, count, options, { isSingly = false, bodyOf = body } = {}) {
+export async function fill(broker, count, options, { isSingly = false, bodyOf = body } = {}) {
   const calls = [];
   for (let n = 0; n < count; n += 1) {
     calls.push(broker.enqueue("rows", bodyOf(n), options(n)));
@@ -43,9 +43,9 @@ function draining(broker, operations, [handler, maxReaders], fill) {
   };
 }
 
-const NOTHING = { bodyOf: body, byHand: () => {}, handler: () => {} };
+export const NOTHING = { bodyOf: body, byHand: () => {}, handler: () => {} };
 /** Stored requests for a server that takes 20 ms. */
-const REQUESTS = {
+export const REQUESTS = {
   bodyOf: (n) => ({ url: new URL("/bench-slow", location.href).href, method: "POST", headers: [["content-type", "application/json"]], body: JSON.stringify(body(n)) }),
   byHand: async ({ url, method, headers, body: sent }) => check((await fetch(url, { method, headers, body: sent })).status, 200, "the status of an answer"),
   handler: replay(),

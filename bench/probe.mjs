@@ -9,6 +9,7 @@ import { body } from "./lines.mjs";
 const STORES = ["queues", "conversations", "members", "messages", "turns"];
 const SERVICE = 1;
 const PAGE = 500;
+const IS_FIREFOX = navigator.userAgent.includes("Firefox");
 
 /** The keys of message `n`, which has a lane of its own. */
 const keysOf = (n) => ({ conversations: n, members: ["l", SERVICE, `row-${n}`, 5], messages: [2 * n + 1, 1, 0], turns: [1, 0, 5, n, 2 * n + 1] });
@@ -40,14 +41,17 @@ export class Probe {
     return Object.fromEntries(STORES.map((name) => [name, transaction.objectStore(name)]));
   }
 
-  /** Every commit reads and writes the queue's counters. */
+  /** Every commit reads and writes the queue's counters. It must wait for its reads, because another tab may have changed what it assumes. */
   async #write(work) {
     const stores = this.#stores("readwrite");
     const { transaction } = stores.queues;
     const done = completed(transaction);
-    stores.queues.get(1);
-    await work(stores);
+    const read = promised(stores.queues.get(1));
+    const reads = work(stores);
     stores.queues.put(this.#samples.queues, 1);
+    await Promise.all([read, reads]);
+    // Firefox commits the other writes if one fails after `commit`, so their answers must come first.
+    if (IS_FIREFOX) await promised(stores.queues.getKey(1));
     transaction.commit();
     await done;
   }
@@ -75,9 +79,10 @@ export class Probe {
   /** Changes a lane that exists: `adds` enqueues a message, and otherwise one is handled. */
   changeLane(adds) {
     return this.#write((stores) => {
-      stores.conversations.get(0);
+      const read = promised(stores.conversations.get(0));
       if (adds) this.#putRun(stores, [1, 1, this.#next], this.#next++);
       stores.conversations.put(this.#samples.conversations, 0);
+      return read;
     });
   }
 
@@ -112,17 +117,17 @@ export class Probe {
     this.#first = this.#next;
   }
 
-  /** One commit deletes the oldest message with its lane, and reads and marks the next. */
+  /** One commit deletes the oldest message with its lane, and reads and marks the next. Each key also takes a Web Lock. */
   async handleKey() {
     const [done, next] = [keysOf(this.#first), keysOf(this.#first + 1)];
     this.#first += 1;
-    await this.#write(async (stores) => {
-      stores.conversations.get(done.conversations);
-      stores.conversations.get(next.conversations);
-      await promised(stores.messages.get(next.messages));
+    const commit = this.#write((stores) => {
+      const reads = [stores.conversations.get(done.conversations), stores.conversations.get(next.conversations), stores.messages.get(next.messages)];
       for (const [name, key] of Object.entries(done)) stores[name].delete(key);
       stores.conversations.put(this.#samples.conversations, next.conversations);
+      return Promise.all(reads.map(promised));
     });
+    await navigator.locks.request(`${this.#db.name} ${this.#first}`, () => commit);
   }
 
   delete() {

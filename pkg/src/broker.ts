@@ -30,7 +30,7 @@ import { request } from "./features/request.js";
 import { SYNC, type SyncHook } from "./util/sync-hook.js";
 import { transact, type UnitOfWork } from "./client/transaction.js";
 import { onTrap, terminated } from "./wasm/trap.js";
-import { allMade } from "./util/turns.js";
+import { allMade, nextTurn } from "./util/turns.js";
 import { outsideAngular } from "./util/zones.js";
 import type { Activation, ActivationOptions, Handler } from "./types/activation.js";
 import type { Broker, Transaction, Views } from "./types/broker.js";
@@ -83,6 +83,7 @@ export class PocketBroker extends Target implements Broker {
     super();
     this.name = name;
     this.instanceId = raw.instanceId;
+    raw.setNextTask(nextTurn);
     const core: Core = {
       name, raw, ...settings, line: this.#line, incoming: new Line(),
       hints: new Hints(this, {

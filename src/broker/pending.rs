@@ -71,7 +71,10 @@ impl Broker {
         let query =
             PendingQuery { listed: list_for(&self.core, queue).await?, ..PendingQuery::new(queue, filter, state) };
         let mut since = since.to_vec();
-        if !since.is_empty() && matches!(self.core.host.sharing, Sharing::Leases) {
+        if since.is_empty() && query.can_use_log(&self.core.host) {
+            // If this fails, as on a full disk, the list is read whole and the next call tries again.
+            let _ = self.call(Call::Verb(Verb::BeginChangeLog(queue.into())), None).await;
+        } else if !since.is_empty() && matches!(self.core.host.sharing, Sharing::Leases) {
             // A new lease shows in the messages of its group, and is not logged.
             let held = self.core.locks.held_in_origin().await;
             since.extend(held.iter().filter_map(|group| Some(float(Decoded::parse(group)?.side.conversation))));

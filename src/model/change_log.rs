@@ -1,7 +1,8 @@
 //! A queue's change log: where its pending messages have changed lately. A live list reads only those places again.
 //!
 //! The log is part of the queue's record, which nearly every commit writes anyway. It is stored and not sent with the
-//! notifications, because a notification can be lost.
+//! notifications, because a notification can be lost. A queue gets its log with its first live list, so that other
+//! queues pay nothing.
 
 use super::delayed::Place;
 use super::record::{self, Fields, Read};
@@ -39,9 +40,9 @@ impl Changed {
     }
 }
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(crate) struct ChangeLog {
-    /// The time of the first change. It tells a log that was begun again after damage from the one before.
+    /// It tells a log that was begun again after damage from the one before.
     pub(crate) began: Instant,
     /// How many changes there have been.
     pub(crate) count: u64,
@@ -56,15 +57,15 @@ impl PartialEq for ChangeLog {
 }
 
 impl ChangeLog {
-    pub(crate) fn add(&mut self, changes: &[Changed], now: Instant) {
+    pub(crate) fn new(began: Instant) -> Self {
+        Self { began, count: 0, latest: Value::list(Vec::new()) }
+    }
+
+    pub(crate) fn add(&mut self, changes: &[Changed]) {
         let changes = if changes.len() > LENGTH { &[Changed::Anywhere] } else { changes };
         let added = Value::list(changes.iter().map(|changed| changed.record()).collect());
-        if self.count == 0 {
-            (self.began, self.latest) = (now, added);
-        } else {
-            let length = self.latest.len();
-            self.latest = self.latest.slice((length + changes.len()).saturating_sub(LENGTH), length).concat(added);
-        }
+        let length = self.latest.len();
+        self.latest = self.latest.slice((length + changes.len()).saturating_sub(LENGTH), length).concat(added);
         self.count += super::message::count(changes.len());
     }
 
@@ -74,13 +75,13 @@ impl ChangeLog {
         self.latest.slice(length.checked_sub(wanted)?, length).items().iter().map(Changed::read).collect()
     }
 
-    /// A missing or damaged log is an empty one, which only makes live lists read everything once.
-    pub(crate) fn read(value: &Value) -> Self {
+    /// A damaged log is no log: the next live list begins a new one.
+    pub(crate) fn read(value: &Value) -> Option<Self> {
         let read = || -> Read<Self> {
             let mut fields = Fields::part(value)?;
             Ok(Self { began: fields.float()?, count: fields.number()?, latest: fields.any() })
         };
-        read().ok().filter(|log| log.latest.is_list() && log.began.is_finite()).unwrap_or_default()
+        read().ok().filter(|log| log.latest.is_list() && log.began.is_finite())
     }
 
     pub(crate) fn record(&self) -> Value {

@@ -9,6 +9,9 @@ use serde::{Deserialize, Serialize};
 use crate::base::{Instant, Value};
 use crate::model::failure::{Recovered, Thrown};
 
+/// The most states that are published in one task. Each becomes an event, and `cancel` may end thousands of lanes.
+pub(crate) const STATES: usize = 1_024;
+
 /// What a commit changed. Every open broker of the origin receives it once.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Notification {
@@ -83,6 +86,12 @@ impl Notification {
     /// Keeps only the last state of each endpoint and queue. Called before publishing.
     pub(crate) fn settle(&mut self) {
         [&mut self.states, &mut self.disabled].into_iter().for_each(keep_last);
+    }
+
+    /// Moves the states beyond [`STATES`] to further notifications.
+    pub(crate) fn split_off_states(&mut self) -> Vec<Self> {
+        let rest = self.states.split_off(self.states.len().min(STATES));
+        rest.chunks(STATES).map(|states| Self { states: states.to_vec(), ..Self::default() }).collect()
     }
 
     pub(crate) fn touch(&mut self, queue: &Rc<str>) {

@@ -155,7 +155,7 @@ pub(crate) struct Queue {
     pub(crate) outages: Vec<Outage>,
     /// A dependency was cancelled since the last `retryNow` of the whole queue. Only then does that read all lanes.
     pub(crate) has_dependents_on_hold: bool,
-    pub(crate) log: ChangeLog,
+    pub(crate) log: Option<ChangeLog>,
 }
 
 impl Queue {
@@ -171,7 +171,7 @@ impl Queue {
             pauses: Vec::new(),
             outages: Vec::new(),
             has_dependents_on_hold: false,
-            log: ChangeLog::default(),
+            log: None,
         }
     }
 
@@ -228,9 +228,12 @@ impl Queue {
         record.extend(record::values(&[self.stamp, self.next_order, self.end_of_orders, self.index_version]));
         record.push(Value::list(self.services.iter().map(|(service, counters)| counters.record(*service)).collect()));
         record.push(self.oldest_due.map_or_else(Value::null, Value::from));
-        record.push(Value::list(self.pauses.iter().map(Pause::record).collect()));
-        record.push(Value::list(self.outages.iter().map(Outage::record).collect()));
-        record.extend([Value::from(self.has_dependents_on_hold), self.log.record()]);
+        if !self.pauses.is_empty() || !self.outages.is_empty() || self.has_dependents_on_hold || self.log.is_some() {
+            record.push(Value::list(self.pauses.iter().map(Pause::record).collect()));
+            record.push(Value::list(self.outages.iter().map(Outage::record).collect()));
+            record.push(Value::from(self.has_dependents_on_hold));
+        }
+        record.extend(self.log.as_ref().map(ChangeLog::record));
         Value::list(record)
     }
 

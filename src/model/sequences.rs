@@ -30,11 +30,13 @@ pub(crate) struct Numbers {
     pub(crate) delayed_nodes: u64,
     /// The stamp of the definitions that last changed a `keepOutcomes`, for verbs that read no queue's record.
     pub(crate) outcomes_stamp: u64,
+    /// Some queue may have a change log.
+    pub(crate) has_logs: bool,
 }
 
 impl Default for Numbers {
     fn default() -> Self {
-        Self { next: [1; 5], delayed: 0, waited: f64::MIN, delayed_nodes: 0, outcomes_stamp: 0 }
+        Self { next: [1; 5], delayed: 0, waited: f64::MIN, delayed_nodes: 0, outcomes_stamp: 0, has_logs: false }
     }
 }
 
@@ -45,7 +47,7 @@ impl Numbers {
 
     /// A rebuilt record. The start of the latest wait is unknown, so it is set to make the next poll check all waits.
     pub(crate) fn beginning_with(next: [u64; 5], delayed: u64) -> Self {
-        Self { next, delayed, waited: f64::MAX, ..Self::default() }
+        Self { next, delayed, waited: f64::MAX, has_logs: true, ..Self::default() }
     }
 
     pub(crate) fn read(record: Option<&Value>) -> Result<Self> {
@@ -61,6 +63,7 @@ impl Numbers {
             numbers.waited = Some(fields.any()).and_then(|waited| waited.number()).unwrap_or(f64::MIN);
             numbers.delayed_nodes = fields.optional_number()?.unwrap_or(0);
             numbers.outcomes_stamp = fields.optional_number()?.unwrap_or(0);
+            numbers.has_logs = fields.flag()?;
             Ok(())
         };
         read().map_err(|problem: crate::model::record::Unreadable| problem.at(StoreName::Meta, &Self::key()))?;
@@ -73,6 +76,7 @@ impl Numbers {
         record.push(crate::model::record::value(self.delayed));
         record.push(Value::from(self.waited));
         record.extend(crate::model::record::values(&[self.delayed_nodes, self.outcomes_stamp]));
+        record.extend(self.has_logs.then(|| Value::from(true)));
         Value::list(record)
     }
 

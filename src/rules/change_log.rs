@@ -6,9 +6,27 @@
 use std::rc::Rc;
 
 use crate::base::Role;
-use crate::model::change_log::Changed;
+use crate::model::change_log::{ChangeLog, Changed};
 use crate::model::{Conversation, Delayed, EndpointRecord, FIRST_QUEUE};
 use crate::work::{Outcome, UnitOfWork};
+
+/// The log of a queue. It counts only while the sequences' record knows of logs, because the flush relies on that.
+pub(crate) fn of(work: &mut UnitOfWork<'_>, queue: u32) -> Outcome<Option<ChangeLog>> {
+    // Both are requested before the first `?`, so that they share one read phase.
+    let (numbers, log) = (work.numbers(), work.queue(queue).map(|queue| queue.log.clone()));
+    let has_logs = numbers?.has_logs;
+    Ok(log?.filter(|_| has_logs))
+}
+
+/// Gives a queue a log, unless it has one.
+pub(crate) fn begin(work: &mut UnitOfWork<'_>, queue: &str) -> Outcome<()> {
+    let (number, now) = (work.look_up(|catalog| catalog.queue(queue))?.number, work.now);
+    if of(work, number)?.is_none() {
+        work.change_numbers(|numbers| numbers.has_logs = true)?;
+        work.change_queue(number, |queue| queue.log = Some(ChangeLog::new(now)));
+    }
+    Ok(())
+}
 
 pub(crate) fn note(work: &mut UnitOfWork<'_>, queue: &Rc<str>, changed: Changed) {
     if !work.is_dry_run() {
@@ -24,37 +42,50 @@ pub(crate) fn note_delayed(work: &mut UnitOfWork<'_>, delayed: &Delayed) {
 }
 
 pub(crate) fn flush(work: &mut UnitOfWork<'_>) -> Outcome<()> {
-    let mut all = work.changes.logged.clone();
+    // Changes of delayed messages have read this record, and often no queue's.
+    if work.changes.numbers.is_some_and(|numbers| !numbers.has_logs) {
+        return Ok(());
+    }
+    let mut all = [work.changes.logged.clone(), changed_conversations(work)].concat();
+    // A queue that the catalog lacks may be new. Any queue's record shows whether the catalog is current.
+    let catalog = Rc::clone(&work.catalog);
+    let number_of = |name: &Rc<str>| catalog.queues.get(name).map_or(FIRST_QUEUE, |queue| queue.number);
+    work.need([], all.iter().map(|(name, _)| number_of(name)))?;
+    while let Some((name, _)) = all.first().cloned() {
+        let mut changes: Vec<Changed> = all.extract_if(.., |(own, _)| *own == name).map(|(_, one)| one).collect();
+        changes.dedup();
+        if work.queue(number_of(&name))?.log.is_some() && catalog.queues.contains_key(&name) {
+            work.change_queue(number_of(&name), |queue| queue.log.iter_mut().for_each(|log| log.add(&changes)));
+            work.changes.notification.touch(&name);
+        }
+    }
+    Ok(())
+}
+
+/// The conversations whose pending messages may have changed, once for each queue that lists them.
+fn changed_conversations(work: &UnitOfWork<'_>) -> Vec<(Rc<str>, Changed)> {
+    let mut found = Vec::new();
     for (number, cached) in work.changes.conversations.iter().filter(|(_, cached)| cached.dirty) {
         for role in [Role::Initiator, Role::Target] {
-            let [before, after] =
-                [&cached.stored, &cached.current].map(|record| with_messages(record.as_deref(), role));
-            if before.map(|(_, side)| side) == after.map(|(_, side)| side) {
+            let [before, after] = [&cached.stored, &cached.current].map(|one| receiving(one.as_deref(), role));
+            let compared =
+                [&before, &after].map(|one| one.as_ref().map(|(conversation, side)| (conversation.bits, side)));
+            if matches!(compared, [old, new] if old == new) {
                 continue;
             }
             for (conversation, side) in before.into_iter().chain(after) {
                 // A message in the error queue is also pending in the queue where it failed.
                 let own = work.catalog.queue_of(side.service).map(|queue| &queue.name);
                 let queues = own.into_iter().chain(conversation.failed().map(|failed| &failed.queue));
-                all.extend(queues.map(|queue| (Rc::clone(queue), Changed::Conversation(*number))));
+                found.extend(queues.map(|queue| (Rc::clone(queue), Changed::Conversation(*number))));
             }
         }
     }
-    // A queue that the catalog lacks may be new. Any queue's record shows whether the catalog is current.
-    let catalog = Rc::clone(&work.catalog);
-    let number_of = |name: &Rc<str>| catalog.queues.get(name).map(|queue| queue.number);
-    work.need([], all.iter().map(|(name, _)| number_of(name).unwrap_or(FIRST_QUEUE)))?;
-    while let Some((name, _)) = all.first().cloned() {
-        let mut changes: Vec<Changed> = all.extract_if(.., |(own, _)| *own == name).map(|(_, one)| one).collect();
-        changes.dedup();
-        work.queue(number_of(&name).unwrap_or(FIRST_QUEUE))?;
-        let now = work.now;
-        number_of(&name).into_iter().for_each(|number| work.change_queue(number, |queue| queue.log.add(&changes, now)));
-    }
-    Ok(())
+    found
 }
 
-/// The endpoint, if `pending` shows any of its rows.
-fn with_messages(conversation: Option<&Conversation>, role: Role) -> Option<(&Conversation, &EndpointRecord)> {
-    conversation.zip(conversation?.side(role).filter(|side| side.unread + side.held_count() > 0))
+/// An endpoint that has pending messages, without the fields that sending and timers change.
+fn receiving(conversation: Option<&Conversation>, role: Role) -> Option<(&Conversation, EndpointRecord)> {
+    let side = conversation?.side(role).filter(|side| side.unread + side.held_count() > 0)?.clone();
+    Some((conversation?, EndpointRecord { next_send: 0, outgoing: None, delayed: 0, timers: Vec::new(), ..side }))
 }

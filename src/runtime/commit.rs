@@ -51,7 +51,8 @@ pub(crate) struct GroupCommit {
     waiting: RefCell<VecDeque<Command>>,
     running: Cell<bool>,
     idle: Notifier,
-    /// The package's readers set it. Without it, readers are not brought together and no locks are requested in advance.
+    /// The package sets it. Without it, readers are not brought together, no locks are requested in advance, and long
+    /// work is not split over tasks.
     pub(crate) next_task: OnceCell<NextTask>,
 }
 
@@ -115,6 +116,12 @@ impl Core {
         }
     }
 
+    pub(crate) async fn next_task(&self) {
+        if let Some(next_task) = self.commits.next_task.get() {
+            next_task().await;
+        }
+    }
+
     async fn commit_waiting(self: Rc<Self>) {
         loop {
             let batch = self.commits.next();
@@ -125,8 +132,8 @@ impl Core {
             self.commit_together(batch).await;
             // Other readers are waiting. If these finish at once, they join them instead of taking turns with them for good.
             let are_split = has_readers && self.commits.waiting.borrow().iter().any(Command::is_successor);
-            if are_split && let Some(next_task) = self.commits.next_task.get() {
-                next_task().await;
+            if are_split {
+                self.next_task().await;
             }
         }
         self.commits.running.set(false);
@@ -196,16 +203,21 @@ impl Core {
                 }
             }
             match outcome {
-                Ok((outcomes, changes, catalog)) => {
+                Ok((outcomes, mut changes, catalog)) => {
                     self.keep_catalog(catalog);
                     self.keep_block(changes.block);
                     if let Some(numbers) = changes.numbers {
                         self.stamp_ages.note(numbers.next_stamp(), &*self.host.clock);
                     }
+                    let later = self.commits.next_task.get().map(|_| changes.notification.split_off_states());
                     self.announce(&changes.notification);
                     self.speculation.keep(&changes);
                     self.heads.apply(changes.index_changes);
                     crate::runtime::sweeper::after_commit(self);
+                    for notification in later.unwrap_or_default() {
+                        self.next_task().await;
+                        self.announce(&notification);
+                    }
                     return Ok(outcomes);
                 }
                 // The whole batch waits for the locks, so that its verbs stay in order.

@@ -57,12 +57,12 @@ use crate::rules::consume::Consume;
 use crate::rules::definitions::define;
 use crate::rules::dependencies::link;
 use crate::rules::expiry::Expire;
-use crate::rules::finish;
 use crate::rules::poison::{self, Attempt};
 use crate::rules::recoverability::Recover;
 use crate::rules::removal::Marks;
 use crate::rules::repair::{RecordAddress, RepairOutcome, repair};
 use crate::rules::resume::Resume;
+use crate::rules::{change_log, finish};
 use crate::store::StoreName;
 use crate::verbs::custom_store::{Step, StepResult};
 use crate::verbs::enqueue::Enqueued;
@@ -104,6 +104,7 @@ pub(crate) enum Verb {
     Cancel(Cancel),
     Reschedule(Reschedule),
     Poll(Poll),
+    BeginChangeLog(Rc<str>),
     ShortenWaits(crate::rules::clock_skew::Scan),
     /// A step for a custom delayed message store.
     Custom(Step),
@@ -276,6 +277,7 @@ impl Verb {
                 marks.clear(work).map(|()| Answer::Done)
             }
             Self::Recover(recover) => recover.run(work).map(Answer::Recovered),
+            Self::BeginChangeLog(queue) => change_log::begin(work, queue).map(|()| Answer::Done),
             Self::Resume(resume) => resume.run(work).map(|()| Answer::Done),
             Self::Redrive(redrive) => redrive.run(work).map(Answer::Redriven),
             Self::Pending(change) => change.run(work),

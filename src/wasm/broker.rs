@@ -2,8 +2,10 @@
 
 use std::rc::Rc;
 
+use futures_util::FutureExt;
 use js_sys::{Function, Promise};
 use wasm_bindgen::prelude::*;
+use wasm_bindgen_futures::JsFuture;
 
 use super::convert::{read, read_or_default, write};
 use super::error::{checked, promise, to_js};
@@ -138,6 +140,16 @@ impl RawBroker {
     /// How many rows `select` would return.
     pub fn count(&self, queue: String, filter: JsValue) -> Promise {
         checked(|| Ok(self.see(View::Count(queue.into(), input::row_query(&filter)?), JsValue::NULL, true)))
+    }
+
+    /// Gives the engine a function that resolves in a later task, and never fails.
+    #[wasm_bindgen(js_name = setNextTask)]
+    pub fn set_next_task(&self, next_task: Function) {
+        let next_task = move || {
+            let next = Promise::resolve(&next_task.call0(&JsValue::UNDEFINED).unwrap_or_default());
+            JsFuture::from(next).map(drop).boxed_local()
+        };
+        self.member.core.commits.next_task.get_or_init(|| Rc::new(next_task));
     }
 
     /// The outcomes of a queue's messages.

@@ -2,10 +2,9 @@
 
 use std::rc::Rc;
 
-use js_sys::{Array, Float64Array, Function, Promise};
+use js_sys::{Array, Float64Array, Promise};
 use serde::Serialize;
 use wasm_bindgen::prelude::*;
-use wasm_bindgen_futures::JsFuture;
 
 use super::broker::{RawBroker, position};
 use super::convert::{Opaque, write};
@@ -17,6 +16,7 @@ use crate::features::views::Extent;
 use crate::model::PendingMessage;
 use crate::model::change_log::Changed;
 use crate::model::record::float;
+use crate::runtime::core::Core;
 
 /// The most messages that are converted in one task.
 const ROWS: usize = 1_024;
@@ -43,19 +43,19 @@ struct RawChanges<'a> {
 #[wasm_bindgen]
 impl RawBroker {
     /// The messages of a queue that are not done.
-    pub fn pending(&self, queue: String, filter: JsValue, token: JsValue, all: bool, next_task: Function) -> Promise {
+    pub fn pending(&self, queue: String, filter: JsValue, token: JsValue, all: bool) -> Promise {
         let member = Rc::clone(&self.member);
         promise(async move {
             let extent = if all { Extent::All } else { Extent::Page };
             let ((filter, state), position) = (input::pending_filter(&filter)?, position(&token)?);
             let page = member.pending_with(&queue, &filter, state, position.as_deref(), extent).await?;
-            write(&RawPage { rows: in_slices(page.rows, &next_task).await?, next: page.next })
+            write(&RawPage { rows: in_slices(page.rows, &member.core).await?, next: page.next })
         })
     }
 
     /// What has changed among them since a version.
     #[wasm_bindgen(js_name = pendingChanges)]
-    pub fn pending_changes(&self, queue: String, filter: JsValue, since: JsValue, next_task: Function) -> Promise {
+    pub fn pending_changes(&self, queue: String, filter: JsValue, since: JsValue) -> Promise {
         let member = Rc::clone(&self.member);
         promise(async move {
             let ((filter, state), since) = (input::pending_filter(&filter)?, position(&since)?.unwrap_or_default());
@@ -71,7 +71,7 @@ impl RawBroker {
             let places = changes.rows.iter().map(|row| row.place);
             let places: Vec<f64> = places.flat_map(|at| [at.part.into(), at.order, float(at.source)]).collect();
             write(&RawChanges {
-                rows: in_slices(changes.rows, &next_task).await?,
+                rows: in_slices(changes.rows, &member.core).await?,
                 places: Opaque(Float64Array::from(places.as_slice()).into()),
                 is_whole: changes.changed.is_none(),
                 conversations,
@@ -84,12 +84,11 @@ impl RawBroker {
 }
 
 /// An array of the messages. A long one is made over several tasks, so that the page can paint meanwhile.
-async fn in_slices(messages: Vec<PendingMessage>, next_task: &Function) -> Result<Opaque> {
+async fn in_slices(messages: Vec<PendingMessage>, core: &Core) -> Result<Opaque> {
     let rows = Array::new();
     for (index, message) in messages.into_iter().enumerate() {
         if index > 0 && index % ROWS == 0 {
-            // The package's function returns a promise, and never fails.
-            let _ = JsFuture::from(Promise::resolve(&next_task.call0(&JsValue::UNDEFINED).unwrap_or_default())).await;
+            core.next_task().await;
         }
         rows.push(&write(&RawPending::from(&message))?);
     }

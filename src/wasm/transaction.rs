@@ -2,10 +2,8 @@
 
 use std::rc::Rc;
 
-use futures_util::FutureExt;
 use js_sys::{Function, Promise};
 use wasm_bindgen::prelude::*;
-use wasm_bindgen_futures::JsFuture;
 use web_sys::AbortSignal;
 
 use super::convert::{read, write};
@@ -95,15 +93,9 @@ impl RawTransaction {
 
     /// The first RECEIVE of an activation's transaction, called right after the `commit` of the reader's previous one.
     #[wasm_bindgen(js_name = receiveAfter)]
-    pub fn receive_after(&self, previous: &Self, queue: String, top: f64, next_task: Function) -> Promise {
+    pub fn receive_after(&self, previous: &Self, queue: String, top: f64) -> Promise {
         let (transaction, previous) = (Rc::clone(&self.transaction), Rc::clone(&previous.transaction));
         promise(async move {
-            // The package's function returns a promise, and never fails.
-            let next_task = move || {
-                let next = Promise::resolve(&next_task.call0(&JsValue::UNDEFINED).unwrap_or_default());
-                JsFuture::from(next).map(drop).boxed_local()
-            };
-            transaction.core.commits.next_task.get_or_init(|| Rc::new(next_task));
             let answer = transaction.call_after(&previous, &queue, Some(top)).await?;
             output::answer(answer, JsValue::UNDEFINED)
         })

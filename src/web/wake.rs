@@ -13,6 +13,7 @@ use web_sys::{BroadcastChannel, MessageEvent};
 
 use crate::base::browser::close;
 use crate::model::Notification;
+use crate::model::notification::STATES;
 
 /// After a post, further notifications are merged for this many milliseconds: a post costs as much as a write.
 const MERGE_DELAY: u32 = 25;
@@ -70,7 +71,11 @@ impl Wake {
         let may_wait =
             self.outbox.pause.borrow().as_ref().is_some_and(|(_, length)| *length <= merge_delay(notification));
         // This context may close at any moment, so the others must learn of scheduled work at once.
-        if notification.due.is_some() || notification.hop || !may_wait {
+        if notification.due.is_some()
+            || notification.hop
+            || !may_wait
+            || self.outbox.waiting.borrow().states.len() >= STATES
+        {
             self.outbox.post();
         }
     }

@@ -2,6 +2,7 @@
 
 mod after;
 mod attempts;
+mod backlog;
 mod cancel;
 mod costs;
 mod custom_store;

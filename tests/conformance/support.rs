@@ -5,6 +5,7 @@
 pub(crate) mod chance;
 pub(crate) mod custom_store;
 pub(crate) mod host;
+pub(crate) mod live;
 pub(crate) mod locks;
 pub(crate) mod remote;
 pub(crate) mod shop;

@@ -137,6 +137,9 @@ pub(crate) fn look(origin: &Origin, store: &MemoryStore) -> Result<Look, Violati
             }
             rows.push(seen::rows_seen(&messages));
             all.extend(messages);
+            if origin.saboteur.is_none() {
+                origin.lists.check(&broker, name).await.map_err(failed)?;
+            }
             match pending::seen(&broker, number, &put_off).await.map_err(failed)? {
                 Ok(seen) => pending.extend(seen),
                 Err(text) if !origin.is_trusting => return Err(unsound(text)),

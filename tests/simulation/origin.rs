@@ -16,6 +16,7 @@ use crate::conformance::random::model::{BIN, ERROR, End, QUEUES};
 use crate::conformance::random::seen::{own_group, row_of};
 use crate::conformance::support::chance::Chance;
 use crate::conformance::support::host;
+use crate::conformance::support::live::LiveLists;
 use crate::conformance::support::locks::OriginLocks;
 use crate::custom_store::Shelf;
 use crate::executor::{Executor, TabId, Tasks};
@@ -58,6 +59,7 @@ pub(crate) struct Origin {
     pub(crate) mix: Mix,
     /// The verbs for pending messages are used.
     pub(crate) has_pending: bool,
+    pub(crate) lists: LiveLists,
     /// The storage never fails, so every failure of an application is counted.
     pub(crate) counts_failures: bool,
     /// Nobody asks the database whether it is sound: what is broken on purpose is to be noticed all the same.
@@ -129,6 +131,7 @@ impl Origin {
             ids: host::ids(seed.wrapping_add(0x00c0_ffee)),
             mix: Mix::of(seed),
             has_pending: Mix::has_pending(seed),
+            lists: LiveLists::default(),
             enqueued: RefCell::default(),
             ends: RefCell::default(),
             groups: RefCell::default(),

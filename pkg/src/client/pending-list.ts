@@ -1,5 +1,6 @@
 // A list of pending messages that `watch` keeps between reads, so that it reads and decodes only the messages that have changed.
 import { AS_IS, unpack } from "../body/blobs.js";
+import { copied } from "../util/copy.js";
 import type { RawObstacles, RawPending, RawPendingChanges } from "../wasm/raw.js";
 import type { PendingMessage } from "../types/pending.js";
 
@@ -44,20 +45,4 @@ export function currentRow({ row }: Entry, obstacles: RawObstacles | undefined):
   const waits = (row.state === "ready" || row.state === "retrying") && !row.running;
   // A row that is leased has just been read.
   return { ...row, body: copied(row.body), obstacles: waits && !row.obstacles?.isLeased ? obstacles : row.obstacles };
-}
-
-/** Copies plain objects, arrays and dates. Other objects are shared, since they may hold the bytes of a photo. */
-function copied(value: unknown, copies?: Map<unknown, unknown>): unknown {
-  if (typeof value !== "object" || value === null) return value;
-  if (copies?.has(value)) return copies.get(value);
-  if (value instanceof Date) return new Date(value);
-  if (!Array.isArray(value) && Object.getPrototypeOf(value) !== Object.prototype) return value;
-  const copy = (Array.isArray(value) ? Object.assign(Array(value.length), value) : { ...value }) as Record<string, unknown>;
-  let known = copies?.set(value, copy);
-  for (const key of Object.keys(copy)) {
-    if (typeof copy[key] !== "object") continue;
-    known ??= new Map([[value, copy]]);
-    copy[key] = copied(copy[key], known);
-  }
-  return copy;
 }

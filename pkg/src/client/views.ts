@@ -11,7 +11,7 @@ import { applied, currentRow, listReaders, type PendingListReader } from "./pend
 import { RowPages } from "./rows.js";
 import { fallbackMarks } from "./fallback-marks.js";
 import { waitReason } from "./wait-reasons.js";
-import { inSlices, nextTurn } from "../util/turns.js";
+import { inSlices } from "../util/turns.js";
 import { wasAttempted } from "../util/attempts.js";
 import type { Views } from "../types/broker.js";
 import type { DelayedMessage } from "../types/delayed.js";
@@ -53,7 +53,7 @@ export class ViewCalls implements Omit<Views, "delayed"> {
       return checked;
     };
     let reader: PendingListReader | undefined;
-    const rows = this.#rows(check, (raw, [name, given], token, all) => raw.pending(name, given, token, all, nextTurn),
+    const rows = this.#rows(check, (raw, [name, given], token, all) => raw.pending(name, given, token, all),
       (page) => inSlices(page, async (slice) => this.#explained(queue, await this.#decodedPending(slice))));
     if (reader !== undefined) listReaders.set(rows, reader);
     return rows;
@@ -133,7 +133,7 @@ export class ViewCalls implements Omit<Views, "delayed"> {
   #listReader(queue: string, filter: RawPendingFilter): PendingListReader {
     return {
       read: async (earlier) => {
-        const changes = await this.#ask((raw) => raw.pendingChanges(queue, filter, earlier?.version ?? null, nextTurn));
+        const changes = await this.#ask((raw) => raw.pendingChanges(queue, filter, earlier?.version ?? null));
         return applied(earlier, changes, await inSlices(changes.rows, (slice) => this.#decodedPending(slice)));
       },
       messages: ({ entries, obstacles }) => inSlices(entries, (slice) => this.#explained(queue, slice.map((entry) => currentRow(entry, obstacles)))),

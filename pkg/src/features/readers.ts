@@ -7,7 +7,6 @@ import { UnitOfWork } from "../client/transaction.js";
 import { expand } from "../body/messages.js";
 import type { AttemptResult, HandlerFailure, HandlerResult } from "../util/attempts.js";
 import { BrokerError, isBrokerError } from "../util/errors.js";
-import { nextTurn } from "../util/turns.js";
 import { sleep } from "../util/waiting.js";
 import type { Batch, RawRecovered, RawTransaction } from "../wasm/raw.js";
 import type { Message } from "../types/messages.js";
@@ -141,7 +140,7 @@ export class Readers {
     if (stopping.aborted || isPaused() || this.#suspects > 0 || !backlog.isHealthy || core.closed !== undefined) return undefined;
     const unit = this.begin();
     // The pool's own receive meets the same error, and knows what to do about it.
-    return { unit, batches: unit.raw.receiveAfter(committing, queue, settings.top, nextTurn).catch(() => []) };
+    return { unit, batches: unit.raw.receiveAfter(committing, queue, settings.top).catch(() => []) };
   }
 
   async #takeOver({ unit, batches }: Successor): Promise<Taken | undefined> {

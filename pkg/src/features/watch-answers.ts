@@ -3,6 +3,7 @@
 import { listReaders, type PendingList } from "../client/pending-list.js";
 import type { Views } from "../types/broker.js";
 import type { Rows } from "../types/messages.js";
+import { copied } from "../util/copy.js";
 import { safely } from "../util/errors.js";
 
 /** By view, arguments and the way in which the rows were read. */
@@ -13,12 +14,6 @@ export class Answers {
 
 const LISTS = ["select", "pending", "outcomes", "conversations", "transmissionQueue", "archive", "groups", "failed"] as const;
 const VALUES = ["count", "queues", "stats"] as const;
-
-/** The application may sort a list or change a row, so it gets a copy. Bodies are shared. */
-function copy<T>(answer: T): T {
-  if (Array.isArray(answer)) return answer.map(copy) as T;
-  return typeof answer === "object" && answer !== null ? { ...answer } : answer;
-}
 
 /** Arguments that JSON can't write are never found again. Of a conversation or a message, only the handle counts. */
 function keyOf(call: unknown[]): string {
@@ -31,7 +26,8 @@ export function remembering(views: Views, answers: Answers, earlier: Answers, is
   const answer = async <T>(key: string, ask: () => Promise<T>): Promise<T> => {
     const value = known?.has(key) ? known.get(key) as T : await ask();
     answers.values.set(key, value);
-    return copy(value);
+    // The application may sort a list or change a row.
+    return copied(value);
   };
   const whole = async (key: string, rows: Rows<unknown>): Promise<unknown[]> => {
     const reader = listReaders.get(rows);
@@ -48,7 +44,7 @@ export function remembering(views: Views, answers: Answers, earlier: Answers, is
       const all: unknown[] = [];
       for await (const row of known?.get(key) as unknown[] | undefined ?? rows) {
         all.push(row);
-        yield copy(row);
+        yield copied(row);
       }
       answers.values.set(key, all);
     },

@@ -240,7 +240,7 @@ export interface RawVerbs {
 export interface RawTransaction extends RawVerbs {
   getConversationGroup(queue: string, timeout: number | undefined, signal: AbortSignal | undefined): Promise<string | null>;
   /** A reader's next messages, in the storage transaction that commits `previous`. Call it right after that `commit`. Gives none if the commit fails. */
-  receiveAfter(previous: RawTransaction, queue: string, top: number, nextTask: () => Promise<void>): Promise<Batch[]>;
+  receiveAfter(previous: RawTransaction, queue: string, top: number): Promise<Batch[]>;
   /** Rolls back before a handler has got the messages. */
   putBack(): void;
   /** It stays open if the storage is too full for its result. `toleratesUnfinished`: attempts that never ended do not switch the queue off. */
@@ -287,8 +287,9 @@ export interface RawBroker extends RawVerbs {
   /** Without a queue: of all queues that hold failed messages. */
   select(queue: string | undefined, filter: RawFilter, token: Token, all: boolean): Promise<Page<Batch>>;
   count(queue: string, filter: RawFilter): Promise<number>;
-  pending(queue: string, filter: RawPendingFilter, token: Token, all: boolean, nextTask: () => Promise<void>): Promise<Page<RawPending>>;
-  pendingChanges(queue: string, filter: RawPendingFilter, since: number[] | null, nextTask: () => Promise<void>): Promise<RawPendingChanges>;
+  setNextTask(nextTask: () => Promise<void>): void;
+  pending(queue: string, filter: RawPendingFilter, token: Token, all: boolean): Promise<Page<RawPending>>;
+  pendingChanges(queue: string, filter: RawPendingFilter, since: number[] | null): Promise<RawPendingChanges>;
   /** By the cached definitions, which are current after a receive. */
   keepsOutcomes(queue: string): boolean;
   outcomes(queue: string, filter: RawOutcomeFilter, token: Token, all: boolean): Promise<Page<RawOutcome>>;

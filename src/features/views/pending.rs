@@ -9,6 +9,7 @@ use uuid::Uuid;
 use super::delayed::select_delayed;
 use super::select::{Cursor, Selection};
 use super::{Extent, Page, waits};
+use crate::context::host::Host;
 use crate::model::change_log::Changed;
 use crate::model::pending::{DELAYED, FAILED, QUEUED};
 use crate::model::{
@@ -37,6 +38,11 @@ pub(crate) struct PendingQuery {
 impl PendingQuery {
     pub(crate) fn new(queue: &str, filter: &PendingFilter, state: Option<PendingState>) -> Self {
         Self { queue: queue.into(), filter: filter.clone(), state, listed: Vec::new(), only: None }
+    }
+
+    /// One key is read directly, and a custom store changes without a log.
+    pub(crate) fn can_use_log(&self, host: &Host) -> bool {
+        self.filter.key.is_none() && host.delayed_store.is_none()
     }
 
     fn has(&self, message: &PendingMessage) -> bool {

@@ -9,6 +9,7 @@ use super::{Extent, waits};
 use crate::model::change_log::Changed;
 use crate::model::record::float;
 use crate::model::{Obstacles, PendingMessage, PendingState};
+use crate::rules::change_log;
 use crate::runtime::driver::Driver;
 use crate::work::Outcome;
 
@@ -21,7 +22,7 @@ pub struct PendingChanges {
     pub(crate) changed: Option<Vec<Changed>>,
     /// They apply to all waiting messages of the queue, whether those have changed or not.
     pub(crate) obstacles: Option<Rc<Obstacles>>,
-    /// The stamp of the definitions, and the start and count of the log. `None`: the list lacks unreadable messages.
+    /// The stamp of the definitions, and the start and count of the log. `None`: the next call reads everything.
     log: Option<[f64; 3]>,
 }
 
@@ -52,12 +53,11 @@ impl PendingChanges {
 
 pub(super) async fn changes(driver: &mut Driver<'_>, query: &PendingQuery, since: &[f64]) -> Outcome<PendingChanges> {
     let number = driver.look(|work| work.look_up(|catalog| catalog.queue(&query.queue))).await?.number;
-    let queue = driver.look(|work| work.queue(number).cloned()).await?;
-    let (stamp, log) = (float(queue.stamp), &queue.log);
-    // One key is read directly, and a custom store changes without a log.
-    let uses_log = query.filter.key.is_none() && driver.core.host.delayed_store.is_none() && !driver.omits_unreadable;
-    let changed = match since {
-        [own, began, count, locked @ ..] if uses_log && (*own, *began) == (stamp, log.began) => {
+    let log = driver.look(|work| change_log::of(work, number)).await?;
+    let current = float(driver.catalog.stamp);
+    let log = log.filter(|_| query.can_use_log(&driver.core.host) && !driver.omits_unreadable);
+    let changed = match (since, &log) {
+        ([stamp, began, count, locked @ ..], Some(log)) if (*stamp, *began) == (current, log.began) => {
             let locked = locked.iter().filter_map(ToPrimitive::to_u64).map(Changed::Conversation);
             count.to_u64().and_then(|count| log.since(count)).map(|changed| distinct(changed.into_iter().chain(locked)))
         }
@@ -66,7 +66,7 @@ pub(super) async fn changes(driver: &mut Driver<'_>, query: &PendingQuery, since
     let query = PendingQuery { only: changed, ..query.clone() };
     let rows = pending(driver, &query, None, Extent::All).await?.rows;
     let obstacles = driver.look(|work| waits::obstacles(work, &query.queue)).await?;
-    let log = uses_log.then_some([stamp, log.began, float(log.count)]);
+    let log = log.map(|log| [current, log.began, float(log.count)]);
     Ok(PendingChanges { rows, changed: query.only, obstacles, log })
 }
 

@@ -3,8 +3,6 @@
 use std::ops::Range;
 use std::rc::Rc;
 
-use num_traits::ToPrimitive;
-
 use super::nodes;
 use crate::base::ids::text;
 use crate::model::change_log::{Changed, LENGTH};
@@ -19,6 +17,8 @@ use crate::rules::{change_log, lane_rows, outcomes};
 use crate::work::{Outcome, UnitOfWork, for_all, pass_over};
 
 const CANCELLED: &str = "DependencyCancelled";
+/// The most dependents that are read only to notify their queues. With more, all queues are notified.
+const ANNOUNCED: u32 = 256;
 
 /// Deletes the nodes of finished messages, and updates the messages that wait for them.
 pub(crate) fn dependents_of(work: &mut UnitOfWork<'_>, finished: &[Finished]) -> Outcome<()> {
@@ -53,14 +53,19 @@ pub(crate) fn dependents_of(work: &mut UnitOfWork<'_>, finished: &[Finished]) ->
 }
 
 /// Notifies the queues of the messages that wait for a rank of the key, because their `blockedBy` may have changed.
-/// With more of them than a change log holds, all queues are notified.
 pub(super) fn announce_blocker(work: &mut UnitOfWork<'_>, key: &Dependency, rank: u64) -> Outcome<()> {
-    let waits = nodes::lookups(work, key.between(WAITS, rank, u64::MAX), (LENGTH + 1).to_u32())?;
+    let waits = nodes::lookups(work, key.between(WAITS, rank, u64::MAX), Some(ANNOUNCED))?;
+    let queues: Vec<Rc<str>> = if count(waits.len()) < u64::from(ANNOUNCED) {
+        waits.iter().map(|wait| Rc::clone(&wait.message.queue)).collect()
+    } else {
+        work.catalog.queues.keys().cloned().collect()
+    };
+    queues.iter().for_each(|queue| work.changes.notification.touch(queue));
+    if waits.is_empty() || !work.numbers()?.has_logs {
+        return Ok(());
+    }
     if waits.len() > LENGTH {
-        for queue in Rc::clone(&work.catalog).queues.keys() {
-            work.changes.notification.touch(queue);
-            change_log::note(work, queue, Changed::Anywhere);
-        }
+        queues.iter().for_each(|queue| change_log::note(work, queue, Changed::Anywhere));
         return Ok(());
     }
     for_all(waits.iter(), &mut |wait| {

@@ -15,7 +15,7 @@ mount_with_locks! {
 }
 
 /// Storage transactions, reads and writes.
-async fn cost<T>(shop: &Shop, call: impl Future<Output = T>) -> (u32, u32, u32) {
+pub(super) async fn cost<T>(shop: &Shop, call: impl Future<Output = T>) -> (u32, u32, u32) {
     shop.faults.reset_counts();
     call.await;
     (shop.faults.calls(Operation::Begin), shop.faults.reads(), shop.faults.writes())

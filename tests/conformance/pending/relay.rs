@@ -38,7 +38,7 @@ mount! {
 
 const SOURCE: &str = "app";
 
-fn staged(shop: &Shop, body: &str, options: impl Into<Options>) -> StagedRecord {
+pub(super) fn staged(shop: &Shop, body: &str, options: impl Into<Options>) -> StagedRecord {
     let (Options(options, pending, _), message) = (options.into(), shop.message("DEFAULT", body));
     let staged_at = shop.clock().now();
     StagedRecord { key: 0.0, staged_at, queue: QUEUE.into(), message, options, pending, problem: None }
@@ -49,7 +49,7 @@ fn to(queue: &str, record: StagedRecord) -> StagedRecord {
 }
 
 /// Gives the records the keys 1, 2, 3 …
-fn numbered(records: impl IntoIterator<Item = StagedRecord>) -> Vec<StagedRecord> {
+pub(super) fn numbered(records: impl IntoIterator<Item = StagedRecord>) -> Vec<StagedRecord> {
     (1..).zip(records).map(|(key, record)| StagedRecord { key: f64::from(key), ..record }).collect()
 }
 
@@ -57,7 +57,11 @@ fn batch(shop: &Shop, bodies: &[&str]) -> Vec<StagedRecord> {
     numbered(bodies.iter().map(|body| staged(shop, body, EnqueueOptions::default())))
 }
 
-async fn commit(broker: &Broker, revision: u64, records: &[StagedRecord]) -> (RelayCheckpoint, Vec<Rc<str>>) {
+pub(super) async fn commit(
+    broker: &Broker,
+    revision: u64,
+    records: &[StagedRecord],
+) -> (RelayCheckpoint, Vec<Rc<str>>) {
     match broker.relay(SOURCE, revision, records.to_vec()).await.expect("it can be stored") {
         Relayed::Committed { checkpoint, full } => (checkpoint, full),
         Relayed::Stale(checkpoint) => panic!("the revision is {}", checkpoint.revision),

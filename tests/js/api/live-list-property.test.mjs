@@ -122,8 +122,6 @@ for (const seed of SEEDS) {
   }, { timeout: 800_000 });
 }
 
-// Known faults. The random changes avoid these two cases.
-
 inPage("a live list shows `mayBeApplied` after a batch has failed and its activation has stopped", async (h, { watch }) => {
   const broker = await h.open({ definitions: { queues: { q: {} } } });
   await broker.enqueueMany("q", [1, 2], { key: "a" });
@@ -138,7 +136,7 @@ inPage("a live list shows `mayBeApplied` after a batch has failed and its activa
   // After the deadline, the comparison says what the list shows instead.
   await h.until(() => live.getSnapshot().every((row) => row.mayBeApplied && !row.running)).catch(() => {});
   h.equal(live.getSnapshot(), await broker.pending("q").toArray());
-}, { skip: "the live list keeps `mayBeApplied: false`" });
+});
 
 inPage("a read that changes a body or headers does not affect the value after a progress event", async (h, { watch }) => {
   const { broker, tx, finish } = await (await import("/fixtures/running.mjs")).running();
@@ -156,4 +154,4 @@ inPage("a read that changes a body or headers does not affect the value after a 
   unsubscribe();
   await finish();
   h.equal([body, headers], [{ n: 1 }, { n: "1" }]);
-}, { skip: "the reads before and after a progress event share bodies and headers" });
+});

@@ -8,6 +8,7 @@ use pocket_broker::{Broker, Extent, MessageOutcome, OutcomeState, PendingFilter,
 use super::calls::{Id, QUEUES, Seconds};
 use super::client::number_of;
 use super::model::{DEPENDENCY_CANCELLED, EXPIRED, Fate, Message, Model, Outcome, Place, REFUSED};
+use crate::conformance::support::live::LiveLists;
 use crate::time::START;
 
 /// The error says what differs.
@@ -25,9 +26,10 @@ pub(super) struct Snapshot {
 
 impl Snapshot {
     /// `sample` selects the outcome that is also read by its key and by its id.
-    pub(super) async fn read(broker: &Broker, sample: usize) -> Result<Self> {
+    pub(super) async fn read(broker: &Broker, lists: &LiveLists, sample: usize) -> Result<Self> {
         let (mut snapshot, all) = (Self::default(), PendingFilter::default());
         for (queue, name) in QUEUES.into_iter().enumerate() {
+            lists.check(broker, name).await?;
             let rows = broker.pending(name, &all, None, Extent::All).await?.rows;
             snapshot.pending.extend(rows.into_iter().map(|row| (number_of(&row.message_id), row)));
             let rows = match broker.outcomes(name, &all, None, Extent::All).await {

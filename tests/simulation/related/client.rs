@@ -17,6 +17,7 @@ use uuid::Uuid;
 
 use super::calls::{Answer, Call, Enqueue, FOR_EVER, Filter, Id, Lane, QUEUES, Seconds, Verdict};
 use super::model::REFUSED;
+use crate::conformance::support::live::LiveLists;
 use crate::sabotage::{Sabotage, Saboteur};
 use crate::time::{START, Wall};
 
@@ -55,6 +56,7 @@ pub(super) struct Client {
     pub(super) saboteur: Option<Saboteur>,
     /// The ids that `pending` has shown.
     pub(super) ids: RefCell<BTreeMap<Id, Rc<str>>>,
+    pub(super) lists: LiveLists,
 }
 
 /// Who makes a call.

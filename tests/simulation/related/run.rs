@@ -166,7 +166,8 @@ impl Run {
     /// Advances the models to those that explain the steps and the views. Returns the old ones.
     fn compare(&mut self, steps: &[Step]) -> Result<Vec<Model>, Violation> {
         let (broker, sample) = (self.world.caller(OBSERVER).broker, self.dice.chance.below(30));
-        let snapshot = self.world.complete(async move { Snapshot::read(&broker, sample).await });
+        let client = Rc::clone(&self.world.client);
+        let snapshot = self.world.complete(async move { Snapshot::read(&broker, &client.lists, sample).await });
         let snapshot = snapshot.map_err(|error| Violation { kind: Kind::Unsound, text: error.to_string() })?;
         let ids = snapshot.pending.iter().map(|(id, row)| (*id, Rc::clone(&row.message_id)));
         self.world.client.ids.borrow_mut().extend(ids);

@@ -57,7 +57,12 @@ impl World {
     pub(super) fn new(seed: u64, sabotage: Option<Sabotage>) -> Self {
         let saboteur = sabotage.map(|sabotage| Saboteur::new(sabotage, seed));
         let mut world = Self {
-            client: Rc::new(Client { clock: Wall::new(&Time::new()), saboteur, ids: RefCell::default() }),
+            client: Rc::new(Client {
+                clock: Wall::new(&Time::new()),
+                saboteur,
+                ids: RefCell::default(),
+                lists: Default::default(),
+            }),
             store: MemoryStore::new(),
             notifications: Rc::default(),
             chance: RefCell::new(Chance::new(seed.reverse_bits())),

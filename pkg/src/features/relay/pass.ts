@@ -12,8 +12,8 @@ import { type Entry, type Position, type Receipts, Source } from "./source.js";
 /** Pages start small, because the size of the bodies is unknown until they are read. */
 const FIRST_PAGE = 16;
 const MAX_PAGE = 2_048;
-/** Each message key is a lane to read and write. More of them in one commit cost more per record, and keep other writers waiting. */
-const MAX_KEYS = 128;
+/** Each message key is a lane to read and write. More of them in one commit would block the page, and keep other writers waiting. */
+const MAX_KEYS = 64;
 const PAGE_BYTES = 4 * 1024 * 1024;
 
 const NO_RECEIPTS: Receipts = { keys: [], ids: new Uint8Array() };
