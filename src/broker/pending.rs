@@ -9,9 +9,8 @@ use crate::base::{Decoded, Result};
 use crate::context::locks::Sharing;
 use crate::features::custom_store::views::list_for;
 use crate::features::views::pending::PendingQuery;
-use crate::features::views::pending_changes::PendingChanges;
+use crate::features::views::pending_changes::{PendingChanges, locked};
 use crate::features::views::{Extent, Page, QueryResult, View};
-use crate::model::record::float;
 use crate::model::{PendingFilter, PendingMessage, PendingState};
 use crate::runtime::call::Call;
 use crate::verbs::pending::{Action, ChangePending, Target};
@@ -77,7 +76,8 @@ impl Broker {
         } else if !since.is_empty() && matches!(self.core.host.sharing, Sharing::Leases) {
             // A new lease shows in the messages of its group, and is not logged.
             let held = self.core.locks.held_in_origin().await;
-            since.extend(held.iter().filter_map(|group| Some(float(Decoded::parse(group)?.side.conversation))));
+            let groups = held.iter().filter_map(|group| Decoded::parse(group));
+            since.extend(groups.flat_map(|group| locked(group.side.conversation, None)));
         }
         let result = self.see(&View::PendingChanges(query), Some(&since), Extent::All).await?;
         extract!(result, QueryResult::PendingChanges(changes) => changes)

@@ -4,6 +4,7 @@
 //! notifications, because a notification can be lost. A queue gets its log with its first live list, so that other
 //! queues pay nothing.
 
+use super::conversation::Interval;
 use super::delayed::Place;
 use super::record::{self, Fields, Read};
 use crate::base::{Instant, Value};
@@ -14,29 +15,48 @@ pub(crate) const LENGTH: usize = 128;
 /// Where pending messages may have come, gone or changed.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Changed {
-    /// The lane or dialog with this number.
-    Conversation(u64),
+    /// The lane or dialog with this number, except for its rows in sequence that have these numbers. Those are as
+    /// before, but if they wait for their lane's first message, that may be another one now.
+    Conversation(u64, Interval),
     /// One delayed message.
     Delayed(Place),
     Anywhere,
 }
 
 impl Changed {
+    /// All messages of a conversation.
+    pub(crate) fn conversation(number: u64) -> Self {
+        Self::Conversation(number, Interval { from: 0, to: 0 })
+    }
+
+    /// One change that covers both, if they are in the same place.
+    pub(crate) fn joined(self, other: Self) -> Option<Self> {
+        match (self, other) {
+            (Self::Conversation(number, one), Self::Conversation(own, two)) if number == own => {
+                Some(Self::Conversation(number, Interval { from: one.from.max(two.from), to: one.to.min(two.to) }))
+            }
+            _ => (self == other).then_some(self),
+        }
+    }
+
     fn record(self) -> Value {
         match self {
-            Self::Conversation(number) => record::value(number),
+            Self::Conversation(number, Interval { from, to }) if from >= to => record::value(number),
+            Self::Conversation(number, Interval { from, to }) => {
+                Value::list(record::values(&[number, from, to]).collect())
+            }
             Self::Delayed(Place { at, stamp }) => Value::list(vec![Value::from(at), record::value(stamp)]),
             Self::Anywhere => Value::null(),
         }
     }
 
-    /// `None`: anywhere, or unreadable.
-    fn read(value: &Value) -> Option<Self> {
-        let delayed = || -> Read<Self> {
-            let mut fields = Fields::part(value)?;
-            Ok(Self::Delayed(Place { at: fields.float()?, stamp: fields.number()? }))
-        };
-        record::whole(value).map(Self::Conversation).or_else(|_| delayed()).ok()
+    /// The log does not know the place of [`Self::Anywhere`], so that is unreadable too.
+    fn read(value: &Value) -> Read<Self> {
+        let Ok(mut fields) = Fields::part(value) else { return record::whole(value).map(Self::conversation) };
+        Ok(match value.len() {
+            2 => Self::Delayed(Place { at: fields.float()?, stamp: fields.number()? }),
+            _ => Self::Conversation(fields.number()?, Interval { from: fields.number()?, to: fields.number()? }),
+        })
     }
 }
 
@@ -72,7 +92,12 @@ impl ChangeLog {
     /// The changes after the first `count`. `None` if the log does not know them all.
     pub(crate) fn since(&self, count: u64) -> Option<Vec<Changed>> {
         let (wanted, length) = (usize::try_from(self.count.checked_sub(count)?).ok()?, self.latest.len());
-        self.latest.slice(length.checked_sub(wanted)?, length).items().iter().map(Changed::read).collect()
+        self.latest
+            .slice(length.checked_sub(wanted)?, length)
+            .items()
+            .iter()
+            .map(|one| Changed::read(one).ok())
+            .collect()
     }
 
     /// A damaged log is no log: the next live list begins a new one.

@@ -19,6 +19,7 @@ use crate::model::change_log::Changed;
 use crate::model::delayed::Delayed;
 use crate::model::delayed::store::DelayedMessage;
 use crate::model::history::{Outage, Pause};
+use crate::model::message::Class;
 use crate::model::record::float;
 use crate::model::rows::{RowAddress, Rows};
 use crate::store::{Key, Range};
@@ -97,12 +98,20 @@ pub(crate) struct ListPlace {
     pub(crate) order: f64,
     /// The number of its conversation, or the stamp of a delayed message.
     pub(crate) source: u64,
+    /// Its number in its conversation, if it is a row in sequence.
+    pub(crate) row: Option<u64>,
 }
 
 impl ListPlace {
+    pub(crate) fn is_in(self, conversation: u64) -> bool {
+        self.part != DELAYED && self.source == conversation
+    }
+
     pub(crate) fn is_at(self, changed: Changed) -> bool {
         match changed {
-            Changed::Conversation(number) => self.part != DELAYED && self.source == number,
+            Changed::Conversation(number, same) => {
+                self.is_in(number) && !self.row.is_some_and(|row| (same.from..same.to).contains(&row))
+            }
             Changed::Delayed(place) => self.part == DELAYED && self.source == place.stamp,
             Changed::Anywhere => true,
         }
@@ -205,6 +214,7 @@ impl PendingMessage {
                     part: if failed.is_some() { FAILED } else { QUEUED },
                     order: float(message.queuing_order),
                     source: address.map_or(0, |(side, _)| side.conversation),
+                    row: address.and_then(|(_, (class, number))| (class == Class::Received).then_some(number)),
                 },
                 address,
                 group: failed.is_none().then_some(message.conversation_group_id),
@@ -219,7 +229,7 @@ impl PendingMessage {
 
     /// A message of the built-in delayed store.
     pub(crate) fn of_stored(delayed: Delayed) -> Self {
-        let place = ListPlace { part: DELAYED, order: delayed.place.at, source: delayed.place.stamp };
+        let place = ListPlace { part: DELAYED, order: delayed.place.at, source: delayed.place.stamp, row: None };
         Self { place, ..Self::of_delayed(&delayed.into()) }
     }
 
@@ -235,7 +245,7 @@ impl PendingMessage {
             attempts: 0,
             last_error: None,
             due_at: Some(message.time),
-            place: ListPlace { part: DELAYED, order: f64::INFINITY, source: 0 },
+            place: ListPlace { part: DELAYED, order: f64::INFINITY, source: 0, row: None },
             address: None,
             group: None,
             is_running: false,

@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use crate::base::Role;
 use crate::model::change_log::{ChangeLog, Changed};
-use crate::model::{Conversation, Delayed, EndpointRecord, FIRST_QUEUE};
+use crate::model::{Conversation, Delayed, EndpointRecord, FIRST_QUEUE, Interval};
 use crate::work::{Outcome, UnitOfWork};
 
 /// The log of a queue. It counts only while the sequences' record knows of logs, because the flush relies on that.
@@ -73,19 +73,30 @@ fn changed_conversations(work: &UnitOfWork<'_>) -> Vec<(Rc<str>, Changed)> {
             if matches!(compared, [old, new] if old == new) {
                 continue;
             }
+            let changed = before.as_ref().zip(after.as_ref()).and_then(|(before, after)| unchanged_rows(before, after));
+            let changed = changed.map_or(Changed::conversation(*number), |rows| Changed::Conversation(*number, rows));
             for (conversation, side) in before.into_iter().chain(after) {
                 // A message in the error queue is also pending in the queue where it failed.
                 let own = work.catalog.queue_of(side.service).map(|queue| &queue.name);
                 let queues = own.into_iter().chain(conversation.failed().map(|failed| &failed.queue));
-                found.extend(queues.map(|queue| (Rc::clone(queue), Changed::Conversation(*number))));
+                found.extend(queues.map(|queue| (Rc::clone(queue), changed)));
             }
         }
     }
     found
 }
 
+/// Usually a lane changes only at its ends. These are the rows in between.
+fn unchanged_rows((old, before): &Receiving<'_>, (new, after): &Receiving<'_>) -> Option<Interval> {
+    let is_same = (old.bits, before.fence, &before.gaps) == (new.bits, after.fence, &after.gaps);
+    let from = before.first_untouched()?.max(after.first_untouched()?);
+    (new.lane.is_some() && is_same).then_some(Interval { from, to: before.next_expected.min(after.next_expected) })
+}
+
 /// An endpoint that has pending messages, without the fields that sending and timers change.
-fn receiving(conversation: Option<&Conversation>, role: Role) -> Option<(&Conversation, EndpointRecord)> {
+type Receiving<'a> = (&'a Conversation, EndpointRecord);
+
+fn receiving(conversation: Option<&Conversation>, role: Role) -> Option<Receiving<'_>> {
     let side = conversation?.side(role).filter(|side| side.unread + side.held_count() > 0)?.clone();
     Some((conversation?, EndpointRecord { next_send: 0, outgoing: None, delayed: 0, timers: Vec::new(), ..side }))
 }

@@ -31,11 +31,12 @@ struct RawPage {
 #[serde(rename_all = "camelCase")]
 struct RawChanges<'a> {
     rows: Opaque,
-    /// Three numbers for each row.
+    /// Four numbers for each row.
     places: Opaque,
     is_whole: bool,
-    conversations: Vec<f64>,
+    conversations: Vec<[f64; 3]>,
     stamps: Vec<f64>,
+    heads: Vec<(f64, &'a str)>,
     obstacles: Option<RawObstacles<'a>>,
     version: Vec<f64>,
 }
@@ -63,19 +64,22 @@ impl RawBroker {
             let (version, mut conversations, mut stamps) = (changes.version(), Vec::new(), Vec::new());
             for changed in changes.changed.iter().flatten() {
                 match changed {
-                    Changed::Conversation(number) => conversations.push(float(*number)),
+                    Changed::Conversation(number, same) => conversations.push([*number, same.from, same.to].map(float)),
                     Changed::Delayed(place) => stamps.push(float(place.stamp)),
                     Changed::Anywhere => {}
                 }
             }
             let places = changes.rows.iter().map(|row| row.place);
-            let places: Vec<f64> = places.flat_map(|at| [at.part.into(), at.order, float(at.source)]).collect();
+            let places: Vec<f64> = places
+                .flat_map(|at| [at.part.into(), at.order, float(at.source), at.row.map_or(-1.0, float)])
+                .collect();
             write(&RawChanges {
                 rows: in_slices(changes.rows, &member.core).await?,
                 places: Opaque(Float64Array::from(places.as_slice()).into()),
                 is_whole: changes.changed.is_none(),
                 conversations,
                 stamps,
+                heads: changes.heads.iter().map(|(lane, id)| (float(*lane), &**id)).collect(),
                 obstacles: changes.obstacles.as_deref().map(RawObstacles::from),
                 version,
             })

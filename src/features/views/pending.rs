@@ -45,8 +45,9 @@ impl PendingQuery {
         self.filter.key.is_none() && host.delayed_store.is_none()
     }
 
-    fn has(&self, message: &PendingMessage) -> bool {
-        self.filter.has(message) && message.state.matches(self.state)
+    pub(super) fn has(&self, message: &PendingMessage) -> bool {
+        let is_changed = |only: &Vec<Changed>| only.iter().any(|changed| message.place.is_at(*changed));
+        self.filter.has(message) && message.state.matches(self.state) && self.only.as_ref().is_none_or(is_changed)
     }
 
     fn needs(&self, part: u32) -> bool {

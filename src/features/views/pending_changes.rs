@@ -8,10 +8,13 @@ use super::pending::{PendingQuery, pending};
 use super::{Extent, waits};
 use crate::model::change_log::Changed;
 use crate::model::record::float;
-use crate::model::{Obstacles, PendingMessage, PendingState};
+use crate::model::{Interval, Obstacles, PendingFilter, PendingMessage, PendingState};
 use crate::rules::change_log;
 use crate::runtime::driver::Driver;
 use crate::work::Outcome;
+
+/// No row has a higher number.
+const MAX_ROW: u64 = 1 << 53;
 
 /// The difference between an earlier list of pending messages and the current one.
 #[derive(Debug)]
@@ -20,6 +23,8 @@ pub struct PendingChanges {
     pub(crate) rows: Vec<PendingMessage>,
     /// `None`: `rows` is the whole list.
     pub(crate) changed: Option<Vec<Changed>>,
+    /// Lanes that have changed only at their ends, each with the id of the message that its others wait for.
+    pub(crate) heads: Vec<(u64, Rc<str>)>,
     /// They apply to all waiting messages of the queue, whether those have changed or not.
     pub(crate) obstacles: Option<Rc<Obstacles>>,
     /// The stamp of the definitions, and the start and count of the log. `None`: the next call reads everything.
@@ -30,18 +35,24 @@ impl PendingChanges {
     /// What to pass as `since` to the next call.
     pub fn version(&self) -> Vec<f64> {
         let Some(log) = self.log else { return Vec::new() };
-        // A lock ends without a commit when its tab dies, so these conversations are always read again.
-        let is_locked = |row: &&PendingMessage| row.is_running() || row.obstacles().is_some_and(|own| own.is_leased);
-        let mut locked: Vec<f64> = self.rows.iter().filter(is_locked).map(|row| float(row.place.source)).collect();
+        // A lock ends without a commit when its tab dies, so these messages are always read again.
+        let locked = self.rows.iter().filter_map(|row| match row.obstacles() {
+            Some(obstacles) if obstacles.is_leased => Some(locked(row.place.source, None)),
+            _ => row.is_running().then(|| locked(row.place.source, row.place.row)),
+        });
+        let mut locked: Vec<_> = locked.collect();
         locked.dedup();
-        log.into_iter().chain(locked).collect()
+        log.into_iter().chain(locked.into_iter().flatten()).collect()
     }
 
     /// Updates the list whose version was passed as `since`.
     pub fn apply(self, list: &mut Vec<PendingMessage>) {
-        list.retain(|row| {
-            self.changed.as_ref().is_some_and(|changed| !changed.iter().any(|one| row.place.is_at(*one)))
-        });
+        let changed = self.changed.as_deref().unwrap_or(&[Changed::Anywhere]);
+        list.retain(|row| !changed.iter().any(|changed| row.place.is_at(*changed)));
+        for (lane, head) in self.heads {
+            let waiting = list.iter_mut().filter(|row| row.place.is_in(lane) && row.blocked_by.is_some());
+            waiting.for_each(|row| row.blocked_by = Some(Rc::clone(&head)));
+        }
         for row in list.iter_mut().filter(|row| matches!(row.state, PendingState::Ready | PendingState::Retrying)) {
             row.obstacles.clone_from(&self.obstacles);
         }
@@ -56,26 +67,50 @@ pub(super) async fn changes(driver: &mut Driver<'_>, query: &PendingQuery, since
     let log = driver.look(|work| change_log::of(work, number)).await?;
     let current = float(driver.catalog.stamp);
     let log = log.filter(|_| query.can_use_log(&driver.core.host) && !driver.omits_unreadable);
-    let changed = match (since, &log) {
+    let (logged, locked) = match (since, &log) {
         ([stamp, began, count, locked @ ..], Some(log)) if (*stamp, *began) == (current, log.began) => {
-            let locked = locked.iter().filter_map(ToPrimitive::to_u64).map(Changed::Conversation);
-            count.to_u64().and_then(|count| log.since(count)).map(|changed| distinct(changed.into_iter().chain(locked)))
+            (count.to_u64().and_then(|count| log.since(count)), locked)
+        }
+        _ => (None, &[][..]),
+    };
+    let locked = locked.chunks(2).filter_map(|pair| {
+        let (number, from) = (pair.first()?.to_u64()?, pair.last()?.to_u64());
+        Some(from.map_or(Changed::conversation(number), |from| {
+            Changed::Conversation(number, Interval { from, to: MAX_ROW })
+        }))
+    });
+    let changed = logged.as_ref().map(|logged| joined(logged.iter().copied().chain(locked)));
+
+    // The few changed messages are read without the filter, which may not let a lane's first message through.
+    let unfiltered =
+        |only| PendingQuery { only: Some(only), ..PendingQuery::new(&query.queue, &PendingFilter::default(), None) };
+    let read = changed.clone().map_or_else(|| query.clone(), unfiltered);
+    let mut rows = pending(driver, &read, None, Extent::All).await?.rows;
+    let heads = joined(logged.into_iter().flatten()).into_iter().filter_map(|changed| match changed {
+        Changed::Conversation(lane, same) if same.from < same.to => {
+            Some((lane, Rc::clone(&rows.iter().find(|row| row.place.is_in(lane))?.message_id)))
         }
         _ => None,
-    };
-    let query = PendingQuery { only: changed, ..query.clone() };
-    let rows = pending(driver, &query, None, Extent::All).await?.rows;
+    });
+    let heads = heads.collect();
+    rows.retain(|row| query.has(row));
     let obstacles = driver.look(|work| waits::obstacles(work, &query.queue)).await?;
-    let log = log.map(|log| [current, log.began, float(log.count)]);
-    Ok(PendingChanges { rows, changed: query.only, obstacles, log })
+    Ok(PendingChanges { rows, changed, heads, obstacles, log: log.map(|log| [current, log.began, float(log.count)]) })
 }
 
-fn distinct(changes: impl Iterator<Item = Changed>) -> Vec<Changed> {
-    let mut distinct = Vec::new();
+/// The part of a version that has a conversation read again: up to a row, or all of it.
+pub(crate) fn locked(conversation: u64, last_row: Option<u64>) -> [f64; 2] {
+    [float(conversation), last_row.map_or(-1.0, |row| float(row + 1))]
+}
+
+/// One change for each place.
+fn joined(changes: impl Iterator<Item = Changed>) -> Vec<Changed> {
+    let mut all: Vec<Changed> = Vec::new();
     for changed in changes {
-        if !distinct.contains(&changed) {
-            distinct.push(changed);
+        match all.iter_mut().find_map(|other| other.joined(changed).map(|both| (other, both))) {
+            Some((other, both)) => *other = both,
+            None => all.push(changed),
         }
     }
-    distinct
+    all
 }

@@ -32,6 +32,8 @@ pub(super) struct Stream {
     is_complete: bool,
     /// All runs are wanted, so the reads grow and overlap with the decoding.
     pub(super) reads_all: bool,
+    /// The keys of runs that are not wanted, in the middle of the range.
+    skipped: Option<Range>,
     /// The result of the next read, if it has been made.
     ahead: Option<Vec<Value>>,
 }
@@ -52,6 +54,7 @@ impl Stream {
             batch: FIRST_RUNS,
             is_complete: false,
             reads_all: false,
+            skipped: None,
             ahead: None,
         }
     }
@@ -84,6 +87,8 @@ impl Stream {
                 Source::Store(_) => last.key(),
             });
             if let Some(key) = omitted.or(last) {
+                let end = self.skipped.as_ref().filter(|skipped| skipped.contains(&key)).and_then(Range::ends);
+                let key = end.map_or(key, |(_, end)| end.clone());
                 match direction {
                     Direction::Forward => self.range.lower = Bound::Excluding(key),
                     Direction::Backward => self.range.upper = Bound::Excluding(key),
@@ -163,7 +168,7 @@ pub(super) fn streams(
     for (conversation, role) in endpoints {
         let Some(side) = conversation.side(role) else { continue };
         if number.is_none() || work.catalog.queue_of(side.service).map(|queue| queue.number) == number {
-            streams.extend(side_streams(conversation.id_of(role), side, filter, places));
+            streams.extend(side_streams(conversation.id_of(role), side, filter, places, selection.only));
         }
     }
     Ok(streams)
@@ -171,7 +176,7 @@ pub(super) fn streams(
 
 /// Both endpoints of the conversations in [`Selection::only`].
 fn changed_endpoints(work: &mut UnitOfWork<'_>, selection: Selection<'_>) -> Outcome<Vec<(Conversation, Role)>> {
-    let number = |changed: &Changed| if let Changed::Conversation(number) = changed { Some(*number) } else { None };
+    let number = |changed: &Changed| if let Changed::Conversation(number, _) = changed { Some(*number) } else { None };
     let numbers: Vec<u64> = selection.only.unwrap_or_default().iter().filter_map(number).collect();
     let mut found = by_key::read_all(work, &numbers)?;
     found.retain(|conversation| selection.queue.is_some() || conversation.has_failed());
@@ -247,7 +252,13 @@ fn oldest_ready(work: &mut UnitOfWork<'_>, queue: u32) -> Outcome<u64> {
 }
 
 /// A stream per class of one side.
-fn side_streams(id: EndpointId, side: &EndpointRecord, filter: &RowQuery, places: &[f64]) -> Vec<Stream> {
+fn side_streams(
+    id: EndpointId,
+    side: &EndpointRecord,
+    filter: &RowQuery,
+    places: &[f64],
+    only: Option<&[Changed]>,
+) -> Vec<Stream> {
     let shows_kept = filter.has_status(0.0) && side.kept > 0;
     let is_wanted = |class: &Class| match class {
         Class::System => shows_kept || !side.system.is_empty(),
@@ -271,7 +282,14 @@ fn side_streams(id: EndpointId, side: &EndpointRecord, filter: &RowQuery, places
             Some((_, Some(number))) => range.lower = Bound::Including(message::key(id, class, number)),
             _ => {}
         }
-        streams.push(Stream::new(StoreName::Messages.into(), Some(name), range));
+        let skipped = only.unwrap_or_default().iter().find_map(|changed| match *changed {
+            Changed::Conversation(number, same) if number == id.conversation && class == Class::Received => {
+                // A run's key has its last number, so the runs after this range begin after the changed front rows.
+                Some(message::keys_between(id, class, same.from, same.to.checked_sub(1)?))
+            }
+            _ => None,
+        });
+        streams.push(Stream { skipped, ..Stream::new(StoreName::Messages.into(), Some(name), range) });
     }
     streams
 }

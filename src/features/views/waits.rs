@@ -31,7 +31,7 @@ pub(super) async fn explain(driver: &mut Driver<'_>, queue: &str, messages: &mut
         };
         message.may_be_applied = side.may_be_applied(row);
         message.is_running = side.is_in_flight(row);
-        message.reader = side.attempt_counts.in_flight.reader;
+        message.reader = if message.is_running { side.attempt_counts.in_flight.reader } else { 0 };
         message.blocked_by = heads.get(&id).filter(|_| row != head(side) && !conversation.is_unordered()).cloned();
         match dependency {
             Dependencies::Met => {}

@@ -74,6 +74,14 @@ impl EndpointRecord {
         self.attempt_counts.in_flight = Default::default();
     }
 
+    /// The first row after those that show anything of an attempt. `None` unless the rows from there on are all alike:
+    /// in sequence, without dependencies, and waiting for the row at the cursor.
+    pub(crate) fn first_untouched(&self) -> Option<u64> {
+        let is_plain = self.links.is_none() && self.system.is_empty() && self.held.is_none();
+        let is_plain = is_plain && self.retries().all(|retry| retry.row == (Class::Received, self.cursor));
+        is_plain.then(|| (self.cursor + 1).max(self.attempt_counts.in_flight.received).max(self.attempted.received))
+    }
+
     /// The marked rows that are still unread, in the order in which the handler got them.
     pub(crate) fn rows_in_flight(&self) -> impl Iterator<Item = (Class, u64)> {
         let returned = self.system.iter().filter(|row| row.kind == System::Returned);

@@ -78,7 +78,7 @@ pub(super) fn announce_blocker(work: &mut UnitOfWork<'_>, key: &Dependency, rank
 fn announce(work: &mut UnitOfWork<'_>, node: &Node) {
     work.changes.notification.touch(&node.message.queue);
     if let Some((id, _)) = node.row() {
-        change_log::note(work, &node.message.queue, Changed::Conversation(id.conversation));
+        change_log::note(work, &node.message.queue, Changed::conversation(id.conversation));
     }
 }
 

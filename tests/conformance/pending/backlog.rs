@@ -10,6 +10,7 @@ use super::*;
 
 mount_with_locks! {
     a_live_list_reads_the_same_for_one_change_among_many_keys,
+    a_live_list_reads_the_same_for_one_change_in_a_long_key,
     a_live_list_is_right_after_any_number_of_changes,
     cancel_deletes_by_ranges_and_leaves_the_records_in_between,
     a_relay_of_many_keys_replaces_their_messages_in_every_state,
@@ -26,7 +27,7 @@ async fn fill(shop: &Shop, numbers: std::ops::Range<usize>) {
 
 async fn a_live_list_reads_the_same_for_one_change_among_many_keys(shop: &Shop) {
     let (lists, mut costs) = (LiveLists::default(), Vec::new());
-    let update = async || cost(shop, lists.update(&shop.broker, QUEUE)).await;
+    let update = async || cost(shop, lists.update(&shop.broker, QUEUE, None)).await;
     for (name, others) in [("few", 0..20), ("many", 20..600)] {
         fill(shop, others).await;
         update().await;
@@ -39,6 +40,32 @@ async fn a_live_list_reads_the_same_for_one_change_among_many_keys(shop: &Shop) 
         lists.check(&shop.broker, QUEUE).await.expect("it can be listed");
     }
     assert_eq!(costs[..3], costs[3..]);
+}
+
+async fn a_live_list_reads_the_same_for_one_change_in_a_long_key(shop: &Shop) {
+    let (lists, mut costs) = (LiveLists::default(), Vec::new());
+    let check = async || lists.check(&shop.broker, QUEUE).await.expect("it can be listed");
+    let update = async || cost(shop, lists.update(&shop.broker, QUEUE, None)).await;
+    for more in [20, 200] {
+        for _ in 0..more {
+            shop.enqueue(QUEUE, "m").await;
+        }
+        enqueue_many(shop, 0..3, EnqueueOptions::default()).await;
+        check().await;
+        shop.enqueue(QUEUE, "new").await;
+        costs.push(update().await);
+        let (running, _) = handle(&shop.broker, 2).await;
+        costs.extend([update().await, update().await]);
+        check().await;
+        running.commit().await.expect("it commits");
+        costs.push(update().await);
+        check().await;
+    }
+    assert_eq!(costs[..4], costs[4..]);
+    // The list of ready messages does not have the one that they wait for.
+    handle(&shop.broker, 1).await.0.commit().await.expect("it commits");
+    make_retrying(&shop.broker).await;
+    check().await;
 }
 
 async fn a_live_list_is_right_after_any_number_of_changes(shop: &Shop) {

@@ -288,7 +288,8 @@ test("no entry has a top-level await or imports a .wasm file, and the inline and
   for (const file of readdirSync(`${packageDirectory}/dist`).filter((name) => name.endsWith(".js"))) {
     // The conversion to CommonJS throws at a top-level await.
     const { code, warnings } = transformSync(readFileSync(`${packageDirectory}/dist/${file}`), { format: "cjs" });
-    assert.ok(!/(require|import)\("[^"]*\.wasm/.test(code), file);
+    // Only Vite is led to vite.js, and its `?url` imports the file's address, not the module.
+    assert.deepEqual(code.match(/(?<=(require|import)\("[^"]*)\.wasm[^"]*/g), file === "vite.js" ? [".wasm?url"] : null, file);
     assert.equal(warnings.some(({ id }) => id === "empty-import-meta"), file === "index.js", file);
   }
 });
