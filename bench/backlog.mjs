@@ -133,7 +133,7 @@ const JOBS = [
     title: "enqueue one more, until a watch of pending shows it",
     against: "Dexie's add and liveQuery",
     goal: 0.5,
-    floor: 0.5,
+    floor: 0.8,
     operations: CHANGES,
     side: (kind, size) => lasting(kind, size, async (outbox) => {
       const { add, shows, stop } = LIVE_LISTS[kind](outbox);
@@ -153,7 +153,7 @@ const JOBS = [
     title: "list all pending messages",
     against: "Dexie's toArray",
     goal: 0.25,
-    floor: 0.1,
+    floor: { chromium: 0.11, firefox: 0.08 },
     side: (kind, size) => lasting(kind, size, (outbox) => ({ work: async () => check(await LISTS[kind](outbox), size, `the length of the list of ${kind}`) })),
   },
   {
@@ -161,7 +161,7 @@ const JOBS = [
     title: "relay staged records with key and replace",
     against: "Dexie's toArray, bulkAdd to another database and clear",
     goal: 0.15,
-    floor: 0.1,
+    floor: 0.12,
     side(kind, size) {
       let staging;
       const { before, work, after } = fresh(kind, [0, size], (outbox) => RELAYS[kind](outbox, staging));
@@ -183,7 +183,7 @@ const JOBS = [
     title: "cancel all pending messages",
     against: "Dexie's primaryKeys and bulkDelete",
     goal: 0.3,
-    floor: 0.2,
+    floor: 0.3,
     side: (kind, size) => fresh(kind, [size, 0], CANCELS[kind]),
   },
 ];

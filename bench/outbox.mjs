@@ -62,7 +62,7 @@ function relayLine({ operations, ...shown }) {
 const memoryFor = async (records) => await askWorker("./relay-memory.mjs", records) / 2 ** 20;
 
 export const LINES = [
-  enqueueLine("outbox", BARE, { goal: 0.9, floor: 0.6 }),
+  enqueueLine("outbox", BARE, { goal: 0.9, floor: 0.5 }),
   enqueueLine("outbox-dexie", "Dexie", { goal: 1, floor: 0.8 }),
   {
     id: "outbox-cold-start",

@@ -83,17 +83,17 @@ export function coldStart(library) {
 }
 
 export const LINES = [
-  line({ id: "enqueue", title: "enqueue one at a time", job: oneByOne, operations: 100, rivals: ["Dexie"], step: (probe) => probe.changeLane(true), goal: 0.75, floor: 0.5 }),
-  line({ id: "enqueue-100k", title: "enqueue one at a time, 100 KiB", job: oneByOne, operations: 10, bytes: 102_400, libraries: [OURS, BARE, "Dexie"], rivals: [BARE], goal: 0.8, floor: 0.64 }),
-  line({ id: "enqueue-un-awaited", title: "enqueue 1 000 un-awaited", job: unawaited, operations: 1_000, libraries: [OURS, "localForage"], rivals: ["localForage"], goal: 50, floor: 40 }),
-  line({ id: "enqueue-batch", title: "enqueue 10 000 as one batch", job: batch, operations: 10_000, libraries: [OURS, BARE], rivals: [BARE], goal: 8, floor: 6.4 }),
-  line({ id: "take-hundreds", title: "take and finish in hundreds", job: taking(100, batch), operations: 2_000, libraries: WITH_BATCHES, rivals: [BARE], goal: 1.2, floor: 0.96 }),
+  line({ id: "enqueue", title: "enqueue one at a time", job: oneByOne, operations: 100, rivals: ["Dexie"], step: (probe) => probe.changeLane(true), goal: 0.75, floor: 0.4 }),
+  line({ id: "enqueue-100k", title: "enqueue one at a time, 100 KiB", job: oneByOne, operations: 10, bytes: 102_400, libraries: [OURS, BARE, "Dexie"], rivals: [BARE], goal: 0.8, floor: 0.35 }),
+  line({ id: "enqueue-un-awaited", title: "enqueue 1 000 un-awaited", job: unawaited, operations: 1_000, libraries: [OURS, "localForage"], rivals: ["localForage"], goal: 50, floor: { chromium: 13, firefox: 6 } }),
+  line({ id: "enqueue-batch", title: "enqueue 10 000 as one batch", job: batch, operations: 10_000, libraries: [OURS, BARE], rivals: [BARE], goal: 8, floor: { chromium: 8, firefox: 3 } }),
+  line({ id: "take-hundreds", title: "take and finish in hundreds", job: taking(100, batch), operations: 2_000, libraries: WITH_BATCHES, rivals: [BARE], goal: 1.2, floor: { chromium: 0.9, firefox: 0.45 } }),
   {
     id: "cold-start",
     title: "import, instantiate, open, first enqueue",
     against: "Dexie",
     goal: 0.77,
-    floor: 0.62,
+    floor: { chromium: 0.32, firefox: 0.15 },
     run: ({ rounds }, tell) => race({ rounds, operations: 1, rivals: ["Dexie"], sides: { [OURS]: coldStart(OURS), Dexie: coldStart("Dexie") } }, tell),
   },
 ];

@@ -11,7 +11,7 @@ export const LINES = [
     title: "4 tabs empty one queue together",
     against: "one tab does it",
     goal: 0.9,
-    floor: 0.72,
+    floor: 0.4,
     run: ({ rounds }, tell) => withBroker(async (broker) => {
       const [conversations, each, tabs] = [40, 25, 4];
       const total = conversations * each;

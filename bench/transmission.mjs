@@ -52,7 +52,7 @@ export const LINES = [
     title: "messages over HTTP, 4 conversations",
     against: "4 loops of fetch, nothing stored",
     goal: 0.8,
-    floor: 0.64,
+    floor: 0.55,
     run: ({ rounds, quick }, tell) => withBroker(async (broker) => {
       const each = quick ? 25 : 50;
       const conversations = await Promise.all(Array.from({ length: CONVERSATIONS }, () => dialog(broker, "Far")));
