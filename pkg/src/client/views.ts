@@ -47,15 +47,14 @@ export class ViewCalls implements Omit<Views, "delayed"> {
   }
 
   pending(queue: string, filter?: unknown): Rows<PendingMessage<any>> {
-    const check = (): readonly [string, RawPendingFilter] => {
-      const checked = [text(queue, "queue"), pendingFilter(filter)] as const;
-      reader = this.#listReader(...checked);
+    let checked: [string, RawPendingFilter] | undefined;
+    const check = (): [string, RawPendingFilter] => {
+      checked = [text(queue, "queue"), pendingFilter(filter)];
       return checked;
     };
-    let reader: PendingListReader | undefined;
     const rows = this.#rows(check, (raw, [name, given], token, all) => raw.pending(name, given, token, all),
       (page) => inSlices(page, async (slice) => this.#explained(queue, await this.#decodedPending(slice))));
-    if (reader !== undefined) listReaders.set(rows, reader);
+    if (checked !== undefined) listReaders.set(rows, this.#listReader(...checked));
     return rows;
   }
 

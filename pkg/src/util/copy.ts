@@ -1,21 +1,49 @@
-// Cheap copies of stored values, for results that the application gets more than once.
+// Copies of stored values, for results that the application gets more than once. structuredClone would be several times slower, and would
+// strip the classes that a codec has restored.
+import { tagOf } from "./tag.js";
 
-/** Copies plain objects, arrays and dates. Other objects are shared, since they may hold the bytes of a photo. */
+type Copies = Map<unknown, unknown>;
+
+/** Copies plain objects, arrays, Maps, Sets, dates and bytes. Other objects, such as Blobs, are shared. */
 export function copied<T>(value: T): T {
   return copy(value, undefined) as T;
 }
 
-function copy(value: unknown, copies: Map<unknown, unknown> | undefined): unknown {
+/** `copies` has the objects met so far, because a value may contain one twice, or itself. A flat value needs none. */
+function copy(value: unknown, copies: Copies | undefined): unknown {
   if (typeof value !== "object" || value === null) return value;
   if (copies?.has(value)) return copies.get(value);
-  if (value instanceof Date) return new Date(value);
-  if (!Array.isArray(value) && Object.getPrototypeOf(value) !== Object.prototype) return value;
+  const prototype: unknown = Object.getPrototypeOf(value);
+  const isPlain = prototype !== null && Object.getPrototypeOf(prototype) === null;
+  if (!isPlain && !Array.isArray(value)) return copyOther(value, copies ?? new Map());
   const own = (Array.isArray(value) ? Object.assign(Array(value.length), value) : { ...value }) as Record<string, unknown>;
   let known = copies?.set(value, own);
   for (const key of Object.keys(own)) {
-    if (typeof own[key] !== "object") continue;
+    if (typeof own[key] !== "object" || own[key] === null) continue;
     known ??= new Map([[value, own]]);
     own[key] = copy(own[key], known);
   }
   return own;
+}
+
+function copyOther(value: object, copies: Copies): unknown {
+  const noted = <T>(own: T): T => {
+    copies.set(value, own);
+    return own;
+  };
+  switch (tagOf(value)) {
+    case "Date": return noted(new Date(value as Date));
+    case "ArrayBuffer": return noted((value as ArrayBuffer).slice(0));
+    case "Map": {
+      const map = noted(new Map<unknown, unknown>());
+      for (const [key, item] of value as Map<unknown, unknown>) map.set(copy(key, copies), copy(item, copies));
+      return map;
+    }
+    case "Set": {
+      const set = noted(new Set<unknown>());
+      for (const item of value as Set<unknown>) set.add(copy(item, copies));
+      return set;
+    }
+    default: return ArrayBuffer.isView(value) ? noted(structuredClone(value)) : value;
+  }
 }

@@ -1,4 +1,7 @@
 //! Brings a list of pending messages up to date. It reads only what the queue's [change log](crate::model::change_log) names.
+//!
+//! A list's *version* is the stamp of the definitions, the start and the count of the log, and then a pair of numbers
+//! from [`locked`] for each message that depends on a lock.
 
 use std::rc::Rc;
 
@@ -27,7 +30,7 @@ pub struct PendingChanges {
     pub(crate) heads: Vec<(u64, Rc<str>)>,
     /// They apply to all waiting messages of the queue, whether those have changed or not.
     pub(crate) obstacles: Option<Rc<Obstacles>>,
-    /// The stamp of the definitions, and the start and count of the log. `None`: the next call reads everything.
+    /// The start of the version. `None`: the next call reads everything.
     log: Option<[f64; 3]>,
 }
 
