@@ -114,7 +114,7 @@ pub(super) fn queue_has_service(name: &str, service: &str) -> Error {
 
 pub(super) fn queue_has_endpoints(name: &str, endpoints: u64) -> Error {
     let text = format!(
-        "The queue \"{name}\" still has {endpoints} conversation endpoints, of its own service or left by one that was dropped. END them first; lanes with unread messages, and those that wait for their transmission, WITH CLEANUP."
+        "The queue \"{name}\" still has messages or conversations ({endpoints} keys and endpoints). Remove enqueued messages with cancel(queue, {{}}). End the conversations first, with `cleanup: true` if they wait for transmission."
     );
     about_queue(ErrorCode::InUse, text, name).with("conversations", float(endpoints))
 }

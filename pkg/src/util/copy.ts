@@ -1,10 +1,11 @@
 // Copies of stored values, for results that the application gets more than once. structuredClone would be several times slower, and would
 // strip the classes that a codec has restored.
+import { safely } from "./errors.js";
 import { tagOf } from "./tag.js";
 
 type Copies = Map<unknown, unknown>;
 
-/** Copies plain objects, arrays, Maps, Sets, dates and bytes. Other objects, such as Blobs, are shared. */
+/** Only Blobs, which can't change, and instances of the application's classes are shared. */
 export function copied<T>(value: T): T {
   return copy(value, undefined) as T;
 }
@@ -44,6 +45,10 @@ function copyOther(value: object, copies: Copies): unknown {
       for (const item of value as Set<unknown>) set.add(copy(item, copies));
       return set;
     }
-    default: return ArrayBuffer.isView(value) ? noted(structuredClone(value)) : value;
+    case "Blob": case "File": case "Object": return value;
+    default: {
+      const clone = safely(() => structuredClone(value));
+      return noted(clone?.constructor.name === value.constructor.name ? clone : value);
+    }
   }
 }

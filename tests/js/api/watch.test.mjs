@@ -229,14 +229,15 @@ withPages("it follows the commits of another tab", 2, async ([left, right]) => {
 
 inPage("each value of a live list has bodies of its own, of the same kinds and shape", async (h, { watch }) => {
   const broker = await h.open({ definitions: { queues: { q: {} } } });
-  const body = { map: new Map([["a", [1]]]), set: new Set([1]), at: new Date(1), buffer: new ArrayBuffer(2), photo: new Blob(["jpg"]) };
+  const body = { map: new Map([["a", [1]]]), set: new Set([1]), at: new Date(1), buffer: new ArrayBuffer(2), error: new Error("x"), photo: new Blob(["jpg"]) };
   await broker.enqueue("q", Object.assign(body, { self: body }), { key: "a" });
-  for await (const [{ body: { map, set, at, buffer, photo, self } }, second] of watch(broker, (views) => views.pending("q").toArray())) {
-    h.equal([map.get("a"), [...set], at.getTime(), buffer.byteLength, await photo.text(), self.map === map], [[1], [1], 1, 2, "jpg", true]);
+  for await (const [{ body: { map, set, at, buffer, error, photo, self } }, second] of watch(broker, (views) => views.pending("q").toArray())) {
+    h.equal([map.get("a"), [...set], at.getTime(), buffer.byteLength, error.message, await photo.text(), self.map === map], [[1], [1], 1, 2, "x", "jpg", true]);
     if (second) break;
     map.get("a").pop();
     set.clear();
     at.setTime(2);
+    error.message = "y";
     structuredClone(buffer, { transfer: [buffer] });
     await broker.enqueue("q", 2, { key: "b" });
   }
