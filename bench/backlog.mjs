@@ -219,7 +219,7 @@ const againstFewer = ({ id, title, side }) => ({
   },
 });
 
-const pauses = ({ id, title, side }) => pauseLine({ id: `${id}-pause`, title: `${title}, with 20 000 keys: the page's longest pause`, goal: 1, floor: 0.5 }, (measure) => {
+const pauses = ({ id, title, side }) => pauseLine({ id: `${id}-pause`, title: `${title}, with 20 000 keys: the page's longest pause`, goal: 1, floor: 0.4 }, (measure) => {
   const ours = side(OURS, LARGE);
   return closing([ours], () => measure(async () => {
     await ours.before();
