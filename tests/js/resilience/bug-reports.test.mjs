@@ -289,7 +289,8 @@ test("no entry has a top-level await or imports a .wasm file, and the inline and
     // The conversion to CommonJS throws at a top-level await.
     const { code, warnings } = transformSync(readFileSync(`${packageDirectory}/dist/${file}`), { format: "cjs" });
     // Only Vite is led to vite.js, and its `?url` imports the file's address, not the module.
-    assert.deepEqual(code.match(/(?<=(require|import)\("[^"]*)\.wasm[^"]*/g), file === "vite.js" ? [".wasm?url"] : null, file);
+    const imported = [...code.matchAll(/(?:require|import)\("[^"]*(\.wasm[^"]*)/g)].map(([, end]) => end);
+    assert.deepEqual(imported, file === "vite.js" ? [".wasm?url"] : [], file);
     assert.equal(warnings.some(({ id }) => id === "empty-import-meta"), file === "index.js", file);
   }
 });
