@@ -6,9 +6,12 @@ use std::collections::BTreeMap;
 use pocket_broker::error::Result;
 use pocket_broker::{Broker, Extent, PendingFilter, PendingMessage, PendingState};
 
-/// By queue and filter, each with its version.
+/// A list with its version.
+type Versioned = (Vec<PendingMessage>, Vec<f64>);
+
+/// By queue and filter.
 #[derive(Default)]
-pub(crate) struct LiveLists(RefCell<BTreeMap<String, (Vec<PendingMessage>, Vec<f64>)>>);
+pub(crate) struct LiveLists(RefCell<BTreeMap<String, Versioned>>);
 
 impl LiveLists {
     pub(crate) async fn update(
