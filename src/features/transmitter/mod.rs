@@ -129,7 +129,7 @@ async fn drain(core: &Rc<Core>, route: &Rc<Route>) -> Result<u64> {
         if route.claims.is_any_stale(&core.transmission.services(route)) {
             route.role.leave();
         }
-        let goes_on = may_go_on(core, route);
+        let goes_on = may_call(core, route) && route.role.leads();
         route.is_wanted.set(false);
         let is_slow = route.transport.is_slow();
         let max = if route.transport.back_off() > 0.0 {
@@ -159,7 +159,8 @@ async fn drain(core: &Rc<Core>, route: &Rc<Route>) -> Result<u64> {
             route.unreadable.borrow_mut().push(side);
         }
         // During the commit the route may have been removed or the broker closed. A call begun now would never be abandoned.
-        for handed in picked.handed.into_iter().filter(|_| may_go_on(core, route)) {
+        // A leader that is handing over still calls: the pick has stored these messages as sent.
+        for handed in picked.handed.into_iter().filter(|_| may_call(core, route)) {
             under_way.push(handed.side);
             calls.push(call(core, route, handed));
             called += 1;
@@ -214,9 +215,8 @@ async fn claim(core: &Rc<Core>, route: &Route, service: Rc<str>) {
     }
 }
 
-/// Whether new calls may start. A leader that is handing over its role starts none.
-fn may_go_on(core: &Core, route: &Route) -> bool {
-    core.is_open() && !route.is_removed.get() && route.role.leads()
+fn may_call(core: &Core, route: &Route) -> bool {
+    core.is_open() && !route.is_removed.get() && route.role.is_held()
 }
 
 fn pick(core: &Core, route: &Route, under_way: &[EndpointId], sides: usize) -> Pick {

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use pocket_broker::error::ErrorCode;
-use pocket_broker::store::Operation;
+use pocket_broker::store::{Fault, Operation};
 use pocket_broker::{DelayedSettings, ElectionMessage, RoleKind, SendResult, Transmitted};
 
 use super::super::support::custom_store::settle;
@@ -23,6 +23,7 @@ mount_with_locks! {
     d34_one_context_transmits,
     the_route_for_all_transmits_for_a_service_of_its_own_name,
     d34_what_is_under_way_is_not_handed_over,
+    d34_a_leader_that_is_asked_for_its_role_sends_what_it_has_picked,
     d26_transmit_takes_over_from_who_does_not_answer,
 }
 
@@ -132,6 +133,30 @@ async fn d34_what_is_under_way_is_not_handed_over(shop: &Shop) {
     assert_eq!(ours.calls(), [["Note 1 m2"]]);
     assert!(theirs.calls().is_empty(), "who is hidden sends nothing more");
     assert_eq!(shop.locks_held(), 0);
+    tab.close().await;
+}
+
+/// A pick stores its messages as sent. If the next leader sent them, it would take its first attempt for a repeat.
+async fn d34_a_leader_that_is_asked_for_its_role_sends_what_it_has_picked(shop: &Shop) {
+    let tab = shop.tab_of(DelayedSettings::default()).await;
+    let handle = far(shop, "Elsewhere").await;
+    shop.send_many(&handle, "Order", 0..3).await;
+    let theirs = Wire::default();
+    theirs.next(Told::Waits);
+    tab.route("Elsewhere", Rc::new(theirs.clone()), 1).expect("there is none yet");
+    settle().await;
+    let ours = wire(shop, "Elsewhere");
+    settle().await;
+    // This commit stores the first answer and picks the second message.
+    shop.faults.plan(Operation::Change, 1, Fault::Delay);
+    theirs.answer();
+    shop.faults.holding().await;
+    shop.hide(2, true);
+    tab.on_election_message(&ElectionMessage { role: "route:Elsewhere".into(), kind: RoleKind::Wanted });
+    shop.faults.release();
+    settle().await;
+    assert_eq!(theirs.calls(), [["Order 0 0"], ["Order 1 1"]]);
+    assert_eq!(ours.calls(), [["Order 2 2"]]);
     tab.close().await;
 }
 
