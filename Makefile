@@ -86,7 +86,7 @@ git-package: build
 	cp -R pkg/dist pkg/wasm pkg/LICENSE-THIRD-PARTY .
 
 # Filters for the tests that run random seeds. The other tests of the simulations break the broker on purpose, which is slow.
-SEEDED := seeds brokers_hear relays_move dependents_wait
+SEEDED := seeds brokers_receive relays_move dependents_wait
 test-native: ## the rules, the simulations and the doctests, without a browser (QUICK=1: 16 seeds of each simulation; SKIP=text leaves tests out)
 	@.ci/tools rust
 ifeq ($(QUICK),1)

@@ -126,7 +126,7 @@ fn each_layer_says_what_it_must_not_use() {
 }
 
 #[test]
-fn the_checks_find_each_way_up() {
+fn the_layer_checks_detect_upward_imports_and_foreign_impls() {
     let source = |path: &str, text: &str| Source { path: path.into(), text: text.into() };
     for (path, text, count) in [
         ("model/lane.rs", "use crate::base::Value;\nuse crate::model::Due;\nuse super::Row;\n/// [`crate::Broker`]", 0),

@@ -19,7 +19,7 @@ const _: [fn(&Broker); 3] = [Broker::released_elsewhere, Broker::hop_elsewhere, 
 const _: for<'a> fn(&'a Broker) -> Box<dyn Future<Output = Result<()>> + 'a> = |broker| Box::new(broker.hurry());
 
 #[test]
-fn a_released_name_is_the_renamed_item() {
+fn a_deprecated_alias_refers_to_the_renamed_item() {
     assert_eq!(TypeId::of::<Notice>(), TypeId::of::<Notification>());
     assert_eq!(TypeId::of::<RoleNotice>(), TypeId::of::<ElectionMessage>());
     assert_eq!(TypeId::of::<Pulse>(), TypeId::of::<RealTime>());

@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn it_triggers_once_and_a_success_disarms() {
+    fn lasting_failures_trigger_the_breaker_once_and_a_success_disarms_it() {
         let breaker = CircuitBreaker::default();
         assert_eq!(breaker.state().name(), "disarmed");
         assert_eq!(fails(&breaker, 0.0), (1_000.0, false, "armed"));
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_was_set_back_begins_the_time_anew() {
+    fn a_clock_set_back_restarts_the_time_until_the_breaker_triggers() {
         let breaker = CircuitBreaker::default();
         assert_eq!(fails(&breaker, 100_000.0), (1_000.0, false, "armed"));
         assert_eq!(fails(&breaker, 50_000.0), (1_000.0, false, "armed"));
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn it_triggers_by_itself_if_nothing_is_tried() {
+    fn an_armed_breaker_triggers_on_time_without_another_failure() {
         let breaker = CircuitBreaker::default();
         assert_eq!(breaker.triggers_at(30_000.0), None);
         breaker.failure(5.0, 30_000.0);
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn the_failure_after_thirty_in_a_window_is_told_and_no_other() {
+    fn only_the_31st_failure_in_a_window_is_reported() {
         let rate = FailureRate::default();
         assert_eq!(reported(&rate, (0..30).map(|n| 1_000.0 + f64::from(n))), 0);
         assert_eq!(reported(&rate, [2_000.0]), 1);
@@ -193,14 +193,14 @@ mod tests {
     }
 
     #[test]
-    fn p60_failures_over_two_windows_are_not_told() {
+    fn p60_failures_spread_over_two_windows_are_not_reported() {
         let rate = FailureRate::default();
         assert_eq!(reported(&rate, (0..16).map(|n| 29_000.0 + f64::from(n))), 0);
         assert_eq!(reported(&rate, (0..15).map(|n| 60_000.0 + f64::from(n))), 0);
     }
 
     #[test]
-    fn a_clock_that_was_set_back_begins_another_window() {
+    fn a_clock_set_back_starts_a_new_failure_window() {
         let rate = FailureRate::default();
         assert_eq!(reported(&rate, (0..30).map(|n| 100_000.0 + f64::from(n))), 0);
         assert_eq!(reported(&rate, (0..30).map(f64::from)), 0);
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn no_time_at_all_triggers_at_once() {
+    fn a_zero_wait_triggers_the_breaker_at_the_first_failure() {
         let breaker = CircuitBreaker::default();
         assert_eq!(breaker.failure(5.0, 0.0), Failing { pause: 10_000.0, should_report: true });
     }

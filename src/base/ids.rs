@@ -171,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_handle_says_what_it_was_made_of() {
+    fn a_handle_parses_back_to_the_parts_that_it_encodes() {
         for (conversation, role, is_group) in [
             (0, Role::Initiator, false),
             (1, Role::Target, false),
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_are_no_handles() {
+    fn a_text_that_is_not_a_handle_does_not_parse() {
         for text in ["", "x", "6ba7b810-9dad-11d1-80b4-00c04fd430c8", "urn:uuid:6ba7b810-9dad-81d1-80b4-00c04fd430c8"] {
             assert_eq!(Decoded::parse(text), None, "{text}");
         }

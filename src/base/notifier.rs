@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_dropped_listener_is_forgotten() {
+    fn dropped_listeners_do_not_accumulate() {
         let notifier = Notifier::default();
         let listener = notifier.listen();
         (0..100).for_each(|_| drop(notifier.listen()));

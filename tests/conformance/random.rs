@@ -33,7 +33,7 @@ const SEEDS: u64 = if cfg!(debug_assertions) { 60 } else { 300 };
 const STEPS: u64 = 60;
 
 #[test]
-fn the_broker_does_what_the_model_does() {
+fn any_sequence_of_verbs_gives_the_same_results_as_the_model() {
     let number = |name: &str| std::env::var(name).ok().and_then(|number| number.parse::<u64>().ok());
     let seed = number("SEED");
     let first = seed.or(number("FROM")).unwrap_or(1);

@@ -76,7 +76,7 @@ fn number(name: &str) -> Option<u64> {
 }
 
 #[test]
-fn seeds_are_what_the_model_says() {
+fn seeds_of_several_tabs_agree_with_the_model() {
     if let Some(seed) = number("SEED") {
         return check(seed, true);
     }
@@ -84,7 +84,7 @@ fn seeds_are_what_the_model_says() {
 }
 
 #[test]
-fn a_seed_is_the_same_run_every_time() {
+fn the_same_seed_gives_the_same_run() {
     for seed in [6, 7, 8, 10] {
         let [first, second] = [(); 2].map(|()| run(seed, None, false).expect("the model agrees"));
         assert_eq!(first, second);
@@ -130,12 +130,12 @@ fn a_broken_fence_is_noticed() {
 }
 
 #[test]
-fn locks_that_keep_nobody_out_are_noticed() {
+fn locks_that_are_not_exclusive_are_noticed() {
     assert!(is_found(Sabotage::Locks, Mix::Dialogs, Kind::TwoReaders));
 }
 
 #[test]
-fn half_a_commit_is_noticed() {
+fn a_commit_that_stores_half_of_its_writes_is_noticed() {
     assert!(is_found(Sabotage::Half, Mix::Dialogs, Kind::Unsound));
 }
 
@@ -150,27 +150,27 @@ fn an_enqueue_that_is_committed_twice_is_noticed() {
 }
 
 #[test]
-fn an_id_that_is_not_remembered_is_noticed() {
+fn a_dedupe_id_that_is_not_stored_is_noticed() {
     assert!(is_found(Sabotage::Forgetful, Mix::Lanes, Kind::Unexplained));
 }
 
 #[test]
-fn a_grave_that_does_not_keep_its_message_is_noticed() {
+fn a_message_lost_from_the_error_queue_is_noticed() {
     assert!(is_found(Sabotage::Grave, Mix::Lanes, Kind::Lost));
 }
 
 #[test]
-fn a_wait_without_an_end_is_noticed() {
+fn a_due_row_that_is_not_stored_is_noticed() {
     assert!(is_found(Sabotage::Sleep, Mix::Lanes, Kind::Lost));
 }
 
 #[test]
-fn a_dialog_outside_its_group_is_noticed() {
+fn a_dialog_begun_outside_its_requested_group_is_noticed() {
     assert!(is_found(Sabotage::Alone, Mix::Dialogs, Kind::Unexplained));
 }
 
 #[test]
-fn a_page_that_goes_on_in_its_sleep_is_noticed() {
+fn a_suspended_page_that_continues_without_its_locks_is_noticed() {
     assert!(is_found(Sabotage::Walk, Mix::Dialogs, Kind::TwoReaders));
 }
 
@@ -190,32 +190,32 @@ fn a_delay_that_is_too_short_is_noticed() {
 }
 
 #[test]
-fn what_a_store_of_the_applications_own_does_not_keep_is_noticed() {
+fn a_custom_store_that_loses_a_message_is_noticed() {
     assert!(is_found(Sabotage::Leak, Mix::Elsewhere, Kind::Lost));
 }
 
 #[test]
-fn what_it_gives_before_its_time_is_noticed() {
+fn a_custom_store_that_returns_a_message_early_is_noticed() {
     assert!(is_found(Sabotage::Rush, Mix::Elsewhere, Kind::Early));
 }
 
 #[test]
-fn what_it_keeps_for_itself_is_noticed() {
+fn a_custom_store_that_withholds_due_messages_is_noticed() {
     assert!(is_found(Sabotage::Idle, Mix::Elsewhere, Kind::Late));
 }
 
 #[test]
-fn a_dispatch_that_is_not_remembered_is_noticed() {
+fn a_dispatch_without_a_tombstone_is_noticed() {
     assert!(is_found(Sabotage::Amnesia, Mix::Elsewhere, Kind::Twice));
 }
 
 #[test]
-fn a_cancel_that_is_not_remembered_is_noticed() {
+fn a_cancel_without_a_tombstone_is_noticed() {
     assert!(is_found(Sabotage::Mute, Mix::Elsewhere, Kind::Revived));
 }
 
 #[test]
-fn a_poller_that_oversleeps_is_noticed_among_storage_faults() {
+fn a_poller_that_wakes_late_is_noticed_among_storage_faults() {
     for (mix, text) in [(Mix::Later, "overdue in the built-in store"), (Mix::Elsewhere, "overdue in the custom store")]
     {
         let mut seeds = (1u64..).filter(|seed| Mix::of(*seed) == mix && !seed.is_multiple_of(3)).take(SABOTAGED);
@@ -233,7 +233,7 @@ fn is_found_in_pending(sabotage: Sabotage, kind: Kind, text: &str) -> bool {
 }
 
 #[test]
-fn a_cancel_that_only_counts_is_noticed() {
+fn a_cancel_that_counts_messages_but_removes_none_is_noticed() {
     assert!(is_found_in_pending(Sabotage::NoCancel, Kind::Revived, "was cancelled"));
 }
 
@@ -273,6 +273,6 @@ fn an_expired_message_that_is_received_is_noticed() {
 }
 
 #[test]
-fn an_expired_message_that_stays_is_noticed() {
+fn an_expired_message_that_stays_in_its_queue_is_noticed() {
     assert!(is_found_in_pending(Sabotage::LongLife, Kind::Late, "a poll has left it"));
 }

@@ -2,7 +2,7 @@
 //! conversation comes to its end. Each broker has a store in memory and one or two tabs over it that die at any await; a small model knows what was sent
 //! and received. A seed is a run; the same seed is the same run. Most have 2 to 5 brokers, some 100.
 //!
-//! `SEED=17 cargo test --test simulation brokers_hear` runs one seed and tells everything. `BROKERS` says how many there are.
+//! `SEED=17 cargo test --test simulation brokers_receive` runs one seed and tells everything. `BROKERS` says how many there are.
 
 mod actor;
 mod arrive;
@@ -34,7 +34,7 @@ fn brokers(seed: u64) -> usize {
 }
 
 #[test]
-fn brokers_hear_everything_once_and_in_order() {
+fn brokers_receive_every_message_once_and_in_order() {
     if let Some(seed) = number("SEED") {
         return check(seed, true);
     }
@@ -42,7 +42,7 @@ fn brokers_hear_everything_once_and_in_order() {
 }
 
 fn check(seed: u64, is_told: bool) {
-    let command = format!("SEED={seed} cargo test --test simulation brokers_hear -- --nocapture");
+    let command = format!("SEED={seed} cargo test --test simulation brokers_receive -- --nocapture");
     match catch_unwind(AssertUnwindSafe(|| run(seed, brokers(seed), None, is_told))) {
         Ok(Ok(summary)) if is_told => println!("{summary:?}"),
         Ok(Ok(_)) => {}
@@ -55,7 +55,7 @@ fn check(seed: u64, is_told: bool) {
 }
 
 #[test]
-fn a_seed_of_brokers_is_the_same_run_every_time() {
+fn the_same_seed_gives_the_same_network_run() {
     for seed in [1, 2] {
         let [first, second] = [(); 2].map(|()| run(seed, 3, None, false).expect("the model agrees"));
         assert_eq!(first, second);
@@ -73,17 +73,17 @@ fn is_found(sabotage: Sabotage, kind: Kind) -> bool {
 }
 
 #[test]
-fn an_acknowledgement_of_what_was_never_handed_over_is_noticed() {
+fn an_accepted_acknowledgement_of_an_untransmitted_message_is_noticed() {
     assert!(is_found(Sabotage::Gullible, Kind::Lost));
 }
 
 #[test]
-fn a_number_that_is_taken_twice_is_noticed() {
+fn a_sequence_number_that_is_accepted_twice_is_noticed() {
     assert!(is_found(Sabotage::Repeats, Kind::Twice));
 }
 
 #[test]
-fn rows_that_leave_when_they_are_accepted_are_noticed() {
+fn rows_deleted_before_their_acknowledgement_are_noticed() {
     assert!(is_found(Sabotage::Accepts, Kind::Lost));
 }
 

@@ -37,7 +37,7 @@ fn relays_move_a_batch_as_they_would_its_records_one_at_a_time() {
 }
 
 #[test]
-fn a_seed_of_relays_is_the_same_run_every_time() {
+fn the_same_seed_gives_the_same_relay_run() {
     let [first, second] = [(); 2].map(|()| run(1, None, false).expect("the check passes"));
     assert_eq!(first, second);
 }
@@ -82,7 +82,7 @@ fn a_relay_that_ignores_a_full_queue_is_noticed() {
 }
 
 #[test]
-fn a_record_of_an_aborted_transaction_is_noticed() {
+fn a_record_relayed_from_an_aborted_transaction_is_noticed() {
     assert!(is_found(Sabotage::NoRollback, Kind::Revived));
 }
 

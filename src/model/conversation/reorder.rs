@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_order_they_come_in_the_stretches_are_the_same() {
+    fn parked_numbers_form_the_same_intervals_in_any_arrival_order() {
         let numbers = [3, 4, 5, 7, 9, 10];
         let mut orders = vec![numbers.to_vec()];
         for index in 0..numbers.len() {
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stretch_has_its_turn_as_a_whole() {
+    fn take_removes_the_whole_first_interval() {
         let mut ahead = of(&[3, 4, 7]);
         assert_eq!((ahead.end_of(2), ahead.end_of(3), ahead.end_of(7)), (2, 5, 7));
         assert!(ahead.has(4) && !ahead.has(5) && ahead.has_behind(6) && !ahead.has_behind(7));
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn some_of_a_stretch_can_be_forgotten() {
+    fn forgetting_the_middle_of_an_interval_splits_it() {
         let mut ahead = of(&[3, 4, 5, 6]);
         assert_eq!(ahead.forget(4, 6, 20.0), 2);
         assert_eq!((stretches(&ahead), ahead.bytes), (vec![(3, 4), (6, 7)], 20.0));

@@ -325,7 +325,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_says_its_key() {
+    fn a_place_round_trips_through_its_id_unless_it_is_out_of_range() {
         let random = Uuid::from_u128(0x1234_5678_9abc_4def_8123_4567_89ab_cdef);
         for (at, stamp) in [(0.0, 1), (1.7e12, 77), (253_402_300_799_999.0, STAMPS - 1)] {
             let place = Place { at, stamp };

@@ -36,7 +36,7 @@ mod tests {
     }
 
     #[test]
-    fn it_doubles_from_one_second_to_a_minute_and_no_two_wait_alike() {
+    fn the_wait_doubles_from_one_second_to_a_minute_with_jitter() {
         let waits = |random: u8| (1..=9).map(|attempts| wait(&Fixed(random), attempts, None)).collect::<Vec<_>>();
         assert_eq!(waits(0), [800.0, 1_600.0, 3_200.0, 6_400.0, 12_800.0, 25_600.0, 48_000.0, 48_000.0, 48_000.0]);
         let longest: Vec<_> = waits(255).iter().map(|wait| wait.round()).collect();
@@ -45,7 +45,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_transport_asks_for_wins_up_to_an_hour() {
+    fn a_wait_requested_by_the_transport_replaces_the_back_off_up_to_an_hour() {
         assert_eq!(wait(&Fixed(0), 1, Some(30.0)), 30.0);
         assert_eq!(wait(&Fixed(0), 2, Some(30.0)), 1_000.0, "or it would be asked again and again");
         assert_eq!(wait(&Fixed(0), 1, Some(f64::INFINITY)), 3_600_000.0);

@@ -16,21 +16,21 @@ use super::super::support::shop::{Shop, refused};
 use super::delivery::{arrived, enqueue_as, enqueue_at, pass, send_at, settings};
 
 mount! {
-    l14_what_waits_is_shown_wherever_it_is,
-    l14_a_store_that_can_not_tell_is_not_supported,
-    l14_what_is_cancelled_in_the_hop_never_comes,
-    l14_what_is_cancelled_in_the_store_never_comes,
-    l14_cancel_and_delivery_exclude_each_other_elsewhere,
-    l14_a_cancel_that_the_store_does_not_answer_is_kept,
-    l14_two_tabs_cancel_one_message,
-    l14_it_comes_at_its_new_time_alone,
-    l14_what_is_moved_in_the_hop_replaces_what_the_store_has,
-    l14_a_transaction_cancels_and_moves,
-    l14_a_transaction_that_comes_too_late_is_a_conflict,
-    l14_a_transaction_knows_what_it_has_cancelled_and_moved,
-    l18_what_a_transaction_has_ended_it_finds_no_more_elsewhere,
-    l14_a_broker_without_the_store_shows_what_waits_for_it,
-    a_cancelled_message_frees_its_id,
+    l14_views_include_the_built_in_store_the_handoff_and_the_custom_store,
+    l14_a_store_without_views_refuses_listing_counting_and_rescheduling,
+    l14_a_message_cancelled_in_the_handoff_is_never_delivered,
+    l14_a_message_cancelled_in_the_store_is_never_delivered,
+    l14_when_cancel_races_with_dispatch_exactly_one_succeeds,
+    l14_a_cancel_whose_remove_fails_still_prevents_delivery,
+    l14_a_message_cancelled_by_two_tabs_at_once_is_not_delivered,
+    l14_a_rescheduled_message_is_delivered_only_at_its_new_time,
+    l14_a_message_rescheduled_in_the_handoff_replaces_the_stored_copy,
+    l14_cancel_and_reschedule_in_a_transaction_take_effect_at_the_commit,
+    l14_a_cancel_or_reschedule_committed_after_dispatch_is_a_conflict,
+    l14_a_transaction_sees_its_own_cancels_and_reschedules,
+    l18_cancel_and_reschedule_return_false_after_an_end_in_the_same_transaction,
+    l14_a_broker_without_the_store_lists_the_handoff_but_does_not_deliver_it,
+    a_message_cancelled_in_the_handoff_frees_its_dedupe_id,
 }
 
 async fn open(shop: &Shop) -> (Broker, Elsewhere) {
@@ -54,7 +54,7 @@ async fn shown(tab: &Broker, filter: DelayedFilter) -> Vec<String> {
     page.rows.iter().map(|message| message.body.value.value().text().unwrap_or_default()).collect()
 }
 
-async fn l14_what_waits_is_shown_wherever_it_is(shop: &Shop) {
+async fn l14_views_include_the_built_in_store_the_handoff_and_the_custom_store(shop: &Shop) {
     let built_in = EnqueueOptions { delay: Some(at(2_000.0)), ..EnqueueOptions::default() };
     let message = shop.message("DEFAULT", "m2");
     shop.broker.enqueue_later("kitchen", vec![message], built_in).await.expect("it can be enqueued later");
@@ -77,7 +77,7 @@ async fn l14_what_waits_is_shown_wherever_it_is(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l14_a_store_that_can_not_tell_is_not_supported(shop: &Shop) {
+async fn l14_a_store_without_views_refuses_listing_counting_and_rescheduling(shop: &Shop) {
     let elsewhere = shop.elsewhere().without_views();
     let tab = shop.tab_with(settings(), &elsewhere).await;
     let id = enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -90,7 +90,7 @@ async fn l14_a_store_that_can_not_tell_is_not_supported(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l14_what_is_cancelled_in_the_hop_never_comes(shop: &Shop) {
+async fn l14_a_message_cancelled_in_the_handoff_is_never_delivered(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     elsewhere.once("store", Trouble::AnswerIsLost);
     let id = enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -106,7 +106,7 @@ async fn l14_what_is_cancelled_in_the_hop_never_comes(shop: &Shop) {
 }
 
 /// D34: it delivers none of it.
-async fn l14_a_broker_without_the_store_shows_what_waits_for_it(shop: &Shop) {
+async fn l14_a_broker_without_the_store_lists_the_handoff_but_does_not_deliver_it(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let dialog = shop.order("m0").await;
     enqueue_at(shop, &tab, "there", at(500.0)).await;
@@ -156,7 +156,7 @@ async fn l14_a_broker_without_the_store_shows_what_waits_for_it(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l14_what_is_cancelled_in_the_store_never_comes(shop: &Shop) {
+async fn l14_a_message_cancelled_in_the_store_is_never_delivered(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let dialog = shop.order("m0").await;
     let ids = [
@@ -179,7 +179,7 @@ async fn l14_what_is_cancelled_in_the_store_never_comes(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l14_cancel_and_delivery_exclude_each_other_elsewhere(shop: &Shop) {
+async fn l14_when_cancel_races_with_dispatch_exactly_one_succeeds(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let mut cancelled = 0;
     for head_start in 0..14_usize {
@@ -203,7 +203,7 @@ async fn l14_cancel_and_delivery_exclude_each_other_elsewhere(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l14_a_cancel_that_the_store_does_not_answer_is_kept(shop: &Shop) {
+async fn l14_a_cancel_whose_remove_fails_still_prevents_delivery(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     // This broker has not sent them: only the store knows whether they are there.
     let id = elsewhere.foreign("m1", 1_700_000_001_000.0);
@@ -219,7 +219,7 @@ async fn l14_a_cancel_that_the_store_does_not_answer_is_kept(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l14_two_tabs_cancel_one_message(shop: &Shop) {
+async fn l14_a_message_cancelled_by_two_tabs_at_once_is_not_delivered(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let second = shop.tab_with(settings(), &elsewhere).await;
     let id = enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -231,7 +231,7 @@ async fn l14_two_tabs_cancel_one_message(shop: &Shop) {
     second.close().await;
 }
 
-async fn l14_it_comes_at_its_new_time_alone(shop: &Shop) {
+async fn l14_a_rescheduled_message_is_delivered_only_at_its_new_time(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let dialog = shop.order("m0").await;
     let later = enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -252,7 +252,7 @@ async fn l14_it_comes_at_its_new_time_alone(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l14_what_is_moved_in_the_hop_replaces_what_the_store_has(shop: &Shop) {
+async fn l14_a_message_rescheduled_in_the_handoff_replaces_the_stored_copy(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     elsewhere.once("store", Trouble::AnswerIsLost);
     let id = enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -269,7 +269,7 @@ async fn l14_what_is_moved_in_the_hop_replaces_what_the_store_has(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l14_a_transaction_cancels_and_moves(shop: &Shop) {
+async fn l14_cancel_and_reschedule_in_a_transaction_take_effect_at_the_commit(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let gone = enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
     let moved = enqueue_at(shop, &tab, "m2", at(1_000.0)).await;
@@ -293,7 +293,7 @@ async fn l14_a_transaction_cancels_and_moves(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l14_a_transaction_that_comes_too_late_is_a_conflict(shop: &Shop) {
+async fn l14_a_cancel_or_reschedule_committed_after_dispatch_is_a_conflict(shop: &Shop) {
     let (tab, _elsewhere) = open(shop).await;
     for is_cancel in [true, false] {
         let id = enqueue_at(shop, &tab, "m1", pocket_broker::Delay::After(1_000.0)).await;
@@ -312,7 +312,7 @@ async fn l14_a_transaction_that_comes_too_late_is_a_conflict(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l14_a_transaction_knows_what_it_has_cancelled_and_moved(shop: &Shop) {
+async fn l14_a_transaction_sees_its_own_cancels_and_reschedules(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let dialog = shop.order("m0").await;
     let sent = |body| send_at(shop, &tab, &dialog.initiator, body, at(1_000.0));
@@ -356,7 +356,7 @@ async fn l14_a_transaction_knows_what_it_has_cancelled_and_moved(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l18_what_a_transaction_has_ended_it_finds_no_more_elsewhere(shop: &Shop) {
+async fn l18_cancel_and_reschedule_return_false_after_an_end_in_the_same_transaction(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let dialog = shop.order("m0").await;
     let stored = send_at(shop, &tab, &dialog.initiator, "m1", at(1_000.0)).await;
@@ -378,7 +378,7 @@ async fn l18_what_a_transaction_has_ended_it_finds_no_more_elsewhere(shop: &Shop
     tab.close().await;
 }
 
-async fn a_cancelled_message_frees_its_id(shop: &Shop) {
+async fn a_message_cancelled_in_the_handoff_frees_its_dedupe_id(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     elsewhere.always("store", Trouble::Hangs);
     let once = || EnqueueOptions { delay: Some(at(1_000.0)), dedupe_id: Some("d".into()), ..EnqueueOptions::default() };

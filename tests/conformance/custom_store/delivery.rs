@@ -16,21 +16,21 @@ use super::super::support::host::tick;
 use super::super::support::shop::{Shop, refused};
 
 mount! {
-    l04_the_store_is_made_ready_first,
-    l04_a_mode_that_is_not_to_be_had_fails_the_opening,
-    l05_it_goes_through_the_hop,
-    l05_a_rollback_leaves_nothing_in_the_hop,
-    l05_what_the_store_has_already_is_done,
-    l05_it_comes_as_it_was_sent,
-    l05_equal_times_keep_the_order_of_storing,
+    l04_opening_calls_setup_infrastructure_and_then_initialize,
+    l04_opening_fails_on_an_unsupported_transaction_mode_or_a_failed_setup,
+    l05_a_message_waits_in_the_handoff_until_the_store_accepts_it,
+    l05_a_rollback_leaves_nothing_in_the_handoff,
+    l05_a_message_that_the_store_already_has_leaves_the_handoff,
+    l05_a_stored_message_keeps_its_body_headers_key_and_priority,
+    l05_messages_due_at_the_same_time_arrive_in_the_order_stored,
     l06_a_remove_that_fails_delivers_nothing_twice,
     l06_a_remove_whose_answer_is_lost_delivers_nothing_twice,
-    l06_it_is_known_for_half_an_hour_more,
+    l06_a_tombstone_prevents_a_second_delivery_for_half_an_hour,
     a_cancelled_message_that_reaches_the_store_late_is_not_delivered_days_later,
     l06_a_tab_that_dies_after_the_dispatch_delivers_nothing_twice,
-    l06_the_lower_modes_keep_no_memory,
+    l06_the_modes_none_and_receive_only_deliver_a_refetched_message_again,
     l08_a_poll_does_not_wait_for_a_store_that_hangs,
-    l18_end_takes_them_along_wherever_they_are,
+    l18_end_conversation_discards_messages_in_the_handoff_and_the_store,
     d34_a_tab_without_the_store_never_polls_it,
 }
 
@@ -75,7 +75,7 @@ async fn open(shop: &Shop) -> (Broker, Elsewhere) {
 }
 
 /// p65.
-async fn l04_the_store_is_made_ready_first(shop: &Shop) {
+async fn l04_opening_calls_setup_infrastructure_and_then_initialize(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
     settle().await;
@@ -84,7 +84,7 @@ async fn l04_the_store_is_made_ready_first(shop: &Shop) {
 }
 
 /// p66.
-async fn l04_a_mode_that_is_not_to_be_had_fails_the_opening(shop: &Shop) {
+async fn l04_opening_fails_on_an_unsupported_transaction_mode_or_a_failed_setup(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     elsewhere.once("initialize", Trouble::Fails);
     refused(shop.try_tab_with(settings(), &elsewhere).await, ErrorCode::UnsupportedTransactionMode);
@@ -96,7 +96,7 @@ async fn l04_a_mode_that_is_not_to_be_had_fails_the_opening(shop: &Shop) {
     assert!(elsewhere.calls().is_empty(), "a store can't take part in the commit: it is not even asked");
 }
 
-async fn l05_it_goes_through_the_hop(shop: &Shop) {
+async fn l05_a_message_waits_in_the_handoff_until_the_store_accepts_it(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     elsewhere.always("store", Trouble::Hangs);
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -116,7 +116,7 @@ async fn l05_it_goes_through_the_hop(shop: &Shop) {
     other.close().await;
 }
 
-async fn l05_a_rollback_leaves_nothing_in_the_hop(shop: &Shop) {
+async fn l05_a_rollback_leaves_nothing_in_the_handoff(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let transaction = tab.begin().expect("it is open");
     let options = EnqueueOptions { delay: Some(at(1_000.0)), ..EnqueueOptions::default() };
@@ -135,7 +135,7 @@ async fn l05_a_rollback_leaves_nothing_in_the_hop(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l05_what_the_store_has_already_is_done(shop: &Shop) {
+async fn l05_a_message_that_the_store_already_has_leaves_the_handoff(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     elsewhere.once("store", Trouble::AnswerIsLost);
     enqueue_at(shop, &tab, "m1", at(5_000.0)).await;
@@ -148,7 +148,7 @@ async fn l05_what_the_store_has_already_is_done(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l05_it_comes_as_it_was_sent(shop: &Shop) {
+async fn l05_a_stored_message_keeps_its_body_headers_key_and_priority(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let headers = Value::object(vec![("trace", Value::from("7"))]);
     let large = Body { value: Value::from("m1").into(), packing: 0, size: 70_000.0 };
@@ -181,7 +181,7 @@ async fn l05_it_comes_as_it_was_sent(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l05_equal_times_keep_the_order_of_storing(shop: &Shop) {
+async fn l05_messages_due_at_the_same_time_arrive_in_the_order_stored(shop: &Shop) {
     let (tab, _elsewhere) = open(shop).await;
     for body in ["m1", "m2", "m3", "m4", "m5"] {
         enqueue_at(shop, &tab, body, at(1_000.0)).await;
@@ -221,7 +221,7 @@ async fn l06_a_remove_whose_answer_is_lost_delivers_nothing_twice(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l06_it_is_known_for_half_an_hour_more(shop: &Shop) {
+async fn l06_a_tombstone_prevents_a_second_delivery_for_half_an_hour(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
     settle().await;
@@ -276,7 +276,7 @@ async fn l06_a_tab_that_dies_after_the_dispatch_delivers_nothing_twice(shop: &Sh
     other.close().await;
 }
 
-async fn l06_the_lower_modes_keep_no_memory(shop: &Shop) {
+async fn l06_the_modes_none_and_receive_only_deliver_a_refetched_message_again(shop: &Shop) {
     for mode in [TransactionMode::None, TransactionMode::ReceiveOnly] {
         let elsewhere = shop.elsewhere();
         let tab = shop.tab_with(DelayedSettings { mode, ..settings() }, &elsewhere).await;
@@ -316,7 +316,7 @@ async fn l08_a_poll_does_not_wait_for_a_store_that_hangs(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l18_end_takes_them_along_wherever_they_are(shop: &Shop) {
+async fn l18_end_conversation_discards_messages_in_the_handoff_and_the_store(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let dialog = shop.order("m0").await;
     let other = shop.order("other").await;

@@ -18,38 +18,38 @@ use super::super::support::transact;
 use super::delivery::{arrived, enqueue_at, pass, send_at, settings};
 
 mount! {
-    l05_what_the_store_refuses_for_good_goes_to_the_error_queue,
-    l05_one_that_the_store_does_not_take_holds_up_no_other,
-    l09_a_dispatch_that_fails_is_tried_so_many_times,
-    l09_it_is_put_off_later_each_time_and_holds_up_no_other,
-    l09_a_store_that_does_not_count_is_not_believed,
-    l09_what_is_no_destination_goes_to_the_error_queue_at_once,
-    l09_a_sender_whose_queue_is_off_waits_in_the_built_in_store,
-    l10_an_error_queue_that_takes_nothing_loses_nothing,
-    l11_what_is_no_message_goes_to_the_error_queue_once,
-    l11_a_row_of_the_hop_that_can_not_be_read_goes_to_the_error_queue,
-    l11_what_leads_to_a_message_is_made_anew,
+    l05_a_message_that_the_store_refuses_permanently_is_dead_lettered,
+    l05_after_a_failed_store_call_the_forwarder_pauses_and_then_stores_all,
+    l09_a_failing_dispatch_is_dead_lettered_after_number_of_retries,
+    l09_a_failing_dispatch_backs_off_without_delaying_other_messages,
+    l09_the_retry_limit_applies_even_if_the_store_does_not_count_failures,
+    l09_a_message_whose_destination_is_gone_is_dead_lettered_at_once,
+    l09_a_message_waits_in_the_built_in_store_while_its_senders_queue_is_off,
+    l10_a_message_stays_in_the_store_if_dead_lettering_fails,
+    l11_an_unreadable_message_fetched_twice_is_quarantined_once,
+    l11_an_unreadable_record_in_the_handoff_is_quarantined,
+    l11_unreadable_lookups_of_delayed_messages_are_rebuilt,
     a_message_without_its_body_is_not_given_to_the_store,
-    l12_a_call_that_is_never_answered_has_an_end,
-    a_store_that_gives_what_is_not_due_delivers_nothing_early,
+    l12_a_fetch_that_hangs_times_out_and_is_retried,
+    a_message_that_the_store_returns_too_early_is_not_delivered_early,
     a_store_that_removes_nothing_delivers_nothing_twice,
 }
 
 // Minutes, second by second: that is the poller's doing, whatever the storage.
 #[cfg(not(target_arch = "wasm32"))]
 mount! {
-    l12_a_store_that_fails_is_told_once,
-    l12_a_fetch_that_fails_is_told_once,
-    l12_a_next_that_fails_counts_as_a_fetch,
-    l12_counting_that_fails_too_often_is_told,
+    l12_repeatedly_failing_store_calls_report_one_critical_error,
+    l12_repeatedly_failing_fetches_report_one_critical_error,
+    l12_failing_next_calls_are_reported_as_a_critical_fetch_error,
+    l12_frequent_failures_of_increment_failure_count_report_a_critical_error,
 }
 
 mount_with_locks! {
-    l07_one_tab_leads_and_the_next_takes_over,
-    l07_nobody_hurries_what_another_instance_holds,
-    l07_what_the_store_has_taken_is_slept_for,
-    l16_close_leaves_nothing_behind,
-    d34_a_leader_that_is_hidden_hands_over,
+    l07_one_tab_is_leader_and_another_replaces_it_when_it_closes,
+    l07_the_poller_backs_off_while_another_instance_holds_the_due_message,
+    l07_the_poller_sleeps_until_the_earliest_stored_message_is_due,
+    l16_close_during_a_hung_fetch_releases_the_lock_and_stops_polling,
+    d34_a_hidden_leader_gives_its_role_to_a_visible_tab,
 }
 
 const MINUTE: f64 = 60_000.0;
@@ -103,7 +103,7 @@ async fn job_at(shop: &Shop, tab: &Broker, body: &str) {
 }
 
 /// p40.
-async fn l05_what_the_store_refuses_for_good_goes_to_the_error_queue(shop: &Shop) {
+async fn l05_a_message_that_the_store_refuses_permanently_is_dead_lettered(shop: &Shop) {
     let (tab, elsewhere) = open(shop, settings()).await;
     elsewhere.once("store", Trouble::Refuses);
     let dialog = shop.order("m0").await;
@@ -137,7 +137,7 @@ async fn a_message_without_its_body_is_not_given_to_the_store(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l05_one_that_the_store_does_not_take_holds_up_no_other(shop: &Shop) {
+async fn l05_after_a_failed_store_call_the_forwarder_pauses_and_then_stores_all(shop: &Shop) {
     let (tab, elsewhere) = open(shop, settings()).await;
     elsewhere.once("store", Trouble::Fails);
     enqueue_at(shop, &tab, "m1", at(MINUTE)).await;
@@ -155,7 +155,7 @@ async fn l05_one_that_the_store_does_not_take_holds_up_no_other(shop: &Shop) {
 }
 
 /// p45.
-async fn l09_a_dispatch_that_fails_is_tried_so_many_times(shop: &Shop) {
+async fn l09_a_failing_dispatch_is_dead_lettered_after_number_of_retries(shop: &Shop) {
     for number in [0, 2] {
         let (tab, elsewhere) = open(shop, retries(number)).await;
         enqueue_at(shop, &tab, "m1", pocket_broker::Delay::After(1_000.0)).await;
@@ -183,7 +183,7 @@ async fn l09_a_dispatch_that_fails_is_tried_so_many_times(shop: &Shop) {
 }
 
 /// p46.
-async fn l09_it_is_put_off_later_each_time_and_holds_up_no_other(shop: &Shop) {
+async fn l09_a_failing_dispatch_backs_off_without_delaying_other_messages(shop: &Shop) {
     let (tab, elsewhere) = open(shop, retries(9)).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
     enqueue_at(shop, &tab, "m2", at(1_000.0)).await;
@@ -214,7 +214,7 @@ fn pocket_broker_now(shop: &Shop) -> f64 {
     pocket_broker::clock::Clock::now(shop.clock())
 }
 
-async fn l09_a_store_that_does_not_count_is_not_believed(shop: &Shop) {
+async fn l09_the_retry_limit_applies_even_if_the_store_does_not_count_failures(shop: &Shop) {
     let (tab, elsewhere) = open(shop, retries(2)).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
     settle().await;
@@ -229,7 +229,7 @@ async fn l09_a_store_that_does_not_count_is_not_believed(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l09_what_is_no_destination_goes_to_the_error_queue_at_once(shop: &Shop) {
+async fn l09_a_message_whose_destination_is_gone_is_dead_lettered_at_once(shop: &Shop) {
     let (tab, elsewhere) = open(shop, retries(5)).await;
     jobs(shop).await;
     job_at(shop, &tab, "m1").await;
@@ -247,7 +247,7 @@ async fn l09_what_is_no_destination_goes_to_the_error_queue_at_once(shop: &Shop)
     tab.close().await;
 }
 
-async fn l09_a_sender_whose_queue_is_off_waits_in_the_built_in_store(shop: &Shop) {
+async fn l09_a_message_waits_in_the_built_in_store_while_its_senders_queue_is_off(shop: &Shop) {
     let (tab, elsewhere) = open(shop, settings()).await;
     let dialog = shop.order("m1").await;
     shop.retain("counter", true).await;
@@ -266,7 +266,7 @@ async fn l09_a_sender_whose_queue_is_off_waits_in_the_built_in_store(shop: &Shop
     tab.close().await;
 }
 
-async fn l10_an_error_queue_that_takes_nothing_loses_nothing(shop: &Shop) {
+async fn l10_a_message_stays_in_the_store_if_dead_lettering_fails(shop: &Shop) {
     let (tab, elsewhere) = open(shop, settings()).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
     settle().await;
@@ -282,7 +282,7 @@ async fn l10_an_error_queue_that_takes_nothing_loses_nothing(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l11_what_is_no_message_goes_to_the_error_queue_once(shop: &Shop) {
+async fn l11_an_unreadable_message_fetched_twice_is_quarantined_once(shop: &Shop) {
     let (tab, elsewhere) = open(shop, settings()).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
     settle().await;
@@ -316,7 +316,7 @@ async fn spoil(shop: &Shop, store: StoreName, kind: &'static str, value: impl Fn
     .expect("it can be spoilt");
 }
 
-async fn l11_a_row_of_the_hop_that_can_not_be_read_goes_to_the_error_queue(shop: &Shop) {
+async fn l11_an_unreadable_record_in_the_handoff_is_quarantined(shop: &Shop) {
     let (tab, elsewhere) = open(shop, settings()).await;
     let dialog = shop.order("m0").await;
     elsewhere.always("store", Trouble::Hangs);
@@ -335,7 +335,7 @@ async fn l11_a_row_of_the_hop_that_can_not_be_read_goes_to_the_error_queue(shop:
     tab.close().await;
 }
 
-async fn l11_what_leads_to_a_message_is_made_anew(shop: &Shop) {
+async fn l11_unreadable_lookups_of_delayed_messages_are_rebuilt(shop: &Shop) {
     let (tab, elsewhere) = open(shop, settings()).await;
     let dialog = shop.order("m0").await;
     send_at(shop, &tab, &dialog.initiator, "m1", at(1_000.0)).await;
@@ -359,7 +359,7 @@ async fn l11_what_leads_to_a_message_is_made_anew(shop: &Shop) {
 
 #[cfg(not(target_arch = "wasm32"))]
 /// p40, p41, p42.
-async fn l12_a_store_that_fails_is_told_once(shop: &Shop) {
+async fn l12_repeatedly_failing_store_calls_report_one_critical_error(shop: &Shop) {
     let (tab, elsewhere) = open(shop, settings()).await;
     elsewhere.always("store", Trouble::Fails);
     enqueue_at(shop, &tab, "m1", at(10.0 * MINUTE)).await;
@@ -381,7 +381,7 @@ async fn l12_a_store_that_fails_is_told_once(shop: &Shop) {
 }
 
 #[cfg(not(target_arch = "wasm32"))]
-async fn l12_a_fetch_that_fails_is_told_once(shop: &Shop) {
+async fn l12_repeatedly_failing_fetches_report_one_critical_error(shop: &Shop) {
     let (tab, elsewhere) = open(shop, settings()).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
     settle().await;
@@ -403,7 +403,7 @@ async fn l12_a_fetch_that_fails_is_told_once(shop: &Shop) {
 }
 
 #[cfg(not(target_arch = "wasm32"))]
-async fn l12_a_next_that_fails_counts_as_a_fetch(shop: &Shop) {
+async fn l12_failing_next_calls_are_reported_as_a_critical_fetch_error(shop: &Shop) {
     let (tab, elsewhere) = open(shop, settings()).await;
     elsewhere.always("next", Trouble::Fails);
     shop.notices();
@@ -416,7 +416,7 @@ async fn l12_a_next_that_fails_counts_as_a_fetch(shop: &Shop) {
 
 #[cfg(not(target_arch = "wasm32"))]
 /// p58, p59.
-async fn l12_counting_that_fails_too_often_is_told(shop: &Shop) {
+async fn l12_frequent_failures_of_increment_failure_count_report_a_critical_error(shop: &Shop) {
     let settings = DelayedSettings { dispatch_breaker: 1e12, ..retries(1_000) };
     let (tab, elsewhere) = open(shop, settings).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -437,7 +437,7 @@ async fn l12_counting_that_fails_too_often_is_told(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l12_a_call_that_is_never_answered_has_an_end(shop: &Shop) {
+async fn l12_a_fetch_that_hangs_times_out_and_is_retried(shop: &Shop) {
     let (tab, elsewhere) = open(shop, settings()).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
     settle().await;
@@ -452,7 +452,7 @@ async fn l12_a_call_that_is_never_answered_has_an_end(shop: &Shop) {
     tab.close().await;
 }
 
-async fn a_store_that_gives_what_is_not_due_delivers_nothing_early(shop: &Shop) {
+async fn a_message_that_the_store_returns_too_early_is_not_delivered_early(shop: &Shop) {
     let (tab, elsewhere) = open(shop, settings()).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
     settle().await;
@@ -482,7 +482,7 @@ async fn a_store_that_removes_nothing_delivers_nothing_twice(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l07_one_tab_leads_and_the_next_takes_over(shop: &Shop) {
+async fn l07_one_tab_is_leader_and_another_replaces_it_when_it_closes(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let first = shop.tab_with(settings(), &elsewhere).await;
     settle().await;
@@ -504,7 +504,7 @@ async fn l07_one_tab_leads_and_the_next_takes_over(shop: &Shop) {
     second.close().await;
 }
 
-async fn l07_what_the_store_has_taken_is_slept_for(shop: &Shop) {
+async fn l07_the_poller_sleeps_until_the_earliest_stored_message_is_due(shop: &Shop) {
     let (tab, _elsewhere) = open(shop, settings()).await;
     enqueue_at(shop, &tab, "m1", at(30_000.0)).await;
     settle().await;
@@ -518,7 +518,7 @@ async fn l07_what_the_store_has_taken_is_slept_for(shop: &Shop) {
 }
 
 /// p22.
-async fn l07_nobody_hurries_what_another_instance_holds(shop: &Shop) {
+async fn l07_the_poller_backs_off_while_another_instance_holds_the_due_message(shop: &Shop) {
     let (tab, elsewhere) = open(shop, settings()).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
     settle().await;
@@ -541,7 +541,7 @@ async fn l07_nobody_hurries_what_another_instance_holds(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l16_close_leaves_nothing_behind(shop: &Shop) {
+async fn l16_close_during_a_hung_fetch_releases_the_lock_and_stops_polling(shop: &Shop) {
     let (tab, elsewhere) = open(shop, settings()).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
     settle().await;
@@ -557,7 +557,7 @@ async fn l16_close_leaves_nothing_behind(shop: &Shop) {
     assert!(elsewhere.calls().is_empty());
 }
 
-async fn d34_a_leader_that_is_hidden_hands_over(shop: &Shop) {
+async fn d34_a_hidden_leader_gives_its_role_to_a_visible_tab(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let first = shop.tab_with(settings(), &elsewhere).await;
     settle().await;

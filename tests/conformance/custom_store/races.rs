@@ -14,32 +14,32 @@ use super::super::support::transact;
 use super::delivery::{arrived, enqueue_as, enqueue_at, pass, send_at, settings};
 
 mount! {
-    what_the_store_never_takes_holds_up_no_other,
-    a_moved_message_that_was_fetched_meanwhile_is_let_go_of,
-    what_was_fetched_before_a_sleep_is_not_delivered_after_it,
-    a_mended_conversation_knows_what_the_store_has,
-    what_waits_in_the_hop_hides_nothing_that_is_due,
-    a_large_body_is_moved_in_the_hop,
-    a_large_body_is_moved_in_the_store,
-    what_lingers_in_a_lower_mode_is_not_moved,
-    two_tabs_move_one_message,
-    two_tabs_move_one_message_of_a_conversation,
-    the_last_of_two_moves_counts,
-    equal_times_keep_their_order_when_storing_fails,
-    a_pump_that_hangs_holds_up_no_delivery,
-    a_moved_message_holds_up_no_other,
-    what_is_cancelled_in_the_store_frees_its_id,
-    nothing_is_asked_after_a_close,
-    a_transaction_cancels_what_is_stored_meanwhile,
-    a_transaction_moves_one_message_twice,
-    numbers_are_counted_with_the_hop,
-    what_lingers_in_a_lower_mode_is_not_cancelled,
-    an_endpoint_has_no_more_under_way_what_can_not_be_read,
-    what_is_no_message_holds_up_no_other,
-    what_is_no_message_is_set_aside_once,
+    messages_that_always_fail_to_be_stored_do_not_block_others,
+    a_message_fetched_while_its_reschedule_is_being_stored_is_delivered_once,
+    a_message_fetched_before_a_suspension_is_not_delivered_again_after_it,
+    repairing_a_conversation_with_a_message_in_the_store_passes_the_audit,
+    a_message_in_the_handoff_does_not_make_next_due_return_now,
+    a_message_rescheduled_in_the_handoff_keeps_its_large_body,
+    a_message_rescheduled_in_the_store_keeps_its_large_body,
+    in_mode_none_an_unremoved_message_is_redelivered_only_if_reschedule_returns_true,
+    two_concurrent_reschedules_both_succeed_while_remove_hangs,
+    two_concurrent_reschedules_of_a_conversation_message_both_succeed,
+    a_message_rescheduled_twice_is_delivered_once_and_not_before_the_last_time,
+    messages_due_at_the_same_time_keep_their_order_when_storing_fails,
+    a_hung_forwarder_does_not_block_delivery,
+    a_rescheduled_message_whose_remove_fails_does_not_block_others,
+    a_message_cancelled_in_the_store_frees_its_dedupe_id,
+    the_store_is_not_called_after_close,
+    a_cancel_commits_even_if_the_message_was_forwarded_meanwhile,
+    a_transaction_that_reschedules_a_message_twice_commits,
+    rebuilt_counters_include_messages_in_the_handoff,
+    in_mode_none_cancel_returns_false_for_a_delivered_but_unremoved_message,
+    a_quarantined_message_is_not_found_by_cancel_or_end_conversation,
+    unreadable_messages_without_an_id_do_not_block_a_due_message,
+    a_refetched_unreadable_message_without_an_id_does_not_flood_the_error_queue,
 }
 mount_with_locks! {
-    a_leader_that_is_hidden_says_so,
+    a_leader_that_becomes_hidden_sends_an_election_message,
 }
 
 async fn wake(shop: &Shop, ms: f64) {
@@ -49,7 +49,7 @@ async fn wake(shop: &Shop, ms: f64) {
 }
 
 /// Six of them are as many as the pump tries in a minute.
-async fn what_the_store_never_takes_holds_up_no_other(shop: &Shop) {
+async fn messages_that_always_fail_to_be_stored_do_not_block_others(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
     elsewhere.never_stores("bad");
@@ -66,7 +66,7 @@ async fn what_the_store_never_takes_holds_up_no_other(shop: &Shop) {
     tab.close().await;
 }
 
-async fn a_moved_message_that_was_fetched_meanwhile_is_let_go_of(shop: &Shop) {
+async fn a_message_fetched_while_its_reschedule_is_being_stored_is_delivered_once(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
     let id = enqueue_at(shop, &tab, "m1", at(3_600_000.0)).await;
@@ -87,7 +87,7 @@ async fn a_moved_message_that_was_fetched_meanwhile_is_let_go_of(shop: &Shop) {
 
 const T0: f64 = 1_700_000_000_000.0;
 
-async fn what_was_fetched_before_a_sleep_is_not_delivered_after_it(shop: &Shop) {
+async fn a_message_fetched_before_a_suspension_is_not_delivered_again_after_it(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let first = Rc::new(shop.tab_with(settings(), &elsewhere).await);
     settle().await;
@@ -113,7 +113,7 @@ async fn what_was_fetched_before_a_sleep_is_not_delivered_after_it(shop: &Shop) 
     assert_eq!(arrived(shop).await, ["m1"], "once");
 }
 
-async fn two_tabs_move_one_message(shop: &Shop) {
+async fn two_concurrent_reschedules_both_succeed_while_remove_hangs(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
     let id = enqueue_at(shop, &tab, "m1", at(10_000.0)).await;
@@ -124,7 +124,7 @@ async fn two_tabs_move_one_message(shop: &Shop) {
     shop.assert_sound().await;
 }
 
-async fn two_tabs_move_one_message_of_a_conversation(shop: &Shop) {
+async fn two_concurrent_reschedules_of_a_conversation_message_both_succeed(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
     let dialog = shop.order("m0").await;
@@ -135,7 +135,7 @@ async fn two_tabs_move_one_message_of_a_conversation(shop: &Shop) {
 }
 
 /// The last reschedule says +30 s.
-async fn the_last_of_two_moves_counts(shop: &Shop) {
+async fn a_message_rescheduled_twice_is_delivered_once_and_not_before_the_last_time(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
     let id = enqueue_at(shop, &tab, "m1", at(10_000.0)).await;
@@ -159,7 +159,7 @@ async fn the_last_of_two_moves_counts(shop: &Shop) {
     assert_eq!((arrived(shop).await, elsewhere.bodies().len()), (vec!["m1".to_owned()], 0));
 }
 
-async fn equal_times_keep_their_order_when_storing_fails(shop: &Shop) {
+async fn messages_due_at_the_same_time_keep_their_order_when_storing_fails(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
     settle().await;
@@ -178,7 +178,7 @@ async fn equal_times_keep_their_order_when_storing_fails(shop: &Shop) {
     assert_eq!(arrived(shop).await, ["m1", "m2"]);
 }
 
-async fn a_pump_that_hangs_holds_up_no_delivery(shop: &Shop) {
+async fn a_hung_forwarder_does_not_block_delivery(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -192,7 +192,7 @@ async fn a_pump_that_hangs_holds_up_no_delivery(shop: &Shop) {
     assert_eq!(arrived(shop).await, ["m1"], "29 s after it was due");
 }
 
-async fn a_moved_message_holds_up_no_other(shop: &Shop) {
+async fn a_rescheduled_message_whose_remove_fails_does_not_block_others(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
     let id = enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -207,7 +207,7 @@ async fn a_moved_message_holds_up_no_other(shop: &Shop) {
     assert_eq!(arrived(shop).await, ["m2"], "58 s after it was due");
 }
 
-async fn what_is_cancelled_in_the_store_frees_its_id(shop: &Shop) {
+async fn a_message_cancelled_in_the_store_frees_its_dedupe_id(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
     let once = || EnqueueOptions { delay: Some(at(1_000.0)), dedupe_id: Some("d".into()), ..EnqueueOptions::default() };
@@ -219,7 +219,7 @@ async fn what_is_cancelled_in_the_store_frees_its_id(shop: &Shop) {
     assert_ne!(enqueue_as(shop, &tab, "m1", once()).await, first, "D38: a cancelled delayed message frees its id");
 }
 
-async fn nothing_is_asked_after_a_close(shop: &Shop) {
+async fn the_store_is_not_called_after_close(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
     let dialog = shop.order("m0").await;
@@ -237,7 +237,7 @@ async fn nothing_is_asked_after_a_close(shop: &Shop) {
     assert_eq!((elsewhere.calls(), shop.pulse().sleeping()), (Vec::<&str>::new(), 0));
 }
 
-async fn a_transaction_cancels_what_is_stored_meanwhile(shop: &Shop) {
+async fn a_cancel_commits_even_if_the_message_was_forwarded_meanwhile(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
     settle().await;
@@ -254,7 +254,7 @@ async fn a_transaction_cancels_what_is_stored_meanwhile(shop: &Shop) {
     transaction.commit().await.expect("it is still there");
 }
 
-async fn a_transaction_moves_one_message_twice(shop: &Shop) {
+async fn a_transaction_that_reschedules_a_message_twice_commits(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
     let dialog = shop.order("m0").await;
@@ -266,7 +266,7 @@ async fn a_transaction_moves_one_message_twice(shop: &Shop) {
     transaction.commit().await.expect("nobody else has touched it");
 }
 
-async fn numbers_are_counted_with_the_hop(shop: &Shop) {
+async fn rebuilt_counters_include_messages_in_the_handoff(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
     settle().await;
@@ -283,7 +283,7 @@ async fn numbers_are_counted_with_the_hop(shop: &Shop) {
     shop.assert_sound().await;
 }
 
-async fn what_lingers_in_a_lower_mode_is_not_cancelled(shop: &Shop) {
+async fn in_mode_none_cancel_returns_false_for_a_delivered_but_unremoved_message(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(DelayedSettings { mode: TransactionMode::None, ..settings() }, &elsewhere).await;
     let id = enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -295,7 +295,7 @@ async fn what_lingers_in_a_lower_mode_is_not_cancelled(shop: &Shop) {
     assert!(!tab.cancel(&id).await.expect("it can be done"), "it was delivered");
 }
 
-async fn an_endpoint_has_no_more_under_way_what_can_not_be_read(shop: &Shop) {
+async fn a_quarantined_message_is_not_found_by_cancel_or_end_conversation(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
     let dialog = shop.order("m0").await;
@@ -314,7 +314,7 @@ async fn an_endpoint_has_no_more_under_way_what_can_not_be_read(shop: &Shop) {
 }
 
 /// Garbage without an id holds up what is due.
-async fn what_is_no_message_holds_up_no_other(shop: &Shop) {
+async fn unreadable_messages_without_an_id_do_not_block_a_due_message(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -331,7 +331,7 @@ async fn what_is_no_message_holds_up_no_other(shop: &Shop) {
 }
 
 /// The same garbage is put into the error queue over and over.
-async fn what_is_no_message_is_set_aside_once(shop: &Shop) {
+async fn a_refetched_unreadable_message_without_an_id_does_not_flood_the_error_queue(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
     settle().await;
@@ -349,7 +349,7 @@ async fn what_is_no_message_is_set_aside_once(shop: &Shop) {
     assert!(shop.rows("error").await.len() < 5, "{}", shop.rows("error").await.len());
 }
 
-async fn a_leader_that_is_hidden_says_so(shop: &Shop) {
+async fn a_leader_that_becomes_hidden_sends_an_election_message(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let first = shop.tab_with(settings(), &elsewhere).await;
     settle().await;
@@ -367,7 +367,7 @@ async fn a_leader_that_is_hidden_says_so(shop: &Shop) {
     );
 }
 
-async fn a_mended_conversation_knows_what_the_store_has(shop: &Shop) {
+async fn repairing_a_conversation_with_a_message_in_the_store_passes_the_audit(shop: &Shop) {
     use pocket_broker::store::Range;
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
@@ -393,7 +393,7 @@ async fn a_mended_conversation_knows_what_the_store_has(shop: &Shop) {
     shop.assert_sound().await;
 }
 
-async fn what_waits_in_the_hop_hides_nothing_that_is_due(shop: &Shop) {
+async fn a_message_in_the_handoff_does_not_make_next_due_return_now(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
     settle().await;
@@ -410,7 +410,7 @@ async fn what_waits_in_the_hop_hides_nothing_that_is_due(shop: &Shop) {
     );
 }
 
-async fn what_lingers_in_a_lower_mode_is_not_moved(shop: &Shop) {
+async fn in_mode_none_an_unremoved_message_is_redelivered_only_if_reschedule_returns_true(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(DelayedSettings { mode: TransactionMode::None, ..settings() }, &elsewhere).await;
     let id = enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -429,7 +429,7 @@ fn large() -> Body {
     Body { value: Value::from("large").into(), packing: 0, size: 70_000.0 }
 }
 
-async fn a_large_body_is_moved_in_the_hop(shop: &Shop) {
+async fn a_message_rescheduled_in_the_handoff_keeps_its_large_body(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
     settle().await;
@@ -457,7 +457,7 @@ async fn a_large_body_is_moved_in_the_hop(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Bodies).await, 1);
 }
 
-async fn a_large_body_is_moved_in_the_store(shop: &Shop) {
+async fn a_message_rescheduled_in_the_store_keeps_its_large_body(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let tab = shop.tab_with(settings(), &elsewhere).await;
     settle().await;

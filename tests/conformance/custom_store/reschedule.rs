@@ -11,19 +11,19 @@ use super::super::support::shop::{Shop, refused};
 use super::delivery::{arrived, enqueue_at, pass, settings};
 
 mount! {
-    l06_what_was_fetched_long_ago_is_fetched_again,
+    l06_a_fetch_that_outlasts_the_tombstone_is_repeated_before_dispatch,
     l08_a_clock_that_is_set_back_after_the_fetch_delivers_nothing_early,
     l08_a_message_postponed_to_before_its_due_time_gets_that_time_back,
-    l14_a_cancel_that_takes_its_time_says_nothing_of_what_was_delivered,
-    l14_two_transactions_move_one_message,
-    l14_what_the_store_shows_from_before_it_was_moved_is_not_delivered,
-    l14_a_store_that_keeps_what_was_moved_is_asked_again,
-    l14_what_is_moved_while_the_store_is_told_of_a_move_is_told_at_once,
-    l14_what_is_moved_while_the_store_fails_to_be_told_is_told_soon,
+    l14_a_cancel_of_a_delivered_message_fails_if_its_remove_times_out,
+    l14_when_two_transactions_reschedule_a_message_the_last_commit_wins,
+    l14_a_stale_copy_of_a_rescheduled_message_is_not_delivered,
+    l14_a_remove_that_the_store_ignores_during_a_reschedule_is_retried,
+    l14_a_reschedule_made_while_another_is_being_forwarded_follows_at_once,
+    l14_a_reschedule_made_while_forwarding_fails_is_stored_within_two_seconds,
 }
 
 mount_with_leases! {
-    l14_what_one_leader_moves_no_other_removes,
+    l14_a_second_leader_waits_before_repeating_the_hung_remove_of_a_reschedule,
 }
 
 const START: f64 = 1_700_000_000_000.0;
@@ -40,7 +40,7 @@ async fn reschedule(tab: &Broker, id: &str, ms: f64) {
     assert!(tab.reschedule(id, START + ms).await.expect("it can be moved"));
 }
 
-async fn l06_what_was_fetched_long_ago_is_fetched_again(shop: &Shop) {
+async fn l06_a_fetch_that_outlasts_the_tombstone_is_repeated_before_dispatch(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
     settle().await;
@@ -84,7 +84,7 @@ async fn l08_a_message_postponed_to_before_its_due_time_gets_that_time_back(shop
     tab.close().await;
 }
 
-async fn l14_a_cancel_that_takes_its_time_says_nothing_of_what_was_delivered(shop: &Shop) {
+async fn l14_a_cancel_of_a_delivered_message_fails_if_its_remove_times_out(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let id = enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
     settle().await;
@@ -105,7 +105,7 @@ async fn l14_a_cancel_that_takes_its_time_says_nothing_of_what_was_delivered(sho
     tab.close().await;
 }
 
-async fn l14_two_transactions_move_one_message(shop: &Shop) {
+async fn l14_when_two_transactions_reschedule_a_message_the_last_commit_wins(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let id = enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
     settle().await;
@@ -129,7 +129,7 @@ async fn l14_two_transactions_move_one_message(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l14_what_the_store_shows_from_before_it_was_moved_is_not_delivered(shop: &Shop) {
+async fn l14_a_stale_copy_of_a_rescheduled_message_is_not_delivered(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let dialog = shop.order("m0").await;
     let ids = [
@@ -156,7 +156,7 @@ async fn l14_what_the_store_shows_from_before_it_was_moved_is_not_delivered(shop
     tab.close().await;
 }
 
-async fn l14_a_store_that_keeps_what_was_moved_is_asked_again(shop: &Shop) {
+async fn l14_a_remove_that_the_store_ignores_during_a_reschedule_is_retried(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let id = enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
     settle().await;
@@ -178,7 +178,7 @@ fn times(elsewhere: &Elsewhere) -> Vec<f64> {
     elsewhere.messages().iter().map(|message| message.time - START).collect()
 }
 
-async fn l14_what_is_moved_while_the_store_is_told_of_a_move_is_told_at_once(shop: &Shop) {
+async fn l14_a_reschedule_made_while_another_is_being_forwarded_follows_at_once(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let id = enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
     settle().await;
@@ -197,7 +197,7 @@ async fn l14_what_is_moved_while_the_store_is_told_of_a_move_is_told_at_once(sho
     tab.close().await;
 }
 
-async fn l14_what_is_moved_while_the_store_fails_to_be_told_is_told_soon(shop: &Shop) {
+async fn l14_a_reschedule_made_while_forwarding_fails_is_stored_within_two_seconds(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let id = enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
     settle().await;
@@ -216,7 +216,7 @@ async fn l14_what_is_moved_while_the_store_fails_to_be_told_is_told_soon(shop: &
     tab.close().await;
 }
 
-async fn l14_what_one_leader_moves_no_other_removes(shop: &Shop) {
+async fn l14_a_second_leader_waits_before_repeating_the_hung_remove_of_a_reschedule(shop: &Shop) {
     let (tab, elsewhere) = open(shop).await;
     let other = shop.tab_with(settings(), &elsewhere).await;
     let id = enqueue_at(shop, &tab, "m1", at(1_000.0)).await;

@@ -12,12 +12,12 @@ use super::super::support::shop::{Shop, refused};
 use super::delivery::{arrived, enqueue_at, pass, settings};
 
 mount! {
-    p43_a_close_while_it_is_stored_loses_nothing,
+    p43_closing_during_a_store_call_does_not_lose_the_message,
     p54_a_remove_that_finds_nothing_is_no_failure,
-    p56_a_remove_that_fails_for_ever_delivers_no_more_in_any_mode,
-    p57_a_crash_in_a_lower_mode_delivers_it_again_under_its_id,
-    p58_a_count_of_what_is_gone_is_no_failure,
-    p67_two_tabs_make_it_ready_at_once,
+    p56_a_remove_that_keeps_failing_causes_no_second_delivery_in_any_mode,
+    p57_a_crash_in_mode_none_or_receive_only_redelivers_with_the_same_id,
+    p58_a_failed_remove_of_a_message_that_is_gone_causes_no_second_delivery,
+    p67_two_tabs_can_set_up_the_store_at_the_same_time,
 }
 
 const LOWER: [TransactionMode; 2] = [TransactionMode::None, TransactionMode::ReceiveOnly];
@@ -29,7 +29,7 @@ async fn open(shop: &Shop, mode: TransactionMode) -> (Broker, Elsewhere) {
     (tab, elsewhere)
 }
 
-async fn p43_a_close_while_it_is_stored_loses_nothing(shop: &Shop) {
+async fn p43_closing_during_a_store_call_does_not_lose_the_message(shop: &Shop) {
     for trouble in [Trouble::Hangs, Trouble::AnswerIsLost] {
         let (tab, elsewhere) = open(shop, TransactionMode::default()).await;
         elsewhere.once("store", trouble);
@@ -55,7 +55,7 @@ async fn p54_a_remove_that_finds_nothing_is_no_failure(shop: &Shop) {
     tab.close().await;
 }
 
-async fn p56_a_remove_that_fails_for_ever_delivers_no_more_in_any_mode(shop: &Shop) {
+async fn p56_a_remove_that_keeps_failing_causes_no_second_delivery_in_any_mode(shop: &Shop) {
     for mode in TransactionMode::ALL.into_iter().filter(|mode| *mode != TransactionMode::TransactionScope) {
         let (tab, elsewhere) = open(shop, mode).await;
         enqueue_at(shop, &tab, "m1", Delay::After(1_000.0)).await;
@@ -75,7 +75,7 @@ async fn p56_a_remove_that_fails_for_ever_delivers_no_more_in_any_mode(shop: &Sh
     }
 }
 
-async fn p57_a_crash_in_a_lower_mode_delivers_it_again_under_its_id(shop: &Shop) {
+async fn p57_a_crash_in_mode_none_or_receive_only_redelivers_with_the_same_id(shop: &Shop) {
     for mode in LOWER {
         let (tab, elsewhere) = open(shop, mode).await;
         let id = enqueue_at(shop, &tab, "m1", Delay::After(1_000.0)).await;
@@ -100,7 +100,7 @@ async fn p57_a_crash_in_a_lower_mode_delivers_it_again_under_its_id(shop: &Shop)
     }
 }
 
-async fn p58_a_count_of_what_is_gone_is_no_failure(shop: &Shop) {
+async fn p58_a_failed_remove_of_a_message_that_is_gone_causes_no_second_delivery(shop: &Shop) {
     let (tab, elsewhere) = open(shop, TransactionMode::default()).await;
     let id = enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
     settle().await;
@@ -113,7 +113,7 @@ async fn p58_a_count_of_what_is_gone_is_no_failure(shop: &Shop) {
     tab.close().await;
 }
 
-async fn p67_two_tabs_make_it_ready_at_once(shop: &Shop) {
+async fn p67_two_tabs_can_set_up_the_store_at_the_same_time(shop: &Shop) {
     let elsewhere = shop.elsewhere();
     let (first, second) = join(shop.tab_with(settings(), &elsewhere), shop.tab_with(settings(), &elsewhere)).await;
     settle().await;

@@ -13,18 +13,18 @@ use super::super::support::shop::{Shop, begin, dialog_of, receive, refused, send
 mount! {
     b109_a_service_takes_its_rows_to_the_new_queue,
     b109_a_conversation_is_not_found_in_the_old_queue,
-    b109_members_of_a_group_stay_together,
-    d12_a_queue_that_is_on_lets_in_what_waited,
-    d12_a_queue_that_is_off_keeps_what_was_in,
-    d12_the_last_that_waited_takes_the_sender_with_it,
-    d17_numbers_go_on_rising_in_both_queues,
-    contracts_come_and_go_for_new_conversations,
-    a_transaction_outlives_the_move_of_its_service,
+    b109_members_of_a_group_stay_together_in_the_new_queue,
+    d12_moving_a_service_to_a_queue_that_is_on_delivers_its_held_messages,
+    d12_moving_a_service_to_a_queue_that_is_off_keeps_rows_queued_or_held,
+    d12_a_move_that_delivers_a_held_end_dialog_removes_its_sender,
+    d17_queuing_order_keeps_rising_after_a_service_moves,
+    adding_or_dropping_a_contract_affects_only_new_conversations,
+    an_open_transaction_still_commits_after_its_service_moves,
     another_tab_sees_the_move_at_once,
-    what_is_not_there_is_refused,
+    an_unknown_service_queue_or_contract_or_an_invalid_change_is_refused,
     a_failed_move_moves_nothing,
     timers_fire_in_the_new_queue,
-    d12_dialog_timers_that_wait_outside_come_along,
+    d12_held_dialog_timers_move_with_their_service,
 }
 
 fn to(queue: &str) -> ServiceChange {
@@ -81,7 +81,7 @@ async fn b109_a_conversation_is_not_found_in_the_old_queue(shop: &Shop) {
     assert_eq!(shop.receive_from("", &dialog.target).await, ["0 Order 0 m1"], "its own queue is the new one");
 }
 
-async fn b109_members_of_a_group_stay_together(shop: &Shop) {
+async fn b109_members_of_a_group_stay_together_in_the_new_queue(shop: &Shop) {
     let rule = PriorityRule {
         contract: None,
         local_service: Some("Counter".into()),
@@ -108,7 +108,7 @@ async fn b109_members_of_a_group_stay_together(shop: &Shop) {
     shop.end(&second.handle).await;
 }
 
-async fn d12_a_queue_that_is_on_lets_in_what_waited(shop: &Shop) {
+async fn d12_moving_a_service_to_a_queue_that_is_on_delivers_its_held_messages(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.switch("kitchen", Status::Off).await;
     shop.send(&dialog.initiator, "Note", "m2").await;
@@ -132,7 +132,7 @@ async fn d12_a_queue_that_is_on_lets_in_what_waited(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 stays"]);
 }
 
-async fn d12_a_queue_that_is_off_keeps_what_was_in(shop: &Shop) {
+async fn d12_moving_a_service_to_a_queue_that_is_off_keeps_rows_queued_or_held(shop: &Shop) {
     let (dialog, waiting) = (shop.order("m1").await, shop.order("w1").await);
     shop.switch("kitchen", Status::Off).await;
     shop.send(&waiting.initiator, "Note", "w2").await;
@@ -151,7 +151,7 @@ async fn d12_a_queue_that_is_off_keeps_what_was_in(shop: &Shop) {
     assert_eq!(shop.receive("house").await, ["0 Order 0 w1", "0 Note 1 w2"]);
 }
 
-async fn d12_the_last_that_waited_takes_the_sender_with_it(shop: &Shop) {
+async fn d12_a_move_that_delivers_a_held_end_dialog_removes_its_sender(shop: &Shop) {
     shop.switch("kitchen", Status::Off).await;
     let dialog = shop.order("m1").await;
     shop.end(&dialog.initiator).await;
@@ -163,7 +163,7 @@ async fn d12_the_last_that_waited_takes_the_sender_with_it(shop: &Shop) {
     assert_eq!(shop.receive("counter").await, ["0 Order 0 m1", "0 EndDialog 1"]);
 }
 
-async fn d17_numbers_go_on_rising_in_both_queues(shop: &Shop) {
+async fn d17_queuing_order_keeps_rising_after_a_service_moves(shop: &Shop) {
     let back = shop.broker.begin_dialog(dialog_of("Counter", "Back")).await.expect("the dialog begins");
     shop.send(&back.handle, "Order", "old").await;
     let dialog = shop.order("m1").await;
@@ -179,7 +179,7 @@ async fn d17_numbers_go_on_rising_in_both_queues(shop: &Shop) {
 }
 
 /// B17.
-async fn contracts_come_and_go_for_new_conversations(shop: &Shop) {
+async fn adding_or_dropping_a_contract_affects_only_new_conversations(shop: &Shop) {
     let second = Definitions {
         contracts: vec![("Second".into(), vec![("Note".into(), SentBy::Any)])],
         ..Definitions::default()
@@ -204,7 +204,7 @@ async fn contracts_come_and_go_for_new_conversations(shop: &Shop) {
     assert_eq!(shop.rows_of("kitchen", &again.target).await, ["1 Order 0 again"]);
 }
 
-async fn a_transaction_outlives_the_move_of_its_service(shop: &Shop) {
+async fn an_open_transaction_still_commits_after_its_service_moves(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let transaction = begin(shop);
     assert_eq!(receive(&transaction, "kitchen").await, ["0 Order 0 m1"]);
@@ -227,7 +227,7 @@ async fn another_tab_sees_the_move_at_once(shop: &Shop) {
     assert_eq!(other.count("house", &Default::default()).await.expect("it is there"), 2);
 }
 
-async fn what_is_not_there_is_refused(shop: &Shop) {
+async fn an_unknown_service_queue_or_contract_or_an_invalid_change_is_refused(shop: &Shop) {
     let alter = async |service: &str, change, code| {
         let error = refused(shop.broker.alter_service(service, change).await, code);
         (error.number(), error.to_string())
@@ -278,7 +278,7 @@ async fn timers_fire_in_the_new_queue(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 DialogTimer 1", "0 Error 1 -8489"]);
 }
 
-async fn d12_dialog_timers_that_wait_outside_come_along(shop: &Shop) {
+async fn d12_held_dialog_timers_move_with_their_service(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.timer_of(&dialog.target, 1_000.0, "").await;
     shop.receive("kitchen").await;

@@ -12,21 +12,21 @@ use super::super::support::shop::{Shop, definitions, dialog_of, refused};
 
 mount! {
     b01_b02_a_contract_needs_an_initiator_type_and_no_type_twice,
-    b03_what_says_nothing_of_validation_has_none,
-    b04_a_queue_without_options,
+    b03_the_default_validation_is_none,
+    b04_a_queue_without_options_is_on_and_has_no_retention,
     d22_names_have_1_to_128_characters,
-    d23_validations_are_kept,
+    d23_the_validation_of_a_message_type_is_stored,
     d30_system_types_cannot_be_defined,
-    d33_defining_again_is_nothing,
-    d33_definitions_may_grow,
-    d33_definitions_may_not_change,
+    d33_repeating_the_same_definitions_writes_nothing,
+    d33_a_contract_may_gain_message_types_and_a_service_contracts,
+    d33_a_definition_that_contradicts_the_stored_one_is_refused,
     d33_only_options_that_are_given_are_set,
     d33_a_queues_own_service_can_be_extended,
     a_failed_define_defines_nothing,
     another_tab_sees_new_definitions_at_once,
-    another_tab_that_keeps_defining_disturbs_nobody,
+    calls_succeed_while_another_tab_keeps_changing_the_definitions,
     an_altered_queue_is_altered_in_every_tab,
-    unknown_names_are_refused,
+    an_unknown_name_or_an_invalid_priority_level_is_refused,
 }
 
 async fn conflict(shop: &Shop, definitions: Definitions) -> Error {
@@ -71,7 +71,7 @@ async fn b01_b02_a_contract_needs_an_initiator_type_and_no_type_twice(shop: &Sho
 }
 
 /// A message type always says its validation here; what comes without one is built in, or the body of a queue.
-async fn b03_what_says_nothing_of_validation_has_none(shop: &Shop) {
+async fn b03_the_default_validation_is_none(shop: &Shop) {
     assert_eq!(shop.broker.validation_of("DEFAULT"), Some(Validation::None));
     shop.broker.define(types("Plain", Validation::default())).await.expect("a new type");
     assert_eq!(shop.another_tab().await.validation_of("Plain"), Some(Validation::None));
@@ -81,7 +81,7 @@ async fn b03_what_says_nothing_of_validation_has_none(shop: &Shop) {
     assert_eq!(shop.messages("kitchen", Default::default()).await[0].validation, "N");
 }
 
-async fn b04_a_queue_without_options(shop: &Shop) {
+async fn b04_a_queue_without_options_is_on_and_has_no_retention(shop: &Shop) {
     let expected = QueueInfo {
         name: "kitchen".into(),
         is_receive_enabled: true,
@@ -147,7 +147,7 @@ async fn d22_names_have_1_to_128_characters(shop: &Shop) {
     }
 }
 
-async fn d23_validations_are_kept(shop: &Shop) {
+async fn d23_the_validation_of_a_message_type_is_stored(shop: &Shop) {
     for (name, validation) in
         [("n", Validation::None), ("e", Validation::Empty), ("j", Validation::Json), ("s", Validation::Schema)]
     {
@@ -170,7 +170,7 @@ async fn d30_system_types_cannot_be_defined(shop: &Shop) {
     }
 }
 
-async fn d33_defining_again_is_nothing(shop: &Shop) {
+async fn d33_repeating_the_same_definitions_writes_nothing(shop: &Shop) {
     shop.faults.reset_counts();
     shop.broker.define(definitions()).await.expect("it is all there");
     assert_eq!(shop.faults.writes(), 0);
@@ -181,7 +181,7 @@ async fn d33_defining_again_is_nothing(shop: &Shop) {
     shop.broker.define(backwards).await.expect("the order of entries says nothing");
 }
 
-async fn d33_definitions_may_grow(shop: &Shop) {
+async fn d33_a_contract_may_gain_message_types_and_a_service_contracts(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.broker.define(types("Extra", Validation::None)).await.expect("a new type");
     let mut grown = definitions();
@@ -198,7 +198,7 @@ async fn d33_definitions_may_grow(shop: &Shop) {
     assert_eq!(shop.state(&begun.handle).await, "CO");
 }
 
-async fn d33_definitions_may_not_change(shop: &Shop) {
+async fn d33_a_definition_that_contradicts_the_stored_one_is_refused(shop: &Shop) {
     conflict(shop, types("Order", Validation::Json)).await;
     conflict(shop, types("Sealed", Validation::None)).await;
     let error = conflict(shop, contracts("Ordering", &[("Order", SentBy::Initiator)])).await;
@@ -286,7 +286,7 @@ async fn a_failed_define_defines_nothing(shop: &Shop) {
     assert!(shop.broker.queues().await.expect("they can be looked at").iter().all(|queue| &*queue.name != "new"));
 }
 
-async fn unknown_names_are_refused(shop: &Shop) {
+async fn an_unknown_name_or_an_invalid_priority_level_is_refused(shop: &Shop) {
     assert_eq!(
         refused(shop.broker.define(contracts("C", &[("nothing", SentBy::Any)])).await, ErrorCode::MessageTypeNotFound)
             .number(),
@@ -325,7 +325,7 @@ async fn another_tab_sees_new_definitions_at_once(shop: &Shop) {
 }
 
 /// Every storage transaction here is followed by one that changes the definitions.
-async fn another_tab_that_keeps_defining_disturbs_nobody(shop: &Shop) {
+async fn calls_succeed_while_another_tab_keeps_changing_the_definitions(shop: &Shop) {
     let other = shop.another_tab().await;
     let dialog = shop.order("m1").await;
     let is_over = Cell::new(false);

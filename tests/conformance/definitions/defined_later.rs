@@ -10,22 +10,22 @@ use pocket_broker::{BeginDialog, Broker};
 use super::super::support::shop::{Shop, archived, dialog_of, refused};
 
 mount! {
-    an_end_and_an_error_come_in_too,
-    an_implicit_service_is_a_service,
-    another_brokers_rows_stay,
-    another_tab_defines_it,
-    b11_messages_come_in_order,
-    b11_what_is_sent_meanwhile_comes_behind,
-    b17_one_that_refuses_the_contract_says_so,
-    b17_refused_while_the_senders_queue_is_off,
-    copies_stay,
-    d12_into_a_queue_that_is_off,
-    dropped_before_all_is_in,
-    ends_of_a_conversation_that_has_come_in_partly,
-    in_one_batch_with_the_send,
-    large_bodies_come_too,
-    others_wait_on,
-    so_many_in_one_storage_transaction,
+    a_waiting_end_dialog_arrives_but_an_error_alone_creates_no_target,
+    defining_a_queue_delivers_the_messages_that_wait_for_its_own_service,
+    messages_addressed_to_another_broker_stay_in_the_transmission_queue,
+    a_waiting_message_arrives_once_when_another_tab_defines_the_service,
+    b11_waiting_messages_arrive_in_order_once_the_service_is_defined,
+    b11_a_message_sent_during_the_delivery_arrives_after_the_waiting_ones,
+    b17_a_service_defined_without_the_contract_answers_with_an_error,
+    b17_the_contract_error_is_held_while_the_senders_queue_is_off,
+    the_senders_retained_rows_stay_when_waiting_messages_arrive,
+    d12_waiting_messages_are_held_if_the_new_services_queue_is_off,
+    dropping_the_service_during_the_delivery_ends_or_fails_the_sender,
+    ending_a_partly_delivered_conversation_leaves_no_message_waiting,
+    a_message_sent_concurrently_with_the_define_arrives,
+    waiting_messages_arrive_with_their_large_bodies,
+    messages_for_other_undefined_services_keep_waiting,
+    many_waiting_messages_arrive_in_several_storage_transactions,
 }
 
 fn elsewhere(contracts: &[&str]) -> Definitions {
@@ -50,7 +50,7 @@ async fn target(shop: &Shop) -> Rc<str> {
     ends.into_iter().find(|end| !end.is_initiator).expect("it was opened").conversation_handle
 }
 
-async fn b11_messages_come_in_order(shop: &Shop) {
+async fn b11_waiting_messages_arrive_in_order_once_the_service_is_defined(shop: &Shop) {
     let first = far(shop, "a1").await;
     shop.clock().advance(1.0);
     far(shop, "b1").await;
@@ -73,7 +73,7 @@ async fn b11_messages_come_in_order(shop: &Shop) {
     assert_eq!((shop.state(&first).await, shop.state(&target).await), ("", "DI"));
 }
 
-async fn another_tab_defines_it(shop: &Shop) {
+async fn a_waiting_message_arrives_once_when_another_tab_defines_the_service(shop: &Shop) {
     far(shop, "m1").await;
     let (one, two) = (shop.another_tab().await, shop.another_tab().await);
     define(&one, &["Ordering"]).await;
@@ -84,7 +84,7 @@ async fn another_tab_defines_it(shop: &Shop) {
     two.close().await;
 }
 
-async fn in_one_batch_with_the_send(shop: &Shop) {
+async fn a_message_sent_concurrently_with_the_define_arrives(shop: &Shop) {
     let begun = shop.broker.begin_dialog(dialog_of("Counter", "Elsewhere")).await.expect("nobody is contacted");
     let send = shop.send(&begun.handle, "Order", "m1");
     futures_util::future::join(send, define(&shop.broker, &["Ordering"])).await;
@@ -92,7 +92,7 @@ async fn in_one_batch_with_the_send(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1"]);
 }
 
-async fn an_implicit_service_is_a_service(shop: &Shop) {
+async fn defining_a_queue_delivers_the_messages_that_wait_for_its_own_service(shop: &Shop) {
     let options = BeginDialog { from: "Counter".into(), to: "oven".into(), ..BeginDialog::default() };
     let begun = shop.broker.begin_dialog(options).await.expect("nobody is contacted");
     shop.send(&begun.handle, "DEFAULT", "m1").await;
@@ -102,7 +102,7 @@ async fn an_implicit_service_is_a_service(shop: &Shop) {
     assert_eq!(shop.receive("oven").await, ["0 DEFAULT 0 m1"]);
 }
 
-async fn others_wait_on(shop: &Shop) {
+async fn messages_for_other_undefined_services_keep_waiting(shop: &Shop) {
     let begun = shop.broker.begin_dialog(dialog_of("Counter", "Nowhere")).await.expect("nobody is contacted");
     shop.send(&begun.handle, "Order", "x").await;
     far(shop, "m1").await;
@@ -115,7 +115,7 @@ async fn others_wait_on(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Due).await, 0, "nothing new");
 }
 
-async fn another_brokers_rows_stay(shop: &Shop) {
+async fn messages_addressed_to_another_broker_stay_in_the_transmission_queue(shop: &Shop) {
     let other = "6ba7b810-9dad-41d1-80b4-00c04fd430c8";
     let options = BeginDialog { to_broker: Some(other.into()), ..dialog_of("Counter", "Elsewhere") };
     let begun = shop.broker.begin_dialog(options).await.expect("nobody is contacted");
@@ -126,7 +126,7 @@ async fn another_brokers_rows_stay(shop: &Shop) {
     assert!(shop.transmission().await[0].transmission_status.contains("no route"));
 }
 
-async fn b17_one_that_refuses_the_contract_says_so(shop: &Shop) {
+async fn b17_a_service_defined_without_the_contract_answers_with_an_error(shop: &Shop) {
     let (open, ended) = (far(shop, "m1").await, far(shop, "m2").await);
     shop.end(&ended).await;
     define(&shop.broker, &[]).await;
@@ -141,7 +141,7 @@ async fn b17_one_that_refuses_the_contract_says_so(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Messages).await, 0);
 }
 
-async fn b17_refused_while_the_senders_queue_is_off(shop: &Shop) {
+async fn b17_the_contract_error_is_held_while_the_senders_queue_is_off(shop: &Shop) {
     for ends in [false, true] {
         let open = far(shop, "m1").await;
         shop.switch("counter", Status::Off).await;
@@ -163,7 +163,7 @@ async fn b17_refused_while_the_senders_queue_is_off(shop: &Shop) {
     assert_eq!(shop.outside().await, [""; 0]);
 }
 
-async fn d12_into_a_queue_that_is_off(shop: &Shop) {
+async fn d12_waiting_messages_are_held_if_the_new_services_queue_is_off(shop: &Shop) {
     let handle = far(shop, "m1").await;
     shop.end(&handle).await;
     shop.switch("kitchen", Status::Off).await;
@@ -177,7 +177,7 @@ async fn d12_into_a_queue_that_is_off(shop: &Shop) {
     assert_eq!(shop.state(&handle).await, "");
 }
 
-async fn an_end_and_an_error_come_in_too(shop: &Shop) {
+async fn a_waiting_end_dialog_arrives_but_an_error_alone_creates_no_target(shop: &Shop) {
     let (ended, failed) = (far(shop, "m1").await, far(shop, "m2").await);
     shop.end(&ended).await;
     shop.fail(&failed).await;
@@ -197,7 +197,7 @@ async fn an_end_and_an_error_come_in_too(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Due).await, 0, "its lifetime goes with it");
 }
 
-async fn large_bodies_come_too(shop: &Shop) {
+async fn waiting_messages_arrive_with_their_large_bodies(shop: &Shop) {
     shop.retain("counter", true).await;
     let handle = far(shop, "m1").await;
     shop.send_large(&handle, "large").await;
@@ -210,7 +210,7 @@ async fn large_bodies_come_too(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Bodies).await, 0);
 }
 
-async fn copies_stay(shop: &Shop) {
+async fn the_senders_retained_rows_stay_when_waiting_messages_arrive(shop: &Shop) {
     shop.retain("counter", true).await;
     let handle = far(shop, "m1").await;
     shop.retain("counter", false).await;
@@ -241,7 +241,7 @@ async fn one_share(shop: &Shop) {
     refused(shop.broker.poll().await, ErrorCode::QuotaExceeded);
 }
 
-async fn so_many_in_one_storage_transaction(shop: &Shop) {
+async fn many_waiting_messages_arrive_in_several_storage_transactions(shop: &Shop) {
     let handle = many(shop).await;
     for number in 0..150 {
         far(shop, &number.to_string()).await;
@@ -257,7 +257,7 @@ async fn so_many_in_one_storage_transaction(shop: &Shop) {
     assert_eq!((shop.queue("kitchen").await.ready, shop.state(&handle).await), (150, "CO"));
 }
 
-async fn b11_what_is_sent_meanwhile_comes_behind(shop: &Shop) {
+async fn b11_a_message_sent_during_the_delivery_arrives_after_the_waiting_ones(shop: &Shop) {
     let handle = many(shop).await;
     define(&shop.broker, &["Ordering"]).await;
     one_share(shop).await;
@@ -275,7 +275,7 @@ async fn b11_what_is_sent_meanwhile_comes_behind(shop: &Shop) {
     assert_eq!((rows.len(), &*rows[141]), (142, "0 Note 141 last"));
 }
 
-async fn ends_of_a_conversation_that_has_come_in_partly(shop: &Shop) {
+async fn ending_a_partly_delivered_conversation_leaves_no_message_waiting(shop: &Shop) {
     for (near, how) in [(true, 0), (true, 1), (true, 2), (false, 0), (false, 1), (false, 2), (true, 3), (false, 3)] {
         let handle = many(shop).await;
         define(&shop.broker, &["Ordering"]).await;
@@ -316,7 +316,7 @@ async fn ends_of_a_conversation_that_has_come_in_partly(shop: &Shop) {
     }
 }
 
-async fn dropped_before_all_is_in(shop: &Shop) {
+async fn dropping_the_service_during_the_delivery_ends_or_fails_the_sender(shop: &Shop) {
     for ends in [false, true] {
         let handle = many(shop).await;
         define(&shop.broker, &["Ordering"]).await;

@@ -10,12 +10,12 @@ use super::super::support::shop::{Shop, definitions, dialog_of, refused};
 
 mount! {
     b07_a_queue_that_a_service_uses_is_refused,
-    b07_its_own_service_counts_by_its_conversations,
-    b08_its_own_service_may_be_named_by_a_priority,
+    b07_a_queue_whose_own_service_has_conversations_is_refused,
+    b08_a_queue_whose_own_service_a_priority_names_is_refused,
     a_dropped_queue_is_gone,
-    it_is_gone_in_every_tab,
-    the_error_queue_stays,
-    a_queue_may_come_again,
+    a_dropped_queue_is_gone_in_every_tab,
+    dropping_the_error_queue_or_an_unknown_queue_is_refused,
+    a_dropped_queue_can_be_defined_again,
     a_failed_drop_drops_nothing,
 }
 
@@ -40,7 +40,7 @@ async fn b07_a_queue_that_a_service_uses_is_refused(shop: &Shop) {
     shop.broker.drop_queue("counter").await.expect("nothing is on it any more");
 }
 
-async fn b07_its_own_service_counts_by_its_conversations(shop: &Shop) {
+async fn b07_a_queue_whose_own_service_has_conversations_is_refused(shop: &Shop) {
     shop.broker.define(spare()).await.expect("a new queue");
     let begun = BeginDialog { contract: None, ..dialog_of("Counter", "spare") };
     let begun = shop.broker.begin_dialog(begun).await.expect("the dialog begins");
@@ -51,7 +51,7 @@ async fn b07_its_own_service_counts_by_its_conversations(shop: &Shop) {
     shop.broker.drop_queue("spare").await.expect("nothing is on it any more");
 }
 
-async fn b08_its_own_service_may_be_named_by_a_priority(shop: &Shop) {
+async fn b08_a_queue_whose_own_service_a_priority_names_is_refused(shop: &Shop) {
     let rule = PriorityRule { contract: None, local_service: Some("spare".into()), remote_service: None, level: 7.0 };
     let named = Definitions { priorities: vec![("p".into(), rule)], ..spare() };
     shop.broker.define(named).await.expect("the rule is right");
@@ -74,7 +74,7 @@ async fn a_dropped_queue_is_gone(shop: &Shop) {
     assert!(queues.iter().all(|queue| &*queue.name != "spare"));
 }
 
-async fn it_is_gone_in_every_tab(shop: &Shop) {
+async fn a_dropped_queue_is_gone_in_every_tab(shop: &Shop) {
     shop.broker.define(spare()).await.expect("a new queue");
     let (other, third) = (shop.another_tab().await, shop.another_tab().await);
     let open = third.begin().expect("the broker is open");
@@ -91,12 +91,12 @@ async fn it_is_gone_in_every_tab(shop: &Shop) {
     assert_eq!(fourth.count("spare", &Default::default()).await.expect("it is there again"), 0);
 }
 
-async fn the_error_queue_stays(shop: &Shop) {
+async fn dropping_the_error_queue_or_an_unknown_queue_is_refused(shop: &Shop) {
     refused(shop.broker.drop_queue("error").await, ErrorCode::InvalidArgument);
     refused(shop.broker.drop_queue("nothing").await, ErrorCode::QueueNotFound);
 }
 
-async fn a_queue_may_come_again(shop: &Shop) {
+async fn a_dropped_queue_can_be_defined_again(shop: &Shop) {
     shop.broker.drop_service("Kitchen").await.expect("the service can be dropped");
     shop.broker.drop_queue("kitchen").await.expect("nothing is on it any more");
     shop.broker.define(definitions()).await.expect("the definitions are right");

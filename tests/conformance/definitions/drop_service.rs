@@ -16,24 +16,24 @@ use super::super::support::shop::{Shop, begin, cleanup, definitions, dialog_of, 
 
 mount! {
     b08_a_service_that_a_priority_names_is_refused,
-    b108_rows_go_and_far_sides_get_an_error,
-    b108_far_sides_elsewhere_are_told_when_they_can_be,
+    b108_a_drop_deletes_the_services_rows_and_its_peers_get_an_error,
+    b108_the_error_for_a_remote_peer_waits_in_the_transmission_queue,
     b108_many_rows_are_swept,
-    b108_many_conversations_end_together,
-    d12_a_far_queue_that_is_off_hears_of_it_later,
-    d25_it_waits_for_the_readers_of_its_groups,
-    a_service_that_talks_to_itself,
-    groups_go_with_what_they_know,
-    it_is_gone_in_every_tab,
-    a_transaction_finds_it_gone,
+    b108_a_drop_ends_hundreds_of_conversations_at_once,
+    d12_the_error_for_a_peer_is_held_while_its_queue_is_off,
+    d25_a_drop_waits_for_the_readers_of_the_services_groups,
+    dropping_a_service_in_a_dialog_with_itself_removes_both_endpoints,
+    a_drop_deletes_the_services_groups_and_their_group_state,
+    a_dropped_service_is_gone_in_every_tab,
+    a_commit_is_refused_if_its_service_was_dropped_meanwhile,
     a_queues_own_service_is_refused,
-    a_service_may_come_again,
-    b87_timers_lifetimes_and_reuse_go_as_with_end,
+    a_dropped_service_can_be_defined_again,
+    b87_a_drop_deletes_the_services_timers_lifetimes_and_reuse_names,
 }
 
 mount_with_locks! {
     a_failed_drop_drops_nothing,
-    d25_it_waits_for_a_reader_of_another_tab,
+    d25_a_drop_waits_for_a_reader_in_another_tab_and_holds_no_group,
 }
 
 async fn drop_it(shop: &Shop, service: &str) {
@@ -59,7 +59,7 @@ async fn b08_a_service_that_a_priority_names_is_refused(shop: &Shop) {
     drop_it(shop, "Back").await;
 }
 
-async fn b108_rows_go_and_far_sides_get_an_error(shop: &Shop) {
+async fn b108_a_drop_deletes_the_services_rows_and_its_peers_get_an_error(shop: &Shop) {
     shop.retain("kitchen", true).await;
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
@@ -88,7 +88,7 @@ async fn b108_rows_go_and_far_sides_get_an_error(shop: &Shop) {
     assert_eq!(shop.outside().await, ["Order 0 b11"], "a target that is not here is waited for");
 }
 
-async fn b108_far_sides_elsewhere_are_told_when_they_can_be(shop: &Shop) {
+async fn b108_the_error_for_a_remote_peer_waits_in_the_transmission_queue(shop: &Shop) {
     shop.retain("counter", true).await;
     let far = async |body: &str| {
         let begun = shop.broker.begin_dialog(dialog_of("Counter", "Elsewhere")).await.expect("nobody is contacted");
@@ -130,7 +130,7 @@ async fn b108_many_rows_are_swept(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Messages).await, 1, "the Error at the counter");
 }
 
-async fn b108_many_conversations_end_together(shop: &Shop) {
+async fn b108_a_drop_ends_hundreds_of_conversations_at_once(shop: &Shop) {
     let mut others = Vec::new();
     for number in 0..300 {
         let to = if number % 3 == 0 { "Kitchen" } else { "Back" };
@@ -146,7 +146,7 @@ async fn b108_many_conversations_end_together(shop: &Shop) {
     assert_eq!(shop.queue("counter").await.ready, 0);
 }
 
-async fn d12_a_far_queue_that_is_off_hears_of_it_later(shop: &Shop) {
+async fn d12_the_error_for_a_peer_is_held_while_its_queue_is_off(shop: &Shop) {
     shop.switch("kitchen", Status::Off).await;
     let (open, ended) = (shop.order("m1").await, shop.order("m2").await);
     shop.end(&ended.initiator).await;
@@ -167,7 +167,7 @@ async fn d12_a_far_queue_that_is_off_hears_of_it_later(shop: &Shop) {
     assert_eq!(shop.receive("house").await, ["0 Error 0 -8470"]);
 }
 
-async fn d25_it_waits_for_the_readers_of_its_groups(shop: &Shop) {
+async fn d25_a_drop_waits_for_the_readers_of_the_services_groups(shop: &Shop) {
     let (first, _) = (shop.order("a").await, shop.order("b").await);
     let reader = begin(shop);
     assert_eq!(receive(&reader, "kitchen").await, ["0 Order 0 a"]);
@@ -190,7 +190,7 @@ async fn d25_it_waits_for_the_readers_of_its_groups(shop: &Shop) {
     assert_eq!(shop.state(&first.initiator).await, "ER");
 }
 
-async fn a_service_that_talks_to_itself(shop: &Shop) {
+async fn dropping_a_service_in_a_dialog_with_itself_removes_both_endpoints(shop: &Shop) {
     let mirror = definitions().services[2].1.clone();
     let mirror = Definitions { services: vec![("Mirror".into(), mirror)], ..Definitions::default() };
     shop.broker.define(mirror).await.expect("a new service");
@@ -201,7 +201,7 @@ async fn a_service_that_talks_to_itself(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Messages).await, 0);
 }
 
-async fn groups_go_with_what_they_know(shop: &Shop) {
+async fn a_drop_deletes_the_services_groups_and_their_group_state(shop: &Shop) {
     let first = shop.begin().await;
     for _ in 0..3 {
         let related =
@@ -214,7 +214,7 @@ async fn groups_go_with_what_they_know(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Members).await, 0);
 }
 
-async fn it_is_gone_in_every_tab(shop: &Shop) {
+async fn a_dropped_service_is_gone_in_every_tab(shop: &Shop) {
     let other = shop.another_tab().await;
     let dialog = shop.order("m1").await;
     drop_it(shop, "Kitchen").await;
@@ -228,7 +228,7 @@ async fn it_is_gone_in_every_tab(shop: &Shop) {
     assert_eq!(shop.outside().await, ["Order 0 m2"]);
 }
 
-async fn a_transaction_finds_it_gone(shop: &Shop) {
+async fn a_commit_is_refused_if_its_service_was_dropped_meanwhile(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let (sender, reader) = (begin(shop), begin(shop));
     send(shop, &sender, &dialog.target, "Confirm", "r1").await.expect("it may send");
@@ -252,7 +252,7 @@ async fn a_queues_own_service_is_refused(shop: &Shop) {
     refused(shop.broker.drop_service("Nobody").await, ErrorCode::ServiceNotFound);
 }
 
-async fn a_service_may_come_again(shop: &Shop) {
+async fn a_dropped_service_can_be_defined_again(shop: &Shop) {
     let dialog = shop.order("m1").await;
     drop_it(shop, "Kitchen").await;
     shop.broker.define(definitions()).await.expect("the definitions are right");
@@ -270,7 +270,7 @@ async fn a_failed_drop_drops_nothing(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1", "0 Note 1 m2"]);
 }
 
-async fn b87_timers_lifetimes_and_reuse_go_as_with_end(shop: &Shop) {
+async fn b87_a_drop_deletes_the_services_timers_lifetimes_and_reuse_names(shop: &Shop) {
     let begin = async |reuse: &str| {
         let options = BeginDialog { lifetime: Some(60_000.0), reuse: Some(reuse.into()), ..to_kitchen() };
         shop.broker.begin_dialog(options).await.expect("the dialog begins")
@@ -290,7 +290,7 @@ async fn b87_timers_lifetimes_and_reuse_go_as_with_end(shop: &Shop) {
     assert_eq!((shop.pass(90_000.0).await, shop.endpoints(EndpointFilter::default()).await.len()), (0, 0));
 }
 
-async fn d25_it_waits_for_a_reader_of_another_tab(shop: &Shop) {
+async fn d25_a_drop_waits_for_a_reader_in_another_tab_and_holds_no_group(shop: &Shop) {
     for body in ["a", "b", "c"] {
         shop.order(body).await;
     }

@@ -10,25 +10,25 @@ use super::super::support::shop::{
 };
 
 mount! {
-    the_most_exact_rule_counts_in_eight_steps,
-    every_end_is_rated_by_itself,
-    a_rule_may_name_what_is_not_there,
-    b94_a_rule_that_comes_later_leaves_endpoints_alone,
-    b94_the_target_is_rated_at_its_first_message,
-    b94_a_move_and_another_queue_change_no_level,
-    b93_the_higher_level_first,
+    the_most_specific_matching_rule_sets_the_level,
+    each_endpoint_gets_its_level_from_its_own_matching_rule,
+    a_rule_may_name_a_contract_and_services_that_are_not_defined_yet,
+    b94_a_later_rule_does_not_change_the_level_of_existing_endpoints,
+    b94_the_target_gets_its_level_when_its_first_message_arrives,
+    b94_moving_a_conversation_or_its_service_does_not_change_its_level,
+    b93_the_higher_level_is_received_first,
     b93_a_group_that_is_held_is_passed_over,
     b93_b49_the_next_group_is_that_of_the_highest_level,
     b93_a_system_message_does_not_get_ahead_of_a_higher_level,
-    b31_in_a_group_the_higher_level_comes_first_whatever_it_is,
-    b31_d17_in_a_group_the_same_level_goes_by_waiting,
-    d17_a_group_has_the_level_of_what_is_ready,
-    d17_only_what_gives_the_level_has_waited,
-    d17_who_has_waited_longest_comes_first,
-    d17_after_a_part_the_turn_is_another_ones,
-    d17_many_take_turns_by_their_oldest_row,
-    d17_a_rollback_loses_nobodys_place,
-    d17_waiting_outside_is_waiting,
+    b31_in_a_group_the_higher_level_comes_before_system_messages_of_a_lower_one,
+    b31_d17_at_the_same_level_in_a_group_the_oldest_unread_row_decides,
+    d17_a_group_has_the_highest_level_of_its_members_with_ready_rows,
+    d17_a_groups_waiting_time_counts_only_rows_of_its_highest_level,
+    d17_the_group_with_the_oldest_unread_row_is_received_first,
+    d17_after_a_partial_receive_the_group_with_the_oldest_unread_row_is_next,
+    d17_many_conversations_take_turns_by_their_oldest_unread_row,
+    d17_a_group_keeps_its_place_in_the_receive_order_after_a_rollback,
+    d17_held_messages_are_received_in_the_order_they_were_sent,
 }
 
 fn rule(contract: Option<&str>, local: Option<&str>, remote: Option<&str>, level: u32) -> PriorityRule {
@@ -89,7 +89,7 @@ async fn bodies(broker: &Broker, queue: &str, top: u32) -> Vec<String> {
     show_all(&rows).iter().map(|row| row.rsplit(' ').next().unwrap_or_default().to_owned()).collect()
 }
 
-async fn the_most_exact_rule_counts_in_eight_steps(shop: &Shop) {
+async fn the_most_specific_matching_rule_sets_the_level(shop: &Shop) {
     let (contract, local, remote) = (Some("Ordering"), Some("Counter"), Some("Kitchen"));
     // From the least exact to the most exact one. Neither the names nor the levels are in that order.
     let steps = [
@@ -121,7 +121,7 @@ async fn the_most_exact_rule_counts_in_eight_steps(shop: &Shop) {
     }
 }
 
-async fn every_end_is_rated_by_itself(shop: &Shop) {
+async fn each_endpoint_gets_its_level_from_its_own_matching_rule(shop: &Shop) {
     define(
         shop,
         [
@@ -144,7 +144,7 @@ async fn every_end_is_rated_by_itself(shop: &Shop) {
     assert_eq!(levels(shop, &answered).await, (2, 9), "whoever began it");
 }
 
-async fn a_rule_may_name_what_is_not_there(shop: &Shop) {
+async fn a_rule_may_name_a_contract_and_services_that_are_not_defined_yet(shop: &Shop) {
     define(shop, [("late", rule(Some("Late"), Some("Late"), Some("Elsewhere"), 7))]).await;
     let options = ServiceOptions { queue: Some("house".into()), contracts: Vec::new() };
     let late = Definitions {
@@ -160,7 +160,7 @@ async fn a_rule_may_name_what_is_not_there(shop: &Shop) {
     assert_eq!(shop.transmission().await[0].priority, 7, "and so have the rows that wait for their transmission");
 }
 
-async fn b94_a_rule_that_comes_later_leaves_endpoints_alone(shop: &Shop) {
+async fn b94_a_later_rule_does_not_change_the_level_of_existing_endpoints(shop: &Shop) {
     define(shop, [("all", rule(None, None, None, 3))]).await;
     let dialog = shop.order("m1").await;
     assert_eq!(levels(shop, &dialog).await, (3, 3));
@@ -177,7 +177,7 @@ async fn b94_a_rule_that_comes_later_leaves_endpoints_alone(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1", "0 Order 1 m2", "0 Order 2 m3"]);
 }
 
-async fn b94_the_target_is_rated_at_its_first_message(shop: &Shop) {
+async fn b94_the_target_gets_its_level_when_its_first_message_arrives(shop: &Shop) {
     let begun = shop.begin().await;
     define(shop, [("all", rule(None, None, None, 8))]).await;
     shop.send(&begun.handle, "Order", "m1").await;
@@ -187,7 +187,7 @@ async fn b94_the_target_is_rated_at_its_first_message(shop: &Shop) {
     assert_eq!(levels(shop, &dialog).await, (5, 8), "each has the level of the moment in which it was made");
 }
 
-async fn b94_a_move_and_another_queue_change_no_level(shop: &Shop) {
+async fn b94_moving_a_conversation_or_its_service_does_not_change_its_level(shop: &Shop) {
     two_levels(shop).await;
     let (low, high) = a_group_of_two(shop).await;
     shop.receive("house").await;
@@ -204,7 +204,7 @@ async fn b94_a_move_and_another_queue_change_no_level(shop: &Shop) {
 }
 
 /// B95.
-async fn b93_the_higher_level_first(shop: &Shop) {
+async fn b93_the_higher_level_is_received_first(shop: &Shop) {
     define(
         shop,
         [
@@ -260,7 +260,7 @@ async fn b93_a_system_message_does_not_get_ahead_of_a_higher_level(shop: &Shop) 
     assert_eq!(shop.receive("kitchen").await, ["0 DialogTimer 1", "0 Order 0 timed"]);
 }
 
-async fn b31_in_a_group_the_higher_level_comes_first_whatever_it_is(shop: &Shop) {
+async fn b31_in_a_group_the_higher_level_comes_before_system_messages_of_a_lower_one(shop: &Shop) {
     two_levels(shop).await;
     let (low, high) = a_group_of_two(shop).await;
     shop.send(&low.target, "Confirm", "a1").await;
@@ -276,7 +276,7 @@ async fn b31_in_a_group_the_higher_level_comes_first_whatever_it_is(shop: &Shop)
     );
 }
 
-async fn b31_d17_in_a_group_the_same_level_goes_by_waiting(shop: &Shop) {
+async fn b31_d17_at_the_same_level_in_a_group_the_oldest_unread_row_decides(shop: &Shop) {
     let first = shop.order("x").await;
     let related = BeginDialog { related_conversation: Some(first.initiator.to_string()), ..to_kitchen() };
     let second = dialog(shop, related, "x").await;
@@ -288,7 +288,7 @@ async fn b31_d17_in_a_group_the_same_level_goes_by_waiting(shop: &Shop) {
     assert_eq!(bodies(&shop.broker, "counter", 3).await, ["a2", "b3"]);
 }
 
-async fn d17_a_group_has_the_level_of_what_is_ready(shop: &Shop) {
+async fn d17_a_group_has_the_highest_level_of_its_members_with_ready_rows(shop: &Shop) {
     two_levels(shop).await;
     let old = shop.order("x").await;
     let (low, high) = a_group_of_two(shop).await;
@@ -309,7 +309,7 @@ async fn d17_a_group_has_the_level_of_what_is_ready(shop: &Shop) {
     assert_eq!(shop.receive("counter").await, ["0 Confirm 0 old"]);
 }
 
-async fn d17_only_what_gives_the_level_has_waited(shop: &Shop) {
+async fn d17_a_groups_waiting_time_counts_only_rows_of_its_highest_level(shop: &Shop) {
     two_levels(shop).await;
     let (low, high) = a_group_of_two(shop).await;
     let other = dialog(shop, dialog_of("Counter", "Back"), "x").await;
@@ -324,7 +324,7 @@ async fn d17_only_what_gives_the_level_has_waited(shop: &Shop) {
     assert_eq!(shop.receive("counter").await, ["0 Confirm 0 newest", "0 Confirm 0 oldest"]);
 }
 
-async fn d17_who_has_waited_longest_comes_first(shop: &Shop) {
+async fn d17_the_group_with_the_oldest_unread_row_is_received_first(shop: &Shop) {
     let (first, second) = (shop.order("a1").await, shop.order("b1").await);
     shop.send(&second.initiator, "Note", "b2").await;
     shop.send(&first.initiator, "Note", "a2").await;
@@ -334,7 +334,7 @@ async fn d17_who_has_waited_longest_comes_first(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Note 2 a3"]);
 }
 
-async fn d17_after_a_part_the_turn_is_another_ones(shop: &Shop) {
+async fn d17_after_a_partial_receive_the_group_with_the_oldest_unread_row_is_next(shop: &Shop) {
     let (first, second) = (shop.order("a0").await, shop.order("b0").await);
     for number in 1..4 {
         shop.send(&first.initiator, "Note", &format!("a{number}")).await;
@@ -352,7 +352,7 @@ async fn d17_after_a_part_the_turn_is_another_ones(shop: &Shop) {
 }
 
 /// More conversations than are looked at together, each with rows of several moments, read by two tabs in parts.
-async fn d17_many_take_turns_by_their_oldest_row(shop: &Shop) {
+async fn d17_many_conversations_take_turns_by_their_oldest_unread_row(shop: &Shop) {
     let mut dialogs = Vec::new();
     for number in 0..40 {
         dialogs.push(shop.order(&number.to_string()).await);
@@ -373,7 +373,7 @@ async fn d17_many_take_turns_by_their_oldest_row(shop: &Shop) {
     }
 }
 
-async fn d17_a_rollback_loses_nobodys_place(shop: &Shop) {
+async fn d17_a_group_keeps_its_place_in_the_receive_order_after_a_rollback(shop: &Shop) {
     let first = shop.order("a1").await;
     shop.order("b1").await;
     let transaction = begin(shop);
@@ -383,7 +383,7 @@ async fn d17_a_rollback_loses_nobodys_place(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 a1", "0 Note 1 a2"]);
 }
 
-async fn d17_waiting_outside_is_waiting(shop: &Shop) {
+async fn d17_held_messages_are_received_in_the_order_they_were_sent(shop: &Shop) {
     let (first, second) = (shop.order("a").await, shop.order("b").await);
     assert_eq!((shop.receive("kitchen").await.len(), shop.receive("kitchen").await.len()), (1, 1));
     shop.switch("kitchen", Status::Off).await;

@@ -8,21 +8,21 @@ use pocket_broker::store::StoreName;
 use super::super::support::shop::{Shop, refused};
 
 mount! {
-    b19_messages_wait_outside_and_come_in_order,
-    b70_an_error_drops_what_both_sides_sent,
-    b69_b71_an_end_dialog_waits_and_the_sender_is_do,
-    b70_an_error_takes_the_place_of_what_waits,
-    d11_cleanup_of_the_waiting_sender_leaves_the_target,
-    b77_cleanup_drops_what_waits,
-    only_what_came_later_waits,
-    b81_the_end_of_the_target_takes_what_waits,
-    b78_the_far_side_of_a_waiting_end_may_end_too,
-    the_transmission_queue_is_filtered,
+    b19_messages_are_held_while_the_queue_is_off_and_then_arrive_in_order,
+    b70_an_error_drops_the_held_messages_of_both_endpoints,
+    b69_b71_the_sender_stays_in_state_do_while_its_end_dialog_is_held,
+    b70_an_error_replaces_the_senders_held_messages,
+    d11_cleanup_of_a_sender_in_state_do_leaves_the_target_conversing,
+    b77_cleanup_drops_the_senders_held_messages,
+    only_messages_sent_after_the_queue_went_off_are_held,
+    b81_ending_the_target_discards_the_messages_held_for_it,
+    b78_ending_the_peer_of_an_endpoint_in_state_do_removes_both,
+    the_transmission_queue_is_filtered_by_the_senders_handle,
     b74_what_is_sent_to_a_side_that_ended_is_dropped,
 }
 
 /// D12.
-async fn b19_messages_wait_outside_and_come_in_order(shop: &Shop) {
+async fn b19_messages_are_held_while_the_queue_is_off_and_then_arrive_in_order(shop: &Shop) {
     shop.switch("kitchen", Status::Off).await;
     let (first, second) = (shop.order("a1").await, shop.order("b1").await);
     shop.send(&second.initiator, "Note", "b2").await;
@@ -55,7 +55,7 @@ async fn b19_messages_wait_outside_and_come_in_order(shop: &Shop) {
 }
 
 /// D12.
-async fn only_what_came_later_waits(shop: &Shop) {
+async fn only_messages_sent_after_the_queue_went_off_are_held(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
     shop.switch("kitchen", Status::Off).await;
@@ -70,7 +70,7 @@ async fn only_what_came_later_waits(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await.len(), 299);
 }
 
-async fn the_transmission_queue_is_filtered(shop: &Shop) {
+async fn the_transmission_queue_is_filtered_by_the_senders_handle(shop: &Shop) {
     shop.switch("kitchen", Status::Off).await;
     let (first, second) = (shop.order("a").await, shop.order("b").await);
     let of = |handle: &str| {
@@ -89,7 +89,7 @@ async fn the_transmission_queue_is_filtered(shop: &Shop) {
 }
 
 /// D18.
-async fn b69_b71_an_end_dialog_waits_and_the_sender_is_do(shop: &Shop) {
+async fn b69_b71_the_sender_stays_in_state_do_while_its_end_dialog_is_held(shop: &Shop) {
     shop.retain("counter", true).await;
     shop.switch("kitchen", Status::Off).await;
     let dialog = shop.order("m1").await;
@@ -113,7 +113,7 @@ async fn b69_b71_an_end_dialog_waits_and_the_sender_is_do(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1", "0 EndDialog 1"]);
 }
 
-async fn b70_an_error_takes_the_place_of_what_waits(shop: &Shop) {
+async fn b70_an_error_replaces_the_senders_held_messages(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.switch("kitchen", Status::Off).await;
     shop.send(&dialog.initiator, "Note", "m2").await;
@@ -132,7 +132,7 @@ async fn b70_an_error_takes_the_place_of_what_waits(shop: &Shop) {
     );
 }
 
-async fn b77_cleanup_drops_what_waits(shop: &Shop) {
+async fn b77_cleanup_drops_the_senders_held_messages(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.switch("kitchen", Status::Off).await;
     shop.send(&dialog.initiator, "Note", "m2").await;
@@ -145,7 +145,7 @@ async fn b77_cleanup_drops_what_waits(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await, ["1 Order 0 m1", "1 Error 1 -8462"]);
 }
 
-async fn d11_cleanup_of_the_waiting_sender_leaves_the_target(shop: &Shop) {
+async fn d11_cleanup_of_a_sender_in_state_do_leaves_the_target_conversing(shop: &Shop) {
     for fails in [false, true] {
         shop.switch("kitchen", Status::On).await;
         let dialog = shop.order("m1").await;
@@ -170,7 +170,7 @@ async fn d11_cleanup_of_the_waiting_sender_leaves_the_target(shop: &Shop) {
 }
 
 /// D14.
-async fn b81_the_end_of_the_target_takes_what_waits(shop: &Shop) {
+async fn b81_ending_the_target_discards_the_messages_held_for_it(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.switch("kitchen", Status::Off).await;
     shop.send(&dialog.initiator, "Note", "m2").await;
@@ -180,7 +180,7 @@ async fn b81_the_end_of_the_target_takes_what_waits(shop: &Shop) {
     assert_eq!(shop.receive("counter").await, ["0 EndDialog 0"]);
 }
 
-async fn b78_the_far_side_of_a_waiting_end_may_end_too(shop: &Shop) {
+async fn b78_ending_the_peer_of_an_endpoint_in_state_do_removes_both(shop: &Shop) {
     for ending in [0, 1, 2] {
         shop.switch("kitchen", Status::Off).await;
         let dialog = shop.order("m1").await;
@@ -211,7 +211,7 @@ async fn b74_what_is_sent_to_a_side_that_ended_is_dropped(shop: &Shop) {
 }
 
 /// Both queues off, both sides have sent.
-async fn b70_an_error_drops_what_both_sides_sent(shop: &Shop) {
+async fn b70_an_error_drops_the_held_messages_of_both_endpoints(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.switch("kitchen", Status::Off).await;
     shop.switch("counter", Status::Off).await;

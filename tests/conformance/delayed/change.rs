@@ -14,19 +14,19 @@ use super::delivery::{at, bodies, count, enqueue_later, later};
 use super::undeliverable::spoil;
 
 mount! {
-    l14_cancel_and_dispatch_exclude_each_other,
-    l14_cancel_in_a_transaction,
-    l14_reschedule_moves_it,
-    l18_what_an_end_took_along_can_not_be_cancelled,
-    l14_select_count_and_next,
+    l14_when_cancel_races_with_dispatch_exactly_one_succeeds,
+    l14_a_cancel_in_a_transaction_applies_at_the_commit_or_conflicts,
+    l14_a_rescheduled_message_is_delivered_only_at_its_new_time,
+    l18_cancel_and_reschedule_return_false_after_an_end_in_the_same_transaction,
+    l14_delayed_messages_are_listed_by_due_time_filtered_and_counted,
     l18_a_delay_beyond_the_lifetime_is_refused,
-    l18_end_takes_them_along,
-    l18_it_goes_before_the_end_of_the_lifetime,
-    l18_what_is_under_way_is_known_when_the_conversation_was_mended,
+    l18_end_conversation_discards_the_delayed_messages_of_its_endpoint,
+    l18_overdue_messages_are_dispatched_before_a_later_lifetime_expiry,
+    l18_ending_a_repaired_conversation_discards_its_delayed_messages,
 }
 
 /// P74.
-async fn l14_cancel_and_dispatch_exclude_each_other(shop: &Shop) {
+async fn l14_when_cancel_races_with_dispatch_exactly_one_succeeds(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
     let one = later(shop, &dialog.initiator, "m2", at(1_000.0)).await;
@@ -48,7 +48,7 @@ async fn l14_cancel_and_dispatch_exclude_each_other(shop: &Shop) {
 }
 
 /// P74.
-async fn l14_cancel_in_a_transaction(shop: &Shop) {
+async fn l14_a_cancel_in_a_transaction_applies_at_the_commit_or_conflicts(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
     let id = later(shop, &dialog.initiator, "m2", at(1_000.0)).await;
@@ -95,7 +95,7 @@ async fn l14_cancel_in_a_transaction(shop: &Shop) {
 }
 
 /// P75.
-async fn l14_reschedule_moves_it(shop: &Shop) {
+async fn l14_a_rescheduled_message_is_delivered_only_at_its_new_time(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
     let one = later(shop, &dialog.initiator, "m2", at(5_000.0)).await;
@@ -124,7 +124,7 @@ async fn l14_reschedule_moves_it(shop: &Shop) {
     assert_eq!((count(shop).await, shop.records_in(StoreName::Bodies).await), (0, 0));
 }
 
-async fn l14_select_count_and_next(shop: &Shop) {
+async fn l14_delayed_messages_are_listed_by_due_time_filtered_and_counted(shop: &Shop) {
     let dialog = shop.order("m1").await;
     assert_eq!(shop.broker.next_delayed().await.expect("it can be read"), None);
     later(shop, &dialog.initiator, "m3", at(3_000.0)).await;
@@ -161,7 +161,7 @@ async fn l18_a_delay_beyond_the_lifetime_is_refused(shop: &Shop) {
     assert_eq!(count(shop).await, 1);
 }
 
-async fn l18_end_takes_them_along(shop: &Shop) {
+async fn l18_end_conversation_discards_the_delayed_messages_of_its_endpoint(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
     for number in 0..3 {
@@ -188,7 +188,7 @@ async fn l18_end_takes_them_along(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Members).await, 0);
 }
 
-async fn l18_it_goes_before_the_end_of_the_lifetime(shop: &Shop) {
+async fn l18_overdue_messages_are_dispatched_before_a_later_lifetime_expiry(shop: &Shop) {
     let options = BeginDialog { lifetime: Some(10_000.0), ..to_kitchen() };
     let begun = shop.broker.begin_dialog(options).await.expect("it can be begun");
     let messages = (0..300).map(|number| shop.message("Order", &number.to_string())).collect();
@@ -199,7 +199,7 @@ async fn l18_it_goes_before_the_end_of_the_lifetime(shop: &Shop) {
     assert_eq!((shop.rows("error").await.len(), shop.rows("kitchen").await.len()), (0, 301));
 }
 
-async fn l18_what_is_under_way_is_known_when_the_conversation_was_mended(shop: &Shop) {
+async fn l18_ending_a_repaired_conversation_discards_its_delayed_messages(shop: &Shop) {
     let dialog = shop.order("m1").await;
     later(shop, &dialog.initiator, "m2", at(1_000.0)).await;
     later(shop, &dialog.initiator, "m3", at(1_000.0)).await;
@@ -211,7 +211,7 @@ async fn l18_what_is_under_way_is_known_when_the_conversation_was_mended(shop: &
     tab.close().await;
 }
 
-async fn l18_what_an_end_took_along_can_not_be_cancelled(shop: &Shop) {
+async fn l18_cancel_and_reschedule_return_false_after_an_end_in_the_same_transaction(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let one = later(shop, &dialog.initiator, "m2", at(1_000.0)).await;
     let other = later(shop, &dialog.initiator, "m3", at(1_000.0)).await;

@@ -14,21 +14,21 @@ use super::delivery::{at, bodies, count, enqueue_later, later};
 
 mount! {
     l19_a_retry_behind_many_due_rows_is_found,
-    l19_a_message_that_had_to_wait_is_tried_at_once,
+    l19_a_postponed_message_is_retried_at_once,
     l19_a_retry_is_due_at_once,
-    l19_a_wait_of_the_applications_own_length,
-    l19_a_tab_that_is_opened_afterwards_sees_it,
-    l19_it_is_seen_while_nobody_calls,
+    l19_a_retry_later_wait_ends_only_if_the_clock_is_set_back_past_its_start,
+    l19_a_tab_opened_after_the_clock_was_set_back_ends_a_retry_wait,
+    l19_the_poller_notices_a_clock_set_back_without_any_call,
     l19_nothing_is_delivered_early,
-    l19_what_waited_for_a_service_comes_in,
-    l19_who_began_and_who_looks_differ_a_little,
-    l19_delays_and_timers_keep_what_was_left,
+    l19_a_message_that_waited_for_a_newly_defined_service_is_still_delivered,
+    l19_a_clock_set_back_by_one_second_does_not_end_a_retry_wait,
+    l19_delays_and_timers_keep_their_remaining_time,
     l19_delays_and_timers_start_over_in_a_tab_opened_afterwards,
     l19_a_clock_that_jumps_and_returns_ends_no_delay_early,
     l19_a_timer_whose_commit_follows_the_jump_keeps_its_length,
     l19_many_delayed_messages_keep_their_order_and_ids,
     l19_a_rescheduled_delay_keeps_its_absolute_time,
-    l19_a_retry_that_began_before_the_new_time_keeps_what_was_left,
+    l19_a_retry_that_began_before_the_new_time_keeps_its_remaining_time,
 }
 
 /// More than any wait of the broker's own.
@@ -66,7 +66,7 @@ async fn l19_a_retry_is_due_at_once(shop: &Shop) {
     assert!(fails(shop, FailureKind::Ordinary).await.is_some());
 }
 
-async fn l19_a_wait_of_the_applications_own_length(shop: &Shop) {
+async fn l19_a_retry_later_wait_ends_only_if_the_clock_is_set_back_past_its_start(shop: &Shop) {
     shop.order("m1").await;
     fails(shop, FailureKind::Later(Some(10.0 * HOURS))).await.expect("there is one");
     shop.pass(HOURS).await;
@@ -78,7 +78,7 @@ async fn l19_a_wait_of_the_applications_own_length(shop: &Shop) {
     assert!(fails(shop, FailureKind::Ordinary).await.is_some());
 }
 
-async fn l19_who_began_and_who_looks_differ_a_little(shop: &Shop) {
+async fn l19_a_clock_set_back_by_one_second_does_not_end_a_retry_wait(shop: &Shop) {
     shop.order("m1").await;
     fails(shop, FailureKind::Ordinary).await.expect("there is one");
     shop.clock().advance(-1_000.0);
@@ -103,7 +103,7 @@ async fn waits(shop: &Shop) -> Rc<str> {
     dialog.initiator
 }
 
-async fn l19_a_message_that_had_to_wait_is_tried_at_once(shop: &Shop) {
+async fn l19_a_postponed_message_is_retried_at_once(shop: &Shop) {
     waits(shop).await;
     shop.clock().advance(-20_000.0);
     assert_eq!((shop.pass(0.0).await, count(shop).await), (1, 0));
@@ -125,7 +125,7 @@ async fn l19_nothing_is_delivered_early(shop: &Shop) {
     assert_eq!((shop.pass(58_999.0).await, shop.pass(1.0).await), (0, 1));
 }
 
-async fn l19_it_is_seen_while_nobody_calls(shop: &Shop) {
+async fn l19_the_poller_notices_a_clock_set_back_without_any_call(shop: &Shop) {
     waits(shop).await;
     shop.timer().fire();
     until_sleeping(shop, &[32_000.0]).await;
@@ -139,7 +139,7 @@ async fn l19_it_is_seen_while_nobody_calls(shop: &Shop) {
     until_ready(shop, "kitchen", 2).await;
 }
 
-async fn l19_a_tab_that_is_opened_afterwards_sees_it(shop: &Shop) {
+async fn l19_a_tab_opened_after_the_clock_was_set_back_ends_a_retry_wait(shop: &Shop) {
     shop.order("m1").await;
     fails(shop, FailureKind::Ordinary).await.expect("there is one");
     settle().await;
@@ -164,7 +164,7 @@ async fn l19_a_tab_that_is_opened_afterwards_sees_it(shop: &Shop) {
     assert!(fails(shop, FailureKind::Ordinary).await.is_some());
 }
 
-async fn l19_what_waited_for_a_service_comes_in(shop: &Shop) {
+async fn l19_a_message_that_waited_for_a_newly_defined_service_is_still_delivered(shop: &Shop) {
     let begun = shop.broker.begin_dialog(dialog_of("Counter", "Elsewhere")).await.expect("nobody is contacted");
     shop.send(&begun.handle, "Order", "m1").await;
     let service = ServiceOptions { queue: Some("kitchen".into()), contracts: vec!["Ordering".into()] };
@@ -205,7 +205,7 @@ async fn assert_due_in(shop: &Shop, ms: f64, messages: u64) {
     assert_eq!((shop.pass(ms - 1.0).await, shop.pass(2.0).await), (0, messages));
 }
 
-async fn l19_delays_and_timers_keep_what_was_left(shop: &Shop) {
+async fn l19_delays_and_timers_keep_their_remaining_time(shop: &Shop) {
     for set_back in [HOURS, 20_000.0] {
         three_waits(shop, 100_000.0).await;
         for _ in 0..2 {
@@ -263,7 +263,7 @@ async fn l19_a_rescheduled_delay_keeps_its_absolute_time(shop: &Shop) {
     assert_due_in(shop, HOURS + 500.0, 1).await;
 }
 
-async fn l19_a_retry_that_began_before_the_new_time_keeps_what_was_left(shop: &Shop) {
+async fn l19_a_retry_that_began_before_the_new_time_keeps_its_remaining_time(shop: &Shop) {
     shop.order("m1").await;
     fails(shop, FailureKind::Later(Some(HOURS + 5_000.0))).await.expect("there is one");
     shop.clock().elapse(HOURS);

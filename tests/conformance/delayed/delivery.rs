@@ -11,22 +11,22 @@ use pocket_broker::{Broker, Delay, DelayedFilter, DelayedMessage, EnqueueOptions
 use super::super::support::shop::{Shop, begin, keyed, refused};
 
 mount! {
-    l01_a_delay_that_is_none_is_refused,
-    l01_a_dialog_sends_later,
-    l01_a_queue_gets_it_later,
+    l01_an_invalid_delay_is_refused,
+    l01_send_later_delivers_the_message_once_when_it_is_due,
+    l01_enqueue_later_delivers_the_message_when_it_is_due,
     l01_nothing_is_stored_by_a_rollback,
     l02_a_delay_counts_from_the_commit,
-    l02_equal_times_keep_the_order_of_storing,
-    l02_fractions_are_rounded_up,
-    l02_zero_and_the_past_are_due_at_once,
-    l02_it_takes_its_number_when_it_is_due,
-    l03_two_tabs_dispatch_once,
-    l17_what_is_not_due_is_not_read,
-    a_large_body_waits_too,
-    an_id_is_noted_when_it_is_enqueued,
-    headers_priority_and_key_survive,
-    many_are_dispatched_in_pages,
-    time_may_pass_while_it_is_read_what_is_due,
+    l02_messages_due_at_the_same_time_arrive_in_the_order_stored,
+    l02_a_fractional_due_time_is_rounded_up_to_a_millisecond,
+    l02_a_zero_delay_or_a_past_time_is_due_at_once,
+    l02_a_delayed_message_gets_its_sequence_number_at_dispatch,
+    l03_two_tabs_polling_at_once_dispatch_each_message_once,
+    l17_a_poll_does_not_read_messages_that_are_not_due,
+    a_delayed_message_with_a_large_body_is_delivered_intact,
+    a_dedupe_id_applies_from_enqueue_later_and_is_freed_by_cancel,
+    a_delayed_message_keeps_its_headers_priority_and_key,
+    one_poll_dispatches_600_due_messages_in_order,
+    a_clock_that_advances_during_a_poll_causes_no_repeated_reads,
 }
 
 pub(crate) fn at(ms: f64) -> Delay {
@@ -64,7 +64,7 @@ pub(crate) async fn count(shop: &Shop) -> u64 {
 }
 
 /// P27.
-async fn l01_a_delay_that_is_none_is_refused(shop: &Shop) {
+async fn l01_an_invalid_delay_is_refused(shop: &Shop) {
     let dialog = shop.order("m1").await;
     for delay in [
         Delay::After(-1.0),
@@ -95,7 +95,7 @@ async fn l01_a_delay_that_is_none_is_refused(shop: &Shop) {
 }
 
 /// P7.
-async fn l01_a_dialog_sends_later(shop: &Shop) {
+async fn l01_send_later_delivers_the_message_once_when_it_is_due(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
     let id = later(shop, &dialog.initiator, "m2", Delay::After(5_000.0)).await;
@@ -113,7 +113,7 @@ async fn l01_a_dialog_sends_later(shop: &Shop) {
     assert_eq!(shop.broker.stats().await.expect("it can be counted").counts.delayed_dispatched, 1);
 }
 
-async fn l01_a_queue_gets_it_later(shop: &Shop) {
+async fn l01_enqueue_later_delivers_the_message_when_it_is_due(shop: &Shop) {
     let id = enqueue_later(shop, "kitchen", "m1", Delay::After(1_000.0)).await;
     assert_eq!((shop.rows("kitchen").await.len(), count(shop).await), (0, 1));
     assert_eq!(shop.records_in(StoreName::Conversations).await, 0, "there is no lane yet");
@@ -163,7 +163,7 @@ async fn l02_a_delay_counts_from_the_commit(shop: &Shop) {
 }
 
 /// P17, P18.
-async fn l02_equal_times_keep_the_order_of_storing(shop: &Shop) {
+async fn l02_messages_due_at_the_same_time_arrive_in_the_order_stored(shop: &Shop) {
     for body in ["3", "1", "2"] {
         enqueue_later(shop, "kitchen", body, at(1_000.0)).await;
     }
@@ -179,14 +179,14 @@ async fn l02_equal_times_keep_the_order_of_storing(shop: &Shop) {
 }
 
 /// P8.
-async fn l02_fractions_are_rounded_up(shop: &Shop) {
+async fn l02_a_fractional_due_time_is_rounded_up_to_a_millisecond(shop: &Shop) {
     enqueue_later(shop, "kitchen", "m1", Delay::After(0.25)).await;
     enqueue_later(shop, "kitchen", "m2", at(0.5)).await;
     assert_eq!((shop.pass(0.5).await, shop.pass(0.5).await), (0, 2));
 }
 
 /// P24, P25, P26, P29.
-async fn l02_zero_and_the_past_are_due_at_once(shop: &Shop) {
+async fn l02_a_zero_delay_or_a_past_time_is_due_at_once(shop: &Shop) {
     enqueue_later(shop, "kitchen", "zero", Delay::After(0.0)).await;
     enqueue_later(shop, "kitchen", "past", at(-5_000.0)).await;
     enqueue_later(shop, "kitchen", "before 1970", Delay::At(-7.0)).await;
@@ -195,7 +195,7 @@ async fn l02_zero_and_the_past_are_due_at_once(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 DEFAULT 0 before 1970", "0 DEFAULT 1 past", "0 DEFAULT 2 zero"]);
 }
 
-async fn l02_it_takes_its_number_when_it_is_due(shop: &Shop) {
+async fn l02_a_delayed_message_gets_its_sequence_number_at_dispatch(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.retain("counter", true).await;
     later(shop, &dialog.initiator, "late", at(1_000.0)).await;
@@ -207,7 +207,7 @@ async fn l02_it_takes_its_number_when_it_is_due(shop: &Shop) {
 }
 
 /// P21.
-async fn l03_two_tabs_dispatch_once(shop: &Shop) {
+async fn l03_two_tabs_polling_at_once_dispatch_each_message_once(shop: &Shop) {
     let dialog = shop.order("m1").await;
     for number in 0..20 {
         later(shop, &dialog.initiator, &number.to_string(), at(1_000.0)).await;
@@ -220,7 +220,7 @@ async fn l03_two_tabs_dispatch_once(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l17_what_is_not_due_is_not_read(shop: &Shop) {
+async fn l17_a_poll_does_not_read_messages_that_are_not_due(shop: &Shop) {
     for number in 0..50 {
         enqueue_later(shop, "kitchen", &number.to_string(), at(100_000.0)).await;
     }
@@ -240,7 +240,7 @@ async fn l17_what_is_not_due_is_not_read(shop: &Shop) {
 }
 
 /// P37.
-async fn a_large_body_waits_too(shop: &Shop) {
+async fn a_delayed_message_with_a_large_body_is_delivered_intact(shop: &Shop) {
     let large = Body { value: Value::from("large").into(), packing: 3, size: 20_000_000.0 };
     let options = EnqueueOptions { delay: Some(at(1_000.0)), ..EnqueueOptions::default() };
     for _ in 0..3 {
@@ -257,7 +257,7 @@ async fn a_large_body_waits_too(shop: &Shop) {
 }
 
 /// P38.
-async fn an_id_is_noted_when_it_is_enqueued(shop: &Shop) {
+async fn a_dedupe_id_applies_from_enqueue_later_and_is_freed_by_cancel(shop: &Shop) {
     let options =
         EnqueueOptions { delay: Some(at(1_000.0)), dedupe_id: Some("once".into()), ..EnqueueOptions::default() };
     let enqueue = async || {
@@ -283,7 +283,7 @@ async fn an_id_is_noted_when_it_is_enqueued(shop: &Shop) {
 }
 
 /// P33, P34.
-async fn headers_priority_and_key_survive(shop: &Shop) {
+async fn a_delayed_message_keeps_its_headers_priority_and_key(shop: &Shop) {
     let headers = Some(Part::from(Value::object(vec![("trace", Value::from("t1"))])));
     let message = OutgoingMessage { headers, ..shop.message("DEFAULT", "m1") };
     let options = EnqueueOptions { delay: Some(at(1_000.0)), priority: 8.0, ..keyed("table 4") };
@@ -305,7 +305,7 @@ async fn headers_priority_and_key_survive(shop: &Shop) {
 }
 
 /// P16.
-async fn many_are_dispatched_in_pages(shop: &Shop) {
+async fn one_poll_dispatches_600_due_messages_in_order(shop: &Shop) {
     let messages = (0..600).map(|number| shop.message("DEFAULT", &number.to_string())).collect();
     let options = EnqueueOptions { delay: Some(at(1_000.0)), ..EnqueueOptions::default() };
     shop.broker.enqueue_later("kitchen", messages, options).await.expect("they can be enqueued");
@@ -316,7 +316,7 @@ async fn many_are_dispatched_in_pages(shop: &Shop) {
     assert_eq!((rows, bodies(shop).await), (expected, vec!["tomorrow".to_owned()]));
 }
 
-async fn time_may_pass_while_it_is_read_what_is_due(shop: &Shop) {
+async fn a_clock_that_advances_during_a_poll_causes_no_repeated_reads(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let messages = (0..300).map(|number| shop.message("Note", &number.to_string())).collect();
     let to = vec![Rc::clone(&dialog.initiator)];

@@ -12,19 +12,19 @@ use super::super::verbs::poller::{settle, until_ready, until_sleeping, wake};
 use super::delivery::{at, count, enqueue_later, later, waiting};
 
 mount! {
-    p01_what_nobody_told_of_is_found_within_a_minute,
-    p01_what_nobody_told_of_is_found_during_a_long_sleep,
-    p04_far_times_are_slept_for_a_minute_at_a_time,
-    p09_p10_p11_p75_what_is_sooner_wakes_it,
-    p12_p13_p19_p20_one_look_at_a_time_and_one_for_all_that_was_told,
-    p14_nobody_hears_of_it_before_the_commit,
-    p15_what_is_not_stored_does_no_harm,
-    p16_p17_many_at_once_go_without_a_sleep_in_between,
-    p23_who_dies_over_it_holds_up_nobody,
-    p69_close_waits_for_what_is_being_sent,
-    p70_what_was_due_meanwhile_goes_first_in_its_order,
+    p01_a_message_stored_without_a_notification_is_found_within_a_minute,
+    p01_a_message_stored_without_a_notification_is_found_during_a_long_sleep,
+    p04_the_poller_sleeps_a_minute_at_a_time_for_a_distant_due_time,
+    p09_p10_p11_p75_an_earlier_due_time_shortens_the_pollers_sleep,
+    p12_p13_p19_p20_notifications_during_a_poll_cause_one_poll_after_it,
+    p14_a_due_time_is_notified_only_after_the_commit,
+    p15_a_failed_commit_stores_nothing_and_a_false_notification_is_harmless,
+    p16_p17_many_due_messages_are_dispatched_in_order_without_a_sleep,
+    p23_a_message_whose_poll_is_abandoned_is_still_delivered_once,
+    p69_close_waits_for_a_dispatch_in_progress,
+    p70_a_newly_opened_tab_dispatches_overdue_messages_in_due_order,
     p71_a_clock_that_jumps_is_noticed_within_a_minute,
-    p73_the_same_twice_is_two,
+    p73_two_identical_delayed_messages_are_both_delivered,
 }
 
 const DAY: f64 = 86_400_000.0;
@@ -38,7 +38,7 @@ async fn store_silently(shop: &Shop, delay: f64) {
     settle().await;
 }
 
-async fn p01_what_nobody_told_of_is_found_within_a_minute(shop: &Shop) {
+async fn p01_a_message_stored_without_a_notification_is_found_within_a_minute(shop: &Shop) {
     settle().await;
     assert_eq!(shop.looks().sleeps(), [50_000.0], "it looks, whatever it has heard");
     store_silently(shop, 5_000.0).await;
@@ -57,7 +57,7 @@ async fn p01_what_nobody_told_of_is_found_within_a_minute(shop: &Shop) {
     assert_eq!((shop.looks().sleeping(), shop.timer().sleeping()), (0, 0));
 }
 
-async fn p01_what_nobody_told_of_is_found_during_a_long_sleep(shop: &Shop) {
+async fn p01_a_message_stored_without_a_notification_is_found_during_a_long_sleep(shop: &Shop) {
     enqueue_later(shop, "kitchen", "far", at(DAY)).await;
     until_sleeping(shop, &[60_000.0]).await;
     store_silently(shop, 90_000.0).await;
@@ -69,7 +69,7 @@ async fn p01_what_nobody_told_of_is_found_during_a_long_sleep(shop: &Shop) {
 }
 
 /// P3.
-async fn p04_far_times_are_slept_for_a_minute_at_a_time(shop: &Shop) {
+async fn p04_the_poller_sleeps_a_minute_at_a_time_for_a_distant_due_time(shop: &Shop) {
     let beyond = 4_294_967_296.0 + 5_000.0;
     for delay in [60_001.0, 25.0 * DAY, 30.0 * DAY, beyond, 3_652.5 * DAY, 253_402_300_799_999.0 - shop.clock().now()] {
         let id = enqueue_later(shop, "kitchen", "far", Delay::After(delay)).await;
@@ -92,7 +92,7 @@ async fn p04_far_times_are_slept_for_a_minute_at_a_time(shop: &Shop) {
 }
 
 /// What lies further ahead than the sleep does not even end that; what lies before its end shortens it. Nothing is read for either.
-async fn p09_p10_p11_p75_what_is_sooner_wakes_it(shop: &Shop) {
+async fn p09_p10_p11_p75_an_earlier_due_time_shortens_the_pollers_sleep(shop: &Shop) {
     let far = enqueue_later(shop, "kitchen", "far", at(DAY)).await;
     until_sleeping(shop, &[60_000.0]).await;
     shop.faults.reset_counts();
@@ -118,7 +118,7 @@ async fn p09_p10_p11_p75_what_is_sooner_wakes_it(shop: &Shop) {
     until_sleeping(shop, &[52_000.0]).await;
 }
 
-async fn p12_p13_p19_p20_one_look_at_a_time_and_one_for_all_that_was_told(shop: &Shop) {
+async fn p12_p13_p19_p20_notifications_during_a_poll_cause_one_poll_after_it(shop: &Shop) {
     enqueue_later(shop, "kitchen", "m1", at(1_000.0)).await;
     enqueue_later(shop, "kitchen", "m2", at(DAY)).await;
     until_sleeping(shop, &[1_000.0]).await;
@@ -142,7 +142,7 @@ async fn p12_p13_p19_p20_one_look_at_a_time_and_one_for_all_that_was_told(shop: 
     until_ready(shop, "kitchen", 1).await;
 }
 
-async fn p14_nobody_hears_of_it_before_the_commit(shop: &Shop) {
+async fn p14_a_due_time_is_notified_only_after_the_commit(shop: &Shop) {
     shop.notices();
     shop.faults.plan(Operation::Commit, 1, Fault::Delay);
     let options = EnqueueOptions { delay: Some(Delay::After(5_000.0)), ..EnqueueOptions::default() };
@@ -160,7 +160,7 @@ async fn p14_nobody_hears_of_it_before_the_commit(shop: &Shop) {
     until_sleeping(shop, &[5_000.0]).await;
 }
 
-async fn p15_what_is_not_stored_does_no_harm(shop: &Shop) {
+async fn p15_a_failed_commit_stores_nothing_and_a_false_notification_is_harmless(shop: &Shop) {
     shop.notices();
     let options = EnqueueOptions { delay: Some(Delay::After(5_000.0)), ..EnqueueOptions::default() };
     shop.faults.plan(Operation::Commit, 1, Fault::Abort(Error::new(ErrorCode::QuotaExceeded, "No space.")));
@@ -179,7 +179,7 @@ async fn p15_what_is_not_stored_does_no_harm(shop: &Shop) {
 }
 
 /// P5.
-async fn p16_p17_many_at_once_go_without_a_sleep_in_between(shop: &Shop) {
+async fn p16_p17_many_due_messages_are_dispatched_in_order_without_a_sleep(shop: &Shop) {
     for (body, delay) in [("3", 3_000.0), ("1", 1_000.0), ("2", 2_000.0)] {
         enqueue_later(shop, "kitchen", body, at(delay)).await;
     }
@@ -197,7 +197,7 @@ async fn p16_p17_many_at_once_go_without_a_sleep_in_between(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, expected);
 }
 
-async fn p23_who_dies_over_it_holds_up_nobody(shop: &Shop) {
+async fn p23_a_message_whose_poll_is_abandoned_is_still_delivered_once(shop: &Shop) {
     let dialog = shop.order("m1").await;
     later(shop, &dialog.initiator, "m2", at(1_000.0)).await;
     let tab = shop.another_tab().await;
@@ -214,7 +214,7 @@ async fn p23_who_dies_over_it_holds_up_nobody(shop: &Shop) {
     assert_eq!(count(shop).await, 0);
 }
 
-async fn p69_close_waits_for_what_is_being_sent(shop: &Shop) {
+async fn p69_close_waits_for_a_dispatch_in_progress(shop: &Shop) {
     let tab = shop.another_tab().await;
     enqueue_later(shop, "kitchen", "m1", at(1_000.0)).await;
     enqueue_later(shop, "kitchen", "m2", at(1_000.0)).await;
@@ -241,7 +241,7 @@ async fn p69_close_waits_for_what_is_being_sent(shop: &Shop) {
     );
 }
 
-async fn p70_what_was_due_meanwhile_goes_first_in_its_order(shop: &Shop) {
+async fn p70_a_newly_opened_tab_dispatches_overdue_messages_in_due_order(shop: &Shop) {
     for (body, delay) in [("2", 2_000.0), ("1", 1_000.0), ("tomorrow", DAY), ("3", 3_000.0)] {
         enqueue_later(shop, "kitchen", body, at(delay)).await;
     }
@@ -277,7 +277,7 @@ async fn p71_a_clock_that_jumps_is_noticed_within_a_minute(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Delayed).await, 0);
 }
 
-async fn p73_the_same_twice_is_two(shop: &Shop) {
+async fn p73_two_identical_delayed_messages_are_both_delivered(shop: &Shop) {
     let ids = [
         enqueue_later(shop, "kitchen", "m1", at(1_000.0)).await,
         enqueue_later(shop, "kitchen", "m1", at(1_000.0)).await,

@@ -16,19 +16,19 @@ use super::undeliverable::spoil;
 
 mount! {
     l02_runs_and_single_messages_keep_the_order_of_storing,
-    l03_what_is_stored_together_is_one_record,
-    l03_what_is_stored_by_several_calls_at_once_is_one_record,
+    l03_messages_of_one_call_are_stored_in_runs_of_up_to_256,
+    l03_concurrent_calls_for_the_same_queue_share_a_run,
     l03_a_run_has_64_kib_at_most,
-    l03_what_has_no_order_lies_together_by_its_lanes,
-    l03_large_bodies_lie_apart,
-    l03_what_differs_from_row_to_row_survives,
-    l03_a_commit_takes_some_thousands,
-    l09_a_run_waits_for_its_senders_queue,
-    l09_a_conversation_that_can_not_be_read_refuses_its_whole_run,
-    l09_a_body_that_is_missing_is_the_trouble_of_its_message,
+    l03_unordered_messages_are_stored_in_one_run_per_lane,
+    l03_large_bodies_are_stored_outside_their_run,
+    l03_each_message_of_a_run_keeps_its_type_headers_and_packing,
+    l03_5000_due_messages_are_dispatched_in_two_commits,
+    l09_a_run_is_postponed_whole_while_its_senders_queue_is_off,
+    l09_the_whole_run_of_an_unreadable_conversation_is_dead_lettered,
+    l09_a_missing_body_fails_only_its_own_message_of_a_run,
     l11_a_run_that_can_not_be_read_is_one_row_of_the_error_queue,
-    l11_a_run_that_says_nothing_of_itself_leaves_no_trace,
-    l14_pages_may_end_within_a_run,
+    l11_a_wholly_unreadable_run_is_quarantined_with_its_large_bodies,
+    l14_paging_that_stops_within_a_run_skips_and_repeats_nothing,
     l17_runs_that_are_due_are_read_once,
 }
 
@@ -96,7 +96,7 @@ async fn l02_runs_and_single_messages_keep_the_order_of_storing(shop: &Shop) {
     assert_eq!(received, ["0", "1", "2", "3", "4", "5", "7", "8", "9", "6", "10", "11"]);
 }
 
-async fn l03_what_is_stored_together_is_one_record(shop: &Shop) {
+async fn l03_messages_of_one_call_are_stored_in_runs_of_up_to_256(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
     let members = shop.records_in(StoreName::Members).await;
@@ -112,7 +112,7 @@ async fn l03_what_is_stored_together_is_one_record(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, expected);
 }
 
-async fn l03_what_is_stored_by_several_calls_at_once_is_one_record(shop: &Shop) {
+async fn l03_concurrent_calls_for_the_same_queue_share_a_run(shop: &Shop) {
     let all = (0..10).map(|number| {
         let body = number.to_string();
         async move { enqueue_later(shop, if number == 7 { "counter" } else { "kitchen" }, &body, at(1_000.0)).await }
@@ -139,7 +139,7 @@ async fn l03_a_run_has_64_kib_at_most(shop: &Shop) {
     assert_eq!(seen.iter().filter_map(|message| message.body.number()).collect::<Vec<_>>(), sizes);
 }
 
-async fn l03_what_has_no_order_lies_together_by_its_lanes(shop: &Shop) {
+async fn l03_unordered_messages_are_stored_in_one_run_per_lane(shop: &Shop) {
     let options = EnqueueOptions { delay: Some(at(1_000.0)), ordered: false, ..EnqueueOptions::default() };
     let messages = (0..200).map(|number| shop.message("DEFAULT", &number.to_string())).collect();
     let ids = shop.broker.enqueue_later("kitchen", messages, options).await.expect("they can be enqueued");
@@ -154,7 +154,7 @@ async fn l03_what_has_no_order_lies_together_by_its_lanes(shop: &Shop) {
     assert_eq!((shop.pass(1_000.0).await, shop.rows("kitchen").await.len()), (200, 200));
 }
 
-async fn l03_large_bodies_lie_apart(shop: &Shop) {
+async fn l03_large_bodies_are_stored_outside_their_run(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
     let messages = ["a", "b", "c", "d", "e"].map(|body| match body {
@@ -171,7 +171,7 @@ async fn l03_large_bodies_lie_apart(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Bodies).await, 0);
 }
 
-async fn l03_what_differs_from_row_to_row_survives(shop: &Shop) {
+async fn l03_each_message_of_a_run_keeps_its_type_headers_and_packing(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
     let trace = |text: &str| Some(Part::from(Value::object(vec![("trace", Value::from(text))])));
@@ -202,7 +202,7 @@ async fn l03_what_differs_from_row_to_row_survives(shop: &Shop) {
     assert_eq!(seen, [("Note", 0.0, Some("t1".into())), ("Order", 0.0, None), ("Note", 3.0, Some("t3".into()))]);
 }
 
-async fn l03_a_commit_takes_some_thousands(shop: &Shop) {
+async fn l03_5000_due_messages_are_dispatched_in_two_commits(shop: &Shop) {
     many_enqueued_later(shop, "kitchen", 0..5_000, at(1_000.0)).await;
     shop.notices();
     shop.clock().advance(1_000.0);
@@ -213,7 +213,7 @@ async fn l03_a_commit_takes_some_thousands(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, expected);
 }
 
-async fn l09_a_run_waits_for_its_senders_queue(shop: &Shop) {
+async fn l09_a_run_is_postponed_whole_while_its_senders_queue_is_off(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
     shop.retain("counter", true).await;
@@ -236,7 +236,7 @@ async fn l09_a_run_waits_for_its_senders_queue(shop: &Shop) {
     assert_eq!(received, numbers((0..19).filter(|number| *number != 5)));
 }
 
-async fn l09_a_conversation_that_can_not_be_read_refuses_its_whole_run(shop: &Shop) {
+async fn l09_the_whole_run_of_an_unreadable_conversation_is_dead_lettered(shop: &Shop) {
     let first = shop.order("m1").await;
     let second = shop.order("m2").await;
     many_later(shop, &first.initiator, 0..5, at(1_000.0)).await;
@@ -253,7 +253,7 @@ async fn l09_a_conversation_that_can_not_be_read_refuses_its_whole_run(shop: &Sh
     tab.close().await;
 }
 
-async fn l09_a_body_that_is_missing_is_the_trouble_of_its_message(shop: &Shop) {
+async fn l09_a_missing_body_fails_only_its_own_message_of_a_run(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
     let messages = ["a", "b", "c"].map(|body| match body {
@@ -308,7 +308,7 @@ async fn l11_a_run_that_can_not_be_read_is_one_row_of_the_error_queue(shop: &Sho
     shop.assert_sound().await;
 }
 
-async fn l11_a_run_that_says_nothing_of_itself_leaves_no_trace(shop: &Shop) {
+async fn l11_a_wholly_unreadable_run_is_quarantined_with_its_large_bodies(shop: &Shop) {
     for in_transaction in [false, true] {
         let delay = Delay::After(1_000.0);
         let dialog = shop.order("m1").await;
@@ -342,7 +342,7 @@ async fn l11_a_run_that_says_nothing_of_itself_leaves_no_trace(shop: &Shop) {
     }
 }
 
-async fn l14_pages_may_end_within_a_run(shop: &Shop) {
+async fn l14_paging_that_stops_within_a_run_skips_and_repeats_nothing(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let ids = many_later(shop, &dialog.initiator, 0..400, at(1_000.0)).await;
     let others = many_enqueued_later(shop, "kitchen", 400..1_000, at(1_000.0)).await;

@@ -15,25 +15,25 @@ use super::delivery::{at, bodies, count, enqueue_later, later};
 use super::runs::{many_enqueued_later, many_later, runs};
 
 mount! {
-    d37_numbers_are_made_anew_with_what_runs_have,
-    l14_calls_at_once_leave_one_run_together,
-    l14_one_is_cancelled_out_of_a_run,
-    l14_one_is_rescheduled_out_of_a_run,
-    l14_a_transaction_changes_a_run,
-    l14_a_transaction_changes_what_it_has_stored,
-    l14_in_a_transaction_a_cancel_frees_an_id,
-    l14_in_a_transaction_others_of_a_run_are_no_conflict,
-    l14_two_tabs_cancel_and_dispatch_one_run,
-    l18_end_takes_the_rest_of_a_run,
-    l18_an_end_takes_what_its_transaction_has_moved,
-    l18_an_end_at_once_with_what_is_stored,
+    d37_rebuilt_counters_include_every_message_of_a_run,
+    l14_changes_to_one_run_that_share_a_commit_apply_in_call_order,
+    l14_cancelling_one_message_leaves_the_rest_of_its_run,
+    l14_rescheduling_one_message_leaves_the_rest_of_its_run_on_time,
+    l14_a_transactions_changes_to_a_run_take_effect_at_the_commit,
+    l14_a_transaction_can_cancel_and_reschedule_its_own_delayed_messages,
+    l14_a_cancel_in_a_transaction_frees_the_dedupe_id,
+    l14_changes_to_other_messages_of_a_run_do_not_conflict_with_a_transaction,
+    l14_when_two_tabs_race_each_message_of_a_run_is_cancelled_or_delivered,
+    l18_end_conversation_discards_the_rest_of_a_partly_cancelled_run,
+    l18_end_conversation_discards_messages_that_its_transaction_rescheduled,
+    l18_end_conversation_discards_a_delayed_message_sent_in_the_same_commit,
 }
 
 async fn cancelled(shop: &Shop, id: &str) -> bool {
     shop.broker.cancel(id).await.expect("it can be asked")
 }
 
-async fn d37_numbers_are_made_anew_with_what_runs_have(shop: &Shop) {
+async fn d37_rebuilt_counters_include_every_message_of_a_run(shop: &Shop) {
     let dialog = shop.order("m1").await;
     many_later(shop, &dialog.initiator, 0..300, at(1_000.0)).await;
     let ids = many_enqueued_later(shop, "kitchen", 300..310, at(1_000.0)).await;
@@ -49,7 +49,7 @@ async fn d37_numbers_are_made_anew_with_what_runs_have(shop: &Shop) {
     shop.assert_sound().await;
 }
 
-async fn l14_calls_at_once_leave_one_run_together(shop: &Shop) {
+async fn l14_changes_to_one_run_that_share_a_commit_apply_in_call_order(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
     let ids = many_later(shop, &dialog.initiator, 0..10, at(1_000.0)).await;
@@ -87,7 +87,7 @@ async fn l14_calls_at_once_leave_one_run_together(shop: &Shop) {
     assert_eq!(bodies(shop).await, ["y"]);
 }
 
-async fn l14_one_is_cancelled_out_of_a_run(shop: &Shop) {
+async fn l14_cancelling_one_message_leaves_the_rest_of_its_run(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
     let ids = many_later(shop, &dialog.initiator, 0..6, at(1_000.0)).await;
@@ -115,7 +115,7 @@ async fn l14_one_is_cancelled_out_of_a_run(shop: &Shop) {
     }
 }
 
-async fn l14_one_is_rescheduled_out_of_a_run(shop: &Shop) {
+async fn l14_rescheduling_one_message_leaves_the_rest_of_its_run_on_time(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
     let mut messages: Vec<_> = (0..5).map(|number| shop.message("Note", &number.to_string())).collect();
@@ -140,7 +140,7 @@ async fn l14_one_is_rescheduled_out_of_a_run(shop: &Shop) {
     assert_eq!((shop.records_in(StoreName::Bodies).await, shop.records_in(StoreName::Members).await), (0, 0));
 }
 
-async fn l14_a_transaction_changes_a_run(shop: &Shop) {
+async fn l14_a_transactions_changes_to_a_run_take_effect_at_the_commit(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
     let ids = many_later(shop, &dialog.initiator, 0..6, at(1_000.0)).await;
@@ -174,7 +174,7 @@ async fn l14_a_transaction_changes_a_run(shop: &Shop) {
     assert_eq!((runs(shop).await.len(), count(shop).await), (0, 0));
 }
 
-async fn l14_a_transaction_changes_what_it_has_stored(shop: &Shop) {
+async fn l14_a_transaction_can_cancel_and_reschedule_its_own_delayed_messages(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
     let transaction = begin(shop);
@@ -203,7 +203,7 @@ async fn l14_a_transaction_changes_what_it_has_stored(shop: &Shop) {
     assert_eq!((shop.records_in(StoreName::Bodies).await, shop.records_in(StoreName::Members).await), (0, 0));
 }
 
-async fn l14_in_a_transaction_a_cancel_frees_an_id(shop: &Shop) {
+async fn l14_a_cancel_in_a_transaction_frees_the_dedupe_id(shop: &Shop) {
     let options =
         EnqueueOptions { delay: Some(at(1_000.0)), dedupe_id: Some("once".into()), ..EnqueueOptions::default() };
     let message = |body| vec![shop.message("DEFAULT", body)];
@@ -232,7 +232,7 @@ async fn l14_in_a_transaction_a_cancel_frees_an_id(shop: &Shop) {
     assert_eq!(bodies(shop).await, ["5"]);
 }
 
-async fn l14_in_a_transaction_others_of_a_run_are_no_conflict(shop: &Shop) {
+async fn l14_changes_to_other_messages_of_a_run_do_not_conflict_with_a_transaction(shop: &Shop) {
     let ids = many_enqueued_later(shop, "kitchen", 0..5, at(1_000.0)).await;
     let transaction = begin(shop);
     assert!(transaction.cancel(&ids[1]).await.expect("it can be cancelled"));
@@ -253,7 +253,7 @@ async fn l14_in_a_transaction_others_of_a_run_are_no_conflict(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l14_two_tabs_cancel_and_dispatch_one_run(shop: &Shop) {
+async fn l14_when_two_tabs_race_each_message_of_a_run_is_cancelled_or_delivered(shop: &Shop) {
     let ids = many_enqueued_later(shop, "kitchen", 0..20, at(1_000.0)).await;
     let tab = shop.another_tab().await;
     shop.clock().advance(1_000.0);
@@ -269,7 +269,7 @@ async fn l14_two_tabs_cancel_and_dispatch_one_run(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l18_end_takes_the_rest_of_a_run(shop: &Shop) {
+async fn l18_end_conversation_discards_the_rest_of_a_partly_cancelled_run(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
     let ids = many_later(shop, &dialog.initiator, 0..300, at(1_000.0)).await;
@@ -286,7 +286,7 @@ async fn l18_end_takes_the_rest_of_a_run(shop: &Shop) {
     assert_eq!(shop.rows("error").await, [""; 0]);
 }
 
-async fn l18_an_end_takes_what_its_transaction_has_moved(shop: &Shop) {
+async fn l18_end_conversation_discards_messages_that_its_transaction_rescheduled(shop: &Shop) {
     for cancels_all in [false, true] {
         let dialog = shop.order("m1").await;
         shop.receive("kitchen").await;
@@ -318,7 +318,7 @@ async fn l18_an_end_takes_what_its_transaction_has_moved(shop: &Shop) {
     }
 }
 
-async fn l18_an_end_at_once_with_what_is_stored(shop: &Shop) {
+async fn l18_end_conversation_discards_a_delayed_message_sent_in_the_same_commit(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
     let ids = many_later(shop, &dialog.initiator, 0..3, at(1_000.0)).await;

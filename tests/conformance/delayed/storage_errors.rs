@@ -17,14 +17,14 @@ use super::super::verbs::poller::{settle, until_ready, until_sleeping, wake};
 use super::delivery::{at, count, enqueue_later, later, waiting};
 
 mount! {
-    p31_p40_what_the_sender_was_refused_is_not_stored,
-    p47_what_waits_holds_up_no_other,
-    p50_two_that_give_up_on_it_make_one_row,
-    p54_an_answer_that_is_lost_doubles_nothing,
+    p31_p40_a_send_later_that_fails_stores_nothing,
+    p47_a_postponed_message_does_not_block_other_due_messages,
+    p50_two_tabs_dead_lettering_one_message_make_one_error_queue_row,
+    p54_a_dispatch_commit_whose_answer_is_lost_duplicates_no_message,
 }
 
 mount_with_locks! {
-    p61_p62_p63_what_can_not_be_read_is_tried_again_and_told,
+    p61_p62_p63_failing_reads_are_retried_and_report_one_critical_error,
 }
 
 const OPERATIONS: [Operation; 6] =
@@ -38,7 +38,7 @@ fn no_room() -> Error {
     Error::new(ErrorCode::QuotaExceeded, "No space.")
 }
 
-async fn p31_p40_what_the_sender_was_refused_is_not_stored(shop: &Shop) {
+async fn p31_p40_a_send_later_that_fails_stores_nothing(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
     let mut sent = Vec::new();
@@ -118,7 +118,7 @@ async fn assert_all_once(shop: &Shop, context: &str) {
 // Many databases: natively, and in memory.
 #[cfg(not(target_arch = "wasm32"))]
 async_test! {
-    async fn p51_p55_a_failure_at_any_call_loses_nothing_and_doubles_nothing() {
+    async fn p51_p55_a_storage_failure_anywhere_in_a_poll_loses_and_duplicates_nothing() {
         let mut provoked = 0;
         for (operation, code) in OPERATIONS.iter().flat_map(|operation| CODES.map(|code| (*operation, code))) {
             for nth in 1.. {
@@ -148,7 +148,7 @@ async_test! {
     }
 }
 
-async fn p54_an_answer_that_is_lost_doubles_nothing(shop: &Shop) {
+async fn p54_a_dispatch_commit_whose_answer_is_lost_duplicates_no_message(shop: &Shop) {
     all_kinds(shop).await;
     shop.clock().advance(1_000.0);
     shop.faults.plan(Operation::Commit, 1, Fault::LoseAnswer);
@@ -157,7 +157,7 @@ async fn p54_an_answer_that_is_lost_doubles_nothing(shop: &Shop) {
     assert_all_once(shop, "an answer is lost").await;
 }
 
-async fn p50_two_that_give_up_on_it_make_one_row(shop: &Shop) {
+async fn p50_two_tabs_dead_lettering_one_message_make_one_error_queue_row(shop: &Shop) {
     shop.broker.define(jobs()).await.expect("it can be defined");
     let id = enqueue_later(shop, "jobs", "nowhere", at(1_000.0)).await;
     shop.broker.drop_queue("jobs").await.expect("nothing is in it");
@@ -172,7 +172,7 @@ async fn p50_two_that_give_up_on_it_make_one_row(shop: &Shop) {
 
 /// A sender whose queue is off, another one, a timer, and what is due for a queue: only the first waits.
 /// P46.
-async fn p47_what_waits_holds_up_no_other(shop: &Shop) {
+async fn p47_a_postponed_message_does_not_block_other_due_messages(shop: &Shop) {
     let (first, second) = (shop.order("m1").await, shop.order("m2").await);
     shop.retain("counter", true).await;
     shop.receive("kitchen").await;
@@ -187,7 +187,7 @@ async fn p47_what_waits_holds_up_no_other(shop: &Shop) {
     assert_eq!((put_back.number_of_retries, put_back.time), (1, 1_700_000_001_000.0));
 }
 
-async fn p61_p62_p63_what_can_not_be_read_is_tried_again_and_told(shop: &Shop) {
+async fn p61_p62_p63_failing_reads_are_retried_and_report_one_critical_error(shop: &Shop) {
     let told = || -> Vec<_> { shop.notices().into_iter().flat_map(|notice| notice.critical).collect() };
     for (operation, nth) in
         [(Operation::GetRange, 1), (Operation::GetKeys, 1), (Operation::GetKeys, 3), (Operation::Begin, 1)]

@@ -14,19 +14,19 @@ use super::super::support::transact;
 use super::delivery::{at, count, enqueue_later, later, waiting};
 
 mount! {
-    l09_a_conversation_that_was_ended_is_no_destination,
-    l09_a_queue_that_is_off_is_no_failure,
-    l09_a_queue_that_was_dropped_is_no_destination,
-    l09_a_sender_whose_queue_is_off_waits,
-    l09_what_stands_in_its_way_is_no_reason_to_stop,
-    l10_what_failed_says_how_and_is_sent_again,
-    l11_what_can_not_be_read_goes_to_the_error_queue,
-    l11_what_led_to_it_goes_too,
-    l11_large_ones_that_were_moved_go_whole,
+    l09_a_message_for_an_ended_conversation_is_dead_lettered,
+    l09_a_message_for_a_queue_that_is_off_is_held_until_it_is_on,
+    l09_a_message_for_a_dropped_queue_is_dead_lettered,
+    l09_a_message_is_postponed_while_its_senders_retaining_queue_is_off,
+    l09_an_unreadable_conversation_does_not_block_other_due_messages,
+    l10_a_dead_lettered_message_reports_its_error_and_can_be_discarded,
+    l11_an_unreadable_record_is_quarantined_and_the_others_are_delivered,
+    l11_quarantining_a_message_also_removes_its_lookups_and_large_body,
+    l11_a_rescheduled_message_is_quarantined_with_its_large_body,
 }
 
 /// P44.
-async fn l09_a_conversation_that_was_ended_is_no_destination(shop: &Shop) {
+async fn l09_a_message_for_an_ended_conversation_is_dead_lettered(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let id = later(shop, &dialog.initiator, "m2", at(1_000.0)).await;
     shop.end(&dialog.target).await;
@@ -44,7 +44,7 @@ async fn l09_a_conversation_that_was_ended_is_no_destination(shop: &Shop) {
     assert_eq!(back, 0);
 }
 
-async fn l09_a_queue_that_is_off_is_no_failure(shop: &Shop) {
+async fn l09_a_message_for_a_queue_that_is_off_is_held_until_it_is_on(shop: &Shop) {
     let dialog = shop.order("m1").await;
     later(shop, &dialog.initiator, "m2", at(1_000.0)).await;
     enqueue_later(shop, "kitchen", "m3", at(1_000.0)).await;
@@ -56,7 +56,7 @@ async fn l09_a_queue_that_is_off_is_no_failure(shop: &Shop) {
 }
 
 /// P44, P53.
-async fn l09_a_queue_that_was_dropped_is_no_destination(shop: &Shop) {
+async fn l09_a_message_for_a_dropped_queue_is_dead_lettered(shop: &Shop) {
     let queue = pocket_broker::definitions::QueueOptions::default;
     let jobs = || pocket_broker::definitions::Definitions {
         queues: vec![("jobs".into(), queue())],
@@ -74,7 +74,7 @@ async fn l09_a_queue_that_was_dropped_is_no_destination(shop: &Shop) {
 }
 
 /// P46.
-async fn l09_a_sender_whose_queue_is_off_waits(shop: &Shop) {
+async fn l09_a_message_is_postponed_while_its_senders_retaining_queue_is_off(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.retain("counter", true).await;
     later(shop, &dialog.initiator, "m2", at(1_000.0)).await;
@@ -94,7 +94,7 @@ async fn l09_a_sender_whose_queue_is_off_waits(shop: &Shop) {
 }
 
 /// P47.
-async fn l09_what_stands_in_its_way_is_no_reason_to_stop(shop: &Shop) {
+async fn l09_an_unreadable_conversation_does_not_block_other_due_messages(shop: &Shop) {
     let first = shop.order("m1").await;
     let second = shop.order("m2").await;
     later(shop, &first.initiator, "m3", at(1_000.0)).await;
@@ -111,7 +111,7 @@ async fn l09_what_stands_in_its_way_is_no_reason_to_stop(shop: &Shop) {
 }
 
 /// P48.
-async fn l10_what_failed_says_how_and_is_sent_again(shop: &Shop) {
+async fn l10_a_dead_lettered_message_reports_its_error_and_can_be_discarded(shop: &Shop) {
     let begun = shop.begin().await;
     shop.send(&begun.handle, "Order", "m1").await;
     let dialog = shop.dialog(&begun).await;
@@ -131,7 +131,7 @@ async fn l10_what_failed_says_how_and_is_sent_again(shop: &Shop) {
 }
 
 /// P52.
-async fn l11_what_can_not_be_read_goes_to_the_error_queue(shop: &Shop) {
+async fn l11_an_unreadable_record_is_quarantined_and_the_others_are_delivered(shop: &Shop) {
     enqueue_later(shop, "kitchen", "m1", at(1_000.0)).await;
     enqueue_later(shop, "kitchen", "m2", at(1_000.0)).await;
     enqueue_later(shop, "kitchen", "m3", at(1_000.0)).await;
@@ -164,7 +164,7 @@ pub(super) async fn spoil(shop: &Shop, handle: &str, keeps_head: bool) {
 }
 
 /// P52.
-async fn l11_what_led_to_it_goes_too(shop: &Shop) {
+async fn l11_quarantining_a_message_also_removes_its_lookups_and_large_body(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let large = Body { value: Value::from("large").into(), packing: 0, size: 70_000.0 };
     let transaction = super::super::support::shop::begin(shop);
@@ -189,7 +189,7 @@ async fn l11_what_led_to_it_goes_too(shop: &Shop) {
 }
 
 /// P52.
-async fn l11_large_ones_that_were_moved_go_whole(shop: &Shop) {
+async fn l11_a_rescheduled_message_is_quarantined_with_its_large_body(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let large = |text: &str| {
         let body = Body { value: Value::from(text).into(), packing: 0, size: 70_000.0 };

@@ -13,21 +13,21 @@ use super::super::support::shop::{Shop, begin, show_all, top_of};
 use super::recoverability::failure;
 
 mount! {
-    d31_a_conversation_that_is_gone_leaves_its_message_in_the_error_queue,
-    d31_a_lane_is_begun_again,
-    d31_a_large_body_goes_along,
-    d31_a_message_moves_and_its_conversation_goes_on,
-    d31_discarding_deletes,
-    d31_filters_and_limits,
-    messages_come_back_in_the_order_in_which_they_failed,
-    d31_system_messages_never_move,
-    d31_what_comes_back_is_first_and_may_fail_again,
-    d31_what_else_its_lane_has_goes_along,
-    d31_what_fails_in_the_error_queue_stays_there,
-    d31_what_waits_in_the_error_queue_can_leave_it,
-    d31_what_comes_back_to_a_queue_that_is_off_waits,
-    d24_a_failing_message_without_order_steps_aside,
-    d24_the_end_of_a_lane_keeps_what_came_back,
+    d31_a_redrive_to_an_ended_conversation_leaves_the_message_in_the_error_queue,
+    d31_a_redrive_recreates_a_lane_that_is_gone,
+    d31_a_large_body_survives_dead_lettering_and_redrive,
+    d31_a_dead_lettered_message_keeps_its_id_and_its_conversation_continues,
+    d31_discard_failed_deletes_only_messages_that_are_not_in_flight,
+    d31_a_redrive_moves_only_the_messages_that_its_filter_and_limit_select,
+    messages_are_redriven_in_the_order_in_which_they_failed,
+    d31_a_failing_system_message_is_retried_and_not_dead_lettered,
+    d31_a_redriven_message_is_received_first_and_can_be_dead_lettered_again,
+    d31_a_redrive_deletes_the_timers_of_the_lane_in_the_error_queue,
+    d31_a_message_that_fails_in_the_error_queue_stays_there,
+    d31_a_message_retrying_in_the_error_queue_can_be_discarded_or_redriven,
+    d31_a_message_redriven_to_a_queue_that_is_off_is_held_until_it_is_on,
+    d24_a_failing_unordered_message_delays_no_other_message,
+    d24_ending_a_lane_keeps_its_unread_redriven_message,
 }
 
 async fn fails_in(shop: &Shop, queue: &str, policy: &Recoverability) -> Recovered {
@@ -51,7 +51,7 @@ async fn back(shop: &Shop) -> u64 {
     shop.broker.return_to_source(&FailedFilter::default()).await.expect("it can be done")
 }
 
-async fn d31_a_message_moves_and_its_conversation_goes_on(shop: &Shop) {
+async fn d31_a_dead_lettered_message_keeps_its_id_and_its_conversation_continues(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
     let before = shop.messages("kitchen", RowFilter::default()).await.remove(0);
@@ -77,7 +77,7 @@ async fn d31_a_message_moves_and_its_conversation_goes_on(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Conversations).await, 1, "nothing is left of its lane");
 }
 
-async fn d31_what_comes_back_is_first_and_may_fail_again(shop: &Shop) {
+async fn d31_a_redriven_message_is_received_first_and_can_be_dead_lettered_again(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
     buried(shop, "kitchen").await;
@@ -92,7 +92,7 @@ async fn d31_what_comes_back_is_first_and_may_fail_again(shop: &Shop) {
     shop.end(&dialog.target).await;
 }
 
-async fn messages_come_back_in_the_order_in_which_they_failed(shop: &Shop) {
+async fn messages_are_redriven_in_the_order_in_which_they_failed(shop: &Shop) {
     let tab = shop.another_tab().await;
     for body in ["1", "2", "3"] {
         shop.enqueue_key("kitchen", "a", body).await;
@@ -109,7 +109,7 @@ async fn messages_come_back_in_the_order_in_which_they_failed(shop: &Shop) {
     tab.close().await;
 }
 
-async fn d31_system_messages_never_move(shop: &Shop) {
+async fn d31_a_failing_system_message_is_retried_and_not_dead_lettered(shop: &Shop) {
     let dialog = shop.order("m1").await;
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1"]);
     shop.timer_of(&dialog.target, 1.0, "").await;
@@ -125,7 +125,7 @@ async fn d31_system_messages_never_move(shop: &Shop) {
     assert_eq!(shop.rows("error").await, [""; 0]);
 }
 
-async fn d31_a_conversation_that_is_gone_leaves_its_message_in_the_error_queue(shop: &Shop) {
+async fn d31_a_redrive_to_an_ended_conversation_leaves_the_message_in_the_error_queue(shop: &Shop) {
     let dialog = shop.order("m1").await;
     buried(shop, "kitchen").await;
     shop.end(&dialog.target).await;
@@ -137,7 +137,7 @@ async fn d31_a_conversation_that_is_gone_leaves_its_message_in_the_error_queue(s
     assert_eq!(shop.rows("error").await, ["1 Order 0 m1"]);
 }
 
-async fn d31_filters_and_limits(shop: &Shop) {
+async fn d31_a_redrive_moves_only_the_messages_that_its_filter_and_limit_select(shop: &Shop) {
     for body in ["a", "b", "c", "d"] {
         shop.order(body).await;
         buried(shop, "kitchen").await;
@@ -156,7 +156,7 @@ async fn d31_filters_and_limits(shop: &Shop) {
     assert_eq!(shop.rows("error").await, ["1 Order 0 d"]);
 }
 
-async fn d31_discarding_deletes(shop: &Shop) {
+async fn d31_discard_failed_deletes_only_messages_that_are_not_in_flight(shop: &Shop) {
     for body in ["a", "b"] {
         shop.order(body).await;
         buried(shop, "kitchen").await;
@@ -171,7 +171,7 @@ async fn d31_discarding_deletes(shop: &Shop) {
     assert_eq!(shop.queue("error").await.ready, 0);
 }
 
-async fn d31_what_waits_in_the_error_queue_can_leave_it(shop: &Shop) {
+async fn d31_a_message_retrying_in_the_error_queue_can_be_discarded_or_redriven(shop: &Shop) {
     for body in ["a", "b"] {
         shop.order(body).await;
         buried(shop, "kitchen").await;
@@ -186,7 +186,7 @@ async fn d31_what_waits_in_the_error_queue_can_leave_it(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 b"]);
 }
 
-async fn d31_what_else_its_lane_has_goes_along(shop: &Shop) {
+async fn d31_a_redrive_deletes_the_timers_of_the_lane_in_the_error_queue(shop: &Shop) {
     shop.order("a").await;
     buried(shop, "kitchen").await;
     let handle = shop.messages("error", RowFilter::default()).await.remove(0).conversation_handle;
@@ -198,7 +198,7 @@ async fn d31_what_else_its_lane_has_goes_along(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 a"]);
 }
 
-async fn d31_what_fails_in_the_error_queue_stays_there(shop: &Shop) {
+async fn d31_a_message_that_fails_in_the_error_queue_stays_there(shop: &Shop) {
     shop.order("m1").await;
     buried(shop, "kitchen").await;
     let stuck = fails_in(shop, "error", &at_once()).await;
@@ -208,7 +208,7 @@ async fn d31_what_fails_in_the_error_queue_stays_there(shop: &Shop) {
     assert_eq!(back(shop).await, 1);
 }
 
-async fn d31_what_comes_back_to_a_queue_that_is_off_waits(shop: &Shop) {
+async fn d31_a_message_redriven_to_a_queue_that_is_off_is_held_until_it_is_on(shop: &Shop) {
     let dialog = shop.order("m1").await;
     buried(shop, "kitchen").await;
     shop.switch("kitchen", Status::Off).await;
@@ -219,7 +219,7 @@ async fn d31_what_comes_back_to_a_queue_that_is_off_waits(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1", "0 Note 1 m2"]);
 }
 
-async fn d31_a_large_body_goes_along(shop: &Shop) {
+async fn d31_a_large_body_survives_dead_lettering_and_redrive(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
     shop.send_large(&dialog.initiator, "large").await;
@@ -236,7 +236,7 @@ async fn enqueue(shop: &Shop, bodies: &[&str], options: EnqueueOptions) {
     shop.broker.enqueue("house", messages, options, None).await.expect("it can be enqueued");
 }
 
-async fn d31_a_lane_is_begun_again(shop: &Shop) {
+async fn d31_a_redrive_recreates_a_lane_that_is_gone(shop: &Shop) {
     enqueue(shop, &["a"], EnqueueOptions { key: Some("k".into()), ..EnqueueOptions::default() }).await;
     buried(shop, "house").await;
     assert_eq!(shop.records_in(StoreName::Conversations).await, 1, "the lane is gone, the error row is one");
@@ -248,7 +248,7 @@ async fn d31_a_lane_is_begun_again(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Conversations).await, 0);
 }
 
-async fn d24_a_failing_message_without_order_steps_aside(shop: &Shop) {
+async fn d24_a_failing_unordered_message_delays_no_other_message(shop: &Shop) {
     let loose = || EnqueueOptions { ordered: false, ..EnqueueOptions::default() };
     let bodies: Vec<String> = (0..40).map(|number| number.to_string()).collect();
     enqueue(shop, &bodies.iter().map(String::as_str).collect::<Vec<_>>(), loose()).await;
@@ -282,7 +282,7 @@ async fn d24_a_failing_message_without_order_steps_aside(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Conversations).await, 0);
 }
 
-async fn d24_the_end_of_a_lane_keeps_what_came_back(shop: &Shop) {
+async fn d24_ending_a_lane_keeps_its_unread_redriven_message(shop: &Shop) {
     let own = || EnqueueOptions { key: Some("k".into()), ..EnqueueOptions::default() };
     shop.retain("house", true).await;
     enqueue(shop, &["a", "b"], own()).await;

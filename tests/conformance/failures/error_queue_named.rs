@@ -13,15 +13,15 @@ use super::super::support::shop::{Shop, refused, top_of};
 use super::recoverability::failure;
 
 mount! {
-    l10_a_named_error_queue_takes_what_fails,
-    l10_a_store_elsewhere_has_the_named_error_queue_too,
-    l10_all_error_queues_are_seen_and_emptied,
-    l10_many_pages_of_two_error_queues,
-    l10_without_the_named_queue_nothing_is_lost,
-    l10_the_named_queue_can_be_off,
-    l10_the_named_queue_stays,
-    d31_what_fails_in_a_named_error_queue_stays_there,
-    d31_what_is_no_failure_is_not_counted_as_one,
+    l10_failed_messages_move_to_the_named_error_queue,
+    l10_a_failed_message_of_a_custom_store_moves_to_the_named_error_queue,
+    l10_select_failed_discard_and_redrive_cover_all_error_queues,
+    l10_listing_and_redrive_cover_all_pages_of_two_error_queues,
+    l10_a_missing_named_error_queue_is_reported_and_the_default_one_is_used,
+    l10_a_failed_message_is_held_while_the_named_error_queue_is_off,
+    l10_a_named_error_queue_cannot_be_dropped_while_it_is_in_use,
+    d31_a_message_that_fails_in_a_named_error_queue_stays_there,
+    d31_a_message_enqueued_to_an_error_queue_does_not_count_as_failed,
 }
 
 fn settings() -> DelayedSettings {
@@ -78,7 +78,7 @@ fn critical(notices: &[Notification]) -> Vec<String> {
     told.map(|critical| format!("{} {}", critical.source, critical.error.code.as_deref().unwrap_or_default())).collect()
 }
 
-async fn l10_a_named_error_queue_takes_what_fails(shop: &Shop) {
+async fn l10_failed_messages_move_to_the_named_error_queue(shop: &Shop) {
     let tab = open(shop).await;
     fails_later(shop, &tab, "m1").await;
     let row = shop.messages("trouble", RowFilter::default()).await.remove(0);
@@ -96,7 +96,7 @@ async fn l10_a_named_error_queue_takes_what_fails(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l10_a_store_elsewhere_has_the_named_error_queue_too(shop: &Shop) {
+async fn l10_a_failed_message_of_a_custom_store_moves_to_the_named_error_queue(shop: &Shop) {
     queue(shop, "trouble").await;
     let tab = shop.tab_with(settings(), &shop.elsewhere()).await;
     settle().await;
@@ -112,7 +112,7 @@ async fn l10_a_store_elsewhere_has_the_named_error_queue_too(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l10_all_error_queues_are_seen_and_emptied(shop: &Shop) {
+async fn l10_select_failed_discard_and_redrive_cover_all_error_queues(shop: &Shop) {
     let tab = open(shop).await;
     for (broker, body) in [(&tab, "m1"), (&shop.broker, "m2"), (&tab, "m3"), (&shop.broker, "m4")] {
         fails_later(shop, broker, body).await;
@@ -135,7 +135,7 @@ async fn l10_all_error_queues_are_seen_and_emptied(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l10_many_pages_of_two_error_queues(shop: &Shop) {
+async fn l10_listing_and_redrive_cover_all_pages_of_two_error_queues(shop: &Shop) {
     let tab = open(shop).await;
     queue(shop, "jobs").await;
     for (broker, size) in [(&tab, 300), (&shop.broker, 300)] {
@@ -165,7 +165,7 @@ async fn l10_many_pages_of_two_error_queues(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l10_without_the_named_queue_nothing_is_lost(shop: &Shop) {
+async fn l10_a_missing_named_error_queue_is_reported_and_the_default_one_is_used(shop: &Shop) {
     let tab = open(shop).await;
     shop.broker.drop_queue("trouble").await.expect("nothing is in it");
     shop.notices();
@@ -182,7 +182,7 @@ async fn l10_without_the_named_queue_nothing_is_lost(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l10_the_named_queue_can_be_off(shop: &Shop) {
+async fn l10_a_failed_message_is_held_while_the_named_error_queue_is_off(shop: &Shop) {
     let tab = open(shop).await;
     shop.switch("trouble", Status::Off).await;
     fails_later(shop, &tab, "m1").await;
@@ -197,7 +197,7 @@ async fn l10_the_named_queue_can_be_off(shop: &Shop) {
     tab.close().await;
 }
 
-async fn l10_the_named_queue_stays(shop: &Shop) {
+async fn l10_a_named_error_queue_cannot_be_dropped_while_it_is_in_use(shop: &Shop) {
     let tab = open(shop).await;
     refused(tab.drop_queue("trouble").await, ErrorCode::InvalidArgument);
     fails_later(shop, &tab, "m1").await;
@@ -207,7 +207,7 @@ async fn l10_the_named_queue_stays(shop: &Shop) {
     tab.close().await;
 }
 
-async fn d31_what_fails_in_a_named_error_queue_stays_there(shop: &Shop) {
+async fn d31_a_message_that_fails_in_a_named_error_queue_stays_there(shop: &Shop) {
     let tab = open(shop).await;
     fails_later(shop, &tab, "m1").await;
     assert_eq!(handler_fails(&tab, "trouble").await, Next::Delayed);
@@ -221,7 +221,7 @@ async fn d31_what_fails_in_a_named_error_queue_stays_there(shop: &Shop) {
     tab.close().await;
 }
 
-async fn d31_what_is_no_failure_is_not_counted_as_one(shop: &Shop) {
+async fn d31_a_message_enqueued_to_an_error_queue_does_not_count_as_failed(shop: &Shop) {
     let tab = open(shop).await;
     shop.enqueue("trouble", "m1").await;
     shop.enqueue("error", "m2").await;

@@ -9,12 +9,12 @@ use super::super::support::shop::{Shop, begin, top_of};
 use super::recoverability::failure;
 
 mount! {
-    a_pause_holds_for_the_whole_queue_until_its_end,
+    a_pause_is_in_the_history_of_every_key_until_it_ends,
     a_wait_that_a_server_asked_for_is_not_resumed,
-    an_attempt_without_a_report_may_have_sent_its_messages,
+    an_attempt_without_a_report_counts_its_messages_as_sent,
     jitter_shortens_only_the_default_wait,
-    only_the_named_conversations_are_resumed,
-    the_report_is_the_next_history_of_its_message_alone,
+    resume_conversations_resumes_only_the_given_conversations,
+    a_report_appears_only_in_the_history_of_its_own_message,
 }
 
 async fn attempt(shop: &Shop) -> (Rc<Transaction>, History) {
@@ -38,7 +38,7 @@ async fn handle(shop: &Shop) -> History {
     history
 }
 
-async fn the_report_is_the_next_history_of_its_message_alone(shop: &Shop) {
+async fn a_report_appears_only_in_the_history_of_its_own_message(shop: &Shop) {
     for (sent, expected) in [(Some(0), 0), (Some(1), 1), (None, 1)] {
         shop.enqueue_key("kitchen", "a", "m1").await;
         shop.enqueue_key("kitchen", "a", "m2").await;
@@ -49,7 +49,7 @@ async fn the_report_is_the_next_history_of_its_message_alone(shop: &Shop) {
     }
 }
 
-async fn an_attempt_without_a_report_may_have_sent_its_messages(shop: &Shop) {
+async fn an_attempt_without_a_report_counts_its_messages_as_sent(shop: &Shop) {
     shop.enqueue_key("kitchen", "a", "m1").await;
     postpone(shop, None, Report { sent: Some(0), ..Report::default() }).await;
     shop.pass(1_000.0).await;
@@ -59,7 +59,7 @@ async fn an_attempt_without_a_report_may_have_sent_its_messages(shop: &Shop) {
     assert_eq!(handle(shop).await.sent, 1);
 }
 
-async fn a_pause_holds_for_the_whole_queue_until_its_end(shop: &Shop) {
+async fn a_pause_is_in_the_history_of_every_key_until_it_ends(shop: &Shop) {
     for key in ["a", "b", "c", "d"] {
         shop.enqueue_key("kitchen", key, "m").await;
     }
@@ -83,7 +83,7 @@ async fn a_wait_that_a_server_asked_for_is_not_resumed(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 DEFAULT 0 m1"]);
 }
 
-async fn only_the_named_conversations_are_resumed(shop: &Shop) {
+async fn resume_conversations_resumes_only_the_given_conversations(shop: &Shop) {
     shop.enqueue_key("kitchen", "a", "m1").await;
     postpone(shop, None, Report::default()).await;
     shop.enqueue_key("kitchen", "b", "m2").await;

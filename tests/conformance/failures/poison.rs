@@ -9,18 +9,18 @@ use super::super::support::shop::{Shop, begin, receive, refused, show_all, top_o
 
 mount! {
     b97_five_rollbacks_in_a_row_switch_the_queue_off,
-    b98_a_commit_between_them_begins_anew,
+    b98_a_commit_resets_the_rollback_count,
     b99_without_poison_handling_the_queue_stays_on,
-    b100_both_queues_that_it_received_from_go_off,
+    b100_five_rollbacks_switch_off_both_queues_that_were_received_from,
     b101_a_rollback_without_messages_does_not_count,
-    d04_attempts_that_never_ended_count_apart,
-    d04_only_a_failure_of_the_work_counts,
-    d04_the_bad_one_among_good_ones_is_found,
-    d04_the_count_ends_with_its_conversation,
-    d04_trouble_that_all_readers_meet_is_no_poison,
-    d04_what_has_ended_is_not_counted,
-    d04_there_is_one_event_over_all_tabs,
-    d04_what_is_counted_survives_its_tab,
+    d04_twenty_unfinished_attempts_switch_the_queue_off_without_counting_as_rollbacks,
+    d04_only_a_failure_of_the_handler_counts_as_a_rollback,
+    d04_commits_of_other_conversations_do_not_reset_the_rollback_count,
+    d04_ending_a_conversation_clears_its_rollback_count,
+    d04_one_failure_in_each_of_five_conversations_leaves_the_queue_on,
+    d04_a_rollback_on_an_ended_conversation_does_not_count,
+    d04_rollbacks_in_two_other_tabs_add_up_and_switch_the_queue_off,
+    d04_the_rollback_count_survives_closing_the_tab,
 }
 
 /// A transaction receives and its work fails.
@@ -66,7 +66,7 @@ async fn b97_five_rollbacks_in_a_row_switch_the_queue_off(shop: &Shop) {
     assert_eq!(rollbacks(shop, "kitchen").await, (0, true), "a receive that commits at once is a commit");
 }
 
-async fn b98_a_commit_between_them_begins_anew(shop: &Shop) {
+async fn b98_a_commit_resets_the_rollback_count(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
     for _ in 0..4 {
@@ -91,7 +91,7 @@ async fn b99_without_poison_handling_the_queue_stays_on(shop: &Shop) {
     assert_eq!(rollbacks(shop, "kitchen").await, (12, true));
 }
 
-async fn b100_both_queues_that_it_received_from_go_off(shop: &Shop) {
+async fn b100_five_rollbacks_switch_off_both_queues_that_were_received_from(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.target, "Confirm", "r1").await;
     for _ in 0..5 {
@@ -113,7 +113,7 @@ async fn b101_a_rollback_without_messages_does_not_count(shop: &Shop) {
     assert_eq!(rollbacks(shop, "counter").await, (0, true));
 }
 
-async fn d04_only_a_failure_of_the_work_counts(shop: &Shop) {
+async fn d04_only_a_failure_of_the_handler_counts_as_a_rollback(shop: &Shop) {
     shop.order("m1").await;
     for reason in [ErrorCode::QuotaExceeded, ErrorCode::GroupLocked, ErrorCode::TransactionClosed, ErrorCode::Closed] {
         let transaction = begin(shop);
@@ -146,7 +146,7 @@ async fn dies(shop: &Shop) -> pocket_broker::error::Result<Vec<pocket_broker::Ro
     received
 }
 
-async fn d04_attempts_that_never_ended_count_apart(shop: &Shop) {
+async fn d04_twenty_unfinished_attempts_switch_the_queue_off_without_counting_as_rollbacks(shop: &Shop) {
     shop.order("m1").await;
     for _ in 0..20 {
         assert_eq!(dies(shop).await.expect("the queue is on").len(), 1);
@@ -161,7 +161,7 @@ async fn d04_attempts_that_never_ended_count_apart(shop: &Shop) {
     transaction.commit().await.expect("it commits");
 }
 
-async fn d04_the_bad_one_among_good_ones_is_found(shop: &Shop) {
+async fn d04_commits_of_other_conversations_do_not_reset_the_rollback_count(shop: &Shop) {
     let bad = shop.order("bad").await;
     for _ in 0..4 {
         let good = shop.order("good").await;
@@ -181,7 +181,7 @@ async fn d04_the_bad_one_among_good_ones_is_found(shop: &Shop) {
     }
 }
 
-async fn d04_the_count_ends_with_its_conversation(shop: &Shop) {
+async fn d04_ending_a_conversation_clears_its_rollback_count(shop: &Shop) {
     let (first, second) = (shop.order("a").await, shop.order("b").await);
     for _ in 0..3 {
         fails(&shop.broker, "kitchen").await;
@@ -201,7 +201,7 @@ async fn d04_the_count_ends_with_its_conversation(shop: &Shop) {
 }
 
 /// Of five readers at work when the network is gone for a moment each fails once: no message has failed five times.
-async fn d04_trouble_that_all_readers_meet_is_no_poison(shop: &Shop) {
+async fn d04_one_failure_in_each_of_five_conversations_leaves_the_queue_on(shop: &Shop) {
     let mut readers = Vec::new();
     for body in ["a", "b", "c", "d", "e"] {
         shop.order(body).await;
@@ -220,7 +220,7 @@ async fn d04_trouble_that_all_readers_meet_is_no_poison(shop: &Shop) {
 }
 
 /// Its endpoint is still there, to be told to the far side.
-async fn d04_what_has_ended_is_not_counted(shop: &Shop) {
+async fn d04_a_rollback_on_an_ended_conversation_does_not_count(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.switch("counter", Status::Off).await;
     let transaction = begin(shop);
@@ -235,7 +235,7 @@ async fn d04_what_has_ended_is_not_counted(shop: &Shop) {
     assert_eq!(rollbacks(shop, "kitchen").await, (0, true));
 }
 
-async fn d04_there_is_one_event_over_all_tabs(shop: &Shop) {
+async fn d04_rollbacks_in_two_other_tabs_add_up_and_switch_the_queue_off(shop: &Shop) {
     shop.order("m1").await;
     shop.notices();
     let others = [shop.another_tab().await, shop.another_tab().await];
@@ -252,7 +252,7 @@ async fn d04_there_is_one_event_over_all_tabs(shop: &Shop) {
     }
 }
 
-async fn d04_what_is_counted_survives_its_tab(shop: &Shop) {
+async fn d04_the_rollback_count_survives_closing_the_tab(shop: &Shop) {
     shop.order("m1").await;
     for _ in 0..4 {
         let tab = shop.another_tab().await;

@@ -16,26 +16,26 @@ use super::super::support::host::tick;
 use super::super::support::shop::{Shop, begin, receive, refused, show_all, to_kitchen, top_of};
 
 mount! {
-    a_call_that_outlives_its_transaction_holds_nothing,
-    d35_a_commit_takes_the_attempts_away,
-    d35_a_commit_that_fails_by_storage_does_not_count,
-    d35_a_transaction_that_was_closed_or_robbed_does_not_count,
-    d35_whatever_a_handler_rejects_with_counts,
-    d35_a_failure_after_a_failed_commit_counts,
-    d35_a_postponed_message_waits_and_does_not_count,
-    d35_a_timer_of_a_waiting_conversation_waits_too,
-    d35_a_waiting_conversation_goes_with_its_end,
-    d35_a_waiting_conversation_is_not_named_by_its_group,
-    d35_a_waiting_conversation_is_passed_over_but_not_by_name,
-    d35_a_waiting_conversation_moves_with_its_group_and_its_service,
-    d35_activation_off_is_said,
-    d35_five_commits_that_fail_are_poison,
-    d35_only_what_was_put_off_is_resumed,
-    d35_what_fails_after_it_was_put_off_waits_on,
-    d35_what_comes_with_the_end_of_a_wait_takes_no_turn_away,
-    d35_attempts_in_all_and_the_waits_between_them,
-    d35_rollback_is_the_poison_rule,
-    d35_the_order_is_kept,
+    a_rollback_during_a_receive_fails_it_and_leaves_no_lock,
+    d35_a_commit_resets_the_attempt_count,
+    d35_a_storage_error_at_commit_does_not_count_as_an_attempt,
+    d35_a_closed_or_taken_over_transaction_does_not_count_as_an_attempt,
+    d35_a_handler_error_counts_as_an_attempt_whatever_its_code,
+    d35_a_commit_that_a_verb_fails_counts_as_an_attempt,
+    d35_a_postponed_message_backs_off_and_uses_no_attempt,
+    d35_a_timer_message_is_not_received_while_its_conversation_waits_for_a_retry,
+    d35_ending_a_conversation_that_waits_for_a_retry_deletes_its_due_row,
+    d35_a_receive_by_group_skips_a_conversation_that_waits_for_a_retry,
+    d35_a_receive_by_handle_gets_a_message_that_waits_for_a_retry,
+    d35_a_retry_wait_survives_a_move_to_another_group_and_queue,
+    d35_activation_off_refuses_only_activated_receives,
+    d35_five_failed_commits_switch_the_queue_off_with_finally_rollback,
+    d35_resume_ends_the_waits_of_postponed_messages_but_not_of_failed_ones,
+    d35_resume_skips_a_message_that_was_postponed_and_then_failed,
+    d35_a_timer_due_at_the_end_of_a_retry_wait_keeps_its_conversation_first,
+    d35_immediate_and_delayed_retries_alternate_with_waits_of_up_to_a_minute,
+    d35_only_finally_rollback_counts_failures_toward_switching_the_queue_off,
+    d35_a_retry_wait_keeps_the_order_of_its_conversation_and_delays_no_other,
 }
 
 pub(crate) fn failure(kind: FailureKind) -> Failure {
@@ -64,7 +64,7 @@ fn policy(immediate_retries: u64, delayed_retries: u64) -> Recoverability {
     Recoverability { immediate_retries, delayed_retries, finally: Finally::RetryForever, ..Recoverability::default() }
 }
 
-async fn d35_attempts_in_all_and_the_waits_between_them(shop: &Shop) {
+async fn d35_immediate_and_delayed_retries_alternate_with_waits_of_up_to_a_minute(shop: &Shop) {
     shop.order("m1").await;
     let policy = policy(1, 2);
     let mut seen = Vec::new();
@@ -99,7 +99,7 @@ async fn d35_attempts_in_all_and_the_waits_between_them(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Due).await, 0);
 }
 
-async fn d35_the_order_is_kept(shop: &Shop) {
+async fn d35_a_retry_wait_keeps_the_order_of_its_conversation_and_delays_no_other(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
     fails(shop, FailureKind::Ordinary, &policy(0, 3)).await;
@@ -114,7 +114,7 @@ async fn d35_the_order_is_kept(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Note 1 other2"]);
 }
 
-async fn d35_a_waiting_conversation_is_passed_over_but_not_by_name(shop: &Shop) {
+async fn d35_a_receive_by_handle_gets_a_message_that_waits_for_a_retry(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
     let failed = fails(shop, FailureKind::Ordinary, &policy(0, 3)).await;
@@ -135,7 +135,7 @@ async fn d35_a_waiting_conversation_is_passed_over_but_not_by_name(shop: &Shop) 
 }
 
 /// Alone in its group or beside others: a group names no conversation.
-async fn d35_a_waiting_conversation_is_not_named_by_its_group(shop: &Shop) {
+async fn d35_a_receive_by_group_skips_a_conversation_that_waits_for_a_retry(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let group = shop.info(&dialog.target).await.expect("it is there").conversation_group_id;
     fails(shop, FailureKind::Ordinary, &policy(0, 3)).await;
@@ -155,7 +155,7 @@ async fn d35_a_waiting_conversation_is_not_named_by_its_group(shop: &Shop) {
     assert_eq!(from_group().await, ["0 Order 0 m1"]);
 }
 
-async fn d35_a_commit_takes_the_attempts_away(shop: &Shop) {
+async fn d35_a_commit_resets_the_attempt_count(shop: &Shop) {
     let dialog = shop.order("m1").await;
     fails(shop, FailureKind::Ordinary, &policy(5, 3)).await;
     fails(shop, FailureKind::Ordinary, &policy(5, 3)).await;
@@ -166,7 +166,7 @@ async fn d35_a_commit_takes_the_attempts_away(shop: &Shop) {
     assert_eq!(fails(shop, FailureKind::Ordinary, &policy(5, 3)).await.attempts, 1, "another message, from the start");
 }
 
-async fn d35_a_postponed_message_waits_and_does_not_count(shop: &Shop) {
+async fn d35_a_postponed_message_backs_off_and_uses_no_attempt(shop: &Shop) {
     shop.order("m1").await;
     let mut waits = Vec::new();
     for _ in 0..8 {
@@ -184,7 +184,7 @@ async fn d35_a_postponed_message_waits_and_does_not_count(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1"], "at once, when it is told so");
 }
 
-async fn d35_a_waiting_conversation_goes_with_its_end(shop: &Shop) {
+async fn d35_ending_a_conversation_that_waits_for_a_retry_deletes_its_due_row(shop: &Shop) {
     let dialog = shop.order("m1").await;
     fails(shop, FailureKind::Ordinary, &policy(0, 3)).await;
     assert_eq!(shop.records_in(StoreName::Due).await, 1);
@@ -196,7 +196,7 @@ async fn d35_a_waiting_conversation_goes_with_its_end(shop: &Shop) {
     assert_eq!((shop.records_in(StoreName::Due).await, shop.state(&other.initiator).await), (0, "ER"));
 }
 
-async fn d35_a_waiting_conversation_moves_with_its_group_and_its_service(shop: &Shop) {
+async fn d35_a_retry_wait_survives_a_move_to_another_group_and_queue(shop: &Shop) {
     let (dialog, other) = (shop.order("m1").await, shop.order("o1").await);
     let failed = fails(shop, FailureKind::Ordinary, &policy(0, 3)).await;
     assert!(failed.retry_at.is_some());
@@ -216,7 +216,7 @@ async fn d35_a_waiting_conversation_moves_with_its_group_and_its_service(shop: &
 }
 
 /// The whole conversation waits, for its order: what is read before the failed message as well.
-async fn d35_a_timer_of_a_waiting_conversation_waits_too(shop: &Shop) {
+async fn d35_a_timer_message_is_not_received_while_its_conversation_waits_for_a_retry(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.timer_of(&dialog.target, 1_000.0, "").await;
     fails(shop, FailureKind::Ordinary, &policy(0, 3)).await;
@@ -229,7 +229,7 @@ async fn d35_a_timer_of_a_waiting_conversation_waits_too(shop: &Shop) {
 }
 
 /// The one that has waited longest is still the first in line.
-async fn d35_what_comes_with_the_end_of_a_wait_takes_no_turn_away(shop: &Shop) {
+async fn d35_a_timer_due_at_the_end_of_a_retry_wait_keeps_its_conversation_first(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.timer_of(&dialog.target, 10_000.0, "").await;
     let failed = fails(shop, FailureKind::Ordinary, &policy(0, 3)).await;
@@ -241,7 +241,7 @@ async fn d35_what_comes_with_the_end_of_a_wait_takes_no_turn_away(shop: &Shop) {
 }
 
 /// In every queue, in a dialog, in a lane and without order; but not what has failed.
-async fn d35_only_what_was_put_off_is_resumed(shop: &Shop) {
+async fn d35_resume_ends_the_waits_of_postponed_messages_but_not_of_failed_ones(shop: &Shop) {
     let later = FailureKind::Later(Some(3_600_000.0));
     shop.enqueue_key("kitchen", "a", "m1").await;
     let lane = fails(shop, later, &policy(0, 3)).await.handle;
@@ -267,7 +267,7 @@ async fn d35_only_what_was_put_off_is_resumed(shop: &Shop) {
 }
 
 /// The second failure is none that waits for a way out.
-async fn d35_what_fails_after_it_was_put_off_waits_on(shop: &Shop) {
+async fn d35_resume_skips_a_message_that_was_postponed_and_then_failed(shop: &Shop) {
     shop.order("m1").await;
     fails(shop, FailureKind::Later(None), &policy(0, 3)).await;
     shop.broker.resume().await.expect("the broker is open");
@@ -276,7 +276,7 @@ async fn d35_what_fails_after_it_was_put_off_waits_on(shop: &Shop) {
     assert!(try_top(shop).await.is_none());
 }
 
-async fn d35_rollback_is_the_poison_rule(shop: &Shop) {
+async fn d35_only_finally_rollback_counts_failures_toward_switching_the_queue_off(shop: &Shop) {
     shop.order("m1").await;
     let policy = Recoverability { finally: Finally::Rollback, ..policy(0, 0) };
     for attempts in 1..=5 {
@@ -296,7 +296,7 @@ async fn d35_rollback_is_the_poison_rule(shop: &Shop) {
     assert_eq!(shop.queue("kitchen").await.consecutive_rollbacks, 0);
 }
 
-async fn d35_whatever_a_handler_rejects_with_counts(shop: &Shop) {
+async fn d35_a_handler_error_counts_as_an_attempt_whatever_its_code(shop: &Shop) {
     shop.order("m1").await;
     // Those of another broker, or of another transaction.
     let codes = ["GroupLocked", "StorageUnavailable", "TransactionClosed", "Closed", "QuotaExceeded", "Terminated"];
@@ -310,7 +310,7 @@ async fn d35_whatever_a_handler_rejects_with_counts(shop: &Shop) {
     assert_eq!(shop.locks_held(), 0);
 }
 
-async fn d35_a_commit_that_fails_by_storage_does_not_count(shop: &Shop) {
+async fn d35_a_storage_error_at_commit_does_not_count_as_an_attempt(shop: &Shop) {
     shop.order("m1").await;
     for code in [ErrorCode::QuotaExceeded, ErrorCode::VersionTooNew, ErrorCode::StorageCorrupt] {
         let (transaction, _) = try_top(shop).await.expect("it is tried at once");
@@ -324,7 +324,7 @@ async fn d35_a_commit_that_fails_by_storage_does_not_count(shop: &Shop) {
     assert_eq!((row.attempts, row.last_error), (0, None));
 }
 
-async fn d35_a_transaction_that_was_closed_or_robbed_does_not_count(shop: &Shop) {
+async fn d35_a_closed_or_taken_over_transaction_does_not_count_as_an_attempt(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let (transaction, _) = try_top(shop).await.expect("it is tried at once");
     // Locks do not protect from a tab that has lost them.
@@ -363,7 +363,7 @@ async fn fails_to_commit(shop: &Shop, policy: &Recoverability) -> Recovered {
     transaction.recover(failure, policy.clone()).await.expect("it can be stored").expect("it counts")
 }
 
-async fn d35_a_failure_after_a_failed_commit_counts(shop: &Shop) {
+async fn d35_a_commit_that_a_verb_fails_counts_as_an_attempt(shop: &Shop) {
     shop.order("m1").await;
     let recovered = fails_to_commit(shop, &policy(0, 3)).await;
     assert_eq!((recovered.attempts, recovered.next), (1, Next::Delayed));
@@ -372,7 +372,7 @@ async fn d35_a_failure_after_a_failed_commit_counts(shop: &Shop) {
 }
 
 /// Else it would be tried for ever.
-async fn d35_five_commits_that_fail_are_poison(shop: &Shop) {
+async fn d35_five_failed_commits_switch_the_queue_off_with_finally_rollback(shop: &Shop) {
     shop.order("m1").await;
     for count in 1..=5 {
         fails_to_commit(shop, &Recoverability { finally: Finally::Rollback, ..policy(0, 0) }).await;
@@ -381,7 +381,7 @@ async fn d35_five_commits_that_fail_are_poison(shop: &Shop) {
     }
 }
 
-async fn d35_activation_off_is_said(shop: &Shop) {
+async fn d35_activation_off_refuses_only_activated_receives(shop: &Shop) {
     shop.order("m1").await;
     shop.alter("kitchen", QueueOptions { activation: Some(Status::Off), ..QueueOptions::default() }).await;
     let options = ReceiveOptions { activated: true, ..ReceiveOptions::default() };
@@ -398,7 +398,7 @@ async fn d35_activation_off_is_said(shop: &Shop) {
 }
 
 /// The transaction ends while a receive is under way: what that takes afterwards nobody would ever let go of.
-async fn a_call_that_outlives_its_transaction_holds_nothing(shop: &Shop) {
+async fn a_rollback_during_a_receive_fails_it_and_leaves_no_lock(shop: &Shop) {
     shop.order("m1").await;
     let transaction = begin(shop);
     shop.faults.plan(Operation::Commit, 1, Fault::Delay);

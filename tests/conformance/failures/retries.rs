@@ -11,9 +11,9 @@ use super::super::support::shop::{Shop, begin, refused, show_all, top_of};
 use super::recoverability::failure;
 
 mount! {
-    b105_activation_is_off_for_whoever_comes_later,
-    d35_an_hour_without_a_way_out_loses_nothing,
-    d35_without_a_wish_there_are_twenty_four_attempts,
+    b105_activation_stays_off_for_new_tabs_until_any_tab_switches_it_on,
+    d35_messages_postponed_for_an_hour_all_stay_in_their_queue_in_order,
+    d35_by_default_a_message_is_dead_lettered_after_24_attempts,
 }
 
 /// The handler of the first row that can be had fails; `None`: there is none.
@@ -26,7 +26,7 @@ async fn try_and_fail(shop: &Shop, kind: FailureKind) -> Option<(String, Recover
 }
 
 /// (5 + 1) × (3 + 1), with 10, 20 and 30 seconds between the rounds.
-async fn d35_without_a_wish_there_are_twenty_four_attempts(shop: &Shop) {
+async fn d35_by_default_a_message_is_dead_lettered_after_24_attempts(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
     let mut waits = Vec::new();
@@ -51,7 +51,7 @@ async fn d35_without_a_wish_there_are_twenty_four_attempts(shop: &Shop) {
 }
 
 /// Whoever has to reach somebody outside puts his messages off for as long as that can't be done.
-async fn d35_an_hour_without_a_way_out_loses_nothing(shop: &Shop) {
+async fn d35_messages_postponed_for_an_hour_all_stay_in_their_queue_in_order(shop: &Shop) {
     let dialogs = [shop.order("a1").await, shop.order("b1").await];
     let end = shop.clock().now() + 3_600_000.0;
     let (mut tries, mut has_grown) = (0, false);
@@ -82,7 +82,7 @@ async fn d35_an_hour_without_a_way_out_loses_nothing(shop: &Shop) {
 }
 
 /// It is kept with the queue, and switched on again by anybody.
-async fn b105_activation_is_off_for_whoever_comes_later(shop: &Shop) {
+async fn b105_activation_stays_off_for_new_tabs_until_any_tab_switches_it_on(shop: &Shop) {
     let switched = |activation| QueueOptions { activation: Some(activation), ..QueueOptions::default() };
     shop.order("m1").await;
     shop.alter("kitchen", switched(Status::Off)).await;

@@ -13,19 +13,19 @@ use super::super::support::transport::{Told, Wire};
 use super::super::transmission::outgoing::{far, pass, wire};
 
 mount! {
-    d34_routes_of_the_same_name_take_turns,
+    d34_a_route_waits_while_another_tab_transmits_for_the_same_service,
     d34_a_named_route_waits_for_the_wildcard,
     d34_the_wildcard_skips_what_a_named_route_transmits,
-    transmit_by_a_named_route_replaces_only_a_silent_holder,
-    transmit_by_the_wildcard_replaces_only_a_silent_holder,
+    transmit_by_a_named_route_takes_over_only_if_pings_go_unanswered,
+    transmit_by_the_wildcard_takes_over_only_if_pings_go_unanswered,
 }
 mount_with_locks! {
-    d26_a_wedged_transmitter_is_robbed,
-    d26_the_wildcard_robs_a_wedged_named_route,
+    d26_a_transmitter_without_heartbeats_is_taken_over,
+    d26_the_wildcard_takes_over_a_named_route_without_heartbeats,
     d26_a_busy_transmitter_keeps_its_role,
-    d26_a_wedged_poller_is_robbed,
+    d26_a_poller_without_heartbeats_is_taken_over,
     d26_a_frozen_poller_is_replaced_at_once,
-    a_context_does_not_rob_itself,
+    a_context_does_not_take_over_its_own_role,
 }
 mount_with_leases! {
     d26_the_lease_of_a_route_lasts_while_it_is_renewed,
@@ -99,7 +99,7 @@ impl Rivals {
     }
 }
 
-async fn d34_routes_of_the_same_name_take_turns(shop: &Shop) {
+async fn d34_a_route_waits_while_another_tab_transmits_for_the_same_service(shop: &Shop) {
     rivals(shop, "Elsewhere", "Elsewhere").await.close_the_first(shop).await;
 }
 
@@ -117,7 +117,7 @@ async fn d34_the_wildcard_skips_what_a_named_route_transmits(shop: &Shop) {
 }
 
 // Reports: WebKit/WebKit#364, garden-co/classic-jazz#3274
-async fn d26_a_wedged_transmitter_is_robbed(shop: &Shop) {
+async fn d26_a_transmitter_without_heartbeats_is_taken_over(shop: &Shop) {
     let rivals = rivals(shop, "Elsewhere", "Elsewhere").await;
     rivals.wait(shop, 30_000.0).await;
     assert!(rivals.second.calls().is_empty());
@@ -133,7 +133,7 @@ async fn d26_a_wedged_transmitter_is_robbed(shop: &Shop) {
     rivals.assert_taken_over().await;
 }
 
-async fn d26_the_wildcard_robs_a_wedged_named_route(shop: &Shop) {
+async fn d26_the_wildcard_takes_over_a_named_route_without_heartbeats(shop: &Shop) {
     let rivals = rivals(shop, "Elsewhere", "*").await;
     rivals.wait(shop, 30_000.0).await;
     rivals.wait(shop, 150_000.0).await;
@@ -165,7 +165,7 @@ async fn d26_the_lease_of_a_route_lasts_while_it_is_renewed(shop: &Shop) {
     rivals.assert_taken_over().await;
 }
 
-async fn d26_a_wedged_poller_is_robbed(shop: &Shop) {
+async fn d26_a_poller_without_heartbeats_is_taken_over(shop: &Shop) {
     let _wedged = shop.host_locks().of_tab(99).lock("role:poller").await;
     let tab = shop.tab_with(settings(), &shop.elsewhere()).await;
     enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
@@ -193,11 +193,11 @@ async fn d26_a_frozen_poller_is_replaced_at_once(shop: &Shop) {
     second.close().await;
 }
 
-async fn transmit_by_a_named_route_replaces_only_a_silent_holder(shop: &Shop) {
+async fn transmit_by_a_named_route_takes_over_only_if_pings_go_unanswered(shop: &Shop) {
     rivals(shop, "*", "Elsewhere").await.transmit(shop).await;
 }
 
-async fn transmit_by_the_wildcard_replaces_only_a_silent_holder(shop: &Shop) {
+async fn transmit_by_the_wildcard_takes_over_only_if_pings_go_unanswered(shop: &Shop) {
     rivals(shop, "Elsewhere", "*").await.transmit(shop).await;
 }
 
@@ -208,7 +208,7 @@ async fn the_lease_of_a_route_ends_when_the_clock_is_set_back(shop: &Shop) {
     rivals.assert_taken_over().await;
 }
 
-async fn a_context_does_not_rob_itself(shop: &Shop) {
+async fn a_context_does_not_take_over_its_own_role(shop: &Shop) {
     let (first, second, other) = (wire(shop, "Elsewhere"), Wire::default(), shop.broker.another());
     // When calls time out, other conversations follow, so the role is never given up.
     first.always(Told::Hangs);

@@ -15,27 +15,27 @@ use super::super::support::shop::{Shop, begin, receive, refused, show_all};
 use super::super::support::{detail, put, transact};
 
 mount! {
-    d26_a_long_hold_gives_signs_of_life,
-    d26_who_waits_with_a_group_gives_signs_of_life,
+    d26_a_transaction_that_holds_a_group_for_long_writes_heartbeats,
+    d26_a_waiting_receive_that_holds_a_group_writes_heartbeats,
 }
 
 mount_with_locks! {
-    d26_a_short_hold_writes_nothing,
+    d26_a_transaction_that_holds_a_group_briefly_writes_no_heartbeat,
     l19_heartbeats_go_on_when_the_clock_is_set_back,
-    d26_who_gives_no_sign_is_robbed,
-    d26_a_sign_of_life_keeps_the_group,
-    d26_of_two_robbers_one_gets_it,
-    d26_the_robbed_one_that_has_not_heard_is_refused,
-    d26_who_was_wedged_before_his_first_sign_is_refused,
-    d26_who_lets_go_and_takes_again_is_not_robbed,
-    d26_a_reader_with_other_work_frees_a_group_too,
-    d26_a_verb_that_finds_its_group_held_besieges_it,
-    d26_sieges_end_with_the_broker,
-    d26_who_got_the_group_besieges_it_no_more,
-    d26_the_last_sign_of_one_who_died_robs_nobody,
-    d26_a_late_sign_is_no_robbery,
-    d26_sieges_end_with_the_connection,
-    d26_who_slept_while_it_asked_for_a_group_has_held_it_for_a_moment,
+    d26_a_holder_without_heartbeats_is_taken_over,
+    d26_a_holder_keeps_its_group_until_its_heartbeats_stop,
+    d26_when_two_tabs_attempt_a_takeover_only_one_gets_the_message,
+    d26_a_commit_after_an_unnoticed_takeover_is_refused,
+    d26_a_holder_taken_over_before_its_first_heartbeat_cannot_commit,
+    d26_a_holder_that_releases_and_relocks_a_group_is_not_taken_over,
+    d26_a_reader_that_finds_other_messages_still_takes_over_a_stalled_group,
+    d26_a_verb_refused_with_group_locked_still_leads_to_a_takeover,
+    d26_closing_the_broker_cancels_a_pending_takeover,
+    d26_getting_the_group_cancels_the_readers_pending_takeover,
+    d26_the_lease_of_a_dead_tab_does_not_fail_the_next_holder,
+    d26_a_holder_whose_heartbeat_is_late_commits_if_nobody_took_over,
+    d26_abandoning_the_connection_cancels_a_pending_takeover,
+    d26_time_suspended_while_requesting_a_lock_does_not_count_as_holding_it,
 }
 
 const BEAT: f64 = 30_000.0;
@@ -101,7 +101,7 @@ fn watched(transaction: &Transaction) -> Rc<RefCell<Option<String>>> {
     heard
 }
 
-async fn d26_a_short_hold_writes_nothing(shop: &Shop) {
+async fn d26_a_transaction_that_holds_a_group_briefly_writes_no_heartbeat(shop: &Shop) {
     shop.order("m1").await;
     let before = meta(shop).await;
     let transaction = begin(shop);
@@ -116,7 +116,7 @@ async fn d26_a_short_hold_writes_nothing(shop: &Shop) {
     assert!(shop.faults.calls(Operation::Commit) <= commits + 1, "and costs nothing: only this test has looked");
 }
 
-async fn d26_a_long_hold_gives_signs_of_life(shop: &Shop) {
+async fn d26_a_transaction_that_holds_a_group_for_long_writes_heartbeats(shop: &Shop) {
     shop.order("m1").await;
     let before = meta(shop).await;
     let transaction = begin(shop);
@@ -135,7 +135,7 @@ async fn d26_a_long_hold_gives_signs_of_life(shop: &Shop) {
 }
 
 /// The call that got the group goes on for as long as it waits.
-async fn d26_who_waits_with_a_group_gives_signs_of_life(shop: &Shop) {
+async fn d26_a_waiting_receive_that_holds_a_group_writes_heartbeats(shop: &Shop) {
     let dialog = shop.order("m1").await;
     assert_eq!(shop.receive("kitchen").await.len(), 1, "nothing is left");
     let transaction = begin(shop);
@@ -163,7 +163,7 @@ async fn d26_who_waits_with_a_group_gives_signs_of_life(shop: &Shop) {
     assert_eq!(shop.locks_held(), 0);
 }
 
-async fn d26_who_gives_no_sign_is_robbed(shop: &Shop) {
+async fn d26_a_holder_without_heartbeats_is_taken_over(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let (other, pulse) = shop.another_tab_with_pulse().await;
     let wedged = begin(shop);
@@ -190,7 +190,7 @@ async fn d26_who_gives_no_sign_is_robbed(shop: &Shop) {
     assert_eq!((shop.locks_held(), pulse.sleeping()), (0, 0));
 }
 
-async fn d26_a_sign_of_life_keeps_the_group(shop: &Shop) {
+async fn d26_a_holder_keeps_its_group_until_its_heartbeats_stop(shop: &Shop) {
     shop.order("m1").await;
     let (other, pulse) = shop.another_tab_with_pulse().await;
     let slow = begin(shop);
@@ -210,7 +210,7 @@ async fn d26_a_sign_of_life_keeps_the_group(shop: &Shop) {
     refused(slow.commit().await, ErrorCode::TransactionClosed);
 }
 
-async fn d26_of_two_robbers_one_gets_it(shop: &Shop) {
+async fn d26_when_two_tabs_attempt_a_takeover_only_one_gets_the_message(shop: &Shop) {
     shop.order("m1").await;
     let ((one, first), (two, second)) = (shop.another_tab_with_pulse().await, shop.another_tab_with_pulse().await);
     let wedged = begin(shop);
@@ -232,7 +232,7 @@ async fn d26_of_two_robbers_one_gets_it(shop: &Shop) {
 
 /// Its context was frozen: its own call comes before it is told.
 // Reports: pubkey/broadcast-channel#385
-async fn d26_the_robbed_one_that_has_not_heard_is_refused(shop: &Shop) {
+async fn d26_a_commit_after_an_unnoticed_takeover_is_refused(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let (other, pulse) = shop.another_tab_with_pulse().await;
     let frozen = begin(shop);
@@ -257,7 +257,7 @@ async fn d26_the_robbed_one_that_has_not_heard_is_refused(shop: &Shop) {
 }
 
 /// He has no lease to lose, and wakes before he hears of it.
-async fn d26_who_was_wedged_before_his_first_sign_is_refused(shop: &Shop) {
+async fn d26_a_holder_taken_over_before_its_first_heartbeat_cannot_commit(shop: &Shop) {
     shop.order("m1").await;
     let (other, pulse) = shop.another_tab_with_pulse().await;
     let (wedged, late) = (begin(shop), begin(shop));
@@ -293,7 +293,7 @@ async fn besiege_both(shop: &Shop, pulse: &ManualTimer) {
 }
 
 /// Every look meets the same tab, and each time it has the group anew.
-async fn d26_who_lets_go_and_takes_again_is_not_robbed(shop: &Shop) {
+async fn d26_a_holder_that_releases_and_relocks_a_group_is_not_taken_over(shop: &Shop) {
     shop.order("m1").await;
     let (other, pulse) = shop.another_tab_with_pulse().await;
     for _ in 0..3 {
@@ -314,7 +314,7 @@ async fn d26_who_lets_go_and_takes_again_is_not_robbed(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await, [""; 0]);
 }
 
-async fn d26_a_reader_with_other_work_frees_a_group_too(shop: &Shop) {
+async fn d26_a_reader_that_finds_other_messages_still_takes_over_a_stalled_group(shop: &Shop) {
     shop.order("m1").await;
     let (other, pulse) = shop.another_tab_with_pulse().await;
     let wedged = begin(shop);
@@ -329,7 +329,7 @@ async fn d26_a_reader_with_other_work_frees_a_group_too(shop: &Shop) {
 }
 
 /// D25.
-async fn d26_a_verb_that_finds_its_group_held_besieges_it(shop: &Shop) {
+async fn d26_a_verb_refused_with_group_locked_still_leads_to_a_takeover(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let (other, pulse) = shop.another_tab_with_pulse().await;
     let wedged = begin(shop);
@@ -345,7 +345,7 @@ async fn d26_a_verb_that_finds_its_group_held_besieges_it(shop: &Shop) {
 }
 
 /// Its own wait got the group while it watched the holder before it.
-async fn d26_who_got_the_group_besieges_it_no_more(shop: &Shop) {
+async fn d26_getting_the_group_cancels_the_readers_pending_takeover(shop: &Shop) {
     shop.order("m1").await;
     let (other, next) = (shop.another_tab().await, begin(shop));
     let first = other.begin().expect("the broker is open");
@@ -366,7 +366,7 @@ async fn d26_who_got_the_group_besieges_it_no_more(shop: &Shop) {
     assert_eq!((shop.rows("kitchen").await, shop.locks_held()), (vec![], 0));
 }
 
-async fn d26_sieges_end_with_the_broker(shop: &Shop) {
+async fn d26_closing_the_broker_cancels_a_pending_takeover(shop: &Shop) {
     shop.order("m1").await;
     let (other, pulse) = shop.another_tab_with_pulse().await;
     let holding = begin(shop);
@@ -382,7 +382,7 @@ async fn d26_sieges_end_with_the_broker(shop: &Shop) {
 }
 
 /// The last broker of the page is closed; the one that keeps the connection is never.
-async fn d26_sieges_end_with_the_connection(shop: &Shop) {
+async fn d26_abandoning_the_connection_cancels_a_pending_takeover(shop: &Shop) {
     shop.order("m1").await;
     let (root, pulse) = shop.another_tab_with_pulse().await;
     let last = root.another();
@@ -401,7 +401,7 @@ async fn d26_sieges_end_with_the_connection(shop: &Shop) {
 }
 
 /// The machine slept. Another tab clears away the leases of the dead first.
-async fn d26_a_late_sign_is_no_robbery(shop: &Shop) {
+async fn d26_a_holder_whose_heartbeat_is_late_commits_if_nobody_took_over(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let (other, pulse) = shop.another_tab_with_pulse().await;
     let late = begin(shop);
@@ -427,7 +427,7 @@ async fn d26_a_late_sign_is_no_robbery(shop: &Shop) {
 }
 
 /// Its lock was free at once, and its lease lives on for a while.
-async fn d26_the_last_sign_of_one_who_died_robs_nobody(shop: &Shop) {
+async fn d26_the_lease_of_a_dead_tab_does_not_fail_the_next_holder(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let group = shop.info(&dialog.target).await.expect("it is there").conversation_group_id;
     let until: f64 = 1_700_000_000_000.0 + LIFE;
@@ -443,7 +443,7 @@ async fn d26_the_last_sign_of_one_who_died_robs_nobody(shop: &Shop) {
 }
 
 /// Its lock came when the page was back: nobody has waited for it for so long, and nobody can have taken it.
-async fn d26_who_slept_while_it_asked_for_a_group_has_held_it_for_a_moment(shop: &Shop) {
+async fn d26_time_suspended_while_requesting_a_lock_does_not_count_as_holding_it(shop: &Shop) {
     for body in ["m1", "m2"] {
         shop.order(body).await;
     }

@@ -16,19 +16,19 @@ use pocket_broker::store::{Mode, Range};
 mount_with_leases! {
     d21_a_group_has_one_reader_without_locks,
     d26_a_lease_of_a_tab_that_died_ends,
-    d26_a_lease_from_a_future_that_never_was_counts_for_nothing,
+    d26_a_lease_is_ignored_after_the_clock_is_set_back_over_a_second,
     d26_a_lease_counts_for_a_context_whose_clock_is_a_little_behind,
-    a_lease_that_cannot_be_read_is_nobodys,
-    d21_what_a_commit_gives_back_no_other_call_has,
-    a_waiting_reader_is_told_of_a_release,
-    a_lease_that_is_given_back_untold_is_noticed,
-    a_reader_notices_that_the_holder_has_died,
+    an_unreadable_lease_does_not_hold_its_group,
+    d21_a_lease_released_by_a_commit_is_not_reused_while_another_call_is_pending,
+    a_release_notification_wakes_a_waiting_reader,
+    a_waiting_verb_notices_a_lease_released_without_a_notification,
+    a_waiting_reader_gets_the_group_when_the_holders_lease_expires,
     a_lease_is_given_back_before_the_broker_is_closed,
-    a_call_on_its_own_writes_no_lease,
-    a_call_on_its_own_robs_a_holder_whose_lease_has_ended,
+    a_receive_outside_a_transaction_writes_no_lease,
+    a_call_outside_a_transaction_takes_over_an_expired_lease,
     a_transaction_has_given_its_lease_back_when_it_resolves,
-    a_full_disk_keeps_nobody_from_receiving,
-    heirs_clear_away_the_leases_of_the_dead,
+    a_receive_succeeds_when_a_full_quota_refuses_its_lease,
+    a_heartbeat_deletes_the_expired_leases_of_other_contexts,
 }
 
 const LIFE: f64 = 150_000.0;
@@ -85,7 +85,7 @@ async fn d26_a_lease_of_a_tab_that_died_ends(shop: &Shop) {
 }
 
 /// L19: the clock was set back.
-async fn d26_a_lease_from_a_future_that_never_was_counts_for_nothing(shop: &Shop) {
+async fn d26_a_lease_is_ignored_after_the_clock_is_set_back_over_a_second(shop: &Shop) {
     shop.order("m1").await;
     let transaction = begin(shop);
     receive(&transaction, "kitchen").await;
@@ -110,7 +110,7 @@ async fn d26_a_lease_counts_for_a_context_whose_clock_is_a_little_behind(shop: &
     until_given_back(shop).await;
 }
 
-async fn a_lease_that_cannot_be_read_is_nobodys(shop: &Shop) {
+async fn an_unreadable_lease_does_not_hold_its_group(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let group = shop.info(&dialog.target).await.expect("it is there").conversation_group_id;
     put(&*shop.store, StoreName::Meta, Key::list(["lease".into(), (&*group).into()]), Value::from("garbage"))
@@ -121,7 +121,7 @@ async fn a_lease_that_cannot_be_read_is_nobodys(shop: &Shop) {
 }
 
 /// Another call of the same context has asked for the lease, and is still under way when a transaction that used it commits.
-async fn d21_what_a_commit_gives_back_no_other_call_has(shop: &Shop) {
+async fn d21_a_lease_released_by_a_commit_is_not_reused_while_another_call_is_pending(shop: &Shop) {
     let other = shop.another_tab().await;
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Order", "m2").await;
@@ -147,7 +147,7 @@ async fn d21_what_a_commit_gives_back_no_other_call_has(shop: &Shop) {
     until_given_back(shop).await;
 }
 
-async fn a_waiting_reader_is_told_of_a_release(shop: &Shop) {
+async fn a_release_notification_wakes_a_waiting_reader(shop: &Shop) {
     shop.order("m1").await;
     let holder = shop.another_tab().await;
     let transaction = holder.begin().expect("the broker is open");
@@ -174,7 +174,7 @@ async fn hold_elsewhere(shop: &Shop, handle: &str) -> Key {
 }
 
 /// A call on its own has a group for a moment only, and tells nobody.
-async fn a_lease_that_is_given_back_untold_is_noticed(shop: &Shop) {
+async fn a_waiting_verb_notices_a_lease_released_without_a_notification(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let lease = hold_elsewhere(shop, &dialog.target).await;
     let ending = pin!(shop.broker.end_conversation(&dialog.target, EndOptions::default()));
@@ -194,7 +194,7 @@ async fn a_lease_that_is_given_back_untold_is_noticed(shop: &Shop) {
     until_given_back(shop).await;
 }
 
-async fn a_reader_notices_that_the_holder_has_died(shop: &Shop) {
+async fn a_waiting_reader_gets_the_group_when_the_holders_lease_expires(shop: &Shop) {
     let dialog = shop.order("m1").await;
     hold_elsewhere(shop, &dialog.target).await;
     let wait = ReceiveOptions { timeout: Some(f64::INFINITY), ..ReceiveOptions::default() };
@@ -236,7 +236,7 @@ async fn waits_for_the_lease(shop: &Shop, ending: impl Future<Output = ()>) {
 }
 
 /// A page that is reloaded during the call, or right after it, would leave the lease behind.
-async fn a_call_on_its_own_writes_no_lease(shop: &Shop) {
+async fn a_receive_outside_a_transaction_writes_no_lease(shop: &Shop) {
     shop.order("m1").await;
     shop.faults.plan(Operation::Commit, 2, Fault::Abort(Error::closed()));
     assert_eq!(look(&shop.broker).await, ["0 Order 0 m1"], "one commit is all that it needs");
@@ -244,7 +244,7 @@ async fn a_call_on_its_own_writes_no_lease(shop: &Shop) {
     assert_eq!(leases(shop).await.len(), 0);
 }
 
-async fn a_call_on_its_own_robs_a_holder_whose_lease_has_ended(shop: &Shop) {
+async fn a_call_outside_a_transaction_takes_over_an_expired_lease(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let other = shop.another_tab().await;
     let transaction = begin(shop);
@@ -266,7 +266,7 @@ async fn a_transaction_has_given_its_lease_back_when_it_resolves(shop: &Shop) {
     }
 }
 
-async fn a_full_disk_keeps_nobody_from_receiving(shop: &Shop) {
+async fn a_receive_succeeds_when_a_full_quota_refuses_its_lease(shop: &Shop) {
     shop.order("m1").await;
     let transaction = begin(shop);
     shop.faults.plan(Operation::Write, 1, Fault::Abort(Error::new(ErrorCode::QuotaExceeded, "No space.")));
@@ -275,7 +275,7 @@ async fn a_full_disk_keeps_nobody_from_receiving(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await, [""; 0]);
 }
 
-async fn heirs_clear_away_the_leases_of_the_dead(shop: &Shop) {
+async fn a_heartbeat_deletes_the_expired_leases_of_other_contexts(shop: &Shop) {
     for group in ["a", "b", "c"] {
         let dead = Value::list(vec![1u32.into(), "nobody".into(), 1u32.into(), 5u32.into()]);
         put(&*shop.store, StoreName::Meta, Key::list(["lease".into(), group.into()]), dead)

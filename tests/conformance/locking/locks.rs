@@ -13,15 +13,15 @@ use super::super::support::host::tick;
 use super::super::support::shop::{Shop, begin, dialog_of, receive, refused, send, show_all};
 
 mount! {
-    a_group_is_locked_even_for_a_look,
+    a_receive_by_conversation_locks_the_group_even_if_it_finds_nothing,
     b44_b45_a_group_has_one_reader,
-    b46_arrivals_are_not_blocked,
+    b46_messages_still_arrive_in_a_held_group,
     d25_a_release_during_the_commit_is_noticed,
     d25_a_verb_waits_for_its_group,
-    d25_a_wait_ends_with_group_locked,
+    d25_a_verb_that_times_out_on_a_held_group_fails_with_group_locked,
     d16_a_dialog_joins_a_group_that_is_held,
-    d25_close_does_not_wait,
-    the_slower_of_two_tabs_is_refused,
+    d25_close_fails_verbs_that_wait_for_a_group_with_closed,
+    when_two_tabs_receive_the_same_message_the_second_commit_is_refused,
 }
 
 async fn b44_b45_a_group_has_one_reader(shop: &Shop) {
@@ -43,7 +43,7 @@ async fn b44_b45_a_group_has_one_reader(shop: &Shop) {
 }
 
 /// D16.
-async fn b46_arrivals_are_not_blocked(shop: &Shop) {
+async fn b46_messages_still_arrive_in_a_held_group(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let transaction = begin(shop);
     receive(&transaction, "kitchen").await;
@@ -70,7 +70,7 @@ async fn d25_a_verb_waits_for_its_group(shop: &Shop) {
     }
 }
 
-async fn d25_a_wait_ends_with_group_locked(shop: &Shop) {
+async fn d25_a_verb_that_times_out_on_a_held_group_fails_with_group_locked(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let transaction = begin(shop);
     receive(&transaction, "kitchen").await;
@@ -117,7 +117,7 @@ async fn d25_a_release_during_the_commit_is_noticed(shop: &Shop) {
     assert_eq!(shop.timer().sleeping(), 0);
 }
 
-async fn d25_close_does_not_wait(shop: &Shop) {
+async fn d25_close_fails_verbs_that_wait_for_a_group_with_closed(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let other = shop.broker.another();
     let (held, own) = (begin(shop), other.begin().expect("the broker is open"));
@@ -171,7 +171,7 @@ async fn d16_a_dialog_joins_a_group_that_is_held(shop: &Shop) {
 }
 
 /// D16.
-async fn a_group_is_locked_even_for_a_look(shop: &Shop) {
+async fn a_receive_by_conversation_locks_the_group_even_if_it_finds_nothing(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let transaction = begin(shop);
     let options = ReceiveOptions { conversation: Some(dialog.initiator.clone()), ..ReceiveOptions::default() };
@@ -183,7 +183,7 @@ async fn a_group_is_locked_even_for_a_look(shop: &Shop) {
 }
 
 /// D26.
-async fn the_slower_of_two_tabs_is_refused(shop: &Shop) {
+async fn when_two_tabs_receive_the_same_message_the_second_commit_is_refused(shop: &Shop) {
     let other = shop.tab_without_locks().await;
     let (first, second) = (shop.order("a").await, shop.order("b").await);
     let (one, two) = (begin(shop), other.begin().expect("the broker is open"));

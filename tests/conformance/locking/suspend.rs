@@ -18,22 +18,22 @@ use super::super::support::shop::{Shop, begin, named, receive, refused, send, sh
 use super::super::support::{detail, poll_once};
 
 mount! {
-    d26_a_reader_that_waits_asks_for_no_lock_meanwhile,
-    a_commit_that_was_under_way_goes_on,
-    a_rollback_by_suspension_is_no_failure,
+    d26_a_waiting_reader_requests_no_lock_while_suspended,
+    a_commit_in_progress_completes_despite_a_suspension,
+    a_rollback_by_suspension_does_not_count_as_a_failed_attempt,
     a_storage_transaction_that_was_cut_off_is_begun_again,
-    a_waiting_reader_goes_on,
-    b82_one_poller_runs_afterwards,
-    calls_made_meanwhile_wait,
-    closing_meanwhile,
-    everything_may_have_changed,
-    twice_is_once,
-    what_others_made_due_meanwhile_is_noticed,
+    a_waiting_reader_pauses_while_suspended_and_receives_after_restore,
+    b82_one_poller_runs_after_restore_and_fires_an_overdue_timer,
+    calls_made_while_suspended_wait_for_restore,
+    close_while_suspended_waits_for_pending_writes_and_fails_readers,
+    restore_notifies_only_its_own_page_that_every_queue_may_have_changed,
+    suspend_and_restore_are_idempotent,
+    a_timer_begun_by_another_tab_during_suspension_is_noticed_after_restore,
 }
 
 mount_with_locks! {
-    d26_a_commit_that_has_to_begin_after_a_sleep_is_refused,
-    d26_a_page_that_is_put_away_lets_go_of_its_groups,
+    d26_a_commit_that_has_to_begin_after_a_suspension_is_refused,
+    d26_a_suspended_page_releases_its_groups_and_closes_its_transactions,
 }
 
 fn for_ever() -> ReceiveOptions {
@@ -57,7 +57,7 @@ async fn put_away(shop: &Shop) {
     settle().await;
 }
 
-async fn d26_a_page_that_is_put_away_lets_go_of_its_groups(shop: &Shop) {
+async fn d26_a_suspended_page_releases_its_groups_and_closes_its_transactions(shop: &Shop) {
     let other = shop.another_tab().await;
     let second = shop.broker.another();
     shop.order("a").await;
@@ -86,7 +86,7 @@ async fn d26_a_page_that_is_put_away_lets_go_of_its_groups(shop: &Shop) {
 }
 
 /// Others had its groups meanwhile. Once it waits to be begun, once it is cut off in its reads.
-async fn d26_a_commit_that_has_to_begin_after_a_sleep_is_refused(shop: &Shop) {
+async fn d26_a_commit_that_has_to_begin_after_a_suspension_is_refused(shop: &Shop) {
     let other = shop.another_tab().await;
     let dialog = shop.order("a").await;
     let group = shop.info(&dialog.target).await.expect("it is there").conversation_group_id;
@@ -123,7 +123,7 @@ async fn d26_a_commit_that_has_to_begin_after_a_sleep_is_refused(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 a"]);
 }
 
-async fn a_rollback_by_suspension_is_no_failure(shop: &Shop) {
+async fn a_rollback_by_suspension_does_not_count_as_a_failed_attempt(shop: &Shop) {
     shop.order("a").await;
     for _ in 0..7 {
         let transaction = begin(shop);
@@ -143,7 +143,7 @@ async fn a_rollback_by_suspension_is_no_failure(shop: &Shop) {
     assert_eq!(shop.broker.stats().await.expect("it can be read").counts.rollbacks, 7);
 }
 
-async fn d26_a_reader_that_waits_asks_for_no_lock_meanwhile(shop: &Shop) {
+async fn d26_a_waiting_reader_requests_no_lock_while_suspended(shop: &Shop) {
     let other = shop.another_tab().await;
     let dialog = shop.order("a").await;
     let held = other.begin().expect("the broker is open");
@@ -178,7 +178,7 @@ async fn ended(broker: &Broker, handle: &str) {
     }
 }
 
-async fn a_waiting_reader_goes_on(shop: &Shop) {
+async fn a_waiting_reader_pauses_while_suspended_and_receives_after_restore(shop: &Shop) {
     let other = shop.another_tab().await;
     let dialog = shop.order("a").await;
     shop.receive("kitchen").await;
@@ -197,7 +197,7 @@ async fn a_waiting_reader_goes_on(shop: &Shop) {
     assert_eq!(show_all(&rows.await.expect("it comes")), ["0 Note 1 while it slept"]);
 }
 
-async fn calls_made_meanwhile_wait(shop: &Shop) {
+async fn calls_made_while_suspended_wait_for_restore(shop: &Shop) {
     let dialog = shop.order("a").await;
     put_away(shop).await;
     shop.faults.reset_counts();
@@ -222,7 +222,7 @@ async fn calls_made_meanwhile_wait(shop: &Shop) {
     transaction.commit().await.expect("it was begun meanwhile, and nothing was in its way");
 }
 
-async fn a_commit_that_was_under_way_goes_on(shop: &Shop) {
+async fn a_commit_in_progress_completes_despite_a_suspension(shop: &Shop) {
     shop.order("a").await;
     let transaction = begin(shop);
     assert_eq!(receive(&transaction, "kitchen").await, ["0 Order 0 a"]);
@@ -266,7 +266,7 @@ async fn a_storage_transaction_that_was_cut_off_is_begun_again(shop: &Shop) {
     assert_eq!(shop.queue("kitchen").await.ready, 2);
 }
 
-async fn b82_one_poller_runs_afterwards(shop: &Shop) {
+async fn b82_one_poller_runs_after_restore_and_fires_an_overdue_timer(shop: &Shop) {
     let begun = shop.begin().await;
     shop.broker.begin_conversation_timer(&begun.handle, Some(2_000.0), named("", None)).await.expect("it is begun");
     settle().await;
@@ -287,7 +287,7 @@ async fn b82_one_poller_runs_afterwards(shop: &Shop) {
     assert_eq!(shop.timer().sleeping(), 0);
 }
 
-async fn what_others_made_due_meanwhile_is_noticed(shop: &Shop) {
+async fn a_timer_begun_by_another_tab_during_suspension_is_noticed_after_restore(shop: &Shop) {
     let other = shop.another_tab().await;
     let begun = shop.begin().await;
     put_away(shop).await;
@@ -303,7 +303,7 @@ async fn what_others_made_due_meanwhile_is_noticed(shop: &Shop) {
     assert_eq!(shop.timer().sleeps(), [2_990.0]);
 }
 
-async fn everything_may_have_changed(shop: &Shop) {
+async fn restore_notifies_only_its_own_page_that_every_queue_may_have_changed(shop: &Shop) {
     let heard = Rc::<RefCell<Vec<Notification>>>::default();
     let listening = Rc::clone(&heard);
     shop.broker.listen(Rc::new(move |notice| listening.borrow_mut().push(notice.clone())));
@@ -322,7 +322,7 @@ async fn everything_may_have_changed(shop: &Shop) {
     assert_eq!(shop.notices().len(), 0, "it is news for this page alone");
 }
 
-async fn twice_is_once(shop: &Shop) {
+async fn suspend_and_restore_are_idempotent(shop: &Shop) {
     shop.notices();
     shop.broker.restore();
     settle().await;
@@ -345,7 +345,7 @@ async fn twice_is_once(shop: &Shop) {
 }
 
 /// `close` lets what was asked for be done, which is when the page is back; or it never is, and nobody waits for it.
-async fn closing_meanwhile(shop: &Shop) {
+async fn close_while_suspended_waits_for_pending_writes_and_fails_readers(shop: &Shop) {
     let tab = shop.another_tab().await;
     let (one, two) = (tab.another(), tab.another());
     tab.suspend();

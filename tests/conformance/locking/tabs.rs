@@ -12,20 +12,20 @@ use super::super::support::shop::{Shop, begin, receive, refused, show_all, top_o
 mount! {
     d21_a_group_has_one_reader_over_all_tabs,
     d21_a_plain_receive_passes_over_what_another_tab_holds,
-    b47_a_group_is_locked_and_nothing_changes,
-    b48_two_calls_lock_two_groups,
-    b49_there_may_be_no_group,
+    b47_get_conversation_group_locks_a_group_without_receiving,
+    b48_two_get_conversation_group_calls_lock_two_groups,
+    b49_get_conversation_group_returns_none_for_an_empty_queue,
     b53_three_readers_take_three_groups,
-    a_group_can_be_waited_for,
-    calls_side_by_side_share_a_lock,
+    get_conversation_group_with_a_timeout_waits_for_a_message,
+    concurrent_calls_of_one_tab_on_one_group_both_succeed,
     a_state_that_changed_since_it_was_read_is_not_overwritten,
 }
 
 mount_with_locks! {
     groups_that_others_hold_cost_no_storage_transaction,
     a_lock_costs_no_storage_transaction,
-    a_wrong_guess_locks_nothing,
-    d21_a_tab_that_dies_lets_go,
+    a_lock_taken_for_a_wrongly_predicted_group_is_released_at_once,
+    d21_the_group_of_a_tab_that_dies_goes_to_a_waiting_reader,
     d25_a_verb_waits_for_a_group_of_another_tab,
 }
 
@@ -80,7 +80,7 @@ async fn a_state_that_changed_since_it_was_read_is_not_overwritten(shop: &Shop) 
     }
 }
 
-async fn d21_a_tab_that_dies_lets_go(shop: &Shop) {
+async fn d21_the_group_of_a_tab_that_dies_goes_to_a_waiting_reader(shop: &Shop) {
     shop.order("a").await;
     let other = shop.another_tab().await;
     let dying = other.begin().expect("the broker is open");
@@ -111,7 +111,7 @@ async fn d25_a_verb_waits_for_a_group_of_another_tab(shop: &Shop) {
 }
 
 /// What a reader probably gets is locked before it looks. When it gets something else, that lock goes at once.
-async fn a_wrong_guess_locks_nothing(shop: &Shop) {
+async fn a_lock_taken_for_a_wrongly_predicted_group_is_released_at_once(shop: &Shop) {
     let (first, _) = (shop.order("a").await, shop.order("b").await);
     shop.receive_top("kitchen", 1).await;
     let other = shop.another_tab().await;
@@ -165,7 +165,7 @@ async fn groups_that_others_hold_cost_no_storage_transaction(shop: &Shop) {
     assert_eq!(shop.locks_held(), 0);
 }
 
-async fn b47_a_group_is_locked_and_nothing_changes(shop: &Shop) {
+async fn b47_get_conversation_group_locks_a_group_without_receiving(shop: &Shop) {
     let dialog = shop.order("a").await;
     let other = shop.another_tab().await;
     let transaction = begin(shop);
@@ -179,7 +179,7 @@ async fn b47_a_group_is_locked_and_nothing_changes(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await, [""; 0]);
 }
 
-async fn b48_two_calls_lock_two_groups(shop: &Shop) {
+async fn b48_two_get_conversation_group_calls_lock_two_groups(shop: &Shop) {
     shop.order("a").await;
     shop.order("b").await;
     let transaction = begin(shop);
@@ -192,7 +192,7 @@ async fn b48_two_calls_lock_two_groups(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await, ["1 Order 0 a", "1 Order 0 b"]);
 }
 
-async fn b49_there_may_be_no_group(shop: &Shop) {
+async fn b49_get_conversation_group_returns_none_for_an_empty_queue(shop: &Shop) {
     let transaction = begin(shop);
     assert_eq!(transaction.get_conversation_group("kitchen", None).await.expect("the queue is on"), None);
     refused(transaction.get_conversation_group("nowhere", None).await, ErrorCode::QueueNotFound);
@@ -225,14 +225,14 @@ async fn b53_three_readers_take_three_groups(shop: &Shop) {
     }
 }
 
-async fn a_group_can_be_waited_for(shop: &Shop) {
+async fn get_conversation_group_with_a_timeout_waits_for_a_message(shop: &Shop) {
     let transaction = begin(shop);
     let waiting = transaction.get_conversation_group("kitchen", Some(f64::INFINITY));
     let group = shop.timer().wakes(waiting, async || _ = shop.order("a").await).await;
     assert!(group.expect("it comes").is_some());
 }
 
-async fn calls_side_by_side_share_a_lock(shop: &Shop) {
+async fn concurrent_calls_of_one_tab_on_one_group_both_succeed(shop: &Shop) {
     let dialog = shop.order("a").await;
     shop.receive_top("kitchen", 1).await;
     shop.send_many(&dialog.initiator, "Note", 0..2).await;

@@ -11,10 +11,10 @@ mount! {
     a_message_is_released_by_the_commit_of_its_last_dependency,
     messages_that_the_key_gets_later_are_not_waited_for,
     a_dependency_is_waited_for_in_every_state,
-    a_commit_that_changes_blocked_by_names_the_queue_of_the_dependent,
-    a_transaction_waits_for_what_it_has_enqueued_and_not_for_what_it_has_received,
+    a_commit_that_changes_blocked_by_notifies_the_queue_of_the_dependent,
+    after_in_a_transaction_waits_for_its_enqueued_messages_but_not_its_received_ones,
     a_blocked_message_holds_up_no_unordered_one,
-    a_time_to_live_starts_at_the_release,
+    the_time_to_live_of_a_dependent_starts_when_it_is_released,
     a_replacement_inherits_dependents_and_dependencies,
     a_replacement_that_would_close_a_cycle_replaces_nothing,
     a_due_message_goes_ahead_of_those_of_its_key_that_depend_on_it,
@@ -58,7 +58,7 @@ async fn messages_that_the_key_gets_later_are_not_waited_for(shop: &Shop) {
     assert_eq!(blocker(shop, "c").await.as_deref(), Some("a2"));
 }
 
-async fn a_commit_that_changes_blocked_by_names_the_queue_of_the_dependent(shop: &Shop) {
+async fn a_commit_that_changes_blocked_by_notifies_the_queue_of_the_dependent(shop: &Shop) {
     let is_named = || shop.notices().iter().any(|notice| notice.queues.contains(&"counter".into()));
     // With 300 dependents ahead of it, the commit does not read as far as the one in the other queue.
     for (name, others) in [("few", 1), ("many", 300)] {
@@ -98,7 +98,7 @@ async fn a_dependency_is_waited_for_in_every_state(shop: &Shop) {
     assert_eq!(drain(&shop.broker).await, ["a", "b"]);
 }
 
-async fn a_transaction_waits_for_what_it_has_enqueued_and_not_for_what_it_has_received(shop: &Shop) {
+async fn after_in_a_transaction_waits_for_its_enqueued_messages_but_not_its_received_ones(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "a").await;
     let (transaction, _) = handle(&shop.broker, 1).await;
     let calls =
@@ -122,7 +122,7 @@ async fn a_blocked_message_holds_up_no_unordered_one(shop: &Shop) {
     assert_eq!(drain(&shop.broker).await.len(), 17);
 }
 
-async fn a_time_to_live_starts_at_the_release(shop: &Shop) {
+async fn the_time_to_live_of_a_dependent_starts_when_it_is_released(shop: &Shop) {
     // The delayed one is due, but not yet dispatched, when it is released.
     for options in [keyed("b"), delayed("b", 5.0)] {
         shop.enqueue_key(QUEUE, "a", "a").await;

@@ -7,18 +7,18 @@ use pocket_broker::{Assessment, Outage, PendingState, Precedents, ReceiveOptions
 use super::*;
 
 mount! {
-    a_received_message_runs_in_every_tab_and_blocks_its_key,
-    the_first_of_a_key_blocks_messages_on_later_pages,
+    every_tab_lists_a_received_message_as_running_and_blocking_its_key,
+    blocked_by_names_the_first_message_of_the_key_on_later_pages_too,
     may_be_applied_survives_hold_error_queue_and_later_refusals,
     may_be_applied_survives_expiry_and_a_move_to_its_own_lane,
     a_withdrawn_batch_marks_only_the_messages_that_it_may_have_applied,
     a_message_that_a_redrive_overtakes_keeps_its_failure_headers,
-    a_refusal_stores_no_new_key_if_another_reader_has_taken_the_message_over,
+    a_refusal_stores_no_retry_key_if_another_reader_has_taken_the_message_over,
     tolerated_unfinished_attempts_count_down_and_leave_the_queue_on,
     only_retry_now_resets_server_failures,
-    named_waits_and_deferrals_do_not_lengthen_the_back_off,
+    explicit_waits_and_deferrals_do_not_lengthen_the_back_off,
     an_outage_is_shown_until_it_ends_or_the_queue_is_empty,
-    a_queue_that_is_off_is_an_obstacle,
+    pending_lists_a_queue_that_is_off_as_an_obstacle,
     a_state_filter_lists_cancels_and_retries_only_that_state,
 }
 
@@ -51,7 +51,7 @@ async fn applied(shop: &Shop) -> Vec<bool> {
     rows.iter().map(PendingMessage::may_be_applied).collect()
 }
 
-async fn a_received_message_runs_in_every_tab_and_blocks_its_key(shop: &Shop) {
+async fn every_tab_lists_a_received_message_as_running_and_blocking_its_key(shop: &Shop) {
     enqueue_many(shop, 0..3, keyed("a")).await;
     shop.enqueue_key(QUEUE, "b", "b").await;
     let tab = shop.another_tab().await;
@@ -69,7 +69,7 @@ async fn a_received_message_runs_in_every_tab_and_blocks_its_key(shop: &Shop) {
     tab.close().await;
 }
 
-async fn the_first_of_a_key_blocks_messages_on_later_pages(shop: &Shop) {
+async fn blocked_by_names_the_first_message_of_the_key_on_later_pages_too(shop: &Shop) {
     enqueue_many(shop, 0..600, keyed("a")).await;
     let rows = list(&shop.broker, &all()).await;
     assert_eq!(rows.iter().filter(|row| row.blocked_by() == Some(&rows[0].message_id)).count(), 599);
@@ -125,7 +125,7 @@ async fn a_message_that_a_redrive_overtakes_keeps_its_failure_headers(shop: &Sho
     assert_eq!(rows[0].blocked_by(), Some(&*rows[1].message_id));
 }
 
-async fn a_refusal_stores_no_new_key_if_another_reader_has_taken_the_message_over(shop: &Shop) {
+async fn a_refusal_stores_no_retry_key_if_another_reader_has_taken_the_message_over(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "m").await;
     let tab = shop.tab_without_locks().await;
     let (refused, _) = activated(&shop.broker).await;
@@ -168,7 +168,7 @@ async fn only_retry_now_resets_server_failures(shop: &Shop) {
     assert_eq!(fail(true).await, 0);
 }
 
-async fn named_waits_and_deferrals_do_not_lengthen_the_back_off(shop: &Shop) {
+async fn explicit_waits_and_deferrals_do_not_lengthen_the_back_off(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "m").await;
     for (after, is_deferral, wait) in [
         (Some(5.0), false, 5.0),
@@ -200,7 +200,7 @@ async fn an_outage_is_shown_until_it_ends_or_the_queue_is_empty(shop: &Shop) {
     assert_eq!(shown().await, None);
 }
 
-async fn a_queue_that_is_off_is_an_obstacle(shop: &Shop) {
+async fn pending_lists_a_queue_that_is_off_as_an_obstacle(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "m").await;
     shop.switch(QUEUE, Status::Off).await;
     assert!(list(&shop.broker, &all()).await[0].obstacles().is_some_and(|obstacles| obstacles.is_off));

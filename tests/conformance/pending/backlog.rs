@@ -9,8 +9,8 @@ use super::relay::{commit, numbered, staged};
 use super::*;
 
 mount_with_locks! {
-    a_live_list_reads_the_same_for_one_change_among_many_keys,
-    a_live_list_reads_the_same_for_one_change_in_a_long_key,
+    a_live_list_update_costs_the_same_however_large_the_backlog,
+    a_live_list_update_costs_the_same_however_long_the_lane,
     a_live_list_is_right_after_any_number_of_changes,
     cancel_deletes_by_ranges_and_leaves_the_records_in_between,
     a_relay_of_many_keys_replaces_their_messages_in_every_state,
@@ -25,7 +25,7 @@ async fn fill(shop: &Shop, numbers: std::ops::Range<usize>) {
     try_join_all(calls).await.expect("they can be enqueued");
 }
 
-async fn a_live_list_reads_the_same_for_one_change_among_many_keys(shop: &Shop) {
+async fn a_live_list_update_costs_the_same_however_large_the_backlog(shop: &Shop) {
     let (lists, mut costs) = (LiveLists::default(), Vec::new());
     let update = async || cost(shop, lists.update(&shop.broker, QUEUE, None)).await;
     for (name, others) in [("few", 0..20), ("many", 20..600)] {
@@ -42,7 +42,7 @@ async fn a_live_list_reads_the_same_for_one_change_among_many_keys(shop: &Shop) 
     assert_eq!(costs[..3], costs[3..]);
 }
 
-async fn a_live_list_reads_the_same_for_one_change_in_a_long_key(shop: &Shop) {
+async fn a_live_list_update_costs_the_same_however_long_the_lane(shop: &Shop) {
     let (lists, mut costs) = (LiveLists::default(), Vec::new());
     let check = async || lists.check(&shop.broker, QUEUE).await.expect("it can be listed");
     let update = async || cost(shop, lists.update(&shop.broker, QUEUE, None)).await;

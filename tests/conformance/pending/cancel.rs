@@ -15,11 +15,11 @@ mount! {
     cancel_of_everything_is_one_commit,
     cancel_leaves_dialogs_and_timers,
     a_timer_keeps_its_wait_when_a_redriven_message_is_cancelled,
-    an_unordered_message_that_waits_has_no_retained_copy,
-    a_message_cancelled_in_the_middle_of_a_run_is_gone_for_good,
-    a_run_goes_with_its_last_row_and_its_large_bodies,
-    cancelling_the_head_frees_its_key,
-    the_copies_retained_when_a_message_failed_go_with_it,
+    a_retrying_unordered_message_leaves_no_retained_copy,
+    a_message_cancelled_inside_a_run_is_not_received_retained_or_archived,
+    a_run_and_its_large_bodies_are_deleted_with_its_last_row,
+    cancelling_a_retrying_message_lets_the_next_of_its_key_be_received,
+    cancel_deletes_the_copies_retained_when_a_message_failed,
     cancel_removes_redriven_messages_and_those_outside_a_queue_that_is_off,
 }
 
@@ -111,7 +111,7 @@ async fn a_timer_keeps_its_wait_when_a_redriven_message_is_cancelled(shop: &Shop
     assert_eq!((timer.attempts, timer.retry_at.is_some()), (1, true));
 }
 
-async fn an_unordered_message_that_waits_has_no_retained_copy(shop: &Shop) {
+async fn a_retrying_unordered_message_leaves_no_retained_copy(shop: &Shop) {
     shop.retain(QUEUE, true).await;
     enqueue_large(shop, &["a"], EnqueueOptions { ordered: false, ..EnqueueOptions::default() }).await;
     make_retrying(&shop.broker).await;
@@ -121,7 +121,7 @@ async fn an_unordered_message_that_waits_has_no_retained_copy(shop: &Shop) {
     assert_eq!((shop.rows(QUEUE).await.len(), shop.records_in(StoreName::Bodies).await), (0, 0));
 }
 
-async fn a_message_cancelled_in_the_middle_of_a_run_is_gone_for_good(shop: &Shop) {
+async fn a_message_cancelled_inside_a_run_is_not_received_retained_or_archived(shop: &Shop) {
     shop.retain(QUEUE, true).await;
     enqueue_many(shop, 0..7, keyed("a")).await;
     // The other tab has the run in its cache.
@@ -144,7 +144,7 @@ async fn a_message_cancelled_in_the_middle_of_a_run_is_gone_for_good(shop: &Shop
     tab.close().await;
 }
 
-async fn a_run_goes_with_its_last_row_and_its_large_bodies(shop: &Shop) {
+async fn a_run_and_its_large_bodies_are_deleted_with_its_last_row(shop: &Shop) {
     for run in [["a", "b"], ["c", "d"], ["e", "f"]] {
         enqueue_large(shop, &run, keyed("a")).await;
     }
@@ -159,7 +159,7 @@ async fn a_run_goes_with_its_last_row_and_its_large_bodies(shop: &Shop) {
     assert_eq!(stored().await, (1, 0), "the run went with the row before its gap");
 }
 
-async fn the_copies_retained_when_a_message_failed_go_with_it(shop: &Shop) {
+async fn cancel_deletes_the_copies_retained_when_a_message_failed(shop: &Shop) {
     shop.retain(QUEUE, true).await;
     enqueue_large(shop, &["done", "twice", "back"], keyed("a")).await;
     handle(&shop.broker, 1).await.0.commit().await.expect("it commits");
@@ -177,7 +177,7 @@ async fn the_copies_retained_when_a_message_failed_go_with_it(shop: &Shop) {
     );
 }
 
-async fn cancelling_the_head_frees_its_key(shop: &Shop) {
+async fn cancelling_a_retrying_message_lets_the_next_of_its_key_be_received(shop: &Shop) {
     enqueue_many(shop, 0..3, keyed("a")).await;
     make_retrying(&shop.broker).await;
     cancel_one(shop, "1").await;

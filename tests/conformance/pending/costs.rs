@@ -11,7 +11,7 @@ mount_with_locks! {
     a_plain_enqueue_and_a_plain_handler_cost_no_more_than_in_format_1,
     a_call_with_a_key_costs_the_same_among_many_keys,
     blocked_messages_cost_the_poller_and_a_receive_nothing,
-    a_dependent_and_an_outcome_cost_the_same_among_many,
+    a_dependent_and_an_outcome_cost_the_same_however_large_the_backlog,
 }
 
 /// Storage transactions, reads and writes.
@@ -74,7 +74,7 @@ async fn blocked_messages_cost_the_poller_and_a_receive_nothing(shop: &Shop) {
     assert_eq!(cost(shop, drain(&shop.broker)).await, without);
 }
 
-async fn a_dependent_and_an_outcome_cost_the_same_among_many(shop: &Shop) {
+async fn a_dependent_and_an_outcome_cost_the_same_however_large_the_backlog(shop: &Shop) {
     outcomes::keep(shop, 1e6).await;
     let mut costs = Vec::new();
     for (name, others) in [("warm", 3), ("few", 3), ("many", 200)] {

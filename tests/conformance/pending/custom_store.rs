@@ -14,9 +14,9 @@ mount! {
     messages_in_the_store_and_the_handoff_are_listed_and_cancelled,
     replace_needs_no_answer_from_the_store,
     messages_of_another_sender_are_listed_and_cancelled,
-    a_time_to_live_survives_the_store,
-    cancel_fails_with_the_store_only_if_it_has_changed_nothing,
-    a_store_that_cannot_list_is_not_supported,
+    a_message_from_a_custom_store_keeps_its_time_to_live,
+    a_store_error_fails_a_cancel_only_if_it_has_cancelled_nothing,
+    pending_cancel_and_replace_are_refused_if_the_store_cannot_list,
     a_message_in_the_store_can_neither_wait_nor_be_waited_for,
 }
 
@@ -84,7 +84,7 @@ async fn messages_of_another_sender_are_listed_and_cancelled(shop: &Shop) {
     tab.close().await;
 }
 
-async fn a_time_to_live_survives_the_store(shop: &Shop) {
+async fn a_message_from_a_custom_store_keeps_its_time_to_live(shop: &Shop) {
     let store = shop.elsewhere();
     let tab = open(shop, &store).await;
     enqueue(shop, &tab, "a1", expiring(99.5, delayed("a", 1_000.0))).await;
@@ -95,7 +95,7 @@ async fn a_time_to_live_survives_the_store(shop: &Shop) {
     tab.close().await;
 }
 
-async fn cancel_fails_with_the_store_only_if_it_has_changed_nothing(shop: &Shop) {
+async fn a_store_error_fails_a_cancel_only_if_it_has_cancelled_nothing(shop: &Shop) {
     let store = shop.elsewhere();
     let tab = open(shop, &store).await;
     enqueue(shop, &tab, "a0", keyed("a")).await;
@@ -110,7 +110,7 @@ async fn cancel_fails_with_the_store_only_if_it_has_changed_nothing(shop: &Shop)
     tab.close().await;
 }
 
-async fn a_store_that_cannot_list_is_not_supported(shop: &Shop) {
+async fn pending_cancel_and_replace_are_refused_if_the_store_cannot_list(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "a1").await;
     let id = id_of(&shop.broker, "a1").await;
     let tab = open(shop, &shop.elsewhere().without_views()).await;

@@ -13,19 +13,19 @@ use super::*;
 mount! {
     an_expired_message_moves_to_the_error_queue_without_a_reader,
     no_receive_gets_an_expired_message_when_the_poller_is_late,
-    a_transaction_skips_an_expired_message_behind_its_own,
+    a_second_receive_in_a_transaction_skips_an_expired_message,
     messages_expire_from_any_place_in_their_lane,
     expiry_ends_a_hold_and_a_retry_wait,
     a_running_message_expires_only_if_its_handler_fails,
-    a_delayed_message_lives_from_its_due_time,
-    a_rescheduled_message_lives_from_its_new_time,
-    the_queue_gives_the_default,
+    the_time_to_live_of_a_delayed_message_starts_at_its_due_time,
+    the_time_to_live_of_a_rescheduled_message_starts_at_its_new_due_time,
+    an_enqueued_message_without_a_time_to_live_gets_that_of_its_queue,
     a_handled_message_leaves_no_due_row,
     many_lanes_expire_in_one_poll,
 }
 
 mount_with_locks! {
-    the_message_of_a_dead_tab_expires,
+    a_message_in_flight_in_a_dead_tab_expires,
 }
 
 fn living(key: &str, ms: f64) -> Options {
@@ -67,7 +67,7 @@ async fn no_receive_gets_an_expired_message_when_the_poller_is_late(shop: &Shop)
     }
 }
 
-async fn a_transaction_skips_an_expired_message_behind_its_own(shop: &Shop) {
+async fn a_second_receive_in_a_transaction_skips_an_expired_message(shop: &Shop) {
     enqueue_many(shop, 0..2, living("a", 1.0)).await;
     shop.enqueue_key(QUEUE, "a", "2").await;
     let (transaction, _) = handle(&shop.broker, 1).await;
@@ -126,7 +126,7 @@ async fn a_running_message_expires_only_if_its_handler_fails(shop: &Shop) {
     tab.close().await;
 }
 
-async fn the_message_of_a_dead_tab_expires(shop: &Shop) {
+async fn a_message_in_flight_in_a_dead_tab_expires(shop: &Shop) {
     let tab = shop.another_tab().await;
     enqueue(shop, "old", living("a", 1_000.0)).await;
     let (_dead, _) = handle(&tab, 1).await;
@@ -137,7 +137,7 @@ async fn the_message_of_a_dead_tab_expires(shop: &Shop) {
     tab.close().await;
 }
 
-async fn a_delayed_message_lives_from_its_due_time(shop: &Shop) {
+async fn the_time_to_live_of_a_delayed_message_starts_at_its_due_time(shop: &Shop) {
     let options = |delay| expiring(100.0, EnqueueOptions { delay: Some(delay), ..keyed("a") });
     enqueue(shop, "long ago means now", options(Delay::At(0.0))).await;
     enqueue(shop, "in time", options(Delay::After(1_000.0))).await;
@@ -150,7 +150,7 @@ async fn a_delayed_message_lives_from_its_due_time(shop: &Shop) {
     assert_eq!(states(&shop.broker, &all()).await, ["nobody was there failed"]);
 }
 
-async fn a_rescheduled_message_lives_from_its_new_time(shop: &Shop) {
+async fn the_time_to_live_of_a_rescheduled_message_starts_at_its_new_due_time(shop: &Shop) {
     let store = shop.elsewhere();
     for is_custom in [false, true] {
         let tab = if is_custom { shop.tab_with(settings(), &store).await } else { shop.another_tab().await };
@@ -176,7 +176,7 @@ async fn a_rescheduled_message_lives_from_its_new_time(shop: &Shop) {
     }
 }
 
-async fn the_queue_gives_the_default(shop: &Shop) {
+async fn an_enqueued_message_without_a_time_to_live_gets_that_of_its_queue(shop: &Shop) {
     let default = async |ms| {
         let limits = QueueLimits { time_to_live: Some(ms), ..QueueLimits::default() };
         shop.broker.limit_queue(QUEUE, limits).await.expect("it can be set");

@@ -7,18 +7,18 @@ use super::super::support::shop::{Shop, keyed};
 use super::*;
 
 mount! {
-    the_last_attempt_holds_the_key_and_no_other,
+    a_failed_last_attempt_puts_only_its_own_key_on_hold,
     only_retry_now_or_cancel_ends_a_hold,
-    an_unordered_message_is_held_alone,
-    a_dialog_can_be_held_and_retried,
-    a_held_message_keeps_the_headers_of_its_failure,
-    retry_now_returns_failed_messages_ahead_of_their_key,
-    retry_now_takes_one_message_by_its_id,
+    an_unordered_message_on_hold_delays_no_other_message,
+    a_dialog_can_be_put_on_hold_and_retried,
+    a_message_on_hold_keeps_the_headers_of_its_failure,
+    retry_now_redrives_failed_messages_ahead_of_the_rest_of_their_key,
+    retry_now_with_an_id_retries_only_that_message,
     retry_now_ends_pauses_and_waits_that_a_server_asked_for,
     retry_now_covers_more_than_a_page,
 }
 
-async fn the_last_attempt_holds_the_key_and_no_other(shop: &Shop) {
+async fn a_failed_last_attempt_puts_only_its_own_key_on_hold(shop: &Shop) {
     enqueue_many(shop, 0..2, keyed("a")).await;
     make_retrying(&shop.broker).await;
     shop.pass(10_000.0).await;
@@ -50,14 +50,14 @@ async fn only_retry_now_or_cancel_ends_a_hold(shop: &Shop) {
     assert_eq!(drain(&shop.broker).await, ["1"]);
 }
 
-async fn an_unordered_message_is_held_alone(shop: &Shop) {
+async fn an_unordered_message_on_hold_delays_no_other_message(shop: &Shop) {
     enqueue_many(shop, 0..40, EnqueueOptions { ordered: false, ..EnqueueOptions::default() }).await;
     make_failed(&shop.broker, Then::Hold).await;
     assert_eq!(drain(&shop.broker).await.len(), 39);
     assert_eq!((retry_now(&shop.broker, &all()).await, drain(&shop.broker).await.len()), (1, 1));
 }
 
-async fn a_dialog_can_be_held_and_retried(shop: &Shop) {
+async fn a_dialog_can_be_put_on_hold_and_retried(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
     make_failed(&shop.broker, Then::Hold).await;
@@ -67,7 +67,7 @@ async fn a_dialog_can_be_held_and_retried(shop: &Shop) {
     assert_eq!(drain(&shop.broker).await, ["m1", "m2"]);
 }
 
-async fn a_held_message_keeps_the_headers_of_its_failure(shop: &Shop) {
+async fn a_message_on_hold_keeps_the_headers_of_its_failure(shop: &Shop) {
     let fail = async |finally, headers: &[(&'static str, &str)]| {
         let report = Report {
             headers: headers.iter().map(|(name, text)| (*name, (*text).into())).collect(),
@@ -90,7 +90,7 @@ async fn a_held_message_keeps_the_headers_of_its_failure(shop: &Shop) {
     assert_eq!(headers().await, ["422 k1", " "]);
 }
 
-async fn retry_now_returns_failed_messages_ahead_of_their_key(shop: &Shop) {
+async fn retry_now_redrives_failed_messages_ahead_of_the_rest_of_their_key(shop: &Shop) {
     shop.enqueue_key(QUEUE, "a", "a0").await;
     make_failed(&shop.broker, Then::ErrorQueue).await;
     one_in_each_state(shop, "a").await;
@@ -102,7 +102,7 @@ async fn retry_now_returns_failed_messages_ahead_of_their_key(shop: &Shop) {
     assert_eq!(states(&shop.broker, &all()).await, ["a4 delayed", "b4 delayed"]);
 }
 
-async fn retry_now_takes_one_message_by_its_id(shop: &Shop) {
+async fn retry_now_with_an_id_retries_only_that_message(shop: &Shop) {
     one_in_each_state(shop, "a").await;
     for (body, count) in [("a4", 0), ("a3", 0), ("a1", 1), ("a1", 0), ("a2", 1)] {
         assert_eq!(retry_now(&shop.broker, &id_of(&shop.broker, body).await).await, count, "{body}");

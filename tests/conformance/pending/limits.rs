@@ -10,8 +10,8 @@ use super::*;
 
 mount! {
     a_full_queue_refuses_enqueue_until_there_is_room,
-    replace_counts_what_it_removes_and_removes_nothing_if_refused,
-    a_transaction_is_checked_at_the_call_and_at_its_commit,
+    replace_in_a_full_queue_succeeds_only_if_the_queue_does_not_grow,
+    a_full_queue_refuses_a_transaction_at_enqueue_and_at_commit,
     bad_limits_are_refused,
 }
 
@@ -42,7 +42,7 @@ async fn a_full_queue_refuses_enqueue_until_there_is_room(shop: &Shop) {
     shop.enqueue(QUEUE, "no limit").await;
 }
 
-async fn replace_counts_what_it_removes_and_removes_nothing_if_refused(shop: &Shop) {
+async fn replace_in_a_full_queue_succeeds_only_if_the_queue_does_not_grow(shop: &Shop) {
     limit(shop, 1.0).await;
     enqueue(shop, "b1", delayed("b", 1.0)).await;
     shop.enqueue_key(QUEUE, "a", "a1").await;
@@ -59,7 +59,7 @@ async fn replace_counts_what_it_removes_and_removes_nothing_if_refused(shop: &Sh
     assert_eq!(drain(&shop.broker).await, ["b3", "a3"]);
 }
 
-async fn a_transaction_is_checked_at_the_call_and_at_its_commit(shop: &Shop) {
+async fn a_full_queue_refuses_a_transaction_at_enqueue_and_at_commit(shop: &Shop) {
     limit(shop, 1.0).await;
     let message = |body| vec![shop.message("DEFAULT", body)];
     let late = shop.broker.begin().expect("it is open");

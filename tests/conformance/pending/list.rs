@@ -10,10 +10,10 @@ use super::*;
 
 mount! {
     pending_shows_each_message_with_its_state,
-    pending_includes_dialogs_and_a_queue_that_is_off,
+    pending_lists_dialog_messages_and_those_held_outside_a_queue_that_is_off,
     pending_pages_cover_each_message_once,
     a_key_selects_rows_of_all_priorities,
-    a_failed_row_has_its_key,
+    a_dead_lettered_row_is_found_by_its_key_in_the_error_queue,
     ready_rows_include_those_that_wait_for_a_retry,
     bad_arguments_change_nothing,
 }
@@ -53,7 +53,7 @@ async fn pending_shows_each_message_with_its_state(shop: &Shop) {
     }
 }
 
-async fn pending_includes_dialogs_and_a_queue_that_is_off(shop: &Shop) {
+async fn pending_lists_dialog_messages_and_those_held_outside_a_queue_that_is_off(shop: &Shop) {
     shop.order("order").await;
     shop.switch(QUEUE, Status::Off).await;
     enqueue_large(shop, &["outside"], keyed("a")).await;
@@ -93,7 +93,7 @@ async fn a_key_selects_rows_of_all_priorities(shop: &Shop) {
     assert_eq!(bodies_of(shop, "counter", "a", RowFilter::default()).await, NONE);
 }
 
-async fn a_failed_row_has_its_key(shop: &Shop) {
+async fn a_dead_lettered_row_is_found_by_its_key_in_the_error_queue(shop: &Shop) {
     for name in ["a", "b", "c"] {
         shop.enqueue_key(QUEUE, name, name).await;
         make_failed(&shop.broker, Then::ErrorQueue).await;

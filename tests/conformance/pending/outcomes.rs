@@ -13,9 +13,9 @@ mount! {
     a_failed_outcome_stays_until_the_retry,
     a_cancelled_outcome_says_whether_the_message_may_be_applied,
     a_tab_with_older_definitions_stores_outcomes_too,
-    replaced_messages_and_duplicates_name_the_one_in_their_place,
+    the_outcome_of_a_replaced_or_duplicate_message_names_its_replacement,
     an_outcome_expires_unless_a_pending_message_has_or_names_its_key,
-    a_changed_keep_outcomes_applies_to_stored_ones,
+    changing_keep_outcomes_applies_to_stored_outcomes,
     outcome_waits_for_a_message_that_is_not_enqueued_yet,
 }
 
@@ -101,7 +101,7 @@ async fn a_tab_with_older_definitions_stores_outcomes_too(shop: &Shop) {
     }
 }
 
-async fn replaced_messages_and_duplicates_name_the_one_in_their_place(shop: &Shop) {
+async fn the_outcome_of_a_replaced_or_duplicate_message_names_its_replacement(shop: &Shop) {
     keep(shop, 100.0).await;
     shop.enqueue_key(QUEUE, "a", "old").await;
     let options = replacing(EnqueueOptions { dedupe_id: Some("once".into()), ..delayed("a", 5.0) });
@@ -134,7 +134,7 @@ async fn an_outcome_expires_unless_a_pending_message_has_or_names_its_key(shop: 
     assert_eq!(shop.records_in(StoreName::Members).await, 0);
 }
 
-async fn a_changed_keep_outcomes_applies_to_stored_ones(shop: &Shop) {
+async fn changing_keep_outcomes_applies_to_stored_outcomes(shop: &Shop) {
     for (before, then) in [(f64::INFINITY, 10.0), (1e6, 0.0)] {
         keep(shop, before).await;
         shop.enqueue_key(QUEUE, "a", "a").await;

@@ -8,28 +8,28 @@ use super::super::support::shop::{Shop, keyed, refused, show_all, top_of};
 use super::*;
 
 mount! {
-    a_running_message_is_left_and_those_behind_it_go,
-    every_receive_of_a_transaction_is_running,
-    a_lane_received_after_a_dialog_is_running_too,
-    a_running_redriven_message_is_left,
+    cancel_and_replace_skip_running_messages_and_remove_those_behind_them,
+    cancel_skips_the_messages_of_every_receive_of_an_open_transaction,
+    cancel_skips_a_lane_message_that_a_transaction_received_after_a_dialog,
+    cancel_skips_a_running_redriven_message,
     cancelling_a_redriven_message_leaves_the_running_one_protected,
     a_message_can_be_cancelled_once_its_attempt_has_ended,
     a_transaction_that_replaces_leaves_a_running_message,
-    a_rollback_frees_the_messages_of_all_its_lanes,
+    after_a_rollback_the_message_of_its_second_lane_can_be_replaced,
 }
 
 mount_with_locks! {
     the_message_of_a_dead_tab_can_be_cancelled_and_its_commit_is_refused,
-    cancel_ends_the_rollbacks_of_a_message_that_a_dead_tab_had,
+    cancelling_the_message_of_a_dead_tab_resets_the_rollback_count,
     cancel_asks_for_locks_only_once,
-    a_reader_that_ends_late_leaves_the_next_one_protected,
+    a_late_failure_after_a_takeover_does_not_let_cancel_remove_a_running_message,
 }
 
 fn replace() -> Options {
     replacing(keyed("a"))
 }
 
-async fn a_running_message_is_left_and_those_behind_it_go(shop: &Shop) {
+async fn cancel_and_replace_skip_running_messages_and_remove_those_behind_them(shop: &Shop) {
     let other = shop.another_tab().await;
     for tab in [&shop.broker, &other] {
         enqueue_many(shop, 0..5, keyed("a")).await;
@@ -48,7 +48,7 @@ async fn a_running_message_is_left_and_those_behind_it_go(shop: &Shop) {
     other.close().await;
 }
 
-async fn every_receive_of_a_transaction_is_running(shop: &Shop) {
+async fn cancel_skips_the_messages_of_every_receive_of_an_open_transaction(shop: &Shop) {
     enqueue_many(shop, 0..4, keyed("a")).await;
     enqueue_many(shop, 4..6, keyed("b")).await;
     let (transaction, _) = handle(&shop.broker, 1).await;
@@ -61,7 +61,7 @@ async fn every_receive_of_a_transaction_is_running(shop: &Shop) {
     assert_eq!(states(&shop.broker, &all()).await, NONE);
 }
 
-async fn a_lane_received_after_a_dialog_is_running_too(shop: &Shop) {
+async fn cancel_skips_a_lane_message_that_a_transaction_received_after_a_dialog(shop: &Shop) {
     shop.order("order").await;
     shop.enqueue_key(QUEUE, "a", "a1").await;
     let (transaction, _) = handle(&shop.broker, 1).await;
@@ -70,7 +70,7 @@ async fn a_lane_received_after_a_dialog_is_running_too(shop: &Shop) {
     transaction.commit().await.expect("the handler wins");
 }
 
-async fn a_running_redriven_message_is_left(shop: &Shop) {
+async fn cancel_skips_a_running_redriven_message(shop: &Shop) {
     enqueue_many(shop, 0..3, keyed("a")).await;
     make_failed(&shop.broker, Then::ErrorQueue).await;
     make_failed(&shop.broker, Then::ErrorQueue).await;
@@ -126,7 +126,7 @@ async fn the_message_of_a_dead_tab_can_be_cancelled_and_its_commit_is_refused(sh
     tab.close().await;
 }
 
-async fn cancel_ends_the_rollbacks_of_a_message_that_a_dead_tab_had(shop: &Shop) {
+async fn cancelling_the_message_of_a_dead_tab_resets_the_rollback_count(shop: &Shop) {
     let tab = shop.another_tab().await;
     enqueue_many(shop, 0..2, keyed("a")).await;
     handle(&shop.broker, 1).await.0.fail(None).await;
@@ -138,7 +138,7 @@ async fn cancel_ends_the_rollbacks_of_a_message_that_a_dead_tab_had(shop: &Shop)
     tab.close().await;
 }
 
-async fn a_rollback_frees_the_messages_of_all_its_lanes(shop: &Shop) {
+async fn after_a_rollback_the_message_of_its_second_lane_can_be_replaced(shop: &Shop) {
     shop.enqueue_key(QUEUE, "b", "b1").await;
     shop.enqueue_key(QUEUE, "a", "a1").await;
     let (handler, _) = handle(&shop.broker, 1).await;
@@ -150,7 +150,7 @@ async fn a_rollback_frees_the_messages_of_all_its_lanes(shop: &Shop) {
     assert_eq!(drain(&shop.broker).await, ["b1", "new"]);
 }
 
-async fn a_reader_that_ends_late_leaves_the_next_one_protected(shop: &Shop) {
+async fn a_late_failure_after_a_takeover_does_not_let_cancel_remove_a_running_message(shop: &Shop) {
     let tab = shop.another_tab().await;
     enqueue_many(shop, 0..2, keyed("a")).await;
     let (late, _) = handle(&tab, 1).await;

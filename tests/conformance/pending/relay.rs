@@ -20,7 +20,7 @@ mount! {
     of_two_relays_in_one_group_commit_only_the_first_succeeds,
     the_checkpoint_commits_with_the_messages_or_not_at_all,
     records_keep_their_order_across_keys,
-    a_full_queue_leaves_its_records_and_no_others,
+    a_full_queue_leaves_only_its_own_records_staged,
     a_replace_that_finds_the_queue_full_removes_nothing,
     a_record_for_an_unknown_queue_fails_alone_and_can_be_redriven,
     an_invalid_record_fails_alone_and_is_never_redriven,
@@ -28,12 +28,12 @@ mount! {
     replace_and_dedupe_see_the_earlier_records_of_their_batch,
     a_delay_and_a_time_to_live_count_from_staging,
     a_dedupe_window_counts_from_staging,
-    a_record_whose_delay_is_over_keeps_its_place,
-    a_delay_that_ends_during_the_commit_overtakes_nothing,
+    a_record_whose_delay_is_over_is_received_in_staging_order,
+    a_record_that_becomes_due_during_the_commit_overtakes_no_earlier_one,
     replace_fails_if_a_custom_store_cannot_list,
     a_damaged_checkpoint_starts_over_and_a_newer_one_is_refused,
-    a_record_stays_staged_while_one_of_a_queue_that_it_names_does,
-    a_staged_dependent_keeps_its_time_to_live_and_a_failed_one_its_dependencies,
+    a_dependent_stays_staged_while_an_earlier_record_of_the_awaited_queue_does,
+    a_relayed_dependent_does_not_expire_while_blocked_and_still_waits_after_a_retry,
 }
 
 const SOURCE: &str = "app";
@@ -136,7 +136,7 @@ async fn records_keep_their_order_across_keys(shop: &Shop) {
     assert_eq!(received, bodies);
 }
 
-async fn a_full_queue_leaves_its_records_and_no_others(shop: &Shop) {
+async fn a_full_queue_leaves_only_its_own_records_staged(shop: &Shop) {
     let limits = QueueLimits { max_length: Some(2.0), ..QueueLimits::default() };
     shop.broker.limit_queue(QUEUE, limits).await.expect("it can be set");
     let plain = |body| staged(shop, body, keyed("a"));
@@ -269,7 +269,7 @@ async fn a_dedupe_window_counts_from_staging(shop: &Shop) {
     assert_eq!(drain(&shop.broker).await, ["0", "100", "now"]);
 }
 
-async fn a_record_whose_delay_is_over_keeps_its_place(shop: &Shop) {
+async fn a_record_whose_delay_is_over_is_received_in_staging_order(shop: &Shop) {
     commit(&shop.broker, 0, &numbered([staged(shop, "1", delayed("a", 10.0))])).await;
     let second = staged(shop, "2", delayed("a", 10.0));
     // No poll runs, as when all tabs were closed.
@@ -278,7 +278,7 @@ async fn a_record_whose_delay_is_over_keeps_its_place(shop: &Shop) {
     assert_eq!(drain(&shop.broker).await, ["1", "2", "3"]);
 }
 
-async fn a_delay_that_ends_during_the_commit_overtakes_nothing(shop: &Shop) {
+async fn a_record_that_becomes_due_during_the_commit_overtakes_no_earlier_one(shop: &Shop) {
     commit(&shop.broker, 0, &numbered([staged(shop, "1", delayed("a", 10.0))])).await;
     let second = numbered([staged(shop, "2", expiring(100.0, delayed("a", 10.0)))]);
     shop.faults.plan(Operation::Begin, 1, Fault::Delay);
@@ -332,7 +332,7 @@ async fn relay_after(shop: &Shop, records: &[(StagedRecord, &[&str])]) -> Relaye
     shop.broker.relay_after(SOURCE, 0, records.collect()).await.expect("it can be stored")
 }
 
-async fn a_record_stays_staged_while_one_of_a_queue_that_it_names_does(shop: &Shop) {
+async fn a_dependent_stays_staged_while_an_earlier_record_of_the_awaited_queue_does(shop: &Shop) {
     shop.broker
         .limit_queue(QUEUE, QueueLimits { max_length: Some(0.0), time_to_live: None })
         .await
@@ -344,7 +344,7 @@ async fn a_record_stays_staged_while_one_of_a_queue_that_it_names_does(shop: &Sh
     assert_eq!((checkpoint.receipts.len(), full), (1, vec![QUEUE.into(), "counter".into()]));
 }
 
-async fn a_staged_dependent_keeps_its_time_to_live_and_a_failed_one_its_dependencies(shop: &Shop) {
+async fn a_relayed_dependent_does_not_expire_while_blocked_and_still_waits_after_a_retry(shop: &Shop) {
     let problem = Some(Thrown { name: "Error".into(), message: "too large".into(), code: None });
     let records = [
         (staged(shop, "a", delayed("a", 1_000.0)), &[][..]),

@@ -8,9 +8,9 @@ use super::*;
 
 mount! {
     replace_removes_its_key_in_every_state,
-    replace_with_a_delay_is_a_debounce,
-    of_replaces_that_share_a_commit_the_last_stays,
-    a_transaction_replaces_at_its_commit_and_also_its_own_messages,
+    replace_with_a_delay_restarts_the_delay_and_delivers_only_the_last_message,
+    replaces_in_one_group_commit_keep_only_the_last_message_of_each_key,
+    replace_in_a_transaction_applies_at_commit_and_removes_its_own_earlier_messages,
     a_handler_can_replace_the_rest_of_its_key,
     a_duplicate_replaces_nothing,
 }
@@ -25,7 +25,7 @@ async fn replace_removes_its_key_in_every_state(shop: &Shop) {
     assert_eq!(shop.queue(QUEUE).await.retained, 2);
 }
 
-async fn replace_with_a_delay_is_a_debounce(shop: &Shop) {
+async fn replace_with_a_delay_restarts_the_delay_and_delivers_only_the_last_message(shop: &Shop) {
     for body in ["a1", "a2", "a3"] {
         enqueue_large(shop, &[body], replacing(delayed("a", 1_000.0))).await;
         assert_eq!(shop.pass(999.0).await, 0);
@@ -33,7 +33,7 @@ async fn replace_with_a_delay_is_a_debounce(shop: &Shop) {
     assert_eq!((shop.pass(1.0).await, drain(&shop.broker).await), (1, vec!["a3".to_owned()]));
 }
 
-async fn of_replaces_that_share_a_commit_the_last_stays(shop: &Shop) {
+async fn replaces_in_one_group_commit_keep_only_the_last_message_of_each_key(shop: &Shop) {
     let bodies: Vec<String> = (0..30).map(|number| number.to_string()).collect();
     let calls = bodies.iter().enumerate().map(|(number, body)| {
         let key = ["a", "b"][number % 2];
@@ -44,7 +44,7 @@ async fn of_replaces_that_share_a_commit_the_last_stays(shop: &Shop) {
     assert_eq!(states(&shop.broker, &all()).await, ["28 ready", "29 ready"]);
 }
 
-async fn a_transaction_replaces_at_its_commit_and_also_its_own_messages(shop: &Shop) {
+async fn replace_in_a_transaction_applies_at_commit_and_removes_its_own_earlier_messages(shop: &Shop) {
     enqueue_many(shop, 0..2, delayed("a", 1.0)).await;
     let moved = list(&shop.broker, &all()).await.remove(0).message_id;
     let transaction = shop.broker.begin().expect("it is open");

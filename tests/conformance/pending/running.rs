@@ -13,13 +13,13 @@ use super::*;
 
 mount! {
     the_commit_of_a_cancelled_message_is_refused_and_stores_nothing,
-    a_message_that_has_committed_is_not_counted,
-    the_rest_of_a_batch_is_received_again,
+    cancel_running_does_not_count_a_message_that_is_already_consumed,
+    cancelling_one_running_message_lets_the_rest_of_its_batch_be_received_again,
     only_a_transaction_whose_message_was_cancelled_is_lost,
-    a_check_during_a_receive_covers_what_that_receives,
-    a_running_redriven_message_is_cancelled,
+    check_received_during_a_receive_covers_the_messages_of_that_receive,
+    cancel_running_cancels_a_running_redriven_message,
     a_failure_after_the_cancel_does_not_count_against_the_next_message,
-    the_dependents_of_a_running_message_go_on_hold,
+    cancelling_a_running_message_puts_its_dependents_on_hold,
 }
 
 mount_with_leases! {
@@ -51,14 +51,14 @@ async fn the_commit_of_a_cancelled_message_is_refused_and_stores_nothing(shop: &
     other.close().await;
 }
 
-async fn a_message_that_has_committed_is_not_counted(shop: &Shop) {
+async fn cancel_running_does_not_count_a_message_that_is_already_consumed(shop: &Shop) {
     enqueue(shop, "a1", keyed("a")).await;
     let filter = id_of(&shop.broker, "a1").await;
     handle(&shop.broker, 1).await.0.commit().await.expect("it commits");
     assert_eq!(cancel_running(&shop.broker, &filter).await, 0);
 }
 
-async fn the_rest_of_a_batch_is_received_again(shop: &Shop) {
+async fn cancelling_one_running_message_lets_the_rest_of_its_batch_be_received_again(shop: &Shop) {
     for (cancelled, left) in [("0", ["1", "2"]), ("1", ["0", "2"])] {
         enqueue_many(shop, 0..3, keyed("a")).await;
         let (transaction, _) = handle(&shop.broker, 2).await;
@@ -98,7 +98,7 @@ async fn a_message_that_another_tab_took_over_and_finished_is_not_reported_as_ca
     other.close().await;
 }
 
-async fn a_check_during_a_receive_covers_what_that_receives(shop: &Shop) {
+async fn check_received_during_a_receive_covers_the_messages_of_that_receive(shop: &Shop) {
     let transaction = shop.broker.begin().expect("it is open");
     let mut receive = pin!(transaction.receive(QUEUE, ReceiveOptions { timeout: Some(f64::INFINITY), ..top_of(1) }));
     let mut check = pin!(transaction.check_received());
@@ -108,7 +108,7 @@ async fn a_check_during_a_receive_covers_what_that_receives(shop: &Shop) {
     refused(check.await, ErrorCode::TransactionClosed);
 }
 
-async fn a_running_redriven_message_is_cancelled(shop: &Shop) {
+async fn cancel_running_cancels_a_running_redriven_message(shop: &Shop) {
     enqueue_many(shop, 0..2, keyed("a")).await;
     make_failed(&shop.broker, Then::ErrorQueue).await;
     assert_eq!(retry_now(&shop.broker, &all()).await, 1);
@@ -130,7 +130,7 @@ async fn a_failure_after_the_cancel_does_not_count_against_the_next_message(shop
     assert_eq!((next.state.name(), next.attempts, next.may_be_applied()), ("ready", 0, false));
 }
 
-async fn the_dependents_of_a_running_message_go_on_hold(shop: &Shop) {
+async fn cancelling_a_running_message_puts_its_dependents_on_hold(shop: &Shop) {
     enqueue(shop, "parent", keyed("a")).await;
     enqueue(shop, "child", after(&["a"], keyed("b"))).await;
     let (transaction, _) = handle(&shop.broker, 1).await;

@@ -35,7 +35,7 @@ async fn take_one(shop: &Shop, store: StoreName) {
     .expect("it can be taken away");
 }
 
-async fn a_missing_record_is_found(bench: fn() -> Bench) {
+async fn the_audit_reports_a_missing_record(bench: fn() -> Bench) {
     for store in [
         StoreName::Conversations,
         StoreName::Messages,
@@ -53,7 +53,7 @@ async fn a_missing_record_is_found(bench: fn() -> Bench) {
 }
 
 /// D37: the queue "counter" has lost its record, which whoever needs it makes anew.
-async fn a_missing_queue_hangs_nobody(bench: fn() -> Bench) {
+async fn a_missing_queue_record_is_rebuilt_and_the_transaction_commits(bench: fn() -> Bench) {
     let shop = Shop::open(bench()).await;
     let dialog = shop.order("m1").await;
     let second: Key = 2_u32.into();
@@ -73,14 +73,14 @@ async fn a_missing_queue_hangs_nobody(bench: fn() -> Bench) {
 mod memory {
     use super::*;
 
-    async_test! { async fn a_missing_record_is_found() { super::a_missing_record_is_found(Bench::memory).await; }}
-    async_test! { async fn a_missing_queue_hangs_nobody() { super::a_missing_queue_hangs_nobody(Bench::memory).await; }}
+    async_test! { async fn the_audit_reports_a_missing_record() { super::the_audit_reports_a_missing_record(Bench::memory).await; }}
+    async_test! { async fn a_missing_queue_record_is_rebuilt_and_the_transaction_commits() { super::a_missing_queue_record_is_rebuilt_and_the_transaction_commits(Bench::memory).await; }}
 }
 
 #[cfg(target_arch = "wasm32")]
 mod indexed_db {
     use super::*;
 
-    async_test! { async fn a_missing_record_is_found() { super::a_missing_record_is_found(Bench::indexed_db).await; }}
-    async_test! { async fn a_missing_queue_hangs_nobody() { super::a_missing_queue_hangs_nobody(Bench::indexed_db).await; }}
+    async_test! { async fn the_audit_reports_a_missing_record() { super::the_audit_reports_a_missing_record(Bench::indexed_db).await; }}
+    async_test! { async fn a_missing_queue_record_is_rebuilt_and_the_transaction_commits() { super::a_missing_queue_record_is_rebuilt_and_the_transaction_commits(Bench::indexed_db).await; }}
 }

@@ -11,10 +11,10 @@ use super::quarantine::{bodies, break_record, failed, raw};
 
 mount! {
     d37_rows_before_a_missing_body_are_received,
-    d37_rows_beside_a_missing_body_come_in,
-    d37_delivery_goes_on_behind_a_missing_body,
-    a_missing_body_leaves_the_middle_of_a_lane,
-    a_run_leaves_the_middle_of_a_lane,
+    d37_waiting_rows_around_a_missing_body_are_delivered_once_their_service_exists,
+    d37_a_missing_first_body_fails_its_dialog_and_the_next_dialog_is_delivered,
+    a_row_with_a_missing_body_is_quarantined_from_the_middle_of_a_lane,
+    an_unreadable_run_is_quarantined_from_the_middle_of_a_lane,
 }
 
 /// Sends messages in one call, so that they are one run; those whose text begins with "large" have bodies with records of their own.
@@ -64,7 +64,7 @@ async fn d37_rows_before_a_missing_body_are_received(shop: &Shop) {
     assert_eq!(shop.queue("kitchen").await.ready, 0);
 }
 
-async fn d37_rows_beside_a_missing_body_come_in(shop: &Shop) {
+async fn d37_waiting_rows_around_a_missing_body_are_delivered_once_their_service_exists(shop: &Shop) {
     let begun = shop.broker.begin_dialog(dialog_of("Counter", "Elsewhere")).await;
     let handle = begun.expect("nobody is contacted").handle;
     send(shop, &handle, &["m0", "large 1", "m2", "large 3", "m4"]).await;
@@ -81,7 +81,7 @@ async fn d37_rows_beside_a_missing_body_come_in(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Due).await, 0);
 }
 
-async fn d37_delivery_goes_on_behind_a_missing_body(shop: &Shop) {
+async fn d37_a_missing_first_body_fails_its_dialog_and_the_next_dialog_is_delivered(shop: &Shop) {
     let mut handles = Vec::new();
     for texts in [["large 0", "m1"], ["m0", "m1"]] {
         let begun = shop.broker.begin_dialog(dialog_of("Counter", "Elsewhere")).await;
@@ -98,7 +98,7 @@ async fn d37_delivery_goes_on_behind_a_missing_body(shop: &Shop) {
     shop.clean_up(&handles[0]).await;
 }
 
-async fn a_missing_body_leaves_the_middle_of_a_lane(shop: &Shop) {
+async fn a_row_with_a_missing_body_is_quarantined_from_the_middle_of_a_lane(shop: &Shop) {
     let large = |text: &str| shop.message_of("DEFAULT", Body { size: 70_000.0, ..Body::small(text.into()) });
     for texts in [&["m0", "m1", "m2"][..], &["m3"], &["m4"]] {
         let messages = texts.iter().copied().map(large).collect();
@@ -112,7 +112,7 @@ async fn a_missing_body_leaves_the_middle_of_a_lane(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 DEFAULT 0 m0", "0 DEFAULT 2 m2", "0 DEFAULT 4 m4"]);
 }
 
-async fn a_run_leaves_the_middle_of_a_lane(shop: &Shop) {
+async fn an_unreadable_run_is_quarantined_from_the_middle_of_a_lane(shop: &Shop) {
     for body in ["m0", "m1", "m2"] {
         shop.enqueue_key("kitchen", "k", body).await;
     }

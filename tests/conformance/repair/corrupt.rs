@@ -13,18 +13,18 @@ use super::super::support::transact;
 use super::quarantine::failed;
 
 mount! {
-    conversations_shows_the_others,
-    d37_a_conversation_goes_to_the_error_queue,
-    d37_a_group_goes_on_without_it,
-    d37_a_lane_begins_anew,
-    d37_a_row_under_a_key_of_no_class,
-    d37_many_runs_are_moved_some_at_a_time,
-    d37_only_who_needs_it_meets_it,
-    d37_the_last_of_a_group_takes_its_state_along,
-    d37_two_tabs_and_no_space,
-    d37_what_can_be_told_stays_in_state_er,
-    d37_who_has_received_from_what_was_made_anew_is_refused,
-    d37_written_by_a_newer_build_it_is_not_touched,
+    the_conversations_and_groups_views_skip_unreadable_conversations,
+    d37_an_unreadable_conversation_is_quarantined_with_its_rows,
+    d37_a_group_stays_receivable_when_one_conversation_is_unreadable,
+    d37_an_enqueue_to_an_unreadable_lane_quarantines_it_and_starts_a_new_one,
+    d37_a_row_under_an_invalid_key_is_quarantined_with_its_conversation,
+    d37_many_runs_are_quarantined_in_several_storage_transactions,
+    d37_an_unreadable_conversation_fails_only_the_call_that_needs_it,
+    d37_group_state_is_quarantined_with_the_last_conversation_of_its_group,
+    d37_after_a_full_quota_two_tabs_quarantine_a_conversation_only_once,
+    d37_a_partly_readable_conversation_keeps_its_endpoints_in_state_er,
+    d37_rebuilding_an_endpoint_refuses_the_commit_of_an_earlier_reader,
+    d37_a_conversation_of_a_newer_format_is_refused_and_not_quarantined,
 }
 
 /// Replaces the record of a conversation, by its place in the order of the store.
@@ -63,7 +63,7 @@ async fn stores(shop: &Shop) -> Vec<String> {
     failed(shop).await.iter().map(|row| row.body.field("store").text().unwrap_or_default()).collect()
 }
 
-async fn d37_a_conversation_goes_to_the_error_queue(shop: &Shop) {
+async fn d37_an_unreadable_conversation_is_quarantined_with_its_rows(shop: &Shop) {
     let dialogs = dialogs(shop, &["a", "b"]).await;
     shop.send_large(&dialogs[0].initiator, "large").await;
     shop.timer_of(&dialogs[0].initiator, 1_000.0, "t").await;
@@ -98,7 +98,7 @@ async fn group(shop: &Shop, handle: &str) -> Rc<str> {
 }
 
 /// Its head can be read.
-async fn d37_what_can_be_told_stays_in_state_er(shop: &Shop) {
+async fn d37_a_partly_readable_conversation_keeps_its_endpoints_in_state_er(shop: &Shop) {
     shop.retain("counter", true).await;
     // Of its parts the target's, and both.
     for broken in [14..15, 13..15] {
@@ -119,7 +119,7 @@ async fn d37_what_can_be_told_stays_in_state_er(shop: &Shop) {
 }
 
 /// The cursor of the new one is where the old one's was.
-async fn d37_who_has_received_from_what_was_made_anew_is_refused(shop: &Shop) {
+async fn d37_rebuilding_an_endpoint_refuses_the_commit_of_an_earlier_reader(shop: &Shop) {
     let dialog = shop.order("a").await;
     let transaction = begin(shop);
     assert_eq!(receive(&transaction, "kitchen").await, ["0 Order 0 a"]);
@@ -130,7 +130,7 @@ async fn d37_who_has_received_from_what_was_made_anew_is_refused(shop: &Shop) {
     assert_eq!(shop.receive_from("kitchen", &dialog.target).await, ["0 Error 0 -9686"]);
 }
 
-async fn d37_only_who_needs_it_meets_it(shop: &Shop) {
+async fn d37_an_unreadable_conversation_fails_only_the_call_that_needs_it(shop: &Shop) {
     let dialogs = dialogs(shop, &["a", "b", "c"]).await;
     break_record(shop, 1).await;
     let sends = dialogs.iter().map(|dialog| shop.try_send(&dialog.initiator, "Note", "x"));
@@ -140,7 +140,7 @@ async fn d37_only_who_needs_it_meets_it(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 c", "0 Note 1 x"]);
 }
 
-async fn d37_a_group_goes_on_without_it(shop: &Shop) {
+async fn d37_a_group_stays_receivable_when_one_conversation_is_unreadable(shop: &Shop) {
     let first = shop.begin().await;
     let related = BeginDialog { related_conversation: Some(first.handle.to_string()), ..to_kitchen() };
     let second = shop.broker.begin_dialog(related).await.expect("the dialog begins");
@@ -160,7 +160,7 @@ async fn d37_a_group_goes_on_without_it(shop: &Shop) {
 }
 
 /// What a group knows is the group's: it goes with the last member, whose own group it may be or not.
-async fn d37_the_last_of_a_group_takes_its_state_along(shop: &Shop) {
+async fn d37_group_state_is_quarantined_with_the_last_conversation_of_its_group(shop: &Shop) {
     let first = shop.begin().await;
     let related = BeginDialog { related_conversation: Some(first.handle.to_string()), ..to_kitchen() };
     let second = shop.broker.begin_dialog(related).await.expect("the dialog begins");
@@ -196,7 +196,7 @@ async fn second_place(shop: &Shop, handle: &str) -> usize {
 }
 
 /// It belongs to the conversation all the same.
-async fn d37_a_row_under_a_key_of_no_class(shop: &Shop) {
+async fn d37_a_row_under_an_invalid_key_is_quarantined_with_its_conversation(shop: &Shop) {
     shop.order("a").await;
     shop.order("b").await;
     let stray = transact(&*shop.store, &[StoreName::Messages], Mode::ReadWrite, async |tx| {
@@ -214,7 +214,7 @@ async fn d37_a_row_under_a_key_of_no_class(shop: &Shop) {
     assert_eq!(failed(shop).await[1].body.field("record").text().as_deref(), Some("garbage"), "as it was");
 }
 
-async fn d37_a_lane_begins_anew(shop: &Shop) {
+async fn d37_an_enqueue_to_an_unreadable_lane_quarantines_it_and_starts_a_new_one(shop: &Shop) {
     shop.switch("kitchen", Status::Off).await;
     shop.enqueue_key("kitchen", "k", "m0").await;
     shop.switch("kitchen", Status::On).await;
@@ -225,7 +225,7 @@ async fn d37_a_lane_begins_anew(shop: &Shop) {
 }
 
 /// 32 at a time.
-async fn d37_many_runs_are_moved_some_at_a_time(shop: &Shop) {
+async fn d37_many_runs_are_quarantined_in_several_storage_transactions(shop: &Shop) {
     let dialog = shop.order("m").await;
     for _ in 0..70 {
         shop.send(&dialog.initiator, "Note", "n").await;
@@ -240,7 +240,7 @@ async fn d37_many_runs_are_moved_some_at_a_time(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Due).await, 0);
 }
 
-async fn d37_two_tabs_and_no_space(shop: &Shop) {
+async fn d37_after_a_full_quota_two_tabs_quarantine_a_conversation_only_once(shop: &Shop) {
     dialogs(shop, &["a"]).await;
     break_record(shop, 0).await;
     let full = Error::new(ErrorCode::QuotaExceeded, "No space.");
@@ -259,7 +259,7 @@ async fn d37_two_tabs_and_no_space(shop: &Shop) {
     tab.close().await;
 }
 
-async fn d37_written_by_a_newer_build_it_is_not_touched(shop: &Shop) {
+async fn d37_a_conversation_of_a_newer_format_is_refused_and_not_quarantined(shop: &Shop) {
     let dialog = shop.order("a").await;
     let saved = std::cell::RefCell::new(None);
     replace(shop, 0, |record| {
@@ -275,7 +275,7 @@ async fn d37_written_by_a_newer_build_it_is_not_touched(shop: &Shop) {
 }
 
 /// A view of all of them asks for none in particular.
-async fn conversations_shows_the_others(shop: &Shop) {
+async fn the_conversations_and_groups_views_skip_unreadable_conversations(shop: &Shop) {
     let mut begun = Vec::new();
     for _ in 0..520 {
         begun.push(shop.begin().await);

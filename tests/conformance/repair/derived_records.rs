@@ -12,16 +12,16 @@ use super::super::support::transact;
 use super::quarantine::{break_record, failed};
 
 mount! {
-    d37_a_timer_fires_without_its_body,
-    d37_counters_are_counted_anew,
-    d37_names_are_found_again,
-    d37_strangers_on_the_way_are_set_aside,
-    d37_the_end_of_retention_is_kept,
-    d37_the_state_of_a_group,
-    d37_turns_are_made_anew,
+    d37_a_timer_with_an_unreadable_due_row_fires_without_its_body,
+    d37_the_counters_of_an_unreadable_queue_record_are_rebuilt,
+    d37_unreadable_lookups_of_lanes_and_reused_dialogs_are_rebuilt,
+    d37_a_repair_succeeds_although_it_meets_other_unreadable_records,
+    d37_retained_rows_still_expire_after_their_queue_record_is_rebuilt,
+    d37_unreadable_group_state_is_quarantined_and_can_be_set_again,
+    d37_unreadable_entries_of_the_ready_index_are_rebuilt,
 }
 
-async fn d37_turns_are_made_anew(shop: &Shop) {
+async fn d37_unreadable_entries_of_the_ready_index_are_rebuilt(shop: &Shop) {
     let first = shop.begin().await;
     let related = BeginDialog { related_conversation: Some(first.handle.to_string()), ..to_kitchen() };
     let second = shop.broker.begin_dialog(related).await.expect("the dialog begins");
@@ -72,7 +72,7 @@ async fn d37_turns_are_made_anew(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, [""; 0]);
 }
 
-async fn d37_a_timer_fires_without_its_body(shop: &Shop) {
+async fn d37_a_timer_with_an_unreadable_due_row_fires_without_its_body(shop: &Shop) {
     let dialog = shop.order("m").await;
     for name in ["", "lunch"] {
         let options = named(name, Some("body"));
@@ -92,7 +92,7 @@ async fn d37_a_timer_fires_without_its_body(shop: &Shop) {
     );
 }
 
-async fn d37_names_are_found_again(shop: &Shop) {
+async fn d37_unreadable_lookups_of_lanes_and_reused_dialogs_are_rebuilt(shop: &Shop) {
     shop.enqueue_key("kitchen", "other", "x").await;
     shop.enqueue_key("kitchen", "k", "m0").await;
     let reused = || BeginDialog { reuse: Some("table 5".into()), ..to_kitchen() };
@@ -114,7 +114,7 @@ async fn d37_names_are_found_again(shop: &Shop) {
 }
 
 /// What is needed to mend one record can't be read itself.
-async fn d37_strangers_on_the_way_are_set_aside(shop: &Shop) {
+async fn d37_a_repair_succeeds_although_it_meets_other_unreadable_records(shop: &Shop) {
     for body in ["a", "b"] {
         shop.order(body).await;
     }
@@ -152,7 +152,7 @@ async fn d37_strangers_on_the_way_are_set_aside(shop: &Shop) {
 }
 
 /// Of its due row the queue alone knew.
-async fn d37_the_end_of_retention_is_kept(shop: &Shop) {
+async fn d37_retained_rows_still_expire_after_their_queue_record_is_rebuilt(shop: &Shop) {
     let bounds = QueueOptions { retention: Some(true), max_age: Some(10_000.0), ..QueueOptions::default() };
     shop.alter("kitchen", bounds).await;
     shop.enqueue_key("kitchen", "a", "1").await;
@@ -174,7 +174,7 @@ async fn d37_the_end_of_retention_is_kept(shop: &Shop) {
     assert_eq!((shop.rows("kitchen").await.len(), shop.records_in(StoreName::Due).await), (0, 0));
 }
 
-async fn d37_the_state_of_a_group(shop: &Shop) {
+async fn d37_unreadable_group_state_is_quarantined_and_can_be_set_again(shop: &Shop) {
     let begun = shop.begin().await;
     let state = Body::small(Value::from("at the table"));
     shop.broker.set_group_state(&begun.group_id, state.clone()).await.expect("it can be set");
@@ -186,7 +186,7 @@ async fn d37_the_state_of_a_group(shop: &Shop) {
     shop.broker.set_group_state(&begun.group_id, state).await.expect("it can be set");
 }
 
-async fn d37_counters_are_counted_anew(shop: &Shop) {
+async fn d37_the_counters_of_an_unreadable_queue_record_are_rebuilt(shop: &Shop) {
     shop.retain("counter", true).await;
     let dialog = shop.order("m0").await;
     shop.send(&dialog.target, "Confirm", "r0").await;

@@ -11,24 +11,24 @@ use super::super::support::shop::{Shop, begin, keyed, named, receive, refused, s
 use super::super::support::transact;
 
 mount! {
-    d37_a_body_that_is_missing,
-    d37_a_lane_goes_on,
-    d37_a_message_that_is_missing,
-    d37_a_newer_format_is_not_touched,
-    d37_a_returned_message,
-    d37_a_run_in_the_middle_waits_for_its_turn,
-    d37_a_run_of_many_rows_is_kept_whole,
-    d37_a_system_row,
-    d37_a_transaction_meets_it,
-    d37_in_the_error_queue_itself,
-    d37_it_can_be_discarded_and_does_not_come_back,
-    d37_others_do_not_wait_for_it,
-    d37_the_end_of_the_dialog_is_told_again,
-    d37_two_tabs_meet_it,
+    d37_a_message_whose_body_is_missing_is_quarantined_and_the_next_is_received,
+    d37_a_lane_continues_after_an_unreadable_run,
+    d37_a_missing_run_is_reported_as_dropped_and_its_conversation_continues,
+    d37_a_run_of_a_newer_format_is_refused_and_not_quarantined,
+    d37_a_receive_by_handle_skips_an_unreadable_timer_message,
+    d37_an_unreadable_run_is_quarantined_only_after_the_rows_before_it_are_consumed,
+    d37_an_unreadable_run_is_quarantined_as_one_message_with_its_large_bodies,
+    d37_an_unreadable_system_row_is_quarantined_and_an_error_is_still_received,
+    d37_a_transaction_stops_before_an_unreadable_run_and_the_next_one_quarantines_it,
+    d37_an_unreadable_run_in_the_error_queue_is_quarantined_there,
+    d37_a_quarantined_record_can_be_discarded_but_not_redriven,
+    d37_an_unreadable_run_is_quarantined_and_delays_no_other_message,
+    d37_an_unreadable_end_dialog_message_is_rebuilt,
+    d37_two_tabs_that_read_an_unreadable_run_quarantine_it_once,
 }
 
 mount_with_locks! {
-    d37_a_quota_failure_while_moving,
+    d37_a_full_quota_during_quarantine_fails_the_receive_and_a_retry_succeeds,
 }
 
 /// Makes the record with this place in the order of its store unreadable. Gives its key.
@@ -72,7 +72,7 @@ pub(super) async fn raw(shop: &Shop, queue: &str) -> Message {
 }
 
 /// Each conversation has one run of one row.
-async fn d37_others_do_not_wait_for_it(shop: &Shop) {
+async fn d37_an_unreadable_run_is_quarantined_and_delays_no_other_message(shop: &Shop) {
     let bad = shop.order("a").await;
     shop.order("b").await;
     break_record(shop, StoreName::Messages, 0).await;
@@ -92,7 +92,7 @@ async fn d37_others_do_not_wait_for_it(shop: &Shop) {
     assert_eq!(shop.broker.stats().await.expect("it counts").counts.dropped, 1);
 }
 
-async fn d37_a_run_of_many_rows_is_kept_whole(shop: &Shop) {
+async fn d37_an_unreadable_run_is_quarantined_as_one_message_with_its_large_bodies(shop: &Shop) {
     let dialog = shop.order("m0").await;
     shop.send_many(&dialog.initiator, "Note", 0..200).await;
     shop.send_large(&dialog.initiator, "large").await;
@@ -116,7 +116,7 @@ async fn d37_a_run_of_many_rows_is_kept_whole(shop: &Shop) {
 }
 
 /// What comes before it is received first.
-async fn d37_a_run_in_the_middle_waits_for_its_turn(shop: &Shop) {
+async fn d37_an_unreadable_run_is_quarantined_only_after_the_rows_before_it_are_consumed(shop: &Shop) {
     let dialog = shop.order("a").await;
     shop.send(&dialog.initiator, "Note", "b").await;
     shop.send(&dialog.initiator, "Note", "c").await;
@@ -134,7 +134,7 @@ async fn d37_a_run_in_the_middle_waits_for_its_turn(shop: &Shop) {
 }
 
 /// In a transaction, too: one that has what comes before it gets no more of that conversation, and can commit.
-async fn d37_a_transaction_meets_it(shop: &Shop) {
+async fn d37_a_transaction_stops_before_an_unreadable_run_and_the_next_one_quarantines_it(shop: &Shop) {
     let dialog = shop.order("a").await;
     shop.send(&dialog.initiator, "Note", "b").await;
     shop.send(&dialog.initiator, "Note", "c").await;
@@ -159,7 +159,7 @@ async fn d37_a_transaction_meets_it(shop: &Shop) {
     );
 }
 
-async fn d37_two_tabs_meet_it(shop: &Shop) {
+async fn d37_two_tabs_that_read_an_unreadable_run_quarantine_it_once(shop: &Shop) {
     let dialog = shop.order("a").await;
     shop.send(&dialog.initiator, "Note", "b").await;
     break_record(shop, StoreName::Messages, 0).await;
@@ -177,7 +177,7 @@ async fn d37_two_tabs_meet_it(shop: &Shop) {
     tab.close().await;
 }
 
-async fn d37_a_quota_failure_while_moving(shop: &Shop) {
+async fn d37_a_full_quota_during_quarantine_fails_the_receive_and_a_retry_succeeds(shop: &Shop) {
     let dialog = shop.order("a").await;
     shop.send(&dialog.initiator, "Note", "b").await;
     break_record(shop, StoreName::Messages, 0).await;
@@ -203,7 +203,7 @@ async fn d37_a_quota_failure_while_moving(shop: &Shop) {
 }
 
 /// Retained, unread, and a copy: END with archive copies what it can and moves the rest.
-async fn d37_the_end_of_the_dialog_is_told_again(shop: &Shop) {
+async fn d37_an_unreadable_end_dialog_message_is_rebuilt(shop: &Shop) {
     let dialog = shop.order("m0").await;
     shop.end(&dialog.initiator).await;
     assert_eq!(shop.receive_top("kitchen", 1).await, ["0 Order 0 m0"]);
@@ -213,7 +213,7 @@ async fn d37_the_end_of_the_dialog_is_told_again(shop: &Shop) {
     shop.end(&dialog.target).await;
 }
 
-async fn d37_a_system_row(shop: &Shop) {
+async fn d37_an_unreadable_system_row_is_quarantined_and_an_error_is_still_received(shop: &Shop) {
     let dialog = shop.order("m0").await;
     shop.fail(&dialog.target).await;
     break_record(shop, StoreName::Messages, 0).await;
@@ -231,7 +231,7 @@ async fn d37_a_system_row(shop: &Shop) {
 }
 
 /// Its record is lost: there is nothing to move, and it is told.
-async fn d37_a_message_that_is_missing(shop: &Shop) {
+async fn d37_a_missing_run_is_reported_as_dropped_and_its_conversation_continues(shop: &Shop) {
     let dialog = shop.order("m0").await;
     for body in ["m1", "m2"] {
         shop.send(&dialog.initiator, "Note", body).await;
@@ -248,7 +248,7 @@ async fn d37_a_message_that_is_missing(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Note 3 m3"]);
 }
 
-async fn d37_a_body_that_is_missing(shop: &Shop) {
+async fn d37_a_message_whose_body_is_missing_is_quarantined_and_the_next_is_received(shop: &Shop) {
     let dialog = shop.order("m0").await;
     shop.send_large(&dialog.initiator, "large").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
@@ -275,7 +275,7 @@ async fn d37_a_body_that_is_missing(shop: &Shop) {
     assert_eq!(failed(shop).await.len(), 2);
 }
 
-async fn d37_a_lane_goes_on(shop: &Shop) {
+async fn d37_a_lane_continues_after_an_unreadable_run(shop: &Shop) {
     for body in ["m0", "m1"] {
         shop.enqueue_key("kitchen", "k", body).await;
     }
@@ -292,7 +292,7 @@ async fn d37_a_lane_goes_on(shop: &Shop) {
     assert_eq!(failed(shop).await.len(), 2);
 }
 
-async fn d37_it_can_be_discarded_and_does_not_come_back(shop: &Shop) {
+async fn d37_a_quarantined_record_can_be_discarded_but_not_redriven(shop: &Shop) {
     shop.order("m0").await;
     break_record(shop, StoreName::Messages, 0).await;
     assert_eq!(shop.receive("kitchen").await, [""; 0]);
@@ -303,7 +303,7 @@ async fn d37_it_can_be_discarded_and_does_not_come_back(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Messages).await, 0);
 }
 
-async fn d37_in_the_error_queue_itself(shop: &Shop) {
+async fn d37_an_unreadable_run_in_the_error_queue_is_quarantined_there(shop: &Shop) {
     shop.order("m0").await;
     break_record(shop, StoreName::Messages, 0).await;
     shop.receive("kitchen").await;
@@ -315,7 +315,7 @@ async fn d37_in_the_error_queue_itself(shop: &Shop) {
     assert_eq!((messages.len(), messages[0].failed_queue.as_deref()), (1, Some("error")));
 }
 
-async fn d37_a_returned_message(shop: &Shop) {
+async fn d37_a_receive_by_handle_skips_an_unreadable_timer_message(shop: &Shop) {
     let dialog = shop.order("m0").await;
     shop.broker.begin_conversation_timer(&dialog.target, Some(0.0), named("t", None)).await.expect("it can be begun");
     shop.pass(0.0).await;
@@ -327,7 +327,7 @@ async fn d37_a_returned_message(shop: &Shop) {
 }
 
 /// What a newer build has written is not garbage.
-async fn d37_a_newer_format_is_not_touched(shop: &Shop) {
+async fn d37_a_run_of_a_newer_format_is_refused_and_not_quarantined(shop: &Shop) {
     shop.order("m0").await;
     let newer = Value::object(vec![("v", Value::from(2u32))]);
     put(shop, StoreName::Messages, 0, Some(newer)).await;

@@ -9,13 +9,13 @@ use super::super::support::shop::{Shop, archived, begin, dialog_of, show_all};
 use super::quarantine::{break_record, failed, raw};
 
 mount! {
-    d37_a_copy_and_a_retained_row,
-    d37_an_end_archives_what_can_be_read,
-    d37_what_waits_for_its_transmission,
-    d37_while_the_queue_is_off_it_stays,
+    d37_a_view_quarantines_unreadable_retained_rows_both_sent_and_received,
+    d37_ending_a_conversation_archives_readable_rows_and_quarantines_the_rest,
+    d37_an_unreadable_row_in_the_transmission_queue_is_quarantined,
+    d37_an_unreadable_held_row_is_quarantined_only_once_its_queue_is_on,
 }
 
-async fn d37_a_copy_and_a_retained_row(shop: &Shop) {
+async fn d37_a_view_quarantines_unreadable_retained_rows_both_sent_and_received(shop: &Shop) {
     shop.retain("counter", true).await;
     shop.retain("kitchen", true).await;
     let dialog = shop.order("m1").await;
@@ -41,7 +41,7 @@ async fn d37_a_copy_and_a_retained_row(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await, [""; 0]);
 }
 
-async fn d37_an_end_archives_what_can_be_read(shop: &Shop) {
+async fn d37_ending_a_conversation_archives_readable_rows_and_quarantines_the_rest(shop: &Shop) {
     for in_transaction in [false, true] {
         shop.retain("kitchen", true).await;
         let dialog = shop.order("m0").await;
@@ -73,7 +73,7 @@ async fn d37_an_end_archives_what_can_be_read(shop: &Shop) {
     }
 }
 
-async fn d37_while_the_queue_is_off_it_stays(shop: &Shop) {
+async fn d37_an_unreadable_held_row_is_quarantined_only_once_its_queue_is_on(shop: &Shop) {
     shop.switch("kitchen", Status::Off).await;
     let dialog = shop.order("m0").await;
     shop.send(&dialog.initiator, "Note", "m1").await;
@@ -93,7 +93,7 @@ async fn d37_while_the_queue_is_off_it_stays(shop: &Shop) {
     assert_eq!(failed(shop).await.len(), 2);
 }
 
-async fn d37_what_waits_for_its_transmission(shop: &Shop) {
+async fn d37_an_unreadable_row_in_the_transmission_queue_is_quarantined(shop: &Shop) {
     let begun = shop.broker.begin_dialog(dialog_of("Counter", "Elsewhere")).await;
     let handle = begun.expect("nobody is contacted").handle;
     shop.send(&handle, "Order", "m0").await;

@@ -13,13 +13,13 @@ use super::super::support::{detail, transact};
 use super::quarantine::{break_record, failed};
 
 mount! {
-    d37_an_id_that_was_seen_is_free_again,
-    d37_numbers_begin_far_above_all_that_were_given,
-    d37_numbers_of_a_newer_build_are_not_touched,
-    d37_a_queue_record_that_is_missing_is_made_anew,
-    d37_a_queue_record_of_other_definitions_is_made_theirs,
-    d37_what_has_no_number_is_defined_again,
-    d37_a_queue_or_a_service_that_cannot_be_told_is_named,
+    d37_an_unreadable_dedupe_record_is_quarantined_and_its_id_is_accepted_again,
+    d37_a_damaged_numbers_record_is_rebuilt_without_reusing_a_number,
+    d37_a_numbers_record_of_a_newer_format_is_refused,
+    d37_a_missing_queue_record_is_rebuilt,
+    d37_a_queue_record_with_a_wrong_definitions_stamp_is_repaired,
+    d37_an_unreadable_message_type_contract_or_priority_can_be_defined_again,
+    d37_an_unreadable_queue_or_service_definition_fails_the_open_and_is_named,
 }
 
 /// Replaces a record; without a value it is taken away. Gives what it was.
@@ -37,7 +37,7 @@ async fn replace(shop: &Shop, store: StoreName, key: impl Into<Key>, value: Opti
     .expect("it can be broken")
 }
 
-async fn d37_an_id_that_was_seen_is_free_again(shop: &Shop) {
+async fn d37_an_unreadable_dedupe_record_is_quarantined_and_its_id_is_accepted_again(shop: &Shop) {
     let once =
         |window| EnqueueOptions { dedupe_id: Some("once".into()), dedupe_window: window, ..EnqueueOptions::default() };
     assert_eq!(shop.try_enqueue("kitchen", "m1", once(30_000.0)).await.expect("it is taken"), None);
@@ -67,7 +67,7 @@ async fn d37_an_id_that_was_seen_is_free_again(shop: &Shop) {
 }
 
 /// All that claims numbers goes on, in a tab that has claimed none yet, and nothing is mistaken for anything that was there.
-async fn d37_numbers_begin_far_above_all_that_were_given(shop: &Shop) {
+async fn d37_a_damaged_numbers_record_is_rebuilt_without_reusing_a_number(shop: &Shop) {
     for (round, broken) in [Some(Value::from("garbage")), None].into_iter().enumerate() {
         let dialog = shop.order("before").await;
         let far = shop.broker.begin_dialog(dialog_of("Counter", "Nowhere")).await.expect("nobody is contacted");
@@ -132,7 +132,7 @@ fn one_more(round: usize) -> Definitions {
     }
 }
 
-async fn d37_numbers_of_a_newer_build_are_not_touched(shop: &Shop) {
+async fn d37_a_numbers_record_of_a_newer_format_is_refused(shop: &Shop) {
     let newer = Value::list(vec![Value::from(2u32)]);
     let before = replace(shop, StoreName::Meta, "numbers", Some(newer)).await;
     let tab = shop.another_tab().await;
@@ -143,7 +143,7 @@ async fn d37_numbers_of_a_newer_build_are_not_touched(shop: &Shop) {
 }
 
 /// Of a queue that is used, and of the error queue, by which every tab knows the definitions.
-async fn d37_a_queue_record_that_is_missing_is_made_anew(shop: &Shop) {
+async fn d37_a_missing_queue_record_is_rebuilt(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.enqueue_key("kitchen", "k", "m2").await;
     shop.switch("house", Status::Off).await;
@@ -167,7 +167,7 @@ async fn d37_a_queue_record_that_is_missing_is_made_anew(shop: &Shop) {
     assert_eq!(failed(shop).await.len(), 0);
 }
 
-async fn d37_a_queue_record_of_other_definitions_is_made_theirs(shop: &Shop) {
+async fn d37_a_queue_record_with_a_wrong_definitions_stamp_is_repaired(shop: &Shop) {
     shop.order("m1").await;
     for queue in 2..=4u32 {
         let record = replace(shop, StoreName::Queues, queue, None).await;
@@ -187,7 +187,7 @@ async fn d37_a_queue_record_of_other_definitions_is_made_theirs(shop: &Shop) {
 }
 
 /// A message type, a contract and a priority: whoever has them gives them again, as every application does when it opens its broker.
-async fn d37_what_has_no_number_is_defined_again(shop: &Shop) {
+async fn d37_an_unreadable_message_type_contract_or_priority_can_be_defined_again(shop: &Shop) {
     let rule = PriorityRule { contract: None, local_service: None, remote_service: None, level: 7.0 };
     let all = || Definitions { priorities: vec![("high".into(), rule.clone())], ..definitions() };
     shop.broker.define(all()).await.expect("it can be defined");
@@ -210,7 +210,7 @@ async fn d37_what_has_no_number_is_defined_again(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1", "0 Note 1 n"]);
 }
 
-async fn d37_a_queue_or_a_service_that_cannot_be_told_is_named(shop: &Shop) {
+async fn d37_an_unreadable_queue_or_service_definition_fails_the_open_and_is_named(shop: &Shop) {
     shop.order("m1").await;
     for (kind, what, name) in [(2u32, "queue", "kitchen"), (3, "service", "Kitchen")] {
         let key = || Key::list([kind.into(), name.into()]);

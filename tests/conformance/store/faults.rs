@@ -27,7 +27,7 @@ macro_rules! mount {
     ($bench:expr) => {
         $crate::conformance::store::faults::mount! { $bench;
             a_failure_anywhere_writes_nothing, an_abort_anywhere_writes_nothing, a_lost_answer_leaves_the_outcome_unknown,
-            a_delayed_commit_waits, a_delayed_begin_waits, a_lost_commit_never_answers_and_writes_nothing, calls_are_counted,
+            a_delayed_commit_finishes_only_after_its_release, a_delayed_begin_locks_nothing_and_continues_after_its_release, a_lost_commit_never_answers_and_writes_nothing, the_fault_store_counts_calls_by_operation_and_object_store,
         }
     };
     ($bench:expr; $($name:ident,)+) => {
@@ -98,7 +98,7 @@ pub(super) async fn a_lost_answer_leaves_the_outcome_unknown(bench: &Bench) {
     }
 }
 
-pub(super) async fn a_delayed_commit_waits(bench: &Bench) {
+pub(super) async fn a_delayed_commit_finishes_only_after_its_release(bench: &Bench) {
     let store = bench.connect().await;
     bench.faults().plan(Operation::Commit, 1, Fault::Delay);
     let delayed = pin!(work(&*store));
@@ -121,7 +121,7 @@ pub(super) async fn a_delayed_commit_waits(bench: &Bench) {
     assert_all_or_nothing(&*store, true).await;
 }
 
-pub(super) async fn a_delayed_begin_waits(bench: &Bench) {
+pub(super) async fn a_delayed_begin_locks_nothing_and_continues_after_its_release(bench: &Bench) {
     let store = bench.connect().await;
     bench.faults().plan(Operation::Begin, 1, Fault::Delay);
     let mut delayed = pin!(work(&*store));
@@ -146,7 +146,7 @@ pub(super) async fn a_lost_commit_never_answers_and_writes_nothing(bench: &Bench
     work(&*store).await.expect("nothing is locked");
 }
 
-pub(super) async fn calls_are_counted(bench: &Bench) {
+pub(super) async fn the_fault_store_counts_calls_by_operation_and_object_store(bench: &Bench) {
     let store = bench.connect().await;
     let faults = bench.faults();
     work(&*store).await.expect("no fault is planned");

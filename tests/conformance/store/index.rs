@@ -27,7 +27,7 @@ fn of_service(service: u32) -> Range {
     Range::prefix(vec![service.into()])
 }
 
-pub(super) async fn the_index_follows_the_messages(bench: &Bench) {
+pub(super) async fn the_order_index_reflects_puts_deletes_and_rollbacks(bench: &Bench) {
     let store = bench.connect().await;
     transact(&*store, &[MESSAGES], Mode::ReadWrite, async |tx| {
         tx.put(MESSAGES, 1_u32.into(), run(7, 30, "c"));

@@ -126,7 +126,7 @@ async_test! { async fn a_value_that_cant_be_cloned_is_refused_and_nothing_is_sto
     remove(&name).await;
 }}
 
-async_test! { async fn a_value_that_is_too_large_says_so() {
+async_test! { async fn an_oversized_value_fails_with_message_too_large() {
     let name = random_name();
     let store = open(&name).await;
     {
@@ -139,7 +139,7 @@ async_test! { async fn a_value_that_is_too_large_says_so() {
     remove(&name).await;
 }}
 
-async_test! { async fn durability_reaches_the_transaction_and_commit_is_asked_for() {
+async_test! { async fn a_write_uses_the_requested_durability_and_commits_explicitly() {
     let _spy = spy();
     let _count = patch(
         "IDBTransaction.prototype",
@@ -186,7 +186,7 @@ async_test! { async fn firefox_and_webkit_workers_commit_after_the_last_write_ha
     remove(&name).await;
 }}
 
-async_test! { async fn a_connection_closed_behind_our_back_is_opened_again() {
+async_test! { async fn a_connection_closed_from_outside_is_reopened() {
     let name = random_name();
     let store = open(&name).await;
     let _spy = spy();
@@ -246,7 +246,7 @@ async_test! { async fn an_abort_from_outside_is_an_error() {
     remove(&name).await;
 }}
 
-async_test! { async fn a_session_dropped_in_the_middle_of_a_request_makes_no_noise() {
+async_test! { async fn a_session_dropped_during_a_request_raises_no_uncaught_error() {
     let name = random_name();
     let _listen = Undo(
         js("globalThis.noise = ''; const hear = event => { globalThis.noise += event.message ?? event.reason; }; \
@@ -275,7 +275,7 @@ async_test! { async fn a_session_dropped_in_the_middle_of_a_request_makes_no_noi
     remove(&name).await;
 }}
 
-async_test! { async fn a_key_of_a_foreign_kind_is_corrupt() {
+async_test! { async fn a_key_of_an_unsupported_type_fails_with_storage_corrupt() {
     let name = random_name();
     let store = open(&name).await;
     js_wait(&format!(

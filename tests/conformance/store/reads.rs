@@ -40,7 +40,7 @@ async fn fill_numbers(store: &dyn Store) {
     .expect("the puts commit");
 }
 
-pub(super) async fn a_missing_key_is_none(bench: &Bench) {
+pub(super) async fn reading_a_missing_key_returns_none(bench: &Bench) {
     let store = bench.connect().await;
     assert_eq!(get(&*store, QUEUES, 1_u32).await, None);
     put(&*store, QUEUES, 1_u32, "one").await.expect("the put commits");
@@ -105,7 +105,7 @@ pub(super) async fn keys_sort_as_in_indexed_db(bench: &Bench) {
     assert!(get(&*store, QUEUES, -0.0).await.is_some());
 }
 
-pub(super) async fn a_range_has_bounds(bench: &Bench) {
+pub(super) async fn a_range_read_returns_only_the_records_within_its_bounds(bench: &Bench) {
     let store = bench.connect().await;
     fill_numbers(&*store).await;
     let bound = |lower, upper| Range { lower, upper };
@@ -158,7 +158,7 @@ pub(super) async fn a_range_can_be_read_backward(bench: &Bench) {
     assert_eq!(first.as_ref().map(show).as_deref(), Some("2"));
 }
 
-pub(super) async fn a_limit_limits(bench: &Bench) {
+pub(super) async fn a_range_read_returns_no_more_records_than_its_limit(bench: &Bench) {
     let store = bench.connect().await;
     fill_numbers(&*store).await;
     for (limit, expected) in [(0, ""), (1, "1"), (4, "1 2 3 4"), (5, "1 2 3 4 5"), (u32::MAX, "1 2 3 4 5")] {
@@ -170,7 +170,7 @@ pub(super) async fn a_limit_limits(bench: &Bench) {
     assert!(numbers(&*store, Range::all(), Some(0), Direction::Backward).await.is_empty());
 }
 
-pub(super) async fn an_empty_range_holds_nothing(bench: &Bench) {
+pub(super) async fn an_empty_range_reads_and_deletes_nothing(bench: &Bench) {
     let store = bench.connect().await;
     fill_numbers(&*store).await;
     let (two, four) = (Key::from(2_u32), Key::from(4_u32));
@@ -195,7 +195,7 @@ pub(super) async fn an_empty_range_holds_nothing(bench: &Bench) {
     }
 }
 
-pub(super) async fn deletes_remove_what_they_name(bench: &Bench) {
+pub(super) async fn a_delete_removes_only_its_key_or_range(bench: &Bench) {
     let store = bench.connect().await;
     fill_numbers(&*store).await;
     transact(&*store, &[QUEUES], Mode::ReadWrite, async |tx| {
@@ -217,7 +217,7 @@ pub(super) async fn deletes_remove_what_they_name(bench: &Bench) {
 }
 
 /// Natively a value can't be changed, so there is nothing to see but equality.
-pub(super) async fn values_are_copies(bench: &Bench) {
+pub(super) async fn changing_a_written_or_read_value_leaves_the_stored_one_unchanged(bench: &Bench) {
     let store = bench.connect().await;
     let given = Value::object(vec![("list", Value::list(vec![1_u32.into(), "two".into(), Value::null()]))]);
     put(&*store, QUEUES, 1_u32, given.clone()).await.expect("the put commits");

@@ -59,7 +59,7 @@ pub(super) async fn a_store_outside_the_scope_is_refused(bench: &Bench) {
 }
 
 // Reports: devashishdxt/rexie#6
-pub(super) async fn an_abort_undoes_and_resolves(bench: &Bench) {
+pub(super) async fn an_abort_resolves_and_undoes_the_writes(bench: &Bench) {
     let store = bench.connect().await;
     put(&*store, QUEUES, 1_u32, "old").await.expect("the put commits");
     for mode in [Mode::ReadOnly, Mode::ReadWrite] {
@@ -94,7 +94,7 @@ pub(super) async fn an_idle_session_that_wrote_commits_itself(bench: &Bench) {
     session.commit().await.expect("it has been committed");
 }
 
-pub(super) async fn a_running_transaction_outlives_close(bench: &Bench) {
+pub(super) async fn a_running_transaction_still_commits_after_the_store_is_closed(bench: &Bench) {
     let store = bench.connect().await;
     let session = begin(&*store, Mode::ReadWrite).await;
     session.write(change(1, "written")).expect("the write is taken");

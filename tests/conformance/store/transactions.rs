@@ -73,7 +73,7 @@ pub(super) async fn a_dropped_transaction_writes_nothing(bench: &Bench) {
 }
 
 // Reports: dexie/Dexie.js#253
-pub(super) async fn a_foreign_await_is_an_error(bench: &Bench) {
+pub(super) async fn awaiting_anything_but_a_request_fails_the_transaction(bench: &Bench) {
     let store = bench.connect().await;
     let failed: Result<()> = transact(&*store, &[QUEUES], Mode::ReadWrite, async |tx| {
         tx.put(QUEUES, 1_u32.into(), "half".into());
@@ -88,7 +88,7 @@ pub(super) async fn a_foreign_await_is_an_error(bench: &Bench) {
     assert_eq!(get(&*store, QUEUES, 1_u32).await, None);
 }
 
-pub(super) async fn a_dropped_request_does_not_hide_a_foreign_await(bench: &Bench) {
+pub(super) async fn awaiting_anything_but_a_request_fails_even_after_a_dropped_request(bench: &Bench) {
     let store = bench.connect().await;
     let failed: Result<()> = transact(&*store, &[QUEUES], Mode::ReadWrite, async |tx| {
         tx.put(QUEUES, 1_u32.into(), "half".into());
@@ -112,7 +112,7 @@ async fn increment(store: &dyn Store) {
     .expect("the increment commits");
 }
 
-pub(super) async fn writers_take_turns(bench: &Bench) {
+pub(super) async fn concurrent_writers_lose_no_update(bench: &Bench) {
     let stores = [bench.connect().await, bench.connect().await, bench.connect().await];
     join_all((0..5).flat_map(|_| &stores).map(|store| increment(&**store))).await;
     assert_eq!(get(&*stores[0], QUEUES, 1_u32).await.as_deref(), Some("15"));
@@ -166,7 +166,7 @@ pub(super) async fn many_requests_at_once_are_answered(bench: &Bench) {
     assert_eq!(get(&*store, QUEUES, 21_u32).await.as_deref(), Some("last"));
 }
 
-pub(super) async fn a_closed_store_refuses(bench: &Bench) {
+pub(super) async fn a_closed_store_refuses_writes_and_other_connections_still_work(bench: &Bench) {
     let (store, other) = (bench.connect().await, bench.connect().await);
     store.close();
     store.close();

@@ -12,16 +12,16 @@ use super::super::support::transport::{Told, Wire, acknowledged};
 use super::outgoing::{MINUTE, far, pass, status, wire};
 
 mount! {
-    what_was_accepted_is_offered_again,
-    what_is_new_goes_on_while_the_first_is_accepted,
-    an_acknowledgement_covers_what_it_says,
-    an_answer_brings_a_message,
-    an_answer_that_may_not_be_is_dropped,
-    another_broker_may_not_answer,
-    b81_what_waits_at_an_end_is_held,
+    an_accepted_message_is_sent_again_if_no_acknowledgement_arrives,
+    new_messages_are_sent_while_accepted_ones_await_acknowledgement,
+    an_acknowledgement_removes_only_messages_up_to_its_sequence_number,
+    a_reply_in_an_acknowledgement_is_delivered_to_the_senders_queue,
+    a_reply_that_is_invalid_or_outside_the_contract_is_dropped,
+    an_acknowledgement_from_a_broker_other_than_the_peers_is_not_accepted,
+    b81_waiting_messages_are_not_transmitted_after_the_peer_ends,
 }
 mount_with_locks! {
-    an_answer_that_comes_twice_brings_one_message,
+    a_reply_returned_to_two_tabs_is_delivered_once,
 }
 
 fn answered(message_type: &str, body: &str) -> SendResult {
@@ -30,7 +30,7 @@ fn answered(message_type: &str, body: &str) -> SendResult {
     SendResult::Acknowledged { up_to: None, from_broker: None, reply: Some(reply) }
 }
 
-async fn what_was_accepted_is_offered_again(shop: &Shop) {
+async fn an_accepted_message_is_sent_again_if_no_acknowledgement_arrives(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     wire.next(Told::Each(SendResult::Accepted(MINUTE)));
     let handle = far(shop, "Elsewhere").await;
@@ -46,7 +46,7 @@ async fn what_was_accepted_is_offered_again(shop: &Shop) {
     assert_eq!(shop.outside().await, [""; 0]);
 }
 
-async fn what_is_new_goes_on_while_the_first_is_accepted(shop: &Shop) {
+async fn new_messages_are_sent_while_accepted_ones_await_acknowledgement(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     let handle = far(shop, "Elsewhere").await;
     shop.send(&handle, "Order", "0").await;
@@ -62,7 +62,7 @@ async fn what_is_new_goes_on_while_the_first_is_accepted(shop: &Shop) {
     assert_eq!(wire.calls(), [["Order 1 1", "Order 2 2", "Order 3 3"]]);
 }
 
-async fn an_acknowledgement_covers_what_it_says(shop: &Shop) {
+async fn an_acknowledgement_removes_only_messages_up_to_its_sequence_number(shop: &Shop) {
     let up_to = |number| SendResult::Acknowledged { up_to: Some(number), from_broker: None, reply: None };
     let wire = wire(shop, "Elsewhere");
     let handle = far(shop, "Elsewhere").await;
@@ -80,7 +80,7 @@ async fn an_acknowledgement_covers_what_it_says(shop: &Shop) {
     );
 }
 
-async fn an_answer_brings_a_message(shop: &Shop) {
+async fn a_reply_in_an_acknowledgement_is_delivered_to_the_senders_queue(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     wire.next(Told::Each(answered("Confirm", "yours")));
     let handle = far(shop, "Elsewhere").await;
@@ -95,7 +95,7 @@ async fn an_answer_brings_a_message(shop: &Shop) {
     assert_eq!((shop.outside().await.len(), shop.state(&handle).await), (0, ""));
 }
 
-async fn an_answer_that_may_not_be_is_dropped(shop: &Shop) {
+async fn a_reply_that_is_invalid_or_outside_the_contract_is_dropped(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     let handle = far(shop, "Elsewhere").await;
     for unfit in ["Order", "Unheard"] {
@@ -114,7 +114,7 @@ async fn an_answer_that_may_not_be_is_dropped(shop: &Shop) {
     assert_eq!((shop.rows("counter").await.len(), shop.outside().await.len(), shop.state(&handle).await), (0, 0, "CO"));
 }
 
-async fn another_broker_may_not_answer(shop: &Shop) {
+async fn an_acknowledgement_from_a_broker_other_than_the_peers_is_not_accepted(shop: &Shop) {
     let from = |broker: &str| SendResult::Acknowledged { up_to: None, from_broker: Some(broker.into()), reply: None };
     let wire = wire(shop, "Elsewhere");
     wire.next(Told::Each(from("6f1c2d3e-0000-4000-8000-00000000000a")));
@@ -138,7 +138,7 @@ async fn another_broker_may_not_answer(shop: &Shop) {
     assert_eq!(to, [false, true, true, true, true, true, true]);
 }
 
-async fn b81_what_waits_at_an_end_is_held(shop: &Shop) {
+async fn b81_waiting_messages_are_not_transmitted_after_the_peer_ends(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     wire.next(Told::Each(answered(system::END_DIALOG, "")));
     wire.always(Told::Waits);
@@ -152,7 +152,7 @@ async fn b81_what_waits_at_an_end_is_held(shop: &Shop) {
     assert_eq!((shop.state(&handle).await, shop.outside().await.len()), ("", 0));
 }
 
-async fn an_answer_that_comes_twice_brings_one_message(shop: &Shop) {
+async fn a_reply_returned_to_two_tabs_is_delivered_once(shop: &Shop) {
     let (first, second) = (wire(shop, "Elsewhere"), Wire::default());
     let (tab, pulse) = shop.another_tab_with_pulse().await;
     tab.route("Elsewhere", Rc::new(second.clone()), 50).expect("there is none yet");

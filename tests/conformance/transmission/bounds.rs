@@ -16,9 +16,9 @@ use super::outgoing::{MINUTE, far, wire};
 mount! {
     the_queue_is_read_in_pages,
     a_page_ends_after_four_mebibytes,
-    a_batch_is_acknowledged_with_one_read,
-    at_most_ten_thousand_are_unacknowledged,
-    l19_waits_are_ended_a_page_at_a_time,
+    acknowledging_a_batch_does_not_read_each_message_separately,
+    at_most_ten_thousand_messages_are_sent_without_acknowledgement,
+    l19_a_clock_set_back_ends_retry_waits_one_page_at_a_time,
 }
 
 /// The length of each page. Together they are the whole queue.
@@ -56,7 +56,7 @@ async fn a_page_ends_after_four_mebibytes(shop: &Shop) {
     assert_eq!(shop.outside().await, ["Note 0 large", "Note 1 large", "Note 2 large"]);
 }
 
-async fn a_batch_is_acknowledged_with_one_read(shop: &Shop) {
+async fn acknowledging_a_batch_does_not_read_each_message_separately(shop: &Shop) {
     shop.send_many(&far(shop, "Elsewhere").await, "Order", 0..51).await;
     shop.faults.reset_counts();
     let wire = wire(shop, "Elsewhere");
@@ -64,7 +64,7 @@ async fn a_batch_is_acknowledged_with_one_read(shop: &Shop) {
     assert_eq!((wire.calls().len(), shop.faults.reads_of(StoreName::Messages)), (2, 4));
 }
 
-async fn at_most_ten_thousand_are_unacknowledged(shop: &Shop) {
+async fn at_most_ten_thousand_messages_are_sent_without_acknowledgement(shop: &Shop) {
     let begun = shop.broker.begin_dialog(dialog_of("Counter", "Elsewhere")).await.expect("nobody is contacted");
     shop.send_many(&begun.handle, "Order", 0..10_010).await;
     let wire = Wire::default();
@@ -78,7 +78,7 @@ async fn at_most_ten_thousand_are_unacknowledged(shop: &Shop) {
     assert_eq!(wire.calls(), [["Order 10001 10001", "Order 10002 10002"]]);
 }
 
-async fn l19_waits_are_ended_a_page_at_a_time(shop: &Shop) {
+async fn l19_a_clock_set_back_ends_retry_waits_one_page_at_a_time(shop: &Shop) {
     let handles = join_all((0..260).map(|_| far(shop, "Elsewhere"))).await;
     join_all(handles.iter().map(|handle| shop.send(handle, "Order", "m"))).await;
     let wire = Wire::default();

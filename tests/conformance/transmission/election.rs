@@ -12,22 +12,22 @@ use super::super::support::transport::{Told, Wire, acknowledged, retry};
 use super::outgoing::{MINUTE, far, pass, status, wire};
 
 mount! {
-    a_route_that_is_removed_leaves_what_it_has,
-    a_closed_broker_waits_for_no_answer,
-    a_reload_goes_on_where_it_was,
+    removing_a_route_abandons_its_call_and_keeps_the_message_queued,
+    close_abandons_a_transport_call_and_keeps_the_message_queued,
+    transmission_resumes_at_the_first_unacknowledged_message_after_a_reload,
     a_batch_costs_one_storage_transaction,
-    what_could_go_has_a_route_and_was_not_accepted,
-    many_that_wait_cost_a_batch_nothing,
+    is_transmittable_is_true_only_for_unaccepted_messages_with_a_route,
+    a_batch_needs_few_reads_while_many_conversations_wait_for_a_retry,
 }
 mount_with_locks! {
-    d34_one_context_transmits,
-    the_route_for_all_transmits_for_a_service_of_its_own_name,
-    d34_what_is_under_way_is_not_handed_over,
+    d34_only_one_of_two_contexts_with_the_same_route_transmits,
+    the_wildcard_route_transmits_for_a_service_named_asterisk,
+    d34_a_hidden_leader_gives_up_its_role_only_after_its_call_returns,
     d34_a_leader_that_is_asked_for_its_role_sends_what_it_has_picked,
-    d26_transmit_takes_over_from_who_does_not_answer,
+    d26_transmit_takes_over_from_a_leader_that_does_not_answer,
 }
 
-async fn a_route_that_is_removed_leaves_what_it_has(shop: &Shop) {
+async fn removing_a_route_abandons_its_call_and_keeps_the_message_queued(shop: &Shop) {
     let wire = Wire::default();
     wire.next(Told::Waits);
     let number = shop.broker.route("Elsewhere", Rc::new(wire.clone()), 50).expect("there is none yet");
@@ -41,7 +41,7 @@ async fn a_route_that_is_removed_leaves_what_it_has(shop: &Shop) {
     assert!(status(shop).await[0].contains("handed over"));
 }
 
-async fn a_closed_broker_waits_for_no_answer(shop: &Shop) {
+async fn close_abandons_a_transport_call_and_keeps_the_message_queued(shop: &Shop) {
     let tab = shop.another_tab().await;
     let wire = Wire::default();
     wire.always(Told::Waits);
@@ -59,7 +59,7 @@ async fn a_closed_broker_waits_for_no_answer(shop: &Shop) {
     assert_eq!(shop.outside().await, ["Order 0 m1"]);
 }
 
-async fn a_reload_goes_on_where_it_was(shop: &Shop) {
+async fn transmission_resumes_at_the_first_unacknowledged_message_after_a_reload(shop: &Shop) {
     let tab = shop.another_tab().await;
     let before = Wire::default();
     before.next(Told::Each(acknowledged()));
@@ -92,7 +92,7 @@ async fn a_batch_costs_one_storage_transaction(shop: &Shop) {
     assert!(begun <= calls + 6, "{begun} storage transactions for {calls} calls");
 }
 
-async fn many_that_wait_cost_a_batch_nothing(shop: &Shop) {
+async fn a_batch_needs_few_reads_while_many_conversations_wait_for_a_retry(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     wire.always(Told::Each(SendResult::Retry { after: Some(3_000_000.0), reason: "not now".into() }));
     for number in 0..300 {
@@ -111,7 +111,7 @@ async fn many_that_wait_cost_a_batch_nothing(shop: &Shop) {
     assert_eq!((wire.calls().len(), shop.transmission().await.len()), (1, 300));
 }
 
-async fn d34_what_is_under_way_is_not_handed_over(shop: &Shop) {
+async fn d34_a_hidden_leader_gives_up_its_role_only_after_its_call_returns(shop: &Shop) {
     let tab = shop.tab_of(DelayedSettings::default()).await;
     let theirs = Wire::default();
     tab.route("Elsewhere", Rc::new(theirs.clone()), 50).expect("there is none yet");
@@ -160,7 +160,7 @@ async fn d34_a_leader_that_is_asked_for_its_role_sends_what_it_has_picked(shop: 
     tab.close().await;
 }
 
-async fn d34_one_context_transmits(shop: &Shop) {
+async fn d34_only_one_of_two_contexts_with_the_same_route_transmits(shop: &Shop) {
     let (first, second) = (wire(shop, "Elsewhere"), Wire::default());
     let tab = shop.another_tab().await;
     tab.route("Elsewhere", Rc::new(second.clone()), 50).expect("there is none yet");
@@ -177,7 +177,7 @@ async fn d34_one_context_transmits(shop: &Shop) {
     tab.close().await;
 }
 
-async fn d26_transmit_takes_over_from_who_does_not_answer(shop: &Shop) {
+async fn d26_transmit_takes_over_from_a_leader_that_does_not_answer(shop: &Shop) {
     let (first, second) = (wire(shop, "Elsewhere"), Wire::default());
     let (tab, pulse) = shop.another_tab_with_pulse().await;
     tab.route("Elsewhere", Rc::new(second.clone()), 50).expect("there is none yet");
@@ -203,7 +203,7 @@ async fn d26_transmit_takes_over_from_who_does_not_answer(shop: &Shop) {
     tab.close().await;
 }
 
-async fn what_could_go_has_a_route_and_was_not_accepted(shop: &Shop) {
+async fn is_transmittable_is_true_only_for_unaccepted_messages_with_a_route(shop: &Shop) {
     let could_go = async || shop.broker.is_transmittable().await.expect("the store works");
     let handle = far(shop, "Elsewhere").await;
     shop.send(&handle, "Order", "m1").await;
@@ -236,7 +236,7 @@ async fn what_could_go_has_a_route_and_was_not_accepted(shop: &Shop) {
     shop.broker.remove_route(number);
 }
 
-async fn the_route_for_all_transmits_for_a_service_of_its_own_name(shop: &Shop) {
+async fn the_wildcard_route_transmits_for_a_service_named_asterisk(shop: &Shop) {
     let handle = far(shop, "*").await;
     shop.send(&handle, "Order", "m1").await;
     let wire = wire(shop, "*");

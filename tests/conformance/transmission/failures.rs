@@ -11,28 +11,28 @@ use super::super::support::transport::{Told, acknowledged, refused as refuses, r
 use super::outgoing::{MINUTE, far, pass, status, wire};
 
 mount! {
-    b91_what_fails_is_tried_again_after_a_growing_wait,
-    one_that_waits_holds_up_no_other,
+    b91_a_failed_transmission_is_retried_after_a_growing_wait,
+    a_conversation_that_waits_for_a_retry_does_not_block_others,
     a_slow_call_delays_no_other_retry,
-    many_services_that_wait_hide_no_other,
-    the_transport_says_how_long_to_wait,
-    what_follows_a_failure_in_a_batch_waits_with_it,
-    transmit_does_not_wait,
+    many_services_that_wait_for_a_retry_do_not_block_a_new_one,
+    a_retry_waits_as_long_as_the_transport_asks,
+    messages_after_a_failed_one_in_a_batch_are_retried_with_it,
+    transmit_retries_at_once_without_waiting_for_the_backoff,
     a_call_that_hangs_is_given_up_after_two_minutes,
-    a_transport_that_gives_too_little_is_asked_again,
-    what_is_refused_goes_to_the_error_queue,
-    what_is_refused_may_end_the_conversation,
-    what_is_refused_comes_back_by_a_new_number,
-    failures_are_told_once,
-    what_is_for_this_broker_goes_by_no_route,
-    a_lifetime_gives_up_what_waits_after_an_end,
-    an_answer_that_can_not_be_stored_is_no_answer,
-    l15_a_retry_is_among_what_is_due,
+    a_message_for_which_the_transport_returns_no_result_is_retried,
+    a_refused_message_is_dead_lettered_and_the_conversation_continues,
+    a_refusal_with_ends_set_fails_the_conversation_on_both_sides,
+    a_redriven_refused_message_is_sent_with_a_new_sequence_number,
+    a_transmission_failure_is_notified_only_when_its_status_changes,
+    a_message_addressed_to_this_broker_is_not_given_to_a_route,
+    lifetime_expiry_drops_the_unsent_messages_of_an_ended_conversation,
+    a_message_is_sent_again_if_its_acknowledgement_cannot_be_stored,
+    l15_next_due_and_poll_include_transmission_retries,
     l19_a_retry_lasts_no_longer_when_the_clock_is_set_back,
 }
 
 // Reports: powersync-ja/powersync-kotlin#340, powersync-ja/powersync-js#31
-async fn b91_what_fails_is_tried_again_after_a_growing_wait(shop: &Shop) {
+async fn b91_a_failed_transmission_is_retried_after_a_growing_wait(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     wire.always(Told::Each(retry("the server is away")));
     let handle = far(shop, "Elsewhere").await;
@@ -64,7 +64,7 @@ async fn b91_what_fails_is_tried_again_after_a_growing_wait(shop: &Shop) {
     assert!(row.transmission_status.contains("it is broken"), "{}", row.transmission_status);
 }
 
-async fn one_that_waits_holds_up_no_other(shop: &Shop) {
+async fn a_conversation_that_waits_for_a_retry_does_not_block_others(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     wire.next(Told::Each(retry("not this one")));
     let (bad, good) = (far(shop, "Elsewhere").await, far(shop, "Elsewhere").await);
@@ -77,7 +77,7 @@ async fn one_that_waits_holds_up_no_other(shop: &Shop) {
     assert_eq!(shop.outside().await, ["Order 0 bad", "Order 1 worse"]);
 }
 
-async fn the_transport_says_how_long_to_wait(shop: &Shop) {
+async fn a_retry_waits_as_long_as_the_transport_asks(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     wire.next(Told::Each(SendResult::Retry { after: Some(600_000.0), reason: "in ten minutes".into() }));
     let handle = far(shop, "Elsewhere").await;
@@ -92,7 +92,7 @@ async fn the_transport_says_how_long_to_wait(shop: &Shop) {
     assert_eq!(wire.calls().len(), 1);
 }
 
-async fn what_follows_a_failure_in_a_batch_waits_with_it(shop: &Shop) {
+async fn messages_after_a_failed_one_in_a_batch_are_retried_with_it(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     let handle = far(shop, "Elsewhere").await;
     shop.send(&handle, "Order", "0").await;
@@ -107,7 +107,7 @@ async fn what_follows_a_failure_in_a_batch_waits_with_it(shop: &Shop) {
 }
 
 // Reports: GoogleChrome/workbox#384
-async fn transmit_does_not_wait(shop: &Shop) {
+async fn transmit_retries_at_once_without_waiting_for_the_backoff(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     wire.always(Told::Each(retry("away")));
     for number in 0..3 {
@@ -140,7 +140,7 @@ async fn a_call_that_hangs_is_given_up_after_two_minutes(shop: &Shop) {
     assert_eq!((wire.calls().len(), shop.outside().await.len()), (1, 0));
 }
 
-async fn a_transport_that_gives_too_little_is_asked_again(shop: &Shop) {
+async fn a_message_for_which_the_transport_returns_no_result_is_retried(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     let handle = far(shop, "Elsewhere").await;
     shop.send(&handle, "Order", "0").await;
@@ -155,7 +155,7 @@ async fn a_transport_that_gives_too_little_is_asked_again(shop: &Shop) {
     assert_eq!(shop.outside().await, [""; 0], "more than was asked for means nothing");
 }
 
-async fn what_is_refused_goes_to_the_error_queue(shop: &Shop) {
+async fn a_refused_message_is_dead_lettered_and_the_conversation_continues(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     let handle = far(shop, "Elsewhere").await;
     shop.send_many(&handle, "Order", 0..1).await;
@@ -174,7 +174,7 @@ async fn what_is_refused_goes_to_the_error_queue(shop: &Shop) {
     assert_eq!((stats.counts.transmitted, stats.gauges.failed), (3, 1));
 }
 
-async fn what_is_refused_may_end_the_conversation(shop: &Shop) {
+async fn a_refusal_with_ends_set_fails_the_conversation_on_both_sides(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     wire.next(Told::Each(refuses(422.0, true)));
     let handle = far(shop, "Elsewhere").await;
@@ -189,7 +189,7 @@ async fn what_is_refused_may_end_the_conversation(shop: &Shop) {
     assert_eq!((shop.outside().await.len(), shop.state(&handle).await), (0, ""));
 }
 
-async fn what_is_refused_comes_back_by_a_new_number(shop: &Shop) {
+async fn a_redriven_refused_message_is_sent_with_a_new_sequence_number(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     wire.next(Told::Each(refuses(422.0, false)));
     let handle = far(shop, "Elsewhere").await;
@@ -202,7 +202,7 @@ async fn what_is_refused_comes_back_by_a_new_number(shop: &Shop) {
     assert_eq!(shop.rows("error").await, [""; 0]);
 }
 
-async fn failures_are_told_once(shop: &Shop) {
+async fn a_transmission_failure_is_notified_only_when_its_status_changes(shop: &Shop) {
     let handle = far(shop, "Elsewhere").await;
     shop.send(&handle, "Order", "m1").await;
     shop.send(&handle, "Order", "m2").await;
@@ -223,7 +223,7 @@ async fn failures_are_told_once(shop: &Shop) {
     assert_eq!(unsent(shop), ["401"]);
 }
 
-async fn l15_a_retry_is_among_what_is_due(shop: &Shop) {
+async fn l15_next_due_and_poll_include_transmission_retries(shop: &Shop) {
     let handle = far(shop, "Elsewhere").await;
     shop.send(&handle, "Order", "m1").await;
     let next = async || shop.broker.next_due().await.expect("it can be looked up");
@@ -256,7 +256,7 @@ async fn l19_a_retry_lasts_no_longer_when_the_clock_is_set_back(shop: &Shop) {
     assert_eq!(wire.calls(), [["Order 0 m1"]]);
 }
 
-async fn what_is_for_this_broker_goes_by_no_route(shop: &Shop) {
+async fn a_message_addressed_to_this_broker_is_not_given_to_a_route(shop: &Shop) {
     let wire = wire(shop, "*");
     for to in ["current".to_owned(), shop.broker.instance_id().to_uppercase()] {
         let mut options = dialog_of("Counter", "Elsewhere");
@@ -269,7 +269,7 @@ async fn what_is_for_this_broker_goes_by_no_route(shop: &Shop) {
     assert_eq!(shop.outside().await.len(), 2);
 }
 
-async fn a_lifetime_gives_up_what_waits_after_an_end(shop: &Shop) {
+async fn lifetime_expiry_drops_the_unsent_messages_of_an_ended_conversation(shop: &Shop) {
     let mut options = dialog_of("Counter", "Elsewhere");
     options.lifetime = Some(5_000.0);
     let begun = shop.broker.begin_dialog(options).await.expect("nobody is contacted");
@@ -284,7 +284,7 @@ async fn a_lifetime_gives_up_what_waits_after_an_end(shop: &Shop) {
 }
 
 /// It is asked for again, and what other conversations have to say goes on.
-async fn an_answer_that_can_not_be_stored_is_no_answer(shop: &Shop) {
+async fn a_message_is_sent_again_if_its_acknowledgement_cannot_be_stored(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     let handle = far(shop, "Elsewhere").await;
     wire.next(Told::Waits);
@@ -314,7 +314,7 @@ async fn a_slow_call_delays_no_other_retry(shop: &Shop) {
     assert_eq!(wire.calls(), [["Order 0 unlucky"]]);
 }
 
-async fn many_services_that_wait_hide_no_other(shop: &Shop) {
+async fn many_services_that_wait_for_a_retry_do_not_block_a_new_one(shop: &Shop) {
     let wire = wire(shop, "*");
     wire.always(Told::Each(SendResult::Retry { after: Some(MINUTE), reason: "busy".into() }));
     for number in 0..36 {

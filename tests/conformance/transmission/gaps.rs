@@ -17,10 +17,10 @@ use super::outgoing::{MINUTE, wire};
 mount! {
     an_error_after_the_last_message_is_acknowledged,
     d37_a_lost_row_fails_a_conversation_with_a_broker,
-    d37_a_lost_first_row_fails_it_once_a_broker_answers,
-    d37_a_lost_row_does_not_stop_a_plain_server,
+    d37_a_lost_first_row_fails_the_conversation_once_a_broker_answers,
+    d37_a_lost_row_does_not_fail_a_conversation_with_a_plain_server,
     d37_a_lost_end_dialog_is_replaced_by_an_error,
-    a_refused_row_leaves_no_gap_for_a_broker,
+    a_refused_row_fails_a_conversation_with_a_broker,
     a_refusal_becomes_an_error_that_a_broker_accepts,
     an_oversized_message_is_answered_with_an_error,
     the_sender_of_an_oversized_message_fails_both_sides,
@@ -94,7 +94,7 @@ async fn d37_a_lost_row_fails_a_conversation_with_a_broker(shop: &Shop) {
     }
 }
 
-async fn d37_a_lost_first_row_fails_it_once_a_broker_answers(shop: &Shop) {
+async fn d37_a_lost_first_row_fails_the_conversation_once_a_broker_answers(shop: &Shop) {
     for answers_later in [false, true] {
         let (handle, far) = begun(shop).await;
         shop.send(&handle, "Note", "m1").await;
@@ -111,7 +111,7 @@ async fn d37_a_lost_first_row_fails_it_once_a_broker_answers(shop: &Shop) {
     }
 }
 
-async fn d37_a_lost_row_does_not_stop_a_plain_server(shop: &Shop) {
+async fn d37_a_lost_row_does_not_fail_a_conversation_with_a_plain_server(shop: &Shop) {
     let (handle, _) = begun(shop).await;
     shop.send(&handle, "Note", "m1").await;
     damage(shop, StoreName::Messages, Some("garbage")).await;
@@ -129,7 +129,7 @@ async fn d37_a_lost_end_dialog_is_replaced_by_an_error(shop: &Shop) {
     assert_eq!(shop.state(&handle).await, "");
 }
 
-async fn a_refused_row_leaves_no_gap_for_a_broker(shop: &Shop) {
+async fn a_refused_row_fails_a_conversation_with_a_broker(shop: &Shop) {
     let (handle, _) = pinned(shop).await;
     shop.send(&handle, "Note", "m1").await;
     assert_eq!(transmitted(shop, Told::Each(refused(422.0, false))).await, ["Note 1 m1", "Error 2 422"]);

@@ -14,24 +14,24 @@ use super::super::support::shop::{Shop, dialog_of};
 use super::super::support::transport::{Told, Wire};
 
 mount! {
-    a_first_message_makes_a_target,
-    d30_a_service_that_is_not_here_is_refused,
-    an_error_comes_out_of_turn,
-    b88_what_comes_twice_is_one_row,
-    b89_what_overtakes_waits_with_status_2,
-    b90_what_can_not_be_stored_is_to_come_again,
-    d10_a_body_that_is_not_valid_ends_it_on_both_sides,
-    gaps_close_in_any_order,
-    no_more_waits_than_may,
-    only_so_many_are_begun_from_outside,
-    replies_go_out_and_are_acknowledged,
-    the_far_side_pins_itself,
-    two_of_one_conversation_share_a_transaction,
-    what_a_queue_that_is_off_is_to_get_comes_again,
-    what_nobody_can_check_comes_again,
+    a_first_message_creates_the_target_endpoint,
+    d30_a_first_message_with_a_bad_service_contract_type_or_body_is_refused,
+    an_error_is_delivered_despite_missing_messages_and_drops_parked_ones,
+    b88_a_message_that_arrives_twice_is_stored_once,
+    b89_a_message_that_arrives_out_of_order_is_parked_with_status_2,
+    b90_a_message_that_cannot_be_stored_is_answered_with_later,
+    d10_an_invalid_body_or_message_type_fails_the_conversation_on_both_sides,
+    messages_that_arrive_in_any_order_are_received_in_sequence,
+    a_message_beyond_the_limits_on_parked_messages_is_answered_with_later,
+    a_conversation_beyond_max_inbound_conversations_is_answered_with_later,
+    a_reply_is_queued_for_the_peer_and_cannot_be_acknowledged_before_it_is_sent,
+    the_first_broker_to_answer_becomes_the_peer_and_others_are_refused,
+    envelopes_delivered_in_one_call_share_a_storage_transaction,
+    a_message_for_a_queue_that_is_off_is_answered_with_later,
+    a_message_whose_validator_is_missing_is_answered_with_later,
 }
 
-async fn a_first_message_makes_a_target(shop: &Shop) {
+async fn a_first_message_creates_the_target_endpoint(shop: &Shop) {
     let far = Far::begins(shop, 1);
     let message = far.message(0, "Order", "soup").with("headers", Value::object(vec![("table", "7".into())]));
     assert_eq!(deliver_one(shop, message).await, "stored, 0");
@@ -47,7 +47,7 @@ async fn a_first_message_makes_a_target(shop: &Shop) {
     assert_eq!((stats.counts.enqueued, stats.counts.dropped), (1, 0));
 }
 
-async fn b88_what_comes_twice_is_one_row(shop: &Shop) {
+async fn b88_a_message_that_arrives_twice_is_stored_once(shop: &Shop) {
     let far = Far::begins(shop, 1);
     let first = far.message(0, "Order", "soup");
     assert_eq!(deliver(shop, &[first.clone(), first.clone()]).await, ["stored, 0", "repeated, 0"]);
@@ -64,7 +64,7 @@ async fn b88_what_comes_twice_is_one_row(shop: &Shop) {
 }
 
 /// D01: 2 is what is not complete.
-async fn b89_what_overtakes_waits_with_status_2(shop: &Shop) {
+async fn b89_a_message_that_arrives_out_of_order_is_parked_with_status_2(shop: &Shop) {
     let far = Far::begins(shop, 1);
     deliver_one(shop, far.message(0, "Order", "soup")).await;
     assert_eq!(deliver_one(shop, far.message(2, "Note", "second")).await, "stored, 0");
@@ -80,7 +80,7 @@ async fn b89_what_overtakes_waits_with_status_2(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Note 1 first", "0 Note 2 second"]);
 }
 
-async fn gaps_close_in_any_order(shop: &Shop) {
+async fn messages_that_arrive_in_any_order_are_received_in_sequence(shop: &Shop) {
     let order = [9, 3, 4, 11, 2, 6, 10, 8, 1, 5, 7];
     for (number, retention) in [(1, false), (2, true)] {
         shop.retain("kitchen", retention).await;
@@ -107,7 +107,7 @@ async fn gaps_close_in_any_order(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await.len(), 6);
 }
 
-async fn b90_what_can_not_be_stored_is_to_come_again(shop: &Shop) {
+async fn b90_a_message_that_cannot_be_stored_is_answered_with_later(shop: &Shop) {
     let far = Far::begins(shop, 1);
     let full = Error::new(ErrorCode::QuotaExceeded, "No space.");
     shop.faults.plan(Operation::Change, 1, Fault::Abort(full));
@@ -118,7 +118,7 @@ async fn b90_what_can_not_be_stored_is_to_come_again(shop: &Shop) {
     assert_eq!(deliver_one(shop, first).await, "stored, 0");
 }
 
-async fn an_error_comes_out_of_turn(shop: &Shop) {
+async fn an_error_is_delivered_despite_missing_messages_and_drops_parked_ones(shop: &Shop) {
     let far = Far::begins(shop, 1);
     deliver_one(shop, far.message(0, "Order", "soup")).await;
     deliver_one(shop, far.message(2, "Note", "waits")).await;
@@ -137,7 +137,7 @@ async fn an_error_comes_out_of_turn(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Error 5 42", "0 Order 0 soup"], "it is read first");
 }
 
-async fn d30_a_service_that_is_not_here_is_refused(shop: &Shop) {
+async fn d30_a_first_message_with_a_bad_service_contract_type_or_body_is_refused(shop: &Shop) {
     let far = Far::begins(shop, 1);
     let unknown = far.message(0, "Order", "soup").with("toService", "Cellar");
     assert_eq!(
@@ -168,7 +168,7 @@ async fn d30_a_service_that_is_not_here_is_refused(shop: &Shop) {
 
 /// And so does one that is not in the contract.
 /// b28.
-async fn d10_a_body_that_is_not_valid_ends_it_on_both_sides(shop: &Shop) {
+async fn d10_an_invalid_body_or_message_type_fails_the_conversation_on_both_sides(shop: &Shop) {
     type Make = fn(&Far) -> Made;
     let cases: [(Make, i32); 3] = [
         (|far| far.message(2, "Note", "x").with_body(GivenBody::Invalid("too salty".into())), -9615),
@@ -202,7 +202,7 @@ async fn d10_a_body_that_is_not_valid_ends_it_on_both_sides(shop: &Shop) {
     }
 }
 
-async fn what_nobody_can_check_comes_again(shop: &Shop) {
+async fn a_message_whose_validator_is_missing_is_answered_with_later(shop: &Shop) {
     let far = Far::begins(shop, 1);
     let unchecked = |number| {
         let body = GivenBody::Unchecked("the validator is missing".into());
@@ -215,7 +215,7 @@ async fn what_nobody_can_check_comes_again(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await, ["1 Order 0 soup"]);
 }
 
-async fn what_a_queue_that_is_off_is_to_get_comes_again(shop: &Shop) {
+async fn a_message_for_a_queue_that_is_off_is_answered_with_later(shop: &Shop) {
     let far = Far::begins(shop, 1);
     let first = far.message(0, "Order", "soup");
     shop.switch("kitchen", Status::Off).await;
@@ -229,7 +229,7 @@ async fn what_a_queue_that_is_off_is_to_get_comes_again(shop: &Shop) {
     assert_eq!(deliver_one(shop, first).await, "repeated, 0");
 }
 
-async fn no_more_waits_than_may(shop: &Shop) {
+async fn a_message_beyond_the_limits_on_parked_messages_is_answered_with_later(shop: &Shop) {
     let far = Far::begins(shop, 1);
     deliver_one(shop, far.message(0, "Order", "soup")).await;
     let ahead: Vec<_> = (2..1_002).map(|number| far.message(number, "Note", "x")).collect();
@@ -256,7 +256,7 @@ async fn no_more_waits_than_may(shop: &Shop) {
     shop.clean_up(&far.handle(shop).await).await;
 }
 
-async fn only_so_many_are_begun_from_outside(shop: &Shop) {
+async fn a_conversation_beyond_max_inbound_conversations_is_answered_with_later(shop: &Shop) {
     let broker = shop.broker.another().with_max_inbound_conversations(2);
     let deliver = async |number| {
         let made = Far::begins(shop, number).message(0, "Order", "soup");
@@ -273,7 +273,7 @@ async fn only_so_many_are_begun_from_outside(shop: &Shop) {
     broker.close().await;
 }
 
-async fn replies_go_out_and_are_acknowledged(shop: &Shop) {
+async fn a_reply_is_queued_for_the_peer_and_cannot_be_acknowledged_before_it_is_sent(shop: &Shop) {
     shop.retain("kitchen", true).await;
     let far = Far::begins(shop, 1);
     deliver_one(shop, far.message(0, "Order", "soup")).await;
@@ -286,7 +286,7 @@ async fn replies_go_out_and_are_acknowledged(shop: &Shop) {
     assert_eq!(shop.outside().await.len(), 1);
 }
 
-async fn the_far_side_pins_itself(shop: &Shop) {
+async fn the_first_broker_to_answer_becomes_the_peer_and_others_are_refused(shop: &Shop) {
     let wire = Wire::default();
     wire.always(Told::Each(SendResult::Accepted(3_600_000.0)));
     let begun = shop.broker.begin_dialog(dialog_of("Counter", "Elsewhere")).await.expect("nobody is contacted");
@@ -333,7 +333,7 @@ async fn the_far_side_pins_itself(shop: &Shop) {
 }
 
 /// Beside the numbers that it needs now and then.
-async fn two_of_one_conversation_share_a_transaction(shop: &Shop) {
+async fn envelopes_delivered_in_one_call_share_a_storage_transaction(shop: &Shop) {
     let far = Far::begins(shop, 1);
     deliver_one(shop, far.message(0, "Order", "soup")).await;
     let cost = |faults: &Faults| (faults.calls(Operation::Begin), faults.reads(), faults.writes());

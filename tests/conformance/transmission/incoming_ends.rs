@@ -13,24 +13,24 @@ use super::super::support::shop::{Shop, archived, begin, dialog_of, receive, ref
 use super::super::support::transport::{Told, Wire};
 
 mount! {
-    a_finished_conversation_is_in_no_group,
-    a_lifetime_ends_here_by_our_clock,
-    a_service_that_goes_to_another_queue_takes_along_what_waits,
-    an_end_takes_along_what_waits_for_others,
-    an_end_that_overtakes_waits,
-    an_error_that_overtakes_the_first_message_ends_it,
-    b78_an_error_for_who_has_ended_ends_it,
-    b79_a_finished_target_is_remembered,
-    b79_cleanup_does_not_let_it_begin_anew,
-    b108_the_far_side_of_a_dropped_service_is_told,
-    d10_the_error_goes_before_the_end_or_after_it,
+    a_closed_conversation_leaves_its_group,
+    an_inbound_conversations_lifetime_expires_by_the_local_clock,
+    moving_a_service_to_another_queue_moves_its_parked_messages,
+    end_conversation_discards_parked_messages,
+    an_end_dialog_that_arrives_out_of_order_waits_for_earlier_messages,
+    an_error_that_overtakes_the_first_message_prevents_the_conversation,
+    b78_an_error_for_an_endpoint_that_has_ended_removes_the_endpoint,
+    b79_a_closed_target_recognises_a_repeated_first_message_for_30_days,
+    b79_a_repeated_first_message_does_not_recreate_a_target_after_cleanup,
+    b108_dropping_a_service_sends_an_error_to_its_remote_peers,
+    d10_a_failed_target_closes_once_it_is_ended_and_its_error_is_acknowledged,
     d11_a_target_is_closed_when_its_end_is_acknowledged,
-    d11_an_initiator_goes_when_its_end_is_acknowledged,
-    d18_a_second_end_of_a_closed_one_is_refused,
-    d20_after_an_error_an_end_closes,
-    nothing_comes_behind_an_end,
-    what_is_sent_behind_a_last_word_is_dropped,
-    when_both_have_ended_it_is_closed,
+    d11_an_initiator_is_removed_when_its_end_is_acknowledged,
+    d18_a_closed_endpoint_refuses_end_conversation_send_and_timers,
+    d20_end_conversation_after_a_remote_error_closes_the_endpoint,
+    a_message_numbered_after_an_end_dialog_is_refused,
+    a_send_committed_after_the_conversation_failed_is_dropped,
+    a_target_is_closed_when_both_sides_have_ended,
 }
 
 const HALF_AN_HOUR: f64 = 1_800_000.0;
@@ -50,7 +50,7 @@ async fn begun(shop: &Shop, number: u32) -> (Far, Rc<str>) {
     (far, handle)
 }
 
-async fn b79_a_finished_target_is_remembered(shop: &Shop) {
+async fn b79_a_closed_target_recognises_a_repeated_first_message_for_30_days(shop: &Shop) {
     let (far, handle) = begun(shop, 1).await;
     let first = far.message(0, "Order", "soup");
     assert_eq!(deliver_one(shop, far.end_dialog(1)).await, "stored, 1");
@@ -73,7 +73,7 @@ async fn b79_a_finished_target_is_remembered(shop: &Shop) {
     assert_eq!(deliver_one(shop, first).await, "stored, 0", "after 30 days nobody knows");
 }
 
-async fn b79_cleanup_does_not_let_it_begin_anew(shop: &Shop) {
+async fn b79_a_repeated_first_message_does_not_recreate_a_target_after_cleanup(shop: &Shop) {
     let (far, handle) = begun(shop, 1).await;
     shop.clean_up(&handle).await;
     assert_eq!(shop.state(&handle).await, "");
@@ -116,7 +116,7 @@ async fn d11_a_target_is_closed_when_its_end_is_acknowledged(shop: &Shop) {
     assert_eq!(late, "refused: no such conversation: nothing that was handed over waits to be acknowledged");
 }
 
-async fn d10_the_error_goes_before_the_end_or_after_it(shop: &Shop) {
+async fn d10_a_failed_target_closes_once_it_is_ended_and_its_error_is_acknowledged(shop: &Shop) {
     let wire = accepting(shop);
     for (number, ends_first) in [(1, true), (2, false)] {
         let (far, handle) = begun(shop, number).await;
@@ -139,7 +139,7 @@ async fn d10_the_error_goes_before_the_end_or_after_it(shop: &Shop) {
     }
 }
 
-async fn d11_an_initiator_goes_when_its_end_is_acknowledged(shop: &Shop) {
+async fn d11_an_initiator_is_removed_when_its_end_is_acknowledged(shop: &Shop) {
     accepting(shop);
     for (is_acknowledged, number) in [(true, 0), (false, 1)] {
         let begun = shop.broker.begin_dialog(dialog_of("Counter", "Elsewhere")).await.expect("nobody is contacted");
@@ -159,7 +159,7 @@ async fn d11_an_initiator_goes_when_its_end_is_acknowledged(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Conversations).await, 0);
 }
 
-async fn when_both_have_ended_it_is_closed(shop: &Shop) {
+async fn a_target_is_closed_when_both_sides_have_ended(shop: &Shop) {
     let (far, handle) = begun(shop, 1).await;
     shop.send(&handle, "Confirm", "it cooks").await;
     shop.end(&handle).await;
@@ -176,7 +176,7 @@ async fn when_both_have_ended_it_is_closed(shop: &Shop) {
     assert_eq!(shop.state(&handle).await, "CD");
 }
 
-async fn b78_an_error_for_who_has_ended_ends_it(shop: &Shop) {
+async fn b78_an_error_for_an_endpoint_that_has_ended_removes_the_endpoint(shop: &Shop) {
     let (far, handle) = begun(shop, 1).await;
     shop.send(&handle, "Confirm", "it cooks").await;
     shop.end(&handle).await;
@@ -189,7 +189,7 @@ async fn b78_an_error_for_who_has_ended_ends_it(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Conversations).await, 0);
 }
 
-async fn d20_after_an_error_an_end_closes(shop: &Shop) {
+async fn d20_end_conversation_after_a_remote_error_closes_the_endpoint(shop: &Shop) {
     let (far, handle) = begun(shop, 1).await;
     shop.send(&handle, "Confirm", "it cooks").await;
     deliver_one(shop, far.error(1, 42)).await;
@@ -200,7 +200,7 @@ async fn d20_after_an_error_an_end_closes(shop: &Shop) {
     assert_eq!(deliver_one(shop, far.error(1, 42)).await, "repeated, 1");
 }
 
-async fn d18_a_second_end_of_a_closed_one_is_refused(shop: &Shop) {
+async fn d18_a_closed_endpoint_refuses_end_conversation_send_and_timers(shop: &Shop) {
     let (far, handle) = begun(shop, 1).await;
     deliver_one(shop, far.end_dialog(1)).await;
     shop.end(&handle).await;
@@ -210,7 +210,7 @@ async fn d18_a_second_end_of_a_closed_one_is_refused(shop: &Shop) {
     refused(shop.try_timer(&handle, 1_000.0, "").await, ErrorCode::InvalidState);
 }
 
-async fn nothing_comes_behind_an_end(shop: &Shop) {
+async fn a_message_numbered_after_an_end_dialog_is_refused(shop: &Shop) {
     let (far, handle) = begun(shop, 1).await;
     shop.send(&handle, "Confirm", "it cooks").await;
     assert_eq!(deliver_one(shop, far.end_dialog(1)).await, "stored, 1");
@@ -230,7 +230,7 @@ async fn nothing_comes_behind_an_end(shop: &Shop) {
     assert_eq!(far.state(shop).await, "CO");
 }
 
-async fn an_end_that_overtakes_waits(shop: &Shop) {
+async fn an_end_dialog_that_arrives_out_of_order_waits_for_earlier_messages(shop: &Shop) {
     let (far, handle) = begun(shop, 1).await;
     assert_eq!(deliver_one(shop, far.end_dialog(3)).await, "stored, 0");
     assert_eq!(shop.state(&handle).await, "CO");
@@ -244,7 +244,7 @@ async fn an_end_that_overtakes_waits(shop: &Shop) {
 }
 
 /// D14.
-async fn an_end_takes_along_what_waits_for_others(shop: &Shop) {
+async fn end_conversation_discards_parked_messages(shop: &Shop) {
     let (far, handle) = begun(shop, 1).await;
     for number in [2, 3, 5] {
         let waits = far.message(number, "Note", "waits");
@@ -264,7 +264,7 @@ async fn an_end_takes_along_what_waits_for_others(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Messages).await, 1, "the EndDialog of the other one");
 }
 
-async fn a_lifetime_ends_here_by_our_clock(shop: &Shop) {
+async fn an_inbound_conversations_lifetime_expires_by_the_local_clock(shop: &Shop) {
     let far = Far::begins(shop, 1);
     deliver_one(shop, far.message(0, "Order", "soup").with("lifetime", 1_000.0)).await;
     let handle = far.handle(shop).await;
@@ -295,7 +295,7 @@ async fn a_lifetime_ends_here_by_our_clock(shop: &Shop) {
     assert_eq!(far.state(shop).await, "ER");
 }
 
-async fn b108_the_far_side_of_a_dropped_service_is_told(shop: &Shop) {
+async fn b108_dropping_a_service_sends_an_error_to_its_remote_peers(shop: &Shop) {
     let wire = accepting(shop);
     let (closed, closed_handle) = begun(shop, 1).await;
     deliver_one(shop, closed.end_dialog(1)).await;
@@ -319,7 +319,7 @@ async fn b108_the_far_side_of_a_dropped_service_is_told(shop: &Shop) {
     shop.assert_sound().await;
 }
 
-async fn a_service_that_goes_to_another_queue_takes_along_what_waits(shop: &Shop) {
+async fn moving_a_service_to_another_queue_moves_its_parked_messages(shop: &Shop) {
     let (far, handle) = begun(shop, 1).await;
     deliver(shop, &[far.message(2, "Note", "b"), far.message(4, "Note", "d")]).await;
     let change = ServiceChange { queue: Some("house".into()), ..ServiceChange::default() };
@@ -331,7 +331,7 @@ async fn a_service_that_goes_to_another_queue_takes_along_what_waits(shop: &Shop
     assert_eq!(shop.receive("house").await, ["0 Order 0 soup", "0 Note 1 a", "0 Note 2 b"]);
 }
 
-async fn a_finished_conversation_is_in_no_group(shop: &Shop) {
+async fn a_closed_conversation_leaves_its_group(shop: &Shop) {
     let (far, handle) = begun(shop, 1).await;
     let (_, other) = begun(shop, 2).await;
     let group = shop.info(&other).await.expect("it is there").conversation_group_id;
@@ -346,7 +346,7 @@ async fn a_finished_conversation_is_in_no_group(shop: &Shop) {
 }
 
 /// The initiator goes as soon as its Error is acknowledged: nobody would tell an endpoint that is begun after that.
-async fn an_error_that_overtakes_the_first_message_ends_it(shop: &Shop) {
+async fn an_error_that_overtakes_the_first_message_prevents_the_conversation(shop: &Shop) {
     let far = Far::begins(shop, 1);
     assert_eq!(deliver_one(shop, far.error(2, 42)).await, "repeated, 2");
     assert_eq!(
@@ -363,7 +363,7 @@ async fn an_error_that_overtakes_the_first_message_ends_it(shop: &Shop) {
 }
 
 /// A transaction has sent, and the conversation fails before its commit.
-async fn what_is_sent_behind_a_last_word_is_dropped(shop: &Shop) {
+async fn a_send_committed_after_the_conversation_failed_is_dropped(shop: &Shop) {
     let wire = accepting(shop);
     let far = Far::begins(shop, 1);
     deliver_one(shop, far.message(0, "Order", "soup")).await;

@@ -179,7 +179,7 @@ pub(crate) async fn run(chance: &mut Chance, seen: &mut [usize; 4]) {
 }
 
 #[test]
-fn whatever_is_delivered_is_taken_as_a_whole_or_not_at_all() {
+fn fuzzed_envelopes_keep_the_database_sound_and_refused_ones_change_nothing() {
     let seeds = match std::env::var("SEED") {
         Ok(seed) => vec![seed.parse().expect("SEED is a number")],
         Err(_) => (1..=std::env::var("SEEDS").map_or(60, |seeds| seeds.parse().expect("SEEDS is a number"))).collect(),

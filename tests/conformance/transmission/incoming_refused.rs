@@ -8,12 +8,12 @@ use super::super::support::remote::{Far, Made, STRANGER, deliver, deliver_one, d
 use super::super::support::shop::Shop;
 
 mount! {
-    nobody_speaks_for_another,
-    d30_what_is_no_envelope_is_refused_by_name,
+    an_envelope_with_the_wrong_sender_receiver_or_transport_is_refused,
+    d30_a_malformed_envelope_is_refused_with_a_specific_reason,
 }
 
 // Reports: RReverser/serde-wasm-bindgen#21
-async fn d30_what_is_no_envelope_is_refused_by_name(shop: &Shop) {
+async fn d30_a_malformed_envelope_is_refused_with_a_specific_reason(shop: &Shop) {
     let far = Far::begins(shop, 1);
     let message = || far.message(0, "Order", "soup");
     let acknowledgement = || far.acknowledges(0);
@@ -103,7 +103,7 @@ async fn d30_what_is_no_envelope_is_refused_by_name(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await, ["1 Order 0 soup"]);
 }
 
-async fn nobody_speaks_for_another(shop: &Shop) {
+async fn an_envelope_with_the_wrong_sender_receiver_or_transport_is_refused(shop: &Shop) {
     let far = Far::begins(shop, 1);
     let from = |from: &str, via: Option<&[&str]>| DeliverContext {
         from: Some(from.into()),

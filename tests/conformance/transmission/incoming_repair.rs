@@ -10,9 +10,9 @@ use super::super::support::shop::Shop;
 use super::super::support::transact;
 
 mount! {
-    d37_a_name_is_made_anew,
-    d37_a_target_stays_and_has_failed,
-    d37_what_waits_and_is_lost_comes_again,
+    d37_an_unreadable_lookup_of_a_remote_conversation_is_rebuilt,
+    d37_an_unreadable_target_is_rebuilt_as_failed_and_sends_its_peer_an_error,
+    d37_a_lost_parked_message_is_unacknowledged_and_can_be_delivered_again,
 }
 
 /// Puts another record, or none, where the first record of a class of the first target is.
@@ -31,7 +31,7 @@ async fn change(shop: &Shop, store: StoreName, class: u32, record: Option<Value>
     .expect("it can be broken");
 }
 
-async fn d37_what_waits_and_is_lost_comes_again(shop: &Shop) {
+async fn d37_a_lost_parked_message_is_unacknowledged_and_can_be_delivered_again(shop: &Shop) {
     const PARKED: u32 = 2;
     let cases = [
         (StoreName::Messages, Some(Value::from("garbage")), 1),
@@ -59,7 +59,7 @@ async fn d37_what_waits_and_is_lost_comes_again(shop: &Shop) {
     }
 }
 
-async fn d37_a_name_is_made_anew(shop: &Shop) {
+async fn d37_an_unreadable_lookup_of_a_remote_conversation_is_rebuilt(shop: &Shop) {
     let far = Far::begins(shop, 1);
     deliver_one(shop, far.message(0, "Order", "soup")).await;
     transact(&*shop.store, &[StoreName::Members], Mode::ReadWrite, async |tx| {
@@ -81,7 +81,7 @@ async fn d37_a_name_is_made_anew(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 soup", "0 Note 1 a"]);
 }
 
-async fn d37_a_target_stays_and_has_failed(shop: &Shop) {
+async fn d37_an_unreadable_target_is_rebuilt_as_failed_and_sends_its_peer_an_error(shop: &Shop) {
     let far = Far::begins(shop, 1);
     deliver(shop, &[far.message(0, "Order", "soup"), far.message(2, "Note", "waits")]).await;
     let handle = far.handle(shop).await;

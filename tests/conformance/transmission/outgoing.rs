@@ -13,19 +13,19 @@ use super::super::support::transport::{Told, Wire};
 
 mount! {
     rows_leave_when_they_are_acknowledged,
-    a_route_may_come_later_and_go,
-    names_win_over_the_route_for_all,
+    messages_wait_without_a_route_and_are_sent_when_one_is_added,
+    a_named_route_takes_precedence_over_the_wildcard,
     the_first_message_goes_alone_until_it_is_acknowledged,
     batches_are_as_large_as_the_route_says,
-    six_conversations_are_under_way_at_a_time,
-    one_is_tried_at_a_time_while_the_network_is_away,
-    of_one_conversation_there_is_one_call_at_a_time,
+    at_most_six_conversations_are_transmitted_at_a_time,
+    one_conversation_is_transmitted_at_a_time_while_the_network_is_down,
+    a_conversation_has_one_transport_call_at_a_time,
     the_higher_priority_goes_first,
-    who_waits_rises_by_a_level_every_half_minute,
-    end_is_told_and_the_endpoint_goes,
-    retained_copies_stay,
-    large_bodies_travel,
-    what_is_sent_carries_all_it_has,
+    a_waiting_message_gains_a_priority_level_every_30_seconds,
+    an_end_is_transmitted_and_its_acknowledgement_removes_the_endpoint,
+    retained_copies_stay_after_acknowledgement_until_the_conversation_ends,
+    a_large_body_is_transmitted_and_then_deleted,
+    an_envelope_carries_the_ids_addresses_lifetime_headers_and_body,
 }
 
 pub(crate) const MINUTE: f64 = 60_000.0;
@@ -76,7 +76,7 @@ async fn rows_leave_when_they_are_acknowledged(shop: &Shop) {
     assert_eq!(shop.locks_held(), 0, "nobody keeps a role without anything to do");
 }
 
-async fn a_route_may_come_later_and_go(shop: &Shop) {
+async fn messages_wait_without_a_route_and_are_sent_when_one_is_added(shop: &Shop) {
     let handle = far(shop, "Elsewhere").await;
     shop.send(&handle, "Order", "m1").await;
     settle().await;
@@ -101,7 +101,7 @@ async fn a_route_may_come_later_and_go(shop: &Shop) {
     assert_eq!(wire.calls(), [["Note 1 m2"]]);
 }
 
-async fn names_win_over_the_route_for_all(shop: &Shop) {
+async fn a_named_route_takes_precedence_over_the_wildcard(shop: &Shop) {
     let (all, named) = (wire(shop, "*"), wire(shop, "Bank"));
     for service in ["Bank", "Arsenal", "Zoo"] {
         let handle = far(shop, service).await;
@@ -137,7 +137,7 @@ async fn batches_are_as_large_as_the_route_says(shop: &Shop) {
     assert_eq!(wire.calls().iter().map(Vec::len).collect::<Vec<_>>(), [1, 3, 3, 1]);
 }
 
-async fn six_conversations_are_under_way_at_a_time(shop: &Shop) {
+async fn at_most_six_conversations_are_transmitted_at_a_time(shop: &Shop) {
     let wire = Wire::default();
     for number in 0..9 {
         let handle = far(shop, "Elsewhere").await;
@@ -157,7 +157,7 @@ async fn six_conversations_are_under_way_at_a_time(shop: &Shop) {
     assert_eq!(shop.outside().await, [""; 0]);
 }
 
-async fn one_is_tried_at_a_time_while_the_network_is_away(shop: &Shop) {
+async fn one_conversation_is_transmitted_at_a_time_while_the_network_is_down(shop: &Shop) {
     let wire = Wire::default();
     for number in 0..9 {
         let handle = far(shop, "Elsewhere").await;
@@ -182,7 +182,7 @@ async fn one_is_tried_at_a_time_while_the_network_is_away(shop: &Shop) {
     assert_eq!(shop.outside().await, [""; 0]);
 }
 
-async fn of_one_conversation_there_is_one_call_at_a_time(shop: &Shop) {
+async fn a_conversation_has_one_transport_call_at_a_time(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     let handle = far(shop, "Elsewhere").await;
     shop.send(&handle, "Order", "0").await;
@@ -220,7 +220,7 @@ async fn the_higher_priority_goes_first(shop: &Shop) {
     assert_eq!(wire.calls(), [["Order 0 High"], ["Order 0 Middle"], ["Order 0 Low"]]);
 }
 
-async fn who_waits_rises_by_a_level_every_half_minute(shop: &Shop) {
+async fn a_waiting_message_gains_a_priority_level_every_30_seconds(shop: &Shop) {
     let rule = |far: &str, level| PriorityRule {
         contract: None,
         local_service: None,
@@ -238,7 +238,7 @@ async fn who_waits_rises_by_a_level_every_half_minute(shop: &Shop) {
     assert_eq!(wire.calls(), [["Order 0 low"], ["Order 0 high"]], "2 and three levels more against 4");
 }
 
-async fn end_is_told_and_the_endpoint_goes(shop: &Shop) {
+async fn an_end_is_transmitted_and_its_acknowledgement_removes_the_endpoint(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     wire.next(Told::Waits);
     let handle = far(shop, "Elsewhere").await;
@@ -263,7 +263,7 @@ async fn end_is_told_and_the_endpoint_goes(shop: &Shop) {
     }
 }
 
-async fn retained_copies_stay(shop: &Shop) {
+async fn retained_copies_stay_after_acknowledgement_until_the_conversation_ends(shop: &Shop) {
     shop.retain("counter", true).await;
     let wire = wire(shop, "Elsewhere");
     let handle = far(shop, "Elsewhere").await;
@@ -279,7 +279,7 @@ async fn retained_copies_stay(shop: &Shop) {
     assert_eq!(shop.records_in(pocket_broker::store::StoreName::Messages).await, 0);
 }
 
-async fn large_bodies_travel(shop: &Shop) {
+async fn a_large_body_is_transmitted_and_then_deleted(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     let handle = far(shop, "Elsewhere").await;
     shop.send_large(&handle, "large").await;
@@ -288,7 +288,7 @@ async fn large_bodies_travel(shop: &Shop) {
     assert_eq!(shop.records_in(pocket_broker::store::StoreName::Bodies).await, 0);
 }
 
-async fn what_is_sent_carries_all_it_has(shop: &Shop) {
+async fn an_envelope_carries_the_ids_addresses_lifetime_headers_and_body(shop: &Shop) {
     let wire = wire(shop, "Elsewhere");
     let mut options = dialog_of("Counter", "Elsewhere");
     options.lifetime = Some(5_000.0);

@@ -7,14 +7,14 @@ use pocket_broker::{BeginDialog, EndResult, RowFilter};
 use super::super::support::shop::{Shop, archived, dialog_of, refused, to_kitchen};
 
 mount! {
-    b92_rows_wait_and_say_why,
-    a_copy_and_a_row_to_transmit_are_one_record,
-    another_brokers_service_is_not_here,
-    cleanup_leaves_nothing,
+    b92_messages_without_a_route_wait_with_a_status_that_names_the_service,
+    a_retained_copy_and_its_row_to_transmit_are_one_record,
+    a_message_for_another_broker_bypasses_a_local_service_of_the_same_name,
+    end_with_cleanup_deletes_the_endpoint_and_its_unsent_messages,
     end_appends_an_end_dialog,
-    end_with_error_drops_what_waits,
-    large_bodies_wait_too,
-    the_first_message_decides,
+    end_with_error_replaces_unsent_messages_with_the_error,
+    a_large_body_waits_in_the_transmission_queue_and_is_deleted_with_its_row,
+    a_target_service_defined_just_before_the_first_send_is_treated_as_local,
 }
 
 async fn far(shop: &Shop, body: &str) -> std::rc::Rc<str> {
@@ -23,7 +23,7 @@ async fn far(shop: &Shop, body: &str) -> std::rc::Rc<str> {
     begun.handle
 }
 
-async fn b92_rows_wait_and_say_why(shop: &Shop) {
+async fn b92_messages_without_a_route_wait_with_a_status_that_names_the_service(shop: &Shop) {
     let handle = far(shop, "m1").await;
     shop.send(&handle, "Note", "m2").await;
     shop.send_many(&handle, "Note", 0..300).await;
@@ -48,7 +48,7 @@ async fn b92_rows_wait_and_say_why(shop: &Shop) {
     assert_eq!(shop.endpoints(Default::default()).await.len(), 1);
 }
 
-async fn a_copy_and_a_row_to_transmit_are_one_record(shop: &Shop) {
+async fn a_retained_copy_and_its_row_to_transmit_are_one_record(shop: &Shop) {
     shop.retain("counter", true).await;
     let handle = far(shop, "m1").await;
     assert_eq!(shop.rows("counter").await, ["3 Order 0 m1"]);
@@ -81,7 +81,7 @@ async fn end_appends_an_end_dialog(shop: &Shop) {
 }
 
 /// B70.
-async fn end_with_error_drops_what_waits(shop: &Shop) {
+async fn end_with_error_replaces_unsent_messages_with_the_error(shop: &Shop) {
     let handle = far(shop, "m1").await;
     shop.send_many(&handle, "Note", 0..10).await;
     shop.fail(&handle).await;
@@ -92,7 +92,7 @@ async fn end_with_error_drops_what_waits(shop: &Shop) {
 }
 
 /// B77, D19.
-async fn cleanup_leaves_nothing(shop: &Shop) {
+async fn end_with_cleanup_deletes_the_endpoint_and_its_unsent_messages(shop: &Shop) {
     let handle = far(shop, "m1").await;
     shop.send_large(&handle, "m2").await;
     shop.clean_up(&handle).await;
@@ -113,7 +113,7 @@ async fn cleanup_leaves_nothing(shop: &Shop) {
     }
 }
 
-async fn large_bodies_wait_too(shop: &Shop) {
+async fn a_large_body_waits_in_the_transmission_queue_and_is_deleted_with_its_row(shop: &Shop) {
     let handle = far(shop, "m1").await;
     shop.send_large(&handle, "large").await;
     assert_eq!(shop.outside().await, ["Order 0 m1", "Note 1 large"], "with their bodies");
@@ -121,7 +121,7 @@ async fn large_bodies_wait_too(shop: &Shop) {
     assert_eq!(shop.records_in(pocket_broker::store::StoreName::Bodies).await, 0);
 }
 
-async fn the_first_message_decides(shop: &Shop) {
+async fn a_target_service_defined_just_before_the_first_send_is_treated_as_local(shop: &Shop) {
     let begun = shop.broker.begin_dialog(dialog_of("Counter", "Elsewhere")).await.expect("nobody is contacted");
     let service = ServiceOptions { queue: Some("house".into()), contracts: vec!["Ordering".into()] };
     shop.broker
@@ -132,7 +132,7 @@ async fn the_first_message_decides(shop: &Shop) {
     assert_eq!(shop.messages("house", RowFilter::default()).await.len(), 1, "it is here by now");
 }
 
-async fn another_brokers_service_is_not_here(shop: &Shop) {
+async fn a_message_for_another_broker_bypasses_a_local_service_of_the_same_name(shop: &Shop) {
     let own = BeginDialog { to_broker: Some(shop.broker.instance_id().to_string()), ..to_kitchen() };
     let shouted = BeginDialog { to_broker: Some(shop.broker.instance_id().to_uppercase()), ..to_kitchen() };
     for options in [own, shouted, BeginDialog { to_broker: Some("current".into()), ..to_kitchen() }] {

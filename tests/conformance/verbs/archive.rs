@@ -10,14 +10,14 @@ use pocket_broker::{EndOptions, EndResult, Extent, Message, ReceiveOptions, RowF
 use super::super::support::shop::{Dialog, Shop, archived, cleanup, refused, show_message, with_error};
 
 mount! {
-    archived_rows_are_as_they_were,
+    archived_rows_keep_their_order_and_every_column,
     archived_rows_are_filtered_and_paged,
-    compensation_walks_backwards_and_ends,
-    every_end_can_archive,
+    retained_rows_can_be_compensated_newest_first_and_then_archived,
+    a_plain_end_an_end_with_an_error_and_a_cleanup_can_each_archive,
     large_bodies_are_archived_whole,
-    purging_counts_rows,
-    a_queue_can_archive_every_end,
-    what_a_transaction_did_before_is_archived_with_it,
+    purge_archive_deletes_and_counts_the_rows_archived_before_a_time,
+    a_queue_with_archive_on_archives_at_end_unless_the_call_opts_out,
+    an_end_in_a_transaction_archives_its_uncommitted_retained_rows_too,
 }
 
 async fn archive(shop: &Shop, filter: RowFilter) -> Vec<Message> {
@@ -42,7 +42,7 @@ async fn a_history(shop: &Shop) -> Dialog {
 
 const HISTORY: [&str; 3] = ["0 Order 0 m1", "3 Confirm 0 r1", "1 Note 1 m2"];
 
-async fn archived_rows_are_as_they_were(shop: &Shop) {
+async fn archived_rows_keep_their_order_and_every_column(shop: &Shop) {
     let dialog = a_history(shop).await;
     let before = shop.messages("kitchen", RowFilter::default()).await;
     shop.clock().advance(5_000.0);
@@ -58,7 +58,7 @@ async fn archived_rows_are_as_they_were(shop: &Shop) {
     assert_eq!(shown(shop).await.len(), 3, "it outlives the conversation");
 }
 
-async fn every_end_can_archive(shop: &Shop) {
+async fn a_plain_end_an_end_with_an_error_and_a_cleanup_can_each_archive(shop: &Shop) {
     for options in [
         archived(),
         EndOptions { archive: Some(true), ..with_error(1.0, "x") },
@@ -74,7 +74,7 @@ async fn every_end_can_archive(shop: &Shop) {
     assert_eq!(shown(shop).await.len(), 9);
 }
 
-async fn a_queue_can_archive_every_end(shop: &Shop) {
+async fn a_queue_with_archive_on_archives_at_end_unless_the_call_opts_out(shop: &Shop) {
     shop.alter("kitchen", QueueOptions { archive: Some(true), ..QueueOptions::default() }).await;
     let dialog = a_history(shop).await;
     assert_eq!(shop.end(&dialog.target).await.archived, 3);
@@ -127,7 +127,7 @@ async fn archived_rows_are_filtered_and_paged(shop: &Shop) {
     }
 }
 
-async fn purging_counts_rows(shop: &Shop) {
+async fn purge_archive_deletes_and_counts_the_rows_archived_before_a_time(shop: &Shop) {
     let dialog = a_history(shop).await;
     shop.broker.end_conversation(&dialog.target, archived()).await.expect("it can be ended");
     shop.clock().advance(1_000.0);
@@ -146,7 +146,7 @@ async fn purging_counts_rows(shop: &Shop) {
     );
 }
 
-async fn what_a_transaction_did_before_is_archived_with_it(shop: &Shop) {
+async fn an_end_in_a_transaction_archives_its_uncommitted_retained_rows_too(shop: &Shop) {
     for retention in [true, false] {
         shop.retain("kitchen", retention).await;
         shop.retain("counter", true).await;
@@ -194,7 +194,7 @@ async fn large_bodies_are_archived_whole(shop: &Shop) {
 }
 
 /// What the documentation of retention describes: undo what was received, newest first, then END; all in one transaction.
-async fn compensation_walks_backwards_and_ends(shop: &Shop) {
+async fn retained_rows_can_be_compensated_newest_first_and_then_archived(shop: &Shop) {
     shop.retain("kitchen", true).await;
     let dialog = shop.order("reserve").await;
     for step in ["pack", "load", "drive"] {

@@ -9,19 +9,19 @@ use pocket_broker::error::ErrorCode;
 use super::super::support::shop::{Shop, dialog_of, refused, to_kitchen};
 
 mount! {
-    b05_b17_a_service_without_contracts_begins_and_refuses,
+    b05_b17_a_service_without_contracts_can_be_an_initiator_but_not_a_target,
     b06_service_names_are_compared_exactly,
-    b10_a_dialog_begins_in_so_and_nobody_is_contacted,
+    b10_a_dialog_begins_in_state_so_without_a_target_endpoint,
     b11_an_unknown_target_is_no_error,
     b14_an_unknown_service_contract_or_relation_is_refused,
-    begin_says_what_it_began,
+    begin_dialog_returns_the_services_contract_and_ids_of_the_dialog,
     b12_dialogs_have_handles_and_groups_of_their_own,
-    lifetimes_have_bounds,
-    one_relation_is_enough,
-    b24_the_default_contract_and_type_are_there,
+    a_lifetime_out_of_range_is_refused_and_a_valid_one_is_on_both_endpoints,
+    two_relations_at_once_or_a_malformed_group_or_broker_id_are_refused,
+    b24_a_dialog_without_a_contract_uses_the_default_contract_and_type,
 }
 
-async fn b10_a_dialog_begins_in_so_and_nobody_is_contacted(shop: &Shop) {
+async fn b10_a_dialog_begins_in_state_so_without_a_target_endpoint(shop: &Shop) {
     let begun = shop.begin().await;
     assert_eq!(shop.state(&begun.handle).await, "SO");
     assert_eq!(shop.rows("kitchen").await, [""; 0]);
@@ -31,7 +31,7 @@ async fn b10_a_dialog_begins_in_so_and_nobody_is_contacted(shop: &Shop) {
     assert_eq!(ends[0].far_broker_instance, None, "nobody knows yet where the target is");
 }
 
-async fn begin_says_what_it_began(shop: &Shop) {
+async fn begin_dialog_returns_the_services_contract_and_ids_of_the_dialog(shop: &Shop) {
     let begun = shop.begin().await;
     assert_eq!((&*begun.service, &*begun.far_service, &*begun.contract), ("Counter", "Kitchen", "Ordering"));
     assert!(begun.is_initiator);
@@ -83,7 +83,7 @@ async fn b14_an_unknown_service_contract_or_relation_is_refused(shop: &Shop) {
     assert_eq!(shop.endpoints(Default::default()).await.len(), 0);
 }
 
-async fn one_relation_is_enough(shop: &Shop) {
+async fn two_relations_at_once_or_a_malformed_group_or_broker_id_are_refused(shop: &Shop) {
     let begun = shop.begin().await;
     let both = BeginDialog {
         related_conversation: Some(begun.handle.to_string()),
@@ -103,7 +103,7 @@ async fn one_relation_is_enough(shop: &Shop) {
     }
 }
 
-async fn lifetimes_have_bounds(shop: &Shop) {
+async fn a_lifetime_out_of_range_is_refused_and_a_valid_one_is_on_both_endpoints(shop: &Shop) {
     for bad in [0.0, -1.0, f64::NAN, f64::INFINITY, 3e12] {
         let error = refused(
             shop.broker.begin_dialog(BeginDialog { lifetime: Some(bad), ..to_kitchen() }).await,
@@ -128,7 +128,7 @@ async fn lifetimes_have_bounds(shop: &Shop) {
     shop.end(&dialog.initiator).await;
 }
 
-async fn b24_the_default_contract_and_type_are_there(shop: &Shop) {
+async fn b24_a_dialog_without_a_contract_uses_the_default_contract_and_type(shop: &Shop) {
     let options = BeginDialog { contract: None, ..dialog_of("Counter", "kitchen") };
     let begun = shop.broker.begin_dialog(options).await.expect("every queue has a service of its name");
     assert_eq!(&*begun.contract, "DEFAULT");
@@ -139,7 +139,7 @@ async fn b24_the_default_contract_and_type_are_there(shop: &Shop) {
 }
 
 /// D13.
-async fn b05_b17_a_service_without_contracts_begins_and_refuses(shop: &Shop) {
+async fn b05_b17_a_service_without_contracts_can_be_an_initiator_but_not_a_target(shop: &Shop) {
     let service = ServiceOptions { queue: Some("house".into()), contracts: Vec::new() };
     shop.broker
         .define(Definitions { services: vec![("Guest".into(), service)], ..Definitions::default() })

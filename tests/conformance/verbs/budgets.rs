@@ -5,23 +5,23 @@ use pocket_broker::store::{Operation, StoreName};
 use super::super::support::shop::{Shop, keyed, receive, refused};
 
 mount! {
-    a_receive_costs_the_same_at_any_length,
+    a_receive_costs_the_same_at_any_queue_length,
     a_refused_verb_writes_nothing,
-    a_transaction_that_receives_costs_the_same_however_many_take_turns,
+    reads_per_receive_do_not_grow_while_many_conversations_take_turns,
     an_enqueue_on_an_open_lane_needs_two_reads_and_three_writes,
-    an_enqueue_finds_its_lane_by_one_key,
+    an_enqueue_finds_an_uncached_lane_with_one_lookup,
     a_backlog_is_read_ahead,
-    an_end_costs_the_same_at_any_size,
-    opening_costs_the_same_at_any_size,
+    an_end_costs_the_same_for_few_rows_and_for_thousands,
+    opening_costs_the_same_at_any_database_size,
     send_needs_two_reads_and_three_writes,
-    sends_in_both_directions_need_no_more,
+    sends_in_alternating_directions_need_two_reads_and_three_writes,
 }
 
 mount_with_locks! {
-    groups_that_another_tab_holds_cost_no_storage_transaction_each,
+    skipping_five_groups_held_by_another_tab_adds_one_storage_transaction,
     a_transaction_that_receives_needs_two_storage_transactions,
     receive_of_a_cached_run_needs_two_reads_and_two_writes,
-    retention_costs_a_receive_no_write,
+    retention_adds_no_write_to_a_receive,
 }
 
 #[track_caller]
@@ -51,7 +51,7 @@ async fn send_needs_two_reads_and_three_writes(shop: &Shop) {
     assert_cost(shop, 2, 3);
 }
 
-async fn sends_in_both_directions_need_no_more(shop: &Shop) {
+async fn sends_in_alternating_directions_need_two_reads_and_three_writes(shop: &Shop) {
     let dialog = shop.order("m1").await;
     // The first row of a queue claims a block of order numbers.
     shop.send(&dialog.target, "Confirm", "warm").await;
@@ -81,7 +81,7 @@ async fn an_enqueue_on_an_open_lane_needs_two_reads_and_three_writes(shop: &Shop
     assert_cost(shop, 2, 3);
 }
 
-async fn an_enqueue_finds_its_lane_by_one_key(shop: &Shop) {
+async fn an_enqueue_finds_an_uncached_lane_with_one_lookup(shop: &Shop) {
     for number in 0..300 {
         shop.enqueue_key("kitchen", &number.to_string(), "m").await;
     }
@@ -124,7 +124,7 @@ async fn receive_of_a_cached_run_needs_two_reads_and_two_writes(shop: &Shop) {
     }
 }
 
-async fn retention_costs_a_receive_no_write(shop: &Shop) {
+async fn retention_adds_no_write_to_a_receive(shop: &Shop) {
     shop.retain("kitchen", true).await;
     let dialog = shop.order("m1").await;
     shop.send_many(&dialog.initiator, "Note", 0..100).await;
@@ -147,7 +147,7 @@ async fn cold_receive(shop: &Shop) -> (u32, u32) {
     cost
 }
 
-async fn a_receive_costs_the_same_at_any_length(shop: &Shop) {
+async fn a_receive_costs_the_same_at_any_queue_length(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
     shop.send(&dialog.initiator, "Note", "m3").await;
@@ -159,7 +159,7 @@ async fn a_receive_costs_the_same_at_any_length(shop: &Shop) {
     assert_eq!(cold_receive(shop).await, short);
 }
 
-async fn an_end_costs_the_same_at_any_size(shop: &Shop) {
+async fn an_end_costs_the_same_for_few_rows_and_for_thousands(shop: &Shop) {
     shop.retain("kitchen", true).await;
     let mut costs = Vec::new();
     for size in [3, 3_000] {
@@ -176,7 +176,7 @@ async fn an_end_costs_the_same_at_any_size(shop: &Shop) {
     assert_eq!(costs[0], costs[1]);
 }
 
-async fn opening_costs_the_same_at_any_size(shop: &Shop) {
+async fn opening_costs_the_same_at_any_database_size(shop: &Shop) {
     let mut costs = Vec::new();
     for _ in 0..2 {
         shop.faults.reset_counts();
@@ -239,7 +239,7 @@ async fn a_transaction_that_receives_needs_two_storage_transactions(shop: &Shop)
     }
 }
 
-async fn a_transaction_that_receives_costs_the_same_however_many_take_turns(shop: &Shop) {
+async fn reads_per_receive_do_not_grow_while_many_conversations_take_turns(shop: &Shop) {
     let mut dialogs = Vec::new();
     for _ in 0..50 {
         dialogs.push(shop.order("m1").await);
@@ -256,7 +256,7 @@ async fn a_transaction_that_receives_costs_the_same_however_many_take_turns(shop
     assert!(late <= early, "{late} reads, {early} before");
 }
 
-async fn groups_that_another_tab_holds_cost_no_storage_transaction_each(shop: &Shop) {
+async fn skipping_five_groups_held_by_another_tab_adds_one_storage_transaction(shop: &Shop) {
     for key in ["a", "b", "c", "d", "e", "f"] {
         shop.enqueue_key("kitchen", key, key).await;
     }

@@ -12,21 +12,21 @@ use super::super::support::shop::{Shop, refused, show_all, top_of};
 
 mount! {
     a_bad_call_among_good_ones_fails_alone,
-    calls_take_effect_in_their_order,
+    concurrent_calls_take_effect_in_call_order,
     close_lets_commits_finish,
-    d27_an_unknown_outcome_is_told,
-    d27_what_was_rolled_back_is_tried_again,
-    receives_among_sends_see_what_came_before,
-    storage_failures_fail_all_and_store_nothing,
-    ten_thousand_sends_need_few_transactions,
+    d27_a_connection_lost_during_a_commit_reports_an_unknown_outcome,
+    d27_a_send_is_retried_after_a_transient_storage_failure_and_stored_once,
+    a_receive_among_concurrent_sends_sees_the_sends_called_before_it,
+    a_lasting_storage_failure_fails_every_call_and_stores_nothing,
+    ten_thousand_sends_need_few_storage_transactions,
 }
 
 mount_with_locks! {
-    quota_fails_the_guilty_one_only,
+    a_full_quota_fails_only_the_call_that_does_not_fit,
 }
 
 /// D2.
-async fn ten_thousand_sends_need_few_transactions(shop: &Shop) {
+async fn ten_thousand_sends_need_few_storage_transactions(shop: &Shop) {
     let dialog = shop.order("first").await;
     shop.faults.reset_counts();
     let sends = (0..10_000).map(|number| {
@@ -66,7 +66,7 @@ async fn a_bad_call_among_good_ones_fails_alone(shop: &Shop) {
     assert_eq!(rows[97], "0 Note 97 99", "numbers have no gaps");
 }
 
-async fn calls_take_effect_in_their_order(shop: &Shop) {
+async fn concurrent_calls_take_effect_in_call_order(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let (sent, ended) = join(
         join_all((0..5).map(|number| {
@@ -90,7 +90,7 @@ async fn calls_take_effect_in_their_order(shop: &Shop) {
     assert_eq!(shop.endpoints(Default::default()).await.len(), 0);
 }
 
-async fn receives_among_sends_see_what_came_before(shop: &Shop) {
+async fn a_receive_among_concurrent_sends_sees_the_sends_called_before_it(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let send =
         |body: &str| shop.broker.send(vec![Rc::clone(&dialog.initiator)], vec![shop.message("Note", body)], None);
@@ -107,7 +107,7 @@ fn quota() -> Error {
     Error::new(ErrorCode::QuotaExceeded, "No space.")
 }
 
-async fn quota_fails_the_guilty_one_only(shop: &Shop) {
+async fn a_full_quota_fails_only_the_call_that_does_not_fit(shop: &Shop) {
     let dialog = shop.order("m1").await;
     // Every part that the first call is in fails: of eight, four, two and one.
     for nth in 1..=4 {
@@ -132,7 +132,7 @@ async fn quota_fails_the_guilty_one_only(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 o1", "0 Note 1 o2"]);
 }
 
-async fn storage_failures_fail_all_and_store_nothing(shop: &Shop) {
+async fn a_lasting_storage_failure_fails_every_call_and_stores_nothing(shop: &Shop) {
     let dialog = shop.order("m1").await;
     for (operation, code) in [
         (Operation::Begin, ErrorCode::StorageUnavailable),
@@ -158,7 +158,7 @@ async fn storage_failures_fail_all_and_store_nothing(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1", "0 Note 1 m2"]);
 }
 
-async fn d27_what_was_rolled_back_is_tried_again(shop: &Shop) {
+async fn d27_a_send_is_retried_after_a_transient_storage_failure_and_stored_once(shop: &Shop) {
     let dialog = shop.order("m0").await;
     for (number, operation) in
         [Operation::Begin, Operation::Get, Operation::Write, Operation::Commit].into_iter().enumerate()
@@ -177,7 +177,7 @@ async fn d27_what_was_rolled_back_is_tried_again(shop: &Shop) {
     }
 }
 
-async fn d27_an_unknown_outcome_is_told(shop: &Shop) {
+async fn d27_a_connection_lost_during_a_commit_reports_an_unknown_outcome(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.faults.plan(Operation::Commit, 1, Fault::LoseAnswer);
     let error = refused(shop.try_send(&dialog.initiator, "Note", "m2").await, ErrorCode::StorageLost);

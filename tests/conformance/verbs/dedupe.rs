@@ -9,18 +9,18 @@ use pocket_broker::{DEDUPE_WINDOW, EnqueueOptions, OutgoingMessage};
 use super::super::support::shop::{Shop, begin, keyed, refused};
 
 mount! {
-    d38_an_id_holds_for_its_window,
-    d38_an_id_holds_over_tabs,
-    d38_an_id_holds_whether_received_or_not,
-    d38_an_id_is_of_one_queue,
-    d38_calls_that_share_a_commit_see_each_other,
-    d38_expired_ids_go_by_themselves,
-    d38_in_a_transaction_the_check_is_at_the_commit,
-    d38_many_messages_have_no_id,
-    a_refused_call_keeps_no_id,
-    an_id_costs_one_read_and_two_writes,
-    an_id_that_is_used_again_lives_its_own_time,
-    the_window_is_of_who_came_first,
+    d38_a_repeated_dedupe_id_is_dropped_until_its_window_ends,
+    d38_a_duplicate_from_another_tab_is_dropped,
+    d38_a_duplicate_is_dropped_even_after_the_first_message_was_received,
+    d38_the_same_dedupe_id_in_another_queue_is_not_a_duplicate,
+    d38_duplicates_within_one_group_commit_are_dropped,
+    d38_a_poll_deletes_expired_dedupe_ids,
+    d38_a_transaction_checks_for_duplicates_at_its_commit,
+    d38_a_dedupe_id_for_several_messages_or_an_invalid_id_or_window_is_refused,
+    a_refused_enqueue_does_not_store_its_dedupe_id,
+    a_dedupe_id_adds_one_read_and_two_writes,
+    a_dedupe_id_used_again_after_it_expired_gets_a_new_window,
+    the_dedupe_window_of_the_first_message_applies,
 }
 
 fn with_id(id: &str) -> EnqueueOptions {
@@ -36,7 +36,7 @@ async fn is_second(shop: &Shop, body: &str, options: EnqueueOptions) -> bool {
     shop.try_enqueue("kitchen", body, options).await.expect("it can be enqueued").is_some()
 }
 
-async fn d38_an_id_holds_for_its_window(shop: &Shop) {
+async fn d38_a_repeated_dedupe_id_is_dropped_until_its_window_ends(shop: &Shop) {
     let first = shop.message("DEFAULT", "one");
     let id = first.id;
     assert_eq!(shop.broker.enqueue("kitchen", vec![first], with_id("a"), None).await.expect("it is new"), None);
@@ -52,7 +52,7 @@ async fn d38_an_id_holds_for_its_window(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await, ["1 DEFAULT 0 one", "1 DEFAULT 1 other", "1 DEFAULT 2 four"]);
 }
 
-async fn d38_an_id_holds_whether_received_or_not(shop: &Shop) {
+async fn d38_a_duplicate_is_dropped_even_after_the_first_message_was_received(shop: &Shop) {
     assert!(!is_second(shop, "one", with_id("a")).await);
     assert_eq!(shop.receive("kitchen").await.len(), 1);
     assert!(is_second(shop, "two", with_id("a")).await);
@@ -62,12 +62,12 @@ async fn d38_an_id_holds_whether_received_or_not(shop: &Shop) {
     assert_eq!(shop.outside().await, [""; 0]);
 }
 
-async fn d38_an_id_is_of_one_queue(shop: &Shop) {
+async fn d38_the_same_dedupe_id_in_another_queue_is_not_a_duplicate(shop: &Shop) {
     assert!(!is_second(shop, "one", with_id("a")).await);
     assert_eq!(shop.try_enqueue("counter", "one", with_id("a")).await.expect("it can be enqueued"), None);
 }
 
-async fn d38_an_id_holds_over_tabs(shop: &Shop) {
+async fn d38_a_duplicate_from_another_tab_is_dropped(shop: &Shop) {
     let other = shop.another_tab().await;
     let enqueue = async |broker: &pocket_broker::Broker| {
         broker.enqueue("kitchen", vec![shop.message("DEFAULT", "m")], with_id("a"), None).await
@@ -81,7 +81,7 @@ async fn d38_an_id_holds_over_tabs(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await.len(), 1);
 }
 
-async fn d38_calls_that_share_a_commit_see_each_other(shop: &Shop) {
+async fn d38_duplicates_within_one_group_commit_are_dropped(shop: &Shop) {
     let messages: Vec<OutgoingMessage> = (0..100).map(|number| shop.message("DEFAULT", &number.to_string())).collect();
     let calls = messages.iter().enumerate().map(|(number, message)| {
         let options = with_id(&(number % 10).to_string());
@@ -96,7 +96,7 @@ async fn d38_calls_that_share_a_commit_see_each_other(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await.len(), 10);
 }
 
-async fn d38_in_a_transaction_the_check_is_at_the_commit(shop: &Shop) {
+async fn d38_a_transaction_checks_for_duplicates_at_its_commit(shop: &Shop) {
     let transaction = begin(shop);
     let message = |body: &str| vec![shop.message("DEFAULT", body)];
     for body in ["t1", "t2"] {
@@ -112,7 +112,7 @@ async fn d38_in_a_transaction_the_check_is_at_the_commit(shop: &Shop) {
     assert!(!is_second(shop, "new", with_id("c")).await);
 }
 
-async fn d38_many_messages_have_no_id(shop: &Shop) {
+async fn d38_a_dedupe_id_for_several_messages_or_an_invalid_id_or_window_is_refused(shop: &Shop) {
     let messages = vec![shop.message("DEFAULT", "1"), shop.message("DEFAULT", "2")];
     refused(shop.broker.enqueue("kitchen", messages, with_id("a"), None).await, ErrorCode::InvalidArgument);
     for window in [-1.0, f64::NAN, f64::INFINITY] {
@@ -121,7 +121,7 @@ async fn d38_many_messages_have_no_id(shop: &Shop) {
     refused(shop.try_enqueue("kitchen", "x", with_id(&"i".repeat(1_025))).await, ErrorCode::InvalidArgument);
 }
 
-async fn d38_expired_ids_go_by_themselves(shop: &Shop) {
+async fn d38_a_poll_deletes_expired_dedupe_ids(shop: &Shop) {
     for number in 0..600 {
         let options = within(&number.to_string(), 1_000.0);
         assert!(!is_second(shop, "m", options).await);
@@ -135,7 +135,7 @@ async fn d38_expired_ids_go_by_themselves(shop: &Shop) {
     assert_eq!((shop.records_in(StoreName::Seen).await, shop.records_in(StoreName::Due).await), (0, 0));
 }
 
-async fn an_id_that_is_used_again_lives_its_own_time(shop: &Shop) {
+async fn a_dedupe_id_used_again_after_it_expired_gets_a_new_window(shop: &Shop) {
     assert!(!is_second(shop, "1", within("a", 1_000.0)).await);
     shop.clock().advance(2_000.0);
     assert!(!is_second(shop, "2", within("a", 300_000.0)).await, "expired, though nobody has cleared it away");
@@ -146,7 +146,7 @@ async fn an_id_that_is_used_again_lives_its_own_time(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Seen).await, 0);
 }
 
-async fn the_window_is_of_who_came_first(shop: &Shop) {
+async fn the_dedupe_window_of_the_first_message_applies(shop: &Shop) {
     assert!(!is_second(shop, "1", within("a", 3_600_000.0)).await);
     shop.pass(DEDUPE_WINDOW * 2.0).await;
     assert!(is_second(shop, "2", with_id("a")).await);
@@ -155,7 +155,7 @@ async fn the_window_is_of_who_came_first(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Seen).await, 1);
 }
 
-async fn a_refused_call_keeps_no_id(shop: &Shop) {
+async fn a_refused_enqueue_does_not_store_its_dedupe_id(shop: &Shop) {
     refused(shop.try_enqueue("kitchn", "x", with_id("a")).await, ErrorCode::QueueNotFound);
     let error = pocket_broker::error::Error::new(ErrorCode::QuotaExceeded, "full");
     shop.faults.plan(Operation::Commit, 1, Fault::Fail(error));
@@ -163,7 +163,7 @@ async fn a_refused_call_keeps_no_id(shop: &Shop) {
     assert!(!is_second(shop, "m", with_id("a")).await);
 }
 
-async fn an_id_costs_one_read_and_two_writes(shop: &Shop) {
+async fn a_dedupe_id_adds_one_read_and_two_writes(shop: &Shop) {
     let mut costs = Vec::new();
     for options in [keyed("k"), keyed("k"), EnqueueOptions { key: Some("k".into()), ..with_id("a") }] {
         shop.faults.reset_counts();

@@ -12,24 +12,24 @@ use super::super::support::shop::{Shop, cleanup, refused, with_error};
 
 mount! {
     b69_what_was_sent_comes_before_the_end_dialog,
-    b71_one_end_leaves_the_other_in_di,
-    b72_the_second_end_tells_nobody,
+    b71_ending_one_endpoint_leaves_its_peer_in_state_di,
+    b72_ending_the_second_endpoint_sends_no_message,
     b73_d14_discarded_rows_are_counted,
     d13_an_error_for_an_ended_side_is_reported,
     b75_an_error_needs_code_and_description,
-    b76_an_error_after_the_far_end_tells_nobody,
-    b77_cleanup_leaves_no_trace,
-    b80_an_ended_far_side_waits_without_limit,
+    b76_an_end_with_an_error_sends_nothing_if_the_peer_has_ended,
+    b77_cleanup_removes_the_endpoint_and_its_rows_without_notifying_the_peer,
+    b80_an_endpoint_whose_peer_has_ended_stays_in_state_di_indefinitely,
     d18_a_second_end_is_refused,
-    d19_end_from_so_tells_nobody,
-    d20_an_error_makes_er_and_end_closes_it,
-    an_error_says_what_it_was_given,
+    d19_an_end_in_state_so_sends_no_message,
+    d20_an_error_puts_the_peer_in_state_er_until_it_ends,
+    an_error_message_carries_the_given_code_and_description,
     ends_in_any_order_leave_nothing_stored,
-    unread_large_bodies_go_with_the_rows,
+    an_end_deletes_the_large_bodies_of_unread_rows,
 }
 
 /// D11.
-async fn b71_one_end_leaves_the_other_in_di(shop: &Shop) {
+async fn b71_ending_one_endpoint_leaves_its_peer_in_state_di(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.notices();
     assert_eq!(shop.end(&dialog.initiator).await, EndResult::default());
@@ -52,7 +52,7 @@ async fn b69_what_was_sent_comes_before_the_end_dialog(shop: &Shop) {
     assert_eq!(shop.rows("counter").await, [""; 0], "the side that ends is not told");
 }
 
-async fn b72_the_second_end_tells_nobody(shop: &Shop) {
+async fn b72_ending_the_second_endpoint_sends_no_message(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.end(&dialog.target).await;
     assert_eq!(shop.receive("counter").await, ["0 EndDialog 0"]);
@@ -124,7 +124,7 @@ async fn b75_an_error_needs_code_and_description(shop: &Shop) {
     shop.broker.end_conversation(&dialog.initiator, longest).await.expect("the largest of both");
 }
 
-async fn an_error_says_what_it_was_given(shop: &Shop) {
+async fn an_error_message_carries_the_given_code_and_description(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.fail(&dialog.initiator).await;
     let message = shop.messages("kitchen", Default::default()).await.pop().expect("the Error");
@@ -135,7 +135,7 @@ async fn an_error_says_what_it_was_given(shop: &Shop) {
     assert_eq!(message.validation, "J");
 }
 
-async fn d20_an_error_makes_er_and_end_closes_it(shop: &Shop) {
+async fn d20_an_error_puts_the_peer_in_state_er_until_it_ends(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.fail(&dialog.target).await;
     assert_eq!((shop.state(&dialog.initiator).await, shop.state(&dialog.target).await), ("ER", ""));
@@ -144,7 +144,7 @@ async fn d20_an_error_makes_er_and_end_closes_it(shop: &Shop) {
     assert_eq!((shop.rows("counter").await, shop.rows("kitchen").await), (vec![], vec![]));
 }
 
-async fn b76_an_error_after_the_far_end_tells_nobody(shop: &Shop) {
+async fn b76_an_end_with_an_error_sends_nothing_if_the_peer_has_ended(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.end(&dialog.target).await;
     shop.fail(&dialog.initiator).await;
@@ -152,7 +152,7 @@ async fn b76_an_error_after_the_far_end_tells_nobody(shop: &Shop) {
     assert_eq!(shop.endpoints(Default::default()).await.len(), 0);
 }
 
-async fn b77_cleanup_leaves_no_trace(shop: &Shop) {
+async fn b77_cleanup_removes_the_endpoint_and_its_rows_without_notifying_the_peer(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.target, "Confirm", "r1").await;
     assert_eq!(shop.clean_up(&dialog.initiator).await.discarded, 1);
@@ -176,7 +176,7 @@ async fn d18_a_second_end_is_refused(shop: &Shop) {
     refused(shop.broker.end_conversation("", EndOptions::default()).await, ErrorCode::ConversationNotFound);
 }
 
-async fn d19_end_from_so_tells_nobody(shop: &Shop) {
+async fn d19_an_end_in_state_so_sends_no_message(shop: &Shop) {
     let begun = shop.begin().await;
     assert_eq!(shop.end(&begun.handle).await, EndResult::default());
     let begun = shop.begin().await;
@@ -185,7 +185,7 @@ async fn d19_end_from_so_tells_nobody(shop: &Shop) {
     assert_eq!(shop.endpoints(Default::default()).await.len(), 0);
 }
 
-async fn b80_an_ended_far_side_waits_without_limit(shop: &Shop) {
+async fn b80_an_endpoint_whose_peer_has_ended_stays_in_state_di_indefinitely(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.end(&dialog.initiator).await;
     shop.clock().advance(365.0 * 86_400_000.0);
@@ -218,7 +218,7 @@ async fn ends_in_any_order_leave_nothing_stored(shop: &Shop) {
     }
 }
 
-async fn unread_large_bodies_go_with_the_rows(shop: &Shop) {
+async fn an_end_deletes_the_large_bodies_of_unread_rows(shop: &Shop) {
     use pocket_broker::body::{Body, Value};
     let dialog = shop.order("m1").await;
     for number in 0..3 {

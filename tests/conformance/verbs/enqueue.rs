@@ -10,30 +10,30 @@ use super::super::support::detail;
 use super::super::support::shop::{Shop, begin, keyed, receive, refused, show_all, top_of};
 
 mount! {
-    a_thousand_calls_need_few_transactions,
-    a_thousand_keys_need_few_transactions,
-    arguments_are_checked,
-    d12_what_is_enqueued_to_a_queue_that_is_off_waits,
-    d24_a_lane_has_one_endpoint_and_one_row_a_message,
-    d24_different_keys_are_received_side_by_side,
+    a_thousand_enqueues_need_few_storage_transactions,
+    enqueues_with_a_thousand_keys_need_few_storage_transactions,
+    an_unknown_queue_an_invalid_priority_or_too_long_a_key_is_refused,
+    d12_messages_enqueued_to_a_queue_that_is_off_are_held_until_it_is_on,
+    d24_a_lane_has_one_endpoint_and_one_row_per_message,
+    d24_different_keys_can_be_received_concurrently,
     d24_messages_of_one_key_come_in_their_order,
-    d24_priorities_are_lanes_of_their_own,
+    d24_each_priority_has_its_own_lane,
     d24_unordered_messages_share_sixteen_lanes,
     d15_a_transaction_enqueues_at_its_commit,
-    d29_a_queue_that_is_gone_at_the_commit_rejects_it,
-    the_body_is_what_the_queue_says,
-    two_tabs_begin_one_lane,
+    d29_a_commit_is_refused_if_the_queue_of_its_enqueue_was_dropped,
+    an_enqueued_message_has_the_body_validation_of_its_queue,
+    two_tabs_that_enqueue_a_new_key_at_once_create_one_lane,
 }
 
 mount_with_locks! {
-    many_messages_are_all_or_none,
+    an_enqueue_of_many_messages_stores_all_or_none,
 }
 
 fn priority(priority: f64) -> EnqueueOptions {
     EnqueueOptions { priority, ..EnqueueOptions::default() }
 }
 
-async fn d24_a_lane_has_one_endpoint_and_one_row_a_message(shop: &Shop) {
+async fn d24_a_lane_has_one_endpoint_and_one_row_per_message(shop: &Shop) {
     shop.retain("kitchen", true).await;
     shop.enqueue_key("kitchen", "table 7", "soup").await;
     let ends = shop.endpoints(EndpointFilter::default()).await;
@@ -73,7 +73,7 @@ async fn d24_messages_of_one_key_come_in_their_order(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, [""; 0]);
 }
 
-async fn d24_different_keys_are_received_side_by_side(shop: &Shop) {
+async fn d24_different_keys_can_be_received_concurrently(shop: &Shop) {
     for (key, body) in [("a", "a1"), ("b", "b1"), ("a", "a2")] {
         shop.enqueue_key("kitchen", key, body).await;
     }
@@ -90,7 +90,7 @@ async fn d24_different_keys_are_received_side_by_side(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 DEFAULT 0 a1", "0 DEFAULT 1 a2", "0 DEFAULT 2 a3"]);
 }
 
-async fn d24_priorities_are_lanes_of_their_own(shop: &Shop) {
+async fn d24_each_priority_has_its_own_lane(shop: &Shop) {
     for (level, body) in [(5.0, "later"), (10.0, "first"), (1.0, "last"), (10.0, "second")] {
         shop.enqueue_as("kitchen", body, priority(level)).await;
     }
@@ -128,7 +128,7 @@ async fn d24_unordered_messages_share_sixteen_lanes(shop: &Shop) {
     refused(shop.try_enqueue("kitchen", "x", both).await, ErrorCode::InvalidArgument);
 }
 
-async fn arguments_are_checked(shop: &Shop) {
+async fn an_unknown_queue_an_invalid_priority_or_too_long_a_key_is_refused(shop: &Shop) {
     let error = refused(shop.try_enqueue("kitchn", "x", keyed("a")).await, ErrorCode::QueueNotFound);
     assert!(error.to_string().contains("kitchn"), "{error}");
     refused(shop.try_enqueue("Kitchen", "x", keyed("a")).await, ErrorCode::QueueNotFound);
@@ -144,7 +144,7 @@ async fn arguments_are_checked(shop: &Shop) {
     assert_eq!(shop.endpoints(EndpointFilter::default()).await.len(), 0);
 }
 
-async fn many_messages_are_all_or_none(shop: &Shop) {
+async fn an_enqueue_of_many_messages_stores_all_or_none(shop: &Shop) {
     shop.enqueue_many("kitchen", 0..600, keyed("a")).await;
     let rows = shop.receive("kitchen").await;
     assert_eq!((rows.len(), rows[599].as_str()), (600, "0 DEFAULT 599 599"));
@@ -156,7 +156,7 @@ async fn many_messages_are_all_or_none(shop: &Shop) {
     assert_eq!((shop.rows("kitchen").await.len(), shop.endpoints(EndpointFilter::default()).await.len()), (0, 0));
 }
 
-async fn a_thousand_calls_need_few_transactions(shop: &Shop) {
+async fn a_thousand_enqueues_need_few_storage_transactions(shop: &Shop) {
     shop.enqueue("kitchen", "first").await;
     shop.faults.reset_counts();
     let calls = (0..1_000).map(|number: u32| {
@@ -171,7 +171,7 @@ async fn a_thousand_calls_need_few_transactions(shop: &Shop) {
     assert!(rows[1..].iter().enumerate().all(|(number, row)| *row == format!("0 DEFAULT {} {number}", number + 1)));
 }
 
-async fn a_thousand_keys_need_few_transactions(shop: &Shop) {
+async fn enqueues_with_a_thousand_keys_need_few_storage_transactions(shop: &Shop) {
     shop.faults.reset_counts();
     let calls = (0..1_000).map(|number: u32| {
         let message = shop.message("DEFAULT", &number.to_string());
@@ -185,7 +185,7 @@ async fn a_thousand_keys_need_few_transactions(shop: &Shop) {
     assert!(numbers.iter().enumerate().all(|(number, row)| *row == format!("1 DEFAULT 0 {number}")));
 }
 
-async fn d12_what_is_enqueued_to_a_queue_that_is_off_waits(shop: &Shop) {
+async fn d12_messages_enqueued_to_a_queue_that_is_off_are_held_until_it_is_on(shop: &Shop) {
     shop.enqueue_key("kitchen", "a", "a0").await;
     shop.retain("kitchen", true).await;
     shop.switch("kitchen", Status::Off).await;
@@ -238,7 +238,7 @@ async fn d15_a_transaction_enqueues_at_its_commit(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await.len(), 3);
 }
 
-async fn d29_a_queue_that_is_gone_at_the_commit_rejects_it(shop: &Shop) {
+async fn d29_a_commit_is_refused_if_the_queue_of_its_enqueue_was_dropped(shop: &Shop) {
     let other = shop.another_tab().await;
     let define = |name: &str| pocket_broker::definitions::Definitions {
         queues: vec![(name.into(), QueueOptions::default())],
@@ -253,14 +253,14 @@ async fn d29_a_queue_that_is_gone_at_the_commit_rejects_it(shop: &Shop) {
     assert_eq!(detail(&error, "at").as_deref(), Some("commit"));
 }
 
-async fn the_body_is_what_the_queue_says(shop: &Shop) {
+async fn an_enqueued_message_has_the_body_validation_of_its_queue(shop: &Shop) {
     shop.alter("kitchen", QueueOptions { body: Some(Validation::Json), ..QueueOptions::default() }).await;
     shop.enqueue("kitchen", "x").await;
     let row = shop.messages("kitchen", RowFilter::default()).await.remove(0);
     assert_eq!(row.validation, "J");
 }
 
-async fn two_tabs_begin_one_lane(shop: &Shop) {
+async fn two_tabs_that_enqueue_a_new_key_at_once_create_one_lane(shop: &Shop) {
     let other = shop.another_tab().await;
     let enqueue = async |broker: &pocket_broker::Broker, body: &str| {
         broker.enqueue("kitchen", vec![shop.message("DEFAULT", body)], keyed("a"), None).await

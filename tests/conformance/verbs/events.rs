@@ -13,15 +13,15 @@ use pocket_broker::{Broker, EndOptions, Notification};
 use super::super::support::shop::{Shop, archived, begin, dialog_of, receive, refused, send};
 
 mount! {
-    d13_an_answer_to_who_fired_and_forgot_is_reported,
-    d13_what_a_dropped_service_had_not_read_is_reported,
-    d13_what_an_end_takes_back_is_reported,
-    d36_a_commit_is_told_once_and_as_a_whole,
-    d36_every_broker_hears_every_commit,
-    d36_verbs_that_share_a_commit_share_its_notice,
-    d36_what_a_commit_touched,
-    d36_what_changed_nothing_is_not_told,
-    d36_a_queue_is_said_to_be_off_once,
+    d13_a_reply_to_a_cleaned_up_endpoint_is_reported_as_dropped,
+    d13_unread_messages_of_a_dropped_service_are_reported,
+    d13_undelivered_messages_dropped_by_an_error_or_a_cleanup_are_reported,
+    d36_a_commit_sends_one_notification_with_all_its_changes,
+    d36_every_open_broker_is_notified_of_every_commit,
+    d36_verbs_that_share_a_commit_share_one_notification,
+    d36_a_notification_names_the_queues_and_views_that_the_commit_changed,
+    d36_a_call_that_changes_nothing_sends_no_notification,
+    d36_a_queue_switched_off_twice_is_reported_as_disabled_once,
 }
 
 /// The notice of one commit.
@@ -63,7 +63,7 @@ fn dropped(notice: &Notification) -> Vec<(String, String, String, Option<f64>)> 
     told.collect()
 }
 
-async fn d36_a_commit_is_told_once_and_as_a_whole(shop: &Shop) {
+async fn d36_a_commit_sends_one_notification_with_all_its_changes(shop: &Shop) {
     let (first, second) = (shop.order("a").await, shop.order("b").await);
     let transaction = begin(shop);
     receive(&transaction, "kitchen").await;
@@ -87,7 +87,7 @@ async fn d36_a_commit_is_told_once_and_as_a_whole(shop: &Shop) {
 }
 
 /// Of what happened to an endpoint in one commit only the last is told.
-async fn d36_verbs_that_share_a_commit_share_its_notice(shop: &Shop) {
+async fn d36_verbs_that_share_a_commit_share_one_notification(shop: &Shop) {
     let begun = shop.begin().await;
     shop.notices();
     let both = join(
@@ -103,7 +103,7 @@ async fn d36_verbs_that_share_a_commit_share_its_notice(shop: &Shop) {
     assert_eq!(names(&notice.enqueued), ["kitchen"]);
 }
 
-async fn d36_every_broker_hears_every_commit(shop: &Shop) {
+async fn d36_every_open_broker_is_notified_of_every_commit(shop: &Shop) {
     let (second, closed) = (shop.broker.another(), shop.broker.another());
     let heard = [heard_by(&shop.broker), heard_by(&second), heard_by(&closed)];
     closed.close().await;
@@ -117,7 +117,7 @@ async fn d36_every_broker_hears_every_commit(shop: &Shop) {
     second.close().await;
 }
 
-async fn d36_what_a_commit_touched(shop: &Shop) {
+async fn d36_a_notification_names_the_queues_and_views_that_the_commit_changed(shop: &Shop) {
     let begun = shop.begin().await;
     let notice = only_last(shop);
     assert!(notice.conversations && notice.enqueued.is_empty(), "{notice:?}");
@@ -163,7 +163,7 @@ fn only_last(shop: &Shop) -> Notification {
     shop.notices().pop().expect("a commit was told")
 }
 
-async fn d36_what_changed_nothing_is_not_told(shop: &Shop) {
+async fn d36_a_call_that_changes_nothing_sends_no_notification(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.notices();
     refused(shop.try_send(&dialog.initiator, "Confirm", "x").await, ErrorCode::WrongDirection);
@@ -187,7 +187,7 @@ async fn d36_what_changed_nothing_is_not_told(shop: &Shop) {
     assert_eq!((names(&notice.queues), names(&notice.enqueued)), (vec!["kitchen"], vec!["kitchen"]));
 }
 
-async fn d36_a_queue_is_said_to_be_off_once(shop: &Shop) {
+async fn d36_a_queue_switched_off_twice_is_reported_as_disabled_once(shop: &Shop) {
     shop.notices();
     let off = || QueueOptions { status: Some(Status::Off), ..QueueOptions::default() };
     let (first, second) =
@@ -201,7 +201,7 @@ async fn d36_a_queue_is_said_to_be_off_once(shop: &Shop) {
 }
 
 /// BEGIN, SEND, END: the sender does not care. When the target answers, with a message or with an Error, that is reported.
-async fn d13_an_answer_to_who_fired_and_forgot_is_reported(shop: &Shop) {
+async fn d13_a_reply_to_a_cleaned_up_endpoint_is_reported_as_dropped(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.clean_up(&dialog.initiator).await;
     shop.notices();
@@ -220,7 +220,7 @@ async fn d13_an_answer_to_who_fired_and_forgot_is_reported(shop: &Shop) {
     assert_eq!(shop.dropped(), [""; 0], "b76: who knows that the other has ended tells nothing");
 }
 
-async fn d13_what_an_end_takes_back_is_reported(shop: &Shop) {
+async fn d13_undelivered_messages_dropped_by_an_error_or_a_cleanup_are_reported(shop: &Shop) {
     for ending in ["error", "cleanup"] {
         // Outside of a queue that is off …
         let dialog = shop.order("m1").await;
@@ -260,7 +260,7 @@ async fn end_with(shop: &Shop, handle: &str, ending: &str) {
     };
 }
 
-async fn d13_what_a_dropped_service_had_not_read_is_reported(shop: &Shop) {
+async fn d13_unread_messages_of_a_dropped_service_are_reported(shop: &Shop) {
     let (first, read) = (shop.order("m1").await, shop.order("read").await);
     shop.send(&first.initiator, "Note", "m2").await;
     shop.receive_from("kitchen", &read.target).await;

@@ -11,19 +11,19 @@ use super::super::support::shop::{Shop, dialog_of, refused, show_all, to_kitchen
 
 mount! {
     b13_an_unused_group_id_makes_that_group,
-    b15_a_group_has_one_service,
-    b38_a_handle_gives_one_conversation_of_its_group,
-    b31_conversation_by_conversation_the_higher_priority_first,
+    b15_a_dialog_cannot_join_the_group_of_another_service,
+    b38_a_receive_by_handle_returns_one_conversation_and_locks_its_group,
+    b31_a_group_is_received_by_conversation_with_the_higher_priority_first,
     a_related_dialog_joins_the_group,
-    a_group_is_received_from_by_its_id,
-    a_group_that_grows_in_a_transaction_is_received_from,
-    a_group_outlives_the_conversation_it_is_named_after,
-    a_group_is_left_before_it_is_counted,
-    d09_the_group_of_a_target_to_come_is_kept_for_it,
-    d09_a_group_that_is_named_before_it_is_there_is_one_group,
-    what_a_group_knows_goes_with_its_last_conversation,
-    what_a_group_knows_is_found_by_handle_and_id,
-    what_a_group_knows_is_transactional,
+    a_receive_by_group_id_returns_the_messages_of_all_its_conversations,
+    a_transaction_can_receive_from_a_group_that_it_added_a_dialog_to,
+    a_group_remains_after_its_first_conversation_ends,
+    ending_all_but_one_member_in_one_commit_keeps_the_group_and_its_state,
+    d09_the_group_id_of_a_target_that_does_not_exist_yet_is_reserved,
+    d09_a_group_id_used_before_its_dialog_commits_is_shared_or_fails_the_commit,
+    group_state_is_deleted_when_the_last_conversation_ends,
+    group_state_is_found_by_handle_and_by_group_id,
+    group_state_commits_and_rolls_back_with_its_transaction,
 }
 
 async fn begin(shop: &Shop, options: BeginDialog) -> ConversationInfo {
@@ -68,7 +68,7 @@ async fn b13_an_unused_group_id_makes_that_group(shop: &Shop) {
 }
 
 /// Its id is made of the conversation's, and nobody else's until then. Afterwards it is a group like any other.
-async fn d09_the_group_of_a_target_to_come_is_kept_for_it(shop: &Shop) {
+async fn d09_the_group_id_of_a_target_that_does_not_exist_yet_is_reserved(shop: &Shop) {
     let later = BeginDialog { to: "Later".into(), ..to_kitchen() };
     for (begun, is_sent) in [(shop.begin().await, false), (begin(shop, later).await, true)] {
         if is_sent {
@@ -91,7 +91,7 @@ async fn d09_the_group_of_a_target_to_come_is_kept_for_it(shop: &Shop) {
 }
 
 /// A transaction has told of a conversation, and another dialog is begun in its group before the commit.
-async fn d09_a_group_that_is_named_before_it_is_there_is_one_group(shop: &Shop) {
+async fn d09_a_group_id_used_before_its_dialog_commits_is_shared_or_fails_the_commit(shop: &Shop) {
     for (service, is_target) in [("Counter", false), ("Front", false), ("Counter", true)] {
         let transaction = shop.broker.begin().expect("the broker is open");
         let begun = transaction.begin_dialog(to_kitchen()).await.expect("the dialog begins");
@@ -128,7 +128,7 @@ async fn a_related_dialog_joins_the_group(shop: &Shop) {
     );
 }
 
-async fn b15_a_group_has_one_service(shop: &Shop) {
+async fn b15_a_dialog_cannot_join_the_group_of_another_service(shop: &Shop) {
     let first = shop.begin().await;
     for related in [
         BeginDialog { related_conversation: Some(first.handle.to_string()), ..dialog_of("Front", "Kitchen") },
@@ -140,7 +140,7 @@ async fn b15_a_group_has_one_service(shop: &Shop) {
     assert_eq!(shop.endpoints(EndpointFilter::default()).await.len(), 1);
 }
 
-async fn a_group_is_received_from_by_its_id(shop: &Shop) {
+async fn a_receive_by_group_id_returns_the_messages_of_all_its_conversations(shop: &Shop) {
     let (first, second) = a_group_of_two(shop).await;
     let other = shop.order("other").await;
     shop.send(&other.target, "Confirm", "c1").await;
@@ -153,7 +153,7 @@ async fn a_group_is_received_from_by_its_id(shop: &Shop) {
     assert_eq!(receive_group(shop, "counter", &alone).await, ["0 Confirm 0 c1"], "a group of one");
 }
 
-async fn b38_a_handle_gives_one_conversation_of_its_group(shop: &Shop) {
+async fn b38_a_receive_by_handle_returns_one_conversation_and_locks_its_group(shop: &Shop) {
     let (first, second) = a_group_of_two(shop).await;
     assert_eq!(shop.receive_from("counter", &second.handle).await, ["0 Confirm 0 b1", "0 Confirm 1 b2"]);
     assert_eq!(shop.receive_from("counter", &second.handle).await, [""; 0], "never filled up from the other");
@@ -167,7 +167,7 @@ async fn b38_a_handle_gives_one_conversation_of_its_group(shop: &Shop) {
 }
 
 /// What is ready lies in the store, where the side still is alone in its group.
-async fn a_group_that_grows_in_a_transaction_is_received_from(shop: &Shop) {
+async fn a_transaction_can_receive_from_a_group_that_it_added_a_dialog_to(shop: &Shop) {
     for by_handle in [true, false] {
         let dialog = shop.order("m1").await;
         let group = shop.info(&dialog.target).await.expect("it is there").conversation_group_id;
@@ -189,7 +189,7 @@ async fn a_group_that_grows_in_a_transaction_is_received_from(shop: &Shop) {
     }
 }
 
-async fn b31_conversation_by_conversation_the_higher_priority_first(shop: &Shop) {
+async fn b31_a_group_is_received_by_conversation_with_the_higher_priority_first(shop: &Shop) {
     let rule = PriorityRule {
         contract: None,
         local_service: Some("Counter".into()),
@@ -211,7 +211,7 @@ async fn b31_conversation_by_conversation_the_higher_priority_first(shop: &Shop)
     assert_eq!(shop.messages("counter", of_first).await.len(), 1);
 }
 
-async fn a_group_outlives_the_conversation_it_is_named_after(shop: &Shop) {
+async fn a_group_remains_after_its_first_conversation_ends(shop: &Shop) {
     let (first, second) = a_group_of_two(shop).await;
     shop.clean_up(&first.handle).await;
     assert_eq!(receive_group(shop, "counter", &first.group_id).await, ["0 Confirm 0 b1", "0 Confirm 1 b2"]);
@@ -224,7 +224,7 @@ async fn a_group_outlives_the_conversation_it_is_named_after(shop: &Shop) {
 }
 
 /// All members end in one commit.
-async fn a_group_is_left_before_it_is_counted(shop: &Shop) {
+async fn ending_all_but_one_member_in_one_commit_keeps_the_group_and_its_state(shop: &Shop) {
     let first = shop.begin().await;
     let mut members = vec![Rc::clone(&first.handle)];
     for _ in 0..5 {
@@ -249,7 +249,7 @@ async fn known(shop: &Shop, group: &str) -> Option<String> {
     shop.broker.get_group_state(group).await.expect("the group is there").and_then(|state| state.value.value().text())
 }
 
-async fn what_a_group_knows_is_found_by_handle_and_id(shop: &Shop) {
+async fn group_state_is_found_by_handle_and_by_group_id(shop: &Shop) {
     let (first, second) = a_group_of_two(shop).await;
     assert_eq!(known(shop, &first.handle).await, None, "when never set");
     shop.broker
@@ -277,7 +277,7 @@ async fn what_a_group_knows_is_found_by_handle_and_id(shop: &Shop) {
     }
 }
 
-async fn what_a_group_knows_goes_with_its_last_conversation(shop: &Shop) {
+async fn group_state_is_deleted_when_the_last_conversation_ends(shop: &Shop) {
     let (first, second) = a_group_of_two(shop).await;
     shop.broker.set_group_state(&first.handle, Body::small(Value::from("known"))).await.expect("the group is there");
     shop.end(&first.handle).await;
@@ -291,7 +291,7 @@ async fn what_a_group_knows_goes_with_its_last_conversation(shop: &Shop) {
     shop.end(&alone.handle).await;
 }
 
-async fn what_a_group_knows_is_transactional(shop: &Shop) {
+async fn group_state_commits_and_rolls_back_with_its_transaction(shop: &Shop) {
     let first = shop.begin().await;
     let transaction = shop.broker.begin().expect("the broker is open");
     transaction.set_group_state(&first.handle, Body::small(Value::from("mine"))).await.expect("the group is there");

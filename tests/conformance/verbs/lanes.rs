@@ -13,25 +13,25 @@ use super::super::support::shop::{
 };
 
 mount! {
-    a_dead_tab_leaves_the_lane_as_it_was,
-    a_timer_keeps_a_lane,
-    cleanup_takes_what_is_unread,
+    a_tab_that_closes_without_committing_leaves_the_lane_unchanged,
+    an_empty_lane_remains_while_it_has_a_timer,
+    cleanup_of_a_lane_discards_its_unread_messages,
     d08_an_end_cancels_the_timers,
-    d24_a_lane_goes_with_its_last_row,
+    d24_a_lane_is_deleted_when_its_last_row_is_consumed,
     d24_an_end_archives_what_was_received,
-    d24_an_end_in_a_transaction_takes_what_it_received,
-    d24_an_end_leaves_what_waits_outside,
-    d24_an_end_with_an_error_tells_nobody,
-    d24_large_bodies_go_with_the_end,
-    d24_many_keys_leave_nothing_behind,
-    d24_unread_messages_begin_the_next_lane,
-    d24_what_was_kept_goes_with_the_end,
-    a_lane_can_be_moved,
-    a_queue_with_lanes_is_in_use,
-    an_end_and_a_receive_that_share_a_commit,
+    d24_ending_a_lane_in_a_transaction_removes_only_the_received_rows,
+    d24_ending_a_lane_keeps_its_held_messages,
+    d24_ending_a_lane_with_an_error_sends_and_drops_no_message,
+    d24_ending_a_lane_deletes_the_large_bodies_of_its_retained_rows,
+    d24_many_keys_leave_no_records_once_their_messages_are_received,
+    d24_ending_a_lane_moves_its_unread_messages_to_a_new_lane,
+    d24_ending_a_lane_deletes_its_retained_rows,
+    a_lane_can_be_moved_only_to_a_group_of_its_own_service,
+    a_queue_with_lanes_cannot_be_dropped,
+    a_receive_after_an_end_in_the_same_commit_reads_the_new_lane,
     nothing_can_be_sent_on_a_lane,
-    the_state_of_a_lane_goes_with_it,
-    who_comes_late_is_refused,
+    the_group_state_of_a_lane_is_deleted_with_the_lane,
+    a_commit_is_refused_if_its_lane_was_ended_or_consumed_meanwhile,
 }
 
 async fn handle_of(shop: &Shop, key: &str) -> Rc<str> {
@@ -48,7 +48,7 @@ async fn assert_nothing_left(shop: &Shop) {
     }
 }
 
-async fn d24_a_lane_goes_with_its_last_row(shop: &Shop) {
+async fn d24_a_lane_is_deleted_when_its_last_row_is_consumed(shop: &Shop) {
     for round in 0..3 {
         shop.enqueue_key("kitchen", "a", "1").await;
         shop.enqueue_key("kitchen", "a", "2").await;
@@ -65,7 +65,7 @@ async fn d24_a_lane_goes_with_its_last_row(shop: &Shop) {
     assert_eq!(gone.count(), 3);
 }
 
-async fn d24_many_keys_leave_nothing_behind(shop: &Shop) {
+async fn d24_many_keys_leave_no_records_once_their_messages_are_received(shop: &Shop) {
     // Every key costs several commits, in each of twelve browser contexts.
     let usual = if cfg!(target_arch = "wasm32") { 300 } else { 3_000 };
     let keys = std::env::var("KEYS").map_or(usual, |keys| keys.parse::<u32>().expect("KEYS is a number"));
@@ -82,7 +82,7 @@ async fn d24_many_keys_leave_nothing_behind(shop: &Shop) {
     assert_eq!((queue.ready, queue.retained), (0, 0));
 }
 
-async fn d24_unread_messages_begin_the_next_lane(shop: &Shop) {
+async fn d24_ending_a_lane_moves_its_unread_messages_to_a_new_lane(shop: &Shop) {
     shop.retain("kitchen", true).await;
     for number in 0..6 {
         shop.enqueue_key("kitchen", "a", &number.to_string()).await;
@@ -115,7 +115,7 @@ async fn d24_unread_messages_begin_the_next_lane(shop: &Shop) {
     assert_nothing_left(shop).await;
 }
 
-async fn d24_what_was_kept_goes_with_the_end(shop: &Shop) {
+async fn d24_ending_a_lane_deletes_its_retained_rows(shop: &Shop) {
     shop.retain("kitchen", true).await;
     // In runs of 256: the cursor ends up in the middle of one.
     shop.enqueue_many("kitchen", 0..1_000, keyed("a")).await;
@@ -157,7 +157,7 @@ async fn d24_an_end_archives_what_was_received(shop: &Shop) {
     assert_nothing_left(shop).await;
 }
 
-async fn d24_an_end_in_a_transaction_takes_what_it_received(shop: &Shop) {
+async fn d24_ending_a_lane_in_a_transaction_removes_only_the_received_rows(shop: &Shop) {
     shop.enqueue_many("kitchen", 0..3, keyed("a")).await;
     let handle = handle_of(shop, "a").await;
     let transaction = begin(shop);
@@ -186,7 +186,7 @@ async fn d24_an_end_in_a_transaction_takes_what_it_received(shop: &Shop) {
     assert_nothing_left(shop).await;
 }
 
-async fn an_end_and_a_receive_that_share_a_commit(shop: &Shop) {
+async fn a_receive_after_an_end_in_the_same_commit_reads_the_new_lane(shop: &Shop) {
     shop.enqueue_many("kitchen", 0..3, keyed("a")).await;
     let handle = handle_of(shop, "a").await;
     let (first, ended, rest) = futures_util::future::join3(
@@ -201,7 +201,7 @@ async fn an_end_and_a_receive_that_share_a_commit(shop: &Shop) {
     assert_nothing_left(shop).await;
 }
 
-async fn d24_an_end_leaves_what_waits_outside(shop: &Shop) {
+async fn d24_ending_a_lane_keeps_its_held_messages(shop: &Shop) {
     shop.retain("kitchen", true).await;
     shop.enqueue_many("kitchen", 0..2, keyed("a")).await;
     shop.receive_top("kitchen", 1).await;
@@ -221,7 +221,7 @@ async fn d24_an_end_leaves_what_waits_outside(shop: &Shop) {
     shop.switch("kitchen", Status::On).await;
 }
 
-async fn d24_an_end_with_an_error_tells_nobody(shop: &Shop) {
+async fn d24_ending_a_lane_with_an_error_sends_and_drops_no_message(shop: &Shop) {
     shop.enqueue_many("kitchen", 0..2, keyed("a")).await;
     shop.receive_top("kitchen", 1).await;
     let ended = shop.broker.end_conversation(&handle_of(shop, "a").await, with_error(1.0, "no bread")).await;
@@ -231,7 +231,7 @@ async fn d24_an_end_with_an_error_tells_nobody(shop: &Shop) {
     shop.receive("kitchen").await;
 }
 
-async fn d24_large_bodies_go_with_the_end(shop: &Shop) {
+async fn d24_ending_a_lane_deletes_the_large_bodies_of_its_retained_rows(shop: &Shop) {
     shop.retain("kitchen", true).await;
     for body in ["0", "1", "2"] {
         let body = Body { value: Value::from(body).into(), packing: 0, size: 70_000.0 };
@@ -246,7 +246,7 @@ async fn d24_large_bodies_go_with_the_end(shop: &Shop) {
     assert_nothing_left(shop).await;
 }
 
-async fn cleanup_takes_what_is_unread(shop: &Shop) {
+async fn cleanup_of_a_lane_discards_its_unread_messages(shop: &Shop) {
     shop.retain("kitchen", true).await;
     shop.enqueue_many("kitchen", 0..5, keyed("a")).await;
     shop.receive_top("kitchen", 2).await;
@@ -264,7 +264,7 @@ async fn nothing_can_be_sent_on_a_lane(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await.len(), 1);
 }
 
-async fn a_timer_keeps_a_lane(shop: &Shop) {
+async fn an_empty_lane_remains_while_it_has_a_timer(shop: &Shop) {
     shop.enqueue_key("kitchen", "a", "1").await;
     let handle = handle_of(shop, "a").await;
     let transaction = begin(shop);
@@ -304,7 +304,7 @@ async fn d08_an_end_cancels_the_timers(shop: &Shop) {
     assert_nothing_left(shop).await;
 }
 
-async fn a_lane_can_be_moved(shop: &Shop) {
+async fn a_lane_can_be_moved_only_to_a_group_of_its_own_service(shop: &Shop) {
     shop.enqueue_many("kitchen", 0..2, keyed("a")).await;
     shop.enqueue_key("kitchen", "b", "b").await;
     let (a, b) = (handle_of(shop, "a").await, handle_of(shop, "b").await);
@@ -327,7 +327,7 @@ async fn a_lane_can_be_moved(shop: &Shop) {
     shop.receive("kitchen").await;
 }
 
-async fn the_state_of_a_lane_goes_with_it(shop: &Shop) {
+async fn the_group_state_of_a_lane_is_deleted_with_the_lane(shop: &Shop) {
     let body = || Body::small(Value::from("half"));
     shop.enqueue_many("kitchen", 0..2, keyed("a")).await;
     let handle = handle_of(shop, "a").await;
@@ -348,7 +348,7 @@ async fn the_state_of_a_lane_goes_with_it(shop: &Shop) {
     assert_nothing_left(shop).await;
 }
 
-async fn a_queue_with_lanes_is_in_use(shop: &Shop) {
+async fn a_queue_with_lanes_cannot_be_dropped(shop: &Shop) {
     let queue = || ("spare".to_owned(), QueueOptions::default());
     let spare = pocket_broker::definitions::Definitions { queues: vec![queue()], ..Default::default() };
     shop.broker.define(spare).await.expect("it can be defined");
@@ -361,7 +361,7 @@ async fn a_queue_with_lanes_is_in_use(shop: &Shop) {
     refused(shop.try_enqueue("spare", "x", keyed("a")).await, ErrorCode::QueueNotFound);
 }
 
-async fn a_dead_tab_leaves_the_lane_as_it_was(shop: &Shop) {
+async fn a_tab_that_closes_without_committing_leaves_the_lane_unchanged(shop: &Shop) {
     let other = shop.another_tab().await;
     shop.enqueue_key("kitchen", "a", "1").await;
     let transaction = other.begin().expect("the broker is open");
@@ -373,7 +373,7 @@ async fn a_dead_tab_leaves_the_lane_as_it_was(shop: &Shop) {
     assert_nothing_left(shop).await;
 }
 
-async fn who_comes_late_is_refused(shop: &Shop) {
+async fn a_commit_is_refused_if_its_lane_was_ended_or_consumed_meanwhile(shop: &Shop) {
     let late = shop.tab_without_locks().await;
     shop.enqueue_many("kitchen", 0..2, keyed("a")).await;
     let transaction = late.begin().expect("the broker is open");

@@ -8,11 +8,11 @@ use super::super::support::shop::{Shop, keyed, show_all, top_of};
 
 mount! {
     a_body_of_64_kib_has_a_record_of_its_own,
-    a_page_of_a_view_has_4_mib,
+    a_view_of_large_bodies_is_split_into_pages_by_size,
     a_rollback_leaves_large_bodies,
-    bodies_go_with_their_rows,
-    d24_the_end_of_a_lane_takes_the_bodies_of_what_was_received,
-    d02_receive_gives_64_mib_and_a_larger_row_alone,
+    a_large_body_is_stored_as_long_as_its_row,
+    d24_ending_a_lane_leaves_only_the_large_bodies_of_unread_rows,
+    d02_a_receive_without_top_returns_at_most_64_mib_or_one_larger_row,
     runs_have_at_most_64_kib,
 }
 
@@ -48,7 +48,7 @@ async fn runs_have_at_most_64_kib(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Messages).await, 0);
 }
 
-async fn bodies_go_with_their_rows(shop: &Shop) {
+async fn a_large_body_is_stored_as_long_as_its_row(shop: &Shop) {
     shop.retain("kitchen", true).await;
     let dialog = shop.order("m1").await;
     send(shop, &dialog.initiator, &[("a", 70.0 * KIB), ("b", 1.0), ("c", 70.0 * KIB)]).await;
@@ -80,7 +80,7 @@ async fn a_rollback_leaves_large_bodies(shop: &Shop) {
 }
 
 // Reports: apache/pouchdb#8001
-async fn d02_receive_gives_64_mib_and_a_larger_row_alone(shop: &Shop) {
+async fn d02_a_receive_without_top_returns_at_most_64_mib_or_one_larger_row(shop: &Shop) {
     let dialog = shop.order("m1").await;
     send(
         shop,
@@ -115,7 +115,7 @@ async fn d02_receive_gives_64_mib_and_a_larger_row_alone(shop: &Shop) {
 }
 
 // Reports: apache/pouchdb#8001
-async fn a_page_of_a_view_has_4_mib(shop: &Shop) {
+async fn a_view_of_large_bodies_is_split_into_pages_by_size(shop: &Shop) {
     let dialog = shop.order("m1").await;
     send(shop, &dialog.initiator, &[("x", 1.5 * MIB); 8]).await;
     for filter in [
@@ -140,7 +140,7 @@ async fn a_page_of_a_view_has_4_mib(shop: &Shop) {
 }
 
 /// The run that they are in goes later, with the last of it.
-async fn d24_the_end_of_a_lane_takes_the_bodies_of_what_was_received(shop: &Shop) {
+async fn d24_ending_a_lane_leaves_only_the_large_bodies_of_unread_rows(shop: &Shop) {
     let large = |body: &str| Body { value: Value::from(body).into(), packing: 0, size: 64.0 * KIB };
     let messages = ["0", "1", "2"].map(|body| shop.message_of("DEFAULT", large(body))).into();
     shop.broker.enqueue("kitchen", messages, keyed("a"), None).await.expect("it can be enqueued");

@@ -9,16 +9,16 @@ use super::super::support::detail;
 use super::super::support::shop::{Dialog, Shop, dialog_of, refused, to_kitchen};
 
 mount! {
-    b67_retained_rows_stay,
+    b67_retained_rows_stay_when_the_lifetime_expires,
     b85_both_sides_get_an_error_and_sends_are_refused,
     b85_a_dialog_that_was_never_used_expires,
-    b85_an_error_may_have_to_wait_outside,
-    b86_both_sides_still_have_to_end,
-    a_side_that_has_ended_hears_nothing,
-    a_side_that_has_failed_hears_nothing_more,
-    a_timer_still_fires_afterwards,
-    b81_what_is_to_be_transmitted_is_held,
-    the_last_end_takes_the_lifetime_along,
+    b85_the_expiry_error_is_held_while_the_queue_is_off,
+    b86_both_endpoints_of_an_expired_dialog_remain_until_they_are_ended,
+    an_endpoint_that_has_ended_gets_no_expiry_error,
+    an_endpoint_in_state_er_gets_no_expiry_error,
+    a_timer_due_at_the_expiry_fires_and_a_later_one_is_refused,
+    b81_ending_an_expired_dialog_removes_its_untransmitted_messages,
+    ending_the_last_endpoint_deletes_the_due_row_of_the_lifetime,
 }
 
 async fn begin(shop: &Shop, options: BeginDialog) -> Dialog {
@@ -44,7 +44,7 @@ async fn b85_both_sides_get_an_error_and_sends_are_refused(shop: &Shop) {
     assert_eq!(shop.pass(60_000.0).await, 0, "once");
 }
 
-async fn b86_both_sides_still_have_to_end(shop: &Shop) {
+async fn b86_both_endpoints_of_an_expired_dialog_remain_until_they_are_ended(shop: &Shop) {
     let dialog = begin(shop, to_kitchen()).await;
     shop.pass(1_000.0).await;
     assert_eq!(shop.endpoints(Default::default()).await.len(), 2);
@@ -65,7 +65,7 @@ async fn b85_a_dialog_that_was_never_used_expires(shop: &Shop) {
     refused(shop.try_send(&begun.handle, "Order", "m1").await, ErrorCode::InvalidState);
 }
 
-async fn b67_retained_rows_stay(shop: &Shop) {
+async fn b67_retained_rows_stay_when_the_lifetime_expires(shop: &Shop) {
     shop.retain("counter", true).await;
     let dialog = begin(shop, to_kitchen()).await;
     shop.pass(1_000.0).await;
@@ -76,7 +76,7 @@ async fn b67_retained_rows_stay(shop: &Shop) {
     assert_eq!(shop.rows("counter").await, [""; 0]);
 }
 
-async fn b85_an_error_may_have_to_wait_outside(shop: &Shop) {
+async fn b85_the_expiry_error_is_held_while_the_queue_is_off(shop: &Shop) {
     let dialog = begin(shop, to_kitchen()).await;
     shop.switch("counter", Status::Off).await;
     assert_eq!(shop.pass(1_000.0).await, 2);
@@ -89,7 +89,7 @@ async fn b85_an_error_may_have_to_wait_outside(shop: &Shop) {
     assert_eq!(shop.receive("counter").await, ["0 Error 0 -8489"]);
 }
 
-async fn a_side_that_has_ended_hears_nothing(shop: &Shop) {
+async fn an_endpoint_that_has_ended_gets_no_expiry_error(shop: &Shop) {
     let dialog = begin(shop, to_kitchen()).await;
     shop.end(&dialog.initiator).await;
     assert_eq!(shop.pass(1_000.0).await, 1);
@@ -106,14 +106,14 @@ async fn a_side_that_has_ended_hears_nothing(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Error 2 -8489", "0 Order 0 m1", "0 EndDialog 1"]);
 }
 
-async fn a_side_that_has_failed_hears_nothing_more(shop: &Shop) {
+async fn an_endpoint_in_state_er_gets_no_expiry_error(shop: &Shop) {
     let dialog = begin(shop, to_kitchen()).await;
     shop.fail(&dialog.target).await;
     assert_eq!(shop.pass(1_000.0).await, 0);
     assert_eq!(shop.receive("counter").await, ["0 Error 0 42"]);
 }
 
-async fn a_timer_still_fires_afterwards(shop: &Shop) {
+async fn a_timer_due_at_the_expiry_fires_and_a_later_one_is_refused(shop: &Shop) {
     let dialog = begin(shop, to_kitchen()).await;
     shop.timer_of(&dialog.initiator, 1_000.0, "").await;
     assert_eq!(shop.pass(1_000.0).await, 3);
@@ -121,7 +121,7 @@ async fn a_timer_still_fires_afterwards(shop: &Shop) {
     refused(shop.try_timer(&dialog.initiator, 1.0, "").await, ErrorCode::TimerBeyondLifetime);
 }
 
-async fn b81_what_is_to_be_transmitted_is_held(shop: &Shop) {
+async fn b81_ending_an_expired_dialog_removes_its_untransmitted_messages(shop: &Shop) {
     let dialog = begin(shop, dialog_of("Counter", "Elsewhere")).await;
     assert_eq!(shop.outside().await, ["Order 0 m1"]);
     assert_eq!(shop.pass(1_000.0).await, 1);
@@ -131,7 +131,7 @@ async fn b81_what_is_to_be_transmitted_is_held(shop: &Shop) {
     assert_eq!((shop.endpoints(Default::default()).await.len(), shop.outside().await.len()), (0, 0));
 }
 
-async fn the_last_end_takes_the_lifetime_along(shop: &Shop) {
+async fn ending_the_last_endpoint_deletes_the_due_row_of_the_lifetime(shop: &Shop) {
     let dialog = begin(shop, to_kitchen()).await;
     shop.end(&dialog.target).await;
     assert_eq!(shop.records_in(StoreName::Due).await, 1);

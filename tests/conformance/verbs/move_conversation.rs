@@ -16,26 +16,26 @@ use super::super::support::detail;
 use super::super::support::shop::{Dialog, Shop, begin, dialog_of, receive, refused, show_all};
 
 mount! {
-    b50_both_groups_are_locked,
+    b50_a_move_locks_the_old_and_the_new_group,
     b50_a_group_of_another_queue_or_service_is_refused,
     b51_unread_messages_are_received_under_the_new_group,
-    b51_what_waits_outside_comes_in_under_the_new_group,
-    d09_a_handle_comes_before_a_group,
-    d09_an_unknown_group_is_made,
-    d16_the_state_must_allow_it,
+    b51_held_messages_are_received_under_the_new_group,
+    d09_the_destination_can_be_a_conversation_handle_or_a_group_id,
+    d09_a_move_to_an_unknown_group_id_creates_the_group,
+    d16_a_move_is_allowed_in_states_so_co_di_and_er_and_refused_in_do,
     d29_a_move_is_seen_inside_its_transaction,
     d29_a_move_is_checked_again_at_the_commit,
     d29_a_reader_that_lost_its_lock_is_refused,
-    a_group_knows_until_its_last_conversation_is_moved,
-    a_move_to_its_own_group_is_nothing,
+    group_state_is_deleted_when_the_last_conversation_moves_out,
+    a_move_to_its_own_group_changes_nothing,
     both_ends_of_a_conversation_may_be_in_one_group,
     a_move_is_undone_by_a_rollback,
     a_timer_fires_under_the_new_group,
 }
 
 mount_with_locks! {
-    b50_while_it_waits_for_another_tab_it_keeps_no_group,
-    moves_side_by_side_share_their_storage_transactions,
+    b50_a_move_holds_no_group_while_it_waits_for_another_tab,
+    concurrent_moves_share_their_storage_transactions,
 }
 
 /// A dialog of the counter that the kitchen has answered `count` times.
@@ -83,7 +83,7 @@ async fn known(shop: &Shop, group: &str) -> Option<String> {
     shop.broker.get_group_state(group).await.expect("the group is there").and_then(|state| state.value.value().text())
 }
 
-async fn b50_both_groups_are_locked(shop: &Shop) {
+async fn b50_a_move_locks_the_old_and_the_new_group(shop: &Shop) {
     let (first, second) = (answered(shop, "a", 1).await, answered(shop, "b", 1).await);
     let transaction = begin(shop);
     transaction.move_conversation(&first.initiator, named(&second.initiator)).await.expect("it can be moved");
@@ -142,7 +142,7 @@ async fn b51_unread_messages_are_received_under_the_new_group(shop: &Shop) {
     shop.end(&second.initiator).await;
 }
 
-async fn b51_what_waits_outside_comes_in_under_the_new_group(shop: &Shop) {
+async fn b51_held_messages_are_received_under_the_new_group(shop: &Shop) {
     let (first, second) = (answered(shop, "a", 0).await, answered(shop, "b", 1).await);
     shop.switch("counter", Status::Off).await;
     shop.send(&first.target, "Confirm", "a1").await;
@@ -151,7 +151,7 @@ async fn b51_what_waits_outside_comes_in_under_the_new_group(shop: &Shop) {
     assert_eq!(shop.receive("counter").await, ["0 Confirm 0 b1", "0 Confirm 0 a1"]);
 }
 
-async fn d09_a_handle_comes_before_a_group(shop: &Shop) {
+async fn d09_the_destination_can_be_a_conversation_handle_or_a_group_id(shop: &Shop) {
     let (first, second) = (shop.begin().await, shop.begin().await);
     move_to(shop, &first.handle, &second.handle.to_uppercase()).await;
     assert_eq!(group_of(shop, &first.handle).await, second.group_id);
@@ -166,7 +166,7 @@ async fn d09_a_handle_comes_before_a_group(shop: &Shop) {
     assert_eq!(refused(unknown.await, ErrorCode::ConversationNotFound).number(), Some(8426));
 }
 
-async fn d09_an_unknown_group_is_made(shop: &Shop) {
+async fn d09_a_move_to_an_unknown_group_id_creates_the_group(shop: &Shop) {
     let id = "6BA7B810-9dad-11d1-80b4-00c04fd430c8";
     let (first, second) = (shop.begin().await, shop.begin().await);
     move_to(shop, &first.handle, id).await;
@@ -180,7 +180,7 @@ async fn d09_an_unknown_group_is_made(shop: &Shop) {
     }
 }
 
-async fn d16_the_state_must_allow_it(shop: &Shop) {
+async fn d16_a_move_is_allowed_in_states_so_co_di_and_er_and_refused_in_do(shop: &Shop) {
     let (begun, conversing) = (shop.begin().await, answered(shop, "a", 0).await);
     let (ended, failed) = (answered(shop, "b", 1).await, answered(shop, "c", 1).await);
     shop.end(&ended.target).await;
@@ -273,7 +273,7 @@ async fn d29_a_reader_that_lost_its_lock_is_refused(shop: &Shop) {
     assert_eq!(shop.receive("counter").await, ["0 Confirm 0 a1"]);
 }
 
-async fn a_group_knows_until_its_last_conversation_is_moved(shop: &Shop) {
+async fn group_state_is_deleted_when_the_last_conversation_moves_out(shop: &Shop) {
     let (first, second, third) = (shop.begin().await, shop.begin().await, shop.begin().await);
     set(shop, &first.handle, "of the first").await;
     set(shop, &second.handle, "of the second").await;
@@ -293,7 +293,7 @@ async fn a_group_knows_until_its_last_conversation_is_moved(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Members).await, 0);
 }
 
-async fn a_move_to_its_own_group_is_nothing(shop: &Shop) {
+async fn a_move_to_its_own_group_changes_nothing(shop: &Shop) {
     let dialog = answered(shop, "a", 1).await;
     set(shop, &dialog.initiator, "known").await;
     let group = group_of(shop, &dialog.initiator).await;
@@ -338,7 +338,7 @@ async fn a_move_is_undone_by_a_rollback(shop: &Shop) {
     assert_eq!(receive_group(&shop.broker, &before).await, ["0 Confirm 0 a1"]);
 }
 
-async fn b50_while_it_waits_for_another_tab_it_keeps_no_group(shop: &Shop) {
+async fn b50_a_move_holds_no_group_while_it_waits_for_another_tab(shop: &Shop) {
     let (one, two) = (answered(shop, "a", 1).await, answered(shop, "b", 1).await);
     let other = shop.another_tab().await;
     let of_two = ReceiveOptions { conversation: Some(Rc::clone(&two.initiator)), ..ReceiveOptions::default() };
@@ -372,7 +372,7 @@ async fn b50_while_it_waits_for_another_tab_it_keeps_no_group(shop: &Shop) {
     assert_eq!((members(shop, &group_of(shop, &two.initiator).await).await, shop.locks_held()), (2, 0));
 }
 
-async fn moves_side_by_side_share_their_storage_transactions(shop: &Shop) {
+async fn concurrent_moves_share_their_storage_transactions(shop: &Shop) {
     let mut dialogs = Vec::new();
     for number in 0..8 {
         dialogs.push(shop.order(&number.to_string()).await);

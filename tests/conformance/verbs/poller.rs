@@ -11,26 +11,26 @@ use super::super::support::transact;
 
 mount! {
     b82_a_timer_fires_by_itself,
-    b96_what_was_due_meanwhile_happens_at_the_next_start,
-    a_close_lets_go_of_the_timer,
+    b96_a_timer_due_while_all_brokers_were_closed_fires_at_the_next_open,
+    closing_the_last_broker_of_a_context_stops_the_poller,
     an_earlier_timer_wakes_the_poller,
-    l07_an_earlier_one_elsewhere_wakes_the_poller,
-    of_several_tabs_one_fires,
-    l08_a_page_that_is_back_is_not_waited_for,
-    l08_a_page_that_is_back_hears_of_what_nobody_told,
-    l15_one_poller_does_all_that_is_due,
-    l16_close_leaves_no_timer_of_what_is_delayed,
+    l07_a_due_time_announced_by_another_tab_wakes_the_poller,
+    a_timer_fires_once_when_several_tabs_poll,
+    l08_a_woken_page_dispatches_overdue_messages_without_finishing_its_sleep,
+    l08_a_woken_page_finds_delayed_messages_it_was_not_notified_of,
+    l15_one_poller_handles_both_timers_and_delayed_messages,
+    l16_close_cancels_the_pollers_timer_for_a_delayed_message,
     opening_reads_one_due_row,
 }
 
 mount_with_locks! {
     a_failing_poll_is_tried_again,
-    d36_l12_trouble_of_the_poller_is_told_once_in_a_row,
-    nobody_sleeps_while_nothing_is_due,
-    one_row_without_room_holds_up_no_other,
-    what_can_not_be_read_is_tried_again,
-    what_a_newer_build_knows_hides_nothing,
-    l07_sleeps_have_bounds,
+    d36_l12_a_series_of_failed_polls_reports_one_critical_error,
+    the_poller_sets_no_timer_while_nothing_is_due,
+    a_due_row_that_exceeds_the_quota_does_not_delay_the_others,
+    a_failed_quarantine_is_retried_and_does_not_delay_other_due_rows,
+    due_rows_of_an_unknown_kind_do_not_keep_a_timer_from_firing,
+    l07_the_poller_sleeps_between_10_ms_and_one_minute,
 }
 
 /// Lets everybody run until those who sleep want to do it for so long.
@@ -89,7 +89,7 @@ async fn b82_a_timer_fires_by_itself(shop: &Shop) {
 
 /// D34.
 /// P1.
-async fn nobody_sleeps_while_nothing_is_due(shop: &Shop) {
+async fn the_poller_sets_no_timer_while_nothing_is_due(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
     settle().await;
@@ -105,7 +105,7 @@ async fn nobody_sleeps_while_nothing_is_due(shop: &Shop) {
 }
 
 /// P3, P6.
-async fn l07_sleeps_have_bounds(shop: &Shop) {
+async fn l07_the_poller_sleeps_between_10_ms_and_one_minute(shop: &Shop) {
     let begun = shop.begin().await;
     timer(&shop.broker, &begun.handle, 0.0).await;
     until_sleeping(shop, &[10.0]).await;
@@ -136,7 +136,7 @@ async fn an_earlier_timer_wakes_the_poller(shop: &Shop) {
     until_sleeping(shop, &[4_000.0]).await;
 }
 
-async fn l07_an_earlier_one_elsewhere_wakes_the_poller(shop: &Shop) {
+async fn l07_a_due_time_announced_by_another_tab_wakes_the_poller(shop: &Shop) {
     let begun = shop.begin().await;
     let other = shop.another_tab().await;
     shop.notices();
@@ -152,7 +152,7 @@ async fn l07_an_earlier_one_elsewhere_wakes_the_poller(shop: &Shop) {
 
 /// D34.
 /// P21.
-async fn of_several_tabs_one_fires(shop: &Shop) {
+async fn a_timer_fires_once_when_several_tabs_poll(shop: &Shop) {
     let begun = shop.begin().await;
     timer(&shop.broker, &begun.handle, 1_000.0).await;
     let tabs = [shop.another_tab().await, shop.another_tab().await];
@@ -167,7 +167,7 @@ async fn of_several_tabs_one_fires(shop: &Shop) {
     }
 }
 
-async fn b96_what_was_due_meanwhile_happens_at_the_next_start(shop: &Shop) {
+async fn b96_a_timer_due_while_all_brokers_were_closed_fires_at_the_next_open(shop: &Shop) {
     let begun = shop.begin().await;
     timer(&shop.broker, &begun.handle, 1_000.0).await;
     let watcher = shop.broker.another();
@@ -190,7 +190,7 @@ async fn b96_what_was_due_meanwhile_happens_at_the_next_start(shop: &Shop) {
     tab.close().await;
 }
 
-async fn a_close_lets_go_of_the_timer(shop: &Shop) {
+async fn closing_the_last_broker_of_a_context_stops_the_poller(shop: &Shop) {
     let begun = shop.begin().await;
     timer(&shop.broker, &begun.handle, 1_000.0).await;
     until_sleeping(shop, &[1_000.0]).await;
@@ -242,7 +242,7 @@ async fn two_due(shop: &Shop) {
 }
 
 /// P47.
-async fn one_row_without_room_holds_up_no_other(shop: &Shop) {
+async fn a_due_row_that_exceeds_the_quota_does_not_delay_the_others(shop: &Shop) {
     two_due(shop).await;
     no_room(shop);
     wake(shop, 1_000.0);
@@ -255,7 +255,7 @@ async fn one_row_without_room_holds_up_no_other(shop: &Shop) {
     until_sleeping(shop, &[]).await;
 }
 
-async fn what_can_not_be_read_is_tried_again(shop: &Shop) {
+async fn a_failed_quarantine_is_retried_and_does_not_delay_other_due_rows(shop: &Shop) {
     two_due(shop).await;
     let store = StoreName::Conversations;
     transact(&*shop.store, &[store], Mode::ReadWrite, async |tx| {
@@ -277,7 +277,7 @@ async fn what_can_not_be_read_is_tried_again(shop: &Shop) {
     until_sleeping(shop, &[]).await;
 }
 
-async fn what_a_newer_build_knows_hides_nothing(shop: &Shop) {
+async fn due_rows_of_an_unknown_kind_do_not_keep_a_timer_from_firing(shop: &Shop) {
     let keys: Vec<Key> = (0..600_u32).map(|stamp| Key::list([1.into(), stamp.into(), 99.into(), 0.into()])).collect();
     transact(&*shop.store, &[StoreName::Due], Mode::ReadWrite, async |tx| {
         keys.iter().for_each(|key| tx.put(StoreName::Due, key.clone(), Value::from("new")));
@@ -301,7 +301,7 @@ async fn what_a_newer_build_knows_hides_nothing(shop: &Shop) {
 
 /// Whoever is open hears that what is due can't be done; once, until it could be.
 /// P61, P63.
-async fn d36_l12_trouble_of_the_poller_is_told_once_in_a_row(shop: &Shop) {
+async fn d36_l12_a_series_of_failed_polls_reports_one_critical_error(shop: &Shop) {
     let begun = shop.begin().await;
     let told = || -> Vec<_> { shop.notices().into_iter().flat_map(|notice| notice.critical).collect() };
     let breaker = async || shop.broker.stats().await.expect("it can be counted").breakers[1];
@@ -351,7 +351,7 @@ async fn later(shop: &Shop, body: &str, delay: f64) {
 }
 
 /// P2, P9.
-async fn l15_one_poller_does_all_that_is_due(shop: &Shop) {
+async fn l15_one_poller_handles_both_timers_and_delayed_messages(shop: &Shop) {
     let begun = shop.begin().await;
     timer(&shop.broker, &begun.handle, 9_000.0).await;
     until_sleeping(shop, &[9_000.0]).await;
@@ -367,7 +367,7 @@ async fn l15_one_poller_does_all_that_is_due(shop: &Shop) {
 }
 
 /// P68.
-async fn l16_close_leaves_no_timer_of_what_is_delayed(shop: &Shop) {
+async fn l16_close_cancels_the_pollers_timer_for_a_delayed_message(shop: &Shop) {
     later(shop, "m1", 5_000.0).await;
     until_sleeping(shop, &[5_000.0]).await;
     shop.broker.close().await;
@@ -378,7 +378,7 @@ async fn l16_close_leaves_no_timer_of_what_is_delayed(shop: &Shop) {
 }
 
 /// P72.
-async fn l08_a_page_that_is_back_is_not_waited_for(shop: &Shop) {
+async fn l08_a_woken_page_dispatches_overdue_messages_without_finishing_its_sleep(shop: &Shop) {
     later(shop, "m1", 5_000.0).await;
     until_sleeping(shop, &[5_000.0]).await;
     shop.clock().advance(6_000.0);
@@ -399,7 +399,7 @@ async fn l08_a_page_that_is_back_is_not_waited_for(shop: &Shop) {
     until_ready(shop, "counter", 2).await;
 }
 
-async fn l08_a_page_that_is_back_hears_of_what_nobody_told(shop: &Shop) {
+async fn l08_a_woken_page_finds_delayed_messages_it_was_not_notified_of(shop: &Shop) {
     let tab = shop.another_tab().await;
     // It tells nobody: as if it had died between the commit and the hint.
     let options = EnqueueOptions { delay: Some(Delay::After(1_000.0)), ..EnqueueOptions::default() };

@@ -7,20 +7,20 @@ use pocket_broker::{ReceiveOptions, RowFilter};
 use super::super::support::shop::{Shop, refused, show_all, top_of};
 
 mount! {
-    b29_rows_are_of_one_group,
+    b29_a_receive_returns_rows_of_one_group_only,
     b32_an_empty_queue_gives_nothing,
-    b36_a_queue_that_is_off_refuses,
+    b36_a_receive_from_a_queue_that_is_off_is_refused,
     b37_an_unknown_handle_or_group_is_refused,
-    b38_a_handle_gives_its_conversation_only,
-    b40_rows_show_status_0_and_are_gone,
-    b41_an_error_comes_before_the_rest,
+    b38_a_receive_by_handle_returns_only_that_conversation,
+    b40_received_rows_have_status_0_and_leave_the_queue,
+    b41_an_error_is_received_before_earlier_messages,
     b42_an_end_dialog_comes_last,
     b43_after_an_error_the_rest_can_be_received,
     d17_transactions_take_turns_by_the_oldest_row,
-    d17_who_was_received_from_goes_behind_all_that_wait,
+    d17_a_partly_received_conversation_goes_behind_those_with_older_rows,
     receiving_in_parts_misses_nothing,
-    what_is_ready_at_many_conversations_is_found,
-    top_is_a_whole_number_from_one,
+    a_receive_finds_free_groups_behind_many_held_ones,
+    a_top_that_is_not_a_positive_integer_is_refused,
 }
 
 async fn b32_an_empty_queue_gives_nothing(shop: &Shop) {
@@ -33,7 +33,7 @@ async fn b32_an_empty_queue_gives_nothing(shop: &Shop) {
 }
 
 /// B54, D1.
-async fn b40_rows_show_status_0_and_are_gone(shop: &Shop) {
+async fn b40_received_rows_have_status_0_and_leave_the_queue(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let rows = shop.broker.receive("kitchen", ReceiveOptions::default(), None).await.expect("the queue is on");
     let message = rows[0].messages().remove(0);
@@ -47,7 +47,7 @@ async fn b40_rows_show_status_0_and_are_gone(shop: &Shop) {
     assert_eq!(shop.queue("kitchen").await.ready, 0);
 }
 
-async fn b29_rows_are_of_one_group(shop: &Shop) {
+async fn b29_a_receive_returns_rows_of_one_group_only(shop: &Shop) {
     for number in 0..3 {
         let dialog = shop.order(&format!("a{number}")).await;
         shop.send(&dialog.initiator, "Note", &format!("b{number}")).await;
@@ -70,7 +70,7 @@ async fn receiving_in_parts_misses_nothing(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await, [""; 0]);
 }
 
-async fn b38_a_handle_gives_its_conversation_only(shop: &Shop) {
+async fn b38_a_receive_by_handle_returns_only_that_conversation(shop: &Shop) {
     let (first, second) = (shop.order("a").await, shop.order("b").await);
     assert_eq!(shop.receive_from("kitchen", &second.target).await, ["0 Order 0 b"]);
     assert_eq!(shop.receive_from("kitchen", &second.target).await, [""; 0]);
@@ -95,7 +95,7 @@ async fn b37_an_unknown_handle_or_group_is_refused(shop: &Shop) {
     refused(shop.broker.receive("kitchen", both, None).await, ErrorCode::InvalidArgument);
 }
 
-async fn top_is_a_whole_number_from_one(shop: &Shop) {
+async fn a_top_that_is_not_a_positive_integer_is_refused(shop: &Shop) {
     shop.order("m1").await;
     for top in [0.0, -1.0, 1.5, f64::NAN, f64::INFINITY] {
         let options = ReceiveOptions { top: Some(top), ..ReceiveOptions::default() };
@@ -105,7 +105,7 @@ async fn top_is_a_whole_number_from_one(shop: &Shop) {
 }
 
 /// D32.
-async fn b36_a_queue_that_is_off_refuses(shop: &Shop) {
+async fn b36_a_receive_from_a_queue_that_is_off_is_refused(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.switch("kitchen", Status::Off).await;
     let error = refused(shop.broker.receive("kitchen", top_of(1), None).await, ErrorCode::QueueDisabled);
@@ -117,7 +117,7 @@ async fn b36_a_queue_that_is_off_refuses(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1"]);
 }
 
-async fn b41_an_error_comes_before_the_rest(shop: &Shop) {
+async fn b41_an_error_is_received_before_earlier_messages(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
     shop.fail(&dialog.initiator).await;
@@ -143,7 +143,7 @@ async fn b42_an_end_dialog_comes_last(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1", "0 Note 1 m2", "0 EndDialog 2"]);
 }
 
-async fn what_is_ready_at_many_conversations_is_found(shop: &Shop) {
+async fn a_receive_finds_free_groups_behind_many_held_ones(shop: &Shop) {
     let mut dialogs = Vec::new();
     for number in 0..40 {
         dialogs.push(shop.order(&number.to_string()).await);
@@ -189,7 +189,7 @@ async fn d17_transactions_take_turns_by_the_oldest_row(shop: &Shop) {
     }
 }
 
-async fn d17_who_was_received_from_goes_behind_all_that_wait(shop: &Shop) {
+async fn d17_a_partly_received_conversation_goes_behind_those_with_older_rows(shop: &Shop) {
     two_each(shop, 40).await;
     let transaction = shop.broker.begin().expect("the broker is open");
     for number in 0..36 {

@@ -9,9 +9,9 @@ use pocket_broker::{BeginDialog, Broker, EndpointFilter, Extent, ReceiveOptions,
 use super::super::support::shop::{Shop, archived, begin, dialog_of, named, show_all, to_kitchen, top_of};
 
 mount! {
-    b96_a_new_context_sees_what_each_step_left,
-    b96_a_restart_goes_on_where_it_was,
-    b96_what_was_not_committed_never_happened,
+    b96_a_new_context_sees_the_same_state_after_every_verb,
+    b96_conversations_timers_and_retained_rows_survive_a_restart,
+    b96_an_uncommitted_transaction_of_a_dead_tab_changes_nothing,
 }
 
 /// All that a broker shows, as a text.
@@ -39,7 +39,7 @@ async fn stays(shop: &Shop) {
     tab.close().await;
 }
 
-async fn b96_a_new_context_sees_what_each_step_left(shop: &Shop) {
+async fn b96_a_new_context_sees_the_same_state_after_every_verb(shop: &Shop) {
     shop.retain("kitchen", true).await;
     stays(shop).await;
     let begun = shop.begin().await;
@@ -87,7 +87,7 @@ async fn b96_a_new_context_sees_what_each_step_left(shop: &Shop) {
     stays(shop).await;
 }
 
-async fn b96_a_restart_goes_on_where_it_was(shop: &Shop) {
+async fn b96_conversations_timers_and_retained_rows_survive_a_restart(shop: &Shop) {
     shop.retain("kitchen", true).await;
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
@@ -116,7 +116,7 @@ async fn b96_a_restart_goes_on_where_it_was(shop: &Shop) {
     tab.close().await;
 }
 
-async fn b96_what_was_not_committed_never_happened(shop: &Shop) {
+async fn b96_an_uncommitted_transaction_of_a_dead_tab_changes_nothing(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let before = all_of(&shop.broker).await;
     let tab = shop.another_tab().await;

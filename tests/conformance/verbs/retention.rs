@@ -9,21 +9,21 @@ use super::super::support::shop::{Dialog, Shop, dialog_of, refused, show_message
 mount! {
     b55_b56_received_rows_stay_and_do_not_come_again,
     b57_b58_sent_rows_stay_and_are_not_received,
-    b59_the_sides_behave_independently,
+    b59_each_endpoint_retains_rows_by_the_setting_of_its_own_queue,
     b60_one_queue_for_both_sides_shows_two_rows,
-    b61_b62_a_rollback_undoes_both,
-    b63_only_the_target_ends,
-    b64_then_the_initiator_ends,
-    b65_cleanup_leaves_the_other_side,
-    b66_a_queue_that_is_off_can_keep_no_copy,
+    b61_b62_a_rollback_retains_neither_the_received_nor_the_sent_row,
+    b63_ending_the_target_deletes_only_its_own_retained_rows,
+    b64_ending_both_endpoints_deletes_all_retained_rows,
+    b65_cleanup_leaves_the_retained_rows_of_the_peer,
+    b66_a_send_from_a_retaining_queue_that_is_off_is_refused,
     a_system_message_is_retained,
-    d05_on_applies_from_then_on,
-    b68_d05_off_keeps_what_is_retained,
-    d05_on_and_off_again_keep_what_they_kept,
-    d07_service_names_say_whom_a_row_is_addressed_to,
-    the_first_message_is_copied_too,
+    d05_switching_retention_on_affects_only_later_sends_and_receives,
+    b68_d05_switching_retention_off_keeps_the_rows_already_retained,
+    d05_toggling_retention_keeps_only_rows_received_or_sent_while_it_was_on,
+    d07_the_service_name_of_a_row_is_that_of_its_recipient,
+    the_first_send_of_a_dialog_is_retained_too,
     b54_with_retention_off_no_row_stays,
-    an_on_and_off_in_one_run_keeps_its_part,
+    toggling_retention_within_a_run_keeps_only_rows_received_while_it_was_on,
 }
 
 /// m1 sent and received, r1 sent and received.
@@ -69,7 +69,7 @@ async fn b57_b58_sent_rows_stay_and_are_not_received(shop: &Shop) {
 }
 
 /// B57.
-async fn the_first_message_is_copied_too(shop: &Shop) {
+async fn the_first_send_of_a_dialog_is_retained_too(shop: &Shop) {
     shop.retain("counter", true).await;
     let begun = shop.begin().await;
     shop.send_many(&begun.handle, "Order", 0..3).await;
@@ -94,7 +94,7 @@ async fn b55_b56_received_rows_stay_and_do_not_come_again(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await, ["0 Order 0 m1", "3 Confirm 0 r1"]);
 }
 
-async fn b63_only_the_target_ends(shop: &Shop) {
+async fn b63_ending_the_target_deletes_only_its_own_retained_rows(shop: &Shop) {
     retain_both(shop).await;
     let dialog = both_ways(shop).await;
     assert_eq!(shop.end(&dialog.target).await.discarded, 0, "retained rows are not unread ones");
@@ -102,7 +102,7 @@ async fn b63_only_the_target_ends(shop: &Shop) {
     assert_eq!(shop.rows("counter").await, ["3 Order 0 m1", "0 Confirm 0 r1", "1 EndDialog 1"]);
 }
 
-async fn b64_then_the_initiator_ends(shop: &Shop) {
+async fn b64_ending_both_endpoints_deletes_all_retained_rows(shop: &Shop) {
     for reads_it in [true, false] {
         retain_both(shop).await;
         let dialog = both_ways(shop).await;
@@ -120,7 +120,7 @@ async fn b64_then_the_initiator_ends(shop: &Shop) {
     }
 }
 
-async fn b65_cleanup_leaves_the_other_side(shop: &Shop) {
+async fn b65_cleanup_leaves_the_retained_rows_of_the_peer(shop: &Shop) {
     retain_both(shop).await;
     let dialog = both_ways(shop).await;
     shop.clean_up(&dialog.initiator).await;
@@ -140,7 +140,7 @@ async fn a_system_message_is_retained(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await, [""; 0]);
 }
 
-async fn b59_the_sides_behave_independently(shop: &Shop) {
+async fn b59_each_endpoint_retains_rows_by_the_setting_of_its_own_queue(shop: &Shop) {
     shop.retain("counter", true).await;
     let dialog = both_ways(shop).await;
     assert_eq!(
@@ -190,7 +190,7 @@ async fn b60_one_queue_for_both_sides_shows_two_rows(shop: &Shop) {
     assert_eq!(shop.rows("house").await, [""; 0]);
 }
 
-async fn b61_b62_a_rollback_undoes_both(shop: &Shop) {
+async fn b61_b62_a_rollback_retains_neither_the_received_nor_the_sent_row(shop: &Shop) {
     retain_both(shop).await;
     let dialog = shop.order("m1").await;
     let transaction = shop.broker.begin().expect("the broker is open");
@@ -203,7 +203,7 @@ async fn b61_b62_a_rollback_undoes_both(shop: &Shop) {
     );
 }
 
-async fn b66_a_queue_that_is_off_can_keep_no_copy(shop: &Shop) {
+async fn b66_a_send_from_a_retaining_queue_that_is_off_is_refused(shop: &Shop) {
     retain_both(shop).await;
     let dialog = shop.order("m1").await;
     shop.switch("counter", Status::Off).await;
@@ -214,7 +214,7 @@ async fn b66_a_queue_that_is_off_can_keep_no_copy(shop: &Shop) {
     assert_eq!(shop.rows("counter").await, ["3 Order 0 m1"]);
 }
 
-async fn d05_on_applies_from_then_on(shop: &Shop) {
+async fn d05_switching_retention_on_affects_only_later_sends_and_receives(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
@@ -226,7 +226,7 @@ async fn d05_on_applies_from_then_on(shop: &Shop) {
     assert_eq!(shop.rows("counter").await, ["3 Note 2 m3"]);
 }
 
-async fn b68_d05_off_keeps_what_is_retained(shop: &Shop) {
+async fn b68_d05_switching_retention_off_keeps_the_rows_already_retained(shop: &Shop) {
     retain_both(shop).await;
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
@@ -242,7 +242,7 @@ async fn b68_d05_off_keeps_what_is_retained(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await, [""; 0], "until END");
 }
 
-async fn d05_on_and_off_again_keep_what_they_kept(shop: &Shop) {
+async fn d05_toggling_retention_keeps_only_rows_received_or_sent_while_it_was_on(shop: &Shop) {
     let dialog = shop.order("0").await;
     for number in 1..8 {
         shop.send(&dialog.initiator, "Note", &number.to_string()).await;
@@ -265,7 +265,7 @@ async fn d05_on_and_off_again_keep_what_they_kept(shop: &Shop) {
 }
 
 /// Rows that were stored together, of which only a part is retained.
-async fn an_on_and_off_in_one_run_keeps_its_part(shop: &Shop) {
+async fn toggling_retention_within_a_run_keeps_only_rows_received_while_it_was_on(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send_many(&dialog.initiator, "Note", 0..100).await;
     shop.receive_top("kitchen", 51).await;
@@ -289,7 +289,7 @@ async fn show_count(shop: &Shop) -> u64 {
         .expect("it can be counted")
 }
 
-async fn d07_service_names_say_whom_a_row_is_addressed_to(shop: &Shop) {
+async fn d07_the_service_name_of_a_row_is_that_of_its_recipient(shop: &Shop) {
     retain_both(shop).await;
     let dialog = shop.order("m1").await;
     shop.send(&dialog.target, "Confirm", "r1").await;

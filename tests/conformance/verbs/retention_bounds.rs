@@ -11,18 +11,18 @@ use super::super::support::detail;
 use super::super::support::shop::{Shop, begin, keyed, named, receive, refused, to_kitchen};
 
 mount! {
-    a_bound_is_of_the_queue,
+    max_rows_counts_across_all_conversations_of_the_queue,
     a_bound_of_zero_keeps_nothing,
-    a_lane_goes_with_its_last_retained_row,
-    bounds_are_checked,
-    bounds_come_and_go,
-    copies_count_and_go_too,
-    d24_a_bound_removes_a_lane_that_somebody_holds_and_takes_nothing_along,
+    a_lane_is_deleted_when_a_bound_drops_its_last_retained_row,
+    a_negative_or_non_finite_bound_is_refused,
+    setting_or_removing_a_bound_takes_effect_at_once,
+    max_rows_counts_and_drops_retained_sent_rows_too,
+    d24_a_bound_deletes_a_locked_lane_only_if_it_has_no_unread_rows,
     max_age_drops_what_is_too_old,
-    max_age_goes_on_where_one_commit_stops,
+    max_age_continues_in_the_next_poll_when_one_commit_cannot_drop_all,
     max_rows_keeps_the_newest,
-    rows_before_a_backlog_are_found,
-    what_is_unread_stays,
+    max_rows_drops_retained_rows_that_lie_behind_many_unread_ones,
+    bounds_never_drop_unread_rows,
 }
 
 async fn bound(shop: &Shop, queue: &str, max_rows: Option<f64>, max_age: Option<f64>) {
@@ -52,7 +52,7 @@ async fn max_rows_keeps_the_newest(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await[0], "0 DEFAULT 995 995");
 }
 
-async fn a_bound_is_of_the_queue(shop: &Shop) {
+async fn max_rows_counts_across_all_conversations_of_the_queue(shop: &Shop) {
     bound(shop, "kitchen", Some(3.0), None).await;
     for (key, body) in [("a", "a1"), ("b", "b1"), ("a", "a2"), ("c", "c1"), ("b", "b2")] {
         shop.enqueue_key("kitchen", key, body).await;
@@ -65,7 +65,7 @@ async fn a_bound_is_of_the_queue(shop: &Shop) {
     shop.end(&dialog.initiator).await;
 }
 
-async fn copies_count_and_go_too(shop: &Shop) {
+async fn max_rows_counts_and_drops_retained_sent_rows_too(shop: &Shop) {
     bound(shop, "counter", Some(2.0), None).await;
     let dialog = shop.order("m1").await;
     shop.send_many(&dialog.initiator, "Note", 0..4).await;
@@ -84,7 +84,7 @@ async fn copies_count_and_go_too(shop: &Shop) {
     assert_eq!(retained(shop, "counter").await, 0);
 }
 
-async fn what_is_unread_stays(shop: &Shop) {
+async fn bounds_never_drop_unread_rows(shop: &Shop) {
     bound(shop, "kitchen", Some(1.0), Some(1_000.0)).await;
     shop.enqueue_many("kitchen", 0..10, keyed("a")).await;
     shop.clock().advance(5_000.0);
@@ -116,7 +116,7 @@ async fn max_age_drops_what_is_too_old(shop: &Shop) {
     assert_eq!(shop.endpoints(EndpointFilter::default()).await.len(), 0);
 }
 
-async fn a_lane_goes_with_its_last_retained_row(shop: &Shop) {
+async fn a_lane_is_deleted_when_a_bound_drops_its_last_retained_row(shop: &Shop) {
     bound(shop, "kitchen", Some(1.0), None).await;
     for key in ["a", "b", "c"] {
         shop.enqueue_key("kitchen", key, key).await;
@@ -137,7 +137,7 @@ async fn a_bound_of_zero_keeps_nothing(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Conversations).await, 0);
 }
 
-async fn bounds_come_and_go(shop: &Shop) {
+async fn setting_or_removing_a_bound_takes_effect_at_once(shop: &Shop) {
     shop.retain("kitchen", true).await;
     shop.enqueue_many("kitchen", 0..10, keyed("a")).await;
     shop.receive("kitchen").await;
@@ -159,7 +159,7 @@ async fn bounds_come_and_go(shop: &Shop) {
     assert_eq!(retained(shop, "kitchen").await, 10, "d05: what is retained stays until END");
 }
 
-async fn rows_before_a_backlog_are_found(shop: &Shop) {
+async fn max_rows_drops_retained_rows_that_lie_behind_many_unread_ones(shop: &Shop) {
     bound(shop, "kitchen", Some(2.0), None).await;
     let low = || EnqueueOptions { priority: 1.0, ..EnqueueOptions::default() };
     for number in 0..100 {
@@ -172,7 +172,7 @@ async fn rows_before_a_backlog_are_found(shop: &Shop) {
     assert_eq!((retained(shop, "kitchen").await, shop.queue("kitchen").await.ready), (2, 100));
 }
 
-async fn bounds_are_checked(shop: &Shop) {
+async fn a_negative_or_non_finite_bound_is_refused(shop: &Shop) {
     for bound in [-1.0, f64::NAN, f64::INFINITY] {
         let options = QueueOptions { retention: Some(true), max_rows: Some(bound), ..QueueOptions::default() };
         refused(shop.broker.alter_queue("kitchen", options).await, ErrorCode::InvalidArgument);
@@ -183,7 +183,7 @@ async fn bounds_are_checked(shop: &Shop) {
 }
 
 /// A commit looks through 256 runs: what is too old beyond them goes, too.
-async fn max_age_goes_on_where_one_commit_stops(shop: &Shop) {
+async fn max_age_continues_in_the_next_poll_when_one_commit_cannot_drop_all(shop: &Shop) {
     bound(shop, "kitchen", None, Some(1_000.0)).await;
     let dialog = shop.order("0").await;
     for number in 1..270 {
@@ -200,7 +200,7 @@ async fn max_age_goes_on_where_one_commit_stops(shop: &Shop) {
 
 /// A bound asks nobody, and what it takes nobody had still to receive. Who holds such a lane for something new is told at its commit, and does it
 /// with the lane that begins anew.
-async fn d24_a_bound_removes_a_lane_that_somebody_holds_and_takes_nothing_along(shop: &Shop) {
+async fn d24_a_bound_deletes_a_locked_lane_only_if_it_has_no_unread_rows(shop: &Shop) {
     bound(shop, "kitchen", Some(1.0), None).await;
     let end_of_lane = async |key: &str| {
         let ends = shop.endpoints(EndpointFilter::default()).await;

@@ -13,15 +13,15 @@ use super::super::support::shop::{Shop, begin, dialog_of, refused, send, to_kitc
 
 mount! {
     a_dialog_that_is_open_is_used_again,
-    a_dialog_that_is_not_open_gives_its_place_away,
-    a_dialog_takes_the_place_of_the_one_whose_group_it_joins,
-    dialogs_that_differ_are_others,
-    end_lets_nobody_find_it,
-    in_one_transaction_it_is_one_dialog,
-    of_two_transactions_one_is_refused,
-    several_tabs_at_once_get_the_same,
-    what_is_reused_is_not_begun_at_the_commit,
-    reuse_has_bounds,
+    a_dialog_whose_peer_has_ended_is_replaced_by_a_new_one,
+    a_new_dialog_can_join_the_group_of_the_expired_one_it_replaces,
+    a_different_reuse_name_service_or_contract_begins_another_dialog,
+    an_ended_dialog_is_not_reused,
+    a_transaction_reuses_a_dialog_that_it_has_begun_itself,
+    the_second_transaction_to_commit_a_new_reuse_name_gets_a_conflict,
+    several_tabs_that_begin_at_once_get_the_same_dialog,
+    a_reused_dialog_that_ends_before_the_commit_is_not_begun_again,
+    a_reuse_name_must_have_1_to_128_characters,
 }
 
 fn reuse(name: &str) -> BeginDialog {
@@ -46,7 +46,7 @@ async fn a_dialog_that_is_open_is_used_again(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Members).await, 1);
 }
 
-async fn a_dialog_takes_the_place_of_the_one_whose_group_it_joins(shop: &Shop) {
+async fn a_new_dialog_can_join_the_group_of_the_expired_one_it_replaces(shop: &Shop) {
     let first = get(&shop.broker, BeginDialog { lifetime: Some(5.0), ..reuse("x") }).await;
     shop.pass(10.0).await;
     assert_eq!(shop.state(&first.handle).await, "ER", "nobody gets it any more");
@@ -59,7 +59,7 @@ async fn a_dialog_takes_the_place_of_the_one_whose_group_it_joins(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Members).await, 0, "the group is gone with both");
 }
 
-async fn dialogs_that_differ_are_others(shop: &Shop) {
+async fn a_different_reuse_name_service_or_contract_begins_another_dialog(shop: &Shop) {
     let all = [
         reuse("x"),
         reuse("y"),
@@ -78,7 +78,7 @@ async fn dialogs_that_differ_are_others(shop: &Shop) {
     assert_eq!(handles.len(), 7);
 }
 
-async fn end_lets_nobody_find_it(shop: &Shop) {
+async fn an_ended_dialog_is_not_reused(shop: &Shop) {
     let first = get(&shop.broker, reuse("x")).await;
     shop.end(&first.handle).await;
     assert_eq!(shop.records_in(StoreName::Members).await, 0);
@@ -96,7 +96,7 @@ async fn end_lets_nobody_find_it(shop: &Shop) {
     assert_ne!(fourth.handle, third.handle, "together in one storage transaction");
 }
 
-async fn a_dialog_that_is_not_open_gives_its_place_away(shop: &Shop) {
+async fn a_dialog_whose_peer_has_ended_is_replaced_by_a_new_one(shop: &Shop) {
     let mut last = get(&shop.broker, reuse("x")).await;
     for fails in [false, true] {
         shop.send(&last.handle, "Order", "m1").await;
@@ -115,7 +115,7 @@ async fn a_dialog_that_is_not_open_gives_its_place_away(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Members).await, 1);
 }
 
-async fn several_tabs_at_once_get_the_same(shop: &Shop) {
+async fn several_tabs_that_begin_at_once_get_the_same_dialog(shop: &Shop) {
     let tabs = [shop.another_tab().await, shop.another_tab().await];
     let brokers = [&shop.broker, &shop.broker, &tabs[0], &tabs[1]];
     let begun = join_all(brokers.map(|broker| get(broker, reuse("x")))).await;
@@ -126,7 +126,7 @@ async fn several_tabs_at_once_get_the_same(shop: &Shop) {
     }
 }
 
-async fn in_one_transaction_it_is_one_dialog(shop: &Shop) {
+async fn a_transaction_reuses_a_dialog_that_it_has_begun_itself(shop: &Shop) {
     for commits in [false, true] {
         let transaction = begin(shop);
         let first = transaction.begin_dialog(reuse("x")).await.expect("the dialog begins");
@@ -149,7 +149,7 @@ async fn in_one_transaction_it_is_one_dialog(shop: &Shop) {
     assert_eq!(get(&shop.broker, reuse("y")).await, second);
 }
 
-async fn of_two_transactions_one_is_refused(shop: &Shop) {
+async fn the_second_transaction_to_commit_a_new_reuse_name_gets_a_conflict(shop: &Shop) {
     let (one, two) = (begin(shop), begin(shop));
     let first = one.begin_dialog(reuse("x")).await.expect("the dialog begins");
     let second = two.begin_dialog(reuse("x")).await.expect("nobody knows of the other");
@@ -162,7 +162,7 @@ async fn of_two_transactions_one_is_refused(shop: &Shop) {
     assert_eq!(get(&shop.broker, reuse("x")).await, first);
 }
 
-async fn what_is_reused_is_not_begun_at_the_commit(shop: &Shop) {
+async fn a_reused_dialog_that_ends_before_the_commit_is_not_begun_again(shop: &Shop) {
     let first = get(&shop.broker, reuse("x")).await;
     let transaction = begin(shop);
     assert_eq!(transaction.begin_dialog(reuse("x")).await.expect("it is there"), first);
@@ -171,7 +171,7 @@ async fn what_is_reused_is_not_begun_at_the_commit(shop: &Shop) {
     assert_eq!(shop.endpoints(Default::default()).await.len(), 0);
 }
 
-async fn reuse_has_bounds(shop: &Shop) {
+async fn a_reuse_name_must_have_1_to_128_characters(shop: &Shop) {
     for bad in [String::new(), "x".repeat(129)] {
         refused(shop.broker.begin_dialog(reuse(&bad)).await, ErrorCode::InvalidArgument);
     }

@@ -12,27 +12,27 @@ use super::super::support::detail;
 use super::super::support::shop::{Shop, cleanup, refused};
 
 mount! {
-    b16_the_first_message_makes_the_target,
-    b18_a_local_target_gets_it_at_once,
+    b16_the_first_message_creates_the_target_endpoint,
+    b18_a_message_to_a_local_target_is_in_its_queue_at_once,
     b21_a_type_outside_the_contract_is_refused,
     b22_a_type_of_the_other_side_is_refused,
-    b25_several_handles_get_it_or_none,
-    b26_a_handle_may_be_named_once,
-    b27_a_state_that_forbids_it_is_named,
-    b30_order_holds_in_a_conversation,
-    b66_own_queue_off_matters_only_with_retention,
+    b25_a_send_on_several_handles_delivers_to_all_or_none,
+    b26_a_send_that_names_a_handle_twice_is_refused,
+    b27_a_send_in_state_di_er_or_do_is_refused_and_names_the_state,
+    b30_messages_of_a_conversation_are_received_in_send_order,
+    b66_a_send_from_a_queue_that_is_off_is_refused_only_with_retention,
     a_cancelled_send_stores_nothing,
     b23_d28_bodies_and_headers_come_as_sent,
-    d06_numbers_begin_at_zero_in_each_direction,
-    d11_a_far_endpoint_that_is_gone_answers_with_an_error,
-    d11_one_error_is_enough,
-    d30_system_types_are_the_brokers,
-    nothing_to_send_is_nothing,
+    d06_sequence_numbers_begin_at_zero_in_each_direction,
+    d11_a_send_to_a_peer_that_is_gone_is_answered_with_an_error,
+    d11_several_sends_to_a_peer_that_is_gone_produce_one_error,
+    d30_sending_a_system_message_type_is_refused,
+    a_send_of_no_messages_succeeds_and_stores_nothing,
     send_many_is_all_or_none,
     unknown_handles_are_refused,
 }
 
-async fn b16_the_first_message_makes_the_target(shop: &Shop) {
+async fn b16_the_first_message_creates_the_target_endpoint(shop: &Shop) {
     let begun = shop.begin().await;
     shop.send(&begun.handle, "Order", "m1").await;
     let dialog = shop.dialog(&begun).await;
@@ -48,7 +48,7 @@ async fn b16_the_first_message_makes_the_target(shop: &Shop) {
     );
 }
 
-async fn b18_a_local_target_gets_it_at_once(shop: &Shop) {
+async fn b18_a_message_to_a_local_target_is_in_its_queue_at_once(shop: &Shop) {
     let dialog = shop.order("m1").await;
     assert_eq!(shop.rows("kitchen").await, ["1 Order 0 m1"]);
     assert_eq!(shop.outside().await, [""; 0]);
@@ -62,7 +62,7 @@ async fn b18_a_local_target_gets_it_at_once(shop: &Shop) {
     );
 }
 
-async fn d06_numbers_begin_at_zero_in_each_direction(shop: &Shop) {
+async fn d06_sequence_numbers_begin_at_zero_in_each_direction(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.send(&dialog.initiator, "Note", "m2").await;
     shop.send(&dialog.target, "Confirm", "r1").await;
@@ -93,7 +93,7 @@ async fn b22_a_type_of_the_other_side_is_refused(shop: &Shop) {
     shop.send(&dialog.target, "Note", "both may").await;
 }
 
-async fn d30_system_types_are_the_brokers(shop: &Shop) {
+async fn d30_sending_a_system_message_type_is_refused(shop: &Shop) {
     use pocket_broker::message::system::{DIALOG_TIMER, END_DIALOG, ERROR};
     let dialog = shop.order("m1").await;
     for system in [DIALOG_TIMER, END_DIALOG, ERROR] {
@@ -103,7 +103,7 @@ async fn d30_system_types_are_the_brokers(shop: &Shop) {
     assert_eq!(shop.state(&dialog.target).await, "CO");
 }
 
-async fn b25_several_handles_get_it_or_none(shop: &Shop) {
+async fn b25_a_send_on_several_handles_delivers_to_all_or_none(shop: &Shop) {
     let (first, second, third) = (shop.order("a").await, shop.order("b").await, shop.order("c").await);
     let to = |dialogs: &[&super::super::support::shop::Dialog]| -> Vec<Rc<str>> {
         dialogs.iter().map(|dialog| Rc::clone(&dialog.initiator)).collect()
@@ -129,7 +129,7 @@ async fn b25_several_handles_get_it_or_none(shop: &Shop) {
     assert_eq!(shop.rows_of("kitchen", &third.target).await, ["1 Order 0 c", "1 Note 1 z"]);
 }
 
-async fn b26_a_handle_may_be_named_once(shop: &Shop) {
+async fn b26_a_send_that_names_a_handle_twice_is_refused(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let to = vec![Rc::clone(&dialog.initiator), Rc::clone(&dialog.initiator)];
     let twice = vec![shop.message("Note", "x"), shop.message("Note", "y")];
@@ -151,7 +151,7 @@ async fn b26_a_handle_may_be_named_once(shop: &Shop) {
     assert_eq!(shop.rows("counter").await, ["1 Note 0 y"]);
 }
 
-async fn b27_a_state_that_forbids_it_is_named(shop: &Shop) {
+async fn b27_a_send_in_state_di_er_or_do_is_refused_and_names_the_state(shop: &Shop) {
     let ended = shop.order("m1").await;
     shop.end(&ended.target).await;
     let failed = shop.order("m2").await;
@@ -200,7 +200,7 @@ async fn unknown_handles_are_refused(shop: &Shop) {
 }
 
 /// D32.
-async fn b66_own_queue_off_matters_only_with_retention(shop: &Shop) {
+async fn b66_a_send_from_a_queue_that_is_off_is_refused_only_with_retention(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.switch("counter", Status::Off).await;
     shop.send(&dialog.initiator, "Note", "m2").await;
@@ -214,7 +214,7 @@ async fn b66_own_queue_off_matters_only_with_retention(shop: &Shop) {
     assert_eq!(shop.rows("counter").await, ["3 Note 2 m3"]);
 }
 
-async fn d11_a_far_endpoint_that_is_gone_answers_with_an_error(shop: &Shop) {
+async fn d11_a_send_to_a_peer_that_is_gone_is_answered_with_an_error(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.clean_up(&dialog.target).await;
     assert_eq!(shop.state(&dialog.initiator).await, "CO", "b65: it was not told");
@@ -228,7 +228,7 @@ async fn d11_a_far_endpoint_that_is_gone_answers_with_an_error(shop: &Shop) {
     assert_eq!(shop.endpoints(Default::default()).await.len(), 0);
 }
 
-async fn d11_one_error_is_enough(shop: &Shop) {
+async fn d11_several_sends_to_a_peer_that_is_gone_produce_one_error(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.clean_up(&dialog.target).await;
     shop.switch("counter", Status::Off).await;
@@ -247,7 +247,7 @@ async fn send_many_is_all_or_none(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await, ["1 Order 0 m1"]);
 }
 
-async fn b30_order_holds_in_a_conversation(shop: &Shop) {
+async fn b30_messages_of_a_conversation_are_received_in_send_order(shop: &Shop) {
     let dialog = shop.order("first").await;
     shop.send_many(&dialog.initiator, "Note", 0..600).await;
     shop.send(&dialog.initiator, "Order", "last").await;
@@ -283,7 +283,7 @@ async fn b23_d28_bodies_and_headers_come_as_sent(shop: &Shop) {
     assert_eq!((rows[3].body.number(), rows[3].packing, rows[2].packing), (Some(3.5), 7.0, 0.0));
 }
 
-async fn nothing_to_send_is_nothing(shop: &Shop) {
+async fn a_send_of_no_messages_succeeds_and_stores_nothing(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.broker.send(vec![Rc::clone(&dialog.initiator)], Vec::new(), None).await.expect("no message is no error");
     assert_eq!(shop.rows("kitchen").await, ["1 Order 0 m1"]);

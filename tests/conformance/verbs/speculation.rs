@@ -9,7 +9,7 @@ use super::super::support::shop::{Shop, keyed};
 mount_with_locks! {
     writes_do_not_wait_for_reads_of_cached_records,
     a_change_by_another_tab_is_not_overwritten,
-    a_refusal_by_an_outdated_record_is_not_reported,
+    an_enqueue_succeeds_if_only_a_stale_cached_record_says_the_queue_is_full,
 }
 
 const QUEUE: &str = "kitchen";
@@ -41,7 +41,7 @@ async fn a_change_by_another_tab_is_not_overwritten(shop: &Shop) {
     other.close().await;
 }
 
-async fn a_refusal_by_an_outdated_record_is_not_reported(shop: &Shop) {
+async fn an_enqueue_succeeds_if_only_a_stale_cached_record_says_the_queue_is_full(shop: &Shop) {
     let limits = QueueLimits { max_length: Some(2.0), ..QueueLimits::default() };
     shop.broker.limit_queue(QUEUE, limits).await.expect("the queue exists");
     let other = shop.another_tab().await;

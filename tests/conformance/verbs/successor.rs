@@ -11,19 +11,19 @@ use super::super::support::shop::{Shop, begin, keyed, refused, show_body, top_of
 
 mount! {
     messages_come_in_the_order_of_a_plain_receive,
-    it_gets_what_the_commit_has_enqueued,
-    it_gets_nothing_if_the_commit_is_refused,
-    its_message_is_in_flight_and_its_group_is_locked,
+    a_successor_receives_what_the_shared_commit_has_enqueued,
+    a_successor_receives_nothing_if_the_shared_commit_is_refused,
+    a_successors_message_is_in_flight_and_its_group_is_locked,
     attempts_that_never_end_count_as_poison,
-    a_message_that_was_put_back_is_not_a_repetition,
-    it_must_be_the_first_call,
+    a_put_back_does_not_count_as_a_delivery_but_a_rollback_does,
+    receive_after_is_refused_unless_it_is_a_transactions_first_call,
 }
 
 mount_with_locks! {
     one_reader_needs_one_storage_transaction_per_message,
     eight_readers_share_a_storage_transaction,
     the_ready_index_is_read_in_pages,
-    a_rollback_returns_the_group_to_the_committing_transaction,
+    a_shared_commit_that_aborts_is_retried_alone_and_leaves_no_lock,
     a_failed_read_ahead_does_not_fail_the_commit,
     another_tab_gets_its_turn_at_a_busy_group,
     groups_that_another_tab_holds_are_skipped,
@@ -118,7 +118,7 @@ async fn messages_come_in_the_order_of_a_plain_receive(shop: &Shop) {
     assert_eq!(drain(&shop.broker, 1).await, ["urgent", "a1", "b1", "a2", "a3", "c1", "b2"]);
 }
 
-async fn it_gets_what_the_commit_has_enqueued(shop: &Shop) {
+async fn a_successor_receives_what_the_shared_commit_has_enqueued(shop: &Shop) {
     fill(shop, 2, own_key).await;
     let (first, _) = start(&shop.broker).await.expect("there is a message");
     let urgent = EnqueueOptions { priority: 9.0, ..keyed("new") };
@@ -126,7 +126,7 @@ async fn it_gets_what_the_commit_has_enqueued(shop: &Shop) {
     assert_eq!(next(&shop.broker, &first).await.map(|(_, body)| body).as_deref(), Some("urgent"));
 }
 
-async fn it_gets_nothing_if_the_commit_is_refused(shop: &Shop) {
+async fn a_successor_receives_nothing_if_the_shared_commit_is_refused(shop: &Shop) {
     fill(shop, 3, own_key).await;
     let (first, _) = start(&shop.broker).await.expect("there is a message");
     let thief = shop.tab_without_locks().await;
@@ -137,7 +137,7 @@ async fn it_gets_nothing_if_the_commit_is_refused(shop: &Shop) {
     thief.close().await;
 }
 
-async fn its_message_is_in_flight_and_its_group_is_locked(shop: &Shop) {
+async fn a_successors_message_is_in_flight_and_its_group_is_locked(shop: &Shop) {
     fill(shop, 3, |_| keyed("a")).await;
     let (first, _) = start(&shop.broker).await.expect("there is a message");
     let (second, _) = next(&shop.broker, &first).await.expect("there is another");
@@ -178,7 +178,7 @@ async fn attempts_that_never_end_count_as_poison(shop: &Shop) {
     }
 }
 
-async fn a_message_that_was_put_back_is_not_a_repetition(shop: &Shop) {
+async fn a_put_back_does_not_count_as_a_delivery_but_a_rollback_does(shop: &Shop) {
     let sent = async |end: fn(&Transaction)| {
         fill(shop, 2, own_key).await;
         let (first, _) = start(&shop.broker).await.expect("there is a message");
@@ -189,13 +189,13 @@ async fn a_message_that_was_put_back_is_not_a_repetition(shop: &Shop) {
     assert_eq!((sent(Transaction::put_back).await, sent(Transaction::rollback).await), (0, 1));
 }
 
-async fn it_must_be_the_first_call(shop: &Shop) {
+async fn receive_after_is_refused_unless_it_is_a_transactions_first_call(shop: &Shop) {
     fill(shop, 1, own_key).await;
     let (used, _) = start(&shop.broker).await.expect("there is a message");
     refused(used.receive_after(&begin(shop), QUEUE, None).await, ErrorCode::InvalidArgument);
 }
 
-async fn a_rollback_returns_the_group_to_the_committing_transaction(shop: &Shop) {
+async fn a_shared_commit_that_aborts_is_retried_alone_and_leaves_no_lock(shop: &Shop) {
     fill(shop, 2, |_| keyed("a")).await;
     let (first, _) = start(&shop.broker).await.expect("there is a message");
     // The batch is split, and the commit runs again by itself.

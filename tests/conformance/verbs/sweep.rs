@@ -10,11 +10,11 @@ use super::super::support::host::tick;
 use super::super::support::shop::{Dialog, Shop, archived};
 
 mount! {
-    a_side_that_waits_outside_is_swept_too,
+    an_endpoint_whose_end_dialog_is_held_is_swept_too,
     many_runs_are_archived_before_they_are_swept,
-    rows_are_gone_at_once_and_from_the_disk_in_time,
-    what_a_sleep_cuts_off_goes_on_afterwards,
-    what_one_broker_leaves_another_sweeps,
+    an_end_hides_many_runs_at_once_and_a_sweep_deletes_them_later,
+    a_sweep_stopped_by_suspend_continues_after_restore,
+    a_failed_sweep_is_finished_when_another_tab_opens,
 }
 
 /// 600 runs of one row each.
@@ -42,7 +42,7 @@ async fn until_swept(shop: &Shop) {
     panic!("{} runs are left", shop.records_in(StoreName::Messages).await);
 }
 
-async fn rows_are_gone_at_once_and_from_the_disk_in_time(shop: &Shop) {
+async fn an_end_hides_many_runs_at_once_and_a_sweep_deletes_them_later(shop: &Shop) {
     let dialog = many_runs(shop).await;
     assert_eq!(shop.end(&dialog.target).await, EndResult { discarded: 601, archived: 0 });
     assert_eq!(shop.rows("kitchen").await, [""; 0]);
@@ -54,7 +54,7 @@ async fn rows_are_gone_at_once_and_from_the_disk_in_time(shop: &Shop) {
     assert_eq!(shop.receive("counter").await, ["0 EndDialog 0"]);
 }
 
-async fn a_side_that_waits_outside_is_swept_too(shop: &Shop) {
+async fn an_endpoint_whose_end_dialog_is_held_is_swept_too(shop: &Shop) {
     let dialog = many_runs(shop).await;
     shop.switch("counter", Status::Off).await;
     shop.end(&dialog.target).await;
@@ -66,7 +66,7 @@ async fn a_side_that_waits_outside_is_swept_too(shop: &Shop) {
     shop.end(&dialog.initiator).await;
 }
 
-async fn what_one_broker_leaves_another_sweeps(shop: &Shop) {
+async fn a_failed_sweep_is_finished_when_another_tab_opens(shop: &Shop) {
     let dialog = many_runs(shop).await;
     // Its sweep fails in the middle.
     shop.faults.plan(
@@ -86,7 +86,7 @@ async fn what_one_broker_leaves_another_sweeps(shop: &Shop) {
     other.close().await;
 }
 
-async fn what_a_sleep_cuts_off_goes_on_afterwards(shop: &Shop) {
+async fn a_sweep_stopped_by_suspend_continues_after_restore(shop: &Shop) {
     let dialog = many_runs(shop).await;
     // In the middle of the second slice.
     shop.faults.plan(Operation::GetKeys, 2, Fault::Delay);

@@ -15,19 +15,19 @@ mount! {
     b83_d08_a_second_timer_of_a_name_replaces_the_first,
     b84_a_timer_beyond_the_lifetime_is_refused,
     b87_d08_end_cancels_all_timers,
-    d08_timers_of_other_names_run_side_by_side,
+    d08_timers_with_different_names_each_fire_in_due_order,
     d14_pending_timers_are_discarded_by_end,
-    d16_a_timer_needs_the_group,
-    d16_timers_by_state,
-    d16_a_timer_survives_the_far_end,
+    d16_beginning_a_timer_takes_the_lock_of_the_group,
+    d16_a_timer_is_allowed_in_states_so_co_di_and_er_and_refused_in_do,
+    d16_a_timer_still_fires_after_the_peer_has_ended,
     a_body_of_any_size_comes_with_the_timer,
     a_dialog_timer_is_retained_like_a_message,
-    a_dialog_timer_waits_outside_an_off_queue,
-    a_held_dialog_timer_is_nothing_of_the_far_side,
+    a_dialog_timer_is_held_while_its_queue_is_off,
+    a_held_dialog_timer_stays_when_the_peer_is_cleaned_up,
     a_timer_in_a_transaction_counts_from_its_call,
-    what_can_not_be_read_holds_up_no_timer,
-    many_timers_of_one_moment,
-    timeouts_and_names_have_bounds,
+    an_unreadable_conversation_does_not_delay_the_timers_of_others,
+    many_timers_due_at_once_all_fire_in_several_storage_transactions,
+    a_timeout_out_of_range_or_a_name_over_128_characters_is_refused,
 }
 
 mount_with_locks! {
@@ -77,7 +77,7 @@ async fn b83_d08_a_second_timer_of_a_name_replaces_the_first(shop: &Shop) {
     assert_eq!((shop.pass(1_000.0).await, shop.pass(9_000.0).await), (1, 0));
 }
 
-async fn d08_timers_of_other_names_run_side_by_side(shop: &Shop) {
+async fn d08_timers_with_different_names_each_fire_in_due_order(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
     for (name, timeout) in [("late", 3_000.0), ("early", 1_000.0), ("also early", 1_000.0), ("", 2_000.0)] {
@@ -142,7 +142,7 @@ async fn b41_a_dialog_timer_comes_before_errors_and_messages(shop: &Shop) {
     assert_eq!(shop.receive("counter").await, ["0 Error 1 42", "0 Confirm 0 r1"]);
 }
 
-async fn d16_timers_by_state(shop: &Shop) {
+async fn d16_a_timer_is_allowed_in_states_so_co_di_and_er_and_refused_in_do(shop: &Shop) {
     let begun = shop.begin().await;
     shop.timer_of(&begun.handle, 0.0, "SO").await;
     let dialog = shop.order("CO").await;
@@ -163,7 +163,7 @@ async fn d16_timers_by_state(shop: &Shop) {
     assert_eq!(error.number(), Some(8426));
 }
 
-async fn d16_a_timer_survives_the_far_end(shop: &Shop) {
+async fn d16_a_timer_still_fires_after_the_peer_has_ended(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.timer_of(&dialog.initiator, 1_000.0, "").await;
     shop.end(&dialog.target).await;
@@ -172,7 +172,7 @@ async fn d16_a_timer_survives_the_far_end(shop: &Shop) {
     assert_eq!(shop.state(&dialog.initiator).await, "DI");
 }
 
-async fn d16_a_timer_needs_the_group(shop: &Shop) {
+async fn d16_beginning_a_timer_takes_the_lock_of_the_group(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let transaction = begin(shop);
     transaction.begin_conversation_timer(&dialog.target, Some(0.0), named("", None)).await.expect("it is free");
@@ -228,7 +228,7 @@ async fn b84_a_timer_beyond_the_lifetime_is_refused(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Due).await, 0);
 }
 
-async fn timeouts_and_names_have_bounds(shop: &Shop) {
+async fn a_timeout_out_of_range_or_a_name_over_128_characters_is_refused(shop: &Shop) {
     let begun = shop.begin().await;
     for timeout in [-1.0, f64::NAN, f64::INFINITY, 8.64e15] {
         refused(shop.try_timer(&begun.handle, timeout, "").await, ErrorCode::InvalidArgument);
@@ -270,7 +270,7 @@ async fn a_dialog_timer_is_retained_like_a_message(shop: &Shop) {
     assert_eq!(shop.rows("counter").await, [""; 0]);
 }
 
-async fn a_dialog_timer_waits_outside_an_off_queue(shop: &Shop) {
+async fn a_dialog_timer_is_held_while_its_queue_is_off(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.switch("counter", Status::Off).await;
     shop.timer_of(&dialog.initiator, 0.0, "").await;
@@ -289,7 +289,7 @@ async fn a_dialog_timer_waits_outside_an_off_queue(shop: &Shop) {
     assert_eq!(shop.state(&dialog.initiator).await, "CO");
 }
 
-async fn a_held_dialog_timer_is_nothing_of_the_far_side(shop: &Shop) {
+async fn a_held_dialog_timer_stays_when_the_peer_is_cleaned_up(shop: &Shop) {
     for fails in [false, true] {
         shop.switch("counter", Status::On).await;
         let dialog = shop.order("m1").await;
@@ -309,7 +309,7 @@ async fn a_held_dialog_timer_is_nothing_of_the_far_side(shop: &Shop) {
     }
 }
 
-async fn many_timers_of_one_moment(shop: &Shop) {
+async fn many_timers_due_at_once_all_fire_in_several_storage_transactions(shop: &Shop) {
     let dialog = shop.order("m1").await;
     for number in 0..300 {
         let handle = if number % 2 == 0 { &dialog.initiator } else { &dialog.target };
@@ -322,7 +322,7 @@ async fn many_timers_of_one_moment(shop: &Shop) {
     assert_eq!(shop.records_in(StoreName::Due).await, 0);
 }
 
-async fn what_can_not_be_read_holds_up_no_timer(shop: &Shop) {
+async fn an_unreadable_conversation_does_not_delay_the_timers_of_others(shop: &Shop) {
     let (bad, good) = (shop.begin().await, shop.order("m1").await);
     shop.timer_of(&bad.handle, 10.0, "bad").await;
     shop.timer_of(&good.initiator, 20.0, "good").await;

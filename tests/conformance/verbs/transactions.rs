@@ -14,15 +14,15 @@ mount! {
     b20_b39_a_rollback_undoes_everything,
     d15_own_sends_are_seen_after_the_commit,
     d15_rows_are_not_received_twice,
-    d29_a_dialog_of_a_rolled_back_transaction_is_none,
-    d29_an_endpoint_that_is_gone_at_the_commit_rejects_it,
-    d29_checks_are_made_at_the_call,
-    d29_its_own_ends_are_seen,
-    d29_too_late_a_send_is_dropped,
+    d29_a_dialog_begun_in_a_transaction_exists_only_after_the_commit,
+    d29_a_commit_is_refused_if_an_endpoint_it_sent_on_is_gone,
+    d29_an_invalid_call_is_refused_at_once_and_the_transaction_still_commits,
+    d29_later_calls_of_a_transaction_see_its_uncommitted_end,
+    d29_a_send_is_dropped_and_reported_if_the_peer_ends_before_the_commit,
     a_commit_that_storage_refuses_frees_the_groups,
-    a_transaction_is_over_once,
-    calls_are_made_in_order,
-    commits_see_what_came_before_them,
+    a_committed_or_rolled_back_transaction_refuses_further_calls,
+    concurrent_calls_of_a_transaction_run_in_order_before_its_commit,
+    verbs_in_a_group_commit_see_the_changes_of_earlier_ones,
 }
 
 async fn b20_b39_a_rollback_undoes_everything(shop: &Shop) {
@@ -79,7 +79,7 @@ async fn d15_rows_are_not_received_twice(shop: &Shop) {
 }
 
 /// B52.
-async fn d29_checks_are_made_at_the_call(shop: &Shop) {
+async fn d29_an_invalid_call_is_refused_at_once_and_the_transaction_still_commits(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let transaction = begin(shop);
     refused(send(shop, &transaction, &dialog.initiator, "Confirm", "x").await, ErrorCode::WrongDirection);
@@ -94,7 +94,7 @@ async fn d29_checks_are_made_at_the_call(shop: &Shop) {
     assert_eq!(shop.rows("kitchen").await, ["1 Order 0 m1", "1 Note 1 m2"]);
 }
 
-async fn d29_its_own_ends_are_seen(shop: &Shop) {
+async fn d29_later_calls_of_a_transaction_see_its_uncommitted_end(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let transaction = begin(shop);
     assert_eq!(
@@ -110,7 +110,7 @@ async fn d29_its_own_ends_are_seen(shop: &Shop) {
     assert_eq!((shop.state(&dialog.initiator).await, shop.state(&dialog.target).await), ("DI", ""));
 }
 
-async fn d29_an_endpoint_that_is_gone_at_the_commit_rejects_it(shop: &Shop) {
+async fn d29_a_commit_is_refused_if_an_endpoint_it_sent_on_is_gone(shop: &Shop) {
     let (dialog, other) = (shop.order("m1").await, shop.order("other").await);
     let transaction = begin(shop);
     send(shop, &transaction, &other.initiator, "Note", "x").await.expect("it may send");
@@ -122,7 +122,7 @@ async fn d29_an_endpoint_that_is_gone_at_the_commit_rejects_it(shop: &Shop) {
     refused(transaction.commit().await, ErrorCode::TransactionClosed);
 }
 
-async fn d29_too_late_a_send_is_dropped(shop: &Shop) {
+async fn d29_a_send_is_dropped_and_reported_if_the_peer_ends_before_the_commit(shop: &Shop) {
     for fails in [false, true] {
         let dialog = shop.order("m1").await;
         let transaction = begin(shop);
@@ -142,7 +142,7 @@ async fn d29_too_late_a_send_is_dropped(shop: &Shop) {
     }
 }
 
-async fn d29_a_dialog_of_a_rolled_back_transaction_is_none(shop: &Shop) {
+async fn d29_a_dialog_begun_in_a_transaction_exists_only_after_the_commit(shop: &Shop) {
     let transaction = begin(shop);
     let begun = transaction.begin_dialog(to_kitchen()).await.expect("the dialog begins");
     send(shop, &transaction, &begun.handle, "Order", "m1").await.expect("it may send");
@@ -158,7 +158,7 @@ async fn d29_a_dialog_of_a_rolled_back_transaction_is_none(shop: &Shop) {
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1", "0 Note 1 m2"]);
 }
 
-async fn a_transaction_is_over_once(shop: &Shop) {
+async fn a_committed_or_rolled_back_transaction_refuses_further_calls(shop: &Shop) {
     let Dialog { initiator, .. } = shop.order("m1").await;
     let (committed, rolled_back) = (begin(shop), begin(shop));
     assert!(committed.is_open());
@@ -174,7 +174,7 @@ async fn a_transaction_is_over_once(shop: &Shop) {
     }
 }
 
-async fn calls_are_made_in_order(shop: &Shop) {
+async fn concurrent_calls_of_a_transaction_run_in_order_before_its_commit(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let transaction = begin(shop);
     let sends = join3(
@@ -189,7 +189,7 @@ async fn calls_are_made_in_order(shop: &Shop) {
 }
 
 /// A send, an END that takes rows with it and a transaction, all in one storage transaction.
-async fn commits_see_what_came_before_them(shop: &Shop) {
+async fn verbs_in_a_group_commit_see_the_changes_of_earlier_ones(shop: &Shop) {
     let (dialog, other) = (shop.order("m1").await, shop.order("other").await);
     let transaction = begin(shop);
     send(shop, &transaction, &dialog.initiator, "Note", "x").await.expect("it may send");

@@ -13,22 +13,22 @@ use super::super::support::host::tick;
 use super::super::support::shop::{Shop, begin, receive, refused, show_all};
 
 mount! {
-    b33_a_timeout_gives_nothing,
+    b33_a_receive_that_times_out_returns_no_rows,
     b34_a_message_ends_the_wait,
-    b34_it_is_enough_that_another_tab_sends,
+    b34_a_message_from_another_tab_ends_the_wait,
     b35_a_queue_that_goes_off_ends_the_wait,
     b35_a_queue_that_is_dropped_ends_the_wait,
     b35_a_queue_that_another_tab_switches_off_ends_the_wait,
-    b35_a_wait_for_a_group_ends_with_its_queue,
+    b35_a_wait_for_a_group_fails_when_the_queue_is_switched_off,
     b108_a_service_that_is_dropped_ends_the_wait,
-    b109_a_service_that_goes_elsewhere_ends_the_wait,
-    a_wait_ends_when_the_caller_gives_up,
-    a_wait_ends_with_its_broker_and_its_transaction,
+    b109_a_service_that_moves_to_another_queue_ends_the_wait,
+    a_wait_that_the_caller_aborts_fails_with_timeout,
+    a_wait_fails_when_its_broker_closes_or_its_transaction_rolls_back,
     d02_a_held_group_is_waited_for,
-    d02_no_longer_than_the_lock_timeout_for_a_second_group,
-    d02_a_wait_for_what_is_not_there_is_refused,
+    d02_a_wait_for_a_second_group_returns_no_rows_after_the_lock_timeout,
+    d02_a_wait_for_an_unknown_conversation_group_or_queue_is_refused,
     a_rollback_wakes_a_waiting_reader,
-    a_time_to_wait_is_a_number,
+    a_negative_or_nan_timeout_is_refused,
 }
 
 mount_with_locks! {
@@ -40,7 +40,7 @@ fn for_ever() -> ReceiveOptions {
 }
 
 /// D3.
-async fn b33_a_timeout_gives_nothing(shop: &Shop) {
+async fn b33_a_receive_that_times_out_returns_no_rows(shop: &Shop) {
     let reader = shop.broker.receive("kitchen", ReceiveOptions { timeout: Some(500.0), ..for_ever() }, None);
     let rows = shop.timer().wakes(reader, async || {
         assert!(shop.timer().sleeps().contains(&500.0), "{:?}", shop.timer().sleeps());
@@ -73,7 +73,7 @@ async fn b34_a_message_ends_the_wait(shop: &Shop) {
     transaction.commit().await.expect("it commits");
 }
 
-async fn b34_it_is_enough_that_another_tab_sends(shop: &Shop) {
+async fn b34_a_message_from_another_tab_ends_the_wait(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
     let other = shop.another_tab().await;
@@ -114,7 +114,7 @@ async fn b35_a_queue_that_another_tab_switches_off_ends_the_wait(shop: &Shop) {
     refused(rows.await, ErrorCode::QueueDisabled);
 }
 
-async fn b35_a_wait_for_a_group_ends_with_its_queue(shop: &Shop) {
+async fn b35_a_wait_for_a_group_fails_when_the_queue_is_switched_off(shop: &Shop) {
     let transaction = begin(shop);
     let waiting = transaction.get_conversation_group("kitchen", Some(f64::INFINITY));
     let group = shop.timer().wakes(waiting, async || shop.switch("kitchen", Status::Off).await).await;
@@ -131,7 +131,7 @@ async fn b108_a_service_that_is_dropped_ends_the_wait(shop: &Shop) {
     refused(rows.await, ErrorCode::ConversationNotFound);
 }
 
-async fn b109_a_service_that_goes_elsewhere_ends_the_wait(shop: &Shop) {
+async fn b109_a_service_that_moves_to_another_queue_ends_the_wait(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.receive("kitchen").await;
     let named = ReceiveOptions { conversation: Some(dialog.target), ..for_ever() };
@@ -142,7 +142,7 @@ async fn b109_a_service_that_goes_elsewhere_ends_the_wait(shop: &Shop) {
     refused(rows.await, ErrorCode::ConversationNotFound);
 }
 
-async fn a_wait_ends_when_the_caller_gives_up(shop: &Shop) {
+async fn a_wait_that_the_caller_aborts_fails_with_timeout(shop: &Shop) {
     let given_up = Rc::new(Cell::new(false));
     let asked = Rc::clone(&given_up);
     let reader = shop.broker.receive("kitchen", for_ever(), Some(Rc::new(move || asked.get())));
@@ -153,7 +153,7 @@ async fn a_wait_ends_when_the_caller_gives_up(shop: &Shop) {
     assert_eq!(refused(rows.await, ErrorCode::Timeout).details().len(), 1, "it says that it was aborted");
 }
 
-async fn a_wait_ends_with_its_broker_and_its_transaction(shop: &Shop) {
+async fn a_wait_fails_when_its_broker_closes_or_its_transaction_rolls_back(shop: &Shop) {
     let other = shop.broker.another();
     let rows = shop.timer().wakes(other.receive("kitchen", for_ever(), None), async || other.close().await).await;
     refused(rows, ErrorCode::Closed);
@@ -191,7 +191,7 @@ async fn d02_a_held_group_is_waited_for(shop: &Shop) {
     assert_eq!(show_all(&rows.expect("it is free")), ["0 Order 0 m1"]);
 }
 
-async fn d02_no_longer_than_the_lock_timeout_for_a_second_group(shop: &Shop) {
+async fn d02_a_wait_for_a_second_group_returns_no_rows_after_the_lock_timeout(shop: &Shop) {
     let (first, second) = (shop.order("a").await, shop.order("b").await);
     let (one, two) = (begin(shop), begin(shop));
     let named = |handle: &Rc<str>| ReceiveOptions { conversation: Some(Rc::clone(handle)), ..for_ever() };
@@ -210,7 +210,7 @@ async fn d02_no_longer_than_the_lock_timeout_for_a_second_group(shop: &Shop) {
     assert_eq!((one_gets.expect("no error").len(), two_gets.expect("no error").len()), (0, 0));
 }
 
-async fn d02_a_wait_for_what_is_not_there_is_refused(shop: &Shop) {
+async fn d02_a_wait_for_an_unknown_conversation_group_or_queue_is_refused(shop: &Shop) {
     shop.order("m1").await;
     let nobody: Rc<str> = "6f9619ff-8b86-4011-b42d-00c04fc964ff".into();
     let named = ReceiveOptions { conversation: Some(Rc::clone(&nobody)), ..for_ever() };
@@ -230,7 +230,7 @@ async fn a_rollback_wakes_a_waiting_reader(shop: &Shop) {
 }
 
 /// D3.
-async fn a_time_to_wait_is_a_number(shop: &Shop) {
+async fn a_negative_or_nan_timeout_is_refused(shop: &Shop) {
     for timeout in [-1.0, f64::NAN, f64::NEG_INFINITY] {
         let options = ReceiveOptions { timeout: Some(timeout), ..ReceiveOptions::default() };
         refused(shop.broker.receive("kitchen", options, None).await, ErrorCode::InvalidArgument);

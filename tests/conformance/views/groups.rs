@@ -13,9 +13,9 @@ use super::super::support::shop::{Shop, begin, dialog_of, receive, to_kitchen};
 mount! {
     d36_a_group_of_many_conversations_is_one_row,
     d36_groups_come_in_pages,
-    d36_groups_of_one_service,
-    d36_who_holds_a_group,
-    d39_a_page_looks_at_so_many_records,
+    d36_groups_are_listed_with_their_counts_and_filtered_by_service,
+    d36_held_by_shows_whether_this_or_another_context_holds_a_group,
+    d39_a_page_scans_a_bounded_number_of_records_even_if_none_match,
 }
 
 async fn all(broker: &Broker, service: Option<&str>) -> Vec<ConversationGroup> {
@@ -48,7 +48,7 @@ async fn row(broker: &Broker, group: &str) -> Option<ConversationGroup> {
     all(broker, None).await.into_iter().find(|row| *row.conversation_group_id == *group)
 }
 
-async fn d36_groups_of_one_service(shop: &Shop) {
+async fn d36_groups_are_listed_with_their_counts_and_filtered_by_service(shop: &Shop) {
     assert_eq!(all(&shop.broker, None).await, []);
     let dialog = shop.order("m1").await;
     shop.send_many(&dialog.initiator, "Note", 0..3).await;
@@ -93,7 +93,7 @@ async fn d36_a_group_of_many_conversations_is_one_row(shop: &Shop) {
     assert_eq!(row(&shop.broker, &group).await, None);
 }
 
-async fn d36_who_holds_a_group(shop: &Shop) {
+async fn d36_held_by_shows_whether_this_or_another_context_holds_a_group(shop: &Shop) {
     let other = shop.another_tab().await;
     let lonely = shop.tab_without_locks().await;
     let dialog = shop.order("m1").await;
@@ -158,7 +158,7 @@ async fn d36_groups_come_in_pages(shop: &Shop) {
 }
 
 /// However little a filter lets through.
-async fn d39_a_page_looks_at_so_many_records(shop: &Shop) {
+async fn d39_a_page_scans_a_bounded_number_of_records_even_if_none_match(shop: &Shop) {
     begin_many(shop, 4_200, |_| to_kitchen()).await;
     let first = shop.broker.groups(Some("Kitchen"), None, Extent::Page).await.expect("the groups can be looked at");
     assert_eq!(first.rows, []);

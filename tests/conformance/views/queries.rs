@@ -11,14 +11,14 @@ mount! {
     b09_select_changes_nothing,
     d39_pages_are_snapshots_in_queuing_order,
     d39_rows_removed_meanwhile_are_skipped,
-    conversations_are_filtered,
+    conversations_are_filtered_by_state_service_group_id_and_creation_time,
     conversations_come_in_pages,
-    every_filter_of_rows,
-    filters_are_checked,
+    every_combination_of_row_filters_selects_the_matching_rows,
+    select_and_count_refuse_an_invalid_filter_or_an_unknown_queue,
     one_conversation_comes_in_pages,
-    reading_takes_no_lock,
-    two_services_of_a_queue_are_merged,
-    what_is_ready_is_found_behind_much_that_is_retained,
+    a_view_shows_the_committed_state_of_a_locked_group_without_waiting,
+    rows_of_two_services_on_one_queue_are_listed_in_queuing_order,
+    selecting_ready_rows_behind_many_retained_ones_needs_few_reads,
 }
 
 /// Two dialogs with retention on both sides: rows of every status but 2, many of them in long runs.
@@ -61,7 +61,7 @@ fn orders(messages: &[Message]) -> Vec<u64> {
     messages.iter().map(|message| message.queuing_order).collect()
 }
 
-async fn every_filter_of_rows(shop: &Shop) {
+async fn every_combination_of_row_filters_selects_the_matching_rows(shop: &Shop) {
     let (first, second) = a_full_queue(shop).await;
     let all = shop.messages("kitchen", RowFilter::default()).await;
     assert_eq!(all.len(), 392);
@@ -198,7 +198,7 @@ async fn one_conversation_comes_in_pages(shop: &Shop) {
     assert_eq!(shop.messages("kitchen", foreign).await, [], "of another queue");
 }
 
-async fn two_services_of_a_queue_are_merged(shop: &Shop) {
+async fn rows_of_two_services_on_one_queue_are_listed_in_queuing_order(shop: &Shop) {
     let mut dialogs = Vec::new();
     for (from, to) in [("Front", "Back"), ("Back", "Front")] {
         let begun = shop.broker.begin_dialog(dialog_of(from, to)).await.expect("the dialog begins");
@@ -215,7 +215,7 @@ async fn two_services_of_a_queue_are_merged(shop: &Shop) {
     assert_eq!(newest.iter().map(show_message).collect::<Vec<_>>(), ["1 Note 5 9", "1 Note 5 8", "1 Note 4 7"]);
 }
 
-async fn what_is_ready_is_found_behind_much_that_is_retained(shop: &Shop) {
+async fn selecting_ready_rows_behind_many_retained_ones_needs_few_reads(shop: &Shop) {
     shop.retain("kitchen", true).await;
     let dialog = shop.order("m1").await;
     for _ in 0..20 {
@@ -238,7 +238,7 @@ async fn b09_select_changes_nothing(shop: &Shop) {
     assert_eq!(shop.faults.writes(), 0);
 }
 
-async fn reading_takes_no_lock(shop: &Shop) {
+async fn a_view_shows_the_committed_state_of_a_locked_group_without_waiting(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let transaction = shop.broker.begin().expect("the broker is open");
     transaction.receive("kitchen", ReceiveOptions::default()).await.expect("the queue is on");
@@ -249,7 +249,7 @@ async fn reading_takes_no_lock(shop: &Shop) {
     transaction.commit().await.expect("it commits");
 }
 
-async fn filters_are_checked(shop: &Shop) {
+async fn select_and_count_refuse_an_invalid_filter_or_an_unknown_queue(shop: &Shop) {
     let bad = [
         RowFilter { limit: Some(-1.0), ..RowFilter::default() },
         RowFilter { limit: Some(1.5), ..RowFilter::default() },
@@ -271,7 +271,7 @@ async fn filters_are_checked(shop: &Shop) {
     );
 }
 
-async fn conversations_are_filtered(shop: &Shop) {
+async fn conversations_are_filtered_by_state_service_group_id_and_creation_time(shop: &Shop) {
     let dialog = shop.order("m1").await;
     shop.clock().advance(1_000.0);
     let begun = shop.begin().await;

@@ -8,15 +8,15 @@ use pocket_broker::{Broker, BrokerStats, Counts, EndOptions, ReceiveOptions};
 use super::super::support::shop::{Shop, begin, dialog_of, receive, refused, send, top_of};
 
 mount! {
-    d36_counters_are_of_this_broker_since_it_opened,
-    d36_gauges_are_of_the_database,
-    d36_nothing_of_a_rollback_is_counted_but_the_rollback,
-    d36_stats_cost_the_same_at_any_length,
-    d36_the_oldest_ready_message_is_found_behind_old_turns,
-    d36_the_oldest_ready_message_of_any_priority,
-    d36_what_waits_for_its_transmission,
-    d36_what_is_tried_again_is_counted_once,
-    d36_an_empty_database_has_nothing,
+    d36_counters_count_what_this_broker_has_committed_since_it_opened,
+    d36_the_open_conversations_gauge_counts_endpoints_by_state,
+    d36_a_rolled_back_transaction_raises_only_the_rollback_counter,
+    d36_stats_cost_the_same_at_any_queue_length,
+    d36_oldest_ready_is_correct_when_the_ready_index_has_outdated_entries,
+    d36_oldest_ready_is_the_oldest_message_of_any_priority_and_queue,
+    d36_the_transmission_gauges_match_the_transmission_queue,
+    d36_a_retried_send_is_counted_once,
+    d36_an_empty_database_has_default_stats,
     d13_dropped_messages_are_counted,
 }
 
@@ -33,11 +33,11 @@ async fn states(shop: &Shop) -> [u64; 5] {
     [so, co, di, out, er]
 }
 
-async fn d36_an_empty_database_has_nothing(shop: &Shop) {
+async fn d36_an_empty_database_has_default_stats(shop: &Shop) {
     assert_eq!(stats(&shop.broker).await, BrokerStats::default());
 }
 
-async fn d36_counters_are_of_this_broker_since_it_opened(shop: &Shop) {
+async fn d36_counters_count_what_this_broker_has_committed_since_it_opened(shop: &Shop) {
     let second = shop.broker.another();
     let dialog = shop.order("m1").await;
     shop.send_many(&dialog.initiator, "Note", 0..3).await;
@@ -65,7 +65,7 @@ async fn d36_counters_are_of_this_broker_since_it_opened(shop: &Shop) {
     second.close().await;
 }
 
-async fn d36_nothing_of_a_rollback_is_counted_but_the_rollback(shop: &Shop) {
+async fn d36_a_rolled_back_transaction_raises_only_the_rollback_counter(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let before = stats(&shop.broker).await.counts;
     let (rolled_back, dropped, idle) = (begin(shop), begin(shop), begin(shop));
@@ -87,7 +87,7 @@ async fn d36_nothing_of_a_rollback_is_counted_but_the_rollback(shop: &Shop) {
     assert_eq!(stats(&shop.broker).await.counts, Counts { rollbacks: before.rollbacks + 1, ..before });
 }
 
-async fn d36_what_is_tried_again_is_counted_once(shop: &Shop) {
+async fn d36_a_retried_send_is_counted_once(shop: &Shop) {
     let dialog = shop.order("m1").await;
     let before = stats(&shop.broker).await.counts;
     let passing = Error::new(ErrorCode::StorageUnavailable, "Not now.");
@@ -100,7 +100,7 @@ async fn d36_what_is_tried_again_is_counted_once(shop: &Shop) {
     assert_eq!(stats(&shop.broker).await.counts, after);
 }
 
-async fn d36_gauges_are_of_the_database(shop: &Shop) {
+async fn d36_the_open_conversations_gauge_counts_endpoints_by_state(shop: &Shop) {
     let begun = shop.begin().await;
     assert_eq!(states(shop).await, [1, 0, 0, 0, 0]);
     shop.send(&begun.handle, "Order", "m1").await;
@@ -122,7 +122,7 @@ async fn d36_gauges_are_of_the_database(shop: &Shop) {
     assert_eq!(states(shop).await, [0, 0, 0, 0, 0]);
 }
 
-async fn d36_the_oldest_ready_message_of_any_priority(shop: &Shop) {
+async fn d36_oldest_ready_is_the_oldest_message_of_any_priority_and_queue(shop: &Shop) {
     let rule = PriorityRule { contract: None, local_service: Some("Kitchen".into()), remote_service: None, level: 9.0 };
     let oldest = async || stats(&shop.broker).await.gauges.oldest_ready;
     let early = shop.order("early").await;
@@ -152,7 +152,7 @@ async fn d36_the_oldest_ready_message_of_any_priority(shop: &Shop) {
 }
 
 /// The key of a turn says how long its side has waited at least; it is corrected when a reader looks.
-async fn d36_the_oldest_ready_message_is_found_behind_old_turns(shop: &Shop) {
+async fn d36_oldest_ready_is_correct_when_the_ready_index_has_outdated_entries(shop: &Shop) {
     let first = shop.order("a0").await;
     shop.clock().advance(10.0);
     let second = shop.order("b0").await;
@@ -166,7 +166,7 @@ async fn d36_the_oldest_ready_message_is_found_behind_old_turns(shop: &Shop) {
 }
 
 // Reports: dexie/Dexie.js#2225
-async fn d36_what_waits_for_its_transmission(shop: &Shop) {
+async fn d36_the_transmission_gauges_match_the_transmission_queue(shop: &Shop) {
     let gauges = async || {
         let gauges = stats(&shop.broker).await.gauges;
         let rows = shop.transmission().await;
@@ -198,7 +198,7 @@ async fn d36_what_waits_for_its_transmission(shop: &Shop) {
     assert_eq!(gauges().await, (0, None));
 }
 
-async fn d36_stats_cost_the_same_at_any_length(shop: &Shop) {
+async fn d36_stats_cost_the_same_at_any_queue_length(shop: &Shop) {
     let mut costs = Vec::new();
     let dialog = shop.order("m1").await;
     shop.send(&dialog.target, "Confirm", "r1").await;

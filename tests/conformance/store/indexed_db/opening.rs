@@ -61,7 +61,7 @@ async fn close_reason(disturb: impl AsyncFnOnce(&str)) -> CloseReason {
     reason.get().expect("it was told")
 }
 
-async_test! { async fn a_connection_makes_way_for_other_tabs() {
+async_test! { async fn a_connection_closes_when_another_tab_deletes_or_upgrades_the_database() {
     assert_eq!(close_reason(remove).await, CloseReason::Deleted);
     let upgrade = async |name: &str| {
         open_elsewhere(name, VERSION + 1).await;
@@ -70,7 +70,7 @@ async_test! { async fn a_connection_makes_way_for_other_tabs() {
     assert_eq!(close_reason(upgrade).await, CloseReason::UpgradedElsewhere);
 }}
 
-async_test! { async fn the_schema_is_complete() {
+async_test! { async fn a_new_database_has_every_object_store_and_the_order_index() {
     let name = random_name();
     let _store = open(&name).await;
     open_elsewhere(&name, VERSION).await;
@@ -93,7 +93,7 @@ async_test! { async fn a_newer_database_is_refused() {
     remove(&name).await;
 }}
 
-async_test! { async fn a_tab_that_does_not_let_go_blocks_for_five_seconds() {
+async_test! { async fn a_delete_or_open_blocked_by_another_tab_fails_after_five_seconds() {
     let name = random_name();
     open_elsewhere(&name, 1).await;
     // The delete is blocked by the other tab, and the open by the delete, which raises no event.
