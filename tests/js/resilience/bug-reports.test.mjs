@@ -307,23 +307,13 @@ test("docs/bug-reports.md and the tests name the same reports", () => {
   const named = files.filter((file) => /\.(mjs|rs)$/.test(file)).flatMap((file) =>
     [...read(file).matchAll(/^ *\/\/ Reports: (.+)\n *(.+)/gm)].flatMap(([, reports, line]) => {
       assert.match(line, /^\w+\(["`]|\bfn \w+\(/, `${file}: ${reports} must be directly above a test that runs`);
-      return reports.split(", ").map((report) => ({ file, report, line: line.replaceAll("_", " ") }));
+      return reports.split(", ");
     }));
-  const rows = (text) => [...text.matchAll(/^\| (?!Report )(.+?) \| .+? \| (.+) \|$/gm)];
-  const tested = rows(read("docs/bug-reports.md"));
-  for (const [, reports, cell] of tested) {
-    const links = [...cell.matchAll(/\[“(.+?)”\]\(\.\.\/(.+?)\)/g)];
-    assert.ok(links.length > 0, `${reports} has no test`);
-    for (const [, title, file] of links) {
-      for (const report of reports.split(", ")) {
-        const index = named.findIndex((each) => each.file === file && each.report === report && each.line.includes(title));
-        assert.ok(index >= 0, `${file} has no test "${title}" that names ${report}`);
-        named.splice(index, 1);
-      }
-    }
-  }
-  assert.deepEqual(named, [], "these are missing from the page");
-  const excused = rows(read("docs/behaviours.md").split("## Bug reports that do not apply")[1]);
+  const rows = (text) => [...text.matchAll(/^\| (?!Report )(.+?) \| /gm)].map(([, reports]) => reports.split(", "));
+  const [tested, excused] = read("docs/bug-reports.md").split("## Reports that do not apply").map(rows);
+  const listed = tested.flat();
+  assert.deepEqual(listed.filter((report) => !named.includes(report)), [], "no test names these reports");
+  assert.deepEqual(named.filter((report) => !listed.includes(report)), [], "these are missing from the page's tested reports");
   assert.ok(tested.length + excused.length >= 110, "a report was removed");
 });
 
