@@ -194,11 +194,9 @@ inPage("from a server: errors say what it answered, the signal reaches the reque
   h.ok(await store.initialize("shop", "transaction-scope", signal).then(() => false, () => true));
 });
 
-test("the page of custom stores shows what is tested here", async () => {
+test("the page of custom stores links to what is tested here", async () => {
   const page = await readFile(join(ROOT, "docs/custom-delayed-message-store.md"), "utf8");
-  const shown = [...page.matchAll(/^```js\n(.*?)^```$/gms)].map(([, code]) => code);
   for (const path of ["www/indexed-db-store.js", "tests/js/fixtures/http-store.mjs", "tests/js/fixtures/delayed-store-server.mjs"]) {
-    const code = await readFile(join(ROOT, path), "utf8");
-    assert.ok(shown.includes(code), `docs/custom-delayed-message-store.md does not show ${path} as it is`);
+    assert.ok(page.includes(`](../${path})`), `docs/custom-delayed-message-store.md does not link to ${path}`);
   }
 });
