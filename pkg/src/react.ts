@@ -7,6 +7,7 @@
 "use client";
 
 import { useEffect, useInsertionEffect, useMemo, useState, useSyncExternalStore } from "react";
+import { SENDER, senderOf } from "./util/attempts.js";
 import { isPlain } from "./util/check.js";
 import { BrokerError, isBrokerError, watch } from "./index.js";
 import type {
@@ -82,7 +83,8 @@ export function useActivation(
   broker: Broker | undefined, queue: string, handler: Handler, options?: ActivationOptions,
 ): Activation | undefined {
   // Not a ref: a reader that is still finishing on the previous queue must not get the next queue's handler.
-  const latest = useMemo(() => ({ handler }), [broker, queue, isByType(handler) && JSON.stringify(Object.keys(handler))]);
+  const shape = isByType(handler) ? JSON.stringify(Object.keys(handler)) : senderOf(handler) !== undefined;
+  const latest = useMemo(() => ({ handler }), [broker, queue, shape]);
   useInsertionEffect(() => { latest.handler = handler; });
   return useResource((fail) => {
     const failUnlessClosed = (error: unknown): undefined => { if (!isBrokerError(error, "Closed")) fail(error); };
@@ -103,6 +105,8 @@ const isByType = (handler: unknown): boolean => typeof handler === "object" && h
 /** A handler of the same shape that calls the latest one. Anything invalid is left as it is, for `activate` to report. */
 function forwardTo(latest: { handler: any }): Handler {
   const forward = (current: () => any) => (typeof current() === "function" ? (...call: unknown[]) => current()(...call) : current());
+  // An activation treats `replay` differently from a handler that calls it.
+  if (senderOf(latest.handler)) return Object.assign(forward(() => latest.handler), { [SENDER]: forward(() => senderOf(latest.handler)) });
   if (!isByType(latest.handler)) return forward(() => latest.handler);
   return Object.fromEntries(Object.keys(latest.handler).map((type) => [type, forward(() => latest.handler[type])]));
 }

@@ -1,5 +1,5 @@
 // What an application gives to `activate`, and what it throws there.
-import { SENDER, type AttemptContext, type HandlerFailure, type HandlerResult, type Sender } from "../util/attempts.js";
+import { SENDER, senderOf, type AttemptContext, type HandlerFailure, type HandlerResult } from "../util/attempts.js";
 import { describe, isPlain } from "../util/check.js";
 import { invalid, isBrokerError, safely } from "../util/errors.js";
 import type { RawFailure } from "../wasm/raw.js";
@@ -69,7 +69,7 @@ export interface Work {
 
 export function workOf(handler: unknown): Work {
   const handle = functionOf(handler);
-  const sender = typeof handler === "function" ? (handler as { [SENDER]?: Sender })[SENDER] : undefined;
+  const sender = senderOf(handler);
   const run: Work["run"] = async (messages, tx, context, results) => {
     if (sender === undefined) {
       await handle(messages, tx, results);

@@ -87,6 +87,10 @@ export type Sender = (message: Message, tx: Transaction, context: AttemptContext
 /** The key of the `Sender` on the handler that `replay` returns. */
 export const SENDER: unique symbol = Symbol.for("pocket-broker.sender");
 
+export function senderOf(handler: unknown): Sender | undefined {
+  return typeof handler === "function" ? (handler as { [SENDER]?: Sender })[SENDER] : undefined;
+}
+
 /** The key of the context on a transaction and on the argument of `Transport.send`. Code that wraps `replay` or a transport passes on only those. */
 export const ATTEMPT: unique symbol = Symbol.for("pocket-broker.attempt-context");
 

@@ -128,6 +128,23 @@ withReact("useActivation calls the latest handler, and restarts only for other o
   }
 });
 
+withReact("useActivation gives an inline `replay` one message at a time, with the latest options", async (h, _, r) => {
+  const { replay } = await import("pocket-broker/http");
+  const broker = await h.open({ definitions: { queues: { outbox: {} } } });
+  const seen = [];
+  const view = r.mount(h, ({ label }) => r.useActivation(broker, "outbox", replay({
+    async fetch() {
+      seen.push(`${label}: ${await broker.count("outbox")} left`);
+      return new Response(null, { status: 204 });
+    },
+  }), { top: 2 }), { label: "first" });
+  const activation = await view.ready();
+  view.render({ label: "second" });
+  await broker.enqueueMany("outbox", Array(2).fill({ url: location.origin, method: "POST", headers: {} }));
+  await activation.idle();
+  h.equal(seen, ["second: 2 left", "second: 1 left"]);
+});
+
 withReact("a missing message type goes to the error queue until its handler is added", async (h, _, r) => {
   const broker = await h.openShop();
   await h.order(broker);
