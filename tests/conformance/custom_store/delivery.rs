@@ -302,7 +302,7 @@ async fn l08_a_poll_does_not_wait_for_a_store_that_hangs(shop: &Shop) {
     let patience = async {
         settle().await;
         assert_eq!(arrived(shop).await, ["m1"]);
-        shop.pulse().fire_up_to(5_000.0);
+        shop.pulse().advance(5_000.0);
     };
     let (moved, ()) = join(tab.poll(), patience).await;
     assert_eq!(moved.expect("what is due can be done"), 1);

@@ -252,6 +252,8 @@ async fn a_cancel_commits_even_if_the_message_was_forwarded_meanwhile(shop: &Sho
     }
     assert_eq!(elsewhere.bodies(), ["m1"], "neither delivered nor cancelled");
     transaction.commit().await.expect("it is still there");
+    pass(shop, &tab, 60_000.0).await;
+    assert_eq!((arrived(shop).await.len(), elsewhere.bodies().len()), (0, 0));
 }
 
 async fn a_transaction_that_reschedules_a_message_twice_commits(shop: &Shop) {
@@ -264,6 +266,8 @@ async fn a_transaction_that_reschedules_a_message_twice_commits(shop: &Shop) {
     assert!(transaction.reschedule(&id, T0 + 70_000.0).await.expect("it can be done"));
     assert!(transaction.reschedule(&id, T0 + 80_000.0).await.expect("it can be done"));
     transaction.commit().await.expect("nobody else has touched it");
+    settle().await;
+    assert_eq!((pass(shop, &tab, 79_999.0).await, pass(shop, &tab, 1.0).await), (0, 1));
 }
 
 async fn rebuilt_counters_include_messages_in_the_handoff(shop: &Shop) {
@@ -346,7 +350,8 @@ async fn a_refetched_unreadable_message_without_an_id_does_not_flood_the_error_q
         wake(shop, 1_000.0).await;
     }
     drop(tab);
-    assert!(shop.rows("error").await.len() < 5, "{}", shop.rows("error").await.len());
+    let failed = shop.rows("error").await.len();
+    assert!((1..5).contains(&failed), "{failed}");
 }
 
 async fn a_leader_that_becomes_hidden_sends_an_election_message(shop: &Shop) {
@@ -360,11 +365,8 @@ async fn a_leader_that_becomes_hidden_sends_an_election_message(shop: &Shop) {
     // `visibilitychange`, to hidden.
     first.wake();
     settle().await;
-    let said: Vec<_> = shop.notices().into_iter().filter_map(|notice| notice.role).collect();
-    assert!(
-        !said.is_empty(),
-        "nobody hears that the leader is hidden: the second could be seen all the time, and never asks"
-    );
+    let said: Vec<_> = shop.notices().into_iter().filter_map(|notice| Some(notice.role?.kind)).collect();
+    assert_eq!(said, [pocket_broker::RoleKind::Hidden], "a tab that was visible all along would not ask otherwise");
 }
 
 async fn repairing_a_conversation_with_a_message_in_the_store_passes_the_audit(shop: &Shop) {
@@ -389,7 +391,6 @@ async fn repairing_a_conversation_with_a_message_in_the_store_passes_the_audit(s
     .expect("broken");
     let _ = shop.broker.receive("kitchen", pocket_broker::ReceiveOptions::default(), None).await;
     let _ = tab.send(vec![dialog.initiator.clone()], vec![shop.message("Note", "x")], None).await;
-    println!("{:?}", shop.endpoints(pocket_broker::EndpointFilter::default()).await.len());
     shop.assert_sound().await;
 }
 

@@ -40,11 +40,11 @@ async fn store_silently(shop: &Shop, delay: f64) {
 
 async fn p01_a_message_stored_without_a_notification_is_found_within_a_minute(shop: &Shop) {
     settle().await;
-    assert_eq!(shop.looks().sleeps(), [50_000.0], "it looks, whatever it has heard");
+    assert_eq!(shop.looks().sleeping(), 1, "it looks, whatever it has heard");
     store_silently(shop, 5_000.0).await;
     until_sleeping(shop, &[]).await;
     shop.faults.reset_counts();
-    shop.looks().fire();
+    shop.looks().advance(60_000.0);
     until_sleeping(shop, &[5_000.0]).await;
     assert_eq!((shop.faults.calls(Operation::Begin), shop.faults.writes()), (1, 0), "it only looks");
     assert_eq!(shop.looks().sleeping(), 0);

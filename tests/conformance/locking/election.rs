@@ -58,7 +58,7 @@ impl Rivals {
     /// Time passes for the second tab.
     async fn wait(&self, shop: &Shop, ms: f64) {
         shop.clock().advance(ms);
-        self.pulse.fire_up_to(ms);
+        self.pulse.advance(ms);
         settle().await;
         pass(shop, 0.0).await;
     }
@@ -142,9 +142,10 @@ async fn d26_the_wildcard_takes_over_a_named_route_without_heartbeats(shop: &Sho
 
 async fn d26_a_busy_transmitter_keeps_its_role(shop: &Shop) {
     let rivals = rivals(shop, "Elsewhere", "Elsewhere").await;
+    rivals.first.ask_for_more_time();
     for _ in 0..4 {
         shop.clock().advance(60_000.0);
-        shop.pulse().fire_up_to(30_000.0);
+        shop.pulse().advance(60_000.0);
         settle().await;
         rivals.pulse.fire();
         settle().await;
@@ -157,7 +158,7 @@ async fn d26_the_lease_of_a_route_lasts_while_it_is_renewed(shop: &Shop) {
     let rivals = rivals(shop, "Elsewhere", "Elsewhere").await;
     for _ in 0..4 {
         rivals.wait(shop, 5_000.0).await;
-        shop.pulse().fire_up_to(5_000.0);
+        shop.pulse().advance(5_000.0);
         settle().await;
     }
     assert!(rivals.second.calls().is_empty());
@@ -172,7 +173,7 @@ async fn d26_a_poller_without_heartbeats_is_taken_over(shop: &Shop) {
     for ms in [30_000.0, 150_000.0] {
         pass(shop, ms).await;
         assert!(arrived(shop).await.is_empty());
-        shop.pulse().fire_up_to(ms);
+        shop.pulse().advance(ms);
         settle().await;
     }
     assert_eq!(arrived(shop).await, ["m1"]);
@@ -218,7 +219,7 @@ async fn a_context_does_not_take_over_its_own_role(shop: &Shop) {
     other.route("Elsewhere", Rc::new(second.clone()), 50).expect("it has none yet");
     for ms in [0.0, 30_000.0, 150_000.0] {
         shop.clock().advance(ms);
-        shop.pulse().fire_up_to(ms);
+        shop.pulse().advance(ms);
         settle().await;
     }
     assert!(second.calls().is_empty());

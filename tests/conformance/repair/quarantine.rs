@@ -202,7 +202,6 @@ async fn d37_a_full_quota_during_quarantine_fails_the_receive_and_a_retry_succee
     raw(shop, "kitchen").await;
 }
 
-/// Retained, unread, and a copy: END with archive copies what it can and moves the rest.
 async fn d37_an_unreadable_end_dialog_message_is_rebuilt(shop: &Shop) {
     let dialog = shop.order("m0").await;
     shop.end(&dialog.initiator).await;

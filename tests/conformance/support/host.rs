@@ -55,10 +55,17 @@ impl Clock for ManualClock {
     }
 }
 
+#[derive(Debug)]
+struct Sleeper {
+    length: f64,
+    left: f64,
+    wake: oneshot::Sender<()>,
+}
+
 /// A timer that fires when told. Waiting for a group may be over at once instead.
 #[derive(Debug, Default)]
 pub(crate) struct ManualTimer {
-    sleepers: RefCell<Vec<(f64, oneshot::Sender<()>)>>,
+    sleepers: RefCell<Vec<Sleeper>>,
     #[cfg(not(target_arch = "wasm32"))]
     at_once: Cell<bool>,
 }
@@ -66,13 +73,14 @@ pub(crate) struct ManualTimer {
 impl ManualTimer {
     /// Wakes everybody.
     pub(crate) fn fire(&self) {
-        self.sleepers.take().into_iter().for_each(|(_, sleeper)| _ = sleeper.send(()));
+        self.advance(f64::MAX);
     }
 
-    /// Wakes those who sleep no longer than so many milliseconds.
-    pub(crate) fn fire_up_to(&self, ms: f64) {
-        let woken: Vec<_> = self.sleepers.borrow_mut().extract_if(.., |(sleep, _)| *sleep <= ms).collect();
-        woken.into_iter().for_each(|(_, sleeper)| _ = sleeper.send(()));
+    /// Lets so many milliseconds pass, and ends each sleep whose time is over.
+    pub(crate) fn advance(&self, ms: f64) {
+        self.sleepers.borrow_mut().iter_mut().for_each(|sleeper| sleeper.left -= ms);
+        let woken: Vec<_> = self.sleepers.borrow_mut().extract_if(.., |sleeper| sleeper.left <= 0.0).collect();
+        woken.into_iter().for_each(|sleeper| _ = sleeper.wake.send(()));
     }
 
     /// From now on nobody waits for a group.
@@ -84,7 +92,12 @@ impl ManualTimer {
 
     /// For how long those who sleep want to, in milliseconds.
     pub(crate) fn sleeps(&self) -> Vec<f64> {
-        self.sleepers.borrow().iter().filter(|(_, sleeper)| !sleeper.is_canceled()).map(|(ms, _)| *ms).collect()
+        self.sleepers
+            .borrow()
+            .iter()
+            .filter(|sleeper| !sleeper.wake.is_canceled())
+            .map(|sleeper| sleeper.length)
+            .collect()
     }
 
     /// How many sleep.
@@ -110,12 +123,12 @@ impl ManualTimer {
 
 impl Timer for ManualTimer {
     fn sleep(&self, ms: f64) -> LocalBoxFuture<'static, ()> {
-        let (sleeper, woken) = oneshot::channel();
+        let (wake, woken) = oneshot::channel();
         #[cfg(not(target_arch = "wasm32"))]
         if self.at_once.get() && ms == pocket_broker::LOCK_TIMEOUT {
             return std::future::ready(()).boxed_local();
         }
-        self.sleepers.borrow_mut().push((ms, sleeper));
+        self.sleepers.borrow_mut().push(Sleeper { length: ms, left: ms.min(f64::MAX), wake });
         woken.map(drop).boxed_local()
     }
 }

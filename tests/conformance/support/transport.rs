@@ -37,6 +37,7 @@ pub(crate) struct Wire {
     calls: Rc<RefCell<Vec<Vec<MessageEnvelope>>>>,
     waiting: Rc<RefCell<Vec<oneshot::Sender<()>>>>,
     is_slow: Rc<Cell<bool>>,
+    needs_more_time: Rc<Cell<bool>>,
 }
 
 impl Wire {
@@ -69,6 +70,11 @@ impl Wire {
         self.is_slow.set(is_slow);
     }
 
+    /// Its calls do not time out, as during a long upload.
+    pub(crate) fn ask_for_more_time(&self) {
+        self.needs_more_time.set(true);
+    }
+
     /// How many calls wait for an answer.
     pub(crate) fn waiting(&self) -> usize {
         self.waiting.borrow_mut().retain(|call| !call.is_canceled());
@@ -99,6 +105,10 @@ impl Transport for Wire {
 
     fn is_slow(&self) -> bool {
         self.is_slow.get()
+    }
+
+    fn needs_more_time(&self) -> bool {
+        self.needs_more_time.get()
     }
 }
 

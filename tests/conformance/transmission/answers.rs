@@ -168,7 +168,7 @@ async fn a_reply_returned_to_two_tabs_is_delivered_once(shop: &Shop) {
         settle().await;
         for _ in 0..2 {
             shop.clock().advance(5_000.0);
-            pulse.fire_up_to(1_000.0);
+            pulse.advance(1_000.0);
             settle().await;
         }
         assert_eq!((first.waiting(), second.waiting()), (1, 1), "both have handed the same over");

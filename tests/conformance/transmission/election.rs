@@ -191,7 +191,7 @@ async fn d26_transmit_takes_over_from_a_leader_that_does_not_answer(shop: &Shop)
         for _ in 0..6 {
             assert_eq!(second.calls().len(), 0);
             shop.clock().advance(1_000.0);
-            pulse.fire_up_to(1_000.0);
+            pulse.advance(1_000.0);
             settle().await;
         }
     })

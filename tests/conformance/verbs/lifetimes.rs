@@ -17,7 +17,7 @@ mount! {
     an_endpoint_that_has_ended_gets_no_expiry_error,
     an_endpoint_in_state_er_gets_no_expiry_error,
     a_timer_due_at_the_expiry_fires_and_a_later_one_is_refused,
-    b81_ending_an_expired_dialog_removes_its_untransmitted_messages,
+    b85_an_expired_lifetime_drops_the_untransmitted_messages,
     ending_the_last_endpoint_deletes_the_due_row_of_the_lifetime,
 }
 
@@ -121,14 +121,15 @@ async fn a_timer_due_at_the_expiry_fires_and_a_later_one_is_refused(shop: &Shop)
     refused(shop.try_timer(&dialog.initiator, 1.0, "").await, ErrorCode::TimerBeyondLifetime);
 }
 
-async fn b81_ending_an_expired_dialog_removes_its_untransmitted_messages(shop: &Shop) {
+async fn b85_an_expired_lifetime_drops_the_untransmitted_messages(shop: &Shop) {
     let dialog = begin(shop, dialog_of("Counter", "Elsewhere")).await;
     assert_eq!(shop.outside().await, ["Order 0 m1"]);
     assert_eq!(shop.pass(1_000.0).await, 1);
     assert_eq!(shop.state(&dialog.initiator).await, "ER");
+    assert_eq!(shop.outside().await, [""; 0]);
     shop.assert_sound().await;
     shop.end(&dialog.initiator).await;
-    assert_eq!((shop.endpoints(Default::default()).await.len(), shop.outside().await.len()), (0, 0));
+    assert_eq!(shop.endpoints(Default::default()).await.len(), 0);
 }
 
 async fn ending_the_last_endpoint_deletes_the_due_row_of_the_lifetime(shop: &Shop) {

@@ -158,6 +158,11 @@ async fn d09_the_destination_can_be_a_conversation_handle_or_a_group_id(shop: &S
     let third = shop.begin().await;
     move_to(shop, &third.handle, &second.group_id.to_uppercase()).await;
     assert_eq!((group_of(shop, &third.handle).await, members(shop, &second.group_id).await), (second.group_id, 3));
+    let same_as_a_handle =
+        BeginDialog { related_group: Some(first.handle.to_string()), ..dialog_of("Counter", "Kitchen") };
+    shop.broker.begin_dialog(same_as_a_handle).await.expect("the group is created");
+    move_to(shop, &third.handle, &first.handle).await;
+    assert_eq!(members(shop, &first.handle).await, 1, "an id that is both names the handle");
     let gone = shop.begin().await;
     shop.end(&gone.handle).await;
     let named = Destination::Conversation(gone.handle.clone());
