@@ -17,7 +17,7 @@ mount! {
     an_endpoint_that_has_ended_gets_no_expiry_error,
     an_endpoint_in_state_er_gets_no_expiry_error,
     a_timer_due_at_the_expiry_fires_and_a_later_one_is_refused,
-    b85_an_expired_lifetime_drops_the_untransmitted_messages,
+    b81_an_expired_lifetime_takes_messages_out_of_the_transmission_queue,
     ending_the_last_endpoint_deletes_the_due_row_of_the_lifetime,
 }
 
@@ -121,7 +121,7 @@ async fn a_timer_due_at_the_expiry_fires_and_a_later_one_is_refused(shop: &Shop)
     refused(shop.try_timer(&dialog.initiator, 1.0, "").await, ErrorCode::TimerBeyondLifetime);
 }
 
-async fn b85_an_expired_lifetime_drops_the_untransmitted_messages(shop: &Shop) {
+async fn b81_an_expired_lifetime_takes_messages_out_of_the_transmission_queue(shop: &Shop) {
     let dialog = begin(shop, dialog_of("Counter", "Elsewhere")).await;
     assert_eq!(shop.outside().await, ["Order 0 m1"]);
     assert_eq!(shop.pass(1_000.0).await, 1);
