@@ -30,15 +30,16 @@ struct Test {
 fn every_row_has_a_test_and_every_numbered_test_has_a_row() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let page = fs::read_to_string(root.join("docs/behaviours.md")).expect("the page");
-    let rows: Vec<Row> = page.lines().filter_map(row).collect();
+    let rows: Vec<Row> = page.lines().flat_map(rows_of).collect();
     let files = ["src", "tests/conformance", "tests/js"].into_iter().flat_map(|folder| files(&root.join(folder)));
     let tests: Vec<Test> = files.flat_map(|file| tests_in(&file)).collect();
 
     let mut problems = Vec::new();
     for (letter, last) in TABLES {
-        let numbers: Vec<usize> = rows.iter().filter(|row| row.id.0 == letter).map(|row| row.id.1).collect();
+        let mut numbers: Vec<usize> = rows.iter().filter(|row| row.id.0 == letter).map(|row| row.id.1).collect();
+        numbers.sort_unstable();
         if numbers != (1..=last).collect::<Vec<_>>() {
-            problems.push(format!("{letter}1 to {letter}{last} should have a row each, in order: {numbers:?}"));
+            problems.push(format!("{letter}1 to {letter}{last} should stand once each: {numbers:?}"));
         }
     }
     let tested: BTreeSet<&Id> = tests.iter().filter(|test| test.runs).flat_map(|test| &test.ids).collect();
@@ -53,11 +54,14 @@ fn every_row_has_a_test_and_every_numbered_test_has_a_row() {
     assert!(problems.is_empty(), "docs/behaviours.md:\n{}", problems.join("\n"));
 }
 
-/// Reads "| 34 | Text. |" or "| L9 | Text. |".
-fn row(line: &str) -> Option<Row> {
-    let (number, text) = line.strip_prefix("| ")?.split_once(" | ")?;
-    let id = number.parse().ok().map(|number| ('b', number)).or_else(|| id(number))?;
-    Some(Row { id, needs_test: !text.starts_with("Not applicable: ") })
+/// Reads "| 34 | Text. |", "| L9 | Text. |" or "| P2, P3 | Text. |".
+fn rows_of(line: &str) -> Vec<Row> {
+    let Some((numbers, text)) = line.strip_prefix("| ").and_then(|line| line.split_once(" | ")) else {
+        return Vec::new();
+    };
+    let ids =
+        numbers.split(", ").filter_map(|number| number.parse().ok().map(|number| ('b', number)).or_else(|| id(number)));
+    ids.map(|id| Row { id, needs_test: !text.starts_with("Not applicable: ") }).collect()
 }
 
 /// Reads a word such as "l09" or "L9".

@@ -83,6 +83,20 @@ test("the form as it is: each submission is saved once, and one with an expired 
   await emptied(page);
   assert.deepEqual(saved, ["one", "two & more"]);
   assert.deepEqual(await failures(page), [["one", "thanks"], ["two & more", "thanks"], ["three", "login"]]);
+  await page.waitForFunction(() => /^3\. .*\/thanks/.test(document.querySelector("output").value));
+});
+
+test("a submission made while the engine loads is stored, not sent by the browser", async (t) => {
+  const { page, saved } = await serveApp(t, await build());
+  await page.setRequestInterception(true);
+  const engine = new Promise((resolve) => page.on("request", (request) => (request.url().endsWith(".wasm") ? resolve(request) : request.continue())));
+  await page.reload({ waitUntil: "domcontentloaded" });
+  const held = await engine;
+  await page.type("input", "early\n");
+  await held.continue();
+  await page.waitForFunction(() => document.querySelector("output")?.value.startsWith("1."));
+  await emptied(page);
+  assert.deepEqual([saved, await failures(page)], [["early"], [["early", "thanks"]]]);
 });
 
 test("with the options of docs/replay.md, a submission waits for the next sign-in and then goes through", async (t) => {

@@ -4,7 +4,7 @@ import { open } from "./browser.mjs";
 import { start, VITE } from "./project.mjs";
 
 const shows = (page, count) => page
-  .waitForFunction((text) => document.querySelector("output").value === text, { polling: "mutation", timeout: 60_000 }, String(count))
+  .waitForFunction((count) => Number.parseInt(document.querySelector("output").value, 10) === count, { polling: "mutation", timeout: 60_000 }, count)
   .finally(page.check);
 
 async function submit(page, message) {
