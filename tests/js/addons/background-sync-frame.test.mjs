@@ -27,14 +27,13 @@ test("in a cross-site iframe the browser refuses Background Sync, and no critica
     }));
     const broker = await h.open({ definitions: { queues: { requests: {} } } });
     const errors = h.collect(broker, "critical-error");
-    const timers = h.holdTimers((ms) => ms === 1_000);
+    const timers = h.stopTimers();
     registerBackgroundSync(registration, broker, { queues: ["requests"] });
     await broker.enqueue("requests", 1);
     await h.until(() => refusals.length > 0, "the first refusal");
     // A report of the first refusal would arrive before the second one.
     await broker.enqueue("requests", 2);
-    await timers.fire(1_000);
-    await h.until(() => refusals.length > 1, "the second refusal");
+    await timers.advanceUntil(() => refusals.length > 1, "the second refusal");
     await broker.close();
     return { refusal: refusals[0], errors: errors.map(({ error }) => error.message) };
   });

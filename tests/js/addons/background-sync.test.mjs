@@ -200,7 +200,7 @@ inPage("several events at once are one attempt, which looks once more for the la
 });
 
 inPage("an event waits for another reader, and sends what that leaves when it finishes, fails or closes", async (h, pb, t) => {
-  const timers = h.holdTimers((ms) => ms === 500);
+  const timers = h.stopTimers();
   for (const [ending, expected] of [["finishes", [2]], ["fails", [1, 2]], ["closes", [1, 2]]]) {
     const page = await h.open({ definitions: { queues: { mail: {} } } });
     await page.enqueueMany("mail", [1, 2]);
@@ -210,13 +210,14 @@ inPage("an event waits for another reader, and sends what that leaves when it fi
     const sent = [];
     const end = t.handle(() => pb.openBroker(page.name), { queues: { mail: ([{ body }]) => { sent.push(body); } } });
     const event = t.sync();
-    h.equal(await Promise.race([event, timers.started(500).then(() => "waiting")]), "waiting");
+    h.equal(await Promise.race([event, timers.advance(1_000).then(() => "waiting")]), "waiting");
     const stopped = activation.stop();
     if (ending === "finishes") upload.resolve();
     else if (ending === "fails") upload.reject(new pb.RetryLater(3_600_000));
     else await page.close();
     await stopped;
-    h.equal([await timers.fireUntil(500, event), sent], ["sent", expected], ending);
+    await timers.advanceUntil(event, "the end of the event");
+    h.equal([await event, sent], ["sent", expected], ending);
     end();
   }
 });
@@ -224,7 +225,7 @@ inPage("an event waits for another reader, and sends what that leaves when it fi
 inPage("at its time limit an event requests another, or fails if that is refused; a running handler finishes, and no other starts", async (h, pb, t) => {
   const page = await h.open({ definitions: { queues: { photos: {}, mail: {} } } });
   await page.enqueueMany("photos", ["long", "next"], { ordered: false });
-  const timers = h.holdTimers((ms) => ms === 165_000);
+  const timers = h.stopTimers();
   globalThis.registration = t.registration(async (count) => { if (count > 1) throw new DOMException("no window", "InvalidAccessError"); });
   h.afterwards(() => delete globalThis.registration);
   const upload = Promise.withResolvers();
@@ -234,12 +235,12 @@ inPage("at its time limit an event requests another, or fails if that is refused
   t.handle(async () => worker = await pb.openBroker(page.name), { tag: "ours", queues: { photos: send, mail: send } });
   const first = t.sync("ours");
   await h.until(() => started.length === 1);
-  await timers.fire(165_000);
+  h.equal(await timers.advanceUntil(first), 165_000, "the time limit");
   h.equal([await first, registration.tags], ["sent", ["ours"]]);
   await page.enqueue("mail", "letter");
   const second = t.sync("ours");
   await h.until(() => started.length === 2, "the other queue, which does not wait for the upload");
-  await timers.fire(165_000);
+  h.equal(await timers.advanceUntil(second), 165_000, "the time limit");
   h.match(await second, /ran out of time\. The browser tries again/);
   upload.resolve();
   await h.until(async () => (await worker.queues()).every(({ readers }) => readers === 0));
@@ -248,9 +249,11 @@ inPage("at its time limit an event requests another, or fails if that is refused
 });
 
 inPage("an event ends at its time limit although `open` hangs", async (h, pb, t) => {
-  const timers = h.holdTimers((ms) => ms === 165_000);
+  const timers = h.stopTimers();
   t.handle(() => new Promise(() => {}));
-  h.match(await timers.fireUntil(165_000, t.sync()), /ran out of time/);
+  const event = t.sync();
+  h.equal(await timers.advanceUntil(event), 165_000, "the time limit");
+  h.match(await event, /ran out of time/);
 });
 
 inPage("a broker that can't be opened fails the event, and the next one opens again; so does one after it was closed", async (h, pb, t) => {
@@ -296,7 +299,7 @@ inPage("a registration is asked for by the first commit that leaves something, a
   const broker = await h.openShop();
   await broker.define({ queues: { mail: {}, other: {} } });
   // The second lasts until the test has made its commits.
-  const timers = h.holdTimers((ms) => ms === 1_000);
+  const timers = h.stopTimers();
   const registration = t.registration();
   t.register(registration, broker, { queues: ["mail"] });
   await broker.enqueue("other", 1);
@@ -307,8 +310,7 @@ inPage("a registration is asked for by the first commit that leaves something, a
   for (let count = 0; count < 50; count += 1) await conversation.send("Order", count);
   for (let count = 0; count < 50; count += 1) await broker.enqueue("mail", count);
   h.equal(registration.tags.length, 1);
-  await timers.fire(1_000);
-  await h.until(() => registration.tags.length === 2, "those of the next second together");
+  h.equal(await timers.advanceUntil(() => registration.tags.length === 2), 1_000, "those of the next second together");
   h.equal(registration.tags, ["pocket-broker", "pocket-broker"]);
   // Everything goes. What comes next is asked for again.
   await broker.drain("mail", () => {});
@@ -316,50 +318,45 @@ inPage("a registration is asked for by the first commit that leaves something, a
   await h.until(async () => (await broker.stats()).transmissionQueued === 0);
   const before = registration.tags.length;
   await broker.enqueue("mail", "one more");
-  await timers.fire(1_000);
-  await h.until(() => registration.tags.length > before);
+  await timers.advanceUntil(() => registration.tags.length > before);
 });
 
 inPage("a failed attempt requests no event while one is registered, unless that is over a moment later", async (h, pb, t) => {
   const broker = await h.openShop();
   await broker.enqueue("kitchen", 1);
-  const timers = h.holdTimers((ms) => ms === 1_000);
+  const timers = h.stopTimers();
   const registration = t.registration();
   let looks = 0;
   registration.sync.getTags = async () => (++looks === 1 ? ["pocket-broker"] : []);
   t.register(registration, broker, { queues: ["kitchen"] });
   await h.until(() => registration.tags.length === 1);
   await broker.drain("kitchen", () => { throw new pb.RetryLater(3_600_000); });
-  await timers.fire(1_000);
-  await h.until(() => looks === 1);
-  await timers.started(1_000);
+  await timers.advanceUntil(() => looks === 1);
   h.equal(registration.tags.length, 1);
-  await timers.fire(1_000);
-  await h.until(() => registration.tags.length === 2);
+  await timers.advanceUntil(() => registration.tags.length === 2);
 });
 
 inPage("what waits already is asked for at once, and what other tabs commit; after the way out, or a close, nothing is", async (h, pb, t) => {
   const broker = await h.openShop();
   await broker.enqueue("kitchen", 1);
   const tabs = await Promise.all([0, 1].map(() => pb.openBroker(broker.name)));
-  const timers = h.holdTimers((ms) => ms === 1_000);
+  const timers = h.stopTimers();
   const [one, two] = [t.registration(), t.registration()];
   const end = t.register(one, tabs[0], { tag: "ours", queues: ["kitchen"] });
   t.register(two, tabs[1]);
   await h.until(() => one.tags.length === 1);
   h.equal([one.tags, two.tags], [["ours"], []]);
   await (await t.far(broker)).send("Order", 1);
-  await timers.fire(1_000);
-  await h.until(() => one.tags.length === 2 && two.tags.length === 1);
+  await timers.advanceUntil(() => one.tags.length > 1 && two.tags.length > 0);
   end();
   await tabs[1].close();
+  const asked = [one.tags.length, two.tags.length];
   const third = t.registration();
   t.register(third, broker);
   await h.until(() => third.tags.length === 1);
   await (await t.far(broker)).send("Order", 2);
-  await timers.fire(1_000);
-  await h.until(() => third.tags.length === 2, "a second later");
-  h.equal([one.tags.length, two.tags.length], [2, 1]);
+  await timers.advanceUntil(() => third.tags.length > 1, "a second later");
+  h.equal([one.tags.length, two.tags.length], asked);
   await tabs[0].close();
 });
 
@@ -367,7 +364,7 @@ inPage("where there is no SyncManager, it is not allowed, or no worker is active
   const broker = await h.openShop();
   const told = h.collect(broker, "critical-error");
   await (await t.far(broker)).send("Order", 1);
-  const timers = h.holdTimers((ms) => ms === 1_000);
+  const timers = h.stopTimers();
   t.register({}, broker)();
   const denied = t.registration(() => Promise.reject(new DOMException("Permission denied.", "NotAllowedError")));
   t.register(denied, broker);
@@ -376,8 +373,7 @@ inPage("where there is no SyncManager, it is not allowed, or no worker is active
   t.register(early, broker);
   await h.until(() => denied.tags.length === 1 && early.tags.length === 1);
   installing.dispatchEvent(new Event("statechange"));
-  await timers.fire(1_000);
-  await h.until(() => early.tags.length === 2, "asked for when the worker is active");
+  await timers.advanceUntil(() => early.tags.length === 2, "asked for when the worker is active");
   h.equal(told, []);
   const broken = t.registration(() => Promise.reject(new DOMException("the disk is full", "UnknownError")));
   t.register(broken, broker);
@@ -391,7 +387,7 @@ inPage("a page that is hidden asks at once for what it would have asked for in a
   await broker.enqueue("kitchen", 1);
   await committed;
   // The second is never over.
-  h.patch(globalThis, "setTimeout", (original) => (work, ms, ...more) => (ms === 1_000 ? 0 : original(work, ms, ...more)));
+  h.stopTimers();
   const registration = t.registration();
   t.register(registration, broker, { queues: ["kitchen"] });
   await h.until(() => registration.tags.length === 1);

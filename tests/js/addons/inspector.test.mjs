@@ -23,10 +23,14 @@ function tickWithSamples() {
   const { setInterval } = globalThis;
   let now = Date.now();
   Date.now = () => now;
-  globalThis.setInterval = (work, ms) => setInterval(() => {
-    if (ms === 1_000) now += ms;
-    work();
-  }, ms);
+  globalThis.setInterval = (work, ms) => {
+    let due = now;
+    return setInterval(() => {
+      due += ms;
+      now = Math.max(now, due);
+      work();
+    }, ms);
+  };
 }
 
 test("the entry can be imported in Node", async () => {

@@ -228,8 +228,15 @@ withWorker("page and worker share a broker: while the page transmits the worker 
 
 withWorker("a page is closed while it sends a request: the event that was waiting for it sends the rest", ["module"], async ({ database, type, open }) => {
   await offer(database, type, `
-    const { setTimeout: start } = globalThis;
-    globalThis.setTimeout = (work, ms) => { if (ms === 500) new BroadcastChannel("waiting").postMessage(0); return start(work, ms); };`);
+    import { stopTimers } from "./timers.mjs";
+    // The event waits once it has looked for readers, and has nothing left to do while its timers stand still.
+    addEventListener("sync", async () => {
+      const timers = stopTimers();
+      await new Promise((looks) => { navigator.locks.query = () => { looks(); return LockManager.prototype.query.call(navigator.locks); }; });
+      await timers.advance(0);
+      timers.restore();
+      new BroadcastChannel("waiting").postMessage(0);
+    }, { once: true });`);
   const [last, page] = [await open(), await open()];
   await register(page, type);
   await openIdle(page, database);

@@ -67,15 +67,19 @@ withZone("the outbox entry's timer is no macrotask", async (h, pb, app) => {
 });
 
 withZone("a relay's poll, and commits that a watch has not read, run nothing in the zone", async (h, pb, app) => {
-  const timers = h.holdTimers((ms) => ms === 5_000);
+  const timers = h.stopTimers();
   const broker = await app.open();
   const shown = [];
   const [relay, activation] = app.run(() => [broker.relay(), broker.activate("jobs", () => {})]);
   app.run(() => pb.watch(broker, (views) => views.count("jobs")).subscribe((count) => shown.push(count)));
   await Promise.all([relay.idle(), activation.idle(), h.until(() => shown.includes(0))]);
   const { entries } = app;
-  await timers.fire(5_000);
-  await timers.started(5_000);
+  let polls = 0;
+  // Nothing was ever staged, so a poll only asks whether the outbox exists.
+  const restore = h.patch(indexedDB, "databases", (original) => () => { polls += 1; return original.call(indexedDB); });
+  await timers.advanceUntil(() => polls > 0, "the relay's poll");
+  restore();
+  timers.restore();
   await broker.enqueue("later", 1);
   // It tells this broker through the BroadcastChannel, as another tab would.
   const other = await h.open({}, broker.name);
