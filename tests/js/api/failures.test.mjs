@@ -5,28 +5,18 @@ import { inPage, withPages } from "../fixtures/harness.mjs";
 /** How many groups anybody holds. */
 const held = async (broker) => (await broker.groups().toArray()).filter(({ heldBy }) => heldBy !== null).length;
 
-/** From `break` to `mend` commits fail, though marks of attempts can be written; the pause after that ends with `goOn`. */
+/** From `break` to `mend` commits fail, though marks of attempts can be written; the pause after that lasts until `timers` are advanced. */
 const breaking = (h) => {
   let isBroken = false;
-  let later = 0;
   for (const method of ["put", "delete"]) {
     h.patch(IDBObjectStore.prototype, method, (original) => function (...args) {
       if (isBroken && this.transaction.durability !== "relaxed") throw new DOMException("The disk is on fire.", "UnknownError");
       return original.apply(this, args);
     });
   }
-  h.patch(Date, "now", (original) => () => original() + later);
-  let over;
-  const paused = new Promise((resolve) => {
-    h.patch(globalThis, "setTimeout", (original) => (work, ms, ...more) => {
-      if (!isBroken || over !== undefined || ms < 500 || ms > 1_000) return original(work, ms, ...more);
-      over = work;
-      resolve();
-      return 0;
-    });
-  });
-  const goOn = () => { later = 1_000; over(); };
-  return { break: () => { isBroken = true; }, mend: () => { isBroken = false; }, paused, goOn };
+  const timers = h.stopTimers({ now: Date.now() });
+  const paused = (troubles) => h.until(() => troubles.length > 0, "the failure").then(() => timers.advance(0));
+  return { break: () => { isBroken = true; }, mend: () => { isBroken = false; }, paused, timers };
 };
 
 /** A test in the page that the file's tests share, which has `held` and `breaking`. */
@@ -83,14 +73,13 @@ test("d35: a batch whose commit fails by storage is no failure of its messages: 
     calls.push(messages.map(({ body, attempts }) => [body.n, attempts]));
     if (calls.length === 1) disk.break();
   }, { top: 10 });
-  await h.within(10_000, disk.paused, "the pause");
+  await disk.paused(troubles);
   const whole = Array.from({ length: 5 }, (_, n) => [n, 0]);
   h.equal([calls, troubles.length, troubles[0]?.source, troubles[0]?.error.code], [[whole], 1, "recovery", "StorageUnavailable"]);
   disk.mend();
   h.equal([await h.held(broker), (await broker.select("kitchen").toArray()).map(({ attempts }) => attempts)], [0, [0, 0, 0, 0, 0]]);
   h.equal(calls.length, 1, "not before the pause is over");
-  disk.goOn();
-  await h.until(() => calls.length === 2, "the second call");
+  await disk.timers.advanceUntil(() => calls.length === 2, "the second call");
   await activation.idle();
   h.equal([calls, troubles.length, await broker.count("kitchen")], [[whole, whole], 1, 0]);
   await activation.stop();
@@ -109,10 +98,10 @@ withPages("d36: trouble with the storage is told in every broker of the origin, 
     h.state.second = h.collect(second, "critical-error");
     await h.order(h.state.broker, 1);
     const activation = second.activate("kitchen", () => { disk.break(); });
-    await h.within(10_000, disk.paused, "the pause");
+    await disk.paused(h.state.second);
     disk.mend();
-    disk.goOn();
-    await activation.stop();
+    await disk.timers.advanceUntil(activation.stop());
+    disk.timers.restore();
   }`);
   const told = [];
   for (const page of [here, there]) {

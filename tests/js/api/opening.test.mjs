@@ -132,17 +132,11 @@ inPage("a delete that waits elsewhere: UpgradeBlocked after five seconds, and th
   h.forget(name);
   const holder = await h.raw(name);
   const deletion = h.done(indexedDB.deleteDatabase(name));
-  // After the five seconds IndexedDB gets two to show that it is alive. Those never run out here.
-  const timers = h.holdTimers((ms) => ms === 5_000 || ms === 2_000);
+  const timers = h.stopTimers();
+  timers.ignore(name);
   const opening = pb.openBroker(name);
-  let isSettled = false;
-  Promise.allSettled([opening]).then(() => { isSettled = true; });
-  await timers.started(5_000);
-  // A round trip through IndexedDB, in which an early refusal would arrive.
-  await h.done(indexedDB.deleteDatabase(h.name()));
-  h.ok(!isSettled, "not before the five seconds are over");
-  await timers.fire(5_000);
-  const error = await h.rejects(h.within(9_000, opening, "openBroker"), { code: "UpgradeBlocked", details: { name } });
+  h.equal(await timers.advanceUntil(opening), 5_000, "the wait");
+  const error = await h.rejects(opening, { code: "UpgradeBlocked", details: { name } });
   timers.restore();
   h.ok(error.message.includes(name), error.message);
   h.ok(error.retryable);
@@ -165,9 +159,13 @@ inPage("an upgrade blocked by an old page: UpgradeBlocked after five seconds", a
     request.addEventListener("blocked", () => { isBlocked = true; });
     return request;
   });
-  const timers = h.holdTimers((ms) => ms === 5_000 || ms === 2_000);
-  const timeRunsOut = h.until(() => isBlocked, "the blocked upgrade").then(() => timers.fire(5_000));
-  await Promise.all([h.rejects(h.within(9_000, pb.openBroker(broker.name), "openBroker"), { code: "UpgradeBlocked" }), timeRunsOut]);
+  const timers = h.stopTimers();
+  timers.ignore(broker.name);
+  const refusal = h.rejects(pb.openBroker(broker.name), { code: "UpgradeBlocked" });
+  await h.until(() => isBlocked, "the blocked upgrade");
+  h.equal(await timers.advanceUntil(refusal), 5_000, "the wait");
+  await refusal;
+  timers.restore();
   restore();
   holder.close();
 });
@@ -209,8 +207,11 @@ inFreshPage("an open that throws, fails or never answers: StorageUnavailable wit
     request.addEventListener("success", () => request.result.close());
     return request;
   });
-  const timers = h.holdTimers((ms) => ms === 5_000);
-  await Promise.all([h.rejects(h.within(10_000, pb.openBroker(h.name())), { codes: ["StorageUnavailable", "UpgradeBlocked"] }, "never answers"), timers.fire(5_000)]);
+  const timers = h.stopTimers();
+  timers.ignore(name);
+  const refusal = h.rejects(pb.openBroker(name), { codes: ["StorageUnavailable", "UpgradeBlocked"] }, "never answers");
+  h.ok(await timers.advanceUntil(refusal) <= 10_000, "within ten seconds");
+  await refusal;
   timers.restore();
   restore();
   h.ok((await h.open()).instanceId, "and afterwards it opens");

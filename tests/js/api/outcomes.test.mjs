@@ -91,7 +91,7 @@ test("a wait for an unknown id ends with its timeout, its signal, the end of kee
   await clock.advance(t.HOUR);
   controller.abort("enough");
   h.equal([await timed, await wait({ timeout: 0 }), await aborted, await wait({ signal: controller.signal })], ["Timeout", "Timeout", "enough", "enough"]);
-  h.holdTimers((ms) => ms === 15_000);
+  h.stopTimers();
   await broker.alterQueue("notes", { keepOutcomes: 0 });
   h.equal(await h.within(10_000, altered), "InvalidArgument");
   await broker.alterQueue("notes", { keepOutcomes: 1 });
@@ -105,17 +105,21 @@ test("100 waiting calls cost a few reads each, not one for every commit", async 
   const broker = await t.open();
   const bodies = Array.from({ length: 100 }, (_, index) => index);
   const ids = await broker.enqueueMany("notes", bodies);
-  h.holdTimers((ms) => ms === 15_000);
+  const timers = h.stopTimers();
   const { transactions } = h.spy();
   const waits = ids.map((id) => broker.outcome("notes", id));
-  for (let commits = 0; commits < 20; commits += 1) await broker.receive("notes", { top: 5 });
+  for (let commits = 0; commits < 20; commits += 1) {
+    await broker.receive("notes", { top: 5 });
+    await timers.advance(100);
+  }
+  await timers.advanceUntil(Promise.all(waits));
   h.equal((await Promise.all(waits)).map(({ messageId }) => messageId), ids);
   h.ok(transactions.length < 4 * 100, `${transactions.length} storage transactions`);
 });
 
 withPages("a chain runs across two tabs, and outcome resolves even if the notification is lost", 2, async ([first, second]) => {
   const name = await first.step(withOutcomes(async (h, _, t) => {
-    const timers = h.holdTimers((ms) => ms === 15_000);
+    const timers = h.stopTimers();
     const broker = await t.open();
     await broker.enqueue("other", "parent", { key: 1 });
     Object.assign(h.state, { timers, broker, child: await broker.enqueue("notes", "child", { after: { queue: "other", key: 1 } }) });
@@ -126,15 +130,19 @@ withPages("a chain runs across two tabs, and outcome resolves even if the notifi
     await h.state.broker.activate("notes", h.bodies).idle();
   }), name);
   await first.step(async (h) => {
-    const { broker, child } = h.state;
-    const [{ result }] = await Promise.all([broker.outcome("notes", child), broker.receive("other")]);
+    const { broker, child, timers } = h.state;
+    // A moment passes, in which the notification goes out. After that only the other tab's can end the wait.
+    const [{ result }] = await Promise.all([broker.outcome("notes", child), broker.receive("other").then(() => timers.advance(1_000))]);
     h.equal(result, ["child"]);
     h.state.waiting = broker.outcome("notes", await broker.enqueue("notes", "late", { delay: 1 }));
-    await broker.count("notes");
+    await timers.advance(0);
   });
   await second.run(async (h) => {
     h.patch(BroadcastChannel.prototype, "postMessage", () => () => {});
     h.equal(await h.state.broker.cancel("notes", {}), 1);
   });
-  await first.run(async (h) => h.equal((await h.state.timers.fireUntil(15_000, h.state.waiting)).state, "cancelled"));
+  await first.step(async (h) => {
+    await h.state.timers.advanceUntil(h.state.waiting, "the outcome");
+    h.equal((await h.state.waiting).state, "cancelled");
+  });
 });

@@ -8,11 +8,13 @@ const inPage = (title, body) => inPageOf(title, withRunning(body));
 
 inPage("of any number of reports, listeners hear the first, one per interval and the last, without a storage transaction", async (h, _, t) => {
   const { broker, tx, messageId, finish } = await t.running();
-  const [timers, events, { transactions }] = [h.holdTimers((ms) => ms === t.INTERVAL), h.collect(broker, "progress"), h.spy()];
+  const [timers, events, { transactions }] = [h.stopTimers(), h.collect(broker, "progress"), h.spy()];
   for (let loaded = 1; loaded <= 1_000; loaded += 1) tx.progress({ loaded, total: 2_000 });
-  await timers.fire(t.INTERVAL);
+  const interval = await timers.advanceUntil(() => events.length === 2, "two events");
+  h.ok(interval >= 100, `at most ten a second, but the second came after ${interval} ms`);
   for (const loaded of [1_500, 2_000]) tx.progress({ loaded, total: 2_000 });
-  await h.until(() => events.length === 2, "two events");
+  await timers.advance(0);
+  h.equal(events.length, 2, "the next interval is not over");
   h.equal(transactions, []);
   await finish();
   h.equal(events, [1, 1_000, 2_000].map((loaded) => ({ queue: "q", messageId, key: "a", loaded, total: 2_000 })));
@@ -55,7 +57,7 @@ inPage("a watch follows progress without a storage transaction, also if it chang
   const { broker, tx } = await t.running();
   await broker.enqueue("q", "next", { key: "a" });
   // The check for a dead tab reads by itself.
-  h.holdTimers((ms) => ms === 3_000);
+  const timers = h.stopTimers();
   const live = pb.watch(broker, async (views) => {
     const rows = (await views.pending("q").toArray()).reverse();
     for await (const row of views.pending("q", { key: "a" })) rows.push(row);
@@ -66,7 +68,7 @@ inPage("a watch follows progress without a storage transaction, also if it chang
   const { transactions } = h.spy();
   for (const loaded of [1, 2]) {
     tx.progress({ loaded, total: 2 });
-    await h.until(() => live.getSnapshot()[1] === loaded, "the report");
+    await timers.advanceUntil(() => live.getSnapshot()[1] === loaded, "the report");
     h.equal(live.getSnapshot(), [2, loaded, undefined, loaded, loaded, undefined]);
   }
   h.equal(transactions, []);

@@ -20,7 +20,7 @@ inPage("spare readers do not look for work after each commit of a busy key, but 
   const broker = await h.open({ definitions: { queues: { jobs: {} } }, clock: { now: () => 1e12 } });
   const { transactions } = h.spy();
   // The pool's own timer never fires, so the count does not depend on the machine's speed.
-  h.patch(globalThis, "setTimeout", (original) => (callback, ms, ...rest) => original(ms === 250 ? () => {} : callback, ms, ...rest));
+  h.stopTimers();
   const activate = async (...given) => {
     const activation = broker.activate(...given);
     await activation.idle();

@@ -108,22 +108,19 @@ inPage("b85, b86: after its lifetime a conversation has an Error on both sides a
 // P68.
 // Reports: pubkey/broadcast-channel#1042
 inPage("nothing is due: no timer and no storage transaction; and none is left after close", async (h) => {
-  h.stopClock();
-  const timers = new Set();
-  h.patch(globalThis, "setTimeout", (original) => (work, ms, ...more) => {
-    const id = original(() => { timers.delete(id); work(...more); }, ms);
-    if (ms >= 9_000 && ms < 15_000) timers.add(id);
-    return id;
-  });
-  h.patch(globalThis, "clearTimeout", (original) => (id) => { timers.delete(id); original(id); });
+  const timers = h.stopTimers({ now: Date.now() });
   const broker = await h.openShop();
   const conversation = await h.order(broker, 1);
-  h.equal(timers.size, 0);
+  await timers.advance(0);
+  const { transactions } = h.spy();
+  await timers.advance(14_000);
+  h.equal(transactions, []);
   await conversation.beginTimer(14_000);
-  await h.until(() => timers.size === 1, "the poller's sleep");
+  h.equal(await timers.advanceUntil(async () => await broker.count("counter") === 1), 14_000, "the poller's sleep");
   await conversation.beginTimer(10_000);
+  await timers.advance(0);
   await broker.close();
-  h.equal(timers.size, 0);
+  h.equal(timers.count(), 0);
 });
 
 inPage("beginDialog with `reuse` gives the dialog that is open", async (h) => {

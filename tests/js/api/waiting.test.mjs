@@ -110,7 +110,7 @@ withPages("a page that goes away lets go of its groups: the lock wakes the reade
   await left.step((h) => h.order(h.state.broker, 1).then(() => {}));
   assert.deepEqual(await left.step(hold), [0]);
   // The reader's next look never comes, so only the lock can wake it.
-  await right.step((h) => void h.holdTimers((ms) => ms > 10_000));
+  await right.step((h) => void h.stopTimers());
   const waiting = right.step(async (h) => (await h.state.broker.receive("kitchen", { timeout: Infinity })).map(({ body }) => body.n));
   // It queues for the lock only after it has looked: the third page sees that.
   await third.step(async (h) => { while ((await navigator.locks.query()).pending.length === 0); });

@@ -27,16 +27,17 @@ inPage("p04, p26: from no delay at all to the year 9999, each comes at its insta
 // Reports: nodejs/node#4541
 inPage("p04: no timer is ever asked for more than setTimeout can count, and no sleep for more than a minute", async (h) => {
   const asked = [];
+  const timers = h.stopTimers();
   h.patch(globalThis, "setTimeout", (original) => (work, ms, ...more) => { asked.push(ms); return original(work, ms, ...more); });
   const day = 86_400_000;
   for (const delay of [25 * day, 30 * day, 2 ** 32 + 5_000, 3_652.5 * day, Date.parse("9999-12-31") - Date.now()]) {
     asked.length = 0;
     const broker = await h.openShop();
     await broker.enqueue("kitchen", "far", { delay });
-    await h.until(() => asked.includes(60_000), `a sleep for ${delay} ms`);
+    await timers.advance(0);
     await broker.poll();
     h.equal([await broker.count("kitchen"), await broker.delayed.count()], [0, 1]);
-    h.equal(asked.filter((ms) => ms > 60_000), []);
+    h.ok(asked.length > 0 && Math.max(...asked) <= 60_000, `sleeps of ${asked} ms for a delay of ${delay} ms`);
     await broker.close();
   }
 });

@@ -43,10 +43,11 @@ for (const [index, [what, check]] of BROKEN.entries()) {
     const { checkDelayedMessageStore } = await import("pocket-broker/testing");
     const { BROKEN, makeWorld } = await import("/fixtures/broken-stores.mjs");
     const Store = BROKEN[index][2];
-    // A minute without an answer passes at once: what does answer in memory does so before.
-    h.patch(globalThis, "setTimeout", (original) => (work, ms) => original(work, ms === 60_000 ? 50 : ms));
+    const timers = h.stopTimers();
     const world = makeWorld();
-    const error = await checkDelayedMessageStore(() => new Store(world)).then(() => undefined, (reason) => reason);
+    const checking = checkDelayedMessageStore(() => new Store(world)).then(() => undefined, (reason) => reason);
+    await timers.advanceUntil(checking);
+    const error = await checking;
     h.ok(error instanceof AggregateError, `an AggregateError, not ${error}`);
     const told = error.errors.map(({ message }) => message);
     h.ok(told.some((message) => message.startsWith(`${check}: expected `)), `${check} says so: ${told.join("\n")}`);

@@ -190,17 +190,15 @@ inPage("l03: hundreds that are due at once go while time passes", async (h) => {
 // Reports: worker-timers#65, WICG/interventions#5
 inPage("l08: visibilitychange, pageshow, online and resume each poll at once", async (h) => {
   let now = Date.now();
-  let sleeps = 0;
-  // Only the poller's shortest sleep ever ends, so nothing but an event makes it look.
-  const sleep = (ms) => new Promise((resolve) => { if (ms <= 10) resolve(); else sleeps += 1; });
-  const broker = await h.open({ definitions: h.shop(), clock: { now: () => now, sleep } });
+  const timers = h.stopTimers();
+  const broker = await h.open({ definitions: h.shop(), clock: { now: () => now } });
   for (const [target, type] of [[document, "visibilitychange"], [window, "pageshow"], [window, "online"], [document, "resume"]]) {
-    sleeps = 0;
     await broker.enqueue("kitchen", type, { delay: 30_000 });
-    await h.until(() => sleeps > 0, "the poller's sleep");
+    await timers.advance(0);
     now += 30_000;
     target.dispatchEvent(new Event(type));
-    await h.until(async () => (await broker.count("kitchen")) === 1, `the message after ${type}`);
+    const waited = await timers.advanceUntil(async () => (await broker.count("kitchen")) === 1, `the message after ${type}`);
+    h.ok(waited < 1_000, `${type} made the poller look after ${waited} ms`);
     h.equal(h.bodies(await broker.receive("kitchen")), [type]);
   }
 });
