@@ -31,7 +31,7 @@ inStagingPage("a record that can't be enqueued reaches the error queue once, wit
 });
 
 inStagingPage("records that are not staged messages stay as they are, hold up nothing, and are reported once", async (h, _, t) => {
-  h.holdTimers((ms) => ms === t.POLL);
+  h.stopTimers();
   h.patch(BroadcastChannel.prototype, "postMessage", () => () => {});
   const [broker, app] = [await t.openWith({ mail: {}, full: { maxLength: 0 } }), new t.App()];
   const errors = h.collect(broker, "critical-error");
@@ -88,7 +88,7 @@ inPageAndWorkers("a too deep body that an older build has staged is kept, and ha
 }));
 
 inStagingPage("a full queue keeps its records staged and in order, lets other queues pass, and is not read again in full", async (h, _, t) => {
-  h.holdTimers((ms) => ms === t.POLL);
+  h.stopTimers();
   const [broker, app] = [await t.openWith({ mail: { maxLength: 2 }, other: {} }), new t.App()];
   const numbers = [...Array(600).keys()];
   await app.stage(numbers);
@@ -219,16 +219,19 @@ inStagingPage("a record of a newer format stays staged with all behind it, and t
 });
 
 inStagingPage("the poll finds a record without a notification, and retries after a failure", async (h, _, t) => {
-  const timers = h.holdTimers((ms) => ms === t.POLL);
+  const timers = h.stopTimers();
   h.patch(BroadcastChannel.prototype, "postMessage", () => () => {});
   const [broker, app] = [await t.openWith(), new t.App()];
   await broker.relay(app.source).idle();
   await app.stage([1]);
   const restore = t.failDeletes();
-  await Promise.all([h.next(broker, "critical-error"), timers.fire(t.POLL)]);
+  const errors = h.collect(broker, "critical-error");
+  await timers.advance(0);
+  h.equal([errors, await t.bodiesIn(broker)], [[], []], "nothing happens before the poll");
+  await timers.advanceUntil(() => errors.length > 0, "the failure");
   restore();
-  await timers.fire(t.POLL);
-  await h.until(async () => (await app.keys()).length === 0);
+  const pause = await timers.advanceUntil(async () => (await app.keys()).length === 0, "the retry");
+  h.ok(pause <= 5_000, `the relay tries again within 5 s, not after ${pause} ms`);
   h.equal(await t.bodiesIn(broker), [1]);
 });
 

@@ -124,7 +124,7 @@ inStagingPage("a relay waits for a missing database or store, and creates neithe
 
 withPages("a relay in another tab picks up every commit without its poll", 2, async ([relaying, staging]) => {
   const names = await relaying.step(withStaging(async (h, pb, t) => {
-    h.holdTimers((ms) => ms === t.POLL);
+    h.stopTimers();
     const [broker, app] = [await t.openWith(), new t.App()];
     h.afterwards(() => pb.deleteBroker(broker.name));
     await Promise.all([broker.relay(app.source).idle(), broker.relay().idle()]);
@@ -156,10 +156,10 @@ withPages("a relay in another tab picks up every commit without its poll", 2, as
 });
 
 inStagingPage("a page that is put away closes its channel, and reads again when it is back", async (h, _, t) => {
-  const timers = h.holdTimers((ms) => ms === t.POLL);
+  const timers = h.stopTimers();
   const [broker, app] = [await t.openWith(), new t.App()];
   await broker.relay(app.source).idle();
-  await timers.started(t.POLL);
+  await timers.advance(0);
   const closed = [];
   h.patch(BroadcastChannel.prototype, "close", (original) => function () { closed.push(this.name); original.call(this); });
   dispatchEvent(new PageTransitionEvent("pagehide", { persisted: true }));

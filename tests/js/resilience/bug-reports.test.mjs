@@ -35,13 +35,16 @@ withPages("a large write during unload is whole or absent, and does not block th
 // Reports: WebKit/WebKit#67039
 inPage("behind another connection's endless transaction a call fails in time, and does not happen later", async (h) => {
   // Before opening: that starts the first tick of the wait.
-  const timers = h.holdTimers((ms) => ms === 5_000);
+  const timers = h.stopTimers();
   const broker = await h.openShop();
   const store = (await h.raw(broker.name)).transaction("queues", "readwrite").objectStore("queues");
   let stall = () => { store.count().onsuccess = () => stall(); };
   stall();
   try {
-    await h.rejects(timers.fireUntil(5_000, broker.enqueue("kitchen", "blocked")), { code: "StorageUnavailable" });
+    timers.ignore(broker.name);
+    const call = broker.enqueue("kitchen", "blocked");
+    await timers.advanceUntil(call, "the end of the call");
+    await h.rejects(call, { code: "StorageUnavailable" });
   } finally {
     timers.restore();
     stall = () => {};

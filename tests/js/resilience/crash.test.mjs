@@ -34,7 +34,7 @@ test("a page that crashes lets go of its groups: the lock wakes the reader that 
       signal.addEventListener("abort", () => clearTimeout(timer));
     });
     // Nor may the periodic check of a lock request wake it, which does not go by that clock.
-    h.holdTimers((ms) => ms > 10_000);
+    h.stopTimers();
     h.state.broker = await h.open({ definitions: h.shop(), clock: { now: () => Date.now(), sleep } }, name);
     await h.order(h.state.broker, 1);
   }, name);

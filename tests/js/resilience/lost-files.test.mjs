@@ -142,7 +142,7 @@ afterLoss("the archive lists a message whose encoded body was lost, without it",
 });
 
 const stageThree = async (h, _, t) => {
-  Object.assign(h.state, { timers: h.holdTimers((ms) => ms === 5_000), broker: await t.openWith(), app: new t.App() });
+  Object.assign(h.state, { timers: h.stopTimers(), broker: await t.openWith(), app: new t.App() });
   await h.state.app.stage(["one", h.state.doomed(), h.state.large("three")]);
 };
 
@@ -166,27 +166,20 @@ const emptiedTwice = (failBriefly, read, failForGood) => async (page, [file]) =>
 };
 
 const storeDoubtful = async (h, _, t) => {
-  const timers = h.holdTimers((ms) => ms === 5_000);
-  const seen = h.spy();
+  const timers = h.stopTimers();
   const broker = await t.openWith();
   await broker.enqueueMany("mail", [h.state.doomed(), "next"]);
-  /** Fires the watchdog's timer. The two reads queue behind the probe and the check of the doubtful body. */
-  const tick = async () => {
-    await timers.fire(5_000);
-    for (const store of ["meta", "bodies"]) await h.done(seen.databases[0].transaction(store, "readwrite").objectStore(store).count());
-  };
-  Object.assign(h.state, { broker, tick });
+  Object.assign(h.state, { broker, timers });
 };
 
 withFiles("a read that fails for less than a minute costs no message, and one that goes on failing does", 1, storeDoubtful, emptiedTwice(async (h) => {
   await h.rejects(h.state.broker.select("mail").toArray(), { code: "StorageUnavailable" });
-  for (let count = 0; count < 11; count += 1) await h.state.tick();
+  await h.state.timers.advance(55_000);
 }, async (h) => {
-  await h.state.tick();
+  await h.state.timers.advance(5_000);
   h.equal(h.state.names(await h.state.broker.select("mail").toArray()), ["doomed", "next"]);
 }, async (h) => {
-  await h.state.tick();
-  await h.state.tick();
+  await h.state.timers.advance(10_000);
   h.equal(h.bodies(await h.state.broker.receive("mail")), ["next"]);
   h.equal((await h.state.reasons(h.state.broker)).length, 1);
 }));
@@ -200,7 +193,7 @@ withFiles("while no large value can be read, a read that goes on failing costs n
       return get.call(this, key);
     });
     await h.rejects(h.state.broker.select("mail").toArray(), { code: "StorageUnavailable" });
-    for (let count = 0; count < 15; count += 1) await h.state.tick();
+    await h.state.timers.advance(75_000);
   });
   writeFileSync(file, bytes);
   await page.step(async (h) => h.equal(h.state.names(await h.state.broker.select("mail").toArray()), ["doomed", "next"]));
@@ -209,12 +202,12 @@ withFiles("while no large value can be read, a read that goes on failing costs n
 const stageDoubtful = async (h, _, t) => {
   let now = performance.now();
   h.patch(performance, "now", () => () => now);
-  h.holdTimers((ms) => ms === t.POLL);
+  const timers = h.stopTimers();
   // The queue is full, so the record stays staged when it can be read.
   const [broker, app] = [await t.openWith({ mail: { maxLength: 1 }, other: {} }), new t.App()];
   await broker.enqueue("mail", "first");
   await app.stage([h.state.doomed()]);
-  Object.assign(h.state, { broker, app, pass: () => { now += t.POLL; } });
+  Object.assign(h.state, { broker, app, timers, pass: () => { now += 5_000; } });
 };
 
 withFiles("a relay keeps an unreadable record for as long as no new large value can be stored and read", 1, stageDoubtful, async (page, [file]) => {
@@ -239,7 +232,8 @@ withFiles("a relay has the same patience", 1, stageDoubtful, emptiedTwice(async 
   }
 }, async (h) => {
   await h.state.app.stage(["passes"], "other");
-  h.equal(h.bodies(await h.state.broker.receive("other", { timeout: 10_000 })), ["passes"]);
+  await h.state.timers.advanceUntil(() => h.state.broker.count("other"), "the record behind it");
+  h.equal(h.bodies(await h.state.broker.receive("other")), ["passes"]);
   await h.until(async () => (await h.state.app.keys()).length === 1, "the end of the pass");
   h.equal(await h.state.broker.count("error"), 0);
 }, async (h) => {

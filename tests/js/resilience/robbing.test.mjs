@@ -2,33 +2,14 @@
 import assert from "node:assert/strict";
 import { withPages } from "../fixtures/harness.mjs";
 
-const BEAT = 30_000;
+/** How long a holder may be silent, as docs/concepts/group.md promises. */
 const LIFE = 150_000;
 /** WebKit's driver speaks to one page at a time, which is enough here: no step waits for another page. */
 const options = { locks: true };
 
-/**
- * The page's own time, which only `pass` moves: whoever sleeps just so long wakes. What sleeps for less than a reader's look is the test's own,
- * and a reader never looks by itself, so what it gets it was woken for.
- */
-const travel = (h, _, start) => {
-  const LOOK = 15_000;
-  const sleepers = new Set();
-  let now = start;
-  h.patch(Date, "now", () => () => now);
-  h.patch(globalThis, "setTimeout", (original) => (work, ms, ...rest) => {
-    if (!(ms >= LOOK)) return original.call(globalThis, work, ms, ...rest);
-    const sleeper = { work, ms };
-    sleepers.add(sleeper);
-    return sleeper;
-  });
-  h.patch(globalThis, "clearTimeout", (original) => (sleeper) => { if (!sleepers.delete(sleeper)) original.call(globalThis, sleeper); });
-  h.state.asleep = (ms) => h.until(() => [...sleepers].some((sleeper) => sleeper.ms === ms), `a sleep of ${ms} ms`);
-  h.state.pass = (ms) => {
-    now += ms;
-    for (const sleeper of sleepers) if (sleeper.ms === ms && sleepers.delete(sleeper)) sleeper.work();
-  };
-};
+/** The page's own time, which only `pass` moves. */
+const travel = (h, _, now) => { h.state.timers = h.stopTimers({ now }); };
+const pass = (h, _, ms) => h.state.timers.advance(ms);
 
 /** One message, a page that holds its group, and one whose reader waits for it. */
 async function held([left, right]) {
@@ -55,13 +36,6 @@ async function held([left, right]) {
   });
 }
 
-/** The reader's page takes notice of the holder, and waits in line for as long as a holder may be silent. */
-const besiege = async (h, _, { BEAT, LIFE }) => {
-  await h.state.asleep(BEAT);
-  h.state.pass(BEAT);
-  await h.state.asleep(LIFE);
-};
-
 /** The locks of the database and who waits for one, as the browser tells, and the leases that are stored. */
 const look = async (h) => {
   const { broker } = h.state;
@@ -80,14 +54,21 @@ const untilFree = `(h) => h.until(async () => {
 // Reports: aermin/web-locks#46
 withPages("d26: a holder that shows no sign of life is robbed by another page: its signal aborts, its verbs and its commit are refused", 2, async ([left, right]) => {
   await held([left, right]);
-  await right.step(besiege, { BEAT, LIFE });
+  await right.step(pass, LIFE - 1);
   assert.deepEqual(await right.step((h) => h.state.got), []);
   assert.deepEqual(await left.step(look), { held: 1, waits: true, leases: 0 });
-  const got = await right.step(async (h, _, LIFE) => {
-    h.state.pass(LIFE);
+  const got = await right.step(async (h) => {
+    let isStolen = false;
+    h.patch(LockManager.prototype, "request", (original) => function (name, how, work) {
+      isStolen ||= how.steal;
+      return original.call(this, name, how, work);
+    });
+    const late = await h.state.timers.advanceUntil(() => isStolen, "the robbery");
+    h.ok(late <= 60_000, `the robbery came ${late} ms after the holder's time was over`);
+    // Time stands still again, so the reader does not look by itself: what it gets, it was woken for.
     await h.within(10_000, h.state.reader, "the reader");
     return h.state.got;
-  }, LIFE);
+  });
   assert.deepEqual(got, [{ n: 0 }]);
   const heard = await left.step(async (h) => {
     const { tx, work } = h.state;
@@ -104,21 +85,11 @@ withPages("d26: a holder that shows no sign of life is robbed by another page: i
 
 withPages("d26: a holder that shows signs of life keeps its group, however long another page waits, and commits", 2, async ([left, right]) => {
   await held([left, right]);
-  for (let beats = 0; beats < 6; beats += 1) {
-    await left.step(async (h, _, BEAT) => {
-      await h.state.asleep(BEAT);
-      h.state.pass(BEAT);
-      // The next sleep begins when the sign is stored.
-      await h.state.asleep(BEAT);
-    }, BEAT);
+  // In turns, each too short for the holder to count as silent. The reader goes first, so that no sign of life lies in its future.
+  for (let turns = 0; turns < 3; turns += 1) {
+    for (const page of [right, left]) await page.step(pass, 0.8 * LIFE);
   }
-  await right.step(besiege, { BEAT, LIFE });
-  const got = await right.step(async (h, _, LIFE) => {
-    h.state.pass(LIFE);
-    // The last sign was just now.
-    await h.state.asleep(LIFE);
-    return [h.state.got, h.bodies(await h.state.broker.receive("kitchen"))];
-  }, LIFE);
+  const got = await right.step(async (h) => [h.state.got, h.bodies(await h.state.broker.receive("kitchen"))]);
   assert.deepEqual(got, [[], []]);
   assert.deepEqual(await left.step(look), { held: 1, waits: true, leases: 1 });
   const seen = await left.step(async (h) => {

@@ -88,12 +88,12 @@ withPages("an upgrade that an old tab blocks fails for every caller, and succeed
   await older.step(async (h, _, name) => { await h.raw(name); }, name);
   await newer.step(becomeNewer);
   await newer.step(async (h, pb, name) => {
-    // The five seconds pass once, for all callers. The two that IndexedDB then gets to show that it is alive never run out.
-    const timers = h.holdTimers((ms) => ms === 5_000 || ms === 2_000);
+    const timers = h.stopTimers();
+    timers.ignore(name);
     const refusals = Promise.all([1, 2, 3].map(() => h.rejects(pb.openBroker(name), { code: "UpgradeBlocked" })));
     await h.until(() => h.state.isBlocked, "the blocked upgrade");
-    await timers.fire(5_000);
-    await h.within(14_000, refusals, "the refusals");
+    h.equal(await timers.advanceUntil(refusals), 5_000, "the five seconds pass once, for all callers");
+    await refusals;
     timers.restore();
   }, name);
   await older.reload();
@@ -105,10 +105,11 @@ withPages("an upgrade that gets stuck is reported, and leaves the data intact wh
   await newer.step(becomeNewer);
   await newer.step(async (h, pb, name) => {
     h.state.isStuck = true;
-    const timers = h.holdTimers((ms) => ms === 5_000 || ms === 2_000);
+    const timers = h.stopTimers();
+    timers.ignore(name);
     const refusal = h.rejects(pb.openBroker(name), { code: "UpgradeBlocked" });
     await h.until(() => h.state.isUpgrading, "the upgrade");
-    await timers.fire(5_000);
+    await timers.advanceUntil(refusal);
     await refusal;
   }, name);
   await newer.reload();

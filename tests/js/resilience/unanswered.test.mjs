@@ -2,44 +2,42 @@
 import { inFreshPage } from "../fixtures/harness.mjs";
 
 inFreshPage("a call that another connection blocks for good is rejected, and is not stored later", async (h) => {
-  const ticks = new Set();
-  h.patch(globalThis, "setTimeout", (original) => (work, ms) => (ms === 5_000 ? ticks.add(work) && work : original(work, ms)));
-  h.patch(globalThis, "clearTimeout", (original) => (timer) => ticks.delete(timer) || original(timer));
-  const tick = () => [...ticks].forEach((work) => ticks.delete(work) && work());
+  const timers = h.stopTimers();
   const broker = await h.openShop();
   const counter = await h.order(broker, 0);
   const other = await h.raw(broker.name);
   const seen = h.spy();
+  timers.ignore(broker.name);
 
   /** Sends behind a transaction that stays open, as that of a frozen tab does. */
   async function blocked(body) {
     const store = other.transaction([...other.objectStoreNames], "readwrite").objectStore("meta");
-    const call = { isBlocked: true, isSettled: false };
+    const call = { isBlocked: true };
     const keepOpen = () => { if (call.isBlocked) store.get(0).onsuccess = keepOpen; };
     h.afterwards(() => { call.isBlocked = false; });
     keepOpen();
     const before = seen.transactions.length;
     call.sending = counter.send("Order", body);
-    Promise.allSettled([call.sending]).then(() => { call.isSettled = true; });
     await h.until(() => seen.transactions.length > before, "the send's transaction");
     return call;
   }
 
   const slow = await blocked("slow");
-  for (let seconds = 0; seconds < 30; seconds += 5) tick();
+  await timers.advance(30_000);
   slow.isBlocked = false;
   await slow.sending;
   h.equal(seen.opens, [], "30 s are not too long");
 
   const stuck = await blocked("stuck");
-  await h.until(() => tick() ?? stuck.isSettled, "giving up", 30_000);
+  const waited = await timers.advanceUntil(stuck.sending, "giving up");
+  h.ok(waited <= 90_000, `at most two attempts of about 30 s, not ${waited} ms`);
   // The second attempt opens another connection, and the time may run out over that.
   await h.rejects(stuck.sending, { code: "StorageUnavailable" });
   stuck.isBlocked = false;
   await counter.send("Order", "afterwards");
   h.equal(h.bodies(await broker.receive("kitchen")), ["slow", "afterwards"]);
   await broker.close();
-  await h.until(() => ticks.size === 0, "the end of the last timer");
+  await h.until(() => timers.count() === 0, "the end of the last timer");
 });
 
 inFreshPage("delays and timeouts work without setTimeout", async (h) => {
@@ -59,15 +57,18 @@ inFreshPage("a call whose lost connection can't be opened again says StorageUnav
   const blocker = await h.done(indexedDB.open(held, 1));
   h.afterwards(() => blocker.close());
   indexedDB.open(held, 2).onsuccess = ({ target }) => target.result.close();
+  const timers = h.stopTimers();
+  timers.ignore(held);
   const restore = [
     h.patch(IDBFactory.prototype, "open", (original) => function () { return original.call(this, held); }),
-    h.patch(globalThis, "setTimeout", (original) => (work, ms) => original(work, ms === 5_000 ? 0 : ms)),
     h.patch(IDBDatabase.prototype, "transaction", (original) => function (...args) {
       this.close();
       return original.apply(this, args);
     }),
   ];
-  await h.rejects(counter.send("Order", "lost"), { code: "StorageUnavailable", details: { name: broker.name } });
+  const sending = counter.send("Order", "lost");
+  await timers.advanceUntil(sending, "giving up");
+  await h.rejects(sending, { code: "StorageUnavailable", details: { name: broker.name } });
   restore.forEach((each) => each());
   await counter.send("Order", "afterwards");
   h.equal(h.bodies(await broker.receive("kitchen")), ["afterwards"]);
