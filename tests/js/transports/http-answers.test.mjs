@@ -284,15 +284,14 @@ forReplay("with top above 1, each request is sent once, also through a handler a
 
 forBothSenders("the default time limit grows by a second for each 10 kB; an explicit one is obeyed", async (h, _, t) => {
   for (const [options, limit] of [[{}, 200_000], [{ timeout: 7_000 }, 7_000], [{ timeout: 500_000 }, 500_000]]) {
-    const timers = h.holdTimers((ms) => ms === limit || ms === 120_000);
+    const timers = h.stopTimers();
     const server = t.fakeServer(() => new Promise(() => {}));
     const sender = await t.open({ fetch: server.fetch, ...options });
     await sender.add("a", new Uint8Array(1_700_000));
     const started = sender.start();
     await h.until(() => server.requests.length === 1, "the request");
-    // A route gives up on other transports after 120 s.
-    if (t.kind === "httpTransport") await timers.fire(120_000);
-    await timers.fire(limit);
+    // That is also past the 120 s after which a route gives up on other transports.
+    h.equal(await timers.advanceUntil(() => server.requests[0].init.signal.aborted), limit, "the time limit");
     await started;
     h.match((await sender.waiting())[0].reason, new RegExp(`longer than .timeout., ${limit} ms`));
     timers.restore();

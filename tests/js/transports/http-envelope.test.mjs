@@ -33,19 +33,10 @@ const given = (body) => `async (h, pb) => {
     return { delivered, stop: () => listener.abort(new Error("closed")) };
   };
   t.timers = () => {
-    const timers = new Set();
-    h.patch(globalThis, "setTimeout", (original) => (work, ms, ...more) => {
-      if (![1_000, 1_500, 2_000, 4_000].includes(ms)) return original(work, ms, ...more);
-      const timer = { work, ms };
-      timers.add(timer);
-      return timer;
-    });
-    h.patch(globalThis, "clearTimeout", (original) => (timer) => { if (!timers.delete(timer)) original(timer); });
-    const fire = async () => {
-      await h.until(() => timers.size > 0, "a timer");
-      return [...timers].map((timer) => { timers.delete(timer); timer.work(); return timer.ms; });
-    };
-    return { fire, count: () => timers.size };
+    const timers = h.stopTimers();
+    // No time passes while an answer is read, so no request runs into its timeout.
+    h.patch(ReadableStreamDefaultReader.prototype, "read", (original) => function () { return timers.waitFor(original.call(this)); });
+    return timers;
   };
   t.at = (path, parameters) => t.scripted("${endpoint.url}", path, parameters);
   t.seen = async (mark) => (await t.seenBy("${endpoint.url}", mark)).requests;
@@ -176,31 +167,25 @@ inPage("what goes back waits for the next request when it does not arrive, and i
 inPage("what the broker wants later is handed in again then, in its order, as long as it listens", async (h, pb, t) => {
   const far = t.conversation({ fromInitiator: false, fromBroker: t.THEM, toBroker: t.US });
   const messages = await Promise.all([far.message(1), far.message(2), far.message(3)]);
-  const waits = [];
-  const timers = [];
-  h.patch(globalThis, "setTimeout", (original) => (work, ms, ...more) => (ms >= 500 && ms < 20_000 ? timers.push(work) && waits.push(ms) : original(work, ms, ...more)));
+  const timers = t.timers();
   const { send, transport } = t.link([...messages, t.conversation().acknowledgement(0)]);
   let isReady = false;
-  const deliver = async (envelopes) => envelopes.map((each) => (each.kind !== "message" || each.sequence === 1 ? { status: "stored", acknowledgement: null } : isReady ? { status: "stored", acknowledgement: null } : { status: "later", after: each.sequence === 2 ? 1_500 : undefined, reason: "busy" }));
+  const deliver = async (envelopes) => envelopes.map((each) => (each.kind !== "message" || each.sequence === 1 ? { status: "stored", acknowledgement: null } : isReady ? { status: "stored", acknowledgement: null } : { status: "later", after: each.sequence === 2 && delivered.length === 1 ? 600_000 : undefined, reason: "busy" }));
   const { delivered, stop } = t.listen(transport, deliver);
   await send(t.conversation().message(1));
-  await h.until(() => timers.length === 1, "a timer");
-  h.equal(waits, [1_500]);
-  timers.shift()();
-  await h.until(() => timers.length === 1, "another one");
-  h.equal([delivered.length, delivered[1], waits], [2, [messages[0], messages[2]], [1_500, 2_000]]);
+  h.equal(await timers.advanceUntil(() => delivered.length === 2), 600_000, "the wait that the broker asked for");
+  const pause = await timers.advanceUntil(() => delivered.length === 3);
   isReady = true;
-  timers.shift()();
-  await h.until(() => delivered.length === 3);
-  h.equal(delivered[2], [messages[0], messages[2]]);
+  h.ok(await timers.advanceUntil(() => delivered.length === 4) > pause, "its own pauses grow");
+  h.equal(delivered.slice(1), Array(3).fill([messages[0], messages[2]]));
   isReady = false;
   await send(t.conversation().message(1));
-  await h.until(() => timers.length === 1);
+  await timers.advance(0);
+  h.equal([delivered.length, timers.count()], [5, 1]);
   stop();
-  timers.shift()();
   await send(t.conversation().message(1));
-  await new Promise((resolve) => { setTimeout(resolve); });
-  h.equal([delivered.length, timers.length], [4, 0], "nobody listens any more");
+  await timers.advance(600_000);
+  h.equal([delivered.length, timers.count()], [5, 0], "nobody listens any more");
 });
 
 inPage("a broker that can't take an envelope now does not stop the transport; a listener that comes later takes the place of the first", async (h, pb, t) => {
@@ -225,8 +210,10 @@ inPage("a reply is sent even if no other request follows, with growing pauses, u
   const { send, posts, transport } = t.link([strange], 503);
   const { stop } = t.listen(transport, async () => [{ status: "refused", reason: "no such service", reply }]);
   await send(t.conversation().message(1));
-  h.equal([await timers.fire(), await timers.fire()], [[1_000], [2_000]]);
-  await h.until(() => timers.count() === 1);
+  const first = await timers.advanceUntil(() => posts.length === 2);
+  const second = await timers.advanceUntil(() => posts.length === 3);
+  h.ok(first > 0 && second > first, `pauses of ${first} and ${second} ms`);
+  h.equal(timers.count(), 1);
   h.equal(posts.slice(1), [[reply], [reply]]);
   stop();
   h.equal(timers.count(), 0);
@@ -239,8 +226,7 @@ inPage("an envelope that the broker wants later is kept once, however often the 
   const { delivered, stop } = t.listen(transport, async (given) => given.map(() => ({ status: "later", reason: "off" })));
   for (let n = 0; n < 3; n += 1) await send(t.conversation().message(n));
   await h.until(() => delivered.length === 3);
-  h.equal(await timers.fire(), [1_000]);
-  await h.until(() => delivered.length === 4);
+  h.ok(await timers.advanceUntil(() => delivered.length === 4) > 0, "after a pause");
   h.equal(delivered[3], [message]);
   stop();
 });
@@ -253,11 +239,10 @@ inPage("after a 413, no batch of that size is tried again, and no acknowledgemen
   const repeated = (each) => ({ status: "repeated", acknowledgement: t.conversation(each).acknowledgement(0) });
   const { stop } = t.listen(transport, async (given) => given.map(repeated));
   await send(talk.message(0));
-  await h.until(() => timers.count() === 1);
+  await timers.advance(0);
   await send(...[1, 2, 3, 4].map((n) => talk.message(n)));
-  await timers.fire();
   const acknowledged = () => posts.filter(({ length }) => length <= 2).flat().filter(({ kind }) => kind === "acknowledgement");
-  await h.until(() => acknowledged().length === 3, "all acknowledgements");
+  await timers.advanceUntil(() => acknowledged().length === 3, "all acknowledgements");
   posts.length = 0;
   await send(...[5, 6, 7, 8].map((n) => talk.message(n)));
   h.ok(posts.every(({ length }) => length <= 2), "no request was too large");
@@ -281,12 +266,12 @@ inPage("repeats that arrive while acknowledgements are being sent wait for the p
   const { send, posts, transport } = t.link([message], () => held, [message]);
   const { delivered, stop } = t.listen(transport, async () => [{ status: "repeated", acknowledgement: far.acknowledgement(0) }]);
   await send(t.conversation().message(0));
-  await timers.fire();
-  await h.until(() => posts.length === 2);
+  await timers.advanceUntil(() => posts.length === 2);
   await send(t.conversation().message(0));
-  await h.until(() => timers.count() === 1);
+  await timers.advance(0);
   release([message]);
   await h.until(() => delivered.length >= 3);
+  await timers.advance(0);
   stop();
   h.equal(posts.length, 3);
 });
@@ -294,11 +279,11 @@ inPage("repeats that arrive while acknowledgements are being sent wait for the p
 inPage("acknowledgements respect Retry-After, even if their own pause is shorter", async (h, pb, t) => {
   const timers = t.timers();
   const far = t.conversation();
-  const { send, transport } = t.link([await far.message(1)], new Response("", { status: 429, headers: { "Retry-After": "4" } }), []);
+  const { send, posts, transport } = t.link([await far.message(1)], new Response("", { status: 429, headers: { "Retry-After": "600" } }), []);
   const { stop } = t.listen(transport, async () => [{ status: "repeated", acknowledgement: far.acknowledgement(0) }]);
   await send(t.conversation().message(0));
-  await h.until(() => timers.count() === 1);
+  await timers.advance(0);
   await send(t.conversation().message(0));
-  h.equal(await timers.fire(), [4_000]);
+  h.equal(await timers.advanceUntil(() => posts.length === 3), 600_000);
   stop();
 });

@@ -210,13 +210,13 @@ inPage("hostile answers: long ones are not read to their end, pages are not quot
   const bytes = await one({ status: 400, base64: btoa("\xff\xfe\x00ok") });
   h.equal([bytes.httpBody.endsWith("ok"), bytes.httpBody.isWellFormed?.() ?? true], [true, true]);
   // Neither `timeout` nor the five seconds that an unneeded answer gets can run out, so whoever waits for the end hangs.
-  const timers = h.holdTimers((ms) => ms === 5_000 || ms === 20_000);
+  const timers = h.stopTimers();
   // Firefox waits for the first of it to see what it is.
   const endless = { headers: { "Content-Type": "application/octet-stream" }, size: 10_000, endless: 1 };
   h.equal((await h.within(30_000, one({ status: 200, ...endless }))).status, "acknowledged", "an answer that never ends, and that nobody needs");
   h.equal((await h.within(30_000, one({ status: 503, ...endless }))).status, "retry", "nobody waited for its end");
   // This cuts both connections, which later tests need.
-  await timers.fire(5_000);
+  await timers.advanceUntil(() => timers.count() === 0);
 });
 
 inPage("EndDialog and Error are acknowledged on the spot, unless `request` asks for them", async (h, pb, t) => {
@@ -363,10 +363,12 @@ inPage("an aborted call sends nothing more, gives its places up, and says what h
 
 inPage("a request that takes longer than `timeout` is cut, and tried again later, also by a fetch that heeds no signal", async (h, pb, t) => {
   const { url, mark } = t.at("/hold", { id: "never" });
-  // The time is not over before the request has arrived.
-  const arrived = h.until(async () => (await t.seen(mark)).length > 0, "the request");
-  h.patch(globalThis, "setTimeout", (original) => (work, ms, ...more) => original(ms === 300 ? () => arrived.then(work) : work, ms, ...more));
-  const [first, second] = await t.send({ url, timeout: 300 }, ...((talk) => [talk.message(1), talk.message(2)])(t.conversation()));
+  const timers = h.stopTimers();
+  const sending = t.send({ url, timeout: 300 }, ...((talk) => [talk.message(1), talk.message(2)])(t.conversation()));
+  await h.until(async () => (await t.seen(mark)).length > 0, "the request");
+  h.equal(await timers.advanceUntil(sending), 300, "the time limit");
+  timers.restore();
+  const [first, second] = await sending;
   h.equal([first.status, second.status], ["retry", "retry"]);
   h.match(first.reason, /300 ms/);
   await h.until(async () => (await t.seen(mark))[0].isCut, "the request to be cut");

@@ -90,27 +90,22 @@ test("progress ends at the body's size, for the request that is being sent; a re
 });
 
 test("the time limit ignores the size and starts again when bytes move; after a stall it allows for full buffers", async (h, _, t) => {
-  // Each timer that is set, with its delay and its work. A cleared one is removed.
-  const timers = new Map();
-  let started = 0;
-  h.patch(globalThis, "setTimeout", (original) => (work, ms) => {
-    if (ms < 30_000) return original(work, ms);
-    started += 1;
-    timers.set(work, ms);
-    return work;
+  const timers = h.stopTimers();
+  let upload;
+  h.patch(XMLHttpRequest.prototype, "send", (send) => function (body) {
+    this.upload.addEventListener("progress", ({ loaded }) => { upload.loaded = loaded; });
+    this.addEventListener("abort", () => { upload.isCut = true; });
+    // Some of the time has passed when the first byte moves.
+    timers.advance(10_000).then(() => send.call(this, body));
   });
-  h.patch(globalThis, "clearTimeout", (original) => (timer) => timers.delete(timer) || original(timer));
   const mark = crypto.randomUUID();
   const { broker, add, clock } = await t.open({ url: t.at("/hold", { id: mark }) });
-  const events = h.collect(broker, "progress");
   await add("a", new Uint8Array(1_000_000));
   for (const limit of [30_000, 130_000]) {
-    [started, events.length] = [0, 0];
+    upload = {};
     const drained = broker.drain("requests", t.replay({ progress: true }));
-    await h.until(() => events.at(-1)?.loaded === 1_000_000, "the whole body");
-    const [stall] = [...timers].findLast(([, ms]) => ms === limit);
-    h.ok(started >= 3, "one for the callbacks, one for the request, and one for the bytes that moved");
-    stall();
+    await h.until(() => upload.loaded === 1_000_000, "the whole body");
+    h.equal(await timers.advanceUntil(() => upload.isCut), limit, "the time since the last byte");
     await drained;
     h.equal((await broker.pending("requests").first()).lastError, `No byte has moved for longer than \`timeout\`, ${limit} ms.`);
     await clock.advance(t.MINUTE);
@@ -118,10 +113,14 @@ test("the time limit ignores the size and starts again when bytes move; after a 
 });
 
 test("where progress has to use fetch, a given timeout still allows for the size", async (h, _, t) => {
-  const timers = h.holdTimers((ms) => ms >= 100_000);
-  const { add, start, waiting } = await t.open({ progress: true, timeout: 7_000, fetch: () => new Promise(() => {}) });
+  const timers = h.stopTimers();
+  const server = t.fakeServer(() => new Promise(() => {}));
+  const { add, start, waiting } = await t.open({ progress: true, timeout: 7_000, fetch: server.fetch });
   await add("a", new Uint8Array(1_000_000));
-  await Promise.all([start(), timers.fire(107_000)]);
+  const started = start();
+  await h.until(() => server.requests.length === 1, "the request");
+  h.equal(await timers.advanceUntil(() => server.requests[0].init.signal.aborted), 107_000, "the time limit");
+  await started;
   h.match((await waiting())[0].reason, /107000 ms/);
 });
 

@@ -29,8 +29,8 @@ forReplay("each request of a batch has its own result, also through a wrapper an
 
 forReplay("a 2xx whose body breaks off or stalls is sent again only with keepOutcomes and an idempotency key", async (h, _, t) => {
   const timeout = 12_345;
-  const timers = h.holdTimers((ms) => ms === timeout);
-  for (const pull of [(stream) => stream.error(new TypeError("cut")), () => timers.fire(timeout)]) {
+  const timers = h.stopTimers();
+  for (const pull of [(stream) => stream.error(new TypeError("cut")), () => timers.advance(timeout)]) {
     for (const [keepOutcomes, idempotencyKey, sent, body] of [[t.MINUTE, undefined, 2, "whole"], [t.MINUTE, false, 1, null], [0, undefined, 1]]) {
       const server = t.scriptedServer([201, {}, new ReadableStream(keepOutcomes > 0 ? { pull } : {}, { highWaterMark: 0 })], [201, {}, "whole"]);
       const { broker, add, start, advance } = await t.open({ fetch: server.fetch, idempotencyKey, timeout });

@@ -40,7 +40,7 @@ forReplay("without any timer, an activation that is off stops, and notices that 
   const { broker, add } = await t.open();
   await add("a");
   await broker.alterQueue("requests", { activation: "off" });
-  h.holdTimers((ms) => ms >= 100);
+  h.stopTimers();
   await broker.activate("requests", () => {}).stop();
   const [message] = await new Promise((handled) => {
     broker.activate("requests", handled);
@@ -128,14 +128,15 @@ forReplay("when headers returns no headers, lastError names the option", async (
 
 forReplay("after a timeout, uploads go one at a time until one succeeds, and small requests pass them", async (h, _, t) => {
   const timeout = 777_000;
-  const timers = h.holdTimers((ms) => ms === timeout);
+  const timers = h.stopTimers();
   const answers = [];
   const server = t.fakeServer(({ body }) => (body === "small" ? 200 : new Promise((answer) => answers.push(answer))));
   const { broker, add } = await t.open();
   for (const key of "abc") await add(key, "x".repeat(200_000));
   const activation = broker.activate("requests", t.replay({ fetch: server.fetch, timeout }), { maxReaders: 4 });
   await h.until(() => answers.length === 3, "three uploads");
-  await timers.fire(timeout);
+  await timers.advance(timeout);
+  timers.restore();
   await activation.idle();
   await broker.retryNow("requests");
   await add("small");

@@ -27,10 +27,11 @@ const join = async (h, _, { name, service }) => {
 withPages("transmit leaves a slow transmitter alone while it answers, and takes over when it falls silent", 2, async ([holder, waiter]) => {
   // A second passes only when the test says so: a holder on a slow machine is not taken for silent, and its lease does not run out.
   const start = Date.now();
-  for (const page of [holder, waiter]) await page.step((h, _, start) => { h.state.pass = h.stopClock(start); }, start);
+  await holder.step((h, _, start) => void h.stopClock(start), start);
+  await waiter.step((h, _, now) => { h.state.timers = h.stopTimers({ now }); }, start);
   await waiter.step(join, { name: await holder.step(begin, "*"), service: "Bank" });
   await waiter.step(async (h) => {
-    const { broker, sent } = h.state;
+    const { broker, sent, timers } = h.state;
     let questions = 0;
     let answers = 0;
     h.patch(BroadcastChannel.prototype, "postMessage", (post) => function (notice) {
@@ -40,24 +41,23 @@ withPages("transmit leaves a slow transmitter alone while it answers, and takes 
     const channel = new BroadcastChannel(`pocket-broker:${broker.name}`);
     h.afterwards(() => channel.close());
     channel.onmessage = ({ data }) => { if (data.role?.[1] === "pong") answers += 1; };
-    const timers = h.holdTimers((ms) => ms === 1_000);
-    h.state.ask = async () => {
+    h.state.ask = () => {
       const before = questions;
-      h.state.pass(1_000);
-      await h.until(async () => questions > before || sent.length > 0 || timers.fire(1_000), "a question");
+      return timers.advanceUntil(() => questions > before || sent.length > 0, "a question");
     };
     h.state.attempt = broker.transmit();
-    for (let seconds = 0; seconds < 7; seconds += 1) {
-      await h.state.ask();
+    for (let passed = 0; passed < 7_000 && sent.length === 0;) {
+      passed += await h.state.ask();
       await h.until(() => answers >= questions || sent.length > 0, "the holder's answer");
     }
     h.equal(sent, []);
   });
   await holder.step((h) => void h.patch(BroadcastChannel.prototype, "postMessage", () => () => {}));
   await waiter.step(async (h) => {
-    const { ask, attempt, broker, sent } = h.state;
-    // The sixth question comes five seconds after the first that got no answer.
-    for (let questions = 0; questions < 6; questions += 1) await ask();
+    const { ask, attempt, broker, sent, timers } = h.state;
+    await ask();
+    const silence = await timers.advanceUntil(() => sent.length > 0, "the takeover");
+    h.ok(silence >= 5_000 && silence < 10_000, `a transmitter is replaced after 5 s without an answer, not after ${silence} ms`);
     h.equal([await h.within(30_000, attempt), sent], [{ sent: 3, remaining: 0 }, [0, 1, 2]]);
     await broker.close();
   });
