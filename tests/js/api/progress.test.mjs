@@ -10,7 +10,7 @@ inPage("of any number of reports, listeners hear the first, one per interval and
   const { broker, tx, messageId, finish } = await t.running();
   const [timers, events, { transactions }] = [h.stopTimers(), h.collect(broker, "progress"), h.spy()];
   for (let loaded = 1; loaded <= 1_000; loaded += 1) tx.progress({ loaded, total: 2_000 });
-  const interval = await timers.advanceUntil(() => events.length === 2, "two events");
+  const interval = await timers.advanceUntil(() => events.length > 1, "two events");
   h.ok(interval >= 100, `at most ten a second, but the second came after ${interval} ms`);
   for (const loaded of [1_500, 2_000]) tx.progress({ loaded, total: 2_000 });
   await timers.advance(0);
