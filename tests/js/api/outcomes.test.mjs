@@ -137,7 +137,8 @@ withPages("a chain runs across two tabs, and outcome resolves even if the notifi
     h.state.waiting = broker.outcome("notes", await broker.enqueue("notes", "late", { delay: 1 }));
     await timers.advance(0);
   });
-  await second.run(async (h) => {
+  // A step, because the end of a run would mend the channel and close the broker, which posts what it has held back.
+  await second.step(async (h) => {
     h.patch(BroadcastChannel.prototype, "postMessage", () => () => {});
     h.equal(await h.state.broker.cancel("notes", {}), 1);
   });
