@@ -37,18 +37,12 @@ async function sendsNote(page) {
   await shows(page, "0");
 }
 
-/** In the page: disables the 30 s fallback of `provideServiceWorker`, and the timeout of `replay`. */
-function holdLongTimers() {
-  const { setTimeout } = globalThis;
-  globalThis.setTimeout = (work, ms, ...values) => setTimeout(ms === 30_000 ? () => {} : work, ms, ...values);
-}
-
 test("the only wasm in the build is the one from `assets`", () => {
   assert.deepEqual(readdirSync(built, { recursive: true }).filter((file) => file.endsWith(".wasm")), ["pocket_broker_bg.wasm"]);
 });
 
 test("with background work, the app becomes stable and registers its service worker, which caches the wasm", LIMIT, async (t) => {
-  const page = await open(t, `${await serveApp(t)}?background`, { allow: ["/api/busy"], before: (page) => page.evaluateOnNewDocument(holdLongTimers) });
+  const page = await open(t, `${await serveApp(t)}?background`, { allow: ["/api/busy"] });
   await shows(page, "0");
   const left = await page.evaluate(async () => {
     const { application, broker } = globalThis.app;
