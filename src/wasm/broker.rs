@@ -15,6 +15,7 @@ use super::transaction::RawTransaction;
 use super::{BrowserBroker, input, output};
 use crate::features::views::{Extent, View};
 use crate::model::Thrown;
+use crate::runtime::core::Core;
 use crate::verbs::Verb;
 
 /// Deletes a database. Its brokers close first, in every context.
@@ -24,6 +25,15 @@ pub fn delete_broker(name: String) -> Promise {
         BrowserBroker::delete(&name).await?;
         Ok(JsValue::UNDEFINED)
     })
+}
+
+/// Only the first call for a broker has an effect.
+pub(super) fn set_next_task(core: &Core, next_task: Function) {
+    let next_task = move || {
+        let next = Promise::resolve(&next_task.call0(&JsValue::UNDEFINED).unwrap_or_default());
+        JsFuture::from(next).map(drop).boxed_local()
+    };
+    core.commits.next_task.get_or_init(|| Rc::new(next_task));
 }
 
 /// A broker.
@@ -145,11 +155,7 @@ impl RawBroker {
     /// Gives the engine a function that resolves in a later task, and never fails.
     #[wasm_bindgen(js_name = setNextTask)]
     pub fn set_next_task(&self, next_task: Function) {
-        let next_task = move || {
-            let next = Promise::resolve(&next_task.call0(&JsValue::UNDEFINED).unwrap_or_default());
-            JsFuture::from(next).map(drop).boxed_local()
-        };
-        self.member.core.commits.next_task.get_or_init(|| Rc::new(next_task));
+        set_next_task(&self.member.core, next_task);
     }
 
     /// The outcomes of a queue's messages.

@@ -6,6 +6,7 @@ use js_sys::{Function, Promise};
 use wasm_bindgen::prelude::*;
 use web_sys::AbortSignal;
 
+use super::broker::set_next_task;
 use super::convert::{read, write};
 use super::error::{promise, to_js};
 use super::output::{self, RawRecovered};
@@ -93,7 +94,7 @@ impl RawTransaction {
 
     /// The first RECEIVE of an activation's transaction, called right after the `commit` of the reader's previous one.
     #[wasm_bindgen(js_name = receiveAfter)]
-    pub fn receive_after(&self, previous: &Self, queue: String, top: f64) -> Promise {
+    pub fn receive_next(&self, previous: &Self, queue: String, top: f64) -> Promise {
         let (transaction, previous) = (Rc::clone(&self.transaction), Rc::clone(&previous.transaction));
         promise(async move {
             let answer = transaction.call_after(&previous, &queue, Some(top)).await?;
@@ -151,5 +152,14 @@ impl RawTransaction {
     /// Rolls back.
     pub fn rollback(&self) {
         self.transaction.rollback();
+    }
+}
+
+impl RawTransaction {
+    /// The released form of [`RawTransaction::receive_next`].
+    #[deprecated(note = "use `RawBroker::set_next_task` and `receive_next`")]
+    pub fn receive_after(&self, previous: &Self, queue: String, top: f64, next_task: Function) -> Promise {
+        set_next_task(&self.transaction.core, next_task);
+        self.receive_next(previous, queue, top)
     }
 }
