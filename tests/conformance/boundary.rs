@@ -2,11 +2,14 @@
 
 use js_sys::{Array, Function, JSON, Promise};
 use pocket_broker::body::Value;
-use pocket_broker::wasm::RawBroker;
+use pocket_broker::wasm::{RawBroker, RawTransaction};
 use wasm_bindgen::convert::TryFromJsValue;
 use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::JsFuture;
 use wasm_bindgen_test::wasm_bindgen_test;
+
+#[expect(deprecated, reason = "a released signature")]
+const _: fn(&RawTransaction, &RawTransaction, String, f64, Function) -> Promise = RawTransaction::receive_after;
 
 fn json(text: &str) -> JsValue {
     JSON::parse(text).expect("the text is JSON")
