@@ -7,6 +7,7 @@
 import { execFileSync, spawn } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { access, constants, mkdtemp, readdir, readFile, rm } from "node:fs/promises";
+import { availableParallelism } from "node:os";
 import { delimiter, join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
@@ -23,8 +24,8 @@ const DRIVERS = {
 };
 const TARGET = "wasm32-unknown-unknown";
 const START_LIMIT = 120_000; // From the runner's start to the first line from the page: seconds on an idle machine.
-const TEST_LIMIT = 1_500; // Seconds for one context's suite, which takes a quarter of it on two slow cores.
-const SIDE_BY_SIDE = 4; // Contexts at a time: a suite mostly waits for the browser's storage, so four take little longer than two, which leave two cores idle for two thirds.
+const TEST_LIMIT = 1_500; // Seconds for one context's suite.
+const SIDE_BY_SIDE = availableParallelism(); // Contexts at a time. A suite keeps a core busy, and with less than one it exceeds TEST_LIMIT.
 let starts = 3; // How often a suite is started at most. A browser that fails them all gets one for each suite after that.
 
 const root = resolve(fileURLToPath(import.meta.url), "../..");
