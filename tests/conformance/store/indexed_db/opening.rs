@@ -1,10 +1,13 @@
 //! Opening and deleting, with other tabs in the way (D40).
 
 use std::cell::Cell;
+use std::pin::pin;
+use std::task::Poll;
 
 use futures_util::future::join;
 use pocket_broker::store::{CloseReason, VERSION};
 
+use super::super::super::support::poll_once;
 use super::*;
 
 /// Opens a database as another tab would, and keeps it in `globalThis.other` without listening to `versionchange`.
@@ -25,20 +28,24 @@ async fn fails_to_open(name: &str) -> ErrorCode {
     IndexedDbStore::open(name, IndexedDbOptions::default()).await.expect_err("it can't be opened").code()
 }
 
-/// Timers with one of these delays fire at once, and other timers of 1 to 20 seconds never do. [`waits`] lists both kinds.
-/// Longer ones are left alone, because WebKit's driver sets its own in the page.
-fn skip_waits(delays: &[u32]) -> Undo {
-    js("globalThis.waits = [];");
-    let wrapper = format!(
-        "original => (work, ms, ...more) => {{ if (!(ms >= 1000 && ms <= 20000)) return original(work, ms, ...more); \
-           globalThis.waits.push(ms); return original(work, {delays:?}.includes(ms) ? 0 : 2 ** 31 - 1); }}"
-    );
-    patch("globalThis", "setTimeout", &wrapper)
+/// From now on, timers fire only in [`advance`]. Those of under 1 or over 20 seconds are left alone, because the test runner and
+/// WebKit's driver set their own in the page.
+fn stop_timers() -> [Undo; 2] {
+    js("globalThis.stopped = new Map();");
+    let set = "original => (work, ms, ...more) => { if (!(ms >= 1000 && ms <= 20000)) return original(work, ms, ...more); \
+        const id = original(work, 2 ** 31 - 1); stopped.set(id, { work, left: ms }); return id; }";
+    let clear = "original => (id) => { stopped.delete(id); original(id); }";
+    [patch("globalThis", "setTimeout", set), patch("globalThis", "clearTimeout", clear)]
 }
 
-/// The delays that were asked for since [`skip_waits`], longest first.
-fn waits() -> String {
-    js("return globalThis.waits.sort((a, b) => b - a).join();").as_string().expect("a text")
+/// Lets `ms` pass for the stopped timers, and returns whether one of them fired.
+fn advance(ms: u32) -> bool {
+    js(&format!(
+        "const due = [...stopped].filter(([, timer]) => (timer.left -= {ms}) <= 0); \
+         for (const [id, {{ work }}] of due) {{ clearTimeout(id); work(); }} \
+         return due.length > 0;"
+    ))
+    .is_truthy()
 }
 
 /// Opens a store and lets another tab do something that makes it close.
@@ -97,12 +104,12 @@ async_test! { async fn a_delete_or_open_blocked_by_another_tab_fails_after_five_
     let name = random_name();
     open_elsewhere(&name, 1).await;
     // The delete is blocked by the other tab, and the open by the delete, which raises no event.
-    let timers = skip_waits(&[5_000]);
+    let timers = stop_timers();
     let delete = async { delete_database(&name).await.expect_err("it is blocked").code() };
-    let (deleted, opened) = join(delete, fails_to_open(&name)).await;
-    assert_eq!(deleted, ErrorCode::UpgradeBlocked);
-    assert_eq!(opened, ErrorCode::UpgradeBlocked);
-    assert_eq!(waits(), "5000,5000,2000,2000", "each waits once, then gives IndexedDB time to show that it is alive");
+    let mut both = pin!(join(delete, fails_to_open(&name)));
+    assert!(poll_once(&mut both).await.is_pending());
+    assert_eq!((advance(4_999), advance(1)), (false, true), "both wait for five seconds");
+    assert_eq!(both.await, (ErrorCode::UpgradeBlocked, ErrorCode::UpgradeBlocked));
     drop(timers);
     // What comes true now, too late, is closed at once: else this would be blocked again.
     close_elsewhere();
@@ -112,9 +119,15 @@ async_test! { async fn a_delete_or_open_blocked_by_another_tab_fails_after_five_
 async_test! { async fn an_indexed_db_that_never_answers_is_unavailable() {
     let _open = patch("IDBFactory.prototype", "open", "() => () => new EventTarget()");
     let _delete = patch("IDBFactory.prototype", "deleteDatabase", "() => () => new EventTarget()");
-    let _timers = skip_waits(&[5_000, 2_000]);
-    assert_eq!(fails_to_open("never").await, ErrorCode::StorageUnavailable);
-    assert_eq!(waits(), "5000,2000");
+    let _timers = stop_timers();
+    let mut opening = pin!(fails_to_open("never"));
+    for _second in 0..=10 {
+        if let Poll::Ready(code) = poll_once(&mut opening).await {
+            return assert_eq!(code, ErrorCode::StorageUnavailable);
+        }
+        advance(1_000);
+    }
+    panic!("it still waits after ten seconds");
 }}
 
 async_test! { async fn a_missing_indexed_db_is_unavailable() {
