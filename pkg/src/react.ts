@@ -82,8 +82,9 @@ export function useActivation<D extends Definitions = any, Q extends NamesOf<D>[
 export function useActivation(
   broker: Broker | undefined, queue: string, handler: Handler, options?: ActivationOptions,
 ): Activation | undefined {
-  // Not a ref: a reader that is still finishing on the previous queue must not get the next queue's handler.
+  // The handler's message types, or whether it is `replay`. `activate` reads these once, so a change restarts the activation.
   const shape = isByType(handler) ? JSON.stringify(Object.keys(handler)) : senderOf(handler) !== undefined;
+  // Not a ref: a reader that is still finishing on the previous queue must not get the next queue's handler.
   const latest = useMemo(() => ({ handler }), [broker, queue, shape]);
   useInsertionEffect(() => { latest.handler = handler; });
   return useResource((fail) => {
