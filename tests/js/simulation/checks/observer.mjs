@@ -79,7 +79,8 @@ export class Observer {
       if (rows.length > (change.isCancelled || change.isRefused ? 0 : 1)) suspect("once: surplus message", change, `is listed ${rows.length} times`);
       if (rows.length > 0 && stoppedAt(change) < began) violate("cancel: still pending", `${describe(change)} is ${show(rows[0])}`);
       if (isGone && !mayBeGone(world, change)) suspect("once: lost", change, "has left pending, but was not applied, cancelled or replaced");
-      if (world.settings.keepOutcomes) for (const [rule, text] of world.outcomes.doubtsAbout(change, rows[0], isGone)) suspect(rule, change, text, BRIEFLY);
+      if (!world.settings.keepOutcomes) continue;
+      for (const [rule, text, mayNeedPoll] of world.outcomes.doubtsAbout(change, rows[0], isGone, began)) suspect(rule, change, text, mayNeedPoll ? STANDSTILL : BRIEFLY);
     }
     // If all tabs of the last look have closed, there may have been no reader in between.
     const hadReaders = this.#apps.some(({ tab }) => !tab.isClosed);

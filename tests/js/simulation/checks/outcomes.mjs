@@ -31,6 +31,8 @@ export class Outcomes {
   #listed = [];
   /** @type {Map<Change, App>} The calls of `outcome` that have not settled. */
   #waiting = new Map();
+  /** @type {Map<Change, number>} When the last look began that found no outcome. */
+  #missedAt = new Map();
   #world;
 
   /** @param {World} world */
@@ -74,14 +76,19 @@ export class Outcomes {
    * @param {Change} change
    * @param {Row | undefined} row its row in `pending`
    * @param {boolean} isGone whether it was stored, and is neither staged nor pending
-   * @returns {Iterable<[rule: string, text: string]>}
+   * @param {number} began when the look began
+   * @returns {Iterable<[rule: string, text: string, mayNeedPoll?: boolean]>}
    */
-  *doubtsAbout(change, row, isGone) {
+  *doubtsAbout(change, row, isGone, began) {
     const states = this.#listed.filter(({ messageId }) => messageId === change.messageId).map(({ state }) => state);
     const text = `is ${row?.state ?? "not pending"}, with the outcomes [${states}]`;
     if (states.length > 1) yield ["outcome: several", text];
     if (isGone && states.every((state) => state === "failed")) yield ["outcome: missing", text];
     if (row && states.join() !== (row.state === "failed" ? "failed" : "")) yield ["outcome: contradicts pending", text];
-    if (states.length > 0 && this.#waiting.get(change)?.tab.isClosed === false) yield ["outcome: still awaited", text];
+    if (states.length === 0) this.#missedAt.set(change, began);
+    if (states.length === 0 || this.#waiting.get(change)?.tab.isClosed !== false) return;
+    // A tab that closes right after its commit sends no notification.
+    const since = this.#missedAt.get(change) ?? change.madeAt;
+    yield ["outcome: still awaited", text, this.#world.apps.some(({ tab }) => tab.isClosed && tab.closedAt >= since)];
   }
 }
