@@ -25,7 +25,7 @@ const DRIVERS = {
 const TARGET = "wasm32-unknown-unknown";
 const START_LIMIT = 120_000; // From the runner's start to the first line from the page: seconds on an idle machine.
 const TEST_LIMIT = 1_500; // Seconds for one context's suite.
-const SIDE_BY_SIDE = availableParallelism(); // Contexts at a time. A suite keeps a core busy, and with less than one it exceeds TEST_LIMIT.
+const SIDE_BY_SIDE = availableParallelism(); // Contexts at a time. With less than a whole core, the window's suite exceeds TEST_LIMIT.
 let starts = 3; // How often a suite is started at most. A browser that fails them all gets one for each suite after that.
 
 const root = resolve(fileURLToPath(import.meta.url), "../..");

@@ -157,3 +157,8 @@ pub use verbs::timer::TimerOptions;
 #[cfg(target_arch = "wasm32")]
 #[doc(inline)]
 pub use wasm::BrowserBroker;
+
+/// For the host of the tests, which keeps this sleep apart from heartbeats.
+#[cfg(feature = "audit")]
+#[doc(hidden)]
+pub const POLLER_IDLE: f64 = runtime::poller::IDLE;

@@ -25,7 +25,7 @@ const SHORTEST: f64 = 10.0;
 /// The longest sleep. It bounds how long a changed clock or a missed notification goes unnoticed.
 const LONGEST: f64 = 60_000.0;
 /// The sleep when nothing is scheduled.
-const IDLE: f64 = 50_000.0;
+pub(crate) const IDLE: f64 = 50_000.0;
 /// The most due rows in one storage transaction.
 const ROWS: usize = 256;
 

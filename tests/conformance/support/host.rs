@@ -11,7 +11,7 @@ use futures_util::future::{Either, LocalBoxFuture, join, select};
 use pocket_broker::clock::{Clock, RealTime, Timer};
 use pocket_broker::ids::Ids;
 use pocket_broker::store::Store;
-use pocket_broker::{Host, Notification, Sharing};
+use pocket_broker::{Host, Notification, POLLER_IDLE, Sharing};
 
 use super::chance::Chance;
 use super::locks::OriginLocks;
@@ -133,7 +133,7 @@ impl Timer for ManualTimer {
     }
 }
 
-/// What signs of life go by, without the looks that a poller without anything to wait for takes once a minute: those are a timer of their own.
+/// The real-time timer. An idle poller sleeps on a timer of its own, so that a test can wait for the first heartbeat.
 struct PulseTimer {
     signs: Rc<ManualTimer>,
     looks: Rc<ManualTimer>,
@@ -141,7 +141,7 @@ struct PulseTimer {
 
 impl Timer for PulseTimer {
     fn sleep(&self, ms: f64) -> LocalBoxFuture<'static, ()> {
-        if ms == 50_000.0 { self.looks.sleep(ms) } else { self.signs.sleep(ms) }
+        if ms == POLLER_IDLE { self.looks.sleep(ms) } else { self.signs.sleep(ms) }
     }
 }
 

@@ -38,14 +38,15 @@ fn stop_timers() -> [Undo; 2] {
     [patch("globalThis", "setTimeout", set), patch("globalThis", "clearTimeout", clear)]
 }
 
-/// Lets `ms` pass for the stopped timers, and returns whether one of them fired.
-fn advance(ms: u32) -> bool {
+/// Lets `ms` pass for the stopped timers, and returns how many of them fired.
+fn advance(ms: u32) -> f64 {
     js(&format!(
         "const due = [...stopped].filter(([, timer]) => (timer.left -= {ms}) <= 0); \
          for (const [id, {{ work }}] of due) {{ clearTimeout(id); work(); }} \
-         return due.length > 0;"
+         return due.length;"
     ))
-    .is_truthy()
+    .as_f64()
+    .expect("it is a number")
 }
 
 /// Opens a store and lets another tab do something that makes it close.
@@ -108,7 +109,7 @@ async_test! { async fn a_delete_or_open_blocked_by_another_tab_fails_after_five_
     let delete = async { delete_database(&name).await.expect_err("it is blocked").code() };
     let mut both = pin!(join(delete, fails_to_open(&name)));
     assert!(poll_once(&mut both).await.is_pending());
-    assert_eq!((advance(4_999), advance(1)), (false, true), "both wait for five seconds");
+    assert_eq!((advance(4_999), advance(1)), (0.0, 2.0), "both wait for five seconds");
     assert_eq!(both.await, (ErrorCode::UpgradeBlocked, ErrorCode::UpgradeBlocked));
     drop(timers);
     // What comes true now, too late, is closed at once: else this would be blocked again.
