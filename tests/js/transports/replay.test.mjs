@@ -9,6 +9,7 @@ import { serveFaulty } from "../fixtures/faulty-server.mjs";
 import { allowErrors, browserName, inPage as inPageOf, newPage } from "../fixtures/harness.mjs";
 import { serveScripted } from "../fixtures/scripted-endpoint.mjs";
 import { proxyTo } from "../fixtures/tcp-proxy.mjs";
+import { onlyInTestAll } from "../support/quick.mjs";
 
 const folder = await mkdtemp(join(tmpdir(), "pocket-broker-outbox-"));
 const endpoint = await serveScripted();
@@ -276,7 +277,7 @@ test("a page that crashes while a request is under way: another one sends it aga
   await home.close();
 });
 
-test("a server on a bad day and a network that is cut: every request is done once, in the order of its lane", { timeout: 180_000 }, async () => {
+test("a server on a bad day and a network that is cut: every request is done once, in the order of its lane", { timeout: 180_000, skip: onlyInTestAll }, async () => {
   const name = `outbox-faults-${crypto.randomUUID()}`;
   server.accepted.length = 0;
   server.arrivals.length = 0;
