@@ -47,7 +47,7 @@ pub(crate) async fn cancel_in_store(core: &Rc<Core>, id: &str) -> Result<bool> {
         // It was delivered, and only its removal failed.
         return Ok(false);
     }
-    match commit_step(core, Step::Withdraw(Withdraw { id, asks: true })).await? {
+    match commit_step(core, Step::Withdraw(Withdraw { id, found_at: None })).await? {
         StepResult::Withdrawn(Withdrawn::Yes) => return Ok(true),
         StepResult::Withdrawn(Withdrawn::No) => return Ok(false),
         StepResult::Withdrawn(Withdrawn::AskTheStore) => {}
@@ -67,8 +67,9 @@ pub(crate) async fn cancel_in_store(core: &Rc<Core>, id: &str) -> Result<bool> {
 /// The call that cancels a message of the custom store in a transaction. `None`: the store does not have it.
 pub(crate) async fn withdraw(core: &Rc<Core>, id: &str) -> Result<Option<Call>> {
     let (Some(store), Ok(uuid)) = (core.host.delayed_store.clone(), Uuid::try_parse(id)) else { return Ok(None) };
+    let found_at = Some(core.host.clock.now());
     let found = find(core, &store, id).await?;
-    Ok(found.map(|_| Call::Verb(Verb::Custom(Step::Withdraw(Withdraw { id: uuid, asks: false })))))
+    Ok(found.map(|_| Call::Verb(Verb::Custom(Step::Withdraw(Withdraw { id: uuid, found_at })))))
 }
 
 /// The call that reschedules a message of the custom store. `None`: the store does not have it.
@@ -78,6 +79,7 @@ pub(crate) async fn recall(core: &Rc<Core>, id: &str, to: Instant) -> Result<Opt
     if Uuid::try_parse(id).is_ok_and(is_lingering) {
         return Ok(None);
     }
+    let found_at = core.host.clock.now();
     let Some(found) = find(core, &store, id).await? else { return Ok(None) };
     let message = found.read().map_err(|problem| {
         let text = format!(
@@ -85,7 +87,7 @@ pub(crate) async fn recall(core: &Rc<Core>, id: &str, to: Instant) -> Result<Opt
         );
         Error::new(ErrorCode::DelayedStoreFailed, text).with("messageId", id)
     })?;
-    Ok(Some(Call::Verb(Verb::Custom(Step::Recall(Recall { message: Rc::new(message), to })))))
+    Ok(Some(Call::Verb(Verb::Custom(Step::Recall(Recall { message: Rc::new(message), found_at, to })))))
 }
 
 fn unsupported(text: String, mode: TransactionMode) -> Error {

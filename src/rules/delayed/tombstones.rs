@@ -83,6 +83,11 @@ pub(crate) fn recall(work: &mut UnitOfWork<'_>, id: Uuid) -> Outcome<Option<Know
         .or(removed.map(|message| Known::Removed { is_spared: message.is_nil() })))
 }
 
+/// Whether a message that the custom store had at `found_at` may have been dispatched, and its tombstone expired since.
+pub(crate) fn may_have_expired(work: &UnitOfWork<'_>, found_at: Instant) -> bool {
+    (work.now - found_at).abs() >= KNOWN
+}
+
 pub(crate) fn read(record: &Value) -> Read<(Removal, Instant)> {
     let mut fields = Fields::open(record)?;
     let removal = match fields.number()? {

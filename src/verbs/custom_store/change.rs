@@ -11,7 +11,7 @@ use crate::model::{Delay, Delayed, Handoff, MessageRef, Number};
 use crate::rules::dedupe::DedupeKey;
 use crate::rules::delayed::handoff;
 use crate::rules::delayed::schedule::check_lifetime;
-use crate::rules::delayed::tombstones::{self, Known, Removal, recall, remember};
+use crate::rules::delayed::tombstones::{self, Known, Removal, may_have_expired, recall, remember};
 use crate::rules::finish;
 use crate::verbs::change_delayed::{Reschedule, is_gone};
 use crate::work::{Outcome, UnitOfWork};
@@ -20,8 +20,9 @@ use crate::work::{Outcome, UnitOfWork};
 #[derive(Debug)]
 pub(crate) struct Withdraw {
     pub(crate) id: Uuid,
-    /// Whether the caller will ask the store to remove it, and so learn whether it was there.
-    pub(crate) asks: bool,
+    /// When the caller found it in the store. `None`: the caller will ask the store to remove it, and so learn whether
+    /// it was there.
+    pub(crate) found_at: Option<Instant>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,9 +56,13 @@ impl Withdraw {
             // It has got a location record since the caller looked for it.
             return Ok(if cancel(work, id)? { Withdrawn::Yes } else { Withdrawn::No });
         }
-        remember(work, id, if self.asks { Removal::Asking } else { Removal::Cancelled }, work.now);
-        if !self.asks {
-            work.shift(id, None, None);
+        match self.found_at {
+            None => remember(work, id, Removal::Asking, work.now),
+            Some(at) if may_have_expired(work, at) => return is_gone(work, &text(id)).map(|_| Withdrawn::No),
+            Some(_) => {
+                remember(work, id, Removal::Cancelled, work.now);
+                work.shift(id, None, None);
+            }
         }
         Ok(Withdrawn::AskTheStore)
     }
@@ -108,6 +113,7 @@ pub(crate) fn cancel(work: &mut UnitOfWork<'_>, id: Uuid) -> Outcome<bool> {
 #[derive(Debug)]
 pub(crate) struct Recall {
     pub(crate) message: Rc<Delayed>,
+    pub(crate) found_at: Instant,
     pub(crate) to: Instant,
 }
 
@@ -122,7 +128,9 @@ impl Recall {
             // It was changed since it was found in the store.
             return Reschedule { id: text(id), to: self.to }.run(work);
         }
-        if known.is_some() || (name.is_none() && self.message.handle().is_some()) {
+        // A message for a queue that has no name may be another sender's, so only a tombstone shows that it has gone.
+        let needs_name = self.message.handle().is_some() || may_have_expired(work, self.found_at);
+        if known.is_some() || (name.is_none() && needs_name) {
             return is_gone(work, &text(id));
         }
         let at = Delay::At(self.to).due(work.now);

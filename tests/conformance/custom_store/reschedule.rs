@@ -15,6 +15,7 @@ mount! {
     l08_a_clock_that_is_set_back_after_the_fetch_delivers_nothing_early,
     l08_a_message_postponed_to_before_its_due_time_gets_that_time_back,
     l14_a_cancel_of_a_delivered_message_fails_if_its_remove_times_out,
+    l14_a_commit_long_after_the_delivery_of_a_message_that_it_changes_is_a_conflict,
     l14_when_two_transactions_reschedule_a_message_the_last_commit_wins,
     l14_a_stale_copy_of_a_rescheduled_message_is_not_delivered,
     l14_a_remove_that_the_store_ignores_during_a_reschedule_is_retried,
@@ -102,6 +103,28 @@ async fn l14_a_cancel_of_a_delivered_message_fails_if_its_remove_times_out(shop:
     refused(cancelled, ErrorCode::DelayedStoreFailed);
     assert!(!tab.cancel(&id).await.expect("it can be asked for"), "it was delivered");
     shop.assert_sound().await;
+    tab.close().await;
+}
+
+async fn l14_a_commit_long_after_the_delivery_of_a_message_that_it_changes_is_a_conflict(shop: &Shop) {
+    let (tab, elsewhere) = open(shop).await;
+    let delivered = enqueue_at(shop, &tab, "m1", at(1_000.0)).await;
+    let foreign = elsewhere.foreign("m2", START + 1_001.0);
+    let waiting = enqueue_at(shop, &tab, "m3", at(100.0 * MINUTE)).await;
+    settle().await;
+    let [moves, cancels, moves_waiting] = [(); 3].map(|()| tab.begin().expect("it is open"));
+    assert!(moves.reschedule(&delivered, START + MINUTE).await.expect("it is there"));
+    assert!(cancels.cancel(&foreign).await.expect("it is there"));
+    assert!(moves_waiting.reschedule(&waiting, START + 50.0 * MINUTE).await.expect("it is there"));
+    assert_eq!(pass(shop, &tab, 2_000.0).await, 2);
+    // The tombstones expire.
+    pass(shop, &tab, 40.0 * MINUTE).await;
+    let commits = [moves.commit().await, cancels.commit().await];
+    assert_eq!(commits.map(|commit| commit.map_err(|error| error.code())), [Err(ErrorCode::Conflict); 2]);
+    moves_waiting.commit().await.expect("it still waits");
+    settle().await;
+    pass(shop, &tab, 10.0 * MINUTE).await;
+    assert_eq!(arrived(shop).await, ["m1", "m2", "m3"]);
     tab.close().await;
 }
 
