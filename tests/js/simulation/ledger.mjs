@@ -23,6 +23,7 @@
  * @property {number} endedAt
  * @property {number} [count] absent while its effect is unknown
  * @property {boolean} running it has that option
+ * @property {boolean} isById its filter is a `messageId`
  * @property {boolean} [hasResolved]
  */
 
@@ -119,9 +120,12 @@ export const mayBeCancelled = ({ cancels }) => cancels.some(({ count }) => count
 /** @type {(change: Change) => boolean} Whether it may have been cancelled with `running: true`. */
 export const mayBeStopped = ({ cancels }) => cancels.some(({ running, count }) => running && count !== 0);
 
+/** @type {(call: Call, change: Change) => boolean} A staged change may enter its queue before anybody sees it there. */
+const hasReached = ({ beganAt, isById, count }, { enteredAt }) => enteredAt < beganAt || (isById && count > 0);
+
 /** @type {(change: Change, isMeant?: (call: Call) => boolean) => number} Since when it is done or cancelled, because `running: true` leaves nothing. */
-export const stoppedAt = ({ cancels, enteredAt }, isMeant = () => true) =>
-  Math.min(...cancels.filter((call) => call.running && call.hasResolved && enteredAt < call.beganAt && isMeant(call)).map(({ endedAt }) => endedAt));
+export const stoppedAt = (change, isMeant = () => true) =>
+  Math.min(...change.cancels.filter((call) => call.running && call.hasResolved && hasReached(call, change) && isMeant(call)).map(({ endedAt }) => endedAt));
 
 /** @type {(world: World, attempt: Attempt) => boolean} Full storage can take no mark, and a jump of the clock can end a lease. */
 export const mustBeHeld = ({ fullUntil, settings, jumps }, { beganAt }) => beganAt > 1_000 + Math.max(fullUntil, ...(settings.hasLocks ? [] : jumps));

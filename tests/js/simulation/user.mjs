@@ -59,7 +59,7 @@ export const press = async ({ changes, cancels, clock, openCalls, log }, app, ve
   const target = filter.messageId && changes.find(({ messageId }) => messageId === filter.messageId);
   const what = `${verb} of ${target?.name ?? filter.key ?? "all"}${running ? " (running too)" : ""}`;
   const queue = (target ?? changes.find(({ options }) => options.key === filter.key))?.queue ?? QUEUE;
-  const call = { beganAt: clock.now, endedAt: Infinity, running };
+  const call = { beganAt: clock.now, endedAt: Infinity, running, isById: Boolean(target) };
   if (verb === "cancel") cancels.push(call);
   const note = (change) => {
     if (change.queue !== queue) return;
