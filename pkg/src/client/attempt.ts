@@ -110,6 +110,11 @@ export class Attempt implements AttemptContext {
     return { ...counts, refusedSince, isFirm, isDeferral, isServerFailure, ...paused };
   }
 
+  /** Its report will not be stored, for example because its message was cancelled. */
+  loseReport(): void {
+    for (const result of this.results.values()) if (result.kind === "retry" && result.pause !== undefined) this.#backoffs.of(result.pause.destination).losePause();
+  }
+
   /** Lets another attempt probe. A handler that was given up on may still be running, and is ignored from here on. */
   end(): void {
     this.#isOver = true;

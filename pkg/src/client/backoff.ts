@@ -10,7 +10,7 @@ const FIRST_WAIT = 2_000;
 export const LONGEST_WAIT = 60_000;
 /** A new message may probe ahead of the back-off, at most once in so many milliseconds. */
 const EARLY_PROBES = 10_000;
-const NO_PAUSE = { since: 0, until: 0, end: 0 };
+const NO_PAUSE = { since: 0, until: 0, end: 0, isUnstored: false };
 const MOST_SUSPECTS = 10_000;
 
 /** The random fraction by which a wait is shortened, so that devices that failed together do not retry together. */
@@ -69,21 +69,26 @@ export class Backoff {
 
   pause(until: number): void {
     const since = this.#clock.now();
-    if (until - since > this.pauseLeft) this.#pause = { since, until, end: this.#clock.monotonic() + until - since };
+    const left = this.#pause.isUnstored ? this.#pause.end - this.#clock.monotonic() : this.pauseLeft;
+    if (until - since > Math.max(0, left)) this.#pause = { since, until, end: this.#clock.monotonic() + until - since, isUnstored: false };
   }
 
   endPause(): void { this.#pause = NO_PAUSE; }
+
+  /** The failure that carried the pause was not stored. The next message then renews the pause, and stores it for all tabs. */
+  losePause(): void { this.#pause = { ...this.#pause, isUnstored: true }; }
 
   /** Begins a void pause again, for the time that it had left. Returns its new end, which is to be stored. */
   renewPause(): number | undefined {
     const left = Math.round(this.#pause.end - this.#clock.monotonic());
     if (left <= 0 || !this.#isPauseVoid()) return undefined;
+    this.endPause();
     this.pause(this.#clock.now() + left);
     return this.#pause.until;
   }
 
   /** Like the engine, it ignores a pause that began in the future: the clock was set back. */
-  #isPauseVoid(): boolean { return this.#pause.since > this.#clock.now() + 1_000; }
+  #isPauseVoid(): boolean { return this.#pause.isUnstored || this.#pause.since > this.#clock.now() + 1_000; }
 
   fail(messageId: string, { isProbe, isDeferral }: Cause): void {
     if (!isDeferral && !this.#hasFailedRequest) {

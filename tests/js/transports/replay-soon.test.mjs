@@ -78,6 +78,17 @@ forReplay("a clock that is set back neither ends nor lengthens the pause of an o
   h.ok(server.requests.some(({ body }) => body === "c"));
 });
 
+forReplay("a pause is stored even if the request that got it is cancelled before its failure is stored", async (h, _, t) => {
+  const server = t.scriptedServer([429, { "Retry-After": "20" }], 200);
+  const { broker, add } = await t.open();
+  for (const key of "abc") await add(key);
+  const send = t.replay({ fetch: server.fetch });
+  const sendAndCancel = (messages, tx) => send(messages, tx).finally(() => broker.cancel("requests", { key: "a" }, { running: true }));
+  await broker.activate("requests", sendAndCancel).idle();
+  h.equal((await broker.pending("requests").toArray()).map(({ lastError }) => /asked for a pause/.test(lastError)), [true, true]);
+  h.equal(server.requests.length, 1);
+});
+
 forReplay("when one origin's pause ends during another's, all of its requests go", async (h, _, t) => {
   const server = t.scriptedServer(500, [429, { "Retry-After": "5" }], [429, { "Retry-After": "600" }], 200);
   const sender = await t.open({ fetch: server.fetch });
