@@ -38,6 +38,7 @@ pub(crate) struct Recover {
     /// The message is put on hold where the policy would move it to the error queue.
     pub(crate) holds: bool,
     pub(crate) report: Report,
+    pub(crate) reported_at: Instant,
     pub(crate) assessment: Assessment,
 }
 
@@ -79,7 +80,7 @@ impl Recover {
         side.attempt_counts.was_begun = false;
         (retry.is_unsent, retry.refused_since, retry.is_firm) =
             (report.sent == Some(0), report.refused_since, report.is_firm);
-        store_pause(work, side.service, report)?;
+        store_pause(work, side.service, report, self.reported_at)?;
         if let Some(outage) = &self.assessment.outage {
             let queue = work.queue_of(side.service)?.number;
             end_outage(work, queue, &outage.destination)?;
@@ -226,8 +227,15 @@ pub(crate) fn pauses(work: &mut UnitOfWork<'_>, queue: u32) -> Outcome<Vec<Pause
 }
 
 /// Stores the pause of a report in the queue of a service. A pause never shortens an earlier one.
-pub(crate) fn store_pause(work: &mut UnitOfWork<'_>, service: u32, report: &Report) -> Outcome<()> {
+pub(crate) fn store_pause(
+    work: &mut UnitOfWork<'_>,
+    service: u32,
+    report: &Report,
+    reported_at: Instant,
+) -> Outcome<()> {
     let Some((destination, until)) = report.pause.clone() else { return Ok(()) };
+    // If the clock was set back since the report, the pause would grow by as much.
+    let until = until - (reported_at - work.now).max(0.0);
     let queue = work.queue_of(service)?.number;
     let mut pauses = pauses(work, queue)?;
     match pauses.iter_mut().find(|pause| pause.destination == destination) {

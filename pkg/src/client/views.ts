@@ -21,6 +21,11 @@ import type { PendingMessage } from "../types/pending.js";
 import type { ConversationRef } from "../types/verbs.js";
 import type { VerbCalls } from "./verbs.js";
 
+/** The engine has not seen the mark of an attempt that began while the storage was full. */
+function withFallbackMark<R>(outcome: Outcome<R>): Outcome<R> {
+  return outcome.state === "cancelled" && fallbackMarks.has(outcome.messageId) ? { ...outcome, mayBeApplied: true } : outcome;
+}
+
 function isMeant(row: FailedMessage, { messageId, failedQueue, failedBefore }: RawFailedFilter): boolean {
   return (messageId === undefined || row.messageId === messageId) && (failedQueue === undefined || row.failedQueue === failedQueue)
     && (failedBefore === undefined || Number(row.timeOfFailure) < failedBefore);
@@ -60,7 +65,7 @@ export class ViewCalls implements Omit<Views, "delayed"> {
 
   outcomes<R>(queue: string, filter?: unknown): Rows<Outcome<R>> {
     return this.#rows(() => [text(queue, "queue"), outcomeFilter(filter)] as const, (raw, [name, given], token, all) => raw.outcomes(name, given, token, all),
-      async (rows) => (await this.#decoded(rows.map((row) => ({ ...row, body: row.detail })))).map(outcomeRow<R>));
+      async (rows) => (await this.#decoded(rows.map((row) => ({ ...row, body: row.detail })))).map(outcomeRow<R>).map(withFallbackMark));
   }
 
   archive(filter?: unknown): ReturnType<Views["archive"]> {

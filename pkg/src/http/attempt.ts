@@ -6,9 +6,12 @@ import { drain, named, readRefusal, retryAfter, type Arrived } from "./answer.js
 import { fetchWithin, inTurn, isTimeoutOf, textOf, TimedOut, uploadOf } from "./call.js";
 import type { RequestSettings } from "./options.js";
 import { targetOf, type Call } from "./target.js";
-import { uploadTimedOutBefore, type Upload } from "./uploads.js";
+import { mayHaveSharedLink, uploadTimedOutBefore, type Upload } from "./uploads.js";
 import { decide, isKeyInUse, isRedirected, redirectNote, type Asked, type Decision } from "./verdict.js";
 import { errorKind, isOffline, waitOf } from "../util/retry-later.js";
+
+/** An upload that is about to get the link to itself waits so many milliseconds, however long its back-off has become. */
+const RETRY_ALONE = 1_000;
 
 /** One message, and what differs between `replay` and the transport. */
 export interface Job<T> {
@@ -51,6 +54,7 @@ export function deferral(cause: unknown, effect: Evidence["effect"] = "unsent"):
 interface Turn<T> extends Job<T> { readonly upload: Upload; readonly past: Past; readonly context: AttemptContext }
 
 async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSignal): Promise<AttemptResult<T>> {
+  const began = performance.now();
   const { refusedSince } = turn.past;
   const wasOffline = isOffline();
   let isAnswered = false;
@@ -81,7 +85,8 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
     const isServerFailure = !isAnswered && !isLeaving && !wasOffline && !isOffline();
     const note = isServerFailure ? givingUp(turn) : undefined;
     if (note !== undefined) return { kind: "fail", reason: sentences(textOf(cause), note), headers: turn.keyHeaders(true), ...evidence };
-    return { kind: "retry", after: requestedWait(cause), reason: textOf(cause), cause, refusedSince, isServerFailure, ...evidence };
+    const after = cause instanceof TimedOut && mayHaveSharedLink(turn.upload, began) ? RETRY_ALONE : requestedWait(cause);
+    return { kind: "retry", after, reason: textOf(cause), cause, refusedSince, isServerFailure, ...evidence };
   } finally {
     page?.removeEventListener("beforeunload", onLeave);
   }

@@ -37,6 +37,9 @@ export function uploadTimedOut({ origin, size, limit }: Upload, count = 1): void
   congested.set(origin, { rate: size / limit, since, retries: Math.min(retries + count, MOST_AT_ONCE) });
 }
 
+/** Whether an upload that has timed out began before uploads went one at a time. It may then have been slowed by others. */
+export const mayHaveSharedLink = ({ origin, size }: Upload, began: number): boolean => size >= SMALLEST && began < (congested.get(origin)?.since ?? began);
+
 /** Its last attempt timed out. If that was in another tab or before a reload, this context need not find it out again. */
 export function uploadTimedOutBefore(upload: Upload): void {
   if (!known.has(upload.origin)) uploadTimedOut(upload, MOST_AT_ONCE);

@@ -260,7 +260,8 @@ async fn round(core: &Rc<Core>, route: &Route, settled: &mut Vec<Settle>, pick: 
             Err(error) => {
                 let reason = format!("What came of it could not be stored: {error}").into();
                 let results = vec![SendResult::Retry { after: None, reason }];
-                settled.push(Settle { side, first, results, is_failure: true, report: Report::default() });
+                let (report, reported_at) = (Report::default(), core.host.clock.now());
+                settled.push(Settle { side, first, results, is_failure: true, report, reported_at });
             }
         }
     }
@@ -290,6 +291,7 @@ fn call(core: &Core, route: &Route, handed: Handed) -> LocalBoxFuture<'static, C
     let closed = route.closing.listen();
     let sending = route.transport.send_with_history(handed.envelopes, handed.history);
     let (transport, timer) = (Rc::clone(&route.transport), Rc::clone(&core.host.pulse.timer));
+    let clock = Rc::clone(&core.host.clock);
     let first_limit = timer.sleep(CALL);
     let limit = async move {
         first_limit.await;
@@ -310,7 +312,7 @@ fn call(core: &Core, route: &Route, handed: Handed) -> LocalBoxFuture<'static, C
         if results.len() < count {
             results.push(retry("The transport gave fewer results than there were messages.".into()));
         }
-        (side, Some(Settle { side, first, results, is_failure: false, report }))
+        (side, Some(Settle { side, first, results, is_failure: false, report, reported_at: clock.now() }))
     }
     .boxed_local()
 }

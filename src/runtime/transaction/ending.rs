@@ -156,7 +156,8 @@ impl Transaction {
         let (attempts, mut marks) = self.attempts.current();
         marks.applied = marks.applied.or(report.sent);
         let assessment = self.attempts.assessment.borrow().clone();
-        let recover = Recover { id, row, attempts, marks, failure, policy, holds, report, assessment };
+        let reported_at = self.core.host.clock.now();
+        let recover = Recover { id, row, attempts, marks, failure, policy, holds, report, reported_at, assessment };
         let purpose = if is_open { Purpose::CommitOf(self.number) } else { Purpose::Commit };
         let outcome = self
             .core

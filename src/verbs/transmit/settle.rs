@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use super::backoff;
 use crate::base::ids::{is_id, text};
-use crate::base::{EndpointId, Role, Value};
+use crate::base::{EndpointId, Instant, Role, Value};
 use crate::model::message::system;
 use crate::model::{
     Class, Conversation, FIRST_QUEUE, FailedAt, NEVER, Refusal, Reply, Report, Row, SendResult, State, Thrown,
@@ -33,6 +33,7 @@ pub(crate) struct Settle {
     pub(crate) is_failure: bool,
     /// What the transport says about the first result that is a retry.
     pub(crate) report: Report,
+    pub(crate) reported_at: Instant,
 }
 
 impl Settle {
@@ -112,7 +113,7 @@ impl Settle {
             outgoing.unsent = outgoing.handed.saturating_sub(self.first.saturating_add(sent));
             outgoing.refused_since = self.report.refused_since;
         }
-        recoverability::store_pause(work, side.service, &self.report)
+        recoverability::store_pause(work, side.service, &self.report, self.reported_at)
     }
 }
 

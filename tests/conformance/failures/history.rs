@@ -1,15 +1,18 @@
 //! What a handler reports with a failure is stored, and comes back as the history of the next attempt.
 
+use std::pin::pin;
 use std::rc::Rc;
 
 use pocket_broker::clock::Clock;
 use pocket_broker::{FailureKind, History, Pause, ReceiveOptions, Recoverability, Recovered, Report, Transaction};
 
+use super::super::support::poll_once;
 use super::super::support::shop::{Shop, begin, top_of};
 use super::recoverability::failure;
 
 mount! {
     a_pause_is_in_the_history_of_every_key_until_it_ends,
+    a_clock_that_is_set_back_while_a_pause_is_being_stored_does_not_lengthen_it,
     a_wait_that_a_server_asked_for_is_not_resumed,
     an_attempt_without_a_report_counts_its_messages_as_sent,
     jitter_shortens_only_the_default_wait,
@@ -72,6 +75,21 @@ async fn a_pause_is_in_the_history_of_every_key_until_it_ends(shop: &Shop) {
     assert_eq!(handle(shop).await.pauses, [Pause { destination: "server".into(), since, until: since + 5_000.0 }]);
     shop.pass(1.0).await;
     assert_eq!(handle(shop).await.pauses, []);
+}
+
+async fn a_clock_that_is_set_back_while_a_pause_is_being_stored_does_not_lengthen_it(shop: &Shop) {
+    for key in ["a", "b"] {
+        shop.enqueue_key("kitchen", key, "m").await;
+    }
+    let (transaction, _) = attempt(shop).await;
+    let report = Report { pause: Some(("server".into(), shop.clock().now() + 5_000.0)), ..Report::default() };
+    let mut storing =
+        pin!(transaction.recover_with(failure(FailureKind::Later(Some(5_000.0))), Recoverability::default(), report));
+    assert!(poll_once(&mut storing).await.is_pending());
+    shop.clock().advance(-86_400_000.0);
+    storing.await.expect("it can be stored");
+    let since = shop.clock().now();
+    assert_eq!(handle(shop).await.pauses, [Pause { destination: "server".into(), since, until: since + 5_000.0 }]);
 }
 
 async fn a_wait_that_a_server_asked_for_is_not_resumed(shop: &Shop) {

@@ -15,9 +15,10 @@ const PLAIN = 5;
 const SHOWN = 5;
 /**
  * A run from seed 1 includes these seeds. Their runs have rare cases: a dead tab's lease, an overtaken retry, a full disk with a clock jump,
- * overlapping attempts, uploads of several tabs, a cancel just before a pause is stored. One more random choice in a run would change them.
+ * overlapping attempts, uploads of several tabs, a cancel just before a pause is stored or after a send on a full disk,
+ * uploads that time out together after an outage. One more random choice in a run would change them.
  */
-const RARE = [1007, 2194, 2418, 3632, 7382, 7943, 9652, 9850, 16028, 19285];
+const RARE = [1007, 2194, 2418, 3632, 7382, 7943, 9652, 9850, 10727, 12995, 16028, 19285];
 /** A thread ends after so many seeds, because the heap keeps some of each run. */
 const PER_THREAD = 200;
 
