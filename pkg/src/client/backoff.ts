@@ -87,7 +87,7 @@ export class Backoff {
     return this.#pause.until;
   }
 
-  /** Like the engine, it ignores a pause that began in the future: the clock was set back. */
+  /** Whether the engine does not apply the pause: it was never stored, or it began in the future because the clock was set back. */
   #isPauseVoid(): boolean { return this.#pause.isUnstored || this.#pause.since > this.#clock.now() + 1_000; }
 
   fail(messageId: string, { isProbe, isDeferral }: Cause): void {

@@ -128,7 +128,7 @@ impl Recall {
             // It was changed since it was found in the store.
             return Reschedule { id: text(id), to: self.to }.run(work);
         }
-        // A message for a queue that has no name may be another sender's, so only a tombstone shows that it has gone.
+        // Another sender's message never has a location record. If its tombstone may have expired, assume that it has gone.
         let needs_name = self.message.handle().is_some() || may_have_expired(work, self.found_at);
         if known.is_some() || (name.is_none() && needs_name) {
             return is_gone(work, &text(id));
