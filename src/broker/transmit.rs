@@ -7,12 +7,13 @@ use futures_util::future::{Either, select};
 use serde::Serialize;
 
 use super::Broker;
-use crate::base::{Error, ErrorCode, Result};
+use crate::base::{Error, ErrorCode, Instant, Result};
 use crate::context::route::Route;
 use crate::features::transmitter::keep_transmitting;
 use crate::features::views::{Extent, QueryResult, View};
-use crate::model::Transport;
 use crate::model::definitions::check_name;
+use crate::model::{Pause, Transport};
+use crate::rules::pauses::BeginPause;
 use crate::rules::resume::Resume;
 use crate::runtime::call::Call;
 use crate::verbs::Verb;
@@ -110,6 +111,18 @@ impl Broker {
     /// `QueueNotFound`; storage errors.
     pub async fn end_outage(&self, queue: &str, destination: &str) -> Result<()> {
         self.end_waits(Resume::Destination { queue: queue.into(), destination: destination.into() }).await
+    }
+
+    /// Stores a [`Pause`] that a destination of a queue has asked for, whatever becomes of the message that met it.
+    ///
+    /// # Errors
+    /// `InvalidArgument`, `QueueNotFound`; storage errors.
+    pub async fn pause_destination(&self, queue: &str, destination: &str, until: Instant) -> Result<()> {
+        if !until.is_finite() {
+            return Err(Error::invalid_argument("until", "must be a finite number of epoch milliseconds"));
+        }
+        let pause = Pause { destination: destination.into(), since: self.core.host.clock.now(), until };
+        self.call(Call::Verb(Verb::Pause(BeginPause { queue: queue.into(), pause })), None).await.map(drop)
     }
 
     pub(crate) async fn end_waits(&self, which: Resume) -> Result<()> {

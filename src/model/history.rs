@@ -7,11 +7,16 @@ use std::rc::Rc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::{BLUR, Instant, Value};
+use crate::base::{BLUR, Instant, Part, Value};
 use crate::model::record::{Fields, Read};
 
 /// The header of a [`Report`] that gives a refused request a new idempotency key.
 pub(crate) const RETRY_KEY: &str = "HttpRetryKey";
+
+/// Whether a message's headers say that the application sent its request before storing it.
+pub(crate) fn was_attempted(headers: Option<&Part>) -> bool {
+    headers.and_then(|headers| headers.value().field("HttpAttempted").text()).is_some_and(|text| text == "true")
+}
 
 /// What is known about earlier attempts, for messages that are handed to a handler or a transport.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -14,7 +14,7 @@ use crate::model::lane::ROLE;
 use crate::model::message::system;
 use crate::model::{
     Class, Conversation, Critical, ERROR_QUEUE, FIRST_QUEUE, FailedAt, Failure, Lane, NEVER, OutcomeState, Retry, Row,
-    Run, ServiceDefinition, Thrown,
+    Run, ServiceDefinition, Thrown, was_attempted,
 };
 use crate::rules::consume::{Consume, ConsumedRun};
 use crate::rules::dependencies::nodes;
@@ -110,7 +110,8 @@ pub(crate) fn put(work: &mut UnitOfWork<'_>, failed: FailedAt, row: Row) -> Outc
 }
 
 /// [`put`] for a message that may have a node.
-pub(crate) fn put_with(work: &mut UnitOfWork<'_>, failed: FailedAt, row: Row, node: Option<Node>) -> Outcome<()> {
+pub(crate) fn put_with(work: &mut UnitOfWork<'_>, mut failed: FailedAt, row: Row, node: Option<Node>) -> Outcome<()> {
+    failed.may_be_applied |= was_attempted(row.headers.as_ref());
     let error = Rc::clone(&failed.error.message);
     let (service, missing) = service(work)?;
     work.changes.notification.critical.extend(missing);

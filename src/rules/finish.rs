@@ -7,9 +7,9 @@ use std::ops::Range;
 
 use uuid::Uuid;
 
-use crate::base::Body;
+use crate::base::{Body, Part};
 use crate::model::lane::ROLE;
-use crate::model::{Class, Conversation, Finished, MessageRef, OutcomeState};
+use crate::model::{Class, Conversation, Finished, MessageRef, OutcomeState, was_attempted};
 use crate::rules::consume::Consume;
 use crate::rules::dependencies::release;
 use crate::rules::{lane_rows, outcomes};
@@ -40,9 +40,10 @@ pub(crate) fn received(work: &mut UnitOfWork<'_>, consume: &Consume, results: &[
 /// Notes unread rows of a lane as cancelled. The caller removes them afterwards.
 pub(crate) fn cancelled(work: &mut UnitOfWork<'_>, lane: &Conversation, class: Class, rows: Range<u64>) -> Outcome<()> {
     let Some(side) = lane.side(ROLE).filter(|_| is_tracked(work, lane)) else { return Ok(()) };
-    for (number, message) in lane_rows::messages(work, lane, class, rows)? {
+    for (number, row) in lane_rows::without_bodies(work, lane, class, rows)? {
+        let Some(message) = lane.message(row.id) else { continue };
         let may_be_applied = lane.failed().map_or(side.may_be_applied((class, number)), |failed| failed.may_be_applied);
-        let state = OutcomeState::Cancelled { may_be_applied };
+        let state = OutcomeState::Cancelled { may_be_applied: may_be_applied || was_attempted(row.headers.as_ref()) };
         work.changes.note_finished(Finished { message, is_linked: lane.is_linked(), state });
     }
     Ok(())
@@ -55,7 +56,11 @@ pub(crate) fn discarded(work: &mut UnitOfWork<'_>, lane: &Conversation) -> Outco
 }
 
 /// Notes a delayed message as cancelled, unless it is for a dialog.
-pub(crate) fn cancelled_delayed(work: &mut UnitOfWork<'_>, message: Option<MessageRef>) -> Outcome<()> {
+pub(crate) fn cancelled_delayed(
+    work: &mut UnitOfWork<'_>,
+    message: Option<MessageRef>,
+    headers: Option<&Part>,
+) -> Outcome<()> {
     let Some(message) = message.filter(|_| !work.is_dry_run()) else { return Ok(()) };
     let numbers = work.numbers()?;
     if numbers.outcomes_stamp > work.catalog.stamp && !work.is_fresh {
@@ -66,7 +71,7 @@ pub(crate) fn cancelled_delayed(work: &mut UnitOfWork<'_>, message: Option<Messa
         work.changes.note_finished(Finished {
             message,
             is_linked,
-            state: OutcomeState::Cancelled { may_be_applied: false },
+            state: OutcomeState::Cancelled { may_be_applied: was_attempted(headers) },
         });
     }
     Ok(())

@@ -19,8 +19,18 @@ pub(crate) fn messages(
     class: Class,
     numbers: Range<u64>,
 ) -> Outcome<Vec<(u64, MessageRef)>> {
-    let rows = read(work, lane, class, numbers, &|run, _, index| Ok(run.row_with(index, Body::none())))?;
+    let rows = without_bodies(work, lane, class, numbers)?;
     Ok(rows.into_iter().filter_map(|(number, row)| Some((number, lane.message(row.id)?))).collect())
+}
+
+/// These rows with their numbers. No body is read.
+pub(crate) fn without_bodies(
+    work: &mut UnitOfWork<'_>,
+    lane: &Conversation,
+    class: Class,
+    numbers: Range<u64>,
+) -> Outcome<Vec<(u64, Row)>> {
+    read(work, lane, class, numbers, &|run, _, index| Ok(run.row_with(index, Body::none())))
 }
 
 /// Copies of the rows in sequence from a number on.

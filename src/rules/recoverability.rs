@@ -12,12 +12,12 @@ use std::rc::Rc;
 use crate::base::{EndpointId, Instant};
 use crate::model::message::header_object;
 use crate::model::{
-    Assessment, Class, Due, EndpointRecord, Failed, Failure, FailureKind, Finally, NEVER, Next, OutcomeState, Pause,
+    Assessment, Class, Due, EndpointRecord, Failed, Failure, FailureKind, Finally, NEVER, Next, OutcomeState,
     RETRY_KEY, Recoverability, Recovered, Report, Retry, due,
 };
 use crate::rules::poison::{self, Attempt};
 use crate::rules::removal::Marks;
-use crate::rules::{clock_skew, error_queue, outcomes};
+use crate::rules::{clock_skew, error_queue, outcomes, pauses};
 use crate::work::{Outcome, UnitOfWork};
 
 /// The cap, in milliseconds, for waits that keep growing.
@@ -80,7 +80,7 @@ impl Recover {
         side.attempt_counts.was_begun = false;
         (retry.is_unsent, retry.refused_since, retry.is_firm) =
             (report.sent == Some(0), report.refused_since, report.is_firm);
-        store_pause(work, side.service, report, self.reported_at)?;
+        pauses::store_reported(work, side.service, report, self.reported_at)?;
         if let Some(outage) = &self.assessment.outage {
             let queue = work.queue_of(side.service)?.number;
             end_outage(work, queue, &outage.destination)?;
@@ -216,34 +216,6 @@ pub(crate) fn forget(work: &mut UnitOfWork<'_>, id: EndpointId, side: &mut Endpo
     let retry = side.retry.take()?;
     retry.until.into_iter().for_each(|until| work.drop_due(&Due::retry(id, until)));
     Some(*retry)
-}
-
-/// The pauses of a queue that have not ended.
-pub(crate) fn pauses(work: &mut UnitOfWork<'_>, queue: u32) -> Outcome<Vec<Pause>> {
-    let now = work.now;
-    let mut pauses = work.queue(queue)?.pauses.clone();
-    pauses.retain(|pause| pause.lasts_at(now));
-    Ok(pauses)
-}
-
-/// Stores the pause of a report in the queue of a service. A pause never shortens an earlier one.
-pub(crate) fn store_pause(
-    work: &mut UnitOfWork<'_>,
-    service: u32,
-    report: &Report,
-    reported_at: Instant,
-) -> Outcome<()> {
-    let Some((destination, until)) = report.pause.clone() else { return Ok(()) };
-    // If the clock was set back since the report, the pause would grow by as much.
-    let until = until - (reported_at - work.now).max(0.0);
-    let queue = work.queue_of(service)?.number;
-    let mut pauses = pauses(work, queue)?;
-    match pauses.iter_mut().find(|pause| pause.destination == destination) {
-        Some(pause) => pause.until = pause.until.max(until),
-        None => pauses.push(Pause { destination, since: work.now, until }),
-    }
-    work.change_queue(queue, |queue| queue.pauses = pauses);
-    Ok(())
 }
 
 /// Forgets that a destination of a queue is down.

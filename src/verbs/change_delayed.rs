@@ -77,7 +77,7 @@ impl Cancel {
             work.write(Change::Delete(StoreName::Bodies, delayed.body_key()));
         }
         work.shift(delayed.id, found.in_run(), None);
-        finish::cancelled_delayed(work, delayed.message())?;
+        finish::cancelled_delayed(work, delayed.message(), delayed.headers.as_ref())?;
         Ok(true)
     }
 }

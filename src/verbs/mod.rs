@@ -57,6 +57,7 @@ use crate::rules::consume::Consume;
 use crate::rules::definitions::define;
 use crate::rules::dependencies::link;
 use crate::rules::expiry::Expire;
+use crate::rules::pauses::BeginPause;
 use crate::rules::poison::{self, Attempt};
 use crate::rules::recoverability::Recover;
 use crate::rules::removal::Marks;
@@ -116,6 +117,7 @@ pub(crate) enum Verb {
     Recover(Box<Recover>),
     /// Ends the retry delay of conversations.
     Resume(Resume),
+    Pause(BeginPause),
     Redrive(Redrive),
     /// `cancel` or `retryNow`.
     Pending(ChangePending),
@@ -278,6 +280,7 @@ impl Verb {
             }
             Self::Recover(recover) => recover.run(work).map(Answer::Recovered),
             Self::BeginChangeLog(queue) => change_log::begin(work, queue).map(|()| Answer::Done),
+            Self::Pause(pause) => pause.run(work).map(|()| Answer::Done),
             Self::Resume(resume) => resume.run(work).map(|()| Answer::Done),
             Self::Redrive(redrive) => redrive.run(work).map(Answer::Redriven),
             Self::Pending(change) => change.run(work),

@@ -7,8 +7,8 @@ use serde::Deserialize;
 use crate::base::{Error, Result};
 use crate::model::{History, Precedents, QueueDefinition, Rows};
 use crate::rules::consume::Consume;
+use crate::rules::pauses;
 use crate::rules::poison::UNFINISHED;
-use crate::rules::recoverability;
 use crate::verbs::errors;
 use crate::verbs::receive_selection::select;
 use crate::work::{ChangeSet, Outcome, UnitOfWork};
@@ -104,7 +104,7 @@ fn add_history(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, received: &mu
             u64::from(retry.is_some_and(|retry| !retry.is_unsent))
         },
         refused_since: retry.and_then(|retry| retry.refused_since),
-        pauses: recoverability::pauses(work, queue.number)?,
+        pauses: pauses::current(work, queue.number)?,
     };
     rows.history = (history != History::default()).then(|| Box::new(history));
     Ok(())

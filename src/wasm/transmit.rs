@@ -74,6 +74,13 @@ impl RawBroker {
         promise(async move { member.resume_conversations(handles?).await.map(|()| JsValue::UNDEFINED) })
     }
 
+    /// Stores the pause that a destination of a queue has asked for.
+    #[wasm_bindgen(js_name = pauseDestination)]
+    pub fn pause_destination(&self, queue: String, destination: String, until: f64) -> Promise {
+        let member = Rc::clone(&self.member);
+        promise(async move { member.pause_destination(&queue, &destination, until).await.map(|()| JsValue::UNDEFINED) })
+    }
+
     /// Forgets that a destination of a queue is down.
     #[wasm_bindgen(js_name = endOutage)]
     pub fn end_outage(&self, queue: String, destination: String) -> Promise {

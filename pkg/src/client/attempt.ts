@@ -74,6 +74,10 @@ export class Attempt implements AttemptContext {
     return result;
   }
 
+  pause(destination: string, until: number): void {
+    this.#backoffs.beginPause(destination, until);
+  }
+
   extend(ms: number): void {
     this.deadline = Math.max(this.deadline, performance.now() + ms);
   }
@@ -110,11 +114,6 @@ export class Attempt implements AttemptContext {
     return { ...counts, refusedSince, isFirm, isDeferral, isServerFailure, ...paused };
   }
 
-  /** Its report will not be stored, for example because its message was cancelled. */
-  loseReport(): void {
-    for (const result of this.results.values()) if (result.kind === "retry" && result.pause !== undefined) this.#backoffs.of(result.pause.destination).losePause();
-  }
-
   /** Lets another attempt probe. A handler that was given up on may still be running, and is ignored from here on. */
   end(): void {
     this.#isOver = true;
@@ -126,6 +125,7 @@ export class Attempt implements AttemptContext {
     const backoff = this.#backoffs.of(destination);
     const withheld = { kind: "retry", effect: "unsent", health: "unknown", isDeferral: true } as const;
     const until = backoff.renewPause();
+    if (until !== undefined) this.pause(destination, until);
     const after = backoff.pauseLeft;
     if (after > 0) return { ...withheld, after, isFirm: true, reason: pauseText(destination), ...(until !== undefined && { pause: { destination, until } }) };
     return this.claim(destination) ? undefined : { ...withheld, reason: outageText(destination) };

@@ -75,7 +75,7 @@ export class Backoff {
 
   endPause(): void { this.#pause = NO_PAUSE; }
 
-  /** The failure that carried the pause was not stored. The next message then renews the pause, and stores it for all tabs. */
+  /** The pause could not be stored. The next message then renews it, and stores it for all tabs. */
   losePause(): void { this.#pause = { ...this.#pause, isUnstored: true }; }
 
   /** Begins a void pause again, for the time that it had left. Returns its new end, which is to be stored. */
@@ -144,6 +144,8 @@ export function resumeEverywhere(instanceId: string, queue: string | null = null
 export interface BackoffOwner {
   /** The activation's queue. A route has none. */
   readonly queue?: string;
+  /** Stores a pause at once. Without this, it is stored only with a failure. */
+  storePause?(destination: string, until: number): Promise<void>;
   /** A destination answers again after an outage, during which these conversations were postponed. */
   recovered(handles: string[]): void;
   /** Every destination counts as up again. */
@@ -185,6 +187,12 @@ export class Backoffs {
   pause(destination: string, until: number): void {
     this.of(destination).pause(until);
     if (this.#owner.queue !== undefined) this.#listen();
+  }
+
+  /** `pause` for one that is not stored yet. */
+  beginPause(destination: string, until: number): void {
+    this.pause(destination, until);
+    this.#owner.storePause?.(destination, until).catch(() => this.of(destination).losePause());
   }
 
   #listen(): void {

@@ -45,7 +45,12 @@ export class Backlog {
     this.#core = core;
     this.#queue = queue;
     this.#views = views;
-    this.backoffs = new Backoffs(core, { queue, recovered: (handles) => this.#resume(handles), resumed: () => tellPool({ type: "recheck" }) });
+    this.backoffs = new Backoffs(core, {
+      queue,
+      storePause: async (destination, until) => openRaw(core).pauseDestination(queue, destination, until),
+      recovered: (handles) => this.#resume(handles),
+      resumed: () => tellPool({ type: "recheck" }),
+    });
   }
 
   /** Whether some messages must be passed over. */

@@ -231,7 +231,6 @@ export class Readers {
     } catch (error) {
       if (!unit.isLost) return resultOfThrown(error);
       this.#remember(unit);
-      attempt.loseReport();
       core.hints.running(queue);
       return { kind: "uncounted" };
     }
@@ -319,14 +318,7 @@ export class Readers {
     const failure = backlog.fail(attempt, message, failureOf(result, message, queue, core.name), !isDrain);
     counting.set(message.messageId, result.error);
     const recover = (): Promise<RawRecovered | null> => unit.recover({ ...failure, ...attempt.report() }, settings.policy, result.error);
-    let recovered: RawRecovered | null = null;
-    try {
-      recovered = await this.#store(taken, recover);
-    } finally {
-      counting.delete(message.messageId);
-      // The handle is empty if the commit has found the message gone.
-      if (!recovered?.handle) attempt.loseReport();
-    }
+    const recovered = await this.#store(taken, recover).finally(() => counting.delete(message.messageId));
     if (recovered === null) {
       this.#remember(unit);
       return false;

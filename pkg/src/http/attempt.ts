@@ -67,6 +67,9 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
   try {
     return await fetchWithin(turn.call, settings, turn.upload, signal, async (arrived) => {
       isAnswered = true;
+      // The pause begins before `onResponse`, which may be slow, throw, or be cut off by a cancel or a reload.
+      const pause = pauseOf(turn, arrived);
+      if (pause !== undefined) turn.context.pause?.(pause.destination, pause.until);
       const asked = await askedBy(turn, arrived, settings);
       const conclusion = async (own: Decision | undefined): Promise<AttemptResult<T>> => {
         const decision = own ?? await decide(arrived, asked);
@@ -110,7 +113,7 @@ async function conclude<T>(turn: Turn<T>, arrived: Arrived, asked: Asked, decisi
   drain(arrived);
   const after = retryAfter(headers);
   const now = turn.context.now();
-  const pause = (status === 429 || status === 503) && after !== undefined ? { destination: turn.destination, until: now + after } : undefined;
+  const pause = pauseOf(turn, arrived);
   return {
     kind: "retry", reason: sentences(decision.reason, redirectNote(arrived, asked)), after, pause, effect, isServerFailure,
     // These answers are about one request, and each has to be tried to reach the end of its hour.
@@ -119,6 +122,11 @@ async function conclude<T>(turn: Turn<T>, arrived: Arrived, asked: Asked, decisi
     // A refusal that began in the future begins now: the clock was set back.
     refusedSince: decision.isRefusal ? Math.min(turn.past.refusedSince ?? now, now) : undefined,
   };
+}
+
+function pauseOf<T>({ destination, context }: Turn<T>, { response: { status, headers } }: Arrived): Retry["pause"] {
+  const after = status === 429 || status === 503 ? retryAfter(headers) : undefined;
+  return after === undefined ? undefined : { destination, until: context.now() + after };
 }
 
 /** Only a direct 4xx shows that the request was not applied. A 423 and a retried 409 may mean that the server is still applying it. */

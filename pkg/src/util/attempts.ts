@@ -77,6 +77,8 @@ export interface AttemptContext {
   recall?(messageId: string): AttemptResult | undefined;
   /** Only if the queue keeps outcomes: where `replay` puts the result of each request, by message id. */
   readonly replayed?: Map<string, unknown> | undefined;
+  /** A server has just asked for a pause. It holds whatever the result of the attempt is. */
+  pause?(destination: string, until: number): void;
   /** The call may take so many milliseconds from now. */
   extend?(ms: number): void;
 }

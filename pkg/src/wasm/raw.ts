@@ -322,6 +322,7 @@ export interface RawBroker extends RawVerbs {
   /** The same, and failed messages of these queues wait no longer either. */
   resumeQueues(queues: readonly string[]): Promise<void>;
   resumeConversations(handles: readonly string[]): Promise<void>;
+  pauseDestination(queue: string, destination: string, until: number): Promise<void>;
   endOutage(queue: string, destination: string): Promise<void>;
   resumeTransmission(): Promise<void>;
   /** By the broker's clock. */

@@ -11,7 +11,7 @@ use crate::context::locks::Sharing;
 use crate::model::conversation::links::LinkState;
 use crate::model::{Class, EndpointRecord, MessageRef, Obstacles, PendingMessage, PendingState};
 use crate::rules::dependencies::nodes;
-use crate::rules::recoverability;
+use crate::rules::pauses;
 use crate::rules::run_reader::read_id;
 use crate::runtime::core::Core;
 use crate::runtime::driver::Driver;
@@ -99,7 +99,7 @@ pub(super) fn obstacles(work: &mut UnitOfWork<'_>, queue: &str) -> Outcome<Optio
         is_off: !queue.receive_enabled,
         is_activation_off: !queue.activation,
         is_leased: false,
-        pauses: recoverability::pauses(work, queue.number)?,
+        pauses: pauses::current(work, queue.number)?,
         outages: work.queue(queue.number)?.outages.clone(),
     };
     Ok((obstacles != Obstacles::default()).then(|| Rc::new(obstacles)))

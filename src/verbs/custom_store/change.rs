@@ -90,6 +90,7 @@ pub(crate) fn cancel(work: &mut UnitOfWork<'_>, id: Uuid) -> Outcome<bool> {
         side.delayed -= 1;
         work.save(conversation);
     }
+    let mut headers = None;
     if name.is_in_store {
         handoff::forget(work, id, name.side, name.place.stamp);
         remember(work, id, Removal::Cancelled, name.place.at);
@@ -97,6 +98,7 @@ pub(crate) fn cancel(work: &mut UnitOfWork<'_>, id: Uuid) -> Outcome<bool> {
         let Some(delayed) = handoff::find(work, name.place.stamp)? else { return Ok(false) };
         handoff::withdraw(work, &delayed, true);
         work.change_numbers(|numbers| numbers.delayed = numbers.delayed.saturating_sub(1))?;
+        headers = delayed.headers;
     }
     if let Some((queue, dedupe_id)) = name.seen
         && let Ok(queue) = work.look_up(|catalog| catalog.queue(&queue))
@@ -104,7 +106,7 @@ pub(crate) fn cancel(work: &mut UnitOfWork<'_>, id: Uuid) -> Outcome<bool> {
     {
         DedupeKey { queue: queue.number, id: dedupe_id }.forget(work, id)?;
     }
-    finish::cancelled_delayed(work, name.lane.map(|(queue, key)| MessageRef { queue, key, id }))?;
+    finish::cancelled_delayed(work, name.lane.map(|(queue, key)| MessageRef { queue, key, id }), headers.as_ref())?;
     work.shift(id, None, None);
     Ok(true)
 }

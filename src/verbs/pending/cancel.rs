@@ -164,7 +164,7 @@ fn delayed_runs(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, stored: &[Run]) ->
             return Ok(());
         }
         due::forget(work, delayed);
-        finish::cancelled_delayed(work, delayed.message())?;
+        finish::cancelled_delayed(work, delayed.message(), delayed.headers.as_ref())?;
         count += 1;
         delayed.seen.iter().try_for_each(|id| DedupeKey { queue, id: Rc::clone(id) }.forget(work, delayed.id))
     })?;

@@ -10,7 +10,7 @@ use num_traits::ToPrimitive;
 use crate::base::{EndpointId, Error, ErrorCode, Instant, Role};
 use crate::model::message::count;
 use crate::model::{Class, Conversation, History, MessageEnvelope, OutgoingEntry, Services};
-use crate::rules::recoverability;
+use crate::rules::pauses;
 use crate::rules::run_reader::{copy_row, missing, read_sent};
 use crate::store::{Bound, Key, StoreName};
 use crate::work::{Interrupt, Outcome, UnitOfWork};
@@ -196,7 +196,7 @@ impl Pick {
         }
         // Both reads are requested before either interrupts the verb, so that they share one read phase.
         let pauses = if self.wants_pauses {
-            work.queue_of(side.service).and_then(|queue| recoverability::pauses(work, queue.number))
+            work.queue_of(side.service).and_then(|queue| pauses::current(work, queue.number))
         } else {
             Ok(Vec::new())
         };

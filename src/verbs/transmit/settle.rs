@@ -13,7 +13,7 @@ use crate::rules::dropped::drop_rows;
 use crate::rules::remote::acknowledge::{acknowledge, release};
 use crate::rules::remote::failing;
 use crate::rules::run_reader::{copy_row, read_runs};
-use crate::rules::{arrival, clock_skew, error_queue, recoverability};
+use crate::rules::{arrival, clock_skew, error_queue, pauses};
 use crate::work::{Outcome, UnitOfWork};
 
 /// The default, minimum and maximum delay before an accepted message is offered again, in milliseconds.
@@ -113,7 +113,7 @@ impl Settle {
             outgoing.unsent = outgoing.handed.saturating_sub(self.first.saturating_add(sent));
             outgoing.refused_since = self.report.refused_since;
         }
-        recoverability::store_pause(work, side.service, &self.report, self.reported_at)
+        pauses::store_reported(work, side.service, &self.report, self.reported_at)
     }
 }
 

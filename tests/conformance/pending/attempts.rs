@@ -18,6 +18,7 @@ mount! {
     only_retry_now_resets_server_failures,
     explicit_waits_and_deferrals_do_not_lengthen_the_back_off,
     an_outage_is_shown_until_it_ends_or_the_queue_is_empty,
+    a_pause_is_stored_without_a_failure_and_never_shortened,
     pending_lists_a_queue_that_is_off_as_an_obstacle,
     a_state_filter_lists_cancels_and_retries_only_that_state,
 }
@@ -198,6 +199,21 @@ async fn an_outage_is_shown_until_it_ends_or_the_queue_is_empty(shop: &Shop) {
     cancel(&shop.broker, &all()).await;
     shop.enqueue_key(QUEUE, "a", "m").await;
     assert_eq!(shown().await, None);
+}
+
+async fn a_pause_is_stored_without_a_failure_and_never_shortened(shop: &Shop) {
+    let now = shop.clock().now();
+    for until in [now + 20.0, now + 10.0] {
+        shop.broker.pause_destination(QUEUE, "server", until).await.expect("the queue exists");
+    }
+    assert!(shop.broker.pause_destination(QUEUE, "server", f64::NAN).await.is_err());
+    shop.enqueue_key(QUEUE, "a", "m").await;
+    let listed = list(&shop.broker, &all()).await;
+    let pauses = &listed[0].obstacles().expect("it is paused").pauses;
+    assert_eq!(
+        pauses.iter().map(|pause| (&*pause.destination, pause.until)).collect::<Vec<_>>(),
+        [("server", now + 20.0)]
+    );
 }
 
 async fn pending_lists_a_queue_that_is_off_as_an_obstacle(shop: &Shop) {

@@ -1,6 +1,7 @@
 //! Outcomes: which one a message gets, and how long it is kept.
 
 use futures_util::future::join;
+use pocket_broker::body::Value;
 use pocket_broker::error::{Error, ErrorCode};
 use pocket_broker::store::{Fault, Operation, StoreName};
 use pocket_broker::{MessageOutcome, OutcomeState};
@@ -12,6 +13,7 @@ mount! {
     an_outcome_commits_with_its_message_or_not_at_all,
     a_failed_outcome_stays_until_the_retry,
     a_cancelled_outcome_says_whether_the_message_may_be_applied,
+    a_message_with_http_attempted_may_be_applied_in_its_outcome,
     a_tab_with_older_definitions_stores_outcomes_too,
     the_outcome_of_a_replaced_or_duplicate_message_names_its_replacement,
     an_outcome_expires_unless_a_pending_message_has_or_names_its_key,
@@ -85,6 +87,19 @@ async fn a_cancelled_outcome_says_whether_the_message_may_be_applied(shop: &Shop
     assert_eq!(outcomes(shop, &all()).await, expected);
     retry_now(&shop.broker, &all()).await;
     assert_eq!(outcomes(shop, &key("b")).await, NONE);
+}
+
+async fn a_message_with_http_attempted_may_be_applied_in_its_outcome(shop: &Shop) {
+    keep(shop, 100.0).await;
+    for value in ["true", "false"] {
+        let headers = Some(Value::object(vec![("HttpAttempted", value.into())]).into());
+        let message = || OutgoingMessage { headers: headers.clone(), ..shop.message("DEFAULT", "m") };
+        for options in [keyed(value), delayed(value, 5.0)] {
+            enqueue_on(&shop.broker, vec![message()], options).await.expect("it is valid");
+        }
+        cancel(&shop.broker, &key(value)).await;
+        assert_eq!(outcomes(shop, &key(value)).await, vec![format!("{value} cancelled {value}"); 2]);
+    }
 }
 
 async fn a_tab_with_older_definitions_stores_outcomes_too(shop: &Shop) {

@@ -89,6 +89,33 @@ forReplay("a pause is stored even if the request that got it is cancelled before
   h.equal(server.requests.length, 1);
 });
 
+forReplay("a pause is stored while onResponse runs, and outlasts a cancel and a reload", async (h, _, t) => {
+  const server = t.scriptedServer([429, { "Retry-After": "20" }], 200);
+  const first = await t.open();
+  for (const key of "ab") await first.add(key);
+  const onResponse = (_response, _message, tx) => new Promise((end) => tx.signal.addEventListener("abort", () => end()));
+  first.broker.activate("requests", t.replay({ fetch: server.fetch, onResponse }));
+  await h.until(async () => /asked for a pause/.test((await first.broker.pending("requests", { key: "b" }).first()).lastError), "the pause");
+  await first.broker.cancel("requests", { key: "a" }, { running: true });
+  await first.broker.close();
+  const { broker, advance } = await t.open({ clock: first.clock, name: first.broker.name });
+  for (const [ms, sent] of [[19_999, 1], [1, 2]]) {
+    await advance(ms);
+    await broker.drain("requests", t.replay({ fetch: server.fetch }));
+    h.equal(server.requests.length, sent, `after ${ms} ms`);
+  }
+});
+
+forReplay("a pause holds whatever onResponse makes of its answer", async (h, _, t) => {
+  for (const onResponse of [() => "fail", () => "done", () => Promise.reject(new Error("no verdict"))]) {
+    const server = t.scriptedServer([429, { "Retry-After": "20" }], 200);
+    const { broker, add } = await t.open();
+    for (const key of "ab") await add(key);
+    await broker.activate("requests", t.replay({ fetch: server.fetch, onResponse })).idle();
+    h.equal(server.requests.length, 1, String(onResponse));
+  }
+});
+
 forReplay("when one origin's pause ends during another's, all of its requests go", async (h, _, t) => {
   const server = t.scriptedServer(500, [429, { "Retry-After": "5" }], [429, { "Retry-After": "600" }], 200);
   const sender = await t.open({ fetch: server.fetch });

@@ -1,0 +1,52 @@
+//! The pauses that servers ask for with `Retry-After`. Each applies to one destination, for all messages of a queue.
+
+use std::rc::Rc;
+
+use crate::base::Instant;
+use crate::model::{Pause, Report};
+use crate::work::{Outcome, UnitOfWork};
+
+/// Stores a pause by itself, so that it does not depend on what becomes of the message whose request got it.
+#[derive(Debug)]
+pub(crate) struct BeginPause {
+    pub(crate) queue: Rc<str>,
+    /// Its `since` is the time of the call.
+    pub(crate) pause: Pause,
+}
+
+impl BeginPause {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
+        let queue = work.look_up(|catalog| catalog.queue(&self.queue))?.number;
+        store(work, queue, self.pause.clone())?;
+        work.changes.notification.touch(&self.queue);
+        Ok(())
+    }
+}
+
+/// The pauses of a queue that have not ended.
+pub(crate) fn current(work: &mut UnitOfWork<'_>, queue: u32) -> Outcome<Vec<Pause>> {
+    let now = work.now;
+    let mut pauses = work.queue(queue)?.pauses.clone();
+    pauses.retain(|pause| pause.lasts_at(now));
+    Ok(pauses)
+}
+
+/// Stores the pause of a report, if any, in the queue of a service.
+pub(crate) fn store_reported(work: &mut UnitOfWork<'_>, service: u32, report: &Report, since: Instant) -> Outcome<()> {
+    let Some((destination, until)) = report.pause.clone() else { return Ok(()) };
+    let queue = work.queue_of(service)?.number;
+    store(work, queue, Pause { destination, since, until })
+}
+
+/// A pause never shortens an earlier one.
+fn store(work: &mut UnitOfWork<'_>, queue: u32, Pause { destination, since, until }: Pause) -> Outcome<()> {
+    // If the clock was set back since the pause began, it would grow by as much.
+    let until = until - (since - work.now).max(0.0);
+    let mut pauses = current(work, queue)?;
+    match pauses.iter_mut().find(|pause| pause.destination == destination) {
+        Some(pause) => pause.until = pause.until.max(until),
+        None => pauses.push(Pause { destination, since: work.now, until }),
+    }
+    work.change_queue(queue, |queue| queue.pauses = pauses);
+    Ok(())
+}
