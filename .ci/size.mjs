@@ -1,12 +1,12 @@
-// What a page downloads: the entry `pocket-broker/outbox`, and the engine, which is the main entry with its WebAssembly.
-// It fails if either exceeds its limit after gzip. The limits only catch accidents: a commit that needs more raises them and says why.
+// What a page downloads: the entries `pocket-broker/fetch` and `pocket-broker/outbox`, and the engine, which is the main entry with its WebAssembly.
+// It fails if one exceeds its limit after gzip. The limits only catch accidents: a commit that needs more raises them and says why.
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { brotliCompressSync } from "node:zlib";
 
-const LIMITS = { outbox: 4 * 1024, engine: 755 * 1024 };
+const LIMITS = { fetch: 12 * 1024, outbox: 4 * 1024, engine: 755 * 1024 };
 
 const pkg = resolve(fileURLToPath(import.meta.url), "../../pkg");
 
@@ -39,7 +39,7 @@ function measure(files) {
 }
 
 const [wasm, script] = [measure([join(pkg, "wasm/pocket_broker_bg.wasm")]), measure(reach(entry(".")))];
-const sizes = { outbox: measure(reach(entry("./outbox"))), engine: wasm.map((bytes, index) => bytes + script[index]), "  WebAssembly": wasm, "  JavaScript": script };
+const sizes = { fetch: measure(reach(entry("./fetch"))), outbox: measure(reach(entry("./outbox"))), engine: wasm.map((bytes, index) => bytes + script[index]), "  WebAssembly": wasm, "  JavaScript": script };
 
 const kib = (bytes) => (bytes / 1024).toFixed(bytes < 10_240 ? 2 : 1);
 const line = (name, cells) => console.log(name.padEnd(16) + cells.map((cell) => cell.padStart(10)).join(""));

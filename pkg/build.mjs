@@ -53,6 +53,11 @@ const trapGuard = {
   }),
 };
 
+/** A variant of `pocket-broker/fetch`. Minifying would drop the comments that bundlers read. */
+const fetchEntry = (source, api) => ({
+  entryPoints: [`src/entries/${source}.ts`], external: ["./fetch-core.js", "./fetch-engine.js", "*?url"], plugins: api && [apiFrom(api)], minify: false,
+});
+
 const wasm = gzipSync(readFileSync("wasm/pocket_broker_bg.wasm"), { level: 9 }).toString("base64");
 
 const ENTRIES = {
@@ -62,6 +67,13 @@ const ENTRIES = {
   vite: { entryPoints: ["src/entries/vite.ts"], external: ["./shared.js", "*?url"], minify: false },
   inline: { entryPoints: ["src/entries/inline.ts"], external: ["./shared.js"], minify: false, define: { WASM_GZIP_BASE64: `"${wasm}"` } },
   classic: { format: "iife", globalName: "PocketBroker", logOverride: { "empty-import-meta": "silent" } },
+  fetch: fetchEntry("fetch-lazy"),
+  "fetch-vite": fetchEntry("fetch-vite"),
+  "fetch-static": fetchEntry("fetch-static", "./index.js"),
+  "fetch-inline": fetchEntry("fetch-static", "./inline.js"),
+  "fetch-core": { entryPoints: ["src/entries/fetch-core.ts"] },
+  "fetch-engine": { entryPoints: ["src/entries/fetch-engine.ts"], ...beside() },
+  "fetch-spare": { entryPoints: ["src/entries/fetch-engine.ts"] },
   http: beside(),
   inspector: inspector("./index.js"),
   "inspector-inline": inspector("./inline.js"),
@@ -89,18 +101,20 @@ const results = await Promise.all(Object.entries(ENTRIES).map(([name, options]) 
 })));
 
 // Every page downloads these files, and terser takes another 3 % off their gzip. `reduce_funcs` would create functions in hot loops.
-for (const file of ["dist/shared.js", "dist/outbox.js"]) {
-  const compress = { passes: 2, hoist_funs: true, unsafe_arrows: true, lhs_constants: false, reduce_funcs: file === "dist/outbox.js" };
+for (const file of ["dist/shared.js", "dist/outbox.js", "dist/fetch-core.js"]) {
+  const compress = { passes: 2, hoist_funs: true, unsafe_arrows: true, lhs_constants: false, reduce_funcs: file !== "dist/shared.js" };
   const { code } = await minify(readFileSync(file, "utf8"), { module: true, ecma: 2022, compress });
   writeFileSync(file, code);
 }
 
 // No export condition is Vite's alone, but only Vite reads the field `jsnext` of a folder's package.json.
-mkdirSync("dist/by-bundler", { recursive: true });
-writeFileSync("dist/by-bundler/package.json", JSON.stringify({ main: "../index.js", jsnext: "../vite.js" }));
-writeFileSync("dist/production.js", 'export * from "./by-bundler";\n');
+for (const [prefix, main] of [["", "index"], ["fetch-", "fetch"]]) {
+  mkdirSync(`dist/${prefix}by-bundler`, { recursive: true });
+  writeFileSync(`dist/${prefix}by-bundler/package.json`, JSON.stringify({ main: `../${main}.js`, jsnext: `../${prefix}vite.js` }));
+  writeFileSync(`dist/${prefix}production.js`, `export * from "./${prefix}by-bundler";\n`);
+}
 
-// index.d.ts describes these entries.
+// index.d.ts and fetch.d.ts describe these entries.
 rmSync("dist/entries", { recursive: true, force: true });
 // Internal, and they import the types of libraries that users don't install.
 rmSync("dist/inspector", { recursive: true, force: true });

@@ -15,6 +15,8 @@ import { announce, fire, fireCritical } from "./client/events.js";
 import { noting } from "./client/failure-events.js";
 import { swapInstanceId } from "./util/eviction.js";
 import { cancelFilter, discardFilter, redriveFilter, retryFilter } from "./client/filters.js";
+import { fetchHook } from "./features/fetch-hook.js";
+import { FETCH, type FetchHook } from "./util/fetch-hooks.js";
 import { thrown } from "./features/handlers.js";
 import { EMPTY_NOTICE, Hints } from "./client/hints.js";
 import { Line } from "./client/line.js";
@@ -304,6 +306,9 @@ export class PocketBroker extends Target implements Broker {
       warn: (source, error) => { if (core.closed === undefined) core.raw.warn(source, ...thrown(error)); },
     };
   }
+
+  /** For `pocket-broker/fetch`. */
+  get [FETCH](): FetchHook { return fetchHook(this.#core, this.#views); }
 
   /** For the inspector. */
   [REPORT](): Promise<Report> { return this.#reporter.read(false); }

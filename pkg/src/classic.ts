@@ -1,6 +1,6 @@
 /**
  * The package as a classic script, for `<script src>` and `importScripts`. It defines the global `PocketBroker`, with the exports of
- * `pocket-broker`, `pocket-broker/http`, `pocket-broker/outbox` and `pocket-broker/service-worker`.
+ * `pocket-broker`, `pocket-broker/fetch`, `pocket-broker/http`, `pocket-broker/outbox` and `pocket-broker/service-worker`.
  *
  * A page that loads it as `…/dist/classic.js` finds the .wasm file in the package. Otherwise the file is expected beside the page or the
  * worker's own script, unless `init` or `openBroker` is given its URL.
@@ -10,6 +10,7 @@
 import { wasmIsAt } from "./wasm/load.js";
 
 export * from "./index.js";
+export { createOfflineFetch, isQueued } from "./fetch.js";
 export * from "./http.js";
 export { openOutbox, stage } from "./outbox.js";
 export * from "./service-worker.js";

@@ -1,4 +1,4 @@
-import { abortSignal, describe, finiteMilliseconds, milliseconds, number, oneOf, options, positiveMilliseconds, text, whole } from "./util/check.js";
+import { abortSignal, checkName, describe, finiteMilliseconds, milliseconds, number, oneOf, options, positiveMilliseconds, text, whole } from "./util/check.js";
 import { PocketBroker } from "./broker.js";
 import { hookOf, type ClockHook } from "./util/clock-hook.js";
 import { Codec } from "./body/codec.js";
@@ -6,6 +6,7 @@ import { fits, limitsOf } from "./body/limits.js";
 import { functionsFor, lacking, misshapen } from "./features/delayed-store.js";
 import { BrokerError, invalid, isBrokerError, reading, rethrow } from "./util/errors.js";
 import { swapInstanceId } from "./util/eviction.js";
+import { fetchDatabase } from "./util/fetch-hooks.js";
 import { outboxDatabase } from "./util/staged.js";
 import { load } from "./wasm/load.js";
 import { unlessAborted } from "./util/abort.js";
@@ -17,7 +18,6 @@ import type { DelayedDeliverySettings, DelayedMessageStore } from "./types/delay
 
 const DURABILITIES = ["strict", "relaxed"] as const;
 const STORAGES = ["indexeddb", "memory"] as const;
-const MAX_NAME = 128;
 const LOCK_TIMEOUT = 5_000;
 
 /**
@@ -82,15 +82,15 @@ export async function openBroker(name: string, openOptions?: OpenOptions): Promi
   }
 }
 
-/** Deletes the database, if there, and the staging store of `openOutbox`. Other contexts' brokers close themselves first (event "close"). Errors: LoadFailed, StorageUnavailable, UpgradeBlocked. */
+/** Deletes the database, if there, with those of `openOutbox` and `createOfflineFetch`. Other contexts' brokers close themselves first (event "close"). Errors: LoadFailed, StorageUnavailable, UpgradeBlocked. */
 export async function deleteBroker(name: string): Promise<void> {
   reading(() => checkName(name));
   const glue = await load(undefined);
   // A deliberate deletion is not a loss. This comes first, because other tabs may reopen the broker at once.
   swapInstanceId(name);
-  // Both requests go out at once: a later `openBroker` must not come between them, and a tab that dies must not leave old messages for the next broker.
-  const outbox = glue.deleteBroker(outboxDatabase(name));
-  for (const deleted of await Promise.allSettled([glue.deleteBroker(name), outbox])) if (deleted.status === "rejected") rethrow(deleted.reason);
+  // All requests go out at once: a later `openBroker` must not come between them, and a tab that dies must not leave old messages for the next broker.
+  const sources = [outboxDatabase(name), fetchDatabase(name)].map((database) => glue.deleteBroker(database));
+  for (const deleted of await Promise.allSettled([glue.deleteBroker(name), ...sources])) if (deleted.status === "rejected") rethrow(deleted.reason);
 }
 
 /** A wrong key is refused before anything is written with it. */
@@ -102,11 +102,6 @@ async function verified(raw: RawBroker, codec: Codec | undefined, signal: AbortS
     closeQuietly(raw);
     throw error;
   }
-}
-
-function checkName(name: unknown): void {
-  const length = [...text(name, "name")].length;
-  if (length < 1 || length > MAX_NAME) throw invalid("name", `must have 1 to ${MAX_NAME} characters, not ${length}`);
 }
 
 /** A slip in its name is found at once, not when a message has failed. */

@@ -7,6 +7,8 @@ import { describe, items, options as read, plain, text } from "./util/check.js";
 import { invalid } from "./util/errors.js";
 import { checked } from "./checked.js";
 import { policy } from "./features/activation-settings.js";
+import { openEngine } from "./fetch/engine/open.js";
+import { SYNC_TAG, WORKER_ENGINE } from "./util/fetch-hooks.js";
 import { BackgroundSync, type SyncManager } from "./service-worker/register.js";
 import { SyncAttempts, type SyncEvent } from "./service-worker/sync.js";
 import type { Handler } from "./types/activation.js";
@@ -17,12 +19,12 @@ import type { BackgroundSyncOptions, HandleSyncOptions } from "./types/service-w
 
 export type { BackgroundSyncOptions, HandleSyncOptions } from "./types/service-worker.js";
 
-const TAG = "pocket-broker";
-
 /**
  * Call it at the top of a service worker: it listens from there on. At a `sync` event it opens the broker, relays what is staged if `relay` is given, transmits by the routes that `open` has given it, and drains `queues` with
  * their handlers; what has failed before is tried at once. While anything is left that could go (staged records; messages for which there is a route; messages of `queues`, unless the queue or its
  * activation is off or they are on hold) the event fails, and the browser sends another one later. Nothing is given up at the last one (`lastChance`): what is left waits for the next event, or a page.
+ *
+ * `handleSync(offline.broker)` sends the requests that `createOfflineFetch` has queued, and needs no options.
  *
  * The event waits for a page that is sending, and takes over if that closes. After 165 s it starts no more handlers, requests another event and ends.
  *
@@ -35,10 +37,11 @@ const TAG = "pocket-broker";
  * @returns The way out: listens no more, and closes the broker.
  */
 export function handleSync<D extends Definitions = any>(open: () => Promise<Broker<D>>, options?: NoInfer<HandleSyncOptions<D>>): () => void {
-  const { tag = TAG, queues = new Map<string, Handler>(), recoverability = {}, relay = false } = checked(() => {
+  const { tag = SYNC_TAG, queues = new Map<string, Handler>(), recoverability = {}, relay = false } = checked(() => {
     if (typeof open !== "function") throw invalid("open", `must be a function that opens the broker, not ${describe(open)}`);
     return read(options, "options", { tag: text, queues: readHandlers, recoverability: policy, relay: readRelay });
   });
+  Reflect.set(globalThis, WORKER_ENGINE, openEngine);
   const attempts = new SyncAttempts(open, queues, recoverability, relay);
   const heard = (event: Event): void => {
     const sync = event as SyncEvent;
@@ -64,7 +67,7 @@ export function handleSync<D extends Definitions = any>(open: () => Promise<Brok
 export function registerBackgroundSync<D extends Definitions = any>(
   registration: object, broker: Broker<D>, options?: NoInfer<BackgroundSyncOptions<D>>,
 ): () => void {
-  const { tag = TAG, queues = [] } = checked(() => {
+  const { tag = SYNC_TAG, queues = [] } = checked(() => {
     if (typeof registration !== "object" || registration === null) throw invalid("registration", `must be a ServiceWorkerRegistration, not ${describe(registration)}`);
     if (typeof (broker as Partial<Broker> | null | undefined)?.stats !== "function") throw invalid("broker", `must be an open broker, not ${describe(broker)}`);
     return read(options, "options", { tag: text, queues: readNames });

@@ -34,7 +34,7 @@ const LAYERS = [
   ["client"],
   ["features"],
   ["broker", "checked", "index", "open"],
-  ["classic", "entries", "http", "inspector", "nats", "outbox", "react", "service-worker", "testing"],
+  ["classic", "entries", "fetch", "http", "inspector", "nats", "outbox", "react", "service-worker", "testing"],
 ];
 const MAX_LOOSE_FILES = 15;
 

@@ -1,6 +1,7 @@
 import { bindMembers } from "../util/bind.js";
 import { describe } from "../util/check.js";
 import { invalid, isBrokerError, reading } from "../util/errors.js";
+import { waitsForChange } from "../util/listener.js";
 import { report } from "../util/unheard.js";
 import { keepZone, outsideAngular } from "../util/zones.js";
 import type { Broker, Views } from "../types/broker.js";
@@ -44,16 +45,6 @@ function listenTo(broker: Broker): Heard {
   broker.addEventListener("close", () => { heard.isClosed = true; });
   heardOf.set(broker, heard);
   return heard;
-}
-
-/**
- * Whether a listener shows no way to take a value: `() => …`, or a built-in function such as the `resolve` of a promise. Svelte needs a first call
- * at once, but these would mistake it for a change.
- */
-function waitsForChange(listener: (value: never) => void): boolean {
-  const source = String(listener);
-  // Compilers turn default and rest parameters into `arguments[…]`.
-  return /^[^(=]*\((\s|\/\*[^*]*\*\/)*\)/.test(source) && !/^function\b.*\barguments\[/s.test(source);
 }
 
 class Watch<T> implements Live<T> {

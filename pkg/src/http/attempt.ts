@@ -4,7 +4,7 @@ import { describe } from "../util/check.js";
 import { safely } from "../util/errors.js";
 import { drain, named, readRefusal, retryAfter, type Arrived } from "./answer.js";
 import { fetchWithin, inTurn, isTimeoutOf, textOf, TimedOut, uploadOf } from "./call.js";
-import type { RequestSettings } from "./options.js";
+import type { RequestSettings } from "./settings.js";
 import { targetOf, type Call } from "./target.js";
 import { mayHaveSharedLink, uploadTimedOutBefore, type Upload } from "./uploads.js";
 import { decide, isKeyInUse, isRedirected, redirectNote, type Asked, type Decision } from "./verdict.js";

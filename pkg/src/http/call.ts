@@ -4,15 +4,13 @@ import type { Arrived } from "./answer.js";
 import { goesNative, recover205, withRedirect } from "./capacitor.js";
 import { Gates, MOST_AT_ONCE } from "./gates.js";
 import { inUploadTurn, uploadSucceeded, uploadTimedOut, type Upload } from "./uploads.js";
-import type { RequestSettings } from "./options.js";
+import { timeToUpload, type RequestSettings } from "./settings.js";
 import { originOf, targetOf, type Call } from "./target.js";
 import { LARGE } from "./to-stored-request.js";
 import { sendByXhr } from "./xhr.js";
 import { isOffline } from "../util/retry-later.js";
 import { outsideAngular } from "../util/zones.js";
 
-/** The slowest upload that the default time limit allows for, in bytes per second. */
-const SLOW_LINK = 10_000;
 /** So many bytes may wait in the buffers of the operating system, after the browser has reported them as sent. */
 const BUFFERED = 4_000_000;
 
@@ -88,7 +86,7 @@ export function fetchWithin<T>(call: Call, settings: RequestSettings, upload: Up
       if (onProgress !== undefined) response = await outsideAngular(() => sendByXhr(input as string, init, { onProgress, onMove: restart, limit: upload.limit }));
       else response = await (isNative ? Promise.resolve(send(input, init)).catch(recover205) : send(input, init));
     } catch (cause) {
-      throw new Error(`${textOf(cause).replace(/\.$/, "")}: ${whyUnanswered(call, settings)}${upload.size >= LARGE && !isOffline() ? REFUSED_UNREAD : ""}`, { cause });
+      throw new Error(`${(settings.failureText ?? textOf)(cause).replace(/\.$/, "")}: ${whyUnanswered(call, settings)}${upload.size >= LARGE && !isOffline() ? REFUSED_UNREAD : ""}`, { cause });
     }
     if (typeof (response as Partial<Response> | undefined)?.status !== "number") throw new TypeError(`\`fetch\` must resolve with a Response, not ${describe(response)}.`);
     if (response.ok && !own.signal.aborted) uploadSucceeded(upload, began);
@@ -120,7 +118,7 @@ export async function uploadOf(call: Call, { timeout, isTimeoutGiven, progress }
   const unseen = call.onProgress === undefined ? size : Math.min(size, hasStalled(lastError) ? BUFFERED : 0);
   // With the option `progress`, `timeout` was not meant for a whole upload, even if this one has to go by `fetch`.
   const isFixed = isTimeoutGiven && (!progress || call.onProgress !== undefined);
-  return { origin: originOf(call), size, limit: isFixed ? timeout : timeout + 1_000 * Math.floor(unseen / SLOW_LINK) };
+  return { origin: originOf(call), size, limit: isFixed ? timeout : timeout + timeToUpload(unseen) };
 }
 
 /** The bytes of a request's body, or 0 if they can't be known beforehand. */

@@ -1,6 +1,7 @@
 // CapacitorHttp replaces `fetch` and XMLHttpRequest with calls to native code. Those carry only a string or a File intact, and hide redirects.
 import { withFields } from "./answer.js";
-import type { RequestSettings } from "./options.js";
+import { fileOf } from "./capacitor-file.js";
+import type { RequestSettings } from "./settings.js";
 import { targetOf, type Call } from "./target.js";
 import { asText } from "./to-stored-request.js";
 import { isRedirected } from "./verdict.js";
@@ -70,11 +71,6 @@ export async function withRedirect(response: Response, call: Call, { isFetchGive
 function placeOf(url: string): string {
   const { origin, pathname, search } = new URL(url);
   return `${origin}${pathname}${search}`.replace(/%([\da-f]{2})/gi, (_, hex: string): string => String.fromCharCode(Number.parseInt(hex, 16)));
-}
-
-/** The bridge sends the File's type as a second Content-Type, and the constructor would put a multipart boundary in lower case. */
-function fileOf(blob: Blob, type: string): File {
-  return Object.defineProperty(new File([blob], "body"), "type", { value: type });
 }
 
 function refusal(why: string): UnrecoverableError {

@@ -1,6 +1,6 @@
 // The Idempotency-Key header.
 import { describe } from "../util/check.js";
-import type { RequestSettings } from "./options.js";
+import type { RequestSettings } from "./settings.js";
 
 export const KEY_HEADER = "idempotency-key";
 

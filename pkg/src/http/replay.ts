@@ -7,7 +7,8 @@ import { attempt, deferral, standaloneContext } from "./attempt.js";
 import { limited, textOf, TimedOut, tookLonger } from "./call.js";
 import { forCapacitor } from "./capacitor.js";
 import { KEY_HEADER, newKey, setKey } from "./key.js";
-import { replayOptions, type ReplaySettings } from "./options.js";
+import { replayOptions } from "./options.js";
+import type { ReplaySettings } from "./settings.js";
 import { requestFor } from "./request-for.js";
 import { callInstead } from "./request-option.js";
 import { readResult, withoutBody } from "./result.js";
@@ -36,6 +37,11 @@ interface Kept { readonly copy: Response | undefined; readonly result?: ReplayRe
  */
 export function replay(options?: ReplayOptions): Handler<StoredRequest> {
   const settings = replayOptions(options);
+  return replayWith(() => settings);
+}
+
+/** `replay`, with settings for each attempt. */
+export function replayWith(settingsFor: (message: Message<StoredRequest>) => ReplaySettings): Handler<StoredRequest> {
   const standalone = standaloneContext();
   const sender: Sender = async (message, tx, context) => {
     const { messageTypeName: type, messageId } = message;
@@ -43,7 +49,7 @@ export function replay(options?: ReplayOptions): Handler<StoredRequest> {
       await tx.endConversation(message);
       return { kind: "done" };
     }
-    const sent = await send(settings, message, tx, context);
+    const sent = await send(settingsFor(message), message, tx, context);
     if (sent.kind === "done") context.replayed?.set(messageId, sent.value?.result);
     return resultOf(sent);
   };

@@ -2,6 +2,7 @@
 import { unlessAborted } from "../util/abort.js";
 import { describe } from "../util/check.js";
 import { BrokerError, isBrokerError } from "../index.js";
+import { SEND_BACKLOG, type SendBacklog } from "../util/fetch-hooks.js";
 import { syncHookOf } from "../util/sync-hook.js";
 import { report } from "../util/unheard.js";
 import type { Handler, Recoverability } from "../types/activation.js";
@@ -108,7 +109,8 @@ export class SyncAttempts {
       this.#isAsked = true;
       await this.#rounds(broker, signal);
     }
-    return this.#left(broker);
+    const requests = await (broker as { [SEND_BACKLOG]?: SendBacklog })[SEND_BACKLOG]?.(signal);
+    return [...await this.#left(broker), ...(requests ? [`${requests} queued by createOfflineFetch`] : [])];
   }
 
   /** Runs rounds until nothing moves and no group is held. Returns whether it met another reader. */

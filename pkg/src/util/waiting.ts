@@ -1,4 +1,5 @@
 // Waiting that a change of the device's clock can't lengthen.
+import { LONGEST_TIMER } from "./check.js";
 
 /** Resolves after `ms` milliseconds, or as soon as the signal is aborted, which it may be already. */
 export function sleep(ms: number, signal: AbortSignal): Promise<void> {
@@ -8,9 +9,17 @@ export function sleep(ms: number, signal: AbortSignal): Promise<void> {
       signal.removeEventListener("abort", end);
       resolve();
     };
-    const timer = ms === Infinity ? undefined : setTimeout(end, ms);
+    const timer = ms > LONGEST_TIMER ? undefined : setTimeout(end, ms);
     if (signal.aborted) end();
     else signal.addEventListener("abort", end);
+  });
+}
+
+/** The promise, or an error if it has not settled after `ms` milliseconds. */
+export function within<T>(ms: number, promise: Promise<T>): Promise<T> {
+  return new Promise((resolve, reject): void => {
+    const timer = ms > LONGEST_TIMER ? undefined : setTimeout(() => reject(new Error(`no answer within ${Math.round(ms)} ms`)), ms);
+    promise.then(resolve, reject).finally(() => clearTimeout(timer));
   });
 }
 

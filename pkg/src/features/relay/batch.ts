@@ -63,6 +63,9 @@ export async function relayBatch(core: Core, source: string, known: Checkpoint, 
   }
 }
 
+/** The checkpoint of a source. An empty batch changes nothing. */
+export const readCheckpoint = (core: Core, source: string): Promise<Checkpoint> => commit(core, source, 0, []);
+
 function itemOf(core: Core, { key, staged }: Entry, check: ((body: unknown) => void) | undefined): Item {
   let target: RawTarget | undefined;
   try {

@@ -3,6 +3,7 @@ import { idText, idTexts } from "../../body/messages.js";
 import type { RelaySource } from "../../types/outbox.js";
 import { unlessAborted } from "../../util/abort.js";
 import { BrokerError, invalid, isBrokerError, safely, shown } from "../../util/errors.js";
+import { completion, resultOf } from "../../util/indexed-db.js";
 import { FORMAT, type Staged, type StagedValue, stagedValue } from "../../util/staged.js";
 import { Doubt, LOST, readFailure } from "./lost.js";
 
@@ -30,23 +31,6 @@ function isStaged(key: IDBValidKey | undefined, value: unknown): boolean {
   const { format, messageId, stagedAt, queue }: Partial<Staged> = stagedIn(value) ?? {};
   if (typeof key !== "number" || typeof format !== "number") return false;
   return format > FORMAT || ((format === 1 || format === FORMAT) && typeof messageId === "string" && UUID.test(messageId) && Number.isFinite(stagedAt) && typeof queue === "string");
-}
-
-function resultOf<T>(request: IDBRequest<T>): Promise<T> {
-  const result = new Promise<T>((resolve, reject): void => {
-    request.onsuccess = (): void => resolve(request.result);
-    request.onerror = (): void => reject(request.error);
-  });
-  // If a later request throws, this one is never awaited.
-  result.catch((): void => {});
-  return result;
-}
-
-function completion(transaction: IDBTransaction): Promise<unknown> {
-  return new Promise((resolve, reject): void => {
-    transaction.oncomplete = resolve;
-    transaction.onabort = (): void => reject(transaction.error ?? new DOMException("the transaction was aborted", "AbortError"));
-  });
 }
 
 function readRange(store: IDBObjectStore, range: IDBKeyRange | null, limit?: number): Promise<[IDBValidKey[], unknown[]]> {

@@ -1,0 +1,35 @@
+// A broker's side of `FetchHook`.
+import { idTexts } from "../body/messages.js";
+import { type Core, openRaw, rethrowOf } from "../client/core.js";
+import { listReaders, type PendingList, type PendingListReader } from "../client/pending-list.js";
+import type { Views } from "../types/broker.js";
+import type { PendingMessage } from "../types/pending.js";
+import { BrokerError } from "../util/errors.js";
+import { fetchDatabase, type FetchHook, type LastBatch } from "../util/fetch-hooks.js";
+import { type Blocked, type Checkpoint, readCheckpoint, relayBatch } from "./relay/batch.js";
+
+const batchOf = ({ revision, ids }: Checkpoint): LastBatch => ({ revision, ids: idTexts(ids) });
+
+export function fetchHook(core: Core, views: Pick<Views, "pending">): FetchHook {
+  const source = fetchDatabase(core.name);
+  const lastBatch = (): Promise<LastBatch> => readCheckpoint(core, source).then(batchOf, rethrowOf(core));
+  return {
+    lastBatch,
+    async relay(revision, entries): Promise<LastBatch> {
+      const blocked: Blocked = new Map();
+      const relayed = await relayBatch(core, source, { revision, keys: [], ids: new Uint8Array() }, entries, blocked);
+      if (relayed === undefined) return lastBatch();
+      if (relayed.checkpoint.revision !== revision) return batchOf(relayed.checkpoint);
+      throw [...blocked.values()][0] ?? new BrokerError("QueueFull", "The queue has reached its `maxLength`.");
+    },
+    pause: (queue, origin, until): Promise<void> => openRaw(core).pauseDestination(queue, origin, until).catch(rethrowOf(core)),
+    pendingReader<B>(queue: string): () => Promise<PendingMessage<B>[]> {
+      const reader = listReaders.get(views.pending(queue)) as PendingListReader;
+      let list: PendingList | undefined;
+      return async (): Promise<PendingMessage<B>[]> => {
+        list = await reader.read(list);
+        return await reader.messages(list) as PendingMessage<B>[];
+      };
+    },
+  };
+}

@@ -1,0 +1,89 @@
+// One call whose request is stored: it waits for its turn, makes the direct attempt, then removes or queues the request.
+import type { StoredRequest } from "../types/http.js";
+import { BrokerError } from "../util/errors.js";
+import { type Attempted, attempt, UNSENT, type Write } from "./direct.js";
+import type { Host } from "./host.js";
+import { timeLeft } from "./leases.js";
+import { queuedResponse } from "./queued.js";
+import { isBacklog, type Lease, type RequestRecord } from "./record.js";
+import type { Added } from "./store.js";
+
+/** `waited` resolves when the option `wait` is over. */
+export interface StoredWrite extends Write, Added { stored: StoredRequest; waited: Promise<void> }
+
+/** Calls `respond` or rejects, and resolves when the lease is no longer needed. That may be long after `respond`. */
+export async function runCall(host: Host, write: StoredWrite, respond: (response: Response) => void): Promise<void> {
+  const { store } = host;
+  const { id, record, stored, waited, request: { signal } } = write;
+  const { lease } = record;
+  const abort = new AbortController();
+  const onAbort = (): void => abort.abort(signal.reason);
+  // The listener stays after a direct answer, whose body the caller may abort.
+  signal.addEventListener("abort", onAbort);
+
+  const respondQueued = (changes: Partial<RequestRecord>): void => {
+    signal.removeEventListener("abort", onAbort);
+    host.queued({ ...record, ...changes, request: stored });
+    respond(queuedResponse(id));
+  };
+  /** Returns false if the request is lost. After the end of the lease, a missing one has been sent by another tab. */
+  const update = async (changes: Partial<RequestRecord>): Promise<boolean> =>
+    lease === undefined || await store.update(id, changes) || (timeLeft(lease) <= 0 && !store.database.isDeleted);
+  const remove = async (durability?: IDBTransactionDurability): Promise<boolean> => await store.remove([record], durability).catch(() => 0) > 0;
+  const rejectIfAborted = async (): Promise<void> => {
+    // A request that can't be removed will be sent, so its caller gets "queued".
+    if (signal.aborted && await remove()) throw signal.reason;
+  };
+
+  let attempted = UNSENT;
+  if (lease !== undefined && (write.isFirst || await getsTurn(host, write, lease))) {
+    const running = attempt(write, stored, abort, () => timeLeft(lease) > 0 && !signal.aborted && !host.closed.aborted);
+    const late = { lease: { ...lease, queuedAt: 0 } };
+    if (await Promise.race([running, waited]) === undefined && await update(late) && !signal.aborted) {
+      respondQueued(late);
+      await update(handedOver(host, id, await running));
+      return host.refresh();
+    }
+    attempted = await running;
+  }
+  await rejectIfAborted();
+  const response = attempted.answer?.response;
+  if (response && attempted.isFinal && await remove()) {
+    signal.throwIfAborted();
+    return respond(response);
+  }
+  // If the caller saw a refusal of a request that stays stored, it might submit that a second time.
+  const changes = handedOver(host, id, attempted.isFinal ? attempted : { changes: attempted.changes });
+  if (!await update(changes)) {
+    signal.throwIfAborted();
+    if (response === undefined) throw new BrokerError("StorageLost", "The request got no answer, and its stored copy has been deleted.");
+    return respond(response);
+  }
+  await rejectIfAborted();
+  // This frees the connection of an answer that nothing will read.
+  if (!attempted.isFinal) abort.abort();
+  respondQueued(changes);
+}
+
+/** Keeps the answer for `replay`, and returns the changes that end the lease. */
+function handedOver({ answers }: Host, id: string, { answer, changes }: Attempted): Partial<RequestRecord> {
+  // A stored `Retry-After` holds for every tab. `replay` would begin that pause a second time.
+  if (answer !== undefined && changes.retryAfter === undefined) answers.set(id, answer);
+  return { ...changes, lease: undefined };
+}
+
+/** Waits for the earlier direct attempts of its key. Returns false if the request has to be queued instead. */
+async function getsTurn({ store }: Host, { record, waited, request: { signal } }: StoredWrite, lease: Lease): Promise<boolean> {
+  const givenUp = new Promise<true>((resolve): void => {
+    void waited.then(() => resolve(true));
+    signal.addEventListener("abort", () => resolve(true));
+  });
+  while (!signal.aborted && timeLeft(lease) > 0) {
+    const changed = store.nextChange();
+    const lane = (await store.list().catch(() => [])).filter(({ lane, order }) => lane === record.lane && order <= record.order);
+    if (lane.at(-1)?.id !== record.id || lane.some(isBacklog)) break;
+    if (lane.length === 1) return true;
+    if (await Promise.race([givenUp, changed])) break;
+  }
+  return false;
+}

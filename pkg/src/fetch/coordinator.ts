@@ -1,0 +1,129 @@
+// Keeps one offline fetch going: after each change it reads the requests, loads the engine if they need it, and updates `unsent`.
+import type { SyncManager } from "../service-worker/register.js";
+import type { Broker } from "../types/broker.js";
+import { unlessAborted } from "../util/abort.js";
+import { coalesced } from "../util/coalesce.js";
+import { safely, shown } from "../util/errors.js";
+import { SYNC_TAG } from "../util/fetch-hooks.js";
+import { sleep } from "../util/waiting.js";
+import { outsideAngular } from "../util/zones.js";
+import { EngineLoader } from "./engine-loader.js";
+import type { Answer, Host, OpenEngine, Row } from "./host.js";
+import { isBacklog, isFailed, isLeased, type Listed, type RequestRecord } from "./record.js";
+import type { Settings } from "./settings.js";
+import { POLL, RequestStore } from "./store.js";
+import { type Found, Unsent } from "./unsent.js";
+
+/** Milliseconds between reads while the engine has every request, or the storage fails. */
+const SLOW_POLL = 5_000;
+/** A longer list waits a millisecond for every few records before it is read again, so that changes share a read. */
+const SHORT_LIST = 100;
+const RECORDS_PER_MS = 4;
+
+export class Coordinator implements Host {
+  readonly store: RequestStore;
+  readonly unsent: Unsent;
+  readonly loader: EngineLoader;
+  readonly answers: Map<string, Answer> = new Map();
+  /** The engine's messages at the last read. They include any that the application has enqueued on the broker itself. */
+  pending: Row[] | undefined;
+  #poll: ReturnType<typeof setTimeout> | undefined;
+  #sync: SyncManager | undefined;
+
+  constructor(readonly name: string, public settings: Settings, readonly closed: AbortSignal, open: OpenEngine) {
+    this.store = new RequestStore(name, this.refresh);
+    this.unsent = new Unsent(this.store, closed);
+    this.loader = new EngineLoader(this, open);
+    this.#listen();
+  }
+
+  readonly refresh: () => Promise<void> = coalesced(() => outsideAngular(async (): Promise<void> => {
+    const { store, unsent, loader, closed } = this;
+    clearTimeout(this.#poll);
+    if (store.known.length > SHORT_LIST) await sleep(store.known.length / RECORDS_PER_MS, closed);
+    if (closed.aborted) return;
+    await unsent.update(() => this.#read());
+    if (closed.aborted || (store.known.length === 0 && unsent.live.error === undefined)) return;
+    this.#poll = setTimeout(this.refresh, store.known.some(({ phase }) => !loader.engine || phase !== "relayed") ? POLL : SLOW_POLL);
+  }));
+
+  async #read(): Promise<Found> {
+    const { loader } = this;
+    const records = await this.store.list();
+    const { engine } = loader;
+    let { error } = loader;
+    if (records.some(isBacklog)) loader.loadIfDue();
+    // If it fails, so does the next read, which reports that.
+    if (records.some(({ phase }) => phase === "queued")) engine?.handOver().catch(() => {});
+    this.pending = await engine?.reconcile(records).catch((failure: unknown): undefined => { error = failure; });
+    const problem = error === undefined ? undefined : `The engine ${engine ? "has failed" : "can't load"}. ${shown(error).message}`;
+    return { records, pending: this.pending, problemOf: (id) => problem ?? engine?.problemOf(id) };
+  }
+
+  queued(record: RequestRecord): void {
+    this.unsent.add(record);
+    void this.refresh();
+    this.#requestSync();
+  }
+
+  async sendAll(signal: AbortSignal, endWaits: (broker: Broker) => unknown): Promise<Listed[]> {
+    // Whatever stops the sending, the records say what is left.
+    await unlessAborted(this.#untilIdle(signal, endWaits), signal).catch(() => {});
+    return this.store.list();
+  }
+
+  async #untilIdle(signal: AbortSignal, endWaits: (broker: Broker) => unknown): Promise<void> {
+    const { store, loader } = this;
+    for (let hasBegun = false; !signal.aborted && !this.closed.aborted;) {
+      const changed = store.nextChange();
+      const hadCalls = store.leases.own.size > 0;
+      const records = await store.list();
+      if (!hasBegun && (loader.engine || records.some((record) => isBacklog(record) && !isFailed(record)))) {
+        hasBegun = true;
+        await loader.load().then((engine) => engine.handOver().then(() => endWaits(engine.broker))).catch(() => {});
+      }
+      const isIdle = await loader.engine?.idle() ?? true;
+      await this.refresh();
+      if (isIdle && !hadCalls && !records.some(isLeased)) return;
+      if (store.known.length > 0 || store.leases.own.size > 0 || !isIdle) await changed;
+    }
+  }
+
+  #listen(): void {
+    const { store, closed } = this;
+    const on = (target: Partial<EventTarget> | undefined, type: string, listener: () => void): void =>
+      target?.addEventListener?.(type, listener, { signal: closed });
+    const resume = (): void => {
+      store.connect();
+      this.loader.endWait();
+      void this.refresh();
+    };
+    const suspend = (): void => {
+      clearTimeout(this.#poll);
+      store.disconnect();
+    };
+    // The page may be closing in the middle of a direct attempt.
+    const requestSyncIfUnsent = (): void => {
+      if (store.leases.own.size > 0 || !store.known.every(isFailed)) this.#requestSync();
+    };
+    on(globalThis, "online", resume);
+    on(globalThis, "pageshow", resume);
+    on(globalThis, "pagehide", suspend);
+    on(globalThis.document, "resume", resume);
+    on(globalThis.document, "freeze", suspend);
+    on(globalThis.document, "visibilitychange", () => (document.hidden ? requestSyncIfUnsent() : resume()));
+    closed.addEventListener("abort", suspend);
+    resume();
+    this.#sync = (globalThis as { registration?: { sync?: SyncManager } }).registration?.sync;
+    safely(() => navigator.serviceWorker.ready.then(async (registration): Promise<void> => {
+      this.#sync = (registration as { sync?: SyncManager }).sync;
+      await this.refresh();
+      requestSyncIfUnsent();
+    }, () => {}));
+  }
+
+  /** Asks for an event for `handleSync`. Where the browser refuses, open pages do the work. */
+  #requestSync(): void {
+    this.#sync?.register(SYNC_TAG).catch(() => {});
+  }
+}

@@ -1,0 +1,103 @@
+// The object that `createOfflineFetch` returns.
+import { cancelFilter, retryFilter } from "../client/filters.js";
+import type { Broker } from "../types/broker.js";
+import type { OfflineFetch } from "../types/fetch.js";
+import type { PendingFilter } from "../types/pending.js";
+import { checkName, milliseconds, options } from "../util/check.js";
+import { BrokerError, reading } from "../util/errors.js";
+import { sleep } from "../util/waiting.js";
+import { outsideAngular } from "../util/zones.js";
+import { Coordinator } from "./coordinator.js";
+import { type OpenEngine, QUEUE, type Row } from "./host.js";
+import { Intake } from "./intake.js";
+import { liveValue } from "./live-value.js";
+import { isBacklog, type Listed } from "./record.js";
+import { matchingRequest, readSettings, type Settings } from "./settings.js";
+
+const FLUSH_TIMEOUT = 10_000;
+
+/** Those that are open in this page, by name. */
+const instances = new Map<string, { api: OfflineFetch; host: Coordinator; globalFetch: typeof fetch }>();
+
+export function create(name: string, given: unknown, open: OpenEngine): OfflineFetch {
+  checkName(name);
+  const known = instances.get(name);
+  const globalFetch = known?.globalFetch ?? globalThis.fetch;
+  const settings = reading(() => readSettings(given, globalFetch));
+  if (!("indexedDB" in globalThis || "document" in globalThis)) return onServer(settings);
+  if (known !== undefined) {
+    known.host.settings = settings;
+    return known.api;
+  }
+  const closing = new AbortController();
+  const host = outsideAngular(() => new Coordinator(name, settings, closing.signal, open));
+  const api = apiOf(host, closing);
+  instances.set(name, { api, host, globalFetch });
+  closing.signal.addEventListener("abort", () => instances.delete(name));
+  return api;
+}
+
+function apiOf(host: Coordinator, closing: AbortController): OfflineFetch {
+  const { store, loader, closed } = host;
+  const intake = new Intake(host);
+  const whileOpen = async <T>(work: () => Promise<T>): Promise<T> => {
+    closed.throwIfAborted();
+    return outsideAngular(work);
+  };
+  return {
+    fetch: (...call): Promise<Response> => new Promise((resolve, reject): void => {
+      const { plainFetch } = host.settings;
+      const request = matchingRequest(host.settings, call[0], call[1]);
+      if (request === undefined) resolve(plainFetch(...call));
+      else outsideAngular(() => intake.write(request, call[1], resolve)).catch(reject);
+    }),
+    unsent: host.unsent.live,
+    retry: (given): Promise<number> => whileOpen(async () => {
+      const filter = reading(() => retryFilter(given));
+      if (!loader.engine && !(await store.list()).some(isBacklog)) return 0;
+      return (await loader.load()).retry(filter).finally(host.refresh);
+    }),
+    cancel: (given): Promise<number> => whileOpen(() => cancel(host, reading(() => cancelFilter(given))).finally(host.refresh)),
+    flush: (given): Promise<number> => whileOpen(() => flush(host, reading(() => options(given, "options", { timeout: milliseconds })).timeout)),
+    broker: (): Promise<Broker> => whileOpen(async () => (await loader.load()).broker),
+    async close(): Promise<void> {
+      closing.abort(new BrokerError("Closed", `The offline fetch "${host.name}" is closed. Call createOfflineFetch again.`, { details: { reason: "closed" } }));
+      await loader.engine?.broker.close();
+    },
+  };
+}
+
+async function cancel({ store, loader }: Coordinator, filter: PendingFilter): Promise<number> {
+  const matching = async (phase: Listed["phase"]): Promise<Listed[]> => (await store.list())
+    .filter((record) => record.phase === phase && record.id === (filter.messageId ?? record.id) && record.key === (filter.key ?? record.key));
+  const removed = (filter.state ?? "ready") === "ready" ? await store.remove(await matching("queued")) : 0;
+  try {
+    if (!loader.engine && (await matching("relayed")).length === 0) return removed;
+    return removed + await (await loader.load()).cancel(filter);
+  } catch (error) {
+    // A rejection would say that nothing was removed. The others stay in `unsent`, with the reason.
+    if (removed === 0) throw error;
+    return removed;
+  }
+}
+
+async function flush(host: Coordinator, timeout: number = FLUSH_TIMEOUT): Promise<number> {
+  const over = new AbortController();
+  const end = (): void => over.abort();
+  void sleep(timeout, over.signal).then(end);
+  const records = await host.sendAll(over.signal, (broker) => broker.retryNow(QUEUE, { state: "retrying" })).finally(end);
+  // A call counts from its start, while its body is still being read.
+  return new Set([...records.map(({ id }) => id), ...host.store.leases.own, ...(host.pending ?? []).map(({ messageId }) => messageId)]).size;
+}
+
+/** A server renders pages for many users, so it keeps nothing. */
+function onServer({ plainFetch }: Settings): OfflineFetch {
+  const none = async (): Promise<number> => 0;
+  return {
+    fetch: (...call): Promise<Response> => plainFetch(...call),
+    unsent: liveValue<Row[]>(AbortSignal.abort())[0],
+    retry: none, cancel: none, flush: none,
+    broker: (): Promise<Broker> => Promise.reject(new BrokerError("NotSupported", "A server has no IndexedDB. Call broker() in the browser.")),
+    async close(): Promise<void> {},
+  };
+}

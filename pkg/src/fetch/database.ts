@@ -1,0 +1,99 @@
+// The connection to the entry's own database. Relays of the outbox know nothing of leases, so it can't share theirs.
+import type { BrokerErrorCode } from "../types/errors.js";
+import { BrokerError, safely, shown, withName } from "../util/errors.js";
+import { resultOf, completion } from "../util/indexed-db.js";
+import { within } from "../util/waiting.js";
+
+/** The database's version. A build refuses a higher one. */
+const FORMAT = 1;
+/** Milliseconds after which a browser that does not answer counts as failed. */
+const TIME_LIMIT = 10_000;
+/** The slowest disk that the time limit allows for. */
+const BYTES_PER_MS = 1_000;
+
+const CODES: Record<string, BrokerErrorCode> = { QuotaExceededError: "QuotaExceeded", VersionError: "VersionTooNew" };
+
+export interface Stores {
+  /** Each `RequestRecord`, with the indexes "id" and "lane". */
+  requests: IDBObjectStore;
+  /**
+   * By id, for each request that the engine does not have yet: its body if that is large, or else null.
+   * So a hand-over ends with a delete, which needs no room.
+   */
+  unrelayed: IDBObjectStore;
+}
+
+export class Database {
+  /** `deleteBroker` has deleted it. A read would create it again, so only a new request resets this. */
+  isDeleted = false;
+  readonly #name: string;
+  readonly #onLoss: () => void;
+  #connection: Promise<IDBDatabase> | undefined;
+
+  constructor(name: string, onLoss: () => void) {
+    this.#name = name;
+    this.#onLoss = onLoss;
+  }
+
+  /** Resolves after the commit, or with undefined if the database is deleted. `work` may await only its own requests. */
+  async transact<T>(mode: "readonly" | IDBTransactionDurability, work: (stores: Stores) => Promise<T>, bytes = 0): Promise<T | undefined> {
+    if (this.isDeleted) return undefined;
+    let transaction: IDBTransaction | undefined;
+    const begin = (database: IDBDatabase): IDBTransaction => (mode === "readonly"
+      ? database.transaction(["requests", "unrelayed"])
+      : database.transaction(["requests", "unrelayed"], "readwrite", { durability: mode }));
+    try {
+      const database = await this.#connect();
+      transaction = safely(() => begin(database));
+      if (transaction === undefined) {
+        // The browser may close a connection without an event.
+        this.disconnect();
+        transaction = begin(await this.#connect());
+      }
+      const result = work({ requests: transaction.objectStore("requests"), unrelayed: transaction.objectStore("unrelayed") });
+      const committed = Promise.all([result, completion(transaction)]);
+      await within(TIME_LIMIT + bytes / BYTES_PER_MS, committed).catch(() => {});
+      // In a page that was frozen, the timer may fire before the events of a transaction that has committed.
+      return (await within(TIME_LIMIT, committed))[0];
+    } catch (thrown) {
+      // The requests of an aborted transaction only say that it was aborted.
+      const cause = transaction?.error ?? thrown;
+      safely(() => transaction?.abort());
+      this.disconnect();
+      const code = CODES[shown(cause).name ?? ""] ?? "StorageUnavailable";
+      const text = code === "VersionTooNew"
+        ? "The stored requests belong to a newer version of pocket-broker. Reload the page."
+        : `The browser's storage has failed (${withName(cause)}).`;
+      throw new BrokerError(code, text, { cause, retryable: code === "StorageUnavailable" });
+    }
+  }
+
+  /** Running transactions finish, and the next one connects again. */
+  disconnect(): void {
+    this.#connection?.then((database) => database.close()).catch(() => {});
+    this.#connection = undefined;
+  }
+
+  #connect(): Promise<IDBDatabase> {
+    this.#connection ??= this.#open();
+    return within(TIME_LIMIT, this.#connection);
+  }
+
+  async #open(): Promise<IDBDatabase> {
+    const opening = indexedDB.open(this.#name, FORMAT);
+    opening.onupgradeneeded = (): void => {
+      const requests = opening.result.createObjectStore("requests", { keyPath: "order", autoIncrement: true });
+      requests.createIndex("id", "id");
+      requests.createIndex("lane", "lane");
+      opening.result.createObjectStore("unrelayed");
+    };
+    const database = await resultOf(opening);
+    database.onclose = database.onversionchange = (event: Partial<IDBVersionChangeEvent>): void => {
+      this.isDeleted = event.newVersion === null;
+      database.close();
+      this.disconnect();
+      this.#onLoss();
+    };
+    return database;
+  }
+}

@@ -1,0 +1,113 @@
+// Moves queued requests into the broker, exactly once, by the checkpoint that `src/verbs/relay.rs` explains.
+// A batch is committed there, then confirmed here. No request is sent before that, so a tab without the engine can cancel it until then.
+import { LOST, readFailure } from "../../features/relay/lost.js";
+import { retryAfter } from "../../http/answer.js";
+import type { Broker } from "../../types/broker.js";
+import { coalesced } from "../../util/coalesce.js";
+import { shown } from "../../util/errors.js";
+import type { FetchHook, LastBatch } from "../../util/fetch-hooks.js";
+import { resultOf } from "../../util/indexed-db.js";
+import type { Staged } from "../../util/staged.js";
+import { type Host, QUEUE, type Row } from "../host.js";
+import { isLeased, type Listed } from "../record.js";
+
+const BATCH = 64;
+/** Milliseconds until a request that the broker could not take is offered again. */
+const RETRY = 5_000;
+
+export class HandOver {
+  /** By id. `until` is by `performance.now()`. */
+  readonly problems: Map<string, { text: string; until: number }> = new Map();
+  readonly #host: Host;
+  readonly #broker: Broker;
+  readonly #hook: FetchHook;
+  readonly #pending: () => Promise<Row[]>;
+  /** The revision of a batch that is confirmed. */
+  #revision = 0;
+
+  constructor(host: Host, broker: Broker, hook: FetchHook, pending: () => Promise<Row[]>) {
+    this.#host = host;
+    this.#broker = broker;
+    this.#hook = hook;
+    this.#pending = pending;
+  }
+
+  readonly run: () => Promise<void> = coalesced(async (): Promise<void> => {
+    const failed = new Set([...this.problems].filter(([, { until }]) => until > performance.now()).map(([id]) => id));
+    while (!this.#host.closed.aborted) {
+      // The records must be read after this revision was confirmed.
+      const revision = this.#revision;
+      const batch = nextBatch(await this.#host.store.list(), failed);
+      if (batch.length === 0) break;
+      await this.#relay(revision, batch).catch((error: unknown): void => {
+        const problem = { text: `The engine can't take it yet. ${shown(error).message}`, until: performance.now() + RETRY };
+        for (const { id } of batch) {
+          failed.add(id);
+          this.problems.set(id, problem);
+        }
+      });
+    }
+    for (const id of this.problems.keys()) if (!failed.has(id)) this.problems.delete(id);
+  });
+
+  /** Confirms the last batch, whose own tab may have died first. */
+  readonly confirmLast: () => Promise<void> = coalesced(async (): Promise<void> => this.#confirm(await this.#hook.lastBatch()));
+
+  async #relay(revision: number, batch: Listed[]): Promise<void> {
+    const entries: { key: number; staged: Staged }[] = [];
+    for (const record of batch) {
+      const staged = await this.#staged(record);
+      // Another tab has relayed or cancelled it.
+      if (staged.body === undefined) return;
+      await this.#pause(record);
+      entries.push({ key: record.order, staged });
+    }
+    await this.#confirm(await this.#hook.relay(revision, entries));
+  }
+
+  async #staged(record: Listed): Promise<Staged> {
+    const options = { key: record.key, ...(record.mayBeApplied && { headers: { HttpAttempted: "true" } }) };
+    const staged = { format: 1, messageId: record.id, stagedAt: Date.now(), queue: QUEUE, options };
+    try {
+      return { ...staged, body: await this.#host.store.requestOf(record) };
+    } catch (error) {
+      if (readFailure(error) !== "lost") throw error;
+      return { ...staged, body: LOST, isForeign: true };
+    }
+  }
+
+  /** Stores the pause that the answer to the direct attempt asked for. A `delay` would let later requests overtake this one. */
+  async #pause({ retryAfter: asked, request }: Listed): Promise<void> {
+    if (asked === undefined) return;
+    const wait = retryAfter(new Headers({ "retry-after": asked.value, date: asked.date }), asked.at) ?? 0;
+    // The clock may have been set back since the answer.
+    const until = Math.min(asked.at, Date.now()) + wait;
+    if (until > Date.now()) await this.#hook.pause(QUEUE, new URL(request.url).origin, until);
+  }
+
+  async #confirm({ revision, ids }: LastBatch): Promise<void> {
+    if (revision === this.#revision) return;
+    const gone = new Set(await this.#host.store.write("strict", async ({ requests, unrelayed }): Promise<string[]> => {
+      for (const id of ids) unrelayed.delete(id);
+      const counts = await Promise.all(ids.map((id) => resultOf(requests.index("id").count(id))));
+      return ids.filter((_, index) => counts[index] === 0);
+    }));
+    // A message whose record is gone was cancelled or answered while its batch was being committed.
+    for (const { messageId, key } of gone.size > 0 ? await this.#pending() : []) {
+      if (gone.has(messageId)) await this.#broker.cancel(QUEUE, { messageId, ...(key !== null && { key }) }, { running: true });
+    }
+    this.#revision = revision;
+  }
+}
+
+/** The oldest requests that wait for no other. A large one goes alone, so that a lack of room for it holds up only its key. */
+function nextBatch(records: Listed[], failed: ReadonlySet<string>): Listed[] {
+  const blocked = new Set<string | null>();
+  const ready = records.filter((record): boolean => {
+    if (record.phase === "relayed") return false;
+    if (isLeased(record) || failed.has(record.id)) blocked.add(record.key);
+    return !blocked.has(record.key);
+  }).slice(0, BATCH);
+  const large = ready.findIndex(({ isLarge }) => isLarge);
+  return large < 0 ? ready : ready.slice(0, Math.max(1, large));
+}

@@ -1,0 +1,63 @@
+// Opens the broker of an offline fetch, and starts sending.
+import { MOST_AT_ONCE } from "../../http/gates.js";
+import { init, openBroker } from "../../index.js";
+import type { StoredRequest } from "../../types/http.js";
+import { coalesced } from "../../util/coalesce.js";
+import { FETCH, type FetchHook, SEND_BACKLOG, type SendBacklog } from "../../util/fetch-hooks.js";
+import { syncHookOf } from "../../util/sync-hook.js";
+import { type Engine, type Host, QUEUE, type Row } from "../host.js";
+import { isFailed } from "../record.js";
+import { HandOver } from "./hand-over.js";
+import { reconcile } from "./reconcile.js";
+import { sender } from "./sender.js";
+
+const DAY = 86_400_000;
+
+export async function openEngine(host: Host, wasm: string | URL | undefined = host.settings.wasm): Promise<Engine> {
+  const { name, store, answers, closed } = host;
+  await init(wasm);
+  const broker = await openBroker(name, { definitions: { queues: { [QUEUE]: { keepOutcomes: DAY } } }, signal: closed });
+  const hook: FetchHook = Reflect.get(broker, FETCH);
+  const pending = coalesced(hook.pendingReader<StoredRequest>(QUEUE));
+  const handOver = new HandOver(host, broker, hook, pending);
+  const activation = broker.activate(QUEUE, sender(host, handOver, pending), { maxReaders: MOST_AT_ONCE, signal: closed });
+  // The host opens another broker when this one has closed.
+  activation.done.finally(() => broker.close()).catch(() => {});
+  broker.addEventListener("changed", ({ detail }) => detail.queues.includes(QUEUE) && host.refresh());
+
+  const sendBacklog: SendBacklog = async (signal) =>
+    (await host.sendAll(signal, () => syncHookOf(broker)?.resume())).filter((record) => !isFailed(record)).length;
+  Reflect.set(broker, SEND_BACKLOG, sendBacklog);
+
+  return {
+    broker,
+    handOver: handOver.run,
+    problemOf: (id): string | undefined => handOver.problems.get(id)?.text,
+    async reconcile(records): Promise<Row[]> {
+      const ids = new Set(records.map(({ id }) => id));
+      for (const id of answers.keys()) if (!ids.has(id) && !store.leases.own.has(id)) answers.delete(id);
+      const rows = await pending();
+      // A message without a record may have been cancelled during its hand-over. If this fails, the sender finds that out.
+      if (rows.some(({ messageId }) => !ids.has(messageId))) handOver.confirmLast().catch(() => {});
+      await reconcile(store, records, rows);
+      return rows;
+    },
+    async idle(): Promise<boolean> {
+      await handOver.run();
+      await activation.idle();
+      const rows = await pending();
+      // While a request backs off, a ready one with a `lastError` waits for the same server.
+      const isBackingOff = rows.some(({ state }) => state === "retrying");
+      return !rows.some(({ running, state, blockedBy, lastError }) => running || (state === "ready" && !blockedBy && !(lastError && isBackingOff)));
+    },
+    async retry(filter): Promise<number> {
+      await handOver.run();
+      return broker.retryNow(QUEUE, filter);
+    },
+    async cancel(filter): Promise<number> {
+      // Otherwise a request whose record the host has just removed could be counted twice.
+      await handOver.confirmLast();
+      return broker.cancel(QUEUE, filter);
+    },
+  };
+}

@@ -1,0 +1,57 @@
+// The handler of the queue: `replay`, with a check before each attempt, and with the late answers to direct attempts.
+import { replayWith } from "../../http/replay.js";
+import type { ReplaySettings } from "../../http/settings.js";
+import { RetryLater } from "../../index.js";
+import type { Handler } from "../../types/activation.js";
+import type { StoredRequest } from "../../types/http.js";
+import { shown } from "../../util/errors.js";
+import { resultOf } from "../../util/indexed-db.js";
+import type { Host, Row } from "../host.js";
+import { isFailed, isLeased } from "../record.js";
+import { POLL, recordWith } from "../store.js";
+import type { HandOver } from "./hand-over.js";
+import { change, retried } from "./reconcile.js";
+
+export function sender(host: Host, handOver: HandOver, pending: () => Promise<Row[]>): Handler<StoredRequest> {
+  const { store, answers } = host;
+
+  /** Why a message must not be sent now, if so. */
+  const obstacleTo = async (id: string): Promise<string | undefined> => {
+    const [record, unconfirmed] = await store.database.transact("readonly", (stores) =>
+      Promise.all([recordWith(stores, id), resultOf(stores.unrelayed.count(id))])) ?? [];
+    // A message that the application has enqueued on the broker itself has no record, and is sent.
+    if (record === undefined || unconfirmed) {
+      await handOver.confirmLast();
+      return (await pending()).some(({ messageId }) => messageId === id) ? undefined : "It was cancelled.";
+    }
+    if (record.failure === undefined) return undefined;
+    // While it was failed, later calls of its key did not wait for it.
+    if (isFailed(record)) await change(store, new Map([[id, retried(record)]]));
+    const isKeyBusy = (await store.list()).some((other) => other.key === record.key && isLeased(other));
+    return isKeyBusy ? "Not sent yet: another request of its key is being sent." : undefined;
+  };
+
+  return replayWith(({ messageId, headers }): ReplaySettings => {
+    // Another tab has repeated it, and it has failed. The user's retry has to reach the server.
+    if ("HttpStatus" in headers) answers.delete(messageId);
+    const answer = answers.get(messageId);
+    const settings: ReplaySettings = answer === undefined ? host.settings : {
+      ...host.settings,
+      request: undefined,
+      headers: async (): Promise<Headers> => answer.sent,
+      async fetch(): Promise<Response> {
+        answers.delete(messageId);
+        return answer.response;
+      },
+    };
+    return {
+      ...settings,
+      // `replay` calls this first, and counts what it throws as "not sent".
+      async headers(): Promise<Headers> {
+        const obstacle = await obstacleTo(messageId).catch((error: unknown) => shown(error).message);
+        if (obstacle !== undefined) throw new RetryLater(POLL, obstacle);
+        return settings.headers();
+      },
+    };
+  });
+}

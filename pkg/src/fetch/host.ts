@@ -1,0 +1,48 @@
+// What the entry and its engine know of each other. The engine is bundled apart, and loads only when a request is queued.
+import type { Broker } from "../types/broker.js";
+import type { StoredRequest } from "../types/http.js";
+import type { PendingFilter, PendingMessage } from "../types/pending.js";
+import type { Listed, RequestRecord } from "./record.js";
+import type { Settings } from "./settings.js";
+import type { RequestStore } from "./store.js";
+
+export const QUEUE = "requests";
+
+export type Row = PendingMessage<StoredRequest>;
+
+/** A response, and the headers of its request. */
+export interface Answer { response: Response; sent: Headers }
+
+/** The state of one offline fetch. */
+export interface Host {
+  readonly name: string;
+  /** The latest. Creating the same name again replaces them. */
+  readonly settings: Settings;
+  readonly store: RequestStore;
+  readonly closed: AbortSignal;
+  /** By id, the answers to direct attempts that `replay` has yet to judge. */
+  readonly answers: Map<string, Answer>;
+  /** Reads the requests again, and acts on them. Never rejects. */
+  readonly refresh: () => Promise<void>;
+  /** A caller is about to get "queued". `record` has the whole request. */
+  queued(record: RequestRecord): void;
+  /** Calls `endWaits`, sends until nothing more can go or the signal aborts, and returns the records that are left. */
+  sendAll(signal: AbortSignal, endWaits: (broker: Broker) => unknown): Promise<Listed[]>;
+}
+
+export interface Engine {
+  readonly broker: Broker;
+  /** Returns the pending messages, and updates the relayed ones of `records` from them. */
+  reconcile(records: Listed[]): Promise<Row[]>;
+  /** Moves queued requests into the broker. */
+  handOver(): Promise<void>;
+  /** Why a request could not be moved, if so. */
+  problemOf(id: string): string | undefined;
+  /** Waits until this page has nothing to send, and returns whether that is so for every tab. */
+  idle(): Promise<boolean>;
+  retry(filter: PendingFilter): Promise<number>;
+  cancel(filter: PendingFilter): Promise<number>;
+}
+
+/** `wasm`: the URL of the package's own file, if the engine's script can't know it. */
+export type OpenEngine = (host: Host, wasm?: string | URL) => Promise<Engine>;

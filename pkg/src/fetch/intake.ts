@@ -1,0 +1,92 @@
+// The first half of a call: the request is read and stored, in call order within its key.
+import { newKey } from "../http/key.js";
+import { toStoredRequest } from "../http/to-stored-request.js";
+import type { StoredRequest } from "../types/http.js";
+import { unlessAborted } from "../util/abort.js";
+import { invalid, isBrokerError } from "../util/errors.js";
+import { report } from "../util/unheard.js";
+import { sleep } from "../util/waiting.js";
+import { runCall, type StoredWrite } from "./call.js";
+import { headersFor, limitOf, type Write } from "./direct.js";
+import type { Host } from "./host.js";
+import { isCallerWaiting, laneOf, type Lease, type RequestRecord } from "./record.js";
+import { keyOf } from "./settings.js";
+import type { Added } from "./store.js";
+
+/** A lease outlasts its attempt by so many milliseconds, for the commits before and after it. */
+const GRACE = 1_000;
+/** Replaces a `wait` or `timeout` of Infinity where nothing else would end the lease of a dead or frozen tab. */
+const LONGEST_LEASE = 150_000;
+
+const finite = (ms: number): number => (ms === Infinity ? LONGEST_LEASE : ms);
+
+export class Intake {
+  readonly #host: Host;
+  /** By lane, settles when the last call has been stored. Reading a large body takes longer than reading a small one. */
+  readonly #storing = new Map<string, Promise<unknown>>();
+
+  constructor(host: Host) {
+    this.#host = host;
+  }
+
+  /** Calls `respond` or rejects. */
+  async write(request: Request, init: RequestInit | undefined, respond: (response: Response) => void): Promise<void> {
+    const { settings, store, closed } = this.#host;
+    request.signal.throwIfAborted();
+    closed.throwIfAborted();
+    if (request.headers.has("authorization") && !settings.hasHeaders) {
+      throw invalid("headers", "is missing. The request's Authorization header is never stored, so pass createOfflineFetch a function that returns the current one");
+    }
+    const key = keyOf(settings, request);
+    const write = { id: newKey(), request, init, settings };
+    const over = new AbortController();
+    const waited = sleep(settings.wait, over.signal);
+    try {
+      const locked = store.leases.hold(write.id, sleep(Infinity, over.signal));
+      await this.#storeInOrder(write, key, locked).then(
+        (added) => runCall(this.#host, { ...write, ...added, waited }, respond),
+        (error: unknown) => this.#sendUnstored(write, key, error).then(respond),
+      );
+    } finally {
+      over.abort(0);
+      if (closed.aborted) store.disconnect();
+    }
+  }
+
+  #storeInOrder(write: Write, key: string | null, locked: Promise<boolean>): Promise<Omit<StoredWrite, keyof Write | "waited">> {
+    const { request, settings } = write;
+    const lane = laneOf(key);
+    const queuedAt = Date.now() + settings.wait;
+    const earlier = this.#storing.get(lane);
+    const storing = unlessAborted(Promise.all([toStoredRequest(request), locked, earlier]), request.signal).then(async ([stored, hasLock]) => {
+      delete stored.headers["authorization"];
+      const limit = limitOf(settings, stored);
+      const leaseBehind = (first?: RequestRecord): Lease | undefined => {
+        if (first !== undefined && !isCallerWaiting(first)) return undefined;
+        return { since: Date.now(), ms: (first ? finite(settings.wait) : 0) + (hasLock ? limit : finite(limit)) + GRACE, hasLock, queuedAt };
+      };
+      const add = (form: StoredRequest): Promise<Added> => this.#host.store.add({ id: write.id, key, lane, request: form }, leaseBehind);
+      const added = await add(stored).catch(async (error: unknown): Promise<Added> => {
+        // Safari's private windows store bytes, but no Blob.
+        if (!(stored.body instanceof Blob && isBrokerError(error, "StorageUnavailable"))) throw error;
+        return add({ ...stored, body: await stored.body.arrayBuffer() });
+      });
+      return { ...added, stored };
+    });
+    const last: Promise<unknown> = Promise.allSettled([earlier, storing]).then(() => this.#storing.get(lane) === last && this.#storing.delete(lane));
+    this.#storing.set(lane, last);
+    return storing;
+  }
+
+  /** Sends the request as plain `fetch` would, unless it would overtake a stored one. */
+  async #sendUnstored(write: Write, key: string | null, error: unknown): Promise<Response> {
+    const { name, store } = this.#host;
+    const { request, settings: { fetch: send } } = write;
+    request.signal.throwIfAborted();
+    await this.#storing.get(laneOf(key));
+    const records = await store.list().catch(() => store.known);
+    if (isBrokerError(error, "VersionTooNew") || records.some(({ lane }) => lane === laneOf(key))) throw error;
+    report(`A request of "${name}" could not be stored`, error, "It is sent once, as by plain fetch.");
+    return send(request, { headers: await unlessAborted(headersFor(write), request.signal), referrer: request.referrer, referrerPolicy: request.referrerPolicy });
+  }
+}

@@ -1,0 +1,41 @@
+// Downloads the engine's script when it is first needed, which is usually when the network is down.
+import { BrokerError } from "../util/errors.js";
+import { WORKER_ENGINE } from "../util/fetch-hooks.js";
+import { within } from "../util/waiting.js";
+import type { Engine, OpenEngine } from "./host.js";
+
+/** Milliseconds after which another download may begin. `import()` shows no progress, so a late result is still used. */
+const STALLED = 30_000;
+
+interface Script { openEngine: OpenEngine }
+
+export interface EngineFiles {
+  /** The bundler's chunk, which shares its code with the application's other imports of the package. */
+  importChunk(): Promise<Script>;
+  /** A copy without imports, whose URL gets `suffix`. Browsers remember a failed import, so each try needs a new URL. */
+  importSpare(suffix: string): Promise<Script>;
+  wasm(): string | URL;
+}
+
+export function lazyEngine(files: EngineFiles): OpenEngine {
+  let open: OpenEngine | undefined;
+  let tries = 0;
+  let downloads = 0;
+  const download = async (): Promise<void> => {
+    // A fragment keeps the cached file usable, but a browser may make the request wait for a stalled one of the same URL.
+    const importing = tries === 0 ? files.importChunk() : files.importSpare(`${downloads > 0 ? "?" : "#"}${tries}`);
+    tries += 1;
+    downloads += 1;
+    const { openEngine } = await importing.finally((): void => { downloads -= 1; });
+    open ??= openEngine;
+  };
+  return async (host): Promise<Engine> => {
+    open ??= Reflect.get(globalThis, WORKER_ENGINE);
+    const cause: unknown = open ? undefined : await within(STALLED, download()).catch((error: unknown) => error);
+    if (open) return open(host, host.settings.wasm ?? files.wasm());
+    const text = "ServiceWorkerGlobalScope" in globalThis
+      ? "A service worker can't download the engine's script. Call handleSync, which includes it."
+      : "The engine's script could not be downloaded.";
+    throw new BrokerError("LoadFailed", text, { cause, retryable: true });
+  };
+}

@@ -1,0 +1,47 @@
+// A `Live` whose value is set from outside. `watch` needs a broker, and so the engine.
+import { readFunction } from "../http/settings.js";
+import type { Live } from "../types/live.js";
+import { waitsForChange } from "../util/listener.js";
+import { keepZone } from "../util/zones.js";
+
+export type SetValue<T> = (value: T | undefined, error?: unknown) => void;
+
+/** A `for await` loop ends when `closed` aborts. */
+export function liveValue<T>(closed: AbortSignal): [Live<T>, SetValue<T>] {
+  const subscribers = new Set<() => void>();
+  let current: T | undefined;
+  let failure: unknown;
+  const live: Live<T> = {
+    get error(): unknown { return failure; },
+    getSnapshot: (): T | undefined => current,
+    subscribe(listener): () => void {
+      if (!waitsForChange(readFunction(listener, "listener"))) listener(current);
+      // In a microtask of its own, a listener that throws stops no other.
+      const notify: () => void = keepZone(() => queueMicrotask(() => subscribers.has(notify) && listener(current)));
+      subscribers.add(notify);
+      return (): void => void subscribers.delete(notify);
+    },
+    async *[Symbol.asyncIterator](): AsyncGenerator<T> {
+      let resume = (): void => {};
+      const wake = (): void => resume();
+      subscribers.add(wake);
+      closed.addEventListener("abort", wake);
+      try {
+        for (let last: T | undefined; !closed.aborted;) {
+          if (failure !== undefined) throw failure;
+          const isNew = current !== last;
+          last = current;
+          if (isNew && last !== undefined) yield last;
+          else await new Promise<void>((resolve): void => { resume = resolve; });
+        }
+      } finally {
+        subscribers.delete(wake);
+        closed.removeEventListener("abort", wake);
+      }
+    },
+  };
+  return [live, (value, error): void => {
+    [current, failure] = [value, error];
+    for (const notify of subscribers) notify();
+  }];
+}

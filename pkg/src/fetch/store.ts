@@ -1,0 +1,164 @@
+// The stored requests of all tabs, and notifications of changes to them.
+import type { StoredRequest } from "../types/http.js";
+import { coalesced } from "../util/coalesce.js";
+import { safely } from "../util/errors.js";
+import { fetchDatabase } from "../util/fetch-hooks.js";
+import { resultOf } from "../util/indexed-db.js";
+import { sleep } from "../util/waiting.js";
+import { Database, type Stores } from "./database.js";
+import { Leases } from "./leases.js";
+import { isCallerWaiting, type Lease, type Listed, type Phase, type RequestRecord, sizeOf } from "./record.js";
+
+/** A body of so many bytes is stored outside its record, which keeps the list of records quick to read. */
+const LARGE_BODY = 8_192;
+/** Milliseconds between reads while waiting for another tab. One that dies sends no notification. */
+export const POLL = 1_000;
+
+export const recordWith = ({ requests }: Stores, id: string): Promise<RequestRecord | undefined> => resultOf(requests.index("id").get(id));
+
+export class RequestStore {
+  readonly database: Database;
+  readonly leases: Leases = new Leases();
+  /** The last result of `list`. */
+  known: Listed[] = [];
+  readonly #name: string;
+  readonly #onChange: () => void;
+  /** By id, the updates that could not be stored. This page still goes by them. */
+  readonly #unstored = new Map<string, Partial<RequestRecord>>();
+  #channel: BroadcastChannel | undefined;
+  #changed = new AbortController();
+
+  constructor(broker: string, onChange: () => void) {
+    this.#name = fetchDatabase(broker);
+    this.#onChange = onChange;
+    this.database = new Database(this.#name, onChange);
+  }
+
+  /** All records, oldest first. */
+  readonly list: () => Promise<Listed[]> = coalesced(async (): Promise<Listed[]> => {
+    for (;;) {
+      const [records, ids] = await this.database.transact("readonly", ({ requests, unrelayed }) =>
+        Promise.all([resultOf<RequestRecord[]>(requests.getAll()), resultOf(unrelayed.getAllKeys())])) ?? [[], []];
+      // A tab releases its lock after its last write, which this read may have missed.
+      if (await this.leases.check(records)) continue;
+      const unrelayed = new Set(ids);
+      if (records.length === 0) this.#unstored.clear();
+      this.known = records.map((stored): Listed => {
+        const record = { ...stored, ...this.#unstored.get(stored.id) };
+        return { ...record, phase: unrelayed.has(record.id) ? this.#phaseOf(record) : "relayed" };
+      });
+      return this.known;
+    }
+  });
+
+  #phaseOf(record: RequestRecord): Phase {
+    if (record.lease === undefined || this.leases.ended.has(record.id)) return "queued";
+    return isCallerWaiting(record) ? "direct" : "late";
+  }
+
+  /** Stores a request. `leaseBehind` gives its lease from the first record of its lane, which is read in the same transaction. */
+  async add(given: Pick<RequestRecord, "id" | "key" | "lane" | "request">, leaseBehind: (first?: RequestRecord) => Lease | undefined): Promise<Added> {
+    const { body, ...head } = given.request;
+    const size = sizeOf(given.request);
+    const isLarge = size >= LARGE_BODY;
+    this.database.isDeleted = false;
+    return await this.database.transact("strict", async ({ requests, unrelayed }): Promise<Added> => {
+      // The lane is usually empty, so the writes do not wait for the read.
+      const draft = { ...given, ...(isLarge && { request: head }), isLarge, lease: leaseBehind(), mayBeApplied: true, lastError: null };
+      const [first, order] = await Promise.all([
+        resultOf<RequestRecord | undefined>(requests.index("lane").get(given.lane as string)),
+        resultOf(requests.add(draft)),
+        resultOf(unrelayed.add(isLarge ? body : null, given.id)),
+      ]);
+      const record: RequestRecord = { ...draft, order: order as number };
+      if (first !== undefined) {
+        record.lease = leaseBehind(first);
+        record.mayBeApplied = record.lease !== undefined;
+        requests.put(record);
+      }
+      this.#broadcast();
+      return { record, isFirst: first === undefined };
+    }, size) as Added;
+  }
+
+  /** Stores what a call has learned. Returns false if the record is gone. */
+  update(id: string, changes: Partial<RequestRecord>): Promise<boolean> {
+    return this.write("strict", async (stores): Promise<boolean> => {
+      const record = await recordWith(stores, id);
+      if (record !== undefined) stores.requests.put({ ...record, ...changes });
+      return record !== undefined;
+    }).then(Boolean, (): boolean => {
+      this.#unstored.set(id, changes);
+      this.#notify();
+      return true;
+    });
+  }
+
+  /** Removes those of the requests that the engine does not have, and returns their number. They will not be sent again. */
+  async remove(records: RequestRecord[], durability: IDBTransactionDurability = "strict"): Promise<number> {
+    return await this.write(durability, async ({ requests, unrelayed }): Promise<number> => {
+      const counts = await Promise.all(records.map(({ id }) => resultOf(unrelayed.count(id))));
+      const removable = records.filter((_, index) => counts[index]);
+      for (const { id, order } of removable) {
+        unrelayed.delete(id);
+        requests.delete(order);
+      }
+      requests.transaction.commit?.();
+      return removable.length;
+    }) ?? 0;
+  }
+
+  /** The request with its body; undefined if that is large and no longer here. */
+  async requestOf({ id, request, isLarge }: RequestRecord): Promise<StoredRequest | undefined> {
+    if (!isLarge) return request;
+    const body = await this.database.transact("readonly", ({ unrelayed }) => resultOf(unrelayed.get(id)));
+    return body && { ...request, body };
+  }
+
+  /** A transaction of which every tab is notified. */
+  async write<T>(durability: IDBTransactionDurability, work: (stores: Stores) => Promise<T>): Promise<T | undefined> {
+    const result = await this.database.transact(durability, work);
+    this.#broadcast();
+    this.#notify();
+    return result;
+  }
+
+  /** Resolves at the next change, or when it is time to read anyway. */
+  nextChange(): Promise<void> {
+    return sleep(POLL, this.#changed.signal);
+  }
+
+  connect(): void {
+    this.#channel ??= safely(() => new BroadcastChannel(this.#name));
+    if (this.#channel === undefined) return;
+    // An open channel would keep Node running.
+    (this.#channel as { unref?(): void }).unref?.();
+    this.#channel.onmessage = (): void => {
+      this.database.isDeleted = false;
+      this.#notify();
+      this.#onChange();
+    };
+  }
+
+  /** A message would evict a page from the back/forward cache, and a frozen page's connection would block `deleteBroker`. */
+  disconnect(): void {
+    this.#channel?.close();
+    this.#channel = undefined;
+    this.database.disconnect();
+  }
+
+  /** `add` calls it before its commit, in case the tab dies then. The reads of other tabs wait for that commit. */
+  #broadcast(): void {
+    if (!this.database.isDeleted) safely(() => this.#channel?.postMessage(0));
+  }
+
+  #notify(): void {
+    this.#changed.abort(0);
+    this.#changed = new AbortController();
+    // The usual online write is never listed, and its removal needs no read.
+    if (this.known.length > 0) this.#onChange();
+  }
+}
+
+/** `isFirst`: its lane has no earlier request. */
+export interface Added { record: RequestRecord; isFirst: boolean }

@@ -1,0 +1,98 @@
+// `unsent`: the engine's pending messages, followed by the requests that it does not have yet.
+import type { StoredRequest } from "../types/http.js";
+import type { Live } from "../types/live.js";
+import type { Row } from "./host.js";
+import { liveValue, type SetValue } from "./live-value.js";
+import { isBacklog, isFailed, type Listed, type RequestRecord } from "./record.js";
+import type { RequestStore } from "./store.js";
+
+/** What one read has found. */
+export interface Found {
+  records: Listed[];
+  /** Read after `records`, so that a request that is relayed meanwhile is in at least one. Undefined without the engine. */
+  pending: Row[] | undefined;
+  /** Why the engine does not take a request, if so. */
+  problemOf(id: string): string | undefined;
+}
+
+export class Unsent {
+  readonly live: Live<Row[]>;
+  readonly #set: SetValue<Row[]>;
+  readonly #store: RequestStore;
+  /** By id, the requests with their bodies, so that a large one is read once. */
+  #requests = new Map<string, StoredRequest>();
+  /** Queued by this page since the last read began, which may therefore lack them. */
+  #added: Listed[] = [];
+  #rows: Row[] | undefined;
+  #signature: string | undefined;
+
+  constructor(store: RequestStore, closed: AbortSignal) {
+    this.#store = store;
+    [this.live, this.#set] = liveValue(closed);
+  }
+
+  /** Lists a request before its caller learns that it is queued. */
+  add(record: RequestRecord): void {
+    this.#added.push({ ...record, phase: record.lease ? "late" : "queued" });
+    if (this.#rows !== undefined) this.#publish(joined(this.#rows, this.#added));
+  }
+
+  /** Never rejects. */
+  async update(read: () => Promise<Found>): Promise<void> {
+    this.#added = [];
+    try {
+      const { records, pending, problemOf } = await read();
+      const requests = new Map<string, StoredRequest>();
+      const others: Listed[] = [];
+      for (const record of records.filter((each) => isBacklog(each) && !(pending && each.phase === "relayed"))) {
+        const { id } = record;
+        // A request whose body can't be read is listed without it, so that the user can cancel it.
+        const request = this.#requests.get(id) ?? await this.#store.requestOf(record).catch(() => record.request);
+        // Only the engine has this body.
+        if (request === undefined && pending === undefined) return this.#publish(undefined);
+        if (request === undefined) return this.update(read);
+        requests.set(id, request);
+        others.push({ ...record, request });
+      }
+      this.#requests = requests;
+      this.#publish(joined(pending ?? [], [...others, ...this.#added], problemOf));
+    } catch (error) {
+      this.#publish(undefined, error);
+    }
+  }
+
+  #publish(rows: Row[] | undefined, error?: unknown): void {
+    // A request's body never changes.
+    const signature = JSON.stringify([rows?.map(({ body: _, ...row }) => row), String(error)]);
+    if (signature === this.#signature) return;
+    [this.#rows, this.#signature] = [rows, signature];
+    // The application may sort or change its list.
+    this.#set(rows && [...rows], error);
+  }
+}
+
+/** The rows, followed by one for each record that they lack. */
+function joined(known: Row[], records: Listed[], problemOf?: Found["problemOf"]): Row[] {
+  const rows = new Map<string, Row>();
+  const firstOfKey = new Map<string | null, string>();
+  const add = (row: Row): void => {
+    rows.set(row.messageId, row);
+    if (row.state !== "failed" && !firstOfKey.has(row.key)) firstOfKey.set(row.key, row.messageId);
+  };
+  known.forEach(add);
+  for (const record of records) if (!rows.has(record.id)) add(rowOf(record, firstOfKey.get(record.key) ?? null, problemOf?.(record.id)));
+  return [...rows.values()];
+}
+
+function rowOf(record: Listed, blockedBy: string | null, problem: string | undefined): Row {
+  const { id: messageId, key, request: body, failure: headers = {}, phase, mayBeApplied, lastError } = record;
+  const running = phase === "late";
+  const row = { messageId, key, body, headers, running, progress: null, dueAt: null };
+  if (isFailed(record)) return { ...row, state: "failed", attempts: 1, blockedBy: null, mayBeApplied, lastError };
+  const reasons = [lastError, problem].filter(Boolean).join(" ");
+  return {
+    ...row, state: "ready", attempts: 0, blockedBy,
+    mayBeApplied: mayBeApplied || phase === "relayed",
+    lastError: reasons || (running || blockedBy ? null : "It waits for the engine to take it."),
+  };
+}

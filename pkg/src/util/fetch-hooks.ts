@@ -1,0 +1,35 @@
+// How `pocket-broker/fetch` reaches a broker, and how `handleSync` reaches that entry: by symbols, because they are bundled apart.
+import type { PendingMessage } from "../types/pending.js";
+import type { Staged } from "./staged.js";
+
+/** The database of `createOfflineFetch`. */
+export const fetchDatabase = (broker: string): string => `pocket-broker:fetch:${broker}`;
+
+/** The default tag of `sync` events. */
+export const SYNC_TAG = "pocket-broker";
+
+/** The last batch that a broker has taken from the entry's database. */
+export interface LastBatch { readonly revision: number; readonly ids: readonly string[] }
+
+/** What the entry needs of a broker beyond its public API. */
+export interface FetchHook {
+  lastBatch(): Promise<LastBatch>;
+  /** Enqueues the entries, unless another batch has come since `revision`. Resolves with the last batch in both cases. */
+  relay(revision: number, entries: { key: number; staged: Staged }[]): Promise<LastBatch>;
+  /** Stores a `Retry-After` pause, which ends at `until` in epoch milliseconds. */
+  pause(queue: string, origin: string, until: number): Promise<void>;
+  /** A function that lists the pending messages as of one commit, and reads only what has changed since its last call. */
+  pendingReader<B>(queue: string): () => Promise<PendingMessage<B>[]>;
+}
+
+/** The key of the `FetchHook` on every broker. */
+export const FETCH: unique symbol = /* @__PURE__ */ Symbol.for("pocket-broker.fetch");
+
+/** Sends the entry's backlog until the signal aborts, and resolves with the number of requests that could still go. */
+export type SendBacklog = (signal: AbortSignal) => Promise<number>;
+
+/** The key of `SendBacklog` on a broker that the entry has opened. */
+export const SEND_BACKLOG: unique symbol = /* @__PURE__ */ Symbol.for("pocket-broker.send-backlog");
+
+/** The global under which `handleSync` provides the entry's engine, because a service worker can't call `import()`. */
+export const WORKER_ENGINE: unique symbol = /* @__PURE__ */ Symbol.for("pocket-broker.fetch-engine");

@@ -1,0 +1,189 @@
+// `pocket-broker/fetch` without its engine: which calls it takes, the direct attempt, and failing storage. No test here may load the wasm.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { inPage, packageDirectory } from "../fixtures/harness.mjs";
+import { withFetch } from "../fixtures/offline-fetch-tests.mjs";
+
+const check = (title, body) => inPage(title, withFetch(body));
+
+check("the caller gets the server's own answer, after one commit before the request and one after it", async (h, f) => {
+  const { offline, post, next, shows } = f.open();
+  await shows((rows) => rows.length === 0);
+  const [seen, downloads] = [h.spy(), h.watchFetch()];
+  const commits = () => seen.transactions.map(({ durability, complete }) => [durability, complete]);
+  for (const status of [201, 401, 409, 422, 500]) {
+    seen.transactions.length = 0;
+    const call = post("milk");
+    const request = await next();
+    h.equal(commits(), [["strict", true]]);
+    request.answer(status);
+    const response = await call;
+    h.equal(commits(), [["strict", true], ["strict", true]]);
+    h.equal([f.isQueued(response), await response.text()], [false, `${status} to milk`]);
+  }
+  h.equal([await offline.flush(), offline.unsent.getSnapshot(), downloads], [0, [], []]);
+});
+
+check("reads and writes that do not match reach fetch with their own arguments, unread", async (h, f) => {
+  for (const match of ["/api/", new URL("/api/", location), ({ url }) => url.includes("/api/")]) {
+    const { offline } = f.open({ match, fetch: async (...call) => call });
+    const signIn = new Request("/login", { method: "POST", body: "secret" });
+    for (const call of [["/api/a"], ["/api/a", { method: "head" }], ["/api/a", { method: "OPTIONS" }], [signIn], ["/login", { method: "PUT" }]]) {
+      const passed = await offline.fetch(...call);
+      h.ok(passed.length === call.length && passed.every((value, index) => value === call[index]));
+    }
+    h.equal(await signIn.text(), "secret");
+  }
+});
+
+check("no answer, 408, 429, 502, 503 and 504 queue the request, and unsent has it when the call resolves", async (h, f) => {
+  for (const [status, mayBeApplied] of [[0, true], [408, false], [429, false], [502, true], [503, true], [504, true]]) {
+    const { offline, direct, requests, shows } = f.open(f.NO_ENGINE);
+    const response = await direct("milk", status);
+    const [row] = offline.unsent.getSnapshot();
+    h.equal([response.status, f.idOf(response), await response.json()], [202, requests[0].key, { queued: true, messageId: row.messageId }]);
+    h.equal([row.body.body, row.mayBeApplied], ["milk", mayBeApplied]);
+    const [{ lastError }] = await shows(([first]) => /engine can't load/.test(first.lastError));
+    h.ok(lastError.startsWith(status ? `The server answered ${status}.` : "The request got no answer: the server can't be reached."), lastError);
+    h.equal([await offline.flush(), await offline.cancel({ state: "failed" }), await offline.cancel({}), await offline.flush()], [1, 0, 1, 0]);
+  }
+});
+
+check("a request that never left the device is not mayBeApplied", async (h, f) => {
+  const noToken = f.open({ ...f.NO_ENGINE, headers: () => { throw new Error("no token"); } });
+  h.ok(f.isQueued(await noToken.post("milk")) && f.isQueued(await noToken.post("eggs")));
+  const [first, second] = await noToken.shows((rows) => rows.length === 2);
+  h.match(first.lastError, /no token/);
+  h.equal([first.mayBeApplied, second.mayBeApplied, second.blockedBy, noToken.requests], [false, false, first.messageId, []]);
+  h.patch(navigator, "onLine", () => false);
+  const { offline, direct } = f.open(f.NO_ENGINE);
+  await direct("milk");
+  h.equal(offline.unsent.getSnapshot()[0].mayBeApplied, false);
+});
+
+check("calls of one key go one at a time in call order, and another key goes beside them", async (h, f) => {
+  const { post, next, requests } = f.open({ ...f.NO_ENGINE, key: ({ method }) => method });
+  const calls = [post("a".repeat(500_000)), post("b"), post("c")];
+  const a = await next();
+  calls.push(post("d", { method: "PUT" }));
+  (await next()).answer(200);
+  a.answer(422);
+  (await next()).drop();
+  h.equal([(await Promise.all(calls)).map(({ status }) => status), requests.map(({ body }) => body[0])], [[422, 202, 202, 200], ["a", "d", "b"]]);
+});
+
+check("an abort removes a request that is being stored, waiting or being sent, but not a queued one", async (h, f) => {
+  const { offline, post, next, requests } = f.open(f.NO_ENGINE);
+  const start = (body) => {
+    const controller = new AbortController();
+    return { call: post(body, { signal: controller.signal }).catch((reason) => reason), abort: () => controller.abort(body) };
+  };
+  const [sent, waiting] = [start("sent"), start("waiting")];
+  const { request } = await next();
+  for (const [body, { call, abort }] of Object.entries({ storing: start("storing"), waiting, sent })) {
+    abort();
+    h.equal(await call, body);
+  }
+  h.equal([request.signal.aborted, requests.length, await offline.flush()], [true, 1, 0]);
+  const queued = start("queued");
+  (await next()).drop();
+  await queued.call;
+  queued.abort();
+  h.equal(await offline.flush(), 1);
+});
+
+check("the direct attempt keeps the caller's Authorization and key, and only the key is stored", async (h, f) => {
+  const headers = { Authorization: "mine", "Idempotency-Key": "own" };
+  h.equal((await f.failure(() => f.open().post("milk", { headers }))).details.argument, "headers");
+  const { name, post, next } = f.open({ ...f.NO_ENGINE, headers: { Authorization: "current", "X-Token": "t" } });
+  const call = post("milk", { headers, credentials: "include" });
+  const { request, key, drop } = await next();
+  h.equal([request.headers.get("Authorization"), request.headers.get("X-Token"), key, request.credentials], ["mine", "t", "own", "include"]);
+  drop();
+  await call;
+  const [record] = await h.done((await h.raw(`pocket-broker:fetch:${name}`)).transaction("requests").objectStore("requests").getAll());
+  h.equal(Object.keys(record.request.headers), ["content-type", "idempotency-key"]);
+});
+
+check("when another origin does not answer, lastError and the console name Idempotency-Key", async (h, f) => {
+  const logs = f.logs();
+  const { offline, next } = f.open({ ...f.NO_ENGINE, match: "https://api.test" });
+  const call = offline.fetch("https://api.test/notes", { method: "DELETE" });
+  (await next()).drop();
+  await call;
+  for (const text of [offline.unsent.getSnapshot()[0].lastError, logs[0]]) h.match(text, /Access-Control-Allow-Headers must include Idempotency-Key/);
+});
+
+check("with full storage a call is a plain fetch, which is logged once, unless its key has a backlog", async (h, f) => {
+  const logs = f.logs();
+  const { direct, post } = f.open(f.NO_ENGINE);
+  const makeRoom = f.fillStorage();
+  h.equal([(await direct("a", 503)).status, (await f.failure(() => direct("b"))).name, logs.length], [503, "TypeError", 1]);
+  makeRoom();
+  await direct("c");
+  f.fillStorage();
+  h.equal((await f.failure(() => post("d"))).code, "QuotaExceeded");
+});
+
+check("a body that can't be read, or whose record is deleted during the attempt, never gets queued", async (h, f) => {
+  f.logs();
+  const { name, offline, direct, post, next } = f.open(f.NO_ENGINE);
+  const call = f.failure(() => post("milk"));
+  const request = await next();
+  await h.done(indexedDB.deleteDatabase(`pocket-broker:fetch:${name}`));
+  request.drop();
+  h.equal((await call).code, "StorageLost");
+  h.patch(Request.prototype, "arrayBuffer", () => () => Promise.reject(new DOMException("The file is gone.", "NotFoundError")));
+  h.equal([(await f.failure(() => direct(new Blob(["photo"])))).name, await offline.flush()], ["TypeError", 0]);
+});
+
+check("a database of a newer format is refused", async (h, f) => {
+  const name = h.name();
+  (await h.raw(`pocket-broker:fetch:${name}`, 2)).close();
+  const { offline, post, requests } = f.open({ name });
+  for (const call of [() => post("milk"), offline.flush]) h.equal((await f.failure(call)).code, "VersionTooNew");
+  h.equal([offline.unsent.getSnapshot(), offline.unsent.error.code, requests], [undefined, "VersionTooNew", []]);
+});
+
+check("bad arguments give InvalidArgument with their name", async (h, f) => {
+  const refuses = async (argument, call) => {
+    const { code, details } = await f.failure(call);
+    h.equal([code, details.argument], ["InvalidArgument", argument]);
+  };
+  const bad = {
+    match: [undefined, "", "/api/*", /api/], key: ["id"], wait: [-1, "5s"], timeout: [0], wasm: [1], headers: ["token"], fetch: [{}],
+    request: [1], onResponse: [1], idempotencyKey: ["k"], maxServerFailures: [0], progress: [true],
+  };
+  for (const [option, values] of Object.entries(bad)) for (const value of values) await refuses(option, () => f.open({ [option]: value }));
+  await refuses("name", () => f.open({ name: "" }));
+  await refuses("match", () => f.open({ match: async () => false }).post("milk"));
+  for (const key of [{}, "k".repeat(1_025)]) await refuses("key", () => f.open({ key: () => key }).post("milk"));
+  const { offline } = f.open();
+  await refuses("filter", () => offline.cancel());
+  await refuses("filter.messageId", () => offline.cancel({ messageId: undefined }));
+  await refuses("timeout", () => offline.flush({ timeout: "1s" }));
+});
+
+check("after close, a waiting call is queued unsent and a new one is refused", async (h, f) => {
+  const { offline, post, next, requests } = f.open();
+  const calls = [post("a"), post("b")];
+  const a = await next();
+  await offline.close();
+  a.answer(201);
+  h.equal([(await Promise.all(calls)).map(({ status }) => status), requests.length, (await f.failure(() => post("c"))).code], [[201, 202], 1, "Closed"]);
+});
+
+check("isQueued takes a Response, axios's response or the body, and nothing else", async (h, f) => {
+  const response = await f.open(f.NO_ENGINE).direct("milk");
+  const data = await response.clone().json();
+  for (const value of [response, data, { status: 202, headers: Object.fromEntries(response.headers), data }]) h.ok(f.isQueued(value));
+  for (const value of [undefined, null, "queued", { queued: true }, { status: 202 }, new Response("", { status: 202 })]) h.equal(f.isQueued(value), false);
+});
+
+test("on a server, fetch passes through and nothing is kept", async () => {
+  const { createOfflineFetch } = await import(`${packageDirectory}/dist/fetch.js`);
+  const create = () => createOfflineFetch("notes", { match: "/api/", fetch: async (...call) => call });
+  const offline = create();
+  assert.deepEqual(await offline.fetch("/api/notes", { method: "POST" }), ["/api/notes", { method: "POST" }]);
+  assert.deepEqual([await offline.flush(), offline.unsent.getSnapshot(), create() === offline], [0, undefined, false]);
+});
