@@ -88,6 +88,9 @@ impl Recover {
         }
         retry.error = Some(Rc::clone(&self.failure.error.message));
         let (mut next, mut wait) = self.decide(&mut retry);
+        if self.waits_for_ended_pause(work, side.service)? {
+            wait = wait.and(Some(0.0));
+        }
         let is_unordered = self.row.0 == Class::Received && conversation.is_unordered();
         work.save(conversation);
         let mut moved = None;
@@ -127,6 +130,15 @@ impl Recover {
         });
         work.changes.notification.touch(&self.failure.queue);
         Ok(recovered)
+    }
+
+    /// Whether the message was held back unsent for a pause that `retryNow` has ended since it was received.
+    fn waits_for_ended_pause(&self, work: &mut UnitOfWork<'_>, service: u32) -> Outcome<bool> {
+        if !(self.report.is_firm && self.assessment.is_deferral) {
+            return Ok(false);
+        }
+        let queue = work.queue_of(service)?.number;
+        Ok(work.queue(queue)?.pauses.is_empty())
     }
 
     /// Takes the row's retry state from its endpoint. Of another row's state, the headers and server failures are kept.

@@ -1,13 +1,34 @@
 // The options of the HTTP entry, read once.
-import { describe, flag, oneOf, options } from "../util/check.js";
+import { describe, flag, oneOf, options, positiveMilliseconds, whole } from "../util/check.js";
 import { checked } from "../checked.js";
-import { invalid } from "../util/errors.js";
+import { invalid, shown } from "../util/errors.js";
 import { tagOf } from "../util/tag.js";
-import { READERS, readFunction, REPLAY_READERS, replaySettings, requestSettings, type ReplaySettings, type RequestSettings } from "./settings.js";
-import type { HttpTransportOptions, ReplayOptions } from "../types/http.js";
+import { outsideAngular } from "../util/zones.js";
+import type { HttpOptions, HttpTransportOptions, ReplayOptions } from "../types/http.js";
 
+const TIMEOUT = 30_000;
 const PROTOCOLS = ["plain", "envelope"] as const;
 const ON_REFUSED = ["error-queue", "end"] as const;
+
+/** What every request needs. */
+export interface RequestSettings {
+  headers(): Promise<Headers>;
+  /** The same, unless a function has to be asked for them. */
+  readonly fixedHeaders: readonly [string, string][] | undefined;
+  readonly timeout: number;
+  readonly isTimeoutGiven: boolean;
+  readonly fetch: typeof fetch;
+  readonly isFetchGiven: boolean;
+  /** Only `replay` has it. */
+  readonly progress?: boolean;
+  readonly idempotencyKey: HttpOptions["idempotencyKey"];
+}
+
+export interface ReplaySettings extends RequestSettings {
+  readonly request: ReplayOptions["request"];
+  readonly onResponse: ReplayOptions["onResponse"];
+  readonly maxServerFailures: number | undefined;
+}
 
 export interface TransportSettings extends RequestSettings {
   readonly url: string;
@@ -17,6 +38,8 @@ export interface TransportSettings extends RequestSettings {
   readonly onResponse: HttpTransportOptions["onResponse"];
   readonly onRefused: "error-queue" | "end";
 }
+
+const READERS = { headers: readHeaders, timeout: positiveMilliseconds, fetch: readFunction<typeof fetch>, idempotencyKey: readIdempotencyKey };
 
 export function transportOptions(given: HttpTransportOptions): TransportSettings {
   return checked(() => {
@@ -42,8 +65,25 @@ export function transportOptions(given: HttpTransportOptions): TransportSettings
 export function replayOptions(given: ReplayOptions | undefined): ReplaySettings {
   return checked(() => {
     if (Array.isArray(given)) throw invalid("options", "must be an object, not an array. To use the handler, pass `replay()` to `activate`, not `replay`");
-    return replaySettings(options(given, "options", { ...REPLAY_READERS, progress: flag }));
+    const read = options(given, "options", {
+      ...READERS, request: readFunction<NonNullable<ReplayOptions["request"]>>, onResponse: readFunction<NonNullable<ReplayOptions["onResponse"]>>,
+      maxServerFailures: (value: unknown, argument: string) => (value === Infinity ? value : whole(value, argument, 1)), progress: flag,
+    });
+    return { request: read.request, onResponse: read.onResponse, maxServerFailures: read.maxServerFailures, progress: read.progress ?? false, ...requestSettings(read) };
   });
+}
+
+function requestSettings({ headers, timeout, fetch: own, idempotencyKey }: HttpOptions): RequestSettings {
+  return {
+    headers: async () => (typeof headers === "function" ? returnedHeaders(await headers()) : new Headers(headers)),
+    fixedHeaders: typeof headers === "function" ? undefined : [...new Headers(headers)],
+    timeout: timeout ?? TIMEOUT,
+    isTimeoutGiven: timeout !== undefined,
+    isFetchGiven: own !== undefined,
+    idempotencyKey,
+    // The global one is looked up at each call, as any script of the page would do it.
+    fetch: own ?? ((...call) => outsideAngular(() => fetch(...call))),
+  };
 }
 
 function readUrl(value: unknown, argument: string): string {
@@ -59,4 +99,41 @@ function readUrl(value: unknown, argument: string): string {
   if (!/^https?:$/.test(url.protocol)) throw invalid(argument, `must be of http or https, not of ${url.protocol.slice(0, -1)}`);
   if (url.username !== "" || url.password !== "") throw invalid(argument, "must have no name and no password in it, which fetch refuses: give them as the header Authorization");
   return url.href;
+}
+
+function readHeaders(value: unknown, argument: string): NonNullable<HttpOptions["headers"]> {
+  if (typeof value === "function") return value as () => HeadersInit;
+  // Headers would read a Promise as an empty object, and every request would go without its token.
+  if (tagOf(value) === "Promise") return () => value as Promise<HeadersInit>;
+  const expected = "must be an object of header names and values, an array of pairs, a Headers, or a function that returns one";
+  if (typeof value !== "object") throw invalid(argument, `${expected}, not ${describe(value)}`);
+  try {
+    return toHeaders(value as HeadersInit);
+  } catch (error) {
+    throw invalid(argument, `${expected} (${shown(error).message})`);
+  }
+}
+
+function returnedHeaders(given: HeadersInit): Headers {
+  try {
+    return toHeaders(given);
+  } catch (cause) {
+    throw new TypeError(`\`headers\` must return an object of header names and values, an array of pairs or a Headers (${shown(cause).message})`, { cause });
+  }
+}
+
+/** A copy without the headers that have no value, which Headers would send as the text "undefined" or "null". */
+function toHeaders(given: HeadersInit): Headers {
+  if (tagOf(given) !== "Object" || Symbol.iterator in given) return new Headers(given);
+  return new Headers(Object.entries(given).filter(([, value]) => value !== undefined && value !== null));
+}
+
+function readIdempotencyKey(value: unknown, argument: string): NonNullable<HttpOptions["idempotencyKey"]> {
+  if (value !== false && typeof value !== "function") throw invalid(argument, `must be false, or a function from the default key to the header's value, not ${describe(value)}`);
+  return value as false | ((key: string) => string);
+}
+
+function readFunction<F>(value: unknown, argument: string): F {
+  if (typeof value !== "function") throw invalid(argument, `must be a function, not ${describe(value)}`);
+  return value as F;
 }

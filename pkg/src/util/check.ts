@@ -61,14 +61,6 @@ export function text(value: unknown, argument: string): string {
   return longText(value, argument);
 }
 
-const MAX_NAME = 128;
-
-/** The name of a broker. */
-export function checkName(name: unknown): void {
-  const length = [...text(name, "name")].length;
-  if (length < 1 || length > MAX_NAME) throw invalid("name", `must have 1 to ${MAX_NAME} characters, not ${length}`);
-}
-
 /** A text whose length the caller limits. */
 export function longText(value: unknown, argument: string): string {
   if (typeof value !== "string") throw invalid(argument, `must be a string, not ${describe(value)}`);

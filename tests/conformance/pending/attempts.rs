@@ -19,6 +19,7 @@ mount! {
     explicit_waits_and_deferrals_do_not_lengthen_the_back_off,
     an_outage_is_shown_until_it_ends_or_the_queue_is_empty,
     a_pause_is_stored_without_a_failure_and_never_shortened,
+    retry_now_ends_the_wait_of_a_message_that_is_being_held_back_for_a_pause,
     pending_lists_a_queue_that_is_off_as_an_obstacle,
     a_state_filter_lists_cancels_and_retries_only_that_state,
 }
@@ -214,6 +215,22 @@ async fn a_pause_is_stored_without_a_failure_and_never_shortened(shop: &Shop) {
         pauses.iter().map(|pause| (&*pause.destination, pause.until)).collect::<Vec<_>>(),
         [("server", now + 20.0)]
     );
+}
+
+async fn retry_now_ends_the_wait_of_a_message_that_is_being_held_back_for_a_pause(shop: &Shop) {
+    let now = shop.clock().now();
+    shop.broker.pause_destination(QUEUE, "server", now + 600.0).await.expect("the queue exists");
+    for (name, is_retried, wait) in [("a", false, 600.0), ("b", true, 0.0)] {
+        shop.enqueue_key(QUEUE, name, "m").await;
+        let (transaction, _) = activated(&shop.broker).await;
+        if is_retried {
+            retry_now(&shop.broker, &all()).await;
+        }
+        transaction.assess(assessment(|it| it.is_deferral = true));
+        let report = Report { is_firm: true, ..Report::default() };
+        let recovered = fail_with(&transaction, FailureKind::Later(Some(600.0)), Then::Hold, report).await;
+        assert_eq!(recovered.retry_at, Some(now + wait));
+    }
 }
 
 async fn pending_lists_a_queue_that_is_off_as_an_obstacle(shop: &Shop) {
