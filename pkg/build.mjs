@@ -71,7 +71,7 @@ const ENTRIES = {
   "fetch-vite": fetchEntry("fetch-vite"),
   "fetch-static": fetchEntry("fetch-static", "./index.js"),
   "fetch-inline": fetchEntry("fetch-static", "./inline.js"),
-  "fetch-core": { entryPoints: ["src/entries/fetch-core.ts"] },
+  "fetch-core": { entryPoints: ["src/entries/fetch-core.ts"], inject: [] },
   "fetch-engine": { entryPoints: ["src/entries/fetch-engine.ts"], ...beside() },
   "fetch-spare": { entryPoints: ["src/entries/fetch-engine.ts"] },
   http: beside(),

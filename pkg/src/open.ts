@@ -1,4 +1,4 @@
-import { abortSignal, checkName, describe, finiteMilliseconds, milliseconds, number, oneOf, options, positiveMilliseconds, text, whole } from "./util/check.js";
+import { abortSignal, describe, finiteMilliseconds, milliseconds, number, oneOf, options, positiveMilliseconds, text, whole } from "./util/check.js";
 import { PocketBroker } from "./broker.js";
 import { hookOf, type ClockHook } from "./util/clock-hook.js";
 import { Codec } from "./body/codec.js";
@@ -18,6 +18,7 @@ import type { DelayedDeliverySettings, DelayedMessageStore } from "./types/delay
 
 const DURABILITIES = ["strict", "relaxed"] as const;
 const STORAGES = ["indexeddb", "memory"] as const;
+const MAX_NAME = 128;
 const LOCK_TIMEOUT = 5_000;
 
 /**
@@ -102,6 +103,11 @@ async function verified(raw: RawBroker, codec: Codec | undefined, signal: AbortS
     closeQuietly(raw);
     throw error;
   }
+}
+
+function checkName(name: unknown): void {
+  const length = [...text(name, "name")].length;
+  if (length < 1 || length > MAX_NAME) throw invalid("name", `must have 1 to ${MAX_NAME} characters, not ${length}`);
 }
 
 /** A slip in its name is found at once, not when a message has failed. */

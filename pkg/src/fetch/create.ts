@@ -1,10 +1,9 @@
 // The object that `createOfflineFetch` returns.
-import { cancelFilter, retryFilter } from "../client/filters.js";
 import type { Broker } from "../types/broker.js";
 import type { OfflineFetch } from "../types/fetch.js";
 import type { PendingFilter } from "../types/pending.js";
-import { checkName, milliseconds, options } from "../util/check.js";
-import { BrokerError, reading } from "../util/errors.js";
+import { BrokerError } from "../util/errors.js";
+import { check, checkOptions, MILLISECONDS, NAME } from "../util/rules.js";
 import { sleep } from "../util/waiting.js";
 import { outsideAngular } from "../util/zones.js";
 import { Coordinator } from "./coordinator.js";
@@ -12,7 +11,7 @@ import { type OpenEngine, QUEUE, type Row } from "./host.js";
 import { Intake } from "./intake.js";
 import { liveValue } from "./live-value.js";
 import { isBacklog, type Listed } from "./record.js";
-import { matchingRequest, readSettings, type Settings } from "./settings.js";
+import { matchingRequest, readFilter, readSettings, type Settings } from "./settings.js";
 
 const FLUSH_TIMEOUT = 10_000;
 
@@ -20,10 +19,10 @@ const FLUSH_TIMEOUT = 10_000;
 const instances = new Map<string, { api: OfflineFetch; host: Coordinator; globalFetch: typeof fetch }>();
 
 export function create(name: string, given: unknown, open: OpenEngine): OfflineFetch {
-  checkName(name);
+  check(name, "name", NAME);
   const known = instances.get(name);
   const globalFetch = known?.globalFetch ?? globalThis.fetch;
-  const settings = reading(() => readSettings(given, globalFetch));
+  const settings = readSettings(given, globalFetch);
   if (!("indexedDB" in globalThis || "document" in globalThis)) return onServer(settings);
   if (known !== undefined) {
     known.host.settings = settings;
@@ -53,12 +52,12 @@ function apiOf(host: Coordinator, closing: AbortController): OfflineFetch {
     }),
     unsent: host.unsent.live,
     retry: (given): Promise<number> => whileOpen(async () => {
-      const filter = reading(() => retryFilter(given));
+      const filter = readFilter(given ?? {});
       if (!loader.engine && !(await store.list()).some(isBacklog)) return 0;
       return (await loader.load()).retry(filter).finally(host.refresh);
     }),
-    cancel: (given): Promise<number> => whileOpen(() => cancel(host, reading(() => cancelFilter(given))).finally(host.refresh)),
-    flush: (given): Promise<number> => whileOpen(() => flush(host, reading(() => options(given, "options", { timeout: milliseconds })).timeout)),
+    cancel: (given): Promise<number> => whileOpen(() => cancel(host, readFilter(given)).finally(host.refresh)),
+    flush: (given): Promise<number> => whileOpen(() => flush(host, checkOptions(given, { timeout: MILLISECONDS }))),
     broker: (): Promise<Broker> => whileOpen(async () => (await loader.load()).broker),
     async close(): Promise<void> {
       closing.abort(new BrokerError("Closed", `The offline fetch "${host.name}" is closed. Call createOfflineFetch again.`, { details: { reason: "closed" } }));
@@ -81,7 +80,7 @@ async function cancel({ store, loader }: Coordinator, filter: PendingFilter): Pr
   }
 }
 
-async function flush(host: Coordinator, timeout: number = FLUSH_TIMEOUT): Promise<number> {
+async function flush(host: Coordinator, { timeout = FLUSH_TIMEOUT }: { timeout?: number }): Promise<number> {
   const over = new AbortController();
   const end = (): void => over.abort();
   void sleep(timeout, over.signal).then(end);

@@ -1,7 +1,7 @@
 // A `Live` whose value is set from outside. `watch` needs a broker, and so the engine.
-import { readFunction } from "../http/settings.js";
 import type { Live } from "../types/live.js";
 import { waitsForChange } from "../util/listener.js";
+import { check, FUNCTION } from "../util/rules.js";
 import { keepZone } from "../util/zones.js";
 
 export type SetValue<T> = (value: T | undefined, error?: unknown) => void;
@@ -15,7 +15,8 @@ export function liveValue<T>(closed: AbortSignal): [Live<T>, SetValue<T>] {
     get error(): unknown { return failure; },
     getSnapshot: (): T | undefined => current,
     subscribe(listener): () => void {
-      if (!waitsForChange(readFunction(listener, "listener"))) listener(current);
+      check(listener, "listener", FUNCTION);
+      if (!waitsForChange(listener)) listener(current);
       // In a microtask of its own, a listener that throws stops no other.
       const notify: () => void = keepZone(() => queueMicrotask(() => subscribers.has(notify) && listener(current)));
       subscribers.add(notify);

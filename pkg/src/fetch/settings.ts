@@ -1,14 +1,46 @@
-// The options of `createOfflineFetch`, and what they say about a call.
-import { readFunction, REPLAY_READERS, type ReplaySettings, replaySettings } from "../http/settings.js";
+// The arguments of the entry, and what its options say about a call.
+import { type ReplaySettings, replaySettings, toHeaders } from "../http/settings.js";
 import type { OfflineFetchOptions } from "../types/fetch.js";
-import { describe, keyText, milliseconds, options } from "../util/check.js";
+import type { PendingFilter } from "../types/pending.js";
 import { invalid, safely, withName } from "../util/errors.js";
+import { asText, check, checkOptions, FUNCTION, isObject, isText, KEY, MILLISECONDS, type Rule } from "../util/rules.js";
 import { tagOf } from "../util/tag.js";
 import { outsideAngular } from "../util/zones.js";
 
 const WAIT = 5_000;
-const LONGEST_KEY = 1_024;
-const MATCH = 'must be the start of the URLs whose writes may be queued, such as "/api/notes", or a function that tests a Request';
+
+const [isFunction] = FUNCTION;
+const urlText = (value: unknown): unknown => (tagOf(value) === "URL" ? String(value) : value);
+/** Any base will do here: a relative prefix is resolved again at each call. */
+const isPrefix = (value: string): boolean => /^[^*]+$/.test(value) && safely(() => new URL(value, "http://localhost").protocol.startsWith("http")) === true;
+
+const MATCH: Rule = [
+  (value) => isFunction(value) || (isText(value) && isPrefix(value as string)),
+  'the start of the URLs whose writes may be queued, such as "/api/notes", without wildcards, or a function that tests a Request',
+  urlText,
+];
+const OPTIONS: Record<keyof OfflineFetchOptions, Rule> = {
+  match: MATCH,
+  key: FUNCTION,
+  wait: MILLISECONDS,
+  timeout: [(value) => typeof value === "number" && value > 0, "a number of milliseconds above 0"],
+  headers: [
+    Boolean,
+    "an object of valid header names and values, or a function that returns one",
+    (value) => (isFunction(value) ? value : tagOf(value) === "Promise" ? (): unknown => value : safely(() => toHeaders(value as HeadersInit))),
+  ],
+  idempotencyKey: [(value) => value === false || isFunction(value), "false or a function"],
+  request: FUNCTION,
+  onResponse: FUNCTION,
+  maxServerFailures: [(value) => typeof value === "number" && value === Math.floor(value) && value > 0, "a whole number from 1 on"],
+  fetch: FUNCTION,
+  wasm: [(value) => isText(value) && value !== "", "the URL of the .wasm file", urlText],
+};
+const FILTER: Record<keyof PendingFilter, Rule> = {
+  key: KEY,
+  messageId: [isText, "a string"],
+  state: [(value) => ["ready", "delayed", "retrying", "failed"].includes(value as string), '"ready", "delayed", "retrying" or "failed"'],
+};
 
 /** Marks the `init` of an attempt. If the application's `fetch` leads back to an offline fetch, that must not queue it again. */
 const ATTEMPT = Symbol();
@@ -33,32 +65,14 @@ export function failureText(cause: unknown): string {
 }
 
 export function readSettings(given: unknown, globalFetch: typeof fetch): Settings {
-  const read = options(given, "options", {
-    match: readMatch, key: readFunction<Settings["key"]>, wait: milliseconds, wasm: readWasm, ...REPLAY_READERS,
-  });
-  const { match, key, wait = WAIT, wasm, fetch: plainFetch = globalFetch } = read;
-  if (match === undefined) throw invalid("match", `is missing: it ${MATCH}`);
+  const read: Partial<OfflineFetchOptions> = checkOptions(given, OPTIONS);
+  const match = check(read.match, "match", MATCH) as Settings["match"];
+  const { key, wait = WAIT, wasm, fetch: plainFetch = globalFetch } = read;
   const marked: typeof fetch = (input, init) => outsideAngular(() => plainFetch(input, { ...init, [ATTEMPT]: true } as RequestInit));
   // `replay` recognises Capacitor's unpatched `fetch` by its identity.
   const isUnpatched = plainFetch === Reflect.get(globalThis, "CapacitorWebFetch");
   return { ...replaySettings(read), fetch: isUnpatched ? plainFetch : marked, plainFetch, failureText, match, key, wait, wasm, hasHeaders: "headers" in read };
 }
-
-function readMatch(value: unknown, argument: string): Settings["match"] {
-  if (typeof value === "function") return value as Settings["match"];
-  const prefix = urlText(value);
-  // Any base will do: a relative prefix is resolved again at each call.
-  if (prefix && !prefix.includes("*") && safely(() => new URL(prefix, "http://localhost").protocol.startsWith("http"))) return prefix;
-  throw invalid(argument, `${MATCH}, not ${prefix === undefined ? describe(value) : JSON.stringify(prefix)}`);
-}
-
-function readWasm(value: unknown, argument: string): string {
-  const url = urlText(value);
-  if (!url) throw invalid(argument, `must be the URL of the .wasm file, not ${url === "" ? "empty" : describe(value)}`);
-  return url;
-}
-
-const urlText = (value: unknown): string | undefined => (typeof value === "string" || tagOf(value) === "URL" ? String(value) : undefined);
 
 /** The call as a Request if it may be queued. Otherwise its arguments are left unused. */
 export function matchingRequest({ match }: Settings, input: RequestInfo | URL, init: RequestInit | undefined): Request | undefined {
@@ -74,7 +88,20 @@ export function matchingRequest({ match }: Settings, input: RequestInfo | URL, i
 
 export function keyOf({ key }: Settings, request: Request): string | null {
   const given = key?.(request) ?? null;
-  const text = given === null ? null : keyText(given, "key");
-  if (text !== null && [...text].length > LONGEST_KEY) throw invalid("key", "must return at most 1 024 characters");
+  const [isKey, expected] = KEY;
+  const text = asText(given) as string | null;
+  // The engine would refuse half of a character, when the request is already queued.
+  if (text !== null && (!isKey(text) || /\p{Cs}/u.test(text))) throw invalid("key", `must return ${expected}`);
   return text;
+}
+
+/** A field without a value is refused, so that a missing id selects nothing. */
+export function readFilter(given: unknown): PendingFilter {
+  const fields = Object.entries(check(given, "filter", [isObject, "{ key }, { messageId }, { state }, or {} for every request"]) as object);
+  return Object.fromEntries(fields.map(([name, value]) => {
+    if (!Object.hasOwn(FILTER, name)) throw invalid(`filter.${name}`, "is not an option here. Options: key, messageId, state");
+    // It is the key of a row without one, as in `{ key: row.key, messageId: row.messageId }`.
+    if (name === "key" && value === null && "messageId" in (given as object)) return [name, value];
+    return [name, check(value, `filter.${name}`, FILTER[name as keyof PendingFilter])];
+  }));
 }

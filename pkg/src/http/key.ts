@@ -1,5 +1,4 @@
 // The Idempotency-Key header.
-import { describe } from "../util/check.js";
 import type { RequestSettings } from "./settings.js";
 
 export const KEY_HEADER = "idempotency-key";
@@ -8,7 +7,7 @@ export const KEY_HEADER = "idempotency-key";
 export function setKey(headers: Headers, key: string, { idempotencyKey }: RequestSettings): void {
   if (idempotencyKey === false) return;
   const value: unknown = idempotencyKey === undefined ? key : idempotencyKey(key);
-  if (typeof value !== "string" || value === "") throw new TypeError(`\`idempotencyKey\` must return a string that is not empty, not ${describe(value)}.`);
+  if (typeof value !== "string" || value === "") throw new TypeError(`\`idempotencyKey\` must return a string that is not empty, not ${value === "" ? '""' : typeof value}.`);
   headers.set(KEY_HEADER, value);
 }
 

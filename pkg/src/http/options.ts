@@ -3,32 +3,11 @@ import { describe, flag, oneOf, options, positiveMilliseconds, whole } from "../
 import { checked } from "../checked.js";
 import { invalid, shown } from "../util/errors.js";
 import { tagOf } from "../util/tag.js";
-import { outsideAngular } from "../util/zones.js";
+import { replaySettings, requestSettings, toHeaders, type ReplaySettings, type RequestSettings } from "./settings.js";
 import type { HttpOptions, HttpTransportOptions, ReplayOptions } from "../types/http.js";
 
-const TIMEOUT = 30_000;
 const PROTOCOLS = ["plain", "envelope"] as const;
 const ON_REFUSED = ["error-queue", "end"] as const;
-
-/** What every request needs. */
-export interface RequestSettings {
-  headers(): Promise<Headers>;
-  /** The same, unless a function has to be asked for them. */
-  readonly fixedHeaders: readonly [string, string][] | undefined;
-  readonly timeout: number;
-  readonly isTimeoutGiven: boolean;
-  readonly fetch: typeof fetch;
-  readonly isFetchGiven: boolean;
-  /** Only `replay` has it. */
-  readonly progress?: boolean;
-  readonly idempotencyKey: HttpOptions["idempotencyKey"];
-}
-
-export interface ReplaySettings extends RequestSettings {
-  readonly request: ReplayOptions["request"];
-  readonly onResponse: ReplayOptions["onResponse"];
-  readonly maxServerFailures: number | undefined;
-}
 
 export interface TransportSettings extends RequestSettings {
   readonly url: string;
@@ -69,21 +48,8 @@ export function replayOptions(given: ReplayOptions | undefined): ReplaySettings 
       ...READERS, request: readFunction<NonNullable<ReplayOptions["request"]>>, onResponse: readFunction<NonNullable<ReplayOptions["onResponse"]>>,
       maxServerFailures: (value: unknown, argument: string) => (value === Infinity ? value : whole(value, argument, 1)), progress: flag,
     });
-    return { request: read.request, onResponse: read.onResponse, maxServerFailures: read.maxServerFailures, progress: read.progress ?? false, ...requestSettings(read) };
+    return replaySettings(read);
   });
-}
-
-function requestSettings({ headers, timeout, fetch: own, idempotencyKey }: HttpOptions): RequestSettings {
-  return {
-    headers: async () => (typeof headers === "function" ? returnedHeaders(await headers()) : new Headers(headers)),
-    fixedHeaders: typeof headers === "function" ? undefined : [...new Headers(headers)],
-    timeout: timeout ?? TIMEOUT,
-    isTimeoutGiven: timeout !== undefined,
-    isFetchGiven: own !== undefined,
-    idempotencyKey,
-    // The global one is looked up at each call, as any script of the page would do it.
-    fetch: own ?? ((...call) => outsideAngular(() => fetch(...call))),
-  };
 }
 
 function readUrl(value: unknown, argument: string): string {
@@ -112,20 +78,6 @@ function readHeaders(value: unknown, argument: string): NonNullable<HttpOptions[
   } catch (error) {
     throw invalid(argument, `${expected} (${shown(error).message})`);
   }
-}
-
-function returnedHeaders(given: HeadersInit): Headers {
-  try {
-    return toHeaders(given);
-  } catch (cause) {
-    throw new TypeError(`\`headers\` must return an object of header names and values, an array of pairs or a Headers (${shown(cause).message})`, { cause });
-  }
-}
-
-/** A copy without the headers that have no value, which Headers would send as the text "undefined" or "null". */
-function toHeaders(given: HeadersInit): Headers {
-  if (tagOf(given) !== "Object" || Symbol.iterator in given) return new Headers(given);
-  return new Headers(Object.entries(given).filter(([, value]) => value !== undefined && value !== null));
 }
 
 function readIdempotencyKey(value: unknown, argument: string): NonNullable<HttpOptions["idempotencyKey"]> {

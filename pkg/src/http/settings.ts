@@ -1,7 +1,6 @@
-// The options that every sender of requests has. `pocket-broker/fetch` reads them too, so this must not import the main entry.
+// The settings of a sender, from its checked options. `pocket-broker/fetch` has them too, so this must not import the main entry.
 import type { HttpOptions, ReplayOptions } from "../types/http.js";
-import { describe, positiveMilliseconds, whole } from "../util/check.js";
-import { invalid, shown } from "../util/errors.js";
+import { shown } from "../util/errors.js";
 import { tagOf } from "../util/tag.js";
 import { outsideAngular } from "../util/zones.js";
 
@@ -34,13 +33,6 @@ export interface ReplaySettings extends RequestSettings {
   readonly maxServerFailures: number | undefined;
 }
 
-export const READERS = { headers: readHeaders, timeout: positiveMilliseconds, fetch: readFunction<typeof fetch>, idempotencyKey: readIdempotencyKey };
-
-export const REPLAY_READERS = {
-  ...READERS, request: readFunction<NonNullable<ReplayOptions["request"]>>, onResponse: readFunction<NonNullable<ReplayOptions["onResponse"]>>,
-  maxServerFailures: (value: unknown, argument: string): number => (value === Infinity ? value : whole(value, argument, 1)),
-};
-
 export function replaySettings(read: ReplayOptions): ReplaySettings {
   return { request: read.request, onResponse: read.onResponse, maxServerFailures: read.maxServerFailures, progress: read.progress ?? false, ...requestSettings(read) };
 }
@@ -58,19 +50,6 @@ export function requestSettings({ headers, timeout, fetch: own, idempotencyKey }
   };
 }
 
-function readHeaders(value: unknown, argument: string): NonNullable<HttpOptions["headers"]> {
-  if (typeof value === "function") return value as () => HeadersInit;
-  // Headers would read a Promise as an empty object, and every request would go without its token.
-  if (tagOf(value) === "Promise") return () => value as Promise<HeadersInit>;
-  const expected = "must be an object of header names and values, an array of pairs, a Headers, or a function that returns one";
-  if (typeof value !== "object") throw invalid(argument, `${expected}, not ${describe(value)}`);
-  try {
-    return toHeaders(value as HeadersInit);
-  } catch (error) {
-    throw invalid(argument, `${expected} (${shown(error).message})`);
-  }
-}
-
 function returnedHeaders(given: HeadersInit): Headers {
   try {
     return toHeaders(given);
@@ -80,17 +59,7 @@ function returnedHeaders(given: HeadersInit): Headers {
 }
 
 /** A copy without the headers that have no value, which Headers would send as the text "undefined" or "null". */
-function toHeaders(given: HeadersInit): Headers {
+export function toHeaders(given: HeadersInit): Headers {
   if (tagOf(given) !== "Object" || Symbol.iterator in given) return new Headers(given);
   return new Headers(Object.entries(given).filter(([, value]) => value !== undefined && value !== null));
-}
-
-function readIdempotencyKey(value: unknown, argument: string): NonNullable<HttpOptions["idempotencyKey"]> {
-  if (value !== false && typeof value !== "function") throw invalid(argument, `must be false, or a function from the default key to the header's value, not ${describe(value)}`);
-  return value as false | ((key: string) => string);
-}
-
-export function readFunction<F>(value: unknown, argument: string): F {
-  if (typeof value !== "function") throw invalid(argument, `must be a function, not ${describe(value)}`);
-  return value as F;
 }

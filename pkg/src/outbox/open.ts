@@ -3,9 +3,10 @@ import type { BrokerErrorCode } from "../types/errors.js";
 import type { Outbox, OutboxOptions } from "../types/outbox.js";
 import type { MessageId } from "../types/verbs.js";
 import { BrokerError } from "../util/errors.js";
+import { check, checkOptions, NAME } from "../util/rules.js";
 import { OUTBOX_STORE, outboxDatabase, type StagedValue } from "../util/staged.js";
 import { notify } from "./notify.js";
-import { check, checkOptions, NAME, recordOf } from "./record.js";
+import { recordOf } from "./record.js";
 
 const CODES: Record<string, BrokerErrorCode> = { QuotaExceededError: "QuotaExceeded", DataCloneError: "NotCloneable", VersionError: "VersionTooNew" };
 

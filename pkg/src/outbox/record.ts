@@ -2,20 +2,12 @@
 // The checks of `client/outgoing.ts` would not fit this entry's size. The relay applies them too, so these only report mistakes early.
 import { BrokerError, invalid } from "../util/errors.js";
 import { epochOf, INSTANT } from "../util/instant.js";
+import { asText, check, checkOptions, isObject, isText, KEY, MILLISECONDS, NAME, type Rule } from "../util/rules.js";
 import { snapshot } from "../util/snapshot.js";
 import { MOST_DEPENDENCIES, type StagedValue, stagedValue } from "../util/staged.js";
 import { tagOf } from "../util/tag.js";
 
-/** A test of a value, what it expects in words, and a conversion to apply first. A staged record holds only the converted forms. */
-export type Rule = readonly [test: (value: unknown) => boolean, expected: string, convert?: (value: unknown) => unknown];
-
-const isText = (value: unknown): boolean => typeof value === "string";
-const isObject = (value: unknown): boolean => tagOf(value) === "Object";
-const asText = (value: unknown): unknown => (Number.isFinite(value) ? String(value) : value);
-
 const FLAG: Rule = [(value) => typeof value === "boolean", "true or false"];
-export const NAME: Rule = [(value) => isText(value) && /^.{1,128}$/su.test(value as string), "a string of 1 to 128 characters"];
-const KEY: Rule = [(value) => isText(value) && /^.{0,1024}$/su.test(value as string), "a finite number or a string of 0 to 1024 characters", asText];
 const HEADER: Rule = [isText, "a string or a finite number", asText];
 const QUEUE_AND_KEY: Rule = [(value) => isObject(value) && "queue" in (value as object) && Object.keys(value as object).every((name) => name === "queue" || name === "key"), "a key or { queue, key }"];
 const DURATION: Rule = [(value) => Number.isFinite(value) && (value as number) >= 0, "a finite number of milliseconds from 0 on"];
@@ -25,7 +17,7 @@ const ENQUEUE: Record<string, Rule> = {
   ordered: FLAG,
   delay: DURATION,
   deliverAt: [Number.isFinite, INSTANT, epochOf],
-  timeToLive: [(value) => typeof value === "number" && value >= 0, "a number of milliseconds from 0 on"],
+  timeToLive: MILLISECONDS,
   dedupeId: KEY,
   dedupeWindow: DURATION,
   priority: [(value) => Number.isInteger(value) && (value as number) > 0 && (value as number) <= 10, "a whole number from 1 to 10"],
@@ -37,26 +29,6 @@ const ENQUEUE: Record<string, Rule> = {
   after: [(value) => !Array.isArray(value) || value.length <= MOST_DEPENDENCIES, `at most ${MOST_DEPENDENCIES} keys`],
   signal: [(value) => tagOf(value) === "AbortSignal", "an AbortSignal"],
 };
-
-/** Returns the converted value. */
-export function check(given: unknown, argument: string, [test, expected, convert]: Rule): unknown {
-  const value = convert ? convert(given) : given;
-  if (!test(value)) throw invalid(argument, `must be ${expected}`);
-  return value;
-}
-
-/** Returns the converted options. undefined and null count as absent. */
-export function checkOptions(options: unknown, rules: Record<string, Rule>): Record<string, unknown> {
-  const copy: Record<string, unknown> = {};
-  const given = check(options ?? {}, "options", [isObject, "a plain object"]) as Record<string, unknown>;
-  // The getters of a class are not among its instance's keys.
-  for (const name of new Set([...Object.keys(given), ...Object.keys(rules)])) {
-    if (!Object.hasOwn(rules, name)) throw invalid(name, `is not an option here. Options: ${Object.keys(rules).join(", ")}`);
-    const value = given[name];
-    if (value != null) copy[name] = check(value, name, rules[name] as Rule);
-  }
-  return copy;
-}
 
 function dependency(given: unknown, argument: string, own: unknown): object {
   if (isText(given) || typeof given === "number") return { queue: own, key: check(given, argument, KEY) };

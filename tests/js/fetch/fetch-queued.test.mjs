@@ -16,7 +16,8 @@ check("queued requests go in order with the same key, and only they reach reques
   h.equal((await (await offline.broker()).outcome("requests", ids[1])).result.body, "201 to b");
   await direct("d");
   (await next()).drop();
-  h.match((await shows(([row]) => row.state === "retrying"))[0].lastError, /^The request got no answer: /);
+  await next();
+  await shows(([row]) => /^The request got no answer: .*redirects/.test(row.lastError));
 });
 
 check("an answer after `wait` goes to replay, and the request is not sent again", async (h, f) => {

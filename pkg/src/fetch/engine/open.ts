@@ -45,10 +45,7 @@ export async function openEngine(host: Host, wasm: string | URL | undefined = ho
     async idle(): Promise<boolean> {
       await handOver.run();
       await activation.idle();
-      const rows = await pending();
-      // While a request backs off, a ready one with a `lastError` waits for the same server.
-      const isBackingOff = rows.some(({ state }) => state === "retrying");
-      return !rows.some(({ running, state, blockedBy, lastError }) => running || (state === "ready" && !blockedBy && !(lastError && isBackingOff)));
+      return !canAnyGo(await pending());
     },
     async retry(filter): Promise<number> {
       await handOver.run();
@@ -60,4 +57,14 @@ export async function openEngine(host: Host, wasm: string | URL | undefined = ho
       return broker.cancel(QUEUE, filter);
     },
   };
+}
+
+/** Whether some tab is sending a request, or is about to. */
+function canAnyGo(rows: Row[]): boolean {
+  const isBackingOff = rows.some(({ state }) => state === "retrying");
+  return rows.some(({ running, state, dueAt, blockedBy, lastError }): boolean => {
+    if (state === "retrying") return Number(dueAt) <= Date.now();
+    // While a request backs off, a ready one with a `lastError` waits for the same server.
+    return running || (state === "ready" && blockedBy === null && !(isBackingOff && lastError !== null));
+  });
 }
