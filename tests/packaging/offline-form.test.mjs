@@ -1,13 +1,18 @@
 // examples/offline-form, from type check to delivery.
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
-import { submitOffline } from "./support/offline-form.mjs";
+import { gzipSync } from "node:zlib";
+import { proxyTo } from "../js/fixtures/tcp-proxy.mjs";
+import { host, open } from "./support/browser.mjs";
+import { shows, submitOffline } from "./support/offline-form.mjs";
 import { project, run, VITE } from "./support/project.mjs";
 
 const folder = await project("../../examples/offline-form");
 const vite = `"${VITE[8]}"`;
+await run(folder, `tsc && ${vite} build`);
 
 test("the app has at most 40 lines", async () => {
   assert.ok((await readFile(join(folder, "src/main.ts"), "utf8")).trimEnd().split("\n").length <= 40);
@@ -15,7 +20,46 @@ test("the app has at most 40 lines", async () => {
 
 for (const mode of ["dev", "preview"]) {
   test(`vite ${mode}: submissions are counted offline, survive a reload and arrive in order on reconnect`, async (t) => {
-    if (mode === "preview") await run(folder, `tsc && ${vite} build`);
     await submitOffline(t, folder, mode);
   });
 }
+
+test("a double click on a first visit at 400 kbit/s survives a dropped link and a reload, and arrives once", async (t) => {
+  const received = [];
+  let scriptBytes = 0;
+  const handle = (request, response) => {
+    if (request.method === "POST") {
+      return new Response(request).text().then((body) => {
+        received.push(body);
+        response.writeHead(body.includes("spam") ? 422 : 204).end();
+      });
+    }
+    if (!request.url.endsWith(".js")) return false;
+    const script = gzipSync(readFileSync(join(folder, "dist", request.url)));
+    scriptBytes += script.length;
+    return response.writeHead(200, { "Content-Type": "text/javascript", "Content-Encoding": "gzip" }).end(script);
+  };
+  const link = await proxyTo(await host(t, join(folder, "dist"), { handle }));
+  t.after(link.close);
+  const before = (page) => page.emulateNetworkConditions({ download: 50_000, upload: 50_000, latency: 400 });
+  const page = await open(t, link.url, { before, allow: ["/api/feedback", "/assets/"] });
+  // These take a quarter of a second on this link. Nothing else can arrive before the save.
+  assert.ok(scriptBytes <= 12 * 1024, `the page has ${scriptBytes} bytes of scripts`);
+  link.cut();
+  await page.type("input", "soup");
+  await page.click("button", { count: 2 });
+  await shows(page, 1);
+
+  await page.goto("about:blank");
+  await link.restore();
+  await page.goto(link.url);
+  await shows(page, 1);
+  // The engine's download would take 15 s.
+  await page.emulateNetworkConditions(null);
+  await shows(page, 0);
+  assert.deepEqual(received, ["message=soup"]);
+
+  await page.type("input", "spam\n");
+  await page.waitForFunction(() => document.forms[0].error.value.includes("not saved"));
+  assert.equal(await page.$eval("input", ({ value }) => value), "spam");
+});

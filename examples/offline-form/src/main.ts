@@ -1,24 +1,19 @@
-import { openBroker, watch } from "pocket-broker";
-import { replay, toStoredRequest } from "pocket-broker/http";
+import { createOfflineFetch } from "pocket-broker/fetch";
 
 const form = document.querySelector("form")!;
-const output = document.querySelector("output")!;
-const opening = openBroker("feedback", { definitions: { queues: { outbox: {} } } });
+const offline = createOfflineFetch("feedback", { match: form.action });
 
-// Store each submission in IndexedDB, online or not.
 form.addEventListener("submit", async (event) => {
   event.preventDefault();
+  if (form.inert) return; // a double click submits once
+  form.inert = true;
   const body = new URLSearchParams([...new FormData(form)] as string[][]); // with files: the FormData itself
-  const request = await toStoredRequest(new Request(form.action, { method: "POST", body }));
-  await (await opening).enqueue("outbox", request);
-  form.reset();
+  const response = await offline.fetch(form.action, { method: "POST", body }).catch(console.error);
+  form.inert = false;
+  if (response?.ok) form.reset(); // the server has it, or it is queued
+  else form.error.value = "That was not saved. Please check it and try again.";
 });
 
-// Send them in order. A failed request is retried, immediately when the network returns.
-const broker = await opening;
-broker.activate("outbox", replay());
-
-// Show how many have not arrived and why, whichever tab added or sent them.
-watch(broker, (views) => views.pending("outbox").toArray()).subscribe((unsent) => {
-  if (unsent) output.value = `${unsent.length}. ${unsent[0]?.lastError ?? ""}`;
+offline.unsent.subscribe((all) => {
+  if (all) document.querySelector("output")!.value = `${all.length} unsent, ${all.filter(({ state }) => state === "failed").length} refused`;
 });

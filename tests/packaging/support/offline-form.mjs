@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { open } from "./browser.mjs";
 import { start, VITE } from "./project.mjs";
 
-const shows = (page, count) => page
+export const shows = (page, count) => page
   .waitForFunction((count) => Number.parseInt(document.querySelector("output").value, 10) === count, { polling: "mutation", timeout: 60_000 }, count)
   .finally(page.check);
 
@@ -15,7 +15,8 @@ async function submit(page, message) {
 /** Serves the project with `vite dev` or `vite preview`, submits while offline, and checks what arrives on reconnect. */
 export async function submitOffline(t, folder, mode) {
   const server = await start(t, folder, `"${VITE[8]}" ${mode} --host 127.0.0.1 --port 0`);
-  const page = await open(t, server.url, { allow: ["/api/feedback"] });
+  // The page may go offline while it downloads the engine.
+  const page = await open(t, server.url, { allow: ["/api/feedback", /ERR_INTERNET_DISCONNECTED/] });
   await shows(page, 0);
 
   // Only the API is down at first, so that the page can be reloaded.
