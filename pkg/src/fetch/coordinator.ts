@@ -111,6 +111,7 @@ export class Coordinator implements Host {
     on(globalThis, "pagehide", suspend);
     on(globalThis.document, "resume", resume);
     on(globalThis.document, "freeze", suspend);
+    on(globalThis.document, "freeze", () => store.database.interrupt());
     on(globalThis.document, "visibilitychange", () => (document.hidden ? requestSyncIfUnsent() : resume()));
     closed.addEventListener("abort", suspend);
     resume();

@@ -69,10 +69,14 @@ function apiOf(host: Coordinator, closing: AbortController): OfflineFetch {
 async function cancel({ store, loader }: Coordinator, filter: PendingFilter): Promise<number> {
   const matching = async (phase: Listed["phase"]): Promise<Listed[]> => (await store.list())
     .filter((record) => record.phase === phase && record.id === (filter.messageId ?? record.id) && record.key === (filter.key ?? record.key));
-  const removed = (filter.state ?? "ready") === "ready" ? await store.remove(await matching("queued")) : 0;
+  let removed = (filter.state ?? "ready") === "ready" ? await store.remove(await matching("queued")) : 0;
   try {
     if (!loader.engine && (await matching("relayed")).length === 0) return removed;
-    return removed + await (await loader.load()).cancel(filter);
+    const engine = await loader.load();
+    if (removed === 0) return await engine.cancel(filter);
+    // A hand-over under way may still enqueue the removed ones. The last goes first, so that none gets its turn meanwhile.
+    for (const { id, key } of (await matching("relayed")).reverse()) removed += await engine.cancel({ ...filter, ...(key !== null && { key }), messageId: id });
+    return removed;
   } catch (error) {
     // A rejection would say that nothing was removed. The others stay in `unsent`, with the reason.
     if (removed === 0) throw error;

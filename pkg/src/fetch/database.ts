@@ -28,6 +28,7 @@ export class Database {
   isDeleted = false;
   readonly #name: string;
   readonly #onLoss: () => void;
+  readonly #running = new Set<IDBTransaction>();
   #connection: Promise<IDBDatabase> | undefined;
 
   constructor(name: string, onLoss: () => void) {
@@ -50,12 +51,15 @@ export class Database {
         this.disconnect();
         transaction = begin(await this.#connect());
       }
+      this.#running.add(transaction);
       const result = work({ requests: transaction.objectStore("requests"), unrelayed: transaction.objectStore("unrelayed") });
       const committed = Promise.all([result, completion(transaction)]);
       await within(TIME_LIMIT + bytes / BYTES_PER_MS, committed).catch(() => {});
       // In a page that was frozen, the timer may fire before the events of a transaction that has committed.
       return (await within(TIME_LIMIT, committed))[0];
     } catch (thrown) {
+      // `interrupt` has aborted it, and the page has resumed.
+      if (transaction && !this.#running.has(transaction)) return this.transact(mode, work, bytes);
       // The requests of an aborted transaction only say that it was aborted.
       const cause = transaction?.error ?? thrown;
       safely(() => transaction?.abort());
@@ -65,6 +69,18 @@ export class Database {
         ? "The stored requests belong to a newer version of pocket-broker. Reload the page."
         : `The browser's storage has failed (${withName(cause)}).`;
       throw new BrokerError(code, text, { cause, retryable: code === "StorageUnavailable" });
+    } finally {
+      this.#running.delete(transaction as IDBTransaction);
+    }
+  }
+
+  /** A frozen page's transactions would block every other tab. Those that can still be aborted run again when it resumes. */
+  interrupt(): void {
+    for (const transaction of this.#running) {
+      safely((): void => {
+        transaction.abort();
+        this.#running.delete(transaction);
+      });
     }
   }
 

@@ -5,13 +5,13 @@ import type { StoredRequest } from "../types/http.js";
 import { unlessAborted } from "../util/abort.js";
 import { invalid, isBrokerError } from "../util/errors.js";
 import { report } from "../util/unheard.js";
-import { sleep } from "../util/waiting.js";
+import { sleep, within } from "../util/waiting.js";
 import { runCall, type StoredWrite } from "./call.js";
 import { headersFor, limitOf, type Write } from "./direct.js";
 import type { Host } from "./host.js";
 import { isCallerWaiting, laneOf, type Lease, type RequestRecord } from "./record.js";
 import { keyOf } from "./settings.js";
-import type { Added } from "./store.js";
+import { type Added, POLL } from "./store.js";
 
 /** A lease outlasts its attempt by so many milliseconds, for the commits before and after it. */
 const GRACE = 1_000;
@@ -84,7 +84,7 @@ export class Intake {
     const { request, settings: { fetch: send } } = write;
     request.signal.throwIfAborted();
     await this.#storing.get(laneOf(key));
-    const records = await store.list().catch(() => store.known);
+    const records = await within(POLL, store.list()).catch(() => store.known);
     if (isBrokerError(error, "VersionTooNew") || records.some(({ lane }) => lane === laneOf(key))) throw error;
     report(`A request of "${name}" could not be stored`, error, "It is sent once, as by plain fetch.");
     return send(request, { headers: await unlessAborted(headersFor(write), request.signal), referrer: request.referrer, referrerPolicy: request.referrerPolicy });

@@ -52,7 +52,7 @@ export async function openEngine(host: Host, wasm: string | URL | undefined = ho
       return broker.retryNow(QUEUE, filter);
     },
     async cancel(filter): Promise<number> {
-      // Otherwise a request whose record the host has just removed could be counted twice.
+      // Otherwise it could count a message that was cancelled earlier, during its hand-over.
       await handOver.confirmLast();
       return broker.cancel(QUEUE, filter);
     },
