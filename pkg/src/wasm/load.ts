@@ -3,6 +3,7 @@ import { describe } from "../util/check.js";
 import { nodeModule } from "../util/node.js";
 import { tagOf } from "../util/tag.js";
 import { BrokerError, invalid, isOwn, safely, withName } from "../util/errors.js";
+import { Download, isCutShort, STALL, type NetworkFailure } from "./download.js";
 import { notePanic } from "./trap.js";
 import type { Glue } from "./raw.js";
 import type { WasmSource } from "../types/broker.js";
@@ -12,6 +13,14 @@ const SERVE_IT = "Serve the package's wasm/pocket_broker_bg.wasm and pass its UR
 const ALLOW_IT = "Add 'wasm-unsafe-eval' to script-src in the Content-Security-Policy of the page or, in a worker, of the worker's script.";
 const REPLACE_IT = "The file is damaged or belongs to another version of pocket-broker. "
   + "Serve wasm/pocket_broker_bg.wasm of the installed package, and clear any cached copy.";
+const CONNECT_IT = "Allow its origin in connect-src, or import from \"pocket-broker/inline\", which needs no separate file.";
+const RETRY_IT = "Try again when the connection is back.";
+const NETWORK_PROBLEMS: Record<NetworkFailure, string> = {
+  offline: "the device is offline",
+  unreachable: "the server can't be reached",
+  interrupted: "the connection was lost during the download",
+  stalled: `the download has stalled: nothing arrived for ${STALL / 1_000} s`,
+};
 
 const glue: Glue = { default: instantiate, RawBroker, deleteBroker, onPanic };
 let loading: Promise<Glue> | undefined;
@@ -25,7 +34,7 @@ export function wasmIsAt(source: () => WasmSource): void {
 
 /**
  * Loads the wasm ahead of time; otherwise the first `openBroker` does. Once a load has started, further calls share it and ignore their
- * argument. After a failure, the next call tries again.
+ * argument. After a failure, the next call tries again. A download that gets no byte for 30 s fails.
  *
  * Errors: LoadFailed, InvalidArgument.
  *
@@ -54,14 +63,19 @@ function isSource(source: unknown): source is WasmSource {
 
 async function start(source: WasmSource | undefined): Promise<Glue> {
   let from = source === undefined ? "the package" : "what was given as `wasm`";
+  const download = new Download();
   try {
     let given: unknown = source ?? locate();
     if (typeof given === "string" || tagOf(given as object) === "URL") {
       from = String(given);
-      given = readInNode(from) ?? fetch(given as URL | string);
+      given = readInNode(from) ?? await fromResponse(await download.fetch(from), from, download, () => download.fetch(from, { cache: "reload" }));
+    } else if (typeof (given as PromiseLike<unknown>).then === "function") {
+      given = await download.response(given as PromiseLike<unknown>);
+    } else if (source === undefined && tagOf(given) === "Response") {
+      // The embedded copy needs no network, so it gets no time limit, which a test's fake timers could reach.
+      given = await (given as Response).arrayBuffer();
     }
-    given = await given;
-    const module = await compile(given, from);
+    const module = await compile(given, from, download);
     // The glue keeps the first module that instantiates, even a foreign one, and no later attempt could replace it.
     if (!WebAssembly.Module.exports(module).some(({ name }) => name === "deleteBroker")) {
       throw new WebAssembly.LinkError("the module lacks the package's exports");
@@ -70,6 +84,8 @@ async function start(source: WasmSource | undefined): Promise<Glue> {
     glue.onPanic(notePanic);
     return glue;
   } catch (cause) {
+    download.abort();
+    if (download.failure !== undefined) throw downloadFailed(from, download.failure, cause);
     throw isOwn(cause) ? cause : failed(from, withName(cause).replace(/\.$/, ""), cause);
   }
 }
@@ -80,28 +96,33 @@ function readInNode(url: string): Uint8Array | undefined {
   return path === undefined ? undefined : nodeModule("fs")?.readFileSync(path);
 }
 
-async function compile(given: unknown, from: string): Promise<WebAssembly.Module> {
+async function compile(given: unknown, from: string, download: Download): Promise<WebAssembly.Module> {
   const tag = tagOf(Object(given));
   if (tag === "WebAssembly.Module") return given as WebAssembly.Module;
-  if (tag === "Response") return fromResponse(given as Response, from);
+  if (tag === "Response") return fromResponse(given as Response, from, download);
   checkBytes(given as BufferSource, from);
   return WebAssembly.compile(given as BufferSource);
 }
 
-/** Compiles while it downloads, where the content type allows that. */
-async function fromResponse(response: Response, asked: string): Promise<WebAssembly.Module> {
+/** Not by `compileStreaming`: in Firefox, a download that is cut makes that hang, also after a reload. */
+async function fromResponse(response: Response, asked: string, download: Download, refetch?: () => Promise<Response>): Promise<WebAssembly.Module> {
   const from = response.url === "" ? asked : response.url;
   const type = response.headers.get("content-type") ?? "";
   const mime = type.split(";", 1)[0]?.trim().toLowerCase() ?? "";
   const page = mime === "text/html" ? `an HTML page (${mime})` : undefined;
+  if (response.status >= 500 || [408, 425, 429].includes(response.status)) {
+    throw failed(from, `got ${response.status} ${response.statusText}`.trim(), undefined, "The server is unavailable. Try again later.", "unavailable");
+  }
   if (!response.ok) throw failed(from, `got ${response.status} ${response.statusText}${page === undefined ? "" : ` and ${page}`}`.trim());
   if (page !== undefined) throw failed(from, `got ${page} instead of application/wasm: the server answers with a page where the .wasm file should be`);
-  if (type !== "application/wasm" || typeof WebAssembly.compileStreaming !== "function") {
-    return compile(await response.arrayBuffer(), mime === "" ? from : `${from} (${mime})`);
+  if (response.bodyUsed) throw failed(from, "the Response has been read already", undefined, "Pass a URL, or a new Response for each call.");
+  const bytes = await download.bytes(response);
+  if (isCutShort(response, bytes)) {
+    // A browser that has not noticed the cut may have cached half the file, now or on an earlier visit.
+    if (refetch !== undefined) return fromResponse(await refetch(), asked, download);
+    throw failed(from, NETWORK_PROBLEMS.interrupted, undefined, `${RETRY_IT} If it fails every time, the file on the server is incomplete.`, "interrupted");
   }
-  // Some hosts label a fallback page by the extension that was asked for, so only the bytes tell what came.
-  const copy = response.clone();
-  return WebAssembly.compileStreaming(response).catch(async () => compile(await copy.arrayBuffer(), from));
+  return compile(bytes, mime === "" || type === "application/wasm" ? from : `${from} (${mime})`, download);
 }
 
 /** WebAssembly begins with "\0asm". */
@@ -113,9 +134,17 @@ function checkBytes(source: BufferSource, from: string): void {
   throw failed(from, `got ${what}`);
 }
 
-function failed(from: string, problem: string, cause?: unknown): BrokerError {
-  const message = `The WebAssembly of pocket-broker could not be loaded from ${from}: ${problem}. ${adviceFor(cause)}`;
-  return new BrokerError("LoadFailed", message, { retryable: true, cause, details: { from } });
+function downloadFailed(from: string, failure: NetworkFailure | "blocked", cause: unknown): BrokerError {
+  if (failure === "blocked") return failed(from, "the Content Security Policy forbids the request", cause, CONNECT_IT);
+  const mayBeCors = failure === "unreachable" && safely(() => new URL(from, location.href).origin !== location.origin);
+  const problem = NETWORK_PROBLEMS[failure] + (mayBeCors ? ", or does not allow this origin (CORS)" : "");
+  return failed(from, problem, failure === "stalled" ? undefined : cause, RETRY_IT, failure);
+}
+
+/** Only a failure that may pass by itself has a `reason`. */
+function failed(from: string, problem: string, cause?: unknown, advice = adviceFor(cause), reason?: NetworkFailure | "unavailable"): BrokerError {
+  const message = `The WebAssembly of pocket-broker could not be loaded from ${from}: ${problem}. ${advice}`;
+  return new BrokerError("LoadFailed", message, { retryable: true, cause, details: { from, ...(reason && { reason }) } });
 }
 
 function adviceFor(cause: unknown): string {

@@ -132,6 +132,7 @@ inPage("a delete that waits elsewhere: UpgradeBlocked after five seconds, and th
   h.forget(name);
   const holder = await h.raw(name);
   const deletion = h.done(indexedDB.deleteDatabase(name));
+  await pb.init();
   const timers = h.stopTimers();
   timers.ignore(name);
   const opening = pb.openBroker(name);

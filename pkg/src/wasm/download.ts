@@ -1,0 +1,128 @@
+// One download of the wasm. It ends however the network fails, and tells such a failure from one that a retry can't mend.
+import { unlessAborted } from "../util/abort.js";
+import { safely, withName } from "../util/errors.js";
+import { isOffline } from "../util/retry-later.js";
+import { nextTurn } from "../util/turns.js";
+
+/** Milliseconds without a byte after which a download is abandoned. */
+export const STALL = 30_000;
+/** The end of that time has a timer of its own, so that a page that was frozen first reads what has arrived meanwhile. */
+const LAST_CHANCE = 1_000;
+/** How `fetch` rejects in Chromium, Firefox, WebKit and Node. */
+const FETCH_FAILED = /^TypeError: (Failed to fetch|NetworkError|Load failed|fetch failed)/;
+/** "\0asm", version 1. */
+const PREAMBLE = [0, 0x61, 0x73, 0x6d, 1, 0, 0, 0];
+
+export type NetworkFailure = "offline" | "unreachable" | "interrupted" | "stalled";
+
+/** The promise that a download is waiting for. */
+let awaited: unknown;
+
+export class Download {
+  /** Why a method has rejected, if that was the network or the Content Security Policy ("blocked"). */
+  failure: NetworkFailure | "blocked" | undefined;
+
+  readonly #stop = new AbortController();
+
+  async fetch(url: URL | string, init: RequestInit = {}): Promise<Response> {
+    const { signal } = this.#stop;
+    // Undefined for an invalid URL, and under jsdom, whose signal Node's `fetch` may refuse.
+    const absolute = safely(() => new Request(url, { signal }).url);
+    const isHttp = absolute?.startsWith("http") === true;
+    return this.response(fetch(url, absolute === undefined ? init : { ...init, signal }), () => isHttp, absolute);
+  }
+
+  /** Waits for the headers. The application's promise may also reject for reasons of its own. */
+  async response<T>(promise: PromiseLike<T>, isNetwork = (cause: unknown): boolean => FETCH_FAILED.test(withName(cause)), url?: string): Promise<T> {
+    // `fetch` rejects alike for a policy and for a lost network. Only this event tells them apart.
+    let isBlocked = false;
+    const onViolation = ({ disposition, effectiveDirective, blockedURI }: SecurityPolicyViolationEvent): void => {
+      isBlocked ||= disposition === "enforce" && effectiveDirective === "connect-src" && (url?.startsWith(blockedURI) ?? blockedURI.includes(".wasm"));
+    };
+    globalThis.addEventListener?.("securitypolicyviolation", onViolation);
+    awaited = promise;
+    try {
+      // A late response is cancelled, unless a later call is waiting for the same promise.
+      return await this.#unlessStalled(promise, (late) => awaited === promise || safely(() => cancel((late as Response).body)));
+    } catch (cause) {
+      if (this.failure === undefined && isNetwork(cause)) {
+        // The event may follow the rejection.
+        await nextTurn();
+        this.failure = isBlocked ? "blocked" : isOffline() ? "offline" : "unreachable";
+      }
+      throw cause;
+    } finally {
+      awaited = undefined;
+      globalThis.removeEventListener?.("securitypolicyviolation", onViolation);
+    }
+  }
+
+  async bytes(response: Response): Promise<Uint8Array<ArrayBuffer>> {
+    // A polyfill's Response may have no stream.
+    const reader = response.body?.getReader?.();
+    if (reader === undefined) return new Uint8Array(await response.arrayBuffer());
+    const chunks: Uint8Array[] = [];
+    try {
+      for (;;) {
+        const { done, value } = await this.#unlessStalled(reader.read());
+        if (done) return joined(chunks);
+        chunks.push(value);
+      }
+    } catch (cause) {
+      this.failure ??= isOffline() ? "offline" : "interrupted";
+      // The signal does not reach a Response that the application has fetched.
+      cancel(reader);
+      throw cause;
+    }
+  }
+
+  /** Closes the connection, behind which a browser's cache would queue the next request. */
+  abort(): void {
+    this.#stop.abort();
+  }
+
+  #unlessStalled<T>(promise: PromiseLike<T>, undo?: (late: T) => void): Promise<T> {
+    const giveUp = (): void => {
+      this.failure = "stalled";
+      this.abort();
+    };
+    let timer = setTimeout(() => { timer = setTimeout(giveUp, LAST_CHANCE); }, STALL - LAST_CHANCE);
+    return unlessAborted(Promise.resolve(promise), this.#stop.signal, undo).finally(() => clearTimeout(timer));
+  }
+}
+
+/**
+ * Whether a download has ended inside a section of the module. Firefox reports no error when a compressed response is cut, WebKit none
+ * for a chunked one, and no browser for one without a length.
+ */
+export function isCutShort({ url, headers }: Response, bytes: Uint8Array): boolean {
+  const isWholeFile = url === "" || headers.get("content-length") === String(bytes.length);
+  if (isWholeFile || bytes.subarray(0, PREAMBLE.length).some((byte, index) => byte !== PREAMBLE[index])) return false;
+  let offset = PREAMBLE.length;
+  // A section is an id, a size in LEB128, and that many bytes.
+  while (offset < bytes.length) {
+    offset += 1;
+    let size = 0;
+    for (let byte = 0x80, weight = 1; byte >= 0x80; weight *= 0x80) {
+      byte = bytes[offset++] ?? 0;
+      size += (byte & 0x7f) * weight;
+    }
+    offset += size;
+  }
+  return offset > bytes.length;
+}
+
+function cancel(stream: { cancel(): Promise<void> } | null): void {
+  // It rejects if the stream has failed already.
+  stream?.cancel().catch(() => {});
+}
+
+function joined(chunks: Uint8Array[]): Uint8Array<ArrayBuffer> {
+  const bytes = new Uint8Array(chunks.reduce((sum, { length }) => sum + length, 0));
+  let offset = 0;
+  for (const chunk of chunks) {
+    bytes.set(chunk, offset);
+    offset += chunk.length;
+  }
+  return bytes;
+}
