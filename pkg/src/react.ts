@@ -9,27 +9,34 @@
 import { useEffect, useInsertionEffect, useMemo, useState, useSyncExternalStore } from "react";
 import { SENDER, senderOf } from "./util/attempts.js";
 import { isPlain } from "./util/check.js";
+import { sleep } from "./util/waiting.js";
 import { BrokerError, isBrokerError, watch } from "./index.js";
 import type {
   Activation, ActivationOptions, Broker, BrokerStats, Definitions, Handler, HandlerOf, NamesOf, RowFilter, Selected, Views,
 } from "./index.js";
 
+/** Milliseconds between attempts to download the wasm. The wait doubles from the first to the longest. */
+const FIRST_WAIT = 1_000;
+const LONGEST_WAIT = 30_000;
+
 /**
- * Opens a broker when the component mounts and closes it when it unmounts.
+ * Opens a broker when the component mounts and closes it when it unmounts. While the wasm can't be downloaded because the network or
+ * the server is down, it returns undefined and keeps trying.
  *
- * Errors: whatever `open` throws; Closed, with `details.reason`, if the database is deleted, upgraded or lost.
- * @param open Called once per mount, in StrictMode too. It may be an inline function, and must open a new Broker each time.
+ * Errors: whatever else `open` throws; Closed, with `details.reason`, if the database is deleted, upgraded or lost.
+ * @param open Called once per mount, in StrictMode too, and again after such a failed download.
+ * It may be an inline function, and must open a new Broker each time.
  */
 export function useBroker<D extends Definitions = any>(open: () => Promise<Broker<D>>): Broker<D> | undefined {
-  return useResource(async (fail) => {
-    const broker = await open();
-    broker.addEventListener("close", ({ detail: { reason } }) => {
+  return useResource(async (fail, unmounted) => {
+    const broker = await openWhenReachable(open, unmounted);
+    broker?.addEventListener("close", ({ detail: { reason } }) => {
       if (reason === "closed") return;
       const message = `The broker ${JSON.stringify(broker.name)} was closed (${reason}). Remount the component or reload the page.`;
       fail(new BrokerError("Closed", message, { details: { reason } }));
     });
     return broker;
-  }, (broker) => broker.close(), []);
+  }, (broker) => broker?.close(), []);
 }
 
 /**
@@ -103,6 +110,27 @@ const nothing = (): undefined => undefined;
 const subscribeToNothing = (): (() => void) => nothing;
 const isByType = (handler: unknown): boolean => typeof handler === "object" && handler !== null && isPlain(handler);
 
+/** Repeats `open` while it fails for the network. Undefined if the component unmounts first. */
+async function openWhenReachable<T>(open: () => Promise<T>, unmounted: AbortSignal): Promise<T | undefined> {
+  for (let wait = FIRST_WAIT; !unmounted.aborted; wait = Math.min(2 * wait, LONGEST_WAIT)) {
+    const woken = new AbortController();
+    const wake = (): void => woken.abort();
+    // Before the attempt, which may still be failing when the network returns.
+    globalThis.addEventListener?.("online", wake);
+    unmounted.addEventListener("abort", wake);
+    try {
+      return await open();
+    } catch (error) {
+      if (!isBrokerError(error, "LoadFailed") || error.details["reason"] === undefined) throw error;
+      await sleep(wait, woken.signal);
+    } finally {
+      globalThis.removeEventListener?.("online", wake);
+      unmounted.removeEventListener("abort", wake);
+    }
+  }
+  return undefined;
+}
+
 /** A handler of the same shape that calls the latest one. Anything invalid is left as it is, for `activate` to report. */
 function forwardTo(latest: { handler: any }): Handler {
   const forward = (current: () => any) => (typeof current() === "function" ? (...call: unknown[]) => current()(...call) : current());
@@ -114,22 +142,24 @@ function forwardTo(latest: { handler: any }): Handler {
 
 /** Owns what `acquire` returns until the component unmounts or `deps` change. `fail` throws to the error boundary. */
 function useResource<T>(
-  acquire: (fail: (error: unknown) => void) => T | Promise<T>, release: (resource: T) => unknown, deps: readonly unknown[],
+  acquire: (fail: (error: unknown) => void, unmounted: AbortSignal) => T | Promise<T>, release: (resource: T) => unknown, deps: readonly unknown[],
 ): T | undefined {
   const key = useMemo(() => ({}), deps);
   const [state, setState] = useState<{ key: object; resource?: T; error?: unknown }>();
   useEffect(() => {
     let isMounted = true;
+    const unmounted = new AbortController();
     const fail = (error: unknown): void => { if (isMounted) setState({ key, error }); };
     // In a microtask: by then StrictMode's trial run has been cleaned up, and acquires nothing.
     const acquired = Promise.resolve().then(async () => {
       if (!isMounted) return undefined;
-      const resource = await acquire(fail);
+      const resource = await acquire(fail, unmounted.signal);
       if (isMounted) setState((failed) => failed ?? { key, resource });
       return () => release(resource);
     }).catch(fail);
     return () => {
       isMounted = false;
+      unmounted.abort();
       // State outlives effects under <Activity> and Fast Refresh.
       setState(undefined);
       void acquired.then((releaseIt) => releaseIt?.());

@@ -4,6 +4,7 @@ import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { allowErrors, inPage, scripts, withPages } from "../fixtures/harness.mjs";
+import { serveWasm } from "../fixtures/wasm-server.mjs";
 import { bundle } from "../support/example.mjs";
 import { packedPackage } from "../support/packed.mjs";
 import { ROOT } from "../support/paths.mjs";
@@ -17,7 +18,7 @@ for (const [major, alias] of Object.entries(ALIASES)) {
 }
 
 // React 18 also reports what a boundary has caught.
-allowErrors("The above error occurred", "on purpose");
+allowErrors("The above error occurred", "on purpose", "/flaky.wasm");
 
 /** Like `inPage`, once per version. The body gets the exports of fixtures/react.jsx in place of an argument. */
 function withReact(title, body, majors = Object.keys(ALIASES)) {
@@ -49,6 +50,46 @@ withReact("useBroker closes a broker that opens after the unmount", async (h, _,
   view.unmount();
   finish(broker);
   h.equal(await h.next(broker, "close"), { reason: "closed" });
+});
+
+withPages("useBroker outlasts a cut download, a lost server and a 503, and throws a 404", 1, async ([page], context) => {
+  await page.run(async (h, _, [kit, wasm]) => {
+    const { mount, useBroker } = await import(kit);
+    const timers = h.stopTimers();
+    const reasons = [];
+    const useFlaky = () => useBroker(() => timers.waitFor(h.open({ wasm })).catch((error) => {
+      reasons.push(error.details.reason);
+      throw error;
+    }));
+    await fetch(`${wasm}/set?404`);
+    const broken = mount(h, useFlaky);
+    h.match((await h.until(() => broken.error)).message, /404/);
+
+    let view;
+    for (const [mode, reason] of [["cut", "interrupted"], ["refuse", "unreachable"], ["503", "unavailable"]]) {
+      await fetch(`${wasm}/set?${mode}`);
+      view ??= mount(h, useFlaky);
+      await timers.advanceUntil(() => reasons.includes(reason), reason);
+      h.equal([view.value, view.error], [undefined, undefined]);
+    }
+    await fetch(`${wasm}/set?whole`);
+    dispatchEvent(new Event("online"));
+    h.ok((await view.ready()).instanceId);
+  }, [kit(19), `${await serveWasm(context)}flaky.wasm`]);
+});
+
+withReact("useBroker waits longer after each failed download, and stops on unmount", async (h, pb, { mount, useBroker }) => {
+  const timers = h.stopTimers({ now: 0 });
+  const seconds = [];
+  const view = mount(h, () => useBroker(async () => {
+    seconds.push(Date.now() / 1_000);
+    throw new pb.BrokerError("LoadFailed", "Offline.", { details: { reason: "offline" } });
+  }));
+  await timers.advance(100_000);
+  view.unmount();
+  dispatchEvent(new Event("online"));
+  await timers.advance(100_000);
+  h.equal(seconds, [0, 1, 3, 7, 15, 31, 61, 91]);
 });
 
 withReact("a hidden Activity closes its broker, and works again when shown", async (h, _, r) => {
