@@ -82,7 +82,11 @@ function tabCount(view: Place["view"], { stats, queues }: Snapshot) {
   const pill = (count: number, tone: string, unit = "") => count > 0 && <> <span class={`count ${tone}`}>{number(count)}{unit}</span></>;
   switch (view) {
     case "Queues": return pill(queues.filter((queue) => !queue.isReceiveEnabled).length, "bad", " off");
-    case "Pending": return pill(sum(queues.map((queue) => queue.onHold)), "bad", " on hold");
+    case "Pending": {
+      // `ready` includes the retrying messages, those on hold and those in the error queue.
+      const pending = sum(queues.map((queue) => queue.ready)) + stats.delayed;
+      return <>{pill(pending, "quiet")}{pill(sum(queues.map((queue) => queue.onHold)), "bad", " on hold")}</>;
+    }
     case "Delayed": return pill(stats.delayed, "quiet");
     case "Transmission": return pill(stats.transmissionQueued, "quiet");
     case "Errors": return pill(stats.failed, "bad");

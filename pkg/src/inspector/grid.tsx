@@ -17,13 +17,19 @@ export interface Column<R> {
   width: number;
   /** Any of: wide, number, mono, and "extra" or "minor" for what is hidden first or second as the table narrows. */
   kind?: string;
+  /** Replaces `kind` in a list with stored requests, where the body says most about a row. */
+  kindWithRequests?: string;
   /** `other` finds another row that the list has read, by its `Source.key`. */
   cell(row: R, preview: string, other: (key: string) => R | undefined): ComponentChildren;
 }
 
 export const BODY: Column<unknown> = {
-  title: "Body", width: 200, kind: "wide mono", cell: (_, preview) => preview || <span class="quiet">no body</span>,
+  title: "Body", width: 200, kind: "wide mono", kindWithRequests: "wide mono requests",
+  cell: (_, preview) => preview || <span class="quiet">no body</span>,
 };
+
+/** Left out while no row has a key. */
+export const KEY: Column<{ key: string | null }> = { title: "Key", width: 120, kind: "mono", kindWithRequests: "mono minor", cell: (row) => row.key ?? "–" };
 
 interface GridProps<R extends object> {
   element: RefObject<HTMLDivElement>;
@@ -34,8 +40,10 @@ interface GridProps<R extends object> {
   onSelect(entry: Entry<R>): void;
 }
 
-export function Grid<R extends object>({ element, label, columns, listing, selected, onSelect }: GridProps<R>) {
+export function Grid<R extends object>({ element, label, columns: all, listing, selected, onSelect }: GridProps<R>) {
   const { entries, total } = listing;
+  const columns = all.filter(({ title }) => title !== KEY.title || listing.hasKeys)
+    .map((column) => (listing.hasRequests && column.kindWithRequests ? { ...column, kind: column.kindWithRequests } : column));
   const count = Math.min(MAX_ROWS, total ?? entries.length);
   const { shift, indexes } = useWindow(element, listing, count);
   /** The row that a key press asked for, until it has been read. */
@@ -83,7 +91,9 @@ export function Grid<R extends object>({ element, label, columns, listing, selec
       <div key={entry?.key ?? index} id={entry && rowId(entry.key)} role="row" aria-rowindex={index + 2} aria-selected={index === selected}
         style={{ top: `${index * ROW_HEIGHT}px` }} onClick={onClick}>
         {entry === undefined ? <div role="gridcell" class="quiet">Loading…</div> : columns.map((column) => {
-          const content = column.cell(entry.row, entry.preview, (key) => listing.entryOf(key)?.row);
+          const content = column.title === BODY.title && entry.request
+            ? <span class="request">{entry.request.map((part) => <span>{part}</span>)}</span>
+            : column.cell(entry.row, entry.preview, (key) => listing.entryOf(key)?.row);
           return <div role="gridcell" {...layout(column)}>{typeof content === "string" ? clipped(content, CELL_LENGTH) : content}</div>;
         })}
       </div>

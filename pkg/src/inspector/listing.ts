@@ -4,6 +4,7 @@ import { Surveyor } from "../body/survey.js";
 import { errorText } from "./format.js";
 import { Pacer } from "./pacer.js";
 import { print } from "./print.js";
+import { requestLine, type RequestLine } from "./request-line.js";
 
 /** Rows that are read beyond the last one in sight. */
 const READ_AHEAD = 200;
@@ -31,6 +32,7 @@ export interface Entry<R> {
   row: R;
   /** The start of the body, on one line. */
   preview: string;
+  request: RequestLine | undefined;
   isBodyDropped: boolean;
 }
 
@@ -44,6 +46,8 @@ interface Walk<R> {
   positions: Map<string, number>;
   count: number | undefined;
   isComplete: boolean;
+  hasKeys: boolean;
+  hasRequests: boolean;
 }
 
 export class Listing<R extends object> {
@@ -73,6 +77,16 @@ export class Listing<R extends object> {
   get total(): number | undefined {
     if (this.#walk?.isComplete) return this.entries.length;
     return this.#walk?.count === undefined ? undefined : Math.max(this.#walk.count, this.entries.length);
+  }
+
+  /** Whether a message that has been read was enqueued with a key. */
+  get hasKeys(): boolean {
+    return this.#walk?.hasKeys ?? false;
+  }
+
+  /** Whether a message that has been read is a stored request. */
+  get hasRequests(): boolean {
+    return this.#walk?.hasRequests ?? false;
   }
 
   indexOf(key: string | undefined): number | undefined {
@@ -115,7 +129,7 @@ export class Listing<R extends object> {
     const count = this.#search ? undefined : await this.#source.count?.();
     const source = this.#source.rows();
     const rows = Symbol.asyncIterator in source ? source[Symbol.asyncIterator]() : source[Symbol.iterator]();
-    const walk: Walk<R> = { rows, entries: [], positions: new Map(), count, isComplete: false };
+    const walk: Walk<R> = { rows, entries: [], positions: new Map(), count, isComplete: false, hasKeys: false, hasRequests: false };
     // New rows may have pushed those in sight further down.
     const growth = (count ?? 0) - (this.#walk?.count ?? count ?? 0);
     // The first walk shows as it grows. Later ones replace it when they are done, so that nothing flickers.
@@ -143,15 +157,18 @@ export class Listing<R extends object> {
     const key = this.#source.key(row);
     const body = bodyOf(row);
     const preview = body === undefined ? "" : print(body, PREVIEW_LENGTH);
+    const request = requestLine(row);
     // A message that is rescheduled during a walk can turn up twice.
-    if (walk.positions.has(key) || !this.#matches(row, preview)) return;
+    if (walk.positions.has(key) || !this.#matches(row, preview, request)) return;
+    walk.hasKeys ||= "key" in row && row.key !== null;
+    walk.hasRequests ||= request !== undefined;
     const isBodyDropped = preview.length > PREVIEW_LENGTH || new Surveyor().look(body).size > KEPT_BYTES;
     walk.positions.set(key, walk.entries.length);
-    walk.entries.push({ key, row: isBodyDropped ? { ...row, [bodyField(row)]: undefined } : row, preview, isBodyDropped });
+    walk.entries.push({ key, row: isBodyDropped ? { ...row, [bodyField(row)]: undefined } : row, preview, request, isBodyDropped });
   }
 
-  #matches(row: R, preview: string): boolean {
+  #matches(row: R, preview: string, request: RequestLine | undefined): boolean {
     const contains = (value: unknown) => typeof value === "string" && value.toLowerCase().includes(this.#search);
-    return this.#search === "" || Object.values({ ...row, [bodyField(row)]: preview }).some(contains);
+    return this.#search === "" || contains(request?.join("")) || Object.values({ ...row, [bodyField(row)]: preview }).some(contains);
   }
 }

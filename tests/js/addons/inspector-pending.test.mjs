@@ -43,7 +43,7 @@ onNotes("messages in every state are listed, found by key and kept up to date", 
 });
 
 onNotes("a message on hold counts as failed and not as ready, until it is retried", async (ui, app) => {
-  await ui.says("#tab-Pending", /1 on hold/);
+  await ui.says("#tab-Pending", /^Pending 6 1 on hold$/);
   await ui.view("Messages");
   await ui.hasRows(["Status"], ["On hold", "Retrying", "Blocked", "Ready"]);
   await ui.view("Errors");

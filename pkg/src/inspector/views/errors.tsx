@@ -3,12 +3,12 @@ import type { FailedFilter, FailedMessage } from "../../index.js";
 import { useInspection } from "../context.js";
 import { ActionButton, GoButton } from "../controls.js";
 import { age, counted } from "../format.js";
-import { BODY, type Column } from "../grid.js";
+import { BODY, KEY, type Column } from "../grid.js";
 import { Table, type LiveSource } from "../table.js";
 
 const COLUMNS: Column<FailedMessage>[] = [
-  { title: "Source", width: 110, cell: (row) => row.failedQueue },
-  { title: "Key", width: 120, kind: "mono minor", cell: (row) => row.key ?? "–" },
+  { title: "Source", width: 110, kindWithRequests: "minor", cell: (row) => row.failedQueue },
+  { ...KEY, kind: "mono minor" },
   { title: "Error", width: 280, kind: "wide", cell: (row) => row.exceptionMessage },
   { title: "Kind", width: 160, kind: "extra", cell: (row) => row.exceptionType },
   { ...BODY, kind: "wide mono minor" },

@@ -4,7 +4,7 @@ import { isBrokerError, type Broker, type Outcome, type PendingFilter } from "..
 import { useInspection } from "../context.js";
 import { Badge, KeyField, Select, type Tone } from "../controls.js";
 import { localTime, shortId } from "../format.js";
-import type { Column } from "../grid.js";
+import { KEY, type Column } from "../grid.js";
 import { Table, type LiveSource } from "../table.js";
 
 type Row = Outcome & { queue: string };
@@ -15,7 +15,7 @@ const STATES: Record<Outcome["state"], [name: string, tone: Tone]> = {
 
 const COLUMNS: Column<Row>[] = [
   { title: "Queue", width: 110, kind: "minor", cell: (row) => row.queue },
-  { title: "Key", width: 120, kind: "mono", cell: (row) => row.key ?? "–" },
+  KEY,
   { title: "State", width: 100, cell: ({ state }) => <Badge tone={STATES[state][1]}>{STATES[state][0]}</Badge> },
   { title: "Result", width: 300, kind: "wide mono", cell: summary },
   { title: "Time", width: 164, kind: "extra", cell: (row) => localTime(row.at) },

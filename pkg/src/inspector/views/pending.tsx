@@ -5,7 +5,7 @@ import { BlockerButton } from "../blocker.js";
 import { useInspection } from "../context.js";
 import { ActionButton, Badge, KeyField, Select, type Tone, useQueueChoice } from "../controls.js";
 import { clipped, countdown, counted, shortId } from "../format.js";
-import { BODY, type Column } from "../grid.js";
+import { BODY, KEY, type Column } from "../grid.js";
 import { Running } from "../progress.js";
 import { Table, type LiveSource } from "../table.js";
 
@@ -23,7 +23,7 @@ const STOPS_HANDLER = "A running handler is stopped: its signal aborts and its c
 const ENDS_BACKOFF = "This also ends the queue’s back-off, and any pause that a server asked for.";
 
 const COLUMNS: Column<PendingMessage>[] = [
-  { title: "Key", width: 120, kind: "mono", cell: (row) => row.key ?? "–" },
+  KEY,
   { title: "State", width: 132, cell: badge },
   { title: "Attempts", width: 84, kind: "number extra", cell: (row) => row.attempts },
   { title: "Reason", width: 300, kind: "wide minor", cell: reason },

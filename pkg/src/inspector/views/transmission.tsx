@@ -10,7 +10,7 @@ const COLUMNS: Column<TransmissionRow>[] = [
   { title: "To", width: 110, cell: (row) => row.toService },
   { title: "Type", width: 100, kind: "extra", cell: (row) => typeName(row.messageType) },
   { title: "Reason", width: 320, kind: "wide", cell: (row) => row.transmissionStatus || <span class="quiet">Not tried yet</span> },
-  { ...BODY, kind: "wide mono extra" },
+  { ...BODY, kind: "wide mono extra", kindWithRequests: "wide mono minor" },
   { title: "Attempts", width: 84, kind: "number minor", cell: (row) => row.attempts },
   { title: "Next", width: 100, kind: "number minor", cell: (row) => countdown(row.nextAttempt) },
   { title: "Age", width: 80, kind: "number minor", cell: (row) => age(row.enqueueTime) },
