@@ -63,7 +63,7 @@ export class Coordinator implements Host {
   queued(record: RequestRecord): void {
     this.unsent.add(record);
     void this.refresh();
-    this.#requestSync();
+    this.requestSync();
   }
 
   async sendAll(signal: AbortSignal, endWaits: (broker: Broker) => unknown): Promise<Listed[]> {
@@ -104,7 +104,7 @@ export class Coordinator implements Host {
     };
     // The page may be closing in the middle of a direct attempt.
     const requestSyncIfUnsent = (): void => {
-      if (store.leases.own.size > 0 || !store.known.every(isFailed)) this.#requestSync();
+      if (store.leases.own.size > 0 || !store.known.every(isFailed)) this.requestSync();
     };
     on(globalThis, "online", resume);
     on(globalThis, "pageshow", resume);
@@ -118,13 +118,14 @@ export class Coordinator implements Host {
     this.#sync = (globalThis as { registration?: { sync?: SyncManager } }).registration?.sync;
     safely(() => navigator.serviceWorker.ready.then(async (registration): Promise<void> => {
       this.#sync = (registration as { sync?: SyncManager }).sync;
+      // `visibilitychange` may come too late for Chromium to accept the tag.
+      if (this.#sync) on(globalThis, "beforeunload", requestSyncIfUnsent);
       await this.refresh();
       requestSyncIfUnsent();
     }, () => {}));
   }
 
-  /** Asks for an event for `handleSync`. Where the browser refuses, open pages do the work. */
-  #requestSync(): void {
+  requestSync(): void {
     this.#sync?.register(SYNC_TAG).catch(() => {});
   }
 }

@@ -26,6 +26,8 @@ export interface Host {
   readonly refresh: () => Promise<void>;
   /** A caller is about to get "queued". `record` has the whole request. */
   queued(record: RequestRecord): void;
+  /** Asks for an event for `handleSync`. Where the browser refuses, open pages do the work. */
+  requestSync(): void;
   /** Calls `endWaits`, sends until nothing more can go or the signal aborts, and returns the records that are left. */
   sendAll(signal: AbortSignal, endWaits: (broker: Broker) => unknown): Promise<Listed[]>;
 }

@@ -17,6 +17,8 @@ import { type Added, POLL } from "./store.js";
 const GRACE = 1_000;
 /** Replaces a `wait` or `timeout` of Infinity where nothing else would end the lease of a dead or frozen tab. */
 const LONGEST_LEASE = 150_000;
+/** After so many milliseconds a call asks for a `sync` event, in case its tab is killed. A quicker one does not wake the worker. */
+const SLOW_CALL = 1_000;
 
 const finite = (ms: number): number => (ms === Infinity ? LONGEST_LEASE : ms);
 
@@ -41,6 +43,7 @@ export class Intake {
     const write = { id: newKey(), request, init, settings };
     const over = new AbortController();
     const waited = sleep(settings.wait, over.signal);
+    const slow = setTimeout(() => this.#host.requestSync(), SLOW_CALL);
     try {
       const locked = store.leases.hold(write.id, sleep(Infinity, over.signal));
       await this.#storeInOrder(write, key, locked).then(
@@ -48,6 +51,7 @@ export class Intake {
         (error: unknown) => this.#sendUnstored(write, key, error).then(respond),
       );
     } finally {
+      clearTimeout(slow);
       over.abort(0);
       if (closed.aborted) store.disconnect();
     }
