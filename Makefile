@@ -197,7 +197,7 @@ bench: build ## speed, as ratios to Dexie, to bare IndexedDB or to less of the s
 	node bench/run.mjs --json $(TARGET)/bench.json
 
 # Lines that take seconds.
-GATED := handle-keys-8 handle-unordered-8 retention depth dispatch next-of-many growth-messages growth-delayed growth-retained
+GATED := fetch-first-bytes handle-keys-8 handle-unordered-8 retention depth dispatch next-of-many growth-messages growth-delayed growth-retained
 bench-gates: build ## the quick lines of the bench that guard against a slowdown: each fails under its floor
 	@.ci/tools npm-js chromium firefox-alone
 	node bench/run.mjs --quick $(GATED:%=--line %)

@@ -6,6 +6,8 @@ export const WARM_UP = 2;
 export const OURS = "pocket-broker";
 /** The side that shows the limit of the storage layout: see probe.mjs. */
 export const PROBE = "probe";
+/** The milliseconds that every browser's clock can tell apart. */
+const CLOCK_STEP = 1;
 
 export const median = (numbers) => {
   const sorted = [...numbers].sort((one, two) => one - two);
@@ -22,8 +24,9 @@ export async function timed(work) {
 /**
  * One line of the table. Each of `sides`, by name, is { before?(round), work(round), after?(round) }: only `work` is timed, and `after`
  * throws when the work was not done. `operations` is how many one round holds. The ratio is that of `ours` to the fastest of `rivals`.
+ * `addedTo` names a side whose work is part of all others. Their times are then what they add to it in the same round.
  */
-export async function race({ rounds, warmUp = WARM_UP, operations, sides, ours = OURS, rivals }, tell = () => {}) {
+export async function race({ rounds, warmUp = WARM_UP, operations, sides, ours = OURS, rivals, addedTo }, tell = () => {}) {
   const names = Object.keys(sides);
   const times = Object.fromEntries(names.map((name) => [name, []]));
   for (let round = 0; round < rounds + warmUp; round += 1) {
@@ -35,6 +38,10 @@ export async function race({ rounds, warmUp = WARM_UP, operations, sides, ours =
     }
     for (const name of order) await sides[name].after?.(round);
     tell(round + 1, rounds + warmUp);
+  }
+  for (const name of names) {
+    // Noise can make a difference negative, which would turn the best ratio into the worst.
+    if (addedTo && name !== addedTo) times[name] = times[name].map((ms, round) => Math.max(ms - times[addedTo][round], CLOCK_STEP));
   }
   const each = Object.fromEntries(names.map((name) => [name, median(times[name]) / operations]));
   const rival = rivals.reduce((best, name) => (each[name] < each[best] ? name : best));

@@ -2,6 +2,7 @@
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { ROOT } from "../tests/js/support/paths.mjs";
+import { handleFirstVisit } from "./first-visit/server.mjs";
 
 const { build } = createRequire(join(ROOT, "pkg/package.json"))("esbuild");
 
@@ -33,7 +34,7 @@ export function handleBench({ url }, response) {
     setTimeout(() => response.writeHead(200, { "Content-Type": "application/json" }).end("{}"), SLOW);
     return true;
   }
-  if (!PEERS.has(url)) return false;
+  if (!PEERS.has(url)) return handleFirstVisit(url, response);
   if (!bundles.has(url)) bundles.set(url, bundle(PEERS.get(url)));
   bundles.get(url).then(
     (code) => response.writeHead(200, { "Content-Type": "text/javascript", "Cache-Control": "no-store" }).end(code),
