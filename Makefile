@@ -40,7 +40,7 @@ REMAP = --remap-path-prefix=$(CARGO_BIN:/bin=)=cargo --remap-path-prefix=$(shell
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-demo: build ## build and serve the demo pages (PORT=8080; PORT=0 picks a free one; ONCE=1 checks the first in headless Chromium and exits)
+demo: build ## build and serve the demo pages (PORT=8080; PORT=0 picks a free one; ONCE=1 checks the first two in headless Chromium and exits)
 	@.ci/tools npm-js $(if $(ONCE),chromium)
 	@PORT="$(PORT)" ONCE="$(ONCE)" node tests/js/support/demo.mjs
 

@@ -1,5 +1,5 @@
 // @ts-check
-// The only module of the demo pages that names where the package is.
+// The package, for the demo pages that need the engine from the start.
 export { openBroker, deleteBroker, isBrokerError, SystemMessage, watch } from "../pkg/dist/index.js";
 export { httpTransport, replay, toStoredRequest } from "../pkg/dist/http.js";
 export { testClock } from "../pkg/dist/testing.js";

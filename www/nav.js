@@ -3,10 +3,11 @@
 import { byId, el } from "./dom.js";
 
 const PAGES = {
-  "index.html": "Conversations",
+  "index.html": "Offline form",
+  "conversations.html": "Conversations",
   "tabs.html": "Tabs",
   "later.html": "Delays",
-  "orders.html": "Offline",
+  "orders.html": "Orders",
   "inspector.html": "Inspector",
   "bench.html": "Benchmarks",
 };

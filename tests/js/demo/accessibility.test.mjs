@@ -1,10 +1,13 @@
 /** Layout and axe-core on the inspector and the demo pages, light and dark. Chromium only: its driver can switch the colour scheme. */
 import assert from "node:assert/strict";
+import { describe } from "node:test";
 import { violations } from "../support/axe.mjs";
 import { resize } from "../support/browsers.mjs";
 import { driver, inspect, inspectorTests, openShop, VIEWS } from "../support/inspector.mjs";
-import { press, sticksOut, until } from "../support/on-page.mjs";
+import { pageTests, press, sticksOut, until } from "../support/on-page.mjs";
 import { orderServer } from "../support/orders.mjs";
+import { flip, lists, order } from "./form-driver.mjs";
+import { formServer } from "./form-server.mjs";
 
 const orders = orderServer({ pace: () => new Promise(() => {}) }); // a photo stays under way
 process.once("exit", orders.close);
@@ -78,7 +81,7 @@ for (const width of [1280, 360]) {
   });
 }
 
-for (const path of ["index.html", "tabs.html", "later.html", "orders.html"]) {
+for (const path of ["conversations.html", "tabs.html", "later.html", "orders.html"]) {
   onPage(`${path} in use, and its link to the inspector`, async (page) => {
     await visit(page, path);
     const log = await page.$eval("#log", (list) => list.textContent);
@@ -108,12 +111,36 @@ for (const path of ["index.html", "tabs.html", "later.html", "orders.html"]) {
 
 onPage("at 1280 × 800 the first screen shows the rows of both queues", async (page) => {
   await resize(page, 1280, 800);
-  await visit(page, "index.html");
+  await visit(page, "conversations.html");
   for (const table of ["#counter-rows", "#kitchen-rows"]) {
     const box = await boxOf(page, table);
     assert.ok(box.height > 0 && box.bottom <= 800, `${table} ends at ${box.bottom}`);
     assert.equal(overlap(box, await boxOf(page, ".log")), false, table);
   }
+});
+
+describe("index.html", () => {
+  const form = pageTests({ path: "", outcome: "form", handle: formServer(), allow: ["/form/orders", "message-failed"] });
+
+  form.onPage("with an order in every state, and its link to the inspector", async (page) => {
+    await audit(page, "the empty form");
+    const long = "W".repeat(120);
+    await order(page, long, "Sent");
+    await flip(page, "online", "open");
+    await order(page, long, "Saved");
+    await flip(page, "online");
+    await lists(page, "#unsent .chip", ["refused"]);
+    await flip(page, "online");
+    await order(page, "Soup", "Saved");
+    for (const width of [1280, 360]) {
+      await resize(page, width, 800);
+      await audit(page, `${width} pixels wide`);
+      assert.deepEqual(await sticksOut(page), []);
+    }
+    await page.goto(await page.$eval("a[href*='?db=']", (link) => link.href));
+    await opened(page);
+    await (await driver(page)).says(".figures", /Ready/);
+  });
 });
 
 onPage("the list of brokers", async (page) => {

@@ -37,7 +37,7 @@ test("every page has the same navigation bar, which marks that page and fits 360
   const server = await serve({ mounts: { "/pkg/": await packedPackage() }, handle: handleBench });
   const browser = await launch("chromium");
   context.after(() => browser.close().then(() => server.close()));
-  const page = await openPage(browser, server.url, { allow: ["/orders/"], before: (page) => resize(page, 360, 700) });
+  const page = await openPage(browser, server.url, { allow: ["/form/", "/orders/"], before: (page) => resize(page, 360, 700) });
   const links = (selector) => page.$$eval(`#pages ${selector}`, (all) => all.map((link) => link.pathname.slice(1)));
   const files = await links("a");
   assert.deepEqual(files.toSorted(), readdirSync(join(ROOT, "www")).filter((file) => file.endsWith(".html")).sort());

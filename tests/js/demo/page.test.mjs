@@ -1,9 +1,9 @@
-/** The demo page, driven as a person would: mouse, keyboard, reload, a second tab, a phone's width. */
+/** The page of conversations, driven as a person would: mouse, keyboard, reload, a second tab, a phone's width. */
 import assert from "node:assert/strict";
 import { resize } from "../support/browsers.mjs";
 import { isHidden, isVisible, isWebKit, logged, pageTests, press, shows, sticksOut, until } from "../support/on-page.mjs";
 
-const { onPage, opened } = pageTests({ path: "", outcome: "conversation" });
+const { onPage, opened } = pageTests({ path: "conversations.html", outcome: "conversation" });
 
 // ── what the page shows ──
 

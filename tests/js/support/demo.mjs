@@ -1,7 +1,8 @@
-// Serves the demo pages, and the server side of the one that sends orders. PORT picks the port (0: a free one). With ONCE=1 it opens the
-// first page in headless Chromium, waits until the page's own conversation has gone through IndexedDB and come back, and exits: 0 if it
-// did and nothing was wrong with the page.
+// Serves the demo pages and their server sides. PORT picks the port (0: a free one). With ONCE=1 it tries the first two pages in headless
+// Chromium and exits: 0 if an order placed offline arrived, the conversation ran, and nothing was wrong with either page.
 import { handleBench } from "../../../bench/server.mjs";
+import { flip, lists, order } from "../demo/form-driver.mjs";
+import { formServer } from "../demo/form-server.mjs";
 import { launch, openPage } from "./browsers.mjs";
 import { orderServer } from "./orders.mjs";
 import { serve } from "./server.mjs";
@@ -9,12 +10,13 @@ import { serve } from "./server.mjs";
 const DEFAULT_PORT = 8080;
 const LIMIT = 60_000;
 
+const handleForm = formServer();
 const orders = orderServer();
 process.once("exit", orders.close);
 for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => process.exit(0));
 
 async function listen() {
-  const handle = (request, response) => handleBench(request, response) || orders.handle(request, response);
+  const handle = (request, response) => handleBench(request, response) || handleForm(request, response) || orders.handle(request, response);
   const wanted = process.env.PORT;
   if (wanted) {
     const port = Number(wanted);
@@ -30,11 +32,16 @@ async function listen() {
   });
 }
 
-/** What the page says about its conversation, once it says something. */
+/** Uses the form, follows the link to the conversation, and resolves with what went wrong. */
 async function watch(server) {
   const browser = await launch("chromium");
   try {
-    const page = await openPage(browser, server.url);
+    const page = await openPage(browser, server.url, { allow: ["/form/orders"] });
+    await flip(page, "online");
+    await order(page, "Soup", "Saved");
+    await flip(page, "online");
+    await lists(page, "#received strong", ["Soup"]);
+    await Promise.all([page.waitForNavigation(), page.click('#pages [href="./conversations.html"]')]);
     const outcome = await page
       .waitForFunction(() => document.documentElement.dataset.conversation, { timeout: LIMIT })
       .then((handle) => handle.jsonValue())
@@ -58,6 +65,6 @@ console.log(server.url);
 if (process.env.ONCE) {
   const errors = await watch(server).catch((error) => [error.message]);
   await server.close();
-  console.log(errors.length === 0 ? "demo: the conversation ran" : `demo: failed: ${errors.join("\n")}`);
+  console.log(errors.length === 0 ? "demo: the offline order arrived, and the conversation ran" : `demo: failed: ${errors.join("\n")}`);
   process.exit(errors.length === 0 ? 0 : 1);
 }

@@ -11,7 +11,7 @@ const NOT_IN_WEBKIT = [
   "fault-matrix",
   // Its MiniBrowser can't be given a small quota.
   "quota-steps",
-  // These need viewports and keys that webkit.mjs does not have. The main demo (page) runs.
+  // These need viewports and keys that webkit.mjs does not have. The first two demos (form-page, page) run.
   "inspector", "inspector-pending", "inspector-stress", "later-page", "orders-page", "tabs-page",
 ];
 
@@ -39,8 +39,8 @@ export const SLOW = [
   "nats-server", "outbox", "docs-tus", "zones", "service-worker",
   // These measure real time.
   "bench-page", "throttling",
-  // The demo pages, of which `make demo` checks the first, and other libraries.
-  "accessibility", "comparison", "later-page", "orders-page", "page", "tabs-page",
+  // The demo pages, of which `make demo` checks the first two, and other libraries.
+  "accessibility", "comparison", "form-page", "later-page", "orders-page", "page", "tabs-page",
 ];
 
 /** What the quick suite runs in Firefox and WebKit: storage, locks, Blobs and the page lifecycle differ between engines. */
