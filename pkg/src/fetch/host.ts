@@ -20,6 +20,8 @@ export interface Host {
   readonly settings: Settings;
   readonly store: RequestStore;
   readonly closed: AbortSignal;
+  /** `isUsed`: the application reads the list, and so learns of failed requests. */
+  readonly unsent: { readonly isUsed: boolean };
   /** By id, the answers to direct attempts that `replay` has yet to judge. */
   readonly answers: Map<string, Answer>;
   /** Reads the requests again, and acts on them. Never rejects. */

@@ -1,6 +1,6 @@
 // The first half of a call: the request is read and stored, in call order within its key.
 import { newKey } from "../http/key.js";
-import { toStoredRequest } from "../http/to-stored-request.js";
+import { LARGE, toStoredRequest, withoutBody } from "../http/to-stored-request.js";
 import type { StoredRequest } from "../types/http.js";
 import { unlessAborted } from "../util/abort.js";
 import { invalid, isBrokerError } from "../util/errors.js";
@@ -21,6 +21,12 @@ const LONGEST_LEASE = 150_000;
 const SLOW_CALL = 1_000;
 
 const finite = (ms: number): number => (ms === Infinity ? LONGEST_LEASE : ms);
+
+/** Text is taken as it was given, because reading it back from the Request takes about as long as a commit. */
+function read({ request, init }: Write): StoredRequest | Promise<StoredRequest> {
+  const body = init?.body;
+  return typeof body === "string" && body.length < LARGE ? { ...withoutBody(request), body } : toStoredRequest(request);
+}
 
 export class Intake {
   readonly #host: Host;
@@ -62,7 +68,7 @@ export class Intake {
     const lane = laneOf(key);
     const queuedAt = Date.now() + settings.wait;
     const earlier = this.#storing.get(lane);
-    const storing = unlessAborted(Promise.all([toStoredRequest(request), locked, earlier]), request.signal).then(async ([stored, hasLock]) => {
+    const storing = unlessAborted(Promise.all([read(write), locked, earlier]), request.signal).then(async ([stored, hasLock]) => {
       delete stored.headers["authorization"];
       const limit = limitOf(settings, stored);
       const leaseBehind = (first?: RequestRecord): Lease | undefined => {

@@ -6,15 +6,19 @@ import { keepZone } from "../util/zones.js";
 
 export type SetValue<T> = (value: T | undefined, error?: unknown) => void;
 
-/** A `for await` loop ends when `closed` aborts. */
-export function liveValue<T>(closed: AbortSignal): [Live<T>, SetValue<T>] {
+/** A `for await` loop ends when `closed` aborts. `onUse` is called whenever the application asks for the value. */
+export function liveValue<T>(closed: AbortSignal, onUse?: () => void): [Live<T>, SetValue<T>] {
   const subscribers = new Set<() => void>();
   let current: T | undefined;
   let failure: unknown;
   const live: Live<T> = {
     get error(): unknown { return failure; },
-    getSnapshot: (): T | undefined => current,
+    getSnapshot(): T | undefined {
+      onUse?.();
+      return current;
+    },
     subscribe(listener): () => void {
+      onUse?.();
       check(listener, "listener", FUNCTION);
       if (!waitsForChange(listener)) listener(current);
       // In a microtask of its own, a listener that throws stops no other.
@@ -23,6 +27,7 @@ export function liveValue<T>(closed: AbortSignal): [Live<T>, SetValue<T>] {
       return (): void => void subscribers.delete(notify);
     },
     async *[Symbol.asyncIterator](): AsyncGenerator<T> {
+      onUse?.();
       let resume = (): void => {};
       const wake = (): void => resume();
       subscribers.add(wake);

@@ -17,6 +17,7 @@ export interface Found {
 
 export class Unsent {
   readonly live: Live<Row[]>;
+  isUsed = false;
   readonly #set: SetValue<Row[]>;
   readonly #store: RequestStore;
   /** By id, the requests with their bodies, so that a large one is read once. */
@@ -28,7 +29,7 @@ export class Unsent {
 
   constructor(store: RequestStore, closed: AbortSignal) {
     this.#store = store;
-    [this.live, this.#set] = liveValue(closed);
+    [this.live, this.#set] = liveValue(closed, (): void => { this.isUsed = true; });
   }
 
   /** Lists a request before its caller learns that it is queued. */

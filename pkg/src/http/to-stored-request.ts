@@ -26,8 +26,8 @@ export async function toStoredRequest(request: Request): Promise<StoredRequest> 
   if (tagOf(request) !== "Request") throw invalid("request", "must be a Request");
   if (request.bodyUsed) throw invalid("request", "has been read already: pass `request.clone()` to `fetch`");
   if (!/^https?:/.test(request.url)) throw invalid("request", "must be http or https");
-  const headers = Object.fromEntries([...request.headers].filter(([name]) => !OF_THE_BROWSER.test(name)));
-  const stored = { url: request.url, method: request.method, headers, ...fetchSettingsOf(request) };
+  const stored = withoutBody(request);
+  const { headers } = stored;
   // Both are cloned now, because the caller may use the request before this call resolves.
   const [whole, small] = [request.clone(), request.clone()];
   try {
@@ -42,6 +42,11 @@ export async function toStoredRequest(request: Request): Promise<StoredRequest> 
   } catch (cause) {
     throw invalid("request", `can't be read (${cause}). If its body holds a File, that may have changed or gone`);
   }
+}
+
+export function withoutBody(request: Request): StoredRequest {
+  const headers = Object.fromEntries([...request.headers].filter(([name]) => !OF_THE_BROWSER.test(name)));
+  return { url: request.url, method: request.method, headers, ...fetchSettingsOf(request) };
 }
 
 /** The body as a Blob without a type: the header says what it is. Firefox reads a clone into memory, but a new Request into a temporary file. */

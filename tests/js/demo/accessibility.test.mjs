@@ -120,7 +120,7 @@ onPage("at 1280 × 800 the first screen shows the rows of both queues", async (p
 });
 
 describe("index.html", () => {
-  const form = pageTests({ path: "", outcome: "form", handle: formServer(), allow: ["/form/orders", "message-failed"] });
+  const form = pageTests({ path: "", outcome: "form", handle: formServer(), allow: ["/form/orders"] });
 
   form.onPage("with an order in every state, and its link to the inspector", async (page) => {
     await audit(page, "the empty form");

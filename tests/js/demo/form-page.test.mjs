@@ -7,7 +7,7 @@ import { formServer } from "./form-server.mjs";
 
 let handle = formServer();
 beforeEach(() => { handle = formServer(); });
-const allow = ["/form/orders", "message-failed", "could not be stored"];
+const allow = ["/form/orders", "could not be stored"];
 const { onPage, opened } = pageTests({ path: "", outcome: "form", handle: (...exchange) => handle(...exchange), allow });
 
 onPage("orders placed offline survive a reload, stay text and arrive in order", async (page) => {

@@ -21,7 +21,6 @@ check("queued requests go in order with the same key, and only they reach reques
 });
 
 check("an answer after `wait` goes to replay, and the request is not sent again", async (h, f) => {
-  f.logs();
   const { offline, post, next, requests, shows } = f.open({ wait: 0 });
   const ids = [f.idOf(await post("a")), f.idOf(await post("b"))];
   await offline.broker();
@@ -44,7 +43,6 @@ check("Retry-After holds the request and its key until flush", async (h, f) => {
 });
 
 check("a failed request holds up nothing, flush leaves it, and retry sends it after a running call of its key", async (h, f) => {
-  f.logs();
   const { offline, direct, post, next, requests, shows } = f.open();
   await direct("a");
   (await next()).answer(422);
@@ -58,6 +56,14 @@ check("a failed request holds up nothing, flush leaves it, and retry sends it af
   h.equal((await call).status, 201);
   (await next()).answer(201);
   h.equal([await offline.flush(), requests.map(({ key }) => key === requests[0].key)], [0, [true, true, false, true]]);
+});
+
+check("a failed request is logged if the application does not read unsent", async (h, f) => {
+  const logs = f.logs();
+  const { direct, next } = f.open();
+  await direct("a");
+  (await next()).answer(422);
+  h.match(await h.until(() => logs[0]), /subscribe to `unsent`.*422 to a/s);
 });
 
 check("a large body arrives whole, also where Blobs can't be stored", async (h, f) => {
@@ -130,7 +136,6 @@ withPages("another tab leaves a direct attempt alone, and repeats it with the sa
 
 withPages("after a reload without the engine, unsent lists what it can, and a failed request holds up nothing", 1, async ([page]) => {
   const names = await page.step(withFetch(async (_, f) => {
-    f.logs();
     const apps = [f.open(), f.open()];
     for (const [index, { direct, next, shows }] of apps.entries()) {
       await direct("a".repeat(1 + 10_000 * index));

@@ -12,7 +12,7 @@ const NOT_IN_WEBKIT = [
   // Its MiniBrowser can't be given a small quota.
   "quota-steps",
   // These need viewports and keys that webkit.mjs does not have. The first two demos (form-page, page) run.
-  "inspector", "inspector-pending", "inspector-stress", "later-page", "orders-page", "tabs-page",
+  "inspector", "inspector-pending", "inspector-requests", "inspector-stress", "later-page", "orders-page", "tabs-page",
 ];
 
 /** Only there can a driver hide or freeze a page, or switch the colour scheme. Other libraries are compared there, too, and what needs no browser runs once. */
@@ -35,7 +35,7 @@ export const SLOW = [
   // Rare damage, and faults that other projects have reported.
   "bug-reports", "corrupt", "eviction", "kill-findings", "lost-files",
   // Further cases of an add-on that has another file in the quick suite.
-  "delayed-stores", "docs-nats", "docs-offline-sync", "http-answers", "inspector", "inspector-pending", "nats-conversations", "nats-full", "nats-limits",
+  "delayed-stores", "docs-nats", "docs-offline-sync", "http-answers", "inspector", "inspector-pending", "inspector-requests", "nats-conversations", "nats-full", "nats-limits",
   "nats-server", "outbox", "docs-tus", "zones", "service-worker",
   // These measure real time.
   "bench-page", "throttling",

@@ -5,6 +5,7 @@ import type { StoredRequest } from "../../types/http.js";
 import { coalesced } from "../../util/coalesce.js";
 import { FETCH, type FetchHook, SEND_BACKLOG, type SendBacklog } from "../../util/fetch-hooks.js";
 import { syncHookOf } from "../../util/sync-hook.js";
+import { report } from "../../util/unheard.js";
 import { type Engine, type Host, QUEUE, type Row } from "../host.js";
 import { isFailed } from "../record.js";
 import { HandOver } from "./hand-over.js";
@@ -24,6 +25,9 @@ export async function openEngine(host: Host, wasm: string | URL | undefined = ho
   // The host opens another broker when this one has closed.
   activation.done.finally(() => broker.close()).catch(() => {});
   broker.addEventListener("changed", ({ detail }) => detail.queues.includes(QUEUE) && host.refresh());
+  broker.addEventListener("message-failed", ({ detail: { next, error } }): void => {
+    if (next === "error-queue" && !host.unsent.isUsed) report(`A queued request of "${name}" has failed`, error, "To handle this, subscribe to `unsent`.");
+  });
 
   const sendBacklog: SendBacklog = async (signal) =>
     (await host.sendAll(signal, () => syncHookOf(broker)?.resume())).filter((record) => !isFailed(record)).length;
