@@ -1,4 +1,4 @@
-/** @typedef {{at: number, work: () => void}} Task */
+/** @typedef {{at: number, work: () => void, isCancelled?: boolean}} Task */
 
 /** A run that needs more tasks is in a busy loop. */
 const MOST_TASKS = 1_000_000;
@@ -26,6 +26,8 @@ export class Clock {
   cancel = (task) => {
     const index = this.#tasks.indexOf(task);
     if (index >= 0) this.#tasks.splice(index, 1);
+    // A frozen tab may be holding it.
+    else if (task) task.isCancelled = true;
   };
 
   /** @type {(ms: number) => Promise<void>} */

@@ -9,7 +9,7 @@ import { save } from "./user.mjs";
 const PROMPT = 5_000;
 
 /** @type {(world: World) => Promise<void>} */
-const aWhile = ({ clock, chance }) => clock.sleep(chance.pick([2_000, 8_000, 15_000, 30_000, 70_000]));
+export const aWhile = ({ clock, chance }) => clock.sleep(chance.pick([2_000, 8_000, 15_000, 30_000, 70_000]));
 
 /** @type {(state: {isUp: boolean, seemsOnline: boolean}) => (world: World) => Promise<void>} */
 const connection = (state) => async (world) => {

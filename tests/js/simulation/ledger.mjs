@@ -9,6 +9,7 @@
  * @typedef {object} Attempt One call of `fetch`.
  * @property {Change} change
  * @property {Tab} tab
+ * @property {RequestInit} init
  * @property {string} key the idempotency key
  * @property {number} beganAt
  * @property {number} [endedAt]

@@ -1,8 +1,9 @@
 // Runs SEEDS seeds of the simulation, starting at FROM, in JOBS threads. SEED=17 runs that seed alone and prints its traces.
-// PACKAGE names the folder of another build, with dist/ and wasm/ in it.
+// PACKAGE names the folder of another build, with dist/ and wasm/ in it. ONLY=fetch or ONLY=broker makes one kind of run.
 import { once } from "node:events";
 import { availableParallelism } from "node:os";
 import { isMainThread, parentPort, Worker, workerData } from "node:worker_threads";
+import { FetchWorld } from "./fetch/world.mjs";
 import { World } from "./world.mjs";
 
 /** @typedef {{seed: number, rule: string, text: string}} Violation */
@@ -19,6 +20,11 @@ const SHOWN = 5;
  * uploads that time out together after an outage. One more random choice in a run would change them.
  */
 const RARE = [1007, 2194, 2418, 3632, 7382, 7943, 9652, 9850, 10727, 12995, 16028, 19285];
+/**
+ * The same for the offline fetch: a tab that hangs before its mark, a clock that is set back during a lease, a cancel during a hand-over,
+ * a "queued" that can't be stored.
+ */
+const RARE_FETCH = [114, 163, 417, 442, 959];
 /** A thread ends after so many seeds, because the heap keeps some of each run. */
 const PER_THREAD = 200;
 
@@ -29,20 +35,25 @@ const setting = (name, fallback) => {
   return value;
 };
 
-/** @type {(seed: number) => [seed: number, isPlain: boolean][]} */
-const runsOf = (seed) => (seed % PLAIN === 0 || RARE.includes(seed) ? [[seed, false], [seed, true]] : [[seed, false]]);
+/** @type {(seed: number) => [seed: number, create: () => World | FetchWorld][]} */
+const runsOf = (seed) => {
+  const broker = [() => new World(seed, false)];
+  if (seed % PLAIN === 0 || RARE.includes(seed)) broker.push(() => new World(seed, true));
+  const kinds = { broker, fetch: [() => new FetchWorld(seed)] };
+  return (kinds[process.env.ONLY] ?? Object.values(kinds).flat()).map((create) => [seed, create]);
+};
 
 /** @type {(seeds: number[]) => Promise<Violation[]>} */
 const runSeeds = async (seeds) => {
   const found = [];
-  for (const [seed, isPlain] of seeds.flatMap(runsOf)) {
-    const { trace, violations, violate } = await new World(seed, isPlain).run();
+  for (const [seed, create] of seeds.flatMap(runsOf)) {
+    const { label = "", trace, violations, violate } = await create().run();
     if (seed % REPEATED === 1) {
-      const again = await new World(seed, isPlain).run();
+      const again = await create().run();
       if (again.trace.join() !== trace.join()) violate("error: not repeatable", `a second run has: ${again.trace.find((line, index) => line !== trace[index])}`);
     }
     if (process.env.SEED) console.log(trace.join("\n"));
-    for (const [rule, text] of violations) found.push({ seed, rule, text });
+    for (const [rule, text] of violations) found.push({ seed, rule: label + rule, text });
   }
   return found;
 };
@@ -63,7 +74,7 @@ const runInThreads = async (seeds, jobs) => {
 if (isMainThread) {
   const from = setting("FROM", 1);
   const seeds = process.env.SEED ? [setting("SEED", 1)] : Array.from({ length: setting("SEEDS", 200) }, (_, index) => from + index);
-  if (from === 1 && !process.env.SEED) seeds.push(...RARE.filter((seed) => seed > seeds.length));
+  if (from === 1 && !process.env.SEED) seeds.push(...[...RARE_FETCH, ...RARE].filter((seed) => seed > seeds.length));
   const jobs = Math.min(setting("JOBS", availableParallelism()), seeds.length);
   const found = await (seeds.length > 1 ? runInThreads(seeds, jobs) : runSeeds(seeds));
   for (const rule of new Set(found.map((each) => each.rule).sort())) {

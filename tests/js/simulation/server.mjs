@@ -3,7 +3,7 @@ import { describe, keepsItsPlace, mayBeStopped, precedes, seemsUnsent } from "./
 
 /** @import { Attempt, Change } from "./ledger.mjs" */
 /** @import { World } from "./world.mjs" */
-/** @typedef {{status: number, redirect?: string, isPage?: boolean, isCut?: boolean, retryAfter?: number}} Answer */
+/** @typedef {{status: number, redirect?: string, isPage?: boolean, isCut?: boolean, retryAfter?: number, lateBy?: number}} Answer */
 /** @typedef {Answer | "network error" | "silence"} Reply */
 
 /** @type {Record<string, (exchange: {serve: (refusal?: Answer) => Answer, attempt: Attempt, pick: Function}) => Reply>} */

@@ -1,8 +1,8 @@
 // One run: its settings, its parts, and its story.
 import { App, QUEUE, SOURCE } from "./app.mjs";
-import { Locks } from "./browser/locks.mjs";
+import { BaseWorld } from "./base-world.mjs";
 import { Network } from "./browser/network.mjs";
-import { driveStorage, resultOf, Storage } from "./browser/storage.mjs";
+import { resultOf } from "./browser/storage.mjs";
 import { Chance } from "./chance.mjs";
 import { checkDependencies } from "./checks/after.mjs";
 import { checkCancels } from "./checks/cancel.mjs";
@@ -10,13 +10,10 @@ import { Observer } from "./checks/observer.mjs";
 import { Outcomes } from "./checks/outcomes.mjs";
 import { checkSending } from "./checks/sending.mjs";
 import { settle } from "./checks/soon.mjs";
-import { Clock } from "./clock.mjs";
 import { FAULTS } from "./faults.mjs";
 import { noteEntry } from "./ledger.mjs";
 import { MISHAPS, Server } from "./server.mjs";
 import { ACTIONS, interrupt, press, save, saveFamily } from "./user.mjs";
-
-/** @import { Call, Change } from "./ledger.mjs" */
 
 /** Actions and faults begin within so many milliseconds. */
 const BUSY = 12_000;
@@ -65,43 +62,19 @@ function relationsOf({ pick, odds }) {
   };
 }
 
-export class World {
-  clock = new Clock();
-  storage = new Storage();
-  locks = new Locks();
-  broadcasts = new Set();
-  /** @type {Record<string, string>} The content of localStorage. */
-  localItems = {};
+export class World extends BaseWorld {
   network = new Network(this);
   server = new Server(this);
   observer = new Observer(this);
   outcomes = new Outcomes(this);
-  /** @type {App[]} Closed ones too. */
-  apps = [];
-  /** @type {Change[]} */
-  changes = [];
-  /** @type {Call[]} */
-  cancels = [];
-  /** @type {Set<(change: Change) => void>} Calls under way, which may also affect a change that is made now. */
-  openCalls = new Set();
-  /** @type {Set<string>} The names of the changes that always get 500. */
-  broken = new Set();
-  isCalm = false;
   isTokenMissing = false;
-  fullUntil = -Infinity;
-  /** @type {number[]} When the clock was set. */
-  jumps = [];
-  /** @type {string[]} */
-  trace = [];
-  /** @type {Map<string, string>} The first violation of each rule. */
-  violations = new Map();
-  #unfinished = 0;
 
   /**
    * @param {number} seed
    * @param {boolean} isPlain a run without `after` and `keepOutcomes`
    */
   constructor(seed, isPlain) {
+    super();
     this.chance = new Chance(seed);
     this.settings = { ...settingsOf(this.chance), ...(isPlain ? { queues: [QUEUE] } : relationsOf(this.chance)) };
     this.network.on("send", (attempt) => {
@@ -111,51 +84,7 @@ export class World {
     });
   }
 
-  /** @type {(text: string) => void} */
-  log = (text) => void this.trace.push(`${(this.clock.now / 1_000).toFixed(3).padStart(8)}  ${text}`);
-
-  /** @type {(rule: string, text: string) => void} */
-  violate = (rule, text) => {
-    if (this.violations.has(rule)) return;
-    this.violations.set(rule, text);
-    this.log(`VIOLATION ${rule}: ${text}`);
-  };
-
-  /** @type {(url: string) => Change} */
-  changeAt = (url) => this.changes.find((change) => change.url === url);
-
-  /** @type {(id: string) => Change | undefined} */
-  changeWith = (id) => this.changes.find(({ messageId }) => messageId === id);
-
-  /** @type {() => App[]} */
-  activeApps = () => this.apps.filter(({ tab, isActive }) => !tab.isClosed && isActive);
-
-  /** @returns {Promise<App>} */
-  async someApp() {
-    while (this.activeApps().length === 0) await this.clock.sleep(500);
-    return this.chance.pick(this.activeApps());
-  }
-
-  /** @type {(ms: number, work: () => unknown) => void} Plans work that must finish before the faults count as ended. */
-  later = (ms, work) => {
-    this.#unfinished += 1;
-    this.clock.sleep(ms).then(work).finally(() => { this.#unfinished -= 1; });
-  };
-
-  /** @returns {Promise<World>} Only one world may run at a time. */
-  async run() {
-    const crash = (error) => this.violate("error: uncaught", error?.stack ?? String(error));
-    const restore = driveStorage((work) => this.clock.after(this.settings.storageStep, work));
-    process.on("uncaughtException", crash);
-    await this.clock.run(this.#story()).catch(crash);
-    restore();
-    // Node reports unhandled rejections in this turn.
-    await new Promise((resolve) => setImmediate(resolve));
-    process.off("uncaughtException", crash);
-    return this;
-  }
-
-  async #story() {
+  async story() {
     const { clock, observer, settings, log } = this;
     log(JSON.stringify(settings));
     const opening = this.storage.factory.open(SOURCE.database);
@@ -164,7 +93,7 @@ export class World {
     for (let count = 0; count < settings.tabs; count += 1) await new App(this).started;
 
     this.#plan();
-    while (this.#unfinished > 0) {
+    while (this.isBusy) {
       await clock.sleep(BETWEEN_LOOKS);
       await observer.look();
     }

@@ -20,21 +20,26 @@ export class Locks {
   #request = (tab, name, { mode = "exclusive", ifAvailable, steal, signal }, callback) => new Promise((resolve, reject) => {
     signal?.throwIfAborted();
     const release = () => this.#drop((other) => other === claim);
-    const call = (lock) => tab.soon(() => {
+    const call = (lock) => tab.inBrowser(() => {
+      tab.reach("lock");
+      tab.whenAwake(() => tab.isClosed || run(lock));
+    });
+    const run = (lock) => {
       const result = Promise.resolve(lock).then(callback);
-      const end = () => tab.soon(() => {
+      const end = () => tab.inBrowser(() => {
         release();
-        result.then(resolve, reject);
+        tab.reach("unlock");
+        tab.whenAwake(() => result.then(resolve, reject));
       });
       result.then(end, end);
-    });
+    };
     const claim = { name, mode, tab, isHeld: false, grant: () => call({ name, mode }), reject };
     signal?.addEventListener("abort", () => {
       if (claim.isHeld) return;
       release();
       reject(signal.reason);
     });
-    tab.soon(() => {
+    tab.inBrowser(() => {
       if (signal?.aborted) return;
       if (ifAvailable && this.#claims.some((other) => excludes(other, claim))) return call(null);
       const robbed = this.#claims.filter((other) => steal && other.isHeld && other.name === name);

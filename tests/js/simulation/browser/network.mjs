@@ -54,13 +54,14 @@ export class Network extends EventEmitter {
   }
 
   /** @type {(tab: Tab, url: string, init: RequestInit) => Promise<Response>} */
-  fetch = (tab, url, { headers, signal }) => new Promise((resolve, reject) => {
+  fetch = (tab, url, init) => new Promise((resolve, reject) => {
+    const { headers, signal } = init;
     if (tab.isClosed) return;
     signal.throwIfAborted();
     const { chance, clock, changeAt, later, server, settings, log } = this.#world;
     const change = changeAt(url);
     /** @type {Attempt} */
-    const attempt = { change, tab, key: new Headers(headers).get("idempotency-key"), beganAt: clock.now, onLine: [this.seemsOnline] };
+    const attempt = { change, tab, init, key: new Headers(headers).get("idempotency-key"), beganAt: clock.now, onLine: [this.seemsOnline] };
     log(`${tab.name} sends ${change.name} with the key ${attempt.key}`);
     this.emit("send", attempt);
     change.attempts.push(attempt);
@@ -72,12 +73,16 @@ export class Network extends EventEmitter {
       this.#share(() => this.#uploads.delete(attempt));
       log(`${tab.name} ends ${change.name}: ${endOf(attempt)}`);
       this.emit("end", attempt);
-      if (answer) resolve(responseOf(url, answer));
-      else if (!tab.isClosed) reject(signal.reason ?? new TypeError("Failed to fetch"));
+      if (!signal.aborted) tab.reach("answer");
+      tab.whenAwake(() => {
+        if (answer) resolve(responseOf(url, answer));
+        else if (!tab.isClosed) reject(signal.reason ?? new TypeError("Failed to fetch"));
+      });
     };
     const arrive = () => {
       const reply = this.isUp ? server.reply(attempt) : "network error";
-      if (reply !== "silence") clock.after(settings.roundTrip, () => (this.isUp && reply !== "network error" ? finish("answer", reply) : finish("network error")));
+      if (reply === "silence") return;
+      clock.after(reply.lateBy ?? settings.roundTrip, () => (this.isUp && reply !== "network error" ? finish("answer", reply) : finish("network error")));
     };
     signal.addEventListener("abort", () => {
       if (signal.reason?.details?.reason !== "cancelled") return finish("timeout");

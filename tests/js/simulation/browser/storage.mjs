@@ -1,4 +1,4 @@
-// IndexedDB with a quota, and with connections that end with their tab. Only this file uses the private members of fake-indexeddb.
+// IndexedDB with a quota, and with connections that freeze and end with their tab. Only this file uses the private members of fake-indexeddb.
 import * as fake from "fake-indexeddb";
 
 /** @import { Tab } from "./tab.mjs" */
@@ -8,6 +8,11 @@ export const IDB_CLASSES = Object.fromEntries(Object.entries(fake).filter(([name
 
 /** @type {WeakMap<IDBDatabase, Storage>} */
 const storageOf = new WeakMap();
+/** @type {WeakMap<IDBDatabase | IDBOpenDBRequest, Tab>} */
+const tabOf = new WeakMap();
+
+/** @type {(transaction: IDBTransaction, moment: string) => void} */
+const reach = ({ db, mode }, moment) => tabOf.get(db)?.reach(`${db.name} ${mode} ${moment}`);
 
 for (const name of ["add", "put"]) {
   const write = fake.IDBObjectStore.prototype[name];
@@ -20,10 +25,37 @@ for (const name of ["add", "put"]) {
 // As in Chromium, the quota is checked at the commit, and a transaction that only deletes passes.
 const step = fake.IDBTransaction.prototype._start;
 fake.IDBTransaction.prototype._start = function () {
-  const isCommit = this._requests.length === 0 && this._state !== "finished";
-  if (isCommit && this.needsRoom && storageOf.get(this.db)?.isFull) this._abort("QuotaExceededError");
+  const isCommit = () => this._requests.length === 0 && this._state !== "finished";
+  const tab = tabOf.get(this.db);
+  if (!this._started || isCommit()) reach(this, this._started ? "commits" : "begins");
+  this._started = true;
+  // A frozen tab could still add requests, so its transaction stays open and blocks others.
+  if (tab?.isFrozen && this._state === "active") {
+    storageOf.get(this.db).blockers.set(this, tab);
+    tab.whenAwake(() => {
+      storageOf.get(this.db).blockers.delete(this);
+      this._start();
+    });
+  } else if (isCommit() && this.needsRoom && storageOf.get(this.db)?.isFull) this._abort("QuotaExceededError");
   else step.call(this);
 };
+
+// The original polls for as long as a frozen tab's transaction is open. No run upgrades or deletes a database, so nothing waits for the rest of it.
+fake.IDBDatabase.prototype.close = function () {
+  this._closePending = true;
+};
+
+for (const { prototype } of [fake.IDBRequest, fake.IDBTransaction]) {
+  const dispatch = prototype.dispatchEvent;
+  prototype.dispatchEvent = function (event) {
+    if (event.type === "complete") reach(this, "has committed");
+    const tab = tabOf.get(this.db ?? this.transaction?.db ?? this);
+    if (!tab?.isFrozen) return dispatch.call(this, event);
+    // fake-indexeddb starts the next transaction from this event.
+    this.db?._rawDatabase.processTransactions();
+    return tab.whenAwake(() => dispatch.call(this, event));
+  };
+}
 
 /** @type {<T>(value: T) => T} Quicker than `structuredClone` for records, which are mostly small arrays. */
 const copy = (value) => {
@@ -49,6 +81,8 @@ function disconnect(connection) {
 /** The databases of the origin. */
 export class Storage {
   isFull = false;
+  /** @type {Map<IDBTransaction, Tab>} The open transactions of frozen tabs. */
+  blockers = new Map();
   factory = new fake.IDBFactory();
 
   /** @type {(tab: Tab) => IDBFactory} */
@@ -56,8 +90,10 @@ export class Storage {
     open: (...values) => {
       if (tab.isClosed) return new fake.IDBOpenDBRequest();
       const request = this.factory.open(...values);
+      tabOf.set(request, tab);
       request.addEventListener("success", () => {
         storageOf.set(request.result, this);
+        tabOf.set(request.result, tab);
         tab.onClose(() => disconnect(request.result));
       });
       return request;

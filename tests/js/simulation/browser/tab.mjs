@@ -23,6 +23,9 @@ const extend = (base, own) => Object.create(base, Object.getOwnPropertyDescripto
 export class Tab {
   closedAt = Infinity;
   events = new EventTarget();
+  isFrozen = false;
+  /** @type {(() => void)[]} What came due while it was frozen. */
+  #held = [];
   #world;
   #latency;
   /** @type {(() => void)[]} */
@@ -47,10 +50,35 @@ export class Tab {
   get isClosed() { return this.closedAt !== Infinity; }
 
   /** @type {(ms: number, work: () => void) => Task} */
-  after = (ms, work) => this.#world.clock.after(ms, () => this.isClosed || work());
+  after = (ms, work) => {
+    const task = this.#world.clock.after(ms, () => this.whenAwake(() => this.isClosed || task.isCancelled || work()));
+    return task;
+  };
 
   /** @type {(work: () => void) => Task} After one trip between the tab and the browser. */
   soon = (work) => this.after(this.#latency, work);
+
+  /** @type {(work: () => void) => Task} As `soon`, for the browser's own work, which goes on while the tab is frozen. */
+  inBrowser = (work) => this.#world.clock.after(this.#latency, () => this.isClosed || work());
+
+  /** @type {(work: () => void) => void} */
+  whenAwake = (work) => void (this.isFrozen ? this.#held.push(work) : work());
+
+  /** @type {(step: string) => void} The tab may be closed or frozen when this returns, so none of its code may be running. */
+  reach = (step) => void (this.isClosed || this.isFrozen || this.#world.steps.emit(step, this));
+
+  /** @param {boolean} isAnnounced whether it gets "freeze" and "resume". A tab that hangs gets neither. */
+  freeze(isAnnounced) {
+    const announce = (type) => isAnnounced && this.window.document.dispatchEvent(new Event(type));
+    announce("freeze");
+    this.isFrozen = true;
+    this.whenAwake(() => this.isClosed || announce("resume"));
+  }
+
+  thaw() {
+    this.isFrozen = false;
+    for (const work of this.#held.splice(0)) this.#world.clock.after(0, () => this.whenAwake(work));
+  }
 
   /** @param {() => void} cleanup */
   onClose(cleanup) {
@@ -60,6 +88,7 @@ export class Tab {
 
   close() {
     this.closedAt = this.#world.clock.now;
+    this.thaw();
     for (const cleanup of this.#cleanups.splice(0)) cleanup();
   }
 
@@ -102,7 +131,7 @@ export class Tab {
         },
       },
       // The real ones depend on Node's event loop, its garbage collector or its version.
-      WebAssembly: extend(WebAssembly, { instantiate: async (module, imports) => new WebAssembly.Instance(module, imports) }),
+      WebAssembly: extend(WebAssembly, { compile: async () => WASM, instantiate: async (module, imports) => new WebAssembly.Instance(module, imports) }),
       FinalizationRegistry: class { register() {} unregister() {} },
       localStorage: new Proxy(localItems, {
         get: (_, method) => ({

@@ -6,12 +6,12 @@ import { show } from "./observer.mjs";
 /** @import { World } from "../world.mjs" */
 /** @import { Row } from "./observer.mjs" */
 
-const SOON = 120_000;
+export const SOON = 120_000;
 /** Without Web Locks, the groups of a closed tab stay held for so many milliseconds. */
 const LEASE = 150_000;
 
 /** @type {(world: World) => number} When the two minutes begin. */
-const startOf = ({ clock, changes, apps, settings }) => Math.max(
+export const startOf = ({ clock, changes, apps, settings }) => Math.max(
   clock.now,
   ...apps.map(({ tab }) => (tab.isClosed && !settings.hasLocks ? tab.closedAt + LEASE : 0)),
   ...changes.flatMap(({ attempts, bytes }) => attempts.map(({ beganAt, endedAt, answer }) =>

@@ -1,0 +1,48 @@
+// What must hold whenever a request is sent. The server itself reports a request that it applies twice, or out of order.
+import { describe, isAmbiguous, isDirect4xx, mayHaveFailed } from "../../ledger.mjs";
+import { BRIEFLY, hadBadStorage, hasJumped, isBefore, isDirect, isOwed, noteStored, was, wasFree } from "../ledger.mjs";
+
+/** @import { Attempt } from "../../ledger.mjs" */
+/** @import { FetchWorld } from "../world.mjs" */
+
+/** The default of `timeout`. */
+const TIMEOUT = 30_000;
+
+/** @type {(world: FetchWorld, attempt: Attempt) => boolean} Whether it runs, and no other tab may have taken it over. */
+const isExclusive = (world, attempt) => {
+  const { end, tab, beganAt, change } = attempt;
+  if (end !== undefined || change.isUnstored) return false;
+  const since = isDirect(attempt) ? change.madeAt : beganAt - BRIEFLY;
+  return !hasJumped(world, since) && (wasFree(world, tab, since) || (isDirect(attempt) && world.clock.now < since + TIMEOUT));
+};
+
+/** @type {(world: FetchWorld, attempt: Attempt, sender: Attempt["tab"]) => boolean} Whether its `Retry-After` binds the sender now. */
+const isPausing = (world, { answer, endedAt, tab }, sender) => {
+  if (![429, 503].includes(answer?.status) || !(world.clock.now < endedAt + 1_000 * answer.retryAfter - 1)) return false;
+  const isStored = tab.closedAt > endedAt + BRIEFLY && !hadBadStorage(world, endedAt);
+  return (sender === tab || isStored) && wasFree(world, tab, endedAt) && !was(world, "hurrying", endedAt) && !hasJumped(world, endedAt);
+};
+
+/** @type {(world: FetchWorld, attempt: Attempt) => void} */
+export const checkSending = (world, attempt) => {
+  const { change: write, tab, key, init } = attempt;
+  const { attempts, result, isUnstored } = write;
+  const violate = (rule, other) => world.violate(rule, `${tab.name} sends ${describe(write)}${other ? `, with ${describe(other)}` : ""}`);
+  if (!isUnstored) noteStored(world, write);
+  else if (!hadBadStorage(world, write.madeAt) && wasFree(world, tab, write.madeAt)) violate("call: not stored");
+
+  if (!isUnstored && init.body !== write.body) violate("once: another body");
+  if (result === "answered" || result === "rejected") violate(`once: sent though ${result}`);
+  if (write.isFlushed) violate("flush: sent after 0");
+  if (isDirect(attempt) && attempts.length > 0) violate("direct: not the first attempt");
+  const last = attempts.at(-1);
+  if (last && last.key !== key && (!isDirect4xx(last) || attempts.some(isAmbiguous))) violate("once: new key");
+  if (attempts.some((earlier) => isPausing(world, earlier, tab))) violate("Retry-After: sent early");
+
+  for (const other of world.changes.filter(({ options }) => options.key === write.options.key)) {
+    const running = other.attempts.find((each) => isExclusive(world, each));
+    if (running) violate(other === write && isDirect(running) ? "direct: another sender" : "order: two at a time", other);
+    if (isBefore(world, other, write) && isOwed(other) && !mayHaveFailed(world, other)) violate("order: too early", other);
+    if (isBefore(world, write, other) && other.attempts.length > 0 && !mayHaveFailed(world, write)) violate("order: too late", other);
+  }
+};

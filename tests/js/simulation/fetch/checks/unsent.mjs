@@ -1,0 +1,54 @@
+// Compares each tab's `unsent` with the ledger, at each change and every second.
+import { show } from "../../checks/observer.mjs";
+import { describe, mayHaveFailed } from "../../ledger.mjs";
+import { BRIEFLY, isOwed, noteStored, wasFree } from "../ledger.mjs";
+
+/** @import { App } from "../app.mjs" */
+/** @import { FetchWorld } from "../world.mjs" */
+
+/** After so many milliseconds, a request counts as not advancing. */
+const STANDSTILL = 20_000;
+
+/** @type {(world: FetchWorld, app: App) => void} */
+export const checkList = (world, { tab, rows }) => {
+  if (rows === undefined) return;
+  const since = world.clock.now - BRIEFLY;
+  for (const write of world.changes) {
+    const violate = (rule) => world.violate(rule, `${describe(write)} in ${tab.name}`);
+    const [row, second] = rows.filter(({ body }) => body.url === write.url);
+    const isKnown = write.result === "queued" && (write.tab === tab || (write.settledAt < since && wasFree(world, tab, since)));
+    if (row === undefined && isKnown && isOwed(write)) violate("unsent: too few");
+    if (row === undefined) continue;
+    noteStored(world, write);
+    write.messageId ??= row.messageId;
+    if (second !== undefined) violate("unsent: listed twice");
+    if (row.messageId !== write.messageId || row.key !== write.options.key || row.body.headers.authorization) violate("unsent: wrong row");
+    if (row.state === "failed" && !mayHaveFailed(world, write)) violate("soon: failed without cause");
+  }
+};
+
+/** @type {(app: App, row: object) => boolean} */
+const saysWhy = ({ hasEngine, rows }, { state, running, blockedBy, lastError }) => (hasEngine === false && state !== "failed"
+  ? /engine can't load/.test(lastError)
+  : Boolean(running || lastError || rows.some(({ messageId }) => messageId === blockedBy)));
+
+/** @type {(world: FetchWorld, app: App) => void} */
+export const watchUnsent = (world, app) => {
+  const { clock, changeAt, log, violate } = world;
+  const { tab } = app;
+  app.offline.unsent.subscribe((rows) => {
+    if (tab.isClosed) return;
+    log(`${tab.name} lists: ${rows?.map((row) => `${changeAt(row.body.url).name} ${show(row).slice(0, 120)}`).join("; ") ?? "no value"}`);
+    checkList(world, app);
+  });
+  let silentSince = new Map();
+  const look = () => {
+    checkList(world, app);
+    const silent = app.rows?.filter((row) => !saysWhy(app, row)).map(({ body }) => changeAt(body.url)) ?? [];
+    silentSince = new Map(silent.filter(({ attempts }) => attempts.every(({ end }) => end)).map((write) => [write, silentSince.get(write) ?? clock.now]));
+    const limit = clock.now - STANDSTILL;
+    for (const [write, since] of silentSince) if (since < limit && wasFree(world, tab, limit)) violate("silence: no reason", `${describe(write)} in ${tab.name}`);
+    tab.after(1_000, look);
+  };
+  look();
+};

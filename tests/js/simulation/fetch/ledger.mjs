@@ -1,0 +1,69 @@
+// What these runs add to the ledger.
+import { Change, isSuccess, mayBeCancelled, precedes } from "../ledger.mjs";
+
+/** @import { Tab } from "../browser/tab.mjs" */
+/** @import { Attempt } from "../ledger.mjs" */
+/** @import { FetchWorld } from "./world.mjs" */
+
+/**
+ * @typedef {object} Span A time in which a tab was frozen, its transaction blocked others, or it ran `retry` or `flush`.
+ * @property {"frozen" | "blocking" | "hurrying"} kind
+ * @property {Tab} tab
+ * @property {number} beganAt
+ * @property {number} endedAt
+ */
+
+/** Milliseconds in which a tab stores what it has learned, and the others read that. */
+export const BRIEFLY = 2_000;
+
+/** One call of `fetch`. It also has the facts `tab` and `body`. */
+export class Write extends Change {
+  /** @type {"queued" | "answered" | "rejected" | undefined} What its caller got. */
+  result;
+  settledAt = Infinity;
+  /** It was sent as by plain `fetch`. */
+  isUnstored = false;
+  /** A `flush` has given 0 since it was stored. */
+  isFlushed = false;
+}
+
+/** @type {<T>(world: FetchWorld, kind: Span["kind"], tab: Tab, work: Promise<T>) => Promise<T>} */
+export const during = ({ spans, clock }, kind, tab, work) => {
+  const span = { kind, tab, beganAt: clock.now, endedAt: Infinity };
+  spans.push(span);
+  return work.finally(() => { span.endedAt = clock.now; });
+};
+
+/** @type {(world: FetchWorld, kind: Span["kind"], since: number, tab?: Tab) => boolean} */
+export const was = ({ spans }, kind, since, tab) => spans.some((span) => span.kind === kind && span.endedAt >= since && span.tab === (tab ?? span.tab));
+
+/** @type {(world: FetchWorld, since: number) => boolean} */
+export const wasBlocked = (world, since) => world.storage.blockers.size > 0 || was(world, "blocking", since);
+
+/** @type {(world: FetchWorld, since: number) => boolean} */
+export const hadBadStorage = (world, since) => world.fullUntil >= since || wasBlocked(world, since);
+
+/** @type {(world: FetchWorld, tab: Tab, since: number) => boolean} Whether it has been able to run and to read all that time. */
+export const wasFree = (world, tab, since) => !was(world, "frozen", since, tab) && !wasBlocked(world, since);
+
+/** @type {(world: FetchWorld, since: number) => boolean} */
+export const hasJumped = ({ jumps }, since) => jumps.some((at) => at >= since);
+
+/** @type {(attempt: Attempt) => boolean} Only that attempt has the caller's `Authorization`. */
+export const isDirect = ({ init }) => new Headers(init.headers).get("authorization") === "caller";
+
+/** @type {(attempt: Attempt) => boolean} Whether its answer is one for the caller. */
+export const isFinal = (attempt) => isDirect(attempt) && attempt.answer !== undefined && ![408, 429, 502, 503, 504].includes(attempt.answer.status);
+
+/** @type {(write: Write) => boolean} Whether it must still be stored. */
+export const isOwed = (write) => write.storedAt < Infinity && !mayBeCancelled(write)
+  && !write.attempts.some((attempt) => isSuccess(attempt) || (isFinal(attempt) && write.result !== "queued"));
+
+/** @type {(world: FetchWorld, one: Write, other: Write) => boolean} Calls of different tabs have an order only once the first is stored. */
+export const isBefore = ({ changes }, one, other) => precedes(one, other)
+  || (one.options.key === other.options.key && one.tab === other.tab && changes.indexOf(one) < changes.indexOf(other));
+
+/** @type {(world: FetchWorld, write: Write) => void} */
+export const noteStored = ({ clock }, write) => {
+  write.storedAt = Math.min(write.storedAt, clock.now);
+};
