@@ -8,8 +8,11 @@ import { queuedResponse } from "./queued.js";
 import { isBacklog, type Lease, type RequestRecord } from "./record.js";
 import type { Added } from "./store.js";
 
-/** `waited` resolves when the option `wait` is over. */
-export interface StoredWrite extends Write, Added { stored: StoredRequest; waited: Promise<void> }
+/** `waited` resolves when the option `wait` is over. `leasedAt` is by `performance.now()`. */
+export interface StoredWrite extends Write, Added { stored: StoredRequest; waited: Promise<void>; leasedAt: number }
+
+/** Other tabs end a lease by either clock, so its holder must too. */
+const holds = ({ leasedAt }: StoredWrite, lease: Lease): boolean => timeLeft(lease) > 0 && performance.now() - leasedAt < lease.ms;
 
 /** Calls `respond` or rejects, and resolves when the lease is no longer needed. That may be long after `respond`. */
 export async function runCall(host: Host, write: StoredWrite, respond: (response: Response) => void): Promise<void> {
@@ -28,7 +31,7 @@ export async function runCall(host: Host, write: StoredWrite, respond: (response
   };
   /** Returns false if the request is lost. After the end of the lease, a missing one has been sent by another tab. */
   const update = async (changes: Partial<RequestRecord>): Promise<boolean> =>
-    lease === undefined || await store.update(id, changes) || (timeLeft(lease) <= 0 && !store.database.isDeleted);
+    lease === undefined || await store.update(id, changes) || (!holds(write, lease) && !store.database.isDeleted);
   const remove = async (durability?: IDBTransactionDurability): Promise<boolean> => await store.remove([record], durability).catch(() => 0) > 0;
   const rejectIfAborted = async (): Promise<void> => {
     // A request that can't be removed will be sent, so its caller gets "queued".
@@ -37,7 +40,7 @@ export async function runCall(host: Host, write: StoredWrite, respond: (response
 
   let attempted = UNSENT;
   if (lease !== undefined && (write.isFirst || await getsTurn(host, write, lease))) {
-    const running = attempt(write, stored, abort, () => timeLeft(lease) > 0 && !signal.aborted && !host.closed.aborted);
+    const running = attempt(write, stored, abort, () => holds(write, lease) && !signal.aborted && !host.closed.aborted);
     const late = { lease: { ...lease, queuedAt: 0 } };
     if (await Promise.race([running, waited]) === undefined && await update(late) && !signal.aborted) {
       respondQueued(late);
@@ -73,12 +76,13 @@ function handedOver({ answers }: Host, id: string, { answer, changes }: Attempte
 }
 
 /** Waits for the earlier direct attempts of its key. Returns false if the request has to be queued instead. */
-async function getsTurn({ store }: Host, { record, waited, request: { signal } }: StoredWrite, lease: Lease): Promise<boolean> {
+async function getsTurn({ store }: Host, write: StoredWrite, lease: Lease): Promise<boolean> {
+  const { record, waited, request: { signal } } = write;
   const givenUp = new Promise<true>((resolve): void => {
     void waited.then(() => resolve(true));
     signal.addEventListener("abort", () => resolve(true));
   });
-  while (!signal.aborted && timeLeft(lease) > 0) {
+  while (!signal.aborted && holds(write, lease)) {
     const changed = store.nextChange();
     const lane = (await store.list().catch(() => [])).filter(({ lane, order }) => lane === record.lane && order <= record.order);
     if (lane.at(-1)?.id !== record.id || lane.some(isBacklog)) break;

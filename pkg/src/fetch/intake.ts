@@ -71,8 +71,10 @@ export class Intake {
     const storing = unlessAborted(Promise.all([read(write), locked, earlier]), request.signal).then(async ([stored, hasLock]) => {
       delete stored.headers["authorization"];
       const limit = limitOf(settings, stored);
+      let leasedAt = 0;
       const leaseBehind = (first?: RequestRecord): Lease | undefined => {
         if (first !== undefined && !isCallerWaiting(first)) return undefined;
+        leasedAt = performance.now();
         return { since: Date.now(), ms: (first ? finite(settings.wait) : 0) + (hasLock ? limit : finite(limit)) + GRACE, hasLock, queuedAt };
       };
       const add = (form: StoredRequest): Promise<Added> => this.#host.store.add({ id: write.id, key, lane, request: form }, leaseBehind);
@@ -81,7 +83,7 @@ export class Intake {
         if (!(stored.body instanceof Blob && isBrokerError(error, "StorageUnavailable"))) throw error;
         return add({ ...stored, body: await stored.body.arrayBuffer() });
       });
-      return { ...added, stored };
+      return { ...added, stored, leasedAt };
     });
     const last: Promise<unknown> = Promise.allSettled([earlier, storing]).then(() => this.#storing.get(lane) === last && this.#storing.delete(lane));
     this.#storing.set(lane, last);

@@ -25,6 +25,12 @@ export class Leases {
     }).catch(() => false);
   }
 
+  /** Whether the caller in another tab may have got "queued", though the clock has been set back. */
+  mayBeLate(id: string, { since, queuedAt }: Lease): boolean {
+    const seenAt = this.#seenAt.get(id);
+    return seenAt !== undefined && (Date.now() < since || performance.now() - seenAt >= queuedAt - since);
+  }
+
   /** Updates `ended` from all the records, and returns whether it has grown. */
   async check(records: RequestRecord[]): Promise<boolean> {
     const others = records.filter(({ id, lease }) => lease !== undefined && !this.own.has(id));

@@ -43,9 +43,13 @@ export class RequestStore {
       if (await this.leases.check(records)) continue;
       const unrelayed = new Set(ids);
       if (records.length === 0) this.#unstored.clear();
+      const backlogs = new Set<string | undefined>();
       this.known = records.map((stored): Listed => {
         const record = { ...stored, ...this.#unstored.get(stored.id) };
-        return { ...record, phase: unrelayed.has(record.id) ? this.#phaseOf(record) : "relayed" };
+        const phase = unrelayed.has(record.id) ? this.#phaseOf(record) : "relayed";
+        if (phase !== "direct") backlogs.add(record.lane);
+        // A call behind a backlog gets "queued" at once, and its tab may have no room to store that.
+        return { ...record, phase: phase === "direct" && backlogs.has(record.lane) ? "late" : phase };
       });
       return this.known;
     }
@@ -53,7 +57,7 @@ export class RequestStore {
 
   #phaseOf(record: RequestRecord): Phase {
     if (record.lease === undefined || this.leases.ended.has(record.id)) return "queued";
-    return isCallerWaiting(record) ? "direct" : "late";
+    return isCallerWaiting(record) && !this.leases.mayBeLate(record.id, record.lease) ? "direct" : "late";
   }
 
   /** Stores a request. `leaseBehind` gives its lease from the first record of its lane, which is read in the same transaction. */

@@ -44,7 +44,7 @@ export async function openEngine(host: Host, wasm: string | URL | undefined = ho
       // A message without a record may have been cancelled during its hand-over. If this fails, the sender finds that out.
       if (rows.some(({ messageId }) => !ids.has(messageId))) handOver.confirmLast().catch(() => {});
       await reconcile(store, records, rows);
-      return rows;
+      return rows.map(explained);
     },
     async idle(): Promise<boolean> {
       await handOver.run();
@@ -71,4 +71,10 @@ function canAnyGo(rows: Row[]): boolean {
     // While a request backs off, a ready one with a `lastError` waits for the same server.
     return running || (state === "ready" && blockedBy === null && !(isBackingOff && lastError !== null));
   });
+}
+
+/** The broker gives no reason while all readers are busy, or while a tab that hangs holds a message that it has not begun. */
+function explained(row: Row): Row {
+  const isUnexplained = row.state === "ready" && !row.running && row.blockedBy === null && row.lastError === null;
+  return isUnexplained ? { ...row, lastError: "It waits for a tab to send it." } : row;
 }
