@@ -20,7 +20,8 @@ const IN_BOTH = ["CHANGELOG.md", "LICENSE-APACHE", "LICENSE-MIT", "README.md"];
 test("npm: the tarball holds the entries, their declarations and the documents, and nothing else", () => {
   const targets = (value) => (typeof value === "string" ? [value.slice(2)] : Object.values(value).flatMap(targets));
   const isNoDeclaration = (file) => !/^dist\/.*\.d\.ts$/.test(file);
-  const expected = new Set([...IN_BOTH, "LICENSE-THIRD-PARTY", "dist/shared.js", "dist/vite.js", "dist/by-bundler/package.json", ...targets(manifest.exports)]);
+  const imported = ["shared.js", "vite.js", "by-bundler/package.json", "fetch-core.js", "fetch-engine.js", "fetch-spare.js", "fetch-vite.js", "fetch-by-bundler/package.json"];
+  const expected = new Set([...IN_BOTH, "LICENSE-THIRD-PARTY", ...imported.map((file) => `dist/${file}`), ...targets(manifest.exports)]);
   assert.deepEqual(npmFiles.filter(isNoDeclaration), [...expected].filter(isNoDeclaration).sort());
 });
 

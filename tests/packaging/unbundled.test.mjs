@@ -41,7 +41,7 @@ for (const [name, page, connect] of [
 }
 
 test("Node.js: importing reads no browser global and adds none", async () => {
-  const entries = ["", "/inline", "/http", "/inspector", "/outbox", "/react", "/service-worker", "/testing"].map((entry) => `pocket-broker${entry}`);
+  const entries = ["", "/inline", "/fetch", "/http", "/inspector", "/outbox", "/react", "/service-worker", "/testing"].map((entry) => `pocket-broker${entry}`);
   assert.equal((await run(folder, `node import-all.js ${entries.join(" ")}`)).stdout, "[]\n");
 });
 

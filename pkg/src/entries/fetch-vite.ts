@@ -1,4 +1,4 @@
-// dist/fetch-vite.js: like fetch-lazy.ts, but without `import.meta`, for the reason in vite.ts.
+// dist/fetch-vite.js: like fetch-lazy.ts, but it leaves no `import.meta` in the build, for the reason in vite.ts.
 import type { OfflineFetch } from "../types/fetch.js";
 import wasm from "../wasm/pocket_broker_bg.wasm?url";
 import { assetUrl } from "./asset-url.js";
@@ -7,8 +7,11 @@ import spare from "./fetch-spare.js?url";
 
 export { isQueued } from "./fetch-core.js";
 
+interface ViteMeta extends ImportMeta { env: { MODE: string } }
+
 const open = /* @__PURE__ */ lazyEngine({
-  importChunk: () => import("./fetch-engine.js"),
+  // Vite 8 wraps the import of a plain string in its preload helper, which uses `import.meta`. MODE is never empty, but is folded away only after that step.
+  importChunk: () => import((import.meta as ViteMeta).env.MODE && "./fetch-engine.js"),
   importSpare: (suffix) => import(/* @vite-ignore */ spare + suffix),
   wasm: () => assetUrl(wasm),
 });

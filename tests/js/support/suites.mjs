@@ -15,8 +15,8 @@ const NOT_IN_WEBKIT = [
   "inspector", "inspector-pending", "inspector-requests", "inspector-stress", "later-page", "orders-page", "tabs-page",
 ];
 
-/** Only there can a driver hide or freeze a page, or switch the colour scheme. Other libraries are compared there, too, and what needs no browser runs once. */
-const IN_CHROMIUM_ALONE = ["accessibility", "bench-page", "comparison", "live-list-requests", "repository", "shipped", "test-all", "throttling"];
+/** Only there can a driver hide or freeze a page, send a `sync` event, or switch the colour scheme. Other libraries are compared there, too, and what needs no browser runs once. */
+const IN_CHROMIUM_ALONE = ["accessibility", "bench-page", "comparison", "fetch-sync", "live-list-requests", "repository", "shipped", "test-all", "throttling"];
 
 /**
  * Files about groups and who holds them: they run again, in every browser, in pages without Web Locks, as on plain http. (The others hold no
