@@ -10,7 +10,8 @@ export { isQueued } from "./fetch-core.js";
 interface ViteMeta extends ImportMeta { env: { MODE: string } }
 
 const open = /* @__PURE__ */ lazyEngine({
-  // Vite 8 wraps the import of a plain string in its preload helper, which uses `import.meta`. MODE is never empty, but is folded away only after that step.
+  // Vite 8 wraps the import of a plain string in its preload helper, which uses `import.meta`.
+  // MODE is never empty, but is folded away only after that step. If a build does not fold it, the spare loads instead.
   importChunk: () => import((import.meta as ViteMeta).env.MODE && "./fetch-engine.js"),
   importSpare: (suffix) => import(/* @vite-ignore */ spare + suffix),
   wasm: () => assetUrl(wasm),

@@ -29,6 +29,7 @@ export class Coordinator implements Host {
   pending: Row[] | undefined;
   #poll: ReturnType<typeof setTimeout> | undefined;
   #sync: SyncManager | undefined;
+  #isClosing = false;
 
   constructor(readonly name: string, public settings: Settings, readonly closed: AbortSignal, open: OpenEngine) {
     this.store = new RequestStore(name, this.refresh);
@@ -94,6 +95,7 @@ export class Coordinator implements Host {
     const on = (target: Partial<EventTarget> | undefined, type: string, listener: () => void): void =>
       target?.addEventListener?.(type, listener, { signal: closed });
     const resume = (): void => {
+      this.#isClosing = false;
       store.connect();
       this.loader.endWait();
       void this.refresh();
@@ -108,10 +110,15 @@ export class Coordinator implements Host {
     };
     on(globalThis, "online", resume);
     on(globalThis, "pageshow", resume);
-    on(globalThis, "pagehide", suspend);
+    on(globalThis, "pagehide", (): void => {
+      this.#isClosing = true;
+      suspend();
+    });
     on(globalThis.document, "resume", resume);
-    on(globalThis.document, "freeze", suspend);
-    on(globalThis.document, "freeze", () => store.database.interrupt());
+    on(globalThis.document, "freeze", (): void => {
+      store.database.interrupt();
+      suspend();
+    });
     on(globalThis.document, "visibilitychange", () => (document.hidden ? requestSyncIfUnsent() : resume()));
     closed.addEventListener("abort", suspend);
     resume();
@@ -126,6 +133,7 @@ export class Coordinator implements Host {
   }
 
   requestSync(): void {
-    this.#sync?.register(SYNC_TAG).catch(() => {});
+    // In a page that is closing, this call can crash the process of the service worker in Chromium.
+    if (!this.#isClosing) this.#sync?.register(SYNC_TAG).catch(() => {});
   }
 }

@@ -22,8 +22,9 @@ export function lazyEngine(files: EngineFiles): OpenEngine {
   let tries = 0;
   let downloads = 0;
   const download = async (): Promise<void> => {
-    // A fragment keeps the cached file usable, but a browser may make the request wait for a stalled one of the same URL.
-    const importing = tries === 0 ? files.importChunk() : files.importSpare(`${downloads > 0 ? "?" : "#"}${tries}`);
+    // A fragment keeps a cached file usable. A query gets past a stalled request, or half a file that the browser has cached.
+    const separator = downloads > 0 || tries % 3 === 0 ? "?" : "#";
+    const importing = tries === 0 ? files.importChunk() : files.importSpare(separator + tries);
     tries += 1;
     downloads += 1;
     const { openEngine } = await importing.finally((): void => { downloads -= 1; });

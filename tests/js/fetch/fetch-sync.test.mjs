@@ -68,18 +68,14 @@ for (const type of ["module", "classic"]) {
     });
   }
 
-  test(`${type} worker: the last tab closes during its direct attempt, which has asked for an event, and the worker repeats the request`, async (t) => {
-    const { context, site, page } = await visit(t, type);
-    site.answer = () => undefined;
+  test(`${type} worker: the last tab closes during its direct attempt, and the browser's own event repeats the request`, async (t) => {
+    const { site, page } = await visit(t, type);
+    site.answer = () => (site.writes.length === 1 ? undefined : [201]);
     await page.evaluate('void save("a")');
     await site.until(() => site.writes[0]);
     await untilSyncRequested(page);
     assert.deepEqual([site.writes.length, eventsAt(site)], [1, []]);
     await page.close();
-    // The event that is running does not always survive the tab, and Chromium's own retry would take minutes.
-    const sync = await stopWorker(context, site.url);
-    site.answer = () => [201];
-    await sync();
     await assertSent(site, ["a"]);
   });
 }

@@ -44,7 +44,10 @@ export const watchUnsent = (world, app) => {
   let silentSince = new Map();
   const look = () => {
     checkList(world, app);
-    const silent = app.rows?.filter((row) => !saysWhy(app, row)).map(({ body }) => changeAt(body.url)) ?? [];
+    // The entry says this of any row without another reason, so it counts only if a tab was busy or frozen.
+    const hasFreeReader = !app.rows?.some(({ running }) => running) && world.apps.every((other) => wasFree(world, other.tab, clock.now - STANDSTILL));
+    const isSilent = (row) => !saysWhy(app, row) || (hasFreeReader && /waits for a tab/.test(row.lastError));
+    const silent = app.rows?.filter(isSilent).map(({ body }) => changeAt(body.url)) ?? [];
     silentSince = new Map(silent.filter(({ attempts }) => attempts.every(({ end }) => end)).map((write) => [write, silentSince.get(write) ?? clock.now]));
     const limit = clock.now - STANDSTILL;
     for (const [write, since] of silentSince) if (since < limit && wasFree(world, tab, limit)) violate("silence: no reason", `${describe(write)} in ${tab.name}`);
