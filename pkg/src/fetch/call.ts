@@ -1,4 +1,5 @@
 // One call whose request is stored: it waits for its turn, makes the direct attempt, then removes or queues the request.
+import { KEY_HEADER } from "../http/key.js";
 import type { StoredRequest } from "../types/http.js";
 import { BrokerError } from "../util/errors.js";
 import { type Attempted, attempt, UNSENT, type Write } from "./direct.js";
@@ -51,11 +52,13 @@ export async function runCall(host: Host, write: StoredWrite, respond: (response
   }
   await rejectIfAborted();
   const response = attempted.answer?.response;
-  if (response && attempted.isFinal && await remove()) {
+  // If a power failure undoes this removal, the request is repeated with its key, as after a lost response.
+  const isRepeatable = response?.ok && attempted.answer?.sent.has(KEY_HEADER);
+  if (response && attempted.isFinal && await remove(isRepeatable ? "relaxed" : "strict")) {
     signal.throwIfAborted();
     return respond(response);
   }
-  // If the caller saw a refusal of a request that stays stored, it might submit that a second time.
+  // A request that could not be removed is queued despite its answer. If the caller saw a refusal, it might submit it a second time.
   const changes = handedOver(host, id, attempted.isFinal ? attempted : { changes: attempted.changes });
   if (!await update(changes)) {
     signal.throwIfAborted();

@@ -54,9 +54,8 @@ export class Database {
       this.#running.add(transaction);
       const result = work({ requests: transaction.objectStore("requests"), unrelayed: transaction.objectStore("unrelayed") });
       const committed = Promise.all([result, completion(transaction)]);
-      await within(TIME_LIMIT + bytes / BYTES_PER_MS, committed).catch(() => {});
       // In a page that was frozen, the timer may fire before the events of a transaction that has committed.
-      return (await within(TIME_LIMIT, committed))[0];
+      return (await within(TIME_LIMIT + bytes / BYTES_PER_MS, committed).catch(() => within(TIME_LIMIT, committed)))[0];
     } catch (thrown) {
       // `interrupt` has aborted it, and the page has resumed.
       if (transaction && !this.#running.has(transaction)) return this.transact(mode, work, bytes);

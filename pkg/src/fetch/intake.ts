@@ -1,10 +1,10 @@
 // The first half of a call: the request is read and stored, in call order within its key.
-import { newKey } from "../http/key.js";
 import { LARGE, toStoredRequest, withoutBody } from "../http/to-stored-request.js";
 import type { StoredRequest } from "../types/http.js";
 import { unlessAborted } from "../util/abort.js";
 import { invalid, isBrokerError } from "../util/errors.js";
 import { report } from "../util/unheard.js";
+import { uuid } from "../util/uuid.js";
 import { sleep, within } from "../util/waiting.js";
 import { runCall, type StoredWrite } from "./call.js";
 import { headersFor, limitOf, type Write } from "./direct.js";
@@ -46,7 +46,7 @@ export class Intake {
       throw invalid("headers", "is missing. The request's Authorization header is never stored, so pass createOfflineFetch a function that returns the current one");
     }
     const key = keyOf(settings, request);
-    const write = { id: newKey(), request, init, settings };
+    const write = { id: uuid(), request, init, settings };
     const over = new AbortController();
     const waited = sleep(settings.wait, over.signal);
     const slow = setTimeout(() => this.#host.requestSync(), SLOW_CALL);

@@ -1,4 +1,5 @@
 // What the entry `pocket-broker/outbox` and the relay agree on. All of it is covered by the storage promise.
+import { uuid } from "./uuid.js";
 
 /** The newest format. A relay leaves a record of a higher one in its store. Only a record with `after` has format 2, so that older relays take all others. */
 export const FORMAT = 2;
@@ -32,11 +33,5 @@ export interface Staged {
 export interface StagedValue { pocketBroker: Staged }
 
 export function stagedValue(queue: string, body: unknown, options: { after?: unknown } | undefined): StagedValue {
-  return { pocketBroker: { format: options?.after ? FORMAT : 1, messageId: crypto.randomUUID?.() ?? uuid(), stagedAt: Date.now(), queue, body, options } };
-}
-
-/** A random UUID. Pages on plain HTTP have no `crypto.randomUUID`. */
-function uuid(): string {
-  // Each 0 becomes any digit, and the 8 one of 8 to b.
-  return "00000000-0000-4000-8000-000000000000".replace(/[08]/g, (digit: string): string => (+digit | (crypto.getRandomValues(new Uint8Array(1))[0] as number) & (+digit ? 3 : 15)).toString(16));
+  return { pocketBroker: { format: options?.after ? FORMAT : 1, messageId: uuid(), stagedAt: Date.now(), queue, body, options } };
 }

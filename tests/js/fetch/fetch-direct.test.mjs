@@ -18,7 +18,7 @@ check("the caller gets the server's own answer, after one commit before the requ
     h.equal(commits(), [["strict", true]]);
     request.answer(status);
     const response = await call;
-    h.equal(commits(), [["strict", true], ["strict", true]]);
+    h.equal(commits(), [["strict", true], [status === 201 ? "relaxed" : "strict", true]]);
     h.equal([f.isQueued(response), await response.text()], [false, `${status} to milk`]);
   }
   h.equal([await offline.flush(), offline.unsent.getSnapshot(), downloads], [0, [], []]);

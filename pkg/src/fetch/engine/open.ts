@@ -26,7 +26,7 @@ export async function openEngine(host: Host, wasm: string | URL | undefined = ho
   activation.done.finally(() => broker.close()).catch(() => {});
   broker.addEventListener("changed", ({ detail }) => detail.queues.includes(QUEUE) && host.refresh());
   broker.addEventListener("message-failed", ({ detail: { next, error } }): void => {
-    if (next === "error-queue" && !host.unsent.isUsed) report(`A queued request of "${name}" has failed`, error, "To handle this, subscribe to `unsent`.");
+    if (next === "error-queue" && !host.unsent.isUsed) report(`A queued request of "${name}" has failed`, (error as Error).message, "To handle this, subscribe to `unsent`.");
   });
 
   const sendBacklog: SendBacklog = async (signal) =>
