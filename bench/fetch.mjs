@@ -118,8 +118,8 @@ async function firstBytes() {
 }
 
 export const LINES = [
-  { id: "fetch-online", title: "the time that offline.fetch adds to an online write", against: "what Dexie's add and delete add", goal: 1, run: onlineWrites },
-  { id: "fetch-first-save", title: "from navigation to the first stored offline.fetch, at 400 kbit/s and 150 ms", against: "the same page with Dexie", goal: 1, run: firstSave },
+  { id: "fetch-online", title: "the time that offline.fetch adds to an online write", against: "what Dexie's add and delete add", goal: 1, floor: { chromium: 0.33, firefox: 0.52 }, run: onlineWrites },
+  { id: "fetch-first-save", title: "from navigation to the first stored offline.fetch, at 400 kbit/s and 150 ms", against: "the same page with Dexie", goal: 1, floor: 1.3, run: firstSave },
   {
     id: "fetch-first-bytes",
     title: "scripts downloaded before the first stored offline.fetch, in KiB after gzip",

@@ -1,4 +1,4 @@
-// One download of the wasm. It ends however the network fails, and tells such a failure from one that a retry can't mend.
+// One download of the wasm. It ends however the network fails, and tells such a failure from one that a retry can't fix.
 import { unlessAborted } from "../util/abort.js";
 import { safely, withName } from "../util/errors.js";
 import { isOffline } from "../util/retry-later.js";
