@@ -18,18 +18,32 @@ export type NetworkFailure = "offline" | "unreachable" | "interrupted" | "stalle
 /** The promise that a download is waiting for. */
 let awaited: unknown;
 
+/** A resumed download asks for so many bytes again. If they differ, the file has changed. */
+const OVERLAP = 4_096;
+
+/** What the last download got before it was cut, and how many were cut in a row. */
+let partial: { url: string; bytes: Uint8Array; cuts: number } | undefined;
+
 export class Download {
   /** Why a method has rejected, if that was the network or the Content Security Policy ("blocked"). */
   failure: NetworkFailure | "blocked" | undefined;
 
   readonly #stop = new AbortController();
+  /** The URL, if a download from it can be resumed. Another origin might not allow the Range header. */
+  #resumable: string | undefined;
 
   async fetch(url: URL | string, init: RequestInit = {}): Promise<Response> {
     const { signal } = this.#stop;
     // Undefined for an invalid URL, and under jsdom, whose signal Node's `fetch` may refuse.
     const absolute = safely(() => new Request(url, { signal }).url);
     const isHttp = absolute?.startsWith("http") === true;
-    return this.response(fetch(url, absolute === undefined ? init : { ...init, signal }), () => isHttp, absolute);
+    this.#resumable = absolute?.startsWith(`${globalThis.location?.origin}/`) ? absolute : undefined;
+    if (partial?.url !== absolute) partial = undefined;
+    // A range comes uncompressed, so after a single cut it is usually quicker to start again.
+    const range = partial !== undefined && partial.cuts > 1 && { headers: { Range: `bytes=${partial.bytes.length - OVERLAP}-` }, cache: "no-store" as const };
+    const response = await this.response(fetch(url, absolute === undefined ? init : { ...init, ...range, signal }), () => isHttp, absolute);
+    if (!response.ok) partial = undefined;
+    return response;
   }
 
   /** Waits for the headers. The application's promise may also reject for reasons of its own. */
@@ -65,15 +79,25 @@ export class Download {
     try {
       for (;;) {
         const { done, value } = await this.#unlessStalled(reader.read());
-        if (done) return joined(chunks);
+        if (done) break;
         chunks.push(value);
       }
     } catch (cause) {
       this.failure ??= isOffline() ? "offline" : "interrupted";
       // The signal does not reach a Response that the application has fetched.
       cancel(reader);
+      this.#keep(withPartial(response, joined(chunks)));
       throw cause;
     }
+    const bytes = withPartial(response, joined(chunks));
+    this.#keep(isCutShort(response, bytes) ? bytes : undefined);
+    return bytes;
+  }
+
+  /** On a link that drops more often than a download takes, starting again each time would never finish. */
+  #keep(bytes: Uint8Array | undefined): void {
+    const url = this.#resumable;
+    partial = url && bytes && bytes.length > OVERLAP ? { url, bytes, cuts: (partial?.cuts ?? 0) + 1 } : undefined;
   }
 
   /** Closes the connection, behind which a browser's cache would queue the next request. */
@@ -110,6 +134,14 @@ export function isCutShort({ url, headers }: Response, bytes: Uint8Array): boole
     offset += size;
   }
   return offset > bytes.length;
+}
+
+/** The file so far. If a range does not continue the earlier bytes, it is empty, and so counts as cut. */
+function withPartial({ status }: Response, bytes: Uint8Array<ArrayBuffer>): Uint8Array<ArrayBuffer> {
+  if (status !== 206 || partial === undefined) return bytes;
+  const end = partial.bytes.subarray(-OVERLAP);
+  const isSameFile = bytes.subarray(0, OVERLAP).every((byte, index) => byte === end[index]);
+  return joined(isSameFile ? [partial.bytes, bytes.subarray(OVERLAP)] : []);
 }
 
 function cancel(stream: { cancel(): Promise<void> } | null): void {

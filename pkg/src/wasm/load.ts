@@ -8,7 +8,7 @@ import { notePanic } from "./trap.js";
 import type { Glue } from "./raw.js";
 import type { WasmSource } from "../types/broker.js";
 
-const SERVE_IT = "Serve the package's wasm/pocket_broker_bg.wasm and pass its URL to init(url) or openBroker(name, { wasm }), "
+const SERVE_IT = "Serve the package's wasm/pocket_broker_bg.wasm and pass its URL to init(url), openBroker(name, { wasm }) or createOfflineFetch(name, { wasm }), "
   + 'or import from "pocket-broker/inline", which needs no separate file.';
 const ALLOW_IT = "Add 'wasm-unsafe-eval' to script-src in the Content-Security-Policy of the page or, in a worker, of the worker's script.";
 const REPLACE_IT = "The file is damaged or belongs to another version of pocket-broker. "
