@@ -10,6 +10,7 @@ form.addEventListener("submit", async (event) => {
   const body = new URLSearchParams([...new FormData(form)] as string[][]); // with files: the FormData itself
   const response = await offline.fetch(form.action, { method: "POST", body }).catch(console.error);
   form.inert = false;
+  form.querySelector("input")?.focus();
   if (response?.ok) form.reset(); // the server has it, or it is queued
   else form.error.value = "That was not saved. Please check it and try again.";
 });

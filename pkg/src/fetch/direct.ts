@@ -36,7 +36,11 @@ export const limitOf = ({ timeout, isTimeoutGiven }: Settings, request: StoredRe
 /** The headers that `replay` would send, except that the caller's `Authorization` stays. */
 export async function headersFor({ id, request, settings }: Write): Promise<Headers> {
   const headers = new Headers(request.headers);
-  for (const [name, value] of await settings.headers()) if (name !== "authorization" || !headers.has(name)) headers.set(name, value);
+  const given = await settings.headers();
+  if (headers.has("authorization") && !given.has("authorization")) {
+    report("`headers` has no Authorization header", request.url, "If this request is queued, it is sent without one.");
+  }
+  for (const [name, value] of given) if (name !== "authorization" || !headers.has(name)) headers.set(name, value);
   if (!headers.has(KEY_HEADER)) setKey(headers, id, settings);
   return headers;
 }

@@ -30,7 +30,7 @@ function read({ request, init }: Write): StoredRequest | Promise<StoredRequest> 
 
 export class Intake {
   readonly #host: Host;
-  /** By lane, settles when the last call has been stored. Reading a large body takes longer than reading a small one. */
+  /** By lane, settles when the last call has its place in the store. Reading a large body takes longer than reading a small one. */
   readonly #storing = new Map<string, Promise<unknown>>();
 
   constructor(host: Host) {
@@ -68,7 +68,8 @@ export class Intake {
     const lane = laneOf(key);
     const queuedAt = Date.now() + settings.wait;
     const earlier = this.#storing.get(lane);
-    const storing = unlessAborted(Promise.all([read(write), locked, earlier]), request.signal).then(async ([stored, hasLock]) => {
+    const ready = unlessAborted(Promise.all([read(write), locked, earlier]), request.signal);
+    const storing = ready.then(async ([stored, hasLock]) => {
       delete stored.headers["authorization"];
       const limit = limitOf(settings, stored);
       let leasedAt = 0;
@@ -85,7 +86,9 @@ export class Intake {
       });
       return { ...added, stored, leasedAt };
     });
-    const last: Promise<unknown> = Promise.allSettled([earlier, storing]).then(() => this.#storing.get(lane) === last && this.#storing.delete(lane));
+    // The store keeps the order from here on, except for a Blob, which may need a second try.
+    const placed = ready.then(([{ body }]): unknown => body instanceof Blob && storing);
+    const last: Promise<unknown> = Promise.allSettled([earlier, placed]).then(() => this.#storing.get(lane) === last && this.#storing.delete(lane));
     this.#storing.set(lane, last);
     return storing;
   }
@@ -96,6 +99,7 @@ export class Intake {
     const { request, settings: { fetch: send } } = write;
     request.signal.throwIfAborted();
     await this.#storing.get(laneOf(key));
+    await store.added;
     const records = await within(POLL, store.list()).catch(() => store.known);
     if (isBrokerError(error, "VersionTooNew") || records.some(({ lane }) => lane === laneOf(key))) throw error;
     report(`A request of "${name}" could not be stored`, error, "It is sent once, as by plain fetch.");

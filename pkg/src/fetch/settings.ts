@@ -68,10 +68,21 @@ export function readSettings(given: unknown, globalFetch: typeof fetch): Setting
   const read: Partial<OfflineFetchOptions> = checkOptions(given, OPTIONS);
   const match = check(read.match, "match", MATCH) as Settings["match"];
   const { key, wait = WAIT, wasm, fetch: plainFetch = globalFetch } = read;
+  let isPassing = false;
+  const passThrough: typeof fetch = (...call) => {
+    // The option `fetch` may call the global one, which may be this offline fetch.
+    if (isPassing || ATTEMPT in Object(call[1])) return globalFetch(...call);
+    isPassing = true;
+    try {
+      return plainFetch(...call);
+    } finally {
+      isPassing = false;
+    }
+  };
   const marked: typeof fetch = (input, init) => outsideAngular(() => plainFetch(input, { ...init, [ATTEMPT]: true } as RequestInit));
   // `replay` recognises Capacitor's unpatched `fetch` by its identity.
   const isUnpatched = plainFetch === Reflect.get(globalThis, "CapacitorWebFetch");
-  return { ...replaySettings(read), fetch: isUnpatched ? plainFetch : marked, plainFetch, failureText, match, key, wait, wasm, hasHeaders: "headers" in read };
+  return { ...replaySettings(read), fetch: isUnpatched ? plainFetch : marked, plainFetch: passThrough, failureText, match, key, wait, wasm, hasHeaders: "headers" in read };
 }
 
 /** The call as a Request if it may be queued. Otherwise its arguments are left unused. */
@@ -91,7 +102,7 @@ export function keyOf({ key }: Settings, request: Request): string | null {
   const [isKey, expected] = KEY;
   const text = asText(given) as string | null;
   // The engine would refuse half of a character, when the request is already queued.
-  if (text !== null && (!isKey(text) || /\p{Cs}/u.test(text))) throw invalid("key", `must return ${expected}`);
+  if (text !== null && (!isKey(text) || /\p{Cs}/u.test(text))) throw invalid("key", `must return ${expected}, synchronously`);
   return text;
 }
 

@@ -21,6 +21,10 @@ export class RequestStore {
   readonly leases: Leases = new Leases();
   /** The last result of `list`. */
   known: Listed[] = [];
+  /** Resolves when every `add` so far has ended. */
+  added: Promise<unknown> = Promise.resolve();
+  /** The batch that still takes requests. */
+  #batch: Batch | undefined;
   readonly #name: string;
   readonly #onChange: () => void;
   /** By id, the updates that could not be stored. This page still goes by them. */
@@ -60,29 +64,30 @@ export class RequestStore {
     return isCallerWaiting(record) && !this.leases.mayBeLate(record.id, record.lease) ? "direct" : "late";
   }
 
-  /** Stores a request. `leaseBehind` gives its lease from the first record of its lane, which is read in the same transaction. */
-  async add(given: Pick<RequestRecord, "id" | "key" | "lane" | "request">, leaseBehind: (first?: RequestRecord) => Lease | undefined): Promise<Added> {
-    const { body, ...head } = given.request;
+  /** Stores requests in the order of the calls. */
+  add(given: NewRecord, leaseBehind: LeaseBehind): Promise<Added> {
     const size = sizeOf(given.request);
     const isLarge = size >= LARGE_BODY;
-    this.database.isDeleted = false;
-    return await this.database.transact("strict", async ({ requests, unrelayed }): Promise<Added> => {
-      // The lane is usually empty, so the writes do not wait for the read.
-      const draft = { ...given, ...(isLarge && { request: head }), isLarge, lease: leaseBehind(), mayBeApplied: true, lastError: null };
-      const [first, order] = await Promise.all([
-        resultOf<RequestRecord | undefined>(requests.index("lane").get(given.lane as string)),
-        resultOf(requests.add(draft)),
-        resultOf(unrelayed.add(isLarge ? body : null, given.id)),
-      ]);
-      const record: RequestRecord = { ...draft, order: order as number };
-      if (first !== undefined) {
-        record.lease = leaseBehind(first);
-        record.mayBeApplied = record.lease !== undefined;
-        requests.put(record);
-      }
-      this.#broadcast();
-      return { record, isFirst: first === undefined };
-    }, size) as Added;
+    // Small requests of a burst share a commit. A large one has its own, because there may be no room for it.
+    const batch = (isLarge ? undefined : this.#batch) ?? this.#beginBatch(size);
+    this.#batch = isLarge ? undefined : batch;
+    const index = batch.inserts.push((stores) => insert(stores, given, isLarge, leaseBehind)) - 1;
+    return batch.committed.then((added) => added?.[index] as Added);
+  }
+
+  #beginBatch(bytes: number): Batch {
+    const inserts: Batch["inserts"] = [];
+    const committed = this.added.then(() => {
+      if (this.#batch?.inserts === inserts) this.#batch = undefined;
+      this.database.isDeleted = false;
+      return this.database.transact("strict", async (stores): Promise<Added[]> => {
+        const added = await Promise.all(inserts.map((run) => run(stores)));
+        this.#broadcast();
+        return added;
+      }, bytes);
+    });
+    this.added = Promise.allSettled([committed]);
+    return { inserts, committed };
   }
 
   /** Stores what a call has learned. Returns false if the record is gone. */
@@ -166,3 +171,28 @@ export class RequestStore {
 
 /** `isFirst`: its lane has no earlier request. */
 export interface Added { record: RequestRecord; isFirst: boolean }
+
+type NewRecord = Pick<RequestRecord, "id" | "key" | "lane" | "request">;
+
+/** Gives a request's lease from the first record of its lane, which is read in the same transaction. */
+type LeaseBehind = (first?: RequestRecord) => Lease | undefined;
+
+interface Batch { inserts: ((stores: Stores) => Promise<Added>)[]; committed: Promise<Added[] | undefined> }
+
+async function insert({ requests, unrelayed }: Stores, given: NewRecord, isLarge: boolean, leaseBehind: LeaseBehind): Promise<Added> {
+  const { body, ...head } = given.request;
+  // The lane is usually empty, so the writes do not wait for the read.
+  const draft = { ...given, ...(isLarge && { request: head }), isLarge, lease: leaseBehind(), mayBeApplied: true, lastError: null };
+  const [first, order] = await Promise.all([
+    resultOf<RequestRecord | undefined>(requests.index("lane").get(given.lane as string)),
+    resultOf(requests.add(draft)),
+    resultOf(unrelayed.add(isLarge ? body : null, given.id)),
+  ]);
+  const record: RequestRecord = { ...draft, order: order as number };
+  if (first !== undefined) {
+    record.lease = leaseBehind(first);
+    record.mayBeApplied = record.lease !== undefined;
+    requests.put(record);
+  }
+  return { record, isFirst: first === undefined };
+}

@@ -72,6 +72,32 @@ check("calls of one key go one at a time in call order, and another key goes bes
   h.equal([(await Promise.all(calls)).map(({ status }) => status), requests.map(({ body }) => body[0])], [[422, 202, 202, 200], ["a", "d", "b"]]);
 });
 
+check("the calls of a burst share commits, and keep their order", async (h, f) => {
+  const { post, direct, shows } = f.open(f.NO_ENGINE);
+  const bodies = Array.from({ length: 100 }, (_, index) => String(index));
+  // Locks are granted one by one, which would make the count depend on the machine.
+  h.patch(navigator, "locks", () => undefined);
+  await direct(bodies[0]);
+  const seen = h.spy();
+  await Promise.all(bodies.slice(1).map((body) => post(body)));
+  const commits = seen.transactions.filter(({ mode }) => mode === "readwrite").length;
+  h.ok(commits <= 2, `${commits} commits`);
+  h.equal((await shows((rows) => rows.length === 100)).map(({ body }) => body.body), bodies);
+});
+
+check("the option fetch may call the global fetch that this one has replaced", async (h, f) => {
+  h.patch(globalThis, "fetch", () => async () => new Response("server"));
+  globalThis.fetch = f.open({ fetch: (...call) => fetch(...call) }).offline.fetch;
+  for (const method of ["GET", "POST"]) h.equal(await (await fetch("/api/notes", { method })).text(), "server");
+});
+
+check("a token that `headers` would not replace is logged while the write still works", async (h, f) => {
+  const logs = f.logs();
+  const { post } = f.open({ headers: () => {}, fetch: async () => new Response() });
+  h.equal((await post("milk", { headers: { Authorization: "mine" } })).status, 200);
+  h.match(logs[0], /`headers` has no Authorization/);
+});
+
 check("an abort removes a request that is being stored, waiting or being sent, but not a queued one", async (h, f) => {
   const { offline, post, next, requests } = f.open(f.NO_ENGINE);
   const start = (body) => {
