@@ -21,8 +21,8 @@ let awaited: unknown;
 /** A resumed download asks for so many bytes again. If they differ, the file has changed. */
 const OVERLAP = 4_096;
 
-/** What the last download got before it was cut, and how many were cut in a row. */
-let partial: { url: string; bytes: Uint8Array; cuts: number } | undefined;
+/** The most that a download got before it was cut, and whether the next one resumes there. */
+let partial: { url: string; bytes: Uint8Array; resumes: boolean } | undefined;
 
 export class Download {
   /** Why a method has rejected, if that was the network or the Content Security Policy ("blocked"). */
@@ -40,7 +40,9 @@ export class Download {
     this.#resumable = absolute?.startsWith(`${globalThis.location?.origin}/`) ? absolute : undefined;
     if (partial?.url !== absolute) partial = undefined;
     // A range comes uncompressed, so after a single cut it is usually quicker to start again.
-    const range = partial !== undefined && partial.cuts > 1 && { headers: { Range: `bytes=${partial.bytes.length - OVERLAP}-` }, cache: "no-store" as const };
+    const range = partial?.resumes && { headers: { Range: `bytes=${partial.bytes.length - OVERLAP}-` }, cache: "no-store" as const };
+    // Tries without progress take turns, because a server may fail every request for a range.
+    if (partial !== undefined) partial.resumes = !range;
     const response = await this.response(fetch(url, absolute === undefined ? init : { ...init, ...range, signal }), () => isHttp, absolute);
     if (!response.ok) partial = undefined;
     return response;
@@ -97,7 +99,8 @@ export class Download {
   /** On a link that drops more often than a download takes, starting again each time would never finish. */
   #keep(bytes: Uint8Array | undefined): void {
     const url = this.#resumable;
-    partial = url && bytes && bytes.length > OVERLAP ? { url, bytes, cuts: (partial?.cuts ?? 0) + 1 } : undefined;
+    if (url === undefined || bytes === undefined || bytes.length <= OVERLAP) partial = undefined;
+    else if (bytes.length > (partial?.bytes.length ?? 0)) partial = { url, bytes, resumes: partial !== undefined };
   }
 
   /** Closes the connection, behind which a browser's cache would queue the next request. */

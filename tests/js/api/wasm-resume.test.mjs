@@ -20,3 +20,15 @@ for (const hasChanged of [false, true]) {
     h.equal(isResumed, expected);
   }, { argument: hasChanged });
 }
+
+inFreshPage("if the request for a range fails, the next download starts again", async (h, pb) => {
+  const urls = h.watchFetch(async (real, url, init) => {
+    if (init.headers?.Range) throw new TypeError("Failed to fetch");
+    return urls.length > 2 ? real(url, init) : new Response(new ReadableStream({
+      start: (stream) => stream.enqueue(new Uint8Array(10_000)),
+      pull: (stream) => stream.error(new TypeError("cut")),
+    }, { highWaterMark: 0 }));
+  });
+  for (const reason of ["interrupted", "interrupted", "unreachable"]) await h.rejects(pb.init(), { code: "LoadFailed", details: { reason } });
+  await pb.init();
+});
