@@ -10,7 +10,8 @@ import { DelayedCalls } from "./client/delayed.js";
 import { deliver } from "./features/deliver.js";
 import { normalise, queueOptions, serviceChange } from "./client/definitions.js";
 import { asyncDispose } from "./util/dispose.js";
-import { fromRaw, reading } from "./util/errors.js";
+import { fromRaw, reading, safely } from "./util/errors.js";
+import { onResume } from "./util/resume.js";
 import { announce, fire, fireCritical } from "./client/events.js";
 import { noting } from "./client/failure-events.js";
 import { swapInstanceId } from "./util/eviction.js";
@@ -64,14 +65,7 @@ export class PocketBroker extends Target implements Broker {
   readonly #outcomes: OutcomeWaits;
   readonly #routes: Routes;
   readonly #reporter: Reporter;
-  /** What handlers have put off, here or anywhere, is tried at once. */
-  readonly #resume = async (): Promise<void> => {
-    try {
-      await this.#endWaits([]);
-    } catch {
-      // Its time comes anyway.
-    }
-  };
+  readonly #stopResuming: () => void;
   /** In a microtask, because closing runs the application's listeners. */
   readonly #terminate = (error: unknown): void => queueMicrotask(() => {
     this.closed("closed");
@@ -106,7 +100,8 @@ export class PocketBroker extends Target implements Broker {
       stats: brokerStats(await raw.stats().catch(rethrowOf(core)), core.activations),
       readers: [...this.#owner.activations].map(({ queue, readers }) => [queue, readers]),
     }));
-    globalThis.addEventListener?.("online", this.#resume);
+    // If this fails, each wait ends at its own time.
+    this.#stopResuming = onResume(() => safely(() => this.#endWaits([]).catch(() => {})));
     onTrap.add(this.#terminate);
     core.hints.opened();
     bindMembers(this);
@@ -264,6 +259,7 @@ export class PocketBroker extends Target implements Broker {
     if (notice.inspect) return void this.#reporter.send(false);
     if (notice.hint) return this.#core.hints.receive(notice.hint);
     for (const { backlog } of this.#owner.activations) queueMicrotask(() => backlog.notify(notice));
+    for (const { attempt } of this.#open) attempt?.notify(notice.queues);
     this.#outcomes.changed(notice.queues);
     announce(this, notice);
     this.#routes.servicesChanged();
@@ -341,7 +337,7 @@ export class PocketBroker extends Target implements Broker {
     if (this.#core.closed !== undefined) return;
     this.#core.closed = reason;
     onTrap.delete(this.#terminate);
-    globalThis.removeEventListener?.("online", this.#resume);
+    this.#stopResuming();
     this.#routes.close();
     this.#outcomes.close();
     for (const unit of this.#open) {

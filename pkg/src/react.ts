@@ -9,7 +9,8 @@
 import { useEffect, useInsertionEffect, useMemo, useState, useSyncExternalStore } from "react";
 import { SENDER, senderOf } from "./util/attempts.js";
 import { isPlain } from "./util/check.js";
-import { sleep } from "./util/waiting.js";
+import { onResume } from "./util/resume.js";
+import { doubled, sleep } from "./util/waiting.js";
 import { BrokerError, isBrokerError, watch } from "./index.js";
 import type {
   Activation, ActivationOptions, Broker, BrokerStats, Definitions, Handler, HandlerOf, NamesOf, RowFilter, Selected, Views,
@@ -112,19 +113,19 @@ const isByType = (handler: unknown): boolean => typeof handler === "object" && h
 
 /** Repeats `open` while it fails for the network. Undefined if the component unmounts first. */
 async function openWhenReachable<T>(open: () => Promise<T>, unmounted: AbortSignal): Promise<T | undefined> {
-  for (let wait = FIRST_WAIT; !unmounted.aborted; wait = Math.min(2 * wait, LONGEST_WAIT)) {
+  for (let failures = 0; !unmounted.aborted; failures += 1) {
     const woken = new AbortController();
     const wake = (): void => woken.abort();
     // Before the attempt, which may still be failing when the network returns.
-    globalThis.addEventListener?.("online", wake);
+    const stopListening = onResume(wake);
     unmounted.addEventListener("abort", wake);
     try {
       return await open();
     } catch (error) {
       if (!isBrokerError(error, "LoadFailed") || error.details["reason"] === undefined) throw error;
-      await sleep(wait, woken.signal);
+      await sleep(doubled(FIRST_WAIT, failures, LONGEST_WAIT), woken.signal);
     } finally {
-      globalThis.removeEventListener?.("online", wake);
+      stopListening();
       unmounted.removeEventListener("abort", wake);
     }
   }

@@ -16,6 +16,8 @@ pub(crate) struct InFlight {
     pub(crate) returned: u64,
     /// Identifies the transaction. It may end after another has taken the lane, and must not clear that one's mark.
     pub(crate) reader: u64,
+    /// The transaction waits for its turn to send, and marks no row meanwhile: see `rules::turn`.
+    pub(crate) is_waiting: bool,
 }
 
 /// The transactions that received an endpoint's rows without committing, for poison detection.
@@ -44,8 +46,9 @@ impl AttemptCounts {
         }
         let mut attempt_counts = [self.epoch, self.rollbacks, self.unfinished].map(record::value).to_vec();
         attempt_counts.push(Value::from(self.was_begun));
-        let InFlight { received, returned, reader } = self.in_flight;
+        let InFlight { received, returned, reader, is_waiting } = self.in_flight;
         attempt_counts.extend(record::values(&[received, returned, reader]));
+        attempt_counts.extend(is_waiting.then(|| Value::from(true)));
         Value::list(attempt_counts)
     }
 
@@ -58,7 +61,8 @@ impl AttemptCounts {
         // Older records end here.
         let was_begun = fields.any().boolean().unwrap_or(unfinished > 0);
         let mut next = || fields.optional_number().map(Option::unwrap_or_default);
-        let in_flight = InFlight { received: next()?, returned: next()?, reader: next()? };
+        let (received, returned, reader) = (next()?, next()?, next()?);
+        let in_flight = InFlight { received, returned, reader, is_waiting: fields.any().boolean().unwrap_or(false) };
         Ok(Self { epoch, rollbacks, unfinished, was_begun, in_flight })
     }
 }

@@ -162,6 +162,8 @@ pub struct Obstacles {
     pub is_activation_off: bool,
     /// Without Web Locks: another context, which may have died, has the lease of the message's group.
     pub is_leased: bool,
+    /// A handler has the message, and waits for its turn to send it.
+    pub awaits_turn: bool,
     /// The destinations that asked for a pause.
     pub pauses: Vec<Pause>,
     /// The destinations that are down.

@@ -38,4 +38,5 @@ pub(crate) mod reuse;
 pub(crate) mod run_reader;
 pub(crate) mod send;
 pub(crate) mod sweep;
+pub(crate) mod turn;
 pub(crate) mod upgrade;

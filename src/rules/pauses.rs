@@ -1,4 +1,6 @@
 //! The pauses that servers ask for with `Retry-After`. Each applies to one destination, for all messages of a queue.
+//!
+//! The engine only stores them. The sender decides what they hold back: for the package, `pkg/src/client/pauses.ts`.
 
 use std::rc::Rc;
 
@@ -9,6 +11,7 @@ use crate::work::{Outcome, UnitOfWork};
 /// Stores a pause by itself, so that it does not depend on what becomes of the message whose request got it.
 #[derive(Debug)]
 pub(crate) struct BeginPause {
+    /// A queue, or one of its services.
     pub(crate) queue: Rc<str>,
     /// Its `since` is the time of the call.
     pub(crate) pause: Pause,
@@ -16,9 +19,12 @@ pub(crate) struct BeginPause {
 
 impl BeginPause {
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
-        let queue = work.look_up(|catalog| catalog.queue(&self.queue))?.number;
-        store(work, queue, self.pause.clone())?;
-        work.changes.notification.touch(&self.queue);
+        let queue = match work.catalog.service(&self.queue).map(|service| service.number) {
+            Ok(service) => work.queue_of(service)?,
+            Err(_) => work.look_up(|catalog| catalog.queue(&self.queue))?,
+        };
+        store(work, queue.number, self.pause.clone())?;
+        work.changes.notification.touch(&queue.name);
         Ok(())
     }
 }
@@ -31,7 +37,7 @@ pub(crate) fn current(work: &mut UnitOfWork<'_>, queue: u32) -> Outcome<Vec<Paus
     Ok(pauses)
 }
 
-/// Stores the pause of a report, if any, in the queue of a service.
+/// For Rust callers that set [`Report::pause`]. The package uses only [`BeginPause`].
 pub(crate) fn store_reported(work: &mut UnitOfWork<'_>, service: u32, report: &Report, since: Instant) -> Outcome<()> {
     let Some((destination, until)) = report.pause.clone() else { return Ok(()) };
     let queue = work.queue_of(service)?.number;

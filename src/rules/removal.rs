@@ -60,7 +60,8 @@ pub(crate) fn mark(work: &mut UnitOfWork<'_>, id: EndpointId, taken: &Taken, rea
         side.clear_in_flight(None);
     }
     let returned = taken.system.iter().filter(|(kind, _)| *kind == System::Returned).map(|(_, number)| number + 1);
-    side.attempt_counts.in_flight = InFlight { received: taken.cursor, returned: returned.max().unwrap_or(0), reader };
+    side.attempt_counts.in_flight =
+        InFlight { received: taken.cursor, returned: returned.max().unwrap_or(0), reader, is_waiting: false };
     work.save(conversation);
     Ok(())
 }

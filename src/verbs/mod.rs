@@ -63,6 +63,7 @@ use crate::rules::recoverability::Recover;
 use crate::rules::removal::Marks;
 use crate::rules::repair::{RecordAddress, RepairOutcome, repair};
 use crate::rules::resume::Resume;
+use crate::rules::turn::SetWaiting;
 use crate::rules::{change_log, finish};
 use crate::store::StoreName;
 use crate::verbs::custom_store::{Step, StepResult};
@@ -118,6 +119,7 @@ pub(crate) enum Verb {
     /// Ends the retry delay of conversations.
     Resume(Resume),
     Pause(BeginPause),
+    SetWaiting(SetWaiting),
     Redrive(Redrive),
     /// `cancel` or `retryNow`.
     Pending(ChangePending),
@@ -280,6 +282,7 @@ impl Verb {
             }
             Self::Recover(recover) => recover.run(work).map(Answer::Recovered),
             Self::BeginChangeLog(queue) => change_log::begin(work, queue).map(|()| Answer::Done),
+            Self::SetWaiting(waiting) => waiting.run(work).map(|()| Answer::Done),
             Self::Pause(pause) => pause.run(work).map(|()| Answer::Done),
             Self::Resume(resume) => resume.run(work).map(|()| Answer::Done),
             Self::Redrive(redrive) => redrive.run(work).map(Answer::Redriven),

@@ -30,8 +30,6 @@ impl<'a> From<&'a History> for RawHistory<'a> {
 struct RawReport {
     sent: Option<u64>,
     refused_since: Option<f64>,
-    destination: Option<Rc<str>>,
-    paused_until: Option<f64>,
     is_firm: Option<bool>,
     jitter: Option<f64>,
     headers: Option<FailureHeaders>,
@@ -43,7 +41,7 @@ pub(super) fn report(given: &JsValue, name: &str) -> Result<Report> {
     Ok(Report {
         sent: raw.sent,
         refused_since: raw.refused_since,
-        pause: raw.destination.zip(raw.paused_until),
+        pause: None,
         is_firm: raw.is_firm.unwrap_or_default(),
         jitter: raw.jitter.unwrap_or_default(),
         headers: raw.headers.unwrap_or_default().into_pairs(),

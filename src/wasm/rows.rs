@@ -133,14 +133,16 @@ pub(super) struct RawObstacles<'a> {
     is_off: bool,
     is_activation_off: bool,
     is_leased: bool,
+    awaits_turn: bool,
     paused: Vec<&'a str>,
     outages: &'a [Outage],
 }
 
 impl<'a> From<&'a Obstacles> for RawObstacles<'a> {
-    fn from(Obstacles { is_off, is_activation_off, is_leased, pauses, outages }: &'a Obstacles) -> Self {
+    fn from(obstacles: &'a Obstacles) -> Self {
+        let Obstacles { is_off, is_activation_off, is_leased, awaits_turn, ref pauses, ref outages } = *obstacles;
         let paused = pauses.iter().map(|pause| &*pause.destination).collect();
-        Self { is_off: *is_off, is_activation_off: *is_activation_off, is_leased: *is_leased, paused, outages }
+        Self { is_off, is_activation_off, is_leased, awaits_turn, paused, outages }
     }
 }
 

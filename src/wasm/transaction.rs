@@ -63,6 +63,13 @@ impl RawTransaction {
         promise(async move { transaction.check_received().await.map(|()| JsValue::UNDEFINED) })
     }
 
+    /// Says whether the handler waits for its turn to send.
+    #[wasm_bindgen(js_name = setWaiting)]
+    pub fn set_waiting(&self, is_waiting: bool) -> Promise {
+        let transaction = Rc::clone(&self.transaction);
+        promise(async move { transaction.set_waiting(is_waiting).await.map(|()| JsValue::UNDEFINED) })
+    }
+
     /// Makes it a transaction of an activation's reader.
     #[wasm_bindgen(js_name = forReader)]
     pub fn for_reader(&self, tolerates_unfinished: bool) {

@@ -1,9 +1,13 @@
 // One call of a handler or a transport: gives it the stored history, and turns its results into back-offs and a report to store.
 import type { AttemptContext, AttemptResult, Evidence, Past, Retry } from "../util/attempts.js";
-import type { Backoff, Backoffs } from "./backoff.js";
+import { shown } from "../util/errors.js";
+import type { Backoff, Backoffs, Cause } from "./backoff.js";
 import { fallbackMarks } from "./fallback-marks.js";
+import type { TurnWait } from "./turn.js";
 import { outageText, pauseText } from "./wait-reasons.js";
 import type { RawAssessment, RawHistory, RawPrecedents, RawReport } from "../wasm/raw.js";
+
+const WITHHELD = { kind: "retry", effect: "unsent", health: "unknown", isDeferral: true } as const;
 
 /** What is known before the call. */
 export interface Earlier {
@@ -23,7 +27,13 @@ export class Attempt implements AttemptContext {
   replayed: Map<string, unknown> | undefined;
   /** The id of the message whose request is under way. */
   sending: string | undefined;
+  /** Where each request went, or was about to go, by message id. */
+  readonly destinations: Map<string, string> = new Map();
+  mayRewrite = false;
+  /** Only in an activation whose messages are marked as in flight. */
+  turn: TurnWait | undefined;
   readonly #backoffs: Backoffs;
+  readonly #queue: string;
   readonly #ids: readonly string[];
   readonly #earlier: Earlier;
   /** Each call of `run` or `recall`, by the index of its message. A request that is under way may take effect. */
@@ -32,12 +42,15 @@ export class Attempt implements AttemptContext {
   readonly #probed: Backoff[];
   #isOver = false;
 
-  constructor(backoffs: Backoffs, messages: readonly { messageId: string }[], earlier: Earlier) {
+  constructor(backoffs: Backoffs, queue: string, messages: readonly { messageId: string }[], earlier: Earlier) {
     this.#backoffs = backoffs;
+    this.#queue = queue;
     this.#ids = messages.map(({ messageId }) => messageId);
     this.#earlier = earlier;
     this.#probed = [...backoffs.all.values()].filter(({ isDown }) => isDown);
-    for (const [destination, , until] of earlier.history?.pauses ?? []) backoffs.pause(destination, until);
+    const pauses = earlier.history?.pauses ?? [];
+    backoffs.pauses.load(queue, pauses);
+    for (const [destination] of pauses) backoffs.notePause(destination);
   }
 
   /** The destinations that were stored as down when it began. */
@@ -45,24 +58,37 @@ export class Attempt implements AttemptContext {
 
   now(): number { return this.#backoffs.clock.now(); }
 
+  awaitTurn(messageId: string): void {
+    // Once a request of the batch has been sent, its mark must stay.
+    if (this.destinations.size + this.results.size > 0) return;
+    this.#note(messageId, "unsent");
+    this.turn?.begin();
+  }
+
+  /** A commit has touched these queues. */
+  notify(queues: readonly string[]): void {
+    if (queues.includes(this.#queue)) this.turn?.check();
+  }
+
   async run<T>(messageId: string, destination: string, send: (past: Past) => AttemptResult<T> | Promise<AttemptResult<T>>): Promise<AttemptResult<T>> {
     this.#backoffs.hasRequests = true;
+    this.destinations.set(messageId, destination);
+    const marking = this.turn?.end();
+    const unmarked = marking && await marking.then(() => undefined, (error: unknown): Retry => ({ ...WITHHELD, reason: `Not sent yet: ${shown(error).message}` }));
     this.#noteFallbackMark(messageId);
     const past = this.#past(messageId);
     const needsMark = this.#earlier.isMarked === false;
     if (needsMark) fallbackMarks.add(messageId, 1);
     const noted = this.#note(messageId, "possible");
     this.sending = messageId;
-    const result = this.#withhold(destination) ?? await send(past);
+    const result = unmarked ?? this.#withhold(destination) ?? await send(past);
     this.sending = undefined;
     if (this.#isOver) return result;
     if (needsMark && result.effect !== "possible") fallbackMarks.add(messageId, -1);
     noted.effect = result.effect;
     this.results.set(messageId, result);
-    const retry = result.kind === "retry" ? result : undefined;
-    if (retry?.pause !== undefined) this.#backoffs.pause(destination, retry.pause.until);
     if (result.health === "up") this.#backoffs.succeed(destination, messageId);
-    if (result.health === "down") this.fail(destination, messageId, retry?.isDeferral === true);
+    if (result.health === "down") this.fail(destination, messageId, result.kind === "retry" ? result : {});
     return result;
   }
 
@@ -74,8 +100,9 @@ export class Attempt implements AttemptContext {
     return result;
   }
 
-  pause(destination: string, until: number): void {
-    this.#backoffs.beginPause(destination, until);
+  pause(destination: string, ms: number): void {
+    this.#backoffs.pauses.begin(this.#queue, destination, ms);
+    this.#backoffs.notePause(destination);
   }
 
   extend(ms: number): void {
@@ -93,8 +120,8 @@ export class Attempt implements AttemptContext {
   }
 
   /** Counts a failure against a destination. */
-  fail(destination: string, messageId: string, isDeferral: boolean): void {
-    this.#backoffs.fail(destination, messageId, { isDeferral, isProbe: this.#probed.includes(this.#backoffs.of(destination)) });
+  fail(destination: string, messageId: string, cause: Cause): void {
+    this.#backoffs.fail(destination, messageId, cause, this.#probed.includes(this.#backoffs.of(destination)));
   }
 
   /** What is stored with a failure. Empty if the handler or transport is not that of the HTTP entry. */
@@ -107,11 +134,9 @@ export class Attempt implements AttemptContext {
     const counts = { sent: Math.max(this.#earlier.history?.sent ?? 0, upToLast("refused", "possible")), applied: upToLast("possible") };
     const [messageId = "", last] = [...this.results].at(-1) ?? [];
     if (last?.kind !== "retry") return { ...counts, headers: last?.kind === "fail" ? last.headers : undefined };
-    const { isFirm, pause, after = 0, isDeferral = false, isServerFailure = false } = last;
+    const { isFirm, isDeferral = false, isServerFailure = false } = last;
     const refusedSince = last.effect === "unsent" ? this.#past(messageId).refusedSince : last.refusedSince;
-    // The clock may have been set back since the answer came.
-    const paused = pause && { destination: pause.destination, pausedUntil: Math.min(pause.until, this.now() + after) };
-    return { ...counts, refusedSince, isFirm, isDeferral, isServerFailure, ...paused };
+    return { ...counts, refusedSince, isFirm, isDeferral, isServerFailure };
   }
 
   /** Lets another attempt probe. A handler that was given up on may still be running, and is ignored from here on. */
@@ -122,13 +147,9 @@ export class Attempt implements AttemptContext {
 
   /** Why a destination must not be contacted now, if so. */
   #withhold(destination: string): Retry | undefined {
-    const backoff = this.#backoffs.of(destination);
-    const withheld = { kind: "retry", effect: "unsent", health: "unknown", isDeferral: true } as const;
-    const until = backoff.renewPause();
-    if (until !== undefined) this.pause(destination, until);
-    const after = backoff.pauseLeft;
-    if (after > 0) return { ...withheld, after, isFirm: true, reason: pauseText(destination), ...(until !== undefined && { pause: { destination, until } }) };
-    return this.claim(destination) ? undefined : { ...withheld, reason: outageText(destination) };
+    const after = this.#backoffs.pauses.left(destination);
+    if (after > 0) return { ...WITHHELD, after, isFirm: true, reason: pauseText(destination) };
+    return this.claim(destination) ? undefined : { ...WITHHELD, reason: outageText(destination) };
   }
 
   #past(messageId: string): Past {

@@ -1,26 +1,25 @@
 // The back-off of a whole backlog: a circuit breaker per destination, in the memory of one activation or route.
 import { safely } from "../util/errors.js";
-import { monotonic } from "../util/waiting.js";
+import { doubled, monotonic } from "../util/waiting.js";
 import type { Core } from "./core.js";
+import { type Clock, Pauses } from "./pauses.js";
 
 /** So many different messages must fail in a row before a destination counts as down. Fewer may be at fault themselves. */
 const THRESHOLD = 5;
+/** The same for failures whose cause is probably the message's own. It only limits the writes of a long backlog. */
+const OWN_THRESHOLD = 100;
 /** The wait after the first failed probe, in milliseconds. It doubles up to the longest. */
 const FIRST_WAIT = 2_000;
 export const LONGEST_WAIT = 60_000;
 /** A new message may probe ahead of the back-off, at most once in so many milliseconds. */
 const EARLY_PROBES = 10_000;
-const NO_PAUSE = { since: 0, until: 0, end: 0, isUnstored: false };
 const MOST_SUSPECTS = 10_000;
 
 /** The random fraction by which a wait is shortened, so that devices that failed together do not retry together. */
 export const jitter = (): number => Math.random() * 0.3;
 
-/** The broker's clock, for the instants that are stored, and one that is never set back, for waits in memory. */
-interface Clock { now(): number; monotonic(): number }
-
-/** `isDeferral`: a callback has thrown, and no request has failed. */
-interface Cause { readonly isProbe: boolean; readonly isDeferral: boolean }
+/** `isDeferral`: a callback has thrown, and no request has failed. `isOwn`: the cause is probably the message's own. */
+export interface Cause { readonly isDeferral?: boolean; readonly isOwn?: boolean }
 
 /** The state of one destination. */
 export class Backoff {
@@ -34,10 +33,9 @@ export class Backoff {
   /** When the next probe may begin; undefined while the destination is up. */
   #nextProbe: number | undefined;
   #nextEarlyProbe = -Infinity;
-  /** A copy of the stored pause, by the broker's clock, and its end by the monotonic one. */
-  #pause = NO_PAUSE;
   /** The messages that have failed since the last success, and how often in all. */
   readonly #failed = new Set<string>();
+  readonly #failedOwn = new Set<string>();
   #failures = 0;
   /** Not all of those failures were deferrals. */
   #hasFailedRequest = false;
@@ -50,11 +48,11 @@ export class Backoff {
 
   get isDown(): boolean { return this.#nextProbe !== undefined; }
 
+  /** Whether the failures may be those of messages that wait for an earlier one. */
+  get mayAwaitEarlier(): boolean { return !this.#hasFailedRequest || this.#failedOwn.size > 0; }
+
   /** Whether messages have failed since the last success. */
   get isFailing(): boolean { return this.#failures > 0; }
-
-  /** What is left of the pause that the server asked for. */
-  get pauseLeft(): number { return this.#isPauseVoid() ? 0 : Math.max(0, Math.min(this.#pause.until - this.#clock.now(), this.#pause.end - this.#clock.monotonic())); }
 
   /** How long until the next probe, or 0. */
   get probeIn(): number { return Math.max(0, (this.#nextProbe ?? 0) - this.#clock.monotonic()); }
@@ -67,57 +65,34 @@ export class Backoff {
     if (this.isDown) this.#nextProbe = 0;
   }
 
-  pause(until: number): void {
-    const since = this.#clock.now();
-    const left = this.#pause.isUnstored ? this.#pause.end - this.#clock.monotonic() : this.pauseLeft;
-    if (until - since > Math.max(0, left)) this.#pause = { since, until, end: this.#clock.monotonic() + until - since, isUnstored: false };
-  }
-
-  endPause(): void { this.#pause = NO_PAUSE; }
-
-  /** The pause could not be stored. The next message then renews it, and stores it for all tabs. */
-  losePause(): void { this.#pause = { ...this.#pause, isUnstored: true }; }
-
-  /** Begins a void pause again, for the time that it had left. Returns its new end, which is to be stored. */
-  renewPause(): number | undefined {
-    const left = Math.round(this.#pause.end - this.#clock.monotonic());
-    if (left <= 0 || !this.#isPauseVoid()) return undefined;
-    this.endPause();
-    this.pause(this.#clock.now() + left);
-    return this.#pause.until;
-  }
-
-  /** Whether the engine does not apply the pause: it was never stored, or it began in the future because the clock was set back. */
-  #isPauseVoid(): boolean { return this.#pause.isUnstored || this.#pause.since > this.#clock.now() + 1_000; }
-
-  fail(messageId: string, { isProbe, isDeferral }: Cause): void {
+  fail(messageId: string, { isDeferral, isOwn }: Cause, isProbe: boolean): void {
     if (!isDeferral && !this.#hasFailedRequest) {
       // The back-off of failed requests does not inherit the waits that callbacks have asked for.
       this.reset();
       this.#hasFailedRequest = true;
     }
     if (this.isDown && isProbe) {
-      this.#nextProbe = this.#clock.monotonic() + Math.round(Math.min(FIRST_WAIT * 2 ** this.probes, LONGEST_WAIT) * (1 - jitter()));
+      this.#nextProbe = this.#clock.monotonic() + Math.round(doubled(FIRST_WAIT, this.probes, LONGEST_WAIT) * (1 - jitter()));
       this.probes += 1;
     }
     if (this.#suspects.has(messageId)) return;
-    this.#failed.add(messageId);
+    (isOwn ? this.#failedOwn : this.#failed).add(messageId);
     this.#failures += 1;
-    if (this.#failed.size >= THRESHOLD) this.#nextProbe ??= 0;
+    if (this.#failed.size >= THRESHOLD || this.#failedOwn.size >= OWN_THRESHOLD) this.#nextProbe ??= 0;
   }
 
   /** If this ends an outage that was long enough to leave messages with long waits, returns their conversations. */
   succeed(messageId: string): string[] | undefined {
     const waiting = Math.max(this.#failures, this.postponed.size) >= THRESHOLD ? [...this.postponed] : undefined;
     if (this.#suspects.size > MOST_SUSPECTS) this.#suspects.clear();
-    for (const id of this.#failed) this.#suspects.add(id);
+    for (const id of [...this.#failed, ...this.#failedOwn]) this.#suspects.add(id);
     this.#suspects.delete(messageId);
     this.postponed.clear();
     this.reset();
     return waiting;
   }
 
-  /** The destination counts as up again. A pause goes on. */
+  /** The destination counts as up again. */
   reset(): void {
     this.#nextProbe = undefined;
     this.prober = undefined;
@@ -125,6 +100,7 @@ export class Backoff {
     this.#failures = 0;
     this.#hasFailedRequest = false;
     this.#failed.clear();
+    this.#failedOwn.clear();
   }
 }
 
@@ -144,8 +120,6 @@ export function resumeEverywhere(instanceId: string, queue: string | null = null
 export interface BackoffOwner {
   /** The activation's queue. A route has none. */
   readonly queue?: string;
-  /** Stores a pause at once. Without this, it is stored only with a failure. */
-  storePause?(destination: string, until: number): Promise<void>;
   /** A destination answers again after an outage, during which these conversations were postponed. */
   recovered(handles: string[]): void;
   /** Every destination counts as up again. */
@@ -156,6 +130,7 @@ export interface BackoffOwner {
 export class Backoffs {
   readonly all: Map<string, Backoff> = new Map();
   readonly clock: Clock;
+  readonly pauses: Pauses;
   /** The handler sends requests. Pauses mean nothing to any other. */
   hasRequests = false;
   readonly #instanceId: string;
@@ -167,6 +142,7 @@ export class Backoffs {
   constructor(core: Core, owner: BackoffOwner) {
     const now = (): number => safely(() => core.raw.now()) ?? Date.now();
     this.clock = { now, monotonic: monotonic(now, core.hasOwnClock ? () => 0 : () => performance.now()) };
+    this.pauses = new Pauses(core, this.clock);
     this.#instanceId = core.raw.instanceId;
     this.#owner = owner;
   }
@@ -177,22 +153,16 @@ export class Backoffs {
     return backoff;
   }
 
-  fail(destination: string, messageId: string, cause: Cause): void {
+  fail(destination: string, messageId: string, cause: Cause, isProbe: boolean): void {
     const backoff = this.of(destination);
-    backoff.fail(messageId, cause);
+    backoff.fail(messageId, cause, isProbe);
     if (backoff.isDown) this.#listen();
   }
 
-  /** A server has asked for a pause. */
-  pause(destination: string, until: number): void {
-    this.of(destination).pause(until);
+  /** A destination is paused, so `retryNow` in another context must be heard. */
+  notePause(destination: string): void {
+    this.of(destination);
     if (this.#owner.queue !== undefined) this.#listen();
-  }
-
-  /** `pause` for one that is not stored yet. */
-  beginPause(destination: string, until: number): void {
-    this.pause(destination, until);
-    this.#owner.storePause?.(destination, until).catch(() => this.of(destination).losePause());
   }
 
   #listen(): void {
@@ -227,10 +197,8 @@ export class Backoffs {
 
   /** For `retryNow`: `resume`, and the pauses that servers asked for end too. */
   retryNow(): void {
-    for (const backoff of this.all.values()) {
-      backoff.reset();
-      backoff.endPause();
-    }
+    for (const backoff of this.all.values()) backoff.reset();
+    this.pauses.clear();
     if (this.all.size > 0) this.#owner.resumed();
   }
 

@@ -58,6 +58,7 @@ function unchanged(entries: Entry[], changes: RawPendingChanges): Entry[] {
 /** A kept row as a new read would return it: with the queue's current obstacles, and a body that the application may change. */
 export function currentRow({ row }: Entry, obstacles: RawObstacles | undefined): RawPending {
   const waits = (row.state === "ready" || row.state === "retrying") && !row.running;
-  // A row that is leased has just been read.
-  return { ...row, body: copied(row.body), obstacles: waits && !row.obstacles?.isLeased ? obstacles : row.obstacles };
+  // A row whose group is held has just been read.
+  const isHeld = row.obstacles?.isLeased || row.obstacles?.awaitsTurn;
+  return { ...row, body: copied(row.body), obstacles: waits && !isHeld ? obstacles : row.obstacles };
 }

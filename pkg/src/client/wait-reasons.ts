@@ -3,6 +3,8 @@ import { destinationOf, EVERYWHERE } from "../util/attempts.js";
 import type { RawObstacles } from "../wasm/raw.js";
 import type { PendingMessage } from "../types/pending.js";
 
+const TURN = "Not sent yet: it waits for its turn behind other requests to the same origin.";
+
 export const pauseText = (destination: string): string => `Not sent yet: ${destination} has asked for a pause (Retry-After).`;
 
 export function outageText(destination: string): string {
@@ -12,7 +14,7 @@ export function outageText(destination: string): string {
 /** `stall`: why the readers of its queue can't go on, if so. */
 export function waitReason(message: PendingMessage, obstacles: RawObstacles | undefined, stall: string | undefined): string | null {
   const { lastError, blockedBy, state } = message;
-  const general = offText(obstacles) ?? (state === "ready" && blockedBy === null ? stall : undefined);
+  const general = (obstacles?.awaitsTurn ? TURN : offText(obstacles)) ?? (state === "ready" && blockedBy === null ? stall : undefined);
   if (general !== undefined) return lastError === null ? general : `${general} The last failure: ${lastError}`;
   if (obstacles === undefined || lastError !== null || blockedBy !== null) return lastError;
   if (obstacles.isLeased) return "Not handled yet: another tab holds the lock of its key. If that tab has closed, the lock ends within 150 s.";

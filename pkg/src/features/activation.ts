@@ -10,7 +10,7 @@ import { isBrokerError, isLoss, reading } from "../util/errors.js";
 import { fireCritical } from "../client/events.js";
 import type { Source } from "../client/failure-events.js";
 import { doneOf } from "../util/unheard.js";
-import { sleep } from "../util/waiting.js";
+import { doubled, sleep } from "../util/waiting.js";
 import { keepZone, outsideAngular } from "../util/zones.js";
 import { thrown, workOf, type Work } from "./handlers.js";
 import { INITIAL, transition, type PoolEvent } from "./pool-state.js";
@@ -147,7 +147,7 @@ export class ReaderPool implements Activation {
       case "waiting": return this.#isDrain ? Infinity : this.backlog.sleep;
       case "deferred": return DEFERRAL;
       case "off": return RECHECK;
-      case "paused": return Math.min(FIRST_PAUSE * 2 ** (this.#state.failures - 1), LONGEST_PAUSE);
+      case "paused": return doubled(FIRST_PAUSE, this.#state.failures - 1, LONGEST_PAUSE);
       default: return Infinity;
     }
   }

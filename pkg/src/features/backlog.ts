@@ -6,11 +6,12 @@ import { Attempt, type Earlier } from "../client/attempt.js";
 import { Backoffs, jitter, LONGEST_WAIT, type Backoff } from "../client/backoff.js";
 import { openRaw, type Core } from "../client/core.js";
 import { outageText } from "../client/wait-reasons.js";
-import { destinationOf, EVERYWHERE } from "../util/attempts.js";
+import { EVERYWHERE, NOWHERE } from "../util/attempts.js";
 import { safely } from "../util/errors.js";
 import type { Notice, RawAssessment, RawFailure } from "../wasm/raw.js";
 import { isOffline } from "../util/retry-later.js";
 import { transition, UNLISTED, type BacklogEvent, type Listed } from "./backlog-state.js";
+import { Destinations } from "./destinations.js";
 import { GroupIndex, isReceivable, type Groups } from "./group-index.js";
 import type { PoolEvent } from "./pool-state.js";
 import type { Views } from "../types/broker.js";
@@ -38,6 +39,7 @@ export class Backlog {
   readonly #tellPool: (event: PoolEvent) => void;
   /** One for the whole activation: messages that failed together are then woken by one storage transaction. */
   readonly #jitter = jitter();
+  readonly #destinations = new Destinations();
   #state = UNLISTED;
 
   constructor(core: Core, queue: string, views: Pick<Views, "select">, tellPool: (event: PoolEvent) => void) {
@@ -47,7 +49,6 @@ export class Backlog {
     this.#views = views;
     this.backoffs = new Backoffs(core, {
       queue,
-      storePause: async (destination, until) => openRaw(core).pauseDestination(queue, destination, until),
       recovered: (handles) => this.#resume(handles),
       resumed: () => tellPool({ type: "recheck" }),
     });
@@ -74,7 +75,7 @@ export class Backlog {
 
   /** In how many milliseconds a probe is due or a pause ends; Infinity if only an event can change anything. */
   get dueIn(): number {
-    return Math.min(...this.#blocked().map(([destination, backoff]) => backoff.pauseLeft || this.#probeIn(destination, backoff)));
+    return Math.min(...this.#blocked().map(([destination, backoff]) => this.backoffs.pauses.left(destination) || this.#probeIn(destination, backoff)));
   }
 
   /** For how many milliseconds the activation may sleep if no event comes. */
@@ -113,16 +114,26 @@ export class Backlog {
 
   /** Begins an attempt. If its destination is down and a probe is due, it is the probe. */
   begin(rows: Message[], earlier: Earlier): Attempt {
-    const attempt = new Attempt(this.backoffs, rows, earlier);
+    const attempt = new Attempt(this.backoffs, this.#queue, rows, earlier);
     if (rows[0] !== undefined && this.isRestricted) attempt.claim(this.#destination(rows[0]));
     return attempt;
   }
 
-  /** The handler has dealt with a message, so neither it nor a server that has answered is down. */
+  /** A message is done. */
   succeed(attempt: Attempt, message: Message): void {
+    this.#learn(attempt, message, undefined);
+    this.#noteUp(attempt, message);
+  }
+
+  #learn(attempt: Attempt, message: Message, failedAt: string | undefined): void {
+    if (this.#destinations.note(attempt, message, failedAt)) this.#dispatch({ type: "outdated" });
+  }
+
+  /** The handler has dealt with a message, so neither it nor a server that has answered is down. */
+  #noteUp(attempt: Attempt, message: Message): void {
     this.backoffs.succeed(EVERYWHERE, message.messageId);
     for (const destination of attempt.outages) {
-      const isUp = destination === EVERYWHERE || (destination === destinationOf(message) && attempt.results.get(message.messageId)?.health === "up");
+      const isUp = destination === EVERYWHERE || (destination === attempt.destinations.get(message.messageId) && attempt.results.get(message.messageId)?.health === "up");
       if (!isUp) continue;
       this.backoffs.announceUp(destination);
       // If this fails, the next attempt tries again.
@@ -133,15 +144,18 @@ export class Backlog {
   /** The handler has failed. Returns the failure to store. `isLasting`: the activation will be there to end long waits when a probe succeeds. */
   fail(attempt: Attempt, message: Message, failure: RawFailure, isLasting: boolean): RawFailure & RawAssessment {
     // A handler that names a time means this message, unless the device is offline.
-    if (attempt.results.size === 0 && failure.kind === "later" && (failure.after === undefined || isOffline())) attempt.fail(EVERYWHERE, message.messageId, false);
-    else this.succeed(attempt, message);
-    const destination = this.#destination(message);
+    const meansAll = attempt.results.size === 0 && failure.kind === "later" && (failure.after === undefined || isOffline());
+    if (meansAll) attempt.fail(EVERYWHERE, message.messageId, { isDeferral: true });
+    else this.#noteUp(attempt, message);
+    const destination = meansAll ? EVERYWHERE : attempt.destinations.get(message.messageId) ?? NOWHERE;
+    this.#learn(attempt, message, destination);
     const backoff = this.backoffs.all.get(destination);
     const isOutage = backoff?.isDown && attempt.results.get(message.messageId)?.health !== "unknown";
     const cause = failure.kind === "later" ? ` One of them reports: ${failure.message}` : "";
+    const isOldest = backoff?.mayAwaitEarlier && this.#groups.get(destination)?.oldest === message.conversationGroupId;
     return {
       // The back-off decides when a probe's message is tried again. A short wait of its own would only cost storage transactions.
-      ...(isLasting && (backoff?.probes ?? 0) > 0 && { after: Math.round(LONGEST_WAIT * (1 - this.#jitter)) }),
+      ...(isLasting && !isOldest && (backoff?.probes ?? 0) > 0 && { after: Math.round(LONGEST_WAIT * (1 - this.#jitter)) }),
       ...failure,
       ...(isOutage && { outage: { destination, reason: outageText(destination) + cause } }),
       jitter: this.#jitter,
@@ -150,15 +164,17 @@ export class Backlog {
 
   /** A message was postponed, and waits in the conversation `handle`. */
   postponed(attempt: Attempt, message: Message, handle: string): void {
-    const backoff = this.backoffs.all.get(attempt.results.size === 0 ? EVERYWHERE : destinationOf(message));
+    const backoff = this.backoffs.all.get(attempt.destinations.get(message.messageId) ?? EVERYWHERE);
     if (backoff?.isFailing) backoff.postponed.add(handle);
   }
 
   /** A reader has released a group, which may have more messages. */
   released(message: Message): void {
     const { conversationGroupId: group, queuingOrder } = message;
+    // The attempt may have shown a destination that the index lacks.
+    const own = this.#listed?.index.of(this.#destination(message));
     for (const [destination, { ready, last }] of this.#groups) {
-      const mayHaveMore = destination === this.#destination(message) || (last.get(group) ?? 0) > queuingOrder;
+      const mayHaveMore = ready === own?.ready || (last.get(group) ?? 0) > queuingOrder;
       if (mayHaveMore && !this.#isBlocked(destination)) ready.add(group);
     }
   }
@@ -187,13 +203,12 @@ export class Backlog {
 
   #isAllDown(): boolean { return this.backoffs.all.get(EVERYWHERE)?.isDown === true; }
 
-  #destination(message: Message): string { return this.#isAllDown() ? EVERYWHERE : destinationOf(message); }
+  #destination(message: Message): string { return this.#destinations.of(message, this.#isAllDown()); }
 
   #blocked(): [string, Backoff][] {
     if (this.#state.name === "unreadable" && this.#isRecent(this.#state.at)) return [];
-    if (this.#isAllDown()) return [[EVERYWHERE, this.backoffs.of(EVERYWHERE)]];
-    if (!this.backoffs.hasRequests) return [];
-    return [...this.backoffs.all].filter(([, backoff]) => backoff.isDown || backoff.pauseLeft > 0);
+    const { all, hasRequests, pauses } = this.backoffs;
+    return [...all].filter(([destination, { isDown }]) => isDown || (hasRequests && pauses.left(destination) > 0));
   }
 
   #isBlocked(destination: string): boolean { return this.#blocked().some(([other]) => other === destination); }
@@ -207,7 +222,7 @@ export class Backlog {
   }
 
   #isDue(destination: string, backoff: Backoff): boolean {
-    return backoff.isDown && backoff.pauseLeft === 0 && this.#probeIn(destination, backoff) === 0;
+    return backoff.isDown && this.backoffs.pauses.left(destination) === 0 && this.#probeIn(destination, backoff) === 0;
   }
 
   /** Brings the index up to date. */
@@ -235,7 +250,7 @@ export class Backlog {
     try {
       for await (const message of this.#views.select(this.#queue, { status: 1, ...(index.cursor !== undefined && { after: index.cursor }) })) {
         if (!this.#listed) return;
-        index.add(message, known !== undefined);
+        index.add(message, this.#destination(message), known !== undefined);
       }
       if (known) await this.#relistBehind();
     } catch {
@@ -286,7 +301,12 @@ export class Backlog {
     return again;
   }
 
-  async #sample({ ready }: Groups, backoff: Backoff, receive: Receive): Promise<Message[]> {
+  async #sample({ ready, oldest }: Groups, backoff: Backoff, receive: Receive): Promise<Message[]> {
+    // If the others wait for the oldest message, no other probe can succeed.
+    if (oldest !== undefined && backoff.mayAwaitEarlier && backoff.probes % 2 === 1) {
+      const rows = await this.#receiveFrom(oldest, receive);
+      if (rows.length > 0) return rows;
+    }
     for (let misses = 0; misses < MISSES && ready.size > 0; misses += 1) {
       const group = [...ready][Math.floor(ready.size * (backoff.probes * GOLDEN_RATIO % 1))] as string;
       ready.delete(group);

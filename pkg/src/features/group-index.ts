@@ -1,6 +1,5 @@
 // The groups of a queue by the destination of their messages, so that a backlog can receive them by name.
 import { stuck } from "../body/messages.js";
-import { destinationOf, EVERYWHERE } from "../util/attempts.js";
 import type { Message } from "../types/messages.js";
 
 /** The groups that have messages for one destination. A keyed lane counts by its first message, which the others can't overtake. */
@@ -14,6 +13,8 @@ export interface Groups {
   readonly last: Map<string, number>;
   /** The group of the newest message that has come since the last probe. */
   arrival?: string | undefined;
+  /** The group of the oldest message that is neither on hold nor blocked. */
+  oldest?: string;
 }
 
 export const isReceivable = (message: Message): boolean => message.retryAt === null && !stuck.has(message);
@@ -38,12 +39,12 @@ export class GroupIndex {
   }
 
   /** `isNew`: it has come since the queue was first read. */
-  add(message: Message, isNew: boolean): void {
+  add(message: Message, destination: string, isNew: boolean): void {
     const { conversationGroupId: group, key, lastError, queuingOrder } = message;
-    const destination = this.blocked.includes(EVERYWHERE) ? EVERYWHERE : destinationOf(message);
     const groups = this.of(destination);
     const first = this.#first.get(group);
     if (isNew && lastError === null) groups.arrival = group;
+    if (first === undefined && !stuck.has(message)) groups.oldest ??= group;
     if (key === null) groups.last.set(group, queuingOrder);
     if (key === null || first === undefined) (isReceivable(message) ? groups.ready : groups.busy).add(group);
     else if (first !== destination) groups.behind.add(group);

@@ -4,6 +4,7 @@ import { reasonOf, type Core } from "../client/core.js";
 import { counting } from "../client/failure-events.js";
 import { fallbackMarks } from "../client/fallback-marks.js";
 import { UnitOfWork } from "../client/transaction.js";
+import { TurnWait } from "../client/turn.js";
 import { expand } from "../body/messages.js";
 import type { AttemptResult, HandlerFailure, HandlerResult } from "../util/attempts.js";
 import { BrokerError, isBrokerError } from "../util/errors.js";
@@ -216,6 +217,7 @@ export class Readers {
     const { unit, rows } = taken;
     const attempt = backlog.begin(rows, { results: core.unstored, ...unit.earlier });
     unit.attempt = attempt;
+    if (unit.earlier.isMarked) attempt.turn = new TurnWait(() => unit.raw);
     unit.received.push({ queue, rows: [...rows] });
     try {
       const results = core.raw.keepsOutcomes(queue) ? new Results(core, queue) : undefined;

@@ -173,7 +173,7 @@ function rawTransport(transport: Transport, core: Core, backoffs: Backoffs): Raw
       await undefined;
       // A conversation stores only which messages were sent, so each of those may have been applied.
       const applied = [...raws.keys()].slice(0, history.sent);
-      const attempt = new Attempt(backoffs, raws, { history, precedents: { applied, serverFailures: 0, attemptsLeft: null, outages: [] } });
+      const attempt = new Attempt(backoffs, raws[0]?.fromService ?? "", raws, { history, precedents: { applied, serverFailures: 0, attemptsLeft: null, outages: [] } });
       running.add(attempt);
       try {
         signal.throwIfAborted();

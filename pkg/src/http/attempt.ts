@@ -3,10 +3,10 @@ import type { AttemptContext, AttemptResult, Evidence, FailureHeaders, Past, Ret
 import { describe } from "../util/check.js";
 import { safely } from "../util/errors.js";
 import { drain, named, readRefusal, retryAfter, type Arrived } from "./answer.js";
-import { fetchWithin, inTurn, isTimeoutOf, textOf, TimedOut, uploadOf } from "./call.js";
+import { fetchWithin, isTimeoutOf, textOf, TimedOut, uploadOf } from "./call.js";
 import type { RequestSettings } from "./settings.js";
 import { targetOf, type Call } from "./target.js";
-import { mayHaveSharedLink, uploadTimedOutBefore, type Upload } from "./uploads.js";
+import { inTurn, mayHaveSharedLink, uploadTimedOutBefore, type Upload } from "./uploads.js";
 import { decide, isKeyInUse, isRedirected, redirectNote, type Asked, type Decision } from "./verdict.js";
 import { errorKind, isOffline, waitOf } from "../util/retry-later.js";
 
@@ -17,8 +17,6 @@ const RETRY_ALONE = 1_000;
 export interface Job<T> {
   readonly messageId: string;
   readonly call: Call;
-  /** The origin whose back-off applies. */
-  readonly destination: string;
   readonly onResponse: ((response: Response) => unknown) | undefined;
   /** An attempt that the broker's history lacks may have taken effect. */
   readonly wasAttempted: boolean;
@@ -36,8 +34,9 @@ export interface Job<T> {
 export async function attempt<T>(job: Job<T>, settings: RequestSettings, context: AttemptContext, signal: AbortSignal): Promise<AttemptResult<T> | undefined> {
   const upload = await uploadOf(job.call, settings, job.lastError);
   if (isTimeoutOf(job.call, upload, job.lastError)) uploadTimedOutBefore(upload);
+  context.awaitTurn?.(job.messageId);
   // The context has the result before the connection is free, so that the next request in line sees a pause.
-  return inTurn(upload, signal, async () => (job.isLate?.() ? undefined : context.run(job.messageId, job.destination, (past) => {
+  return inTurn(upload, signal, async () => (job.isLate?.() ? undefined : context.run(job.messageId, upload.origin, (past) => {
     if (Number.isFinite(upload.limit)) context.extend?.(upload.limit);
     const known = job.wasAttempted ? { ...past, isRepeated: true, mayBeApplied: true } : past;
     return send({ ...job, upload, past: known, context }, settings, signal);
@@ -68,8 +67,8 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
     return await fetchWithin(turn.call, settings, turn.upload, signal, async (arrived) => {
       isAnswered = true;
       // The pause begins before `onResponse`, which may be slow, throw, or be cut off by a cancel or a reload.
-      const pause = pauseOf(turn, arrived);
-      if (pause !== undefined) turn.context.pause?.(pause.destination, pause.until);
+      const pause = pauseOf(arrived);
+      if (pause !== undefined) turn.context.pause?.(turn.upload.origin, pause);
       const asked = await askedBy(turn, arrived, settings);
       const conclusion = async (own: Decision | undefined): Promise<AttemptResult<T>> => {
         const decision = own ?? await decide(arrived, asked);
@@ -113,20 +112,19 @@ async function conclude<T>(turn: Turn<T>, arrived: Arrived, asked: Asked, decisi
   drain(arrived);
   const after = retryAfter(headers);
   const now = turn.context.now();
-  const pause = pauseOf(turn, arrived);
   return {
-    kind: "retry", reason: sentences(decision.reason, redirectNote(arrived, asked)), after, pause, effect, isServerFailure,
+    kind: "retry", reason: sentences(decision.reason, redirectNote(arrived, asked)), after, effect, isServerFailure,
     // These answers are about one request, and each has to be tried to reach the end of its hour.
-    health: pause !== undefined || [403, 409, 423].includes(status) ? "up" : "down",
+    health: pauseOf(arrived) !== undefined || [403, 409, 423].includes(status) ? "up" : "down",
     isFirm: after !== undefined,
     // A refusal that began in the future begins now: the clock was set back.
     refusedSince: decision.isRefusal ? Math.min(turn.past.refusedSince ?? now, now) : undefined,
   };
 }
 
-function pauseOf<T>({ destination, context }: Turn<T>, { response: { status, headers } }: Arrived): Retry["pause"] {
-  const after = status === 429 || status === 503 ? retryAfter(headers) : undefined;
-  return after === undefined ? undefined : { destination, until: context.now() + after };
+/** For how many milliseconds the server wants no request at all. */
+function pauseOf({ response: { status, headers } }: Arrived): number | undefined {
+  return status === 429 || status === 503 ? retryAfter(headers) : undefined;
 }
 
 /** Only a direct 4xx shows that the request was not applied. A 423 and a retried 409 may mean that the server is still applying it. */

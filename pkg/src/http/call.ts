@@ -2,8 +2,7 @@
 import { describe, LONGEST_TIMER } from "../util/check.js";
 import type { Arrived } from "./answer.js";
 import { goesNative, recover205, withRedirect } from "./capacitor.js";
-import { Gates, MOST_AT_ONCE } from "./gates.js";
-import { inUploadTurn, uploadSucceeded, uploadTimedOut, type Upload } from "./uploads.js";
+import { inTurn, uploadSucceeded, uploadTimedOut, type Upload } from "./uploads.js";
 import { timeToUpload, type RequestSettings } from "./settings.js";
 import { originOf, targetOf, type Call } from "./target.js";
 import { LARGE } from "./to-stored-request.js";
@@ -13,9 +12,6 @@ import { outsideAngular } from "../util/zones.js";
 
 /** So many bytes may wait in the buffers of the operating system, after the browser has reported them as sent. */
 const BUFFERED = 4_000_000;
-
-/** Shared by all handlers and transports of this context. */
-const connections = new Gates(() => MOST_AT_ONCE);
 
 export class TimedOut extends Error {}
 
@@ -57,11 +53,6 @@ export async function limited<T>(ms: number, signal: AbortSignal, text: string, 
     clearTimeout(timer);
     signal.removeEventListener("abort", abort);
   }
-}
-
-/** Runs `work` when a connection to the origin is free. Rejects with the signal's reason. */
-export function inTurn<T>(upload: Upload, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
-  return inUploadTurn(upload, signal, () => connections.run(upload.origin, signal, work));
 }
 
 /** Sends a request when it is its turn, and reads its answer. Rejects when there is none in time, or with the signal's reason. */

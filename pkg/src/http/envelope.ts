@@ -1,4 +1,5 @@
 // Envelopes as they are, to an endpoint that speaks the wire protocol: it answers with acknowledgements, and with envelopes for this broker.
+import { doubled } from "../util/waiting.js";
 import { judge, readUpTo, retryAfter, text, type Answer } from "./answer.js";
 import { exchange, limited, textOf, tookLonger } from "./call.js";
 import type { TransportSettings } from "./options.js";
@@ -25,7 +26,7 @@ export function envelopeTransport(settings: TransportSettings): Transport {
 
 /** One timer whose pause doubles each time, until it is reset. */
 class Retry {
-  #pause = FIRST_PAUSE;
+  #times = 0;
   #cancel: (() => void) | undefined;
 
   /** Does nothing while the timer is running. */
@@ -39,9 +40,9 @@ class Retry {
     const timer = setTimeout(() => {
       cancel();
       work();
-    }, Math.max(this.#pause, atLeast));
+    }, Math.max(doubled(FIRST_PAUSE, this.#times, LONGEST_PAUSE), atLeast));
     signal.addEventListener("abort", cancel);
-    this.#pause = Math.min(this.#pause * 2, LONGEST_PAUSE);
+    this.#times += 1;
   }
 
   stop(): void {
@@ -50,7 +51,7 @@ class Retry {
 
   reset(): void {
     this.stop();
-    this.#pause = FIRST_PAUSE;
+    this.#times = 0;
   }
 }
 

@@ -1,56 +1,58 @@
 // Limits how many requests of this context go to one origin at a time.
 
-/** Browsers have six connections to an origin, and the page needs some. */
+/** Browsers have six connections to an origin. The fifth is for a small request beside four uploads, and the sixth for the page. */
 export const MOST_AT_ONCE = 4;
 
-interface Gate { running: number; readonly waiting: Set<() => void> }
+export interface Ticket { readonly origin: string; readonly size: number }
 
-/** A first-come, first-served semaphore for each origin. */
+interface Gate { readonly running: Set<Ticket>; readonly waiting: Map<Ticket, () => void> }
+
+/** A semaphore for each origin. Of the requests that `mayEnter` allows, the oldest goes first. */
 export class Gates {
   readonly #gates = new Map<string, Gate>();
-  readonly #limitOf: (origin: string) => number;
+  readonly #mayEnter: (next: Ticket, running: Ticket[]) => boolean;
 
-  constructor(limitOf: (origin: string) => number) {
-    this.#limitOf = limitOf;
+  constructor(mayEnter: (next: Ticket, running: Ticket[]) => boolean) {
+    this.#mayEnter = mayEnter;
   }
 
-  hasWaiting(origin: string): boolean {
-    return (this.#gates.get(origin)?.waiting.size ?? 0) > 0;
+  waitingFor(origin: string): Ticket[] {
+    return [...this.#gates.get(origin)?.waiting.keys() ?? []];
   }
 
   /** Runs `work` when a place is free. Rejects with the signal's reason. */
-  async run<T>(origin: string, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+  async run<T>(ticket: Ticket, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
     signal.throwIfAborted();
-    const gate = this.#gates.get(origin) ?? { running: 0, waiting: new Set() };
+    const { origin } = ticket;
+    const gate: Gate = this.#gates.get(origin) ?? { running: new Set(), waiting: new Map() };
     this.#gates.set(origin, gate);
     await new Promise<void>((resolve, reject) => {
-      const enter = (): void => {
-        signal.removeEventListener("abort", abort);
-        resolve();
-      };
       const abort = (): void => {
-        gate.waiting.delete(enter);
+        gate.waiting.delete(ticket);
         reject(signal.reason);
       };
       signal.addEventListener("abort", abort, { once: true });
-      gate.waiting.add(enter);
+      gate.waiting.set(ticket, (): void => {
+        signal.removeEventListener("abort", abort);
+        resolve();
+      });
       this.#admit(origin, gate);
     });
     try {
       return await work();
     } finally {
-      gate.running -= 1;
+      gate.running.delete(ticket);
       this.#admit(origin, gate);
     }
   }
 
-  #admit(origin: string, gate: Gate): void {
-    for (const enter of gate.waiting) {
-      if (gate.running >= this.#limitOf(origin)) return;
-      gate.waiting.delete(enter);
-      gate.running += 1;
+  #admit(origin: string, { running, waiting }: Gate): void {
+    for (const [ticket, enter] of waiting) {
+      if (!this.#mayEnter(ticket, [...running])) continue;
+      waiting.delete(ticket);
+      running.add(ticket);
       enter();
     }
-    if (gate.running === 0) this.#gates.delete(origin);
+    if (running.size === 0) this.#gates.delete(origin);
   }
 }

@@ -6,7 +6,7 @@ import { attempt, deferral, standaloneContext } from "./attempt.js";
 import { limited, textOf, tookLonger } from "./call.js";
 import { forCapacitor } from "./capacitor.js";
 import { KEY_HEADER, newKey, setKey } from "./key.js";
-import { originOf, type Call } from "./target.js";
+import { type Call } from "./target.js";
 import { tagOf } from "../util/tag.js";
 import type { TransportSettings } from "./options.js";
 import { decodeBody, SystemMessage, UnrecoverableError } from "../index.js";
@@ -84,7 +84,7 @@ async function sendOne(settings: TransportSettings, envelope: MessageEnvelope, h
   }
   if (call === null) return { status: "acknowledged" };
   const outcome = await attempt<Reply>({
-    messageId, call, destination: originOf(call), isLate, wasAttempted: wasAttempted(envelope.headers),
+    messageId, call, isLate, wasAttempted: wasAttempted(envelope.headers),
     onResponse: onResponse && ((response) => onResponse(response, envelope)),
     read: async (arrived) => (arrived.response.ok ? replyIn(arrived, envelope, settings) : undefined),
     keyHeaders: (mayBeApplied) => keyHeaders(envelope, mayBeApplied),

@@ -85,23 +85,31 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
   const destination = destinationOf(message);
   const unsent = { effect: "unsent", health: "unknown" } as const;
   let call: Call | "done";
+  let isInRequest = false;
+  const request: typeof settings.request = settings.request && ((...given) => {
+    isInRequest = true;
+    return settings.request?.(...given);
+  });
+  context.mayRewrite = request !== undefined;
   try {
     const earlier = context.recall?.(messageId) as AttemptResult<Kept> | undefined;
     // What `onResponse` did on the earlier transaction was rolled back.
     if (earlier?.kind === "done" && earlier.value?.copy !== undefined) await onResponse?.(earlier.value.copy.clone(), message, tx);
     if (earlier !== undefined) return earlier;
-    call = await callFor(settings, message, tx);
+    call = await callFor({ ...settings, request }, message, tx);
     if (call !== "done") call = await forCapacitor(call, settings);
   } catch (cause) {
     tx.signal.throwIfAborted();
     const isFinal = errorKind(cause) === "unrecoverable";
-    return context.run(messageId, destination, () => (isFinal ? { kind: "fail", reason: textOf(cause), cause, headers: {}, ...unsent } : deferral(cause)));
+    // `request` decides for one message, while `headers` usually lacks a token for all.
+    const isOwn = isInRequest && errorKind(cause) === "later" && !isOffline();
+    return context.run(messageId, destination, () => (isFinal ? { kind: "fail", reason: textOf(cause), cause, headers: {}, ...unsent } : { ...deferral(cause), isOwn }));
   }
   if (call === "done") return context.run(messageId, destination, () => ({ kind: "done", ...unsent }));
   if (settings.progress && !settings.isFetchGiven && fitsXhr(call.init)) call = { ...call, onProgress: (progress) => tx.progress(progress) };
   const { headers } = call.init;
   return await attempt<Kept>({
-    messageId, call, destination, maxServerFailures, lastError: message.lastError,
+    messageId, call, maxServerFailures, lastError: message.lastError,
     wasAttempted: wasAttempted(message.headers),
     onResponse: onResponse && ((response) => onResponse(response, message, tx)),
     async read(arrived, orElse) {

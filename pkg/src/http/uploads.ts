@@ -1,10 +1,13 @@
+// When it is a request's turn.
 // Uploads that share a slow link can all time out, although each would succeed alone. After a timeout they go one at a time.
 import { LONGEST_TIMER } from "../util/check.js";
 import { sleep } from "../util/waiting.js";
-import { Gates, MOST_AT_ONCE } from "./gates.js";
+import { Gates, MOST_AT_ONCE, type Ticket } from "./gates.js";
 
 /** A smaller body takes under a second on a slow link, and does not wait for uploads. In bytes. */
 const SMALLEST = 10_000;
+/** Up to this size, a body is also small beside uploads that are ten times as large. */
+const MEDIUM = 100_000;
 
 /**
  * By origin, while uploads go one at a time. `rate`: what the last one to time out would have needed, in bytes per millisecond.
@@ -13,21 +16,28 @@ const SMALLEST = 10_000;
 const congested = new Map<string, { readonly rate: number; readonly since: number; retries: number }>();
 /** The origins that have ever been congested in this context. */
 const known = new Set<string>();
-const gates = new Gates((origin) => (congested.has(origin) ? 1 : MOST_AT_ONCE));
+/** Shared by all handlers and transports of this context. */
+const gates = new Gates(mayEnter);
 
-export interface Upload {
-  readonly origin: string;
-  readonly size: number;
+export interface Upload extends Ticket {
   /** Its time limit in milliseconds. */
   readonly limit: number;
 }
 
 const lockName = (origin: string): string => `pocket-broker-upload:${origin}`;
 
-/** Runs `send` when it is the upload's turn. Rejects with the signal's reason. */
-export function inUploadTurn<T>(upload: Upload, signal: AbortSignal, send: () => Promise<T>): Promise<T> {
-  if (upload.size < SMALLEST) return send();
-  return gates.run(upload.origin, signal, () => (congested.has(upload.origin) ? acrossTabs(upload, signal, send) : send()));
+const isUpload = ({ size }: Ticket): boolean => size >= SMALLEST;
+const goesAlone = (ticket: Ticket): boolean => isUpload(ticket) && congested.has(ticket.origin);
+
+function mayEnter(next: Ticket, running: Ticket[]): boolean {
+  if (goesAlone(next) && running.some(isUpload)) return false;
+  const isSmallBeside = (other: Ticket): boolean => (isUpload(next) ? next.size <= Math.min(MEDIUM, other.size / 10) : isUpload(other));
+  return running.length < MOST_AT_ONCE || (running.length === MOST_AT_ONCE && running.every(isSmallBeside));
+}
+
+/** Runs `send` when a connection to the origin is free. Rejects with the signal's reason. */
+export function inTurn<T>(upload: Upload, signal: AbortSignal, send: () => Promise<T>): Promise<T> {
+  return gates.run(upload, signal, () => (goesAlone(upload) ? acrossTabs(upload, signal, send) : send()));
 }
 
 export function uploadTimedOut({ origin, size, limit }: Upload, count = 1): void {
@@ -52,7 +62,7 @@ export function uploadSucceeded({ origin, size }: Upload, began: number): void {
   // An upload that was already under way is no retry.
   if (began >= congestion.since) congestion.retries = Math.max(0, congestion.retries - 1);
   if (size / (performance.now() - began) > congestion.rate * MOST_AT_ONCE) congested.delete(origin);
-  else if (congestion.retries === 0 && !gates.hasWaiting(origin)) void isWantedElsewhere(origin).then((isWanted) => isWanted || congested.delete(origin));
+  else if (congestion.retries === 0 && !gates.waitingFor(origin).some(isUpload)) void isWantedElsewhere(origin).then((isWanted) => isWanted || congested.delete(origin));
 }
 
 async function isWantedElsewhere(origin: string): Promise<boolean> {

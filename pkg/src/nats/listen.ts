@@ -1,5 +1,6 @@
 // What arrives: claimed, delivered, acknowledged to its sender, and only then to the server.
 // When the stream is full, the last two steps change places: removing the message makes room for its acknowledgement.
+import { doubled } from "../util/waiting.js";
 import type { JsMsg } from "@nats-io/jetstream";
 import { isId, token, type Names } from "./names.js";
 import type { Outbox, Publication } from "./outbox.js";
@@ -199,7 +200,7 @@ export class Desk {
   }
 
   #later(message: JsMsg, error?: unknown, after?: number): undefined {
-    const delay = after ?? Math.min(LATEST, LATER * 2 ** (message.info.deliveryCount - 1));
+    const delay = after ?? doubled(LATER, message.info.deliveryCount - 1, LATEST);
     quietly(() => message.nak(Math.max(1, Math.round(delay))));
     if (error !== undefined) this.#report(asError(error, "What arrived could not be dealt with, which is tried again"));
   }

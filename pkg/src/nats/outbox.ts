@@ -1,6 +1,6 @@
 // Holds what a receiver must publish while the server has no room for it, and publishes it when there is room.
 // Memory is enough for this: a sender keeps each message until it is acknowledged, and its resend causes the same publication again.
-import { sleep } from "../util/waiting.js";
+import { doubled, sleep } from "../util/waiting.js";
 
 const FIRST_RETRY = 100;
 const SLOWEST_RETRY = 5_000;
@@ -71,15 +71,15 @@ export class Outbox {
   async #retry(): Promise<void> {
     if (this.#isRetrying) return;
     this.#isRetrying = true;
-    let delay = FIRST_RETRY;
+    let failures = 0;
     let wasReported = false;
     while (this.#held.size > 0 && this.#listeners > 0) {
-      await sleep(delay, this.#idle.signal);
+      await sleep(doubled(FIRST_RETRY, failures, SLOWEST_RETRY), this.#idle.signal);
       const rounds = await Promise.all(this.#bySubject().map((publications) => this.#publishInTurn(publications)));
       const failed = rounds.find((round) => "error" in round);
       if (failed !== undefined && !wasReported) this.#report(failed.error);
       wasReported ||= failed !== undefined;
-      delay = rounds.some(({ published }) => published > 0) ? FIRST_RETRY : Math.min(SLOWEST_RETRY, delay * 2);
+      failures = rounds.some(({ published }) => published > 0) ? 0 : failures + 1;
     }
     this.#isRetrying = false;
   }

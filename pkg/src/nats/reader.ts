@@ -1,6 +1,6 @@
 // Reads one queue of the server for as long as it is listened to.
 import type { ConsumerMessages, JsMsg } from "@nats-io/jetstream";
-import { sleep } from "../util/waiting.js";
+import { doubled, sleep } from "../util/waiting.js";
 
 /** As many as the server has under way to one reader. */
 const BATCH = 100;
@@ -34,7 +34,7 @@ export async function readOn(reading: Reading, signal: AbortSignal): Promise<voi
       await reading.check();
       reading.report(error);
     }
-    await sleep(Math.min(SLOWEST_RETRY, RETRY * 2 ** failures), signal);
+    await sleep(doubled(RETRY, failures, SLOWEST_RETRY), signal);
     failures += 1;
   }
 }

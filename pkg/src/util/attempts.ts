@@ -50,8 +50,8 @@ export interface Retry extends Evidence {
   readonly isDeferral?: boolean;
   /** The server named the wait, so the `online` event does not end it. */
   readonly isFirm?: boolean;
-  /** The server wants no request at all until then, by the broker's clock. */
-  readonly pause?: { readonly destination: string; readonly until: number } | undefined;
+  /** The cause is probably the message's own, such as a parent that is not done. */
+  readonly isOwn?: boolean;
   readonly refusedSince?: number | undefined;
   /** It counts toward `maxServerFailures`. */
   readonly isServerFailure?: boolean;
@@ -71,14 +71,18 @@ export type AttemptResult<T = unknown> = Done<T> | Retry | Fail;
 export interface AttemptContext {
   /** The time by the broker's clock. */
   now(): number;
+  /** Set by `replay` if its option `request` may send a message to another origin than the stored one. */
+  mayRewrite?: boolean;
+  /** The request waits for a connection, until `run` is called. */
+  awaitTurn?(messageId: string): void;
   /** Returns the result of `send`, which is not called while the destination must not be contacted. */
   run<T>(messageId: string, destination: string, send: (past: Past) => AttemptResult<T> | Promise<AttemptResult<T>>): Promise<AttemptResult<T>>;
   /** The result of an earlier attempt that was not stored. If there is one, the request must not be sent again. */
   recall?(messageId: string): AttemptResult | undefined;
   /** Only if the queue keeps outcomes: where `replay` puts the result of each request, by message id. */
   readonly replayed?: Map<string, unknown> | undefined;
-  /** A server has just asked for a pause. It holds whatever the result of the attempt is. */
-  pause?(destination: string, until: number): void;
+  /** A server has just asked for a pause of `ms` milliseconds. It holds whatever the result of the attempt is. */
+  pause?(destination: string, ms: number): void;
   /** The call may take so many milliseconds from now. */
   extend?(ms: number): void;
 }
@@ -103,8 +107,8 @@ export function contextOf(holder: object): AttemptContext | undefined {
 /** The destination of a handler that names none: all of its messages. */
 export const EVERYWHERE = "";
 
-/** The destination of a body that is no request. No outage holds it up. */
-const NOWHERE = "none";
+/** The destination of a body that is no request, or one that is not known yet. No outage holds it up. */
+export const NOWHERE = "none";
 
 /** The origin of a stored request. */
 export function destinationOf({ body }: { body: unknown }): string {

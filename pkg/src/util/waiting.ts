@@ -15,6 +15,9 @@ export function sleep(ms: number, signal: AbortSignal): Promise<void> {
   });
 }
 
+/** A wait that began as `first` and has doubled `times` times, up to `longest`. */
+export const doubled = (first: number, times: number, longest: number): number => Math.min(first * 2 ** times, longest);
+
 /** The promise, or an error if it has not settled after `ms` milliseconds. */
 export function within<T>(ms: number, promise: Promise<T>): Promise<T> {
   return new Promise((resolve, reject): void => {

@@ -43,7 +43,7 @@ export interface RawPending extends Omit<PendingMessage, "headers" | "dueAt" | "
 /** `rows` replace those of these stamps and conversations, except the rows `from..to` of each; or all. `places` has four numbers for each row. */
 export interface RawPendingChanges { rows: RawPending[]; places: Float64Array; isWhole: boolean; conversations: [conversation: number, from: number, to: number][]; stamps: number[]; heads: [lane: number, messageId: string][]; obstacles: RawObstacles | null; version: number[] }
 /** What keeps the messages of a queue from their handlers. `paused` has destinations. */
-export interface RawObstacles { isOff: boolean; isActivationOff: boolean; isLeased: boolean; paused: string[]; outages: RawOutage[] }
+export interface RawObstacles { isOff: boolean; isActivationOff: boolean; isLeased: boolean; awaitsTurn: boolean; paused: string[]; outages: RawOutage[] }
 export interface RawOutage { destination: string; reason: string }
 export type RawOutcomeFilter = Omit<RawPendingFilter, "state">;
 /** `detail` is the field that belongs to the state. */
@@ -98,7 +98,7 @@ export interface RawPrecedents { applied: number[]; serverFailures: number; atte
 export interface RawAssessment { applied?: number; isServerFailure?: boolean; isDeferral?: boolean; outage?: RawOutage }
 /** What is stored with a failed attempt; src/model/history.rs explains the fields. */
 export interface RawReport {
-  sent?: number; refusedSince?: number | undefined; destination?: string; pausedUntil?: number; isFirm?: boolean | undefined; jitter?: number; headers?: FailureHeaders | undefined;
+  sent?: number; refusedSince?: number | undefined; isFirm?: boolean | undefined; jitter?: number; headers?: FailureHeaders | undefined;
 }
 export interface RawRecoverability { immediateRetries?: number; delayedRetries?: number; timeIncrease?: number; finally?: "error-queue" | "retry-forever" | "rollback" | "hold" }
 export interface RawRecovered { attempts: number; next: BrokerEvents["message-failed"]["next"]; retryAt: number | null; handle: string }
@@ -251,6 +251,7 @@ export interface RawTransaction extends RawVerbs {
   readonly reader: number;
   /** Calls the function of `onLost` if one of its messages was cancelled, and rejects then. */
   checkReceived(): Promise<void>;
+  setWaiting(isWaiting: boolean): Promise<void>;
   /** For the outcome of a received message. Call it before `commit`. */
   setResult(messageId: string, value: unknown, packing: number, size: number): void;
   assess(assessment: RawAssessment): void;

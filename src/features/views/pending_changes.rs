@@ -41,6 +41,7 @@ impl PendingChanges {
         // A lock ends without a commit when its tab dies, so these messages are always read again.
         let locked = self.rows.iter().filter_map(|row| match row.obstacles() {
             Some(obstacles) if obstacles.is_leased => Some(locked(row.place.source, None)),
+            Some(obstacles) if obstacles.awaits_turn => Some(locked(row.place.source, row.place.row)),
             _ => row.is_running().then(|| locked(row.place.source, row.place.row)),
         });
         let mut locked: Vec<_> = locked.collect();

@@ -39,6 +39,9 @@ pub(super) async fn explain(driver: &mut Driver<'_>, queue: &str, messages: &mut
             Dependencies::Cancelled(error) => (message.state, message.last_error) = (PendingState::Failed, Some(error)),
         }
         message.obstacles = obstacles.clone().filter(|_| message.state != PendingState::Failed);
+        if side.attempt_counts.in_flight.is_waiting && row == head(side) {
+            Rc::make_mut(message.obstacles.get_or_insert_default()).awaits_turn = true;
+        }
     }
     Ok(())
 }
@@ -48,13 +51,18 @@ pub(super) async fn confirm_running(core: &Core, messages: &mut [PendingMessage]
     let is_here = |message: &PendingMessage| message.group.as_ref().is_some_and(|group| core.locks.is_held_here(group));
     // A lease outlives its tab, so it can hold up a message that has no mark.
     let has_leases = matches!(core.host.sharing, Sharing::Leases);
-    let is_unknown = |message: &PendingMessage| (has_leases || message.is_running) && !is_here(message);
+    let awaits_turn = |message: &PendingMessage| message.obstacles().is_some_and(|obstacles| obstacles.awaits_turn);
+    let is_unknown =
+        |message: &PendingMessage| (has_leases || message.is_running || awaits_turn(message)) && !is_here(message);
     let held = if messages.iter().any(is_unknown) { core.locks.held_in_origin().await } else { Vec::new() };
     for message in messages {
         let is_elsewhere = is_unknown(message) && held.iter().any(|name| message.group.as_deref() == Some(name));
-        message.is_running &= is_elsewhere || is_here(message);
+        let is_held = is_elsewhere || is_here(message);
+        message.is_running &= is_held;
         if message.is_running {
             (message.blocked_by, message.obstacles) = (None, None);
+        } else if awaits_turn(message) {
+            Rc::make_mut(message.obstacles.get_or_insert_default()).awaits_turn = is_held;
         } else if is_elsewhere && message.state == PendingState::Ready {
             Rc::make_mut(message.obstacles.get_or_insert_default()).is_leased = true;
         }
@@ -99,6 +107,7 @@ pub(super) fn obstacles(work: &mut UnitOfWork<'_>, queue: &str) -> Outcome<Optio
         is_off: !queue.receive_enabled,
         is_activation_off: !queue.activation,
         is_leased: false,
+        awaits_turn: false,
         pauses: pauses::current(work, queue.number)?,
         outages: work.queue(queue.number)?.outages.clone(),
     };

@@ -1,12 +1,16 @@
 //! How an open transaction learns that its messages were cancelled. That only saves work: its commit would be refused.
 
+use std::rc::Rc;
+
 use super::Transaction;
 use crate::base::{Error, Result};
 use crate::model::Loss;
 use crate::rules::consume::Consume;
+use crate::rules::turn::SetWaiting;
 use crate::runtime::driver::{Driver, SCOPE};
 use crate::store::{Mode, transact};
-use crate::work::{ChangeSet, Outcome, ReadSet, UnitOfWork};
+use crate::verbs::Verb;
+use crate::work::{ChangeSet, Outcome, Purpose, ReadSet, UnitOfWork};
 
 impl Transaction {
     /// Rolls back and calls [`on_lost`](Self::on_lost) if a message that it has received was cancelled. If one of its
@@ -23,6 +27,21 @@ impl Transaction {
             self.lose_if_cancelled().await?;
         }
         Ok(())
+    }
+
+    /// Says whether the handler waits for its turn to send. While it does, its messages do not count as running, and can be
+    /// cancelled or replaced. The handler may send only after the call with `false` has succeeded.
+    ///
+    /// # Errors
+    /// `TransactionClosed` if a message has gone meanwhile, or the transaction has ended; storage errors.
+    pub async fn set_waiting(&self, is_waiting: bool) -> Result<()> {
+        self.check_open()?;
+        let verb = SetWaiting { reader: self.attempts.reader, received: self.cancellable.borrow().clone(), is_waiting };
+        let Err(error) = self.core.commit(Rc::new(Verb::SetWaiting(verb)), Purpose::Commit, 0, None, None).await else {
+            return Ok(());
+        };
+        self.lose_if_cancelled().await?;
+        Err(error.into())
     }
 
     async fn lose_if_cancelled(&self) -> Result<()> {

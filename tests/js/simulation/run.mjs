@@ -1,16 +1,17 @@
 // Runs SEEDS seeds of the simulation, starting at FROM, in JOBS threads. SEED=17 runs that seed alone and prints its traces.
-// PACKAGE names the folder of another build, with dist/ and wasm/ in it. ONLY=fetch or ONLY=broker makes one kind of run.
+// PACKAGE names the folder of another build, with dist/ and wasm/ in it. ONLY=broker, fetch or independence makes one kind of run.
 import { once } from "node:events";
 import { availableParallelism } from "node:os";
 import { isMainThread, parentPort, Worker, workerData } from "node:worker_threads";
 import { FetchWorld } from "./fetch/world.mjs";
+import { IndependenceWorld } from "./independence.mjs";
 import { World } from "./world.mjs";
 
 /** @typedef {{seed: number, rule: string, text: string}} Violation */
 
 /** One seed in so many runs twice, and must give the same trace. */
 const REPEATED = 25;
-/** One seed in so many also has a plain run, without `after` and `keepOutcomes`. */
+/** One seed in so many also has a plain run, without `after` and `keepOutcomes`. Another one has a run of independence.mjs. */
 const PLAIN = 5;
 /** How many seeds are shown for each rule. */
 const SHOWN = 5;
@@ -35,11 +36,11 @@ const setting = (name, fallback) => {
   return value;
 };
 
-/** @type {(seed: number) => [seed: number, create: () => World | FetchWorld][]} */
+/** @type {(seed: number) => [seed: number, create: () => World | FetchWorld | IndependenceWorld][]} */
 const runsOf = (seed) => {
   const broker = [() => new World(seed, false)];
   if (seed % PLAIN === 0 || RARE.includes(seed)) broker.push(() => new World(seed, true));
-  const kinds = { broker, fetch: [() => new FetchWorld(seed)] };
+  const kinds = { broker, fetch: [() => new FetchWorld(seed)], independence: seed % PLAIN === 1 ? [() => new IndependenceWorld(seed)] : [] };
   return (kinds[process.env.ONLY] ?? Object.values(kinds).flat()).map((create) => [seed, create]);
 };
 

@@ -108,7 +108,7 @@ export class Observer {
   #isReaderFree = (queue) => {
     const { changes, clock, settings, activeApps } = this.#world;
     const sending = changes.filter(({ attempts }) => attempts.some(({ endedAt = Infinity }) => endedAt > clock.now - 1_000));
-    const busy = new Set([...sending, ...this.rows.filter(({ running }) => running).map(({ change }) => change)]);
+    const busy = new Set([...sending, ...this.rows.filter(({ running, lastError }) => running || lastError?.includes("waits for its turn")).map(({ change }) => change)]);
     return [...busy].filter((change) => change.queue === queue).length < activeApps().length * settings.maxReaders;
   };
 

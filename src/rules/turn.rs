@@ -1,0 +1,51 @@
+//! A transaction whose request waits for a connection keeps its group, but gives up its in-flight marks until its turn
+//! comes. Meanwhile its messages can be cancelled or replaced, and do not count as possibly applied if the tab dies.
+
+use crate::base::{Error, ErrorCode};
+use crate::model::InFlight;
+use crate::rules::consume::Consume;
+use crate::rules::removal;
+use crate::work::change_set::Taken;
+use crate::work::{Outcome, UnitOfWork};
+
+/// Begins or ends the wait of a transaction.
+#[derive(Debug)]
+pub(crate) struct SetWaiting {
+    pub(crate) reader: u64,
+    /// What it has received from lanes.
+    pub(crate) received: Vec<Consume>,
+    pub(crate) is_waiting: bool,
+}
+
+impl SetWaiting {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
+        self.received.iter().try_for_each(|consume| self.check(work, consume))?;
+        for Consume { side: id, .. } in &self.received {
+            if !self.is_waiting {
+                let mut taken = Taken::default();
+                self.received.iter().filter(|other| other.side == *id).for_each(|other| other.add_to(&mut taken));
+                removal::mark(work, *id, &taken, self.reader)?;
+            }
+            let Some(mut lane) = work.conversation(id.conversation)? else { continue };
+            let Some(side) = lane.side_mut(id.role) else { continue };
+            if self.is_waiting {
+                side.attempt_counts.in_flight =
+                    InFlight { reader: self.reader, is_waiting: true, ..InFlight::default() };
+            }
+            let queue = work.queue_of(side.service)?;
+            work.changes.notification.touch(&queue.name);
+            work.save(lane);
+        }
+        Ok(())
+    }
+
+    fn check(&self, work: &mut UnitOfWork<'_>, consume: &Consume) -> Outcome<()> {
+        let lane = work.conversation(consume.side.conversation)?;
+        let side = lane.as_ref().and_then(|lane| lane.side(consume.side.role));
+        if side.is_some_and(|side| side.attempt_counts.in_flight.reader == self.reader && consume.is_unread(side)) {
+            return Ok(());
+        }
+        let text = "The message was removed, or taken over by another reader, while it waited for its turn.";
+        Err(Error::new(ErrorCode::TransactionClosed, text).into())
+    }
+}
