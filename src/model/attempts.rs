@@ -94,6 +94,8 @@ pub(crate) struct Retry {
     pub(crate) deferrals: u64,
     /// Attempts that ended in a server failure.
     pub(crate) server_failures: u64,
+    /// The last request that was sent ran out of time.
+    pub(crate) has_timed_out: bool,
 }
 
 impl Retry {
@@ -112,6 +114,7 @@ impl Retry {
             backoffs: 0,
             deferrals: 0,
             server_failures: 0,
+            has_timed_out: false,
         }
     }
 
@@ -137,6 +140,7 @@ impl Retry {
             record::value(self.backoffs),
             record::value(self.deferrals),
             record::value(self.server_failures),
+            Value::from(self.has_timed_out),
         ])
     }
 
@@ -159,6 +163,7 @@ impl Retry {
             backoffs: fields.optional_number()?.unwrap_or(0),
             deferrals: fields.optional_number()?.unwrap_or(0),
             server_failures: fields.optional_number()?.unwrap_or(0),
+            has_timed_out: fields.any().boolean().unwrap_or(false),
         }))
     }
 }

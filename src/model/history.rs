@@ -56,6 +56,8 @@ pub struct Assessment {
     pub applied: Option<u64>,
     /// The attempt counts in [`Precedents::server_failures`].
     pub is_server_failure: bool,
+    /// The next [`Precedents::has_timed_out`].
+    pub has_timed_out: bool,
     /// The message is postponed although no request has failed.
     pub is_deferral: bool,
     /// The queue's other messages for a destination are held back.
@@ -71,6 +73,8 @@ pub struct Precedents {
     pub applied: Vec<usize>,
     /// Of the first message, since [`Broker::retry_now`](crate::broker::Broker::retry_now).
     pub server_failures: u64,
+    /// The last request that was sent for the first message ran out of time.
+    pub has_timed_out: bool,
     /// If the latest attempts never ended and the queue has poison handling: how many more may begin, this one included.
     pub attempts_left: Option<u64>,
     /// The destinations that have an [`Outage`].

@@ -124,6 +124,7 @@ fn add_precedents(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, received: 
             precedents.attempts_left =
                 (unfinished > 0 && queue.poison_message_handling).then(|| UNFINISHED.saturating_sub(unfinished));
             precedents.server_failures = rows.retry.as_ref().map_or(0, |retry| retry.server_failures);
+            precedents.has_timed_out = rows.retry.as_ref().is_some_and(|retry| retry.has_timed_out);
             precedents.outages = record.outages.iter().map(|outage| Rc::clone(&outage.destination)).collect();
         }
         for (_, row) in rows.addresses().flatten() {

@@ -92,6 +92,10 @@ export class Attempt implements AttemptContext {
     return result;
   }
 
+  hasTimedOut(messageId: string): boolean {
+    return this.#indexOf(messageId) === 0 && this.#earlier.precedents?.hasTimedOut === true;
+  }
+
   recall(messageId: string): AttemptResult | undefined {
     const result = this.#earlier.results?.get(messageId);
     if (result === undefined) return undefined;
@@ -136,7 +140,8 @@ export class Attempt implements AttemptContext {
     if (last?.kind !== "retry") return { ...counts, headers: last?.kind === "fail" ? last.headers : undefined };
     const { isFirm, isDeferral = false, isServerFailure = false } = last;
     const refusedSince = last.effect === "unsent" ? this.#past(messageId).refusedSince : last.refusedSince;
-    return { ...counts, refusedSince, isFirm, isDeferral, isServerFailure };
+    const hasTimedOut = last.effect === "unsent" ? this.hasTimedOut(messageId) : last.isTimeout === true;
+    return { ...counts, refusedSince, isFirm, isDeferral, isServerFailure, hasTimedOut };
   }
 
   /** Lets another attempt probe. A handler that was given up on may still be running, and is ignored from here on. */

@@ -36,7 +36,7 @@ export const limitOf = ({ timeout, isTimeoutGiven }: Settings, request: StoredRe
 /** The headers that `replay` would send, except that the caller's `Authorization` stays. */
 export async function headersFor({ id, request, settings }: Write): Promise<Headers> {
   const headers = new Headers(request.headers);
-  const given = await settings.headers();
+  const given = await settings.headers(request.url, request);
   if (headers.has("authorization") && !given.has("authorization")) {
     report("`headers` has no Authorization header", request.url, "If this request is queued, it is sent without one.");
   }

@@ -3,7 +3,7 @@ import type { AttemptContext, AttemptResult, Evidence, FailureHeaders, Past, Ret
 import { describe } from "../util/check.js";
 import { safely } from "../util/errors.js";
 import { drain, named, readRefusal, retryAfter, type Arrived } from "./answer.js";
-import { fetchWithin, isTimeoutOf, textOf, TimedOut, uploadOf } from "./call.js";
+import { fetchWithin, textOf, TimedOut, uploadOf } from "./call.js";
 import type { RequestSettings } from "./settings.js";
 import { targetOf, type Call } from "./target.js";
 import { inTurn, mayHaveSharedLink, uploadTimedOutBefore, type Upload } from "./uploads.js";
@@ -20,7 +20,6 @@ export interface Job<T> {
   readonly onResponse: ((response: Response) => unknown) | undefined;
   /** An attempt that the broker's history lacks may have taken effect. */
   readonly wasAttempted: boolean;
-  readonly lastError?: string | null;
   readonly maxServerFailures?: number | undefined;
   /** Reads the response to a request that is done. If that fails or times out, the request is retried, unless it has called `orElse` with a value. */
   readonly read: (arrived: Arrived, orElse: (value: T) => void) => Promise<T>;
@@ -32,8 +31,9 @@ export interface Job<T> {
 
 /** Never rejects, except with the signal's reason. Gives undefined if it was too late to begin. */
 export async function attempt<T>(job: Job<T>, settings: RequestSettings, context: AttemptContext, signal: AbortSignal): Promise<AttemptResult<T> | undefined> {
-  const upload = await uploadOf(job.call, settings, job.lastError);
-  if (isTimeoutOf(job.call, upload, job.lastError)) uploadTimedOutBefore(upload);
+  const hasTimedOut = context.hasTimedOut(job.messageId);
+  const upload = await uploadOf(job.call, settings, hasTimedOut);
+  if (hasTimedOut) uploadTimedOutBefore(upload);
   context.awaitTurn?.(job.messageId);
   // The context has the result before the connection is free, so that the next request in line sees a pause.
   return inTurn(upload, signal, async () => (job.isLate?.() ? undefined : context.run(job.messageId, upload.origin, (past) => {
@@ -88,7 +88,7 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
     const note = isServerFailure ? givingUp(turn) : undefined;
     if (note !== undefined) return { kind: "fail", reason: sentences(textOf(cause), note), headers: turn.keyHeaders(true), ...evidence };
     const after = cause instanceof TimedOut && mayHaveSharedLink(turn.upload, began) ? RETRY_ALONE : requestedWait(cause);
-    return { kind: "retry", after, reason: textOf(cause), cause, refusedSince, isServerFailure, ...evidence };
+    return { kind: "retry", after, reason: textOf(cause), cause, refusedSince, isServerFailure, isTimeout: cause instanceof TimedOut, ...evidence };
   } finally {
     page?.removeEventListener("beforeunload", onLeave);
   }
@@ -181,9 +181,10 @@ function requestedWait(error: unknown): number | undefined {
 
 /** For a handler or transport that is called directly, not by an activation or a route. It remembers in memory, and backs nothing off. */
 export function standaloneContext(): AttemptContext {
-  const pasts = new Map<string, Past>();
+  const pasts = new Map<string, Past & { hasTimedOut: boolean }>();
   return {
     now: () => Date.now(),
+    hasTimedOut: (messageId) => pasts.get(messageId)?.hasTimedOut === true,
     async run(messageId, _destination, sendNow) {
       const past = pasts.get(messageId) ?? { isRepeated: false, mayBeApplied: false, refusedSince: undefined, serverFailures: 0 };
       const result = await sendNow(past);
@@ -191,7 +192,7 @@ export function standaloneContext(): AttemptContext {
         pasts.delete(messageId);
       } else if (result.effect !== "unsent") {
         const serverFailures = past.serverFailures + (result.isServerFailure ? 1 : 0);
-        pasts.set(messageId, { isRepeated: true, mayBeApplied: past.mayBeApplied || result.effect === "possible", refusedSince: result.refusedSince, serverFailures });
+        pasts.set(messageId, { isRepeated: true, mayBeApplied: past.mayBeApplied || result.effect === "possible", refusedSince: result.refusedSince, serverFailures, hasTimedOut: result.isTimeout === true });
       }
       return result;
     },

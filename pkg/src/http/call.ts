@@ -16,12 +16,7 @@ const BUFFERED = 4_000_000;
 export class TimedOut extends Error {}
 
 export const tookLonger = (what: string, ms: number): string => `${what} took longer than \`timeout\`, ${ms} ms.`;
-const STALLED = "No byte has moved for longer than `timeout`";
-const timeoutText = ({ onProgress }: Call, { limit }: Upload): string => (onProgress === undefined ? tookLonger("The answer", limit) : `${STALLED}, ${limit} ms.`);
-const hasStalled = (lastError: string | null | undefined): boolean => lastError?.startsWith(STALLED) === true;
-
-/** Whether a message's `lastError` is the timeout of this request. */
-export const isTimeoutOf = (call: Call, upload: Upload, lastError: string | null | undefined): boolean => hasStalled(lastError) || lastError === timeoutText(call, upload);
+const timeoutText = ({ onProgress }: Call, ms: number): string => (onProgress === undefined ? tookLonger("The answer", ms) : `No byte has moved for longer than \`timeout\`, ${ms} ms.`);
 
 /**
  * Does something that is given up after `ms`, or with the signal, and is told so by a signal of its own: whatever it does then, nobody waits for it.
@@ -64,7 +59,7 @@ export async function exchange<T>(call: Call, settings: RequestSettings, signal:
 /** Sends a request now, and reads its answer within its time limit. */
 export function fetchWithin<T>(call: Call, settings: RequestSettings, upload: Upload, signal: AbortSignal, read: (arrived: Arrived) => Promise<T>): Promise<T> {
   const began = performance.now();
-  return limited(upload.limit, signal, timeoutText(call, upload), async (own, restart) => {
+  return limited(upload.limit, signal, timeoutText(call, upload.limit), async (own, restart) => {
     // With "error", a redirect looks like a network error, and a request that was applied would be retried for ever.
     const forbidsRedirects = targetOf(call).redirect === "error";
     // Not as a method: the browser's own fetch refuses a `this`.
@@ -104,9 +99,9 @@ function whyUnanswered(call: Call, settings: RequestSettings): string {
  * The size and time limit of a request. The default allows for the bytes that move unseen on a slow link: with `fetch`, all of them.
  * With progress it allows for none, unless the last attempt has stalled, because full buffers could make every attempt stall.
  */
-export async function uploadOf(call: Call, { timeout, isTimeoutGiven, progress }: RequestSettings, lastError?: string | null): Promise<Upload> {
+export async function uploadOf(call: Call, { timeout, isTimeoutGiven, progress }: RequestSettings, hasTimedOut = false): Promise<Upload> {
   const size = call.size ?? await sizeOf(call);
-  const unseen = call.onProgress === undefined ? size : Math.min(size, hasStalled(lastError) ? BUFFERED : 0);
+  const unseen = call.onProgress === undefined ? size : Math.min(size, hasTimedOut ? BUFFERED : 0);
   // With the option `progress`, `timeout` was not meant for a whole upload, even if this one has to go by `fetch`.
   const isFixed = isTimeoutGiven && (!progress || call.onProgress !== undefined);
   return { origin: originOf(call), size, limit: isFixed ? timeout : timeout + timeToUpload(unseen) };

@@ -127,7 +127,7 @@ class Link {
     const body = JSON.stringify(envelopes);
     // A single envelope is always tried: only the server may refuse it for good.
     if (envelopes.length > 1 && body.length >= this.#tooLarge) return { kind: "refused", status: 413, description: "", body: "" };
-    const headers = await limited(settings.timeout, signal, tookLonger("Asking for the headers", settings.timeout), () => settings.headers());
+    const headers = await limited(settings.timeout, signal, tookLonger("Asking for the headers", settings.timeout), () => settings.headers(settings.url, { method: "POST" }));
     headers.set("content-type", "application/json");
     const call = { input: settings.url, init: { method: "POST", redirect: "manual", headers, body } as const };
     return exchange<Posted>(call, settings, signal, async (arrived) => {

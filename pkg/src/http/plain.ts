@@ -133,7 +133,7 @@ async function callFor(settings: TransportSettings, envelope: MessageEnvelope): 
     if (content !== undefined) headers.set("content-type", content.type);
   }
   addHeaders(headers, envelope, settings.url);
-  for (const [name, value] of settings.fixedHeaders ?? await settings.headers()) headers.set(name, value);
+  for (const [name, value] of settings.fixedHeaders ?? await settings.headers(settings.url, { method, headers })) headers.set(name, value);
   headers.delete(KEY_HEADER);
   setKey(headers, keyOf(envelope), settings);
   headers.set("x-conversation-id", envelope.conversationId);

@@ -10,6 +10,7 @@ import { KEY_HEADER, newKey, setKey } from "./key.js";
 import { replayOptions } from "./options.js";
 import type { ReplaySettings } from "./settings.js";
 import { requestFor } from "./request-for.js";
+import { trackHeaders } from "./request-headers.js";
 import { callInstead } from "./request-option.js";
 import { readResult, withoutBody } from "./result.js";
 import { fromStoredRequest, sendable } from "./stored-request.js";
@@ -109,7 +110,7 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
   if (settings.progress && !settings.isFetchGiven && fitsXhr(call.init)) call = { ...call, onProgress: (progress) => tx.progress(progress) };
   const { headers } = call.init;
   return await attempt<Kept>({
-    messageId, call, maxServerFailures, lastError: message.lastError,
+    messageId, call, maxServerFailures,
     wasAttempted: wasAttempted(message.headers),
     onResponse: onResponse && ((response) => onResponse(response, message, tx)),
     async read(arrived, orElse) {
@@ -140,7 +141,7 @@ async function make(settings: ReplaySettings, message: Message<StoredRequest>, t
   const { url, init } = fromStoredRequest(message.body);
   if (init.body) init.body = await sendable(init.body);
   const { headers } = init;
-  const given = await settings.headers();
+  const given = await settings.headers(url, init);
   for (const [name, value] of given) headers.set(name, value);
   const own = headers.get(KEY_HEADER);
   const retryKey = message.headers["HttpRetryKey"];
@@ -149,10 +150,11 @@ async function make(settings: ReplaySettings, message: Message<StoredRequest>, t
   if (settings.request === undefined) return { input: url, init };
 
   const request = requestFor(url, { ...init, signal });
+  const headersOf = trackHeaders(request, given, settings);
   const other: unknown = await settings.request(request, message, tx) ?? request;
   if (other === "done") return other;
   if (other === request) return { input: url, init: { ...init, headers: new Headers(request.headers) } };
   if (Object.prototype.toString.call(other) !== "[object Request]") throw new TypeError(`\`request\` must return a Request or nothing, not ${typeof other === "string" ? JSON.stringify(other) : describe(other)}. To remove the message unsent, return "done"; to fail it, throw UnrecoverableError.`);
-  const defaults = [...given, ...[...headers].filter(([name]) => name === KEY_HEADER)];
-  return (reading) => callInstead(other as Request, init, defaults, message.messageId, reading);
+  const sent = await headersOf(other as Request);
+  return (reading) => callInstead(other as Request, init, sent, message.messageId, reading);
 }

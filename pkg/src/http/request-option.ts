@@ -7,9 +7,7 @@ import type { Call } from "./target.js";
 import { blobOf, fetchSettingsOf, LARGE } from "./to-stored-request.js";
 
 /** Reads the body first: it may be a stream, which browsers can't upload to every server, and whose size the time limit needs. */
-export async function callInstead(request: Request, stored: RequestInit, defaults: [string, string][], messageId: string, signal: AbortSignal): Promise<Call> {
-  const headers = new Headers(request.headers);
-  for (const [name, value] of defaults) if (!headers.has(name)) headers.set(name, value);
+export async function callInstead(request: Request, stored: RequestInit, headers: Headers, messageId: string, signal: AbortSignal): Promise<Call> {
   const { url, method, mode } = request;
   const unread = request.headers.get("Content-Type")?.startsWith("multipart/") && !await readsForms() ? request.clone() : undefined;
   let given: Blob;

@@ -11,11 +11,16 @@ const SLOW_LINK = 10_000;
 /** The milliseconds that a body adds to the default time limit. */
 export const timeToUpload = (bytes: number): number => 1_000 * Math.floor(bytes / SLOW_LINK);
 
+type GivenHeaders = HeadersInit | Record<string, string | null | undefined>;
+
 /** What every request needs. */
 export interface RequestSettings {
-  headers(): Promise<Headers>;
+  /** The option `headers`, for a request that has these so far. */
+  headers(url: string, init: RequestInit): Promise<Headers>;
   /** The same, unless a function has to be asked for them. */
   readonly fixedHeaders: readonly [string, string][] | undefined;
+  /** That function declares a parameter. */
+  readonly headersTakeRequest: boolean;
   readonly timeout: number;
   readonly isTimeoutGiven: boolean;
   readonly fetch: typeof fetch;
@@ -39,8 +44,10 @@ export function replaySettings(read: ReplayOptions): ReplaySettings {
 
 export function requestSettings({ headers, timeout, fetch: own, idempotencyKey }: HttpOptions): RequestSettings {
   return {
-    headers: async () => (typeof headers === "function" ? returnedHeaders(await headers()) : new Headers(headers)),
-    fixedHeaders: typeof headers === "function" ? undefined : [...new Headers(headers)],
+    headers: async (url, { method = "GET", headers: soFar = [] }) =>
+      (typeof headers === "function" ? returnedHeaders(await headers(new Request(url, { method, headers: soFar }))) : toHeaders(headers)),
+    fixedHeaders: typeof headers === "function" ? undefined : [...toHeaders(headers)],
+    headersTakeRequest: typeof headers === "function" && headers.length > 0,
     timeout: timeout ?? TIMEOUT,
     isTimeoutGiven: timeout !== undefined,
     isFetchGiven: own !== undefined,
@@ -50,7 +57,7 @@ export function requestSettings({ headers, timeout, fetch: own, idempotencyKey }
   };
 }
 
-function returnedHeaders(given: HeadersInit): Headers {
+function returnedHeaders(given: GivenHeaders): Headers {
   try {
     return toHeaders(given);
   } catch (cause) {
@@ -59,7 +66,7 @@ function returnedHeaders(given: HeadersInit): Headers {
 }
 
 /** A copy without the headers that have no value, which Headers would send as the text "undefined" or "null". */
-export function toHeaders(given: HeadersInit): Headers {
-  if (tagOf(given) !== "Object" || Symbol.iterator in given) return new Headers(given);
-  return new Headers(Object.entries(given).filter(([, value]) => value !== undefined && value !== null));
+export function toHeaders(given: GivenHeaders = []): Headers {
+  if (tagOf(given) !== "Object" || Symbol.iterator in given) return new Headers(given as HeadersInit);
+  return new Headers(Object.entries(given).filter((entry): entry is [string, string] => entry[1] !== undefined && entry[1] !== null));
 }

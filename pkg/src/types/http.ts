@@ -7,8 +7,11 @@ export type Verdict = "done" | "retry" | "fail";
 
 /** What `httpTransport` and `replay` have in common. */
 export interface HttpOptions {
-  /** Headers of every request, a token say; or a function that gives them, asked before each request. What it throws means: not now. */
-  headers?: HeadersInit | (() => HeadersInit | Promise<HeadersInit>);
+  /**
+   * Headers of every request, such as a token, or a function that returns them before each attempt. The function gets the request without its body,
+   * and may return `undefined` as the value of a header to leave out. If it throws, the request is retried.
+   */
+  headers?: HeadersInit | ((request: Request) => HeadersInit | Record<string, string | undefined> | Promise<HeadersInit | Record<string, string | undefined>>);
   /** Milliseconds for one request and its answer. Default: 30 000, and 1 000 more for each 10 kB of the body. Infinity: no limit, except 120 s for a call of a route. */
   timeout?: number;
   /** In place of the global `fetch`. */
@@ -30,8 +33,8 @@ export interface ReplayOptions extends HttpOptions {
    */
   progress?: boolean;
   /**
-   * Called before each attempt. May return another request to send, to which `Idempotency-Key` and `headers` are added if missing, or "done" to remove
-   * the message without sending it. If it throws anything but UnrecoverableError, the message is retried.
+   * Called before each attempt. May return another request to send, to which `Idempotency-Key` and `headers` are added unless it has them or they were removed,
+   * or "done" to remove the message without sending it. If it throws anything but UnrecoverableError, the message is retried.
    */
   request?(request: Request, message: Message<StoredRequest>, tx: Transaction): Request | "done" | void | Promise<Request | "done" | void>;
   /**

@@ -55,6 +55,7 @@ export interface Retry extends Evidence {
   readonly refusedSince?: number | undefined;
   /** It counts toward `maxServerFailures`. */
   readonly isServerFailure?: boolean;
+  readonly isTimeout?: boolean;
 }
 
 export interface Fail extends Evidence {
@@ -77,6 +78,8 @@ export interface AttemptContext {
   awaitTurn?(messageId: string): void;
   /** Returns the result of `send`, which is not called while the destination must not be contacted. */
   run<T>(messageId: string, destination: string, send: (past: Past) => AttemptResult<T> | Promise<AttemptResult<T>>): Promise<AttemptResult<T>>;
+  /** Whether the last request that was sent for a message ran out of time, in any tab. */
+  hasTimedOut(messageId: string): boolean;
   /** The result of an earlier attempt that was not stored. If there is one, the request must not be sent again. */
   recall?(messageId: string): AttemptResult | undefined;
   /** Only if the queue keeps outcomes: where `replay` puts the result of each request, by message id. */

@@ -94,8 +94,8 @@ export interface RawFailure extends RawReport {
 }
 /** What is stored about earlier attempts; src/model/history.rs explains the fields. */
 export interface RawHistory { sent: number; refusedSince: number | null; pauses: [destination: string, since: number, until: number][] }
-export interface RawPrecedents { applied: number[]; serverFailures: number; attemptsLeft: number | null; outages: string[] }
-export interface RawAssessment { applied?: number; isServerFailure?: boolean; isDeferral?: boolean; outage?: RawOutage }
+export interface RawPrecedents { applied: number[]; serverFailures: number; hasTimedOut?: boolean; attemptsLeft: number | null; outages: string[] }
+export interface RawAssessment { applied?: number; isServerFailure?: boolean; hasTimedOut?: boolean; isDeferral?: boolean; outage?: RawOutage }
 /** What is stored with a failed attempt; src/model/history.rs explains the fields. */
 export interface RawReport {
   sent?: number; refusedSince?: number | undefined; isFirm?: boolean | undefined; jitter?: number; headers?: FailureHeaders | undefined;

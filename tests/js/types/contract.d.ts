@@ -353,7 +353,7 @@ export function httpTransport(options: HttpOptions & {
   onRefused?: "error-queue" | "end";
 }): Transport;
 export type Verdict = "done" | "retry" | "fail";
-export interface HttpOptions { headers?: HeadersInit | (() => HeadersInit | Promise<HeadersInit>); timeout?: number; fetch?: typeof fetch; idempotencyKey?: false | ((key: string) => string) }
+export interface HttpOptions { headers?: HeadersInit | ((request: Request) => HeadersInit | Record<string, string | undefined> | Promise<HeadersInit | Record<string, string | undefined>>); timeout?: number; fetch?: typeof fetch; idempotencyKey?: false | ((key: string) => string) }
 
 export function toStoredRequest(request: Request): Promise<StoredRequest>;
 export function replay(options?: HttpOptions): Handler<StoredRequest>;

@@ -47,10 +47,10 @@ export function sender(host: Host, handOver: HandOver, pending: () => Promise<Ro
     return {
       ...settings,
       // `replay` calls this first, and counts what it throws as "not sent".
-      async headers(): Promise<Headers> {
+      async headers(url, init): Promise<Headers> {
         const obstacle = await obstacleTo(messageId).catch((error: unknown) => shown(error).message);
         if (obstacle !== undefined) throw new RetryLater(POLL, obstacle);
-        return settings.headers();
+        return settings.headers(url, init);
       },
     };
   });
