@@ -57,6 +57,8 @@ pub(super) struct FailureHeaders {
     body: Option<Rc<str>>,
     #[serde(rename = "HttpRetryKey")]
     retry_key: Option<Rc<str>>,
+    #[serde(rename = "HttpKeepKey")]
+    keep_key: Option<Rc<str>>,
     #[serde(rename = "HttpAttempted")]
     attempted: Option<Rc<str>>,
 }
@@ -67,6 +69,7 @@ impl FailureHeaders {
             ("HttpStatus", self.status),
             ("HttpBody", self.body),
             (RETRY_KEY, self.retry_key),
+            ("HttpKeepKey", self.keep_key),
             ("HttpAttempted", self.attempted),
         ];
         all.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()

@@ -133,9 +133,9 @@ export class Attempt implements AttemptContext {
     if (this.#effects.length === 0) return {};
     // Another tab may have taken the message over since it was sent.
     for (const id of this.results.keys()) this.#noteFallbackMark(id);
-    const upToLast = (...effects: Evidence["effect"][]): number =>
-      this.#effects.reduce((count, { index, effect }) => (effects.includes(effect) ? Math.max(count, index + 1) : count), 0);
-    const counts = { sent: Math.max(this.#earlier.history?.sent ?? 0, upToLast("refused", "possible")), applied: upToLast("possible") };
+    const applied = this.#effects.reduce((count, { index, effect }) => (effect === "possible" ? Math.max(count, index + 1) : count), 0);
+    // A refused request counts as not sent, because a conversation takes each sent one as possibly applied.
+    const counts = { sent: Math.max(this.#earlier.history?.sent ?? 0, applied), applied };
     const [messageId = "", last] = [...this.results].at(-1) ?? [];
     if (last?.kind !== "retry") return { ...counts, headers: last?.kind === "fail" ? last.headers : undefined };
     const { isFirm, isDeferral = false, isServerFailure = false } = last;
@@ -162,7 +162,6 @@ export class Attempt implements AttemptContext {
     const index = this.#indexOf(messageId);
     const mayBeApplied = precedents?.applied.includes(index) || this.#effects.some((own) => own.index === index && own.effect === "possible");
     return {
-      isRepeated: mayBeApplied || index < (history?.sent ?? 0),
       mayBeApplied,
       refusedSince: index === 0 ? history?.refusedSince ?? undefined : undefined,
       serverFailures: index === 0 ? precedents?.serverFailures ?? 0 : 0,

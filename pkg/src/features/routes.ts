@@ -171,7 +171,7 @@ function rawTransport(transport: Transport, core: Core, backoffs: Backoffs): Raw
     send: keepZone(async (raws, history, signal) => {
       // Outside of the wasm side.
       await undefined;
-      // A conversation stores only which messages were sent, so each of those may have been applied.
+      // A conversation stores only how many messages were sent and not refused.
       const applied = [...raws.keys()].slice(0, history.sent);
       const attempt = new Attempt(backoffs, raws[0]?.fromService ?? "", raws, { history, precedents: { applied, serverFailures: 0, attemptsLeft: null, outages: [] } });
       running.add(attempt);

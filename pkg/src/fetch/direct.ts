@@ -57,7 +57,7 @@ export async function attempt(write: Write, stored: StoredRequest, abort: AbortC
     isSent = true;
     const wasOffline = isOffline();
     try {
-      return answered({ response: await send(request.url, { ...initOf(write, stored), headers: sent, signal: abort.signal }), sent });
+      return answered({ response: await send(request.url, { ...initOf(write, stored), headers: sent, signal: abort.signal }), sent }, request);
     } catch (cause) {
       abort.signal.throwIfAborted();
       const mayBeCors = !isOffline() && sent.has(KEY_HEADER) && new URL(request.url).origin !== globalThis.location?.origin;
@@ -83,8 +83,10 @@ function initOf({ request, init }: Write, stored: StoredRequest): RequestInit {
   return { ...init, ...fetchSettingsOf(stored), method, keepalive, integrity, referrer, ...(mode !== "navigate" && { mode }), body };
 }
 
-function answered(answer: Answer): Attempted {
-  const { status, headers, redirected } = answer.response;
+function answered(answer: Answer, request: Request): Attempted {
+  const { status, headers, url } = answer.response;
+  // Native replacements for `fetch` set `url`, but never `redirected`.
+  const redirected = answer.response.redirected || (Object.hasOwn(answer.response, "url") && !!url && url !== request.url.split("#")[0]);
   const value = headers.get("retry-after");
   const mayBeRunning = status === 423 || (status === 409 && value !== null);
   const mayBeApplied = status < 400 || status >= 500 || redirected || mayBeRunning;

@@ -20,12 +20,15 @@ export interface Arrived {
   cut(): void;
 }
 
+/** Laravel answers 419 to a stale CSRF token, where others answer 403. */
+export const isForbidden = (status: number): boolean => status === 403 || status === 419;
+
 /** For the envelope protocol; verdict.ts has the table for plain requests. Reads the body of a refusal, and no other. */
 export async function judge(arrived: Arrived): Promise<Answer> {
   const { response } = arrived;
   if (response.ok) return { kind: "done" };
   const { status, headers, type } = response;
-  if (status >= 400 && status < 500 && ![401, 403, 408, 425, 429].includes(status)) return { kind: "refused", status, ...await readRefusal(arrived) };
+  if (status >= 400 && status < 500 && ![401, 403, 408, 419, 425, 429].includes(status)) return { kind: "refused", status, ...await readRefusal(arrived) };
   drain(arrived);
   return { kind: "retry", after: retryAfter(headers), reason: waiting(status, type, named(response)) };
 }
@@ -46,6 +49,12 @@ export function withFields(response: Response, fields: Partial<Response>): Respo
   return response;
 }
 
+/** A clone for the application. `clone` alone drops the fields that a replacement for `fetch` has set on its Response. */
+export function copyOf(response: Response, redirected: boolean = response.redirected): Response {
+  const copy = response.clone();
+  return copy.url === response.url && copy.redirected === redirected ? copy : withFields(copy, { url: response.url, headers: response.headers, redirected });
+}
+
 export function named({ status, statusText }: Response): string {
   return statusText === "" ? String(status) : `${status} (${clip(statusText, 100)})`;
 }
@@ -53,29 +62,39 @@ export function named({ status, statusText }: Response): string {
 function waiting(status: number, type: ResponseType, name: string): string {
   if (type === "opaque") return "The answer can't be read, since the request has the mode \"no-cors\". Let the server allow this page (CORS).";
   if (type === "opaqueredirect" || (status >= 300 && status < 400)) return "The server redirected the request, and redirects are not followed. Give the address that it leads to.";
-  if (status === 401 || status === 403) return `The server answered ${name}: it is sent again, with the headers that are given then.`;
+  if (status === 401 || isForbidden(status)) return `The server answered ${name}: it is sent again, with the headers that are given then.`;
   return `The server answered ${name}.`;
 }
 
-/** Milliseconds; undefined when the server asks for nothing, or for nothing that can be read. */
+/** Milliseconds; undefined when the server asks for nothing, or for nothing that can be read. Of several values, the longest counts. */
 export function retryAfter(headers: Headers, now = Date.now()): number | undefined {
-  const given = headers.get("retry-after")?.trim() ?? "";
-  let wait = NaN;
-  if (/^\d+(\.\d+)?$/.test(given)) wait = Number(given) * 1_000;
+  // A repeated header is joined by commas. So is a date to its weekday, which is dropped.
+  const valuesOf = (name: string): string[] => (headers.get(name) ?? "").replace(/\b(mon|tue|wed|thu|fri|sat|sun)[a-z]*,?/gi, "").split(",").map((value) => value.trim()).filter(Boolean);
   // An instant is by the server's clock, which its Date shows, where a page may see that.
-  else wait = httpDate(given, now) - (httpDate(headers.get("date") ?? "", now) || now);
+  const serverNow = instantOf(valuesOf("date")[0] ?? "", now) || now;
+  const wait = Math.max(...valuesOf("retry-after").map((value) => (/^\d+(\.\d+)?$/.test(value) ? Number(value) * 1_000 : instantOf(value, now) - serverNow)));
   return wait >= LEAST_WAIT ? Math.min(wait, LONGEST_WAIT) : undefined;
 }
 
-/** Reads the three date forms of RFC 9110; NaN for anything else. `Date.parse` is reliable for the first form only. */
-function httpDate(given: string, now: number): number {
-  const form = /^\w+, +(?<day>\d\d?)[ -](?<month>\w{3})[ -](?<year>\d\d|\d{4}) (?<time>[\d:]{8}) GMT$/i.exec(given)
-    ?? /^\w{3} (?<month>\w{3}) +(?<day>\d\d?) (?<time>[\d:]{8}) (?<year>\d{4})$/.exec(given);
-  if (form === null) return NaN;
-  const { day, month, year, time } = form.groups as Record<"day" | "month" | "year" | "time", string>;
+/** The dates of RFC 9110 without their weekday, and ISO 8601. */
+const DATES = [
+  /^(?<day>\d\d?)[ -](?<month>[a-z]{3})[ -](?<year>\d\d|\d{4}) (?<time>[\d:]{8})/i,
+  /^(?<month>[a-z]{3}) +(?<day>\d\d?) (?<time>[\d:]{8}) (?<year>\d{4})/i,
+  /^(?<year>\d{4})-(?<month>\d\d)-(?<day>\d\d)[T ](?<time>\d\d:\d\d(:\d\d(\.\d+)?)?)/i,
+];
+const ZONE = /^ *(?:GMT|UTC?|Z)?(?:([+-]\d\d):?(\d\d)?)?$/i;
+
+/** NaN for anything but a date. One without a zone is in UTC. `Date.parse` alone would guess, and differently in each browser. */
+function instantOf(given: string, now: number): number {
+  const date = DATES.map((form) => form.exec(given)).find(Boolean);
+  const zone = date && ZONE.exec(given.slice(date[0].length));
+  if (!date || !zone) return NaN;
+  const { day, month, year, time } = date.groups as Record<"day" | "month" | "year" | "time", string>;
+  const [, hours = "+00", minutes = "00"] = zone;
+  if (/\d/.test(month)) return Date.parse(`${year}-${month}-${day}T${time}${hours}:${minutes}`);
   // A year of two digits is the latest one that is at most 50 years ahead.
   const latest = new Date(now).getUTCFullYear() + 50;
-  return Date.parse(`${day} ${month} ${year.length === 4 ? year : latest - (latest - Number(year)) % 100} ${time} GMT`);
+  return Date.parse(`${day} ${month} ${year.length === 4 ? year : latest - (latest - Number(year)) % 100} ${time} GMT${hours}${minutes}`);
 }
 
 /** What was read of a body. `isWhole`: there is no more of it. */

@@ -2,12 +2,12 @@
 import type { AttemptContext, AttemptResult, Evidence, FailureHeaders, Past, Retry } from "../util/attempts.js";
 import { describe } from "../util/check.js";
 import { safely } from "../util/errors.js";
-import { drain, named, readRefusal, retryAfter, type Arrived } from "./answer.js";
+import { copyOf, drain, isForbidden, named, readRefusal, retryAfter, type Arrived } from "./answer.js";
 import { fetchWithin, textOf, TimedOut, uploadOf } from "./call.js";
 import type { RequestSettings } from "./settings.js";
 import { targetOf, type Call } from "./target.js";
 import { inTurn, mayHaveSharedLink, uploadTimedOutBefore, type Upload } from "./uploads.js";
-import { decide, isKeyInUse, isRedirected, redirectNote, type Asked, type Decision } from "./verdict.js";
+import { decide, isKeyInUse, redirectNote, redirectsOf, type Asked, type Decision } from "./verdict.js";
 import { errorKind, isOffline, waitOf } from "../util/retry-later.js";
 
 /** An upload that is about to get the link to itself waits so many milliseconds, however long its back-off has become. */
@@ -24,7 +24,7 @@ export interface Job<T> {
   /** Reads the response to a request that is done. If that fails or times out, the request is retried, unless it has called `orElse` with a value. */
   readonly read: (arrived: Arrived, orElse: (value: T) => void) => Promise<T>;
   /** The headers that decide its idempotency key if it fails and is sent again. */
-  readonly keyHeaders: (mayBeApplied: boolean) => FailureHeaders;
+  readonly keyHeaders: (keepsKey: boolean, mayBeApplied: boolean) => FailureHeaders;
   /** Asked when a connection is free: whether it is too late to begin. */
   readonly isLate?: () => boolean;
 }
@@ -38,15 +38,15 @@ export async function attempt<T>(job: Job<T>, settings: RequestSettings, context
   // The context has the result before the connection is free, so that the next request in line sees a pause.
   return inTurn(upload, signal, async () => (job.isLate?.() ? undefined : context.run(job.messageId, upload.origin, (past) => {
     if (Number.isFinite(upload.limit)) context.extend?.(upload.limit);
-    const known = job.wasAttempted ? { ...past, isRepeated: true, mayBeApplied: true } : past;
+    const known = job.wasAttempted ? { ...past, mayBeApplied: true } : past;
     return send({ ...job, upload, past: known, context }, settings, signal);
   })));
 }
 
 /** A function of the application's has thrown. If it names a wait, it means this message alone. */
-export function deferral(cause: unknown, effect: Evidence["effect"] = "unsent"): Retry {
+export function deferral(cause: unknown): Retry {
   const after = requestedWait(cause);
-  return { kind: "retry", after, reason: textOf(cause), cause, isDeferral: true, effect, health: after === undefined ? "down" : "unknown" };
+  return { kind: "retry", after, reason: textOf(cause), cause, isThrown: true, isDeferral: true, effect: "unsent", health: after === undefined ? "down" : "unknown" };
 }
 
 /** A job whose turn has come. */
@@ -56,7 +56,8 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
   const began = performance.now();
   const { refusedSince } = turn.past;
   const wasOffline = isOffline();
-  let isAnswered = false;
+  let response: Response | undefined;
+  let effect: Evidence["effect"] = "possible";
   let unread: AttemptResult<T> | undefined;
   // Firefox fails a page's requests when the user reloads or leaves it, well before `pagehide`. That is not the server's failure.
   let isLeaving = false;
@@ -65,11 +66,12 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
   page?.addEventListener("beforeunload", onLeave);
   try {
     return await fetchWithin(turn.call, settings, turn.upload, signal, async (arrived) => {
-      isAnswered = true;
+      response = arrived.response;
       // The pause begins before `onResponse`, which may be slow, throw, or be cut off by a cancel or a reload.
       const pause = pauseOf(arrived);
       if (pause !== undefined) turn.context.pause?.(turn.upload.origin, pause);
       const asked = await askedBy(turn, arrived, settings);
+      effect = effectOf(arrived, asked, true);
       const conclusion = async (own: Decision | undefined): Promise<AttemptResult<T>> => {
         const decision = own ?? await decide(arrived, asked);
         if (decision.verdict !== "done") return conclude(turn, arrived, asked, decision, wasOffline);
@@ -77,18 +79,19 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
         drain(arrived);
         return done(value);
       };
-      return ask(turn, arrived, asked).then(conclusion, (error: unknown) => ({ ...deferral(error, effectOf(arrived, asked, true)), refusedSince }));
+      return ask(turn, arrived, asked).then(conclusion, (error: unknown) => concludeThrown(turn, arrived, asked, error, wasOffline));
     });
   } catch (cause) {
     signal.throwIfAborted();
     if (unread !== undefined) return unread;
-    const neverLeft = !isAnswered && !(cause instanceof TimedOut) && wasOffline && isOffline();
-    const evidence = { effect: neverLeft ? "unsent" : "possible", health: "down" } as const;
-    const isServerFailure = !isAnswered && !isLeaving && !wasOffline && !isOffline();
+    const neverLeft = response === undefined && !(cause instanceof TimedOut) && wasOffline && isOffline();
+    const evidence = { effect: neverLeft ? "unsent" : effect, health: "down" } as const;
+    const isServerFailure = !isLeaving && hasServerFailed(response, wasOffline);
     const note = isServerFailure ? givingUp(turn) : undefined;
-    if (note !== undefined) return { kind: "fail", reason: sentences(textOf(cause), note), headers: turn.keyHeaders(true), ...evidence };
-    const after = cause instanceof TimedOut && mayHaveSharedLink(turn.upload, began) ? RETRY_ALONE : requestedWait(cause);
-    return { kind: "retry", after, reason: textOf(cause), cause, refusedSince, isServerFailure, isTimeout: cause instanceof TimedOut, ...evidence };
+    if (note !== undefined) return { kind: "fail", reason: sentences(textOf(cause), note), headers: turn.keyHeaders(true, true), ...evidence };
+    const firm = response && retryAfter(response.headers);
+    const after = firm ?? (cause instanceof TimedOut && mayHaveSharedLink(turn.upload, began) ? RETRY_ALONE : requestedWait(cause));
+    return { kind: "retry", after, isFirm: firm !== undefined, reason: textOf(cause), cause, refusedSince, isServerFailure, isTimeout: cause instanceof TimedOut, ...evidence };
   } finally {
     page?.removeEventListener("beforeunload", onLeave);
   }
@@ -102,11 +105,14 @@ async function conclude<T>(turn: Turn<T>, arrived: Arrived, asked: Asked, decisi
   const fail = async (health: Evidence["health"], { description, note }: { description?: string; note?: string }): Promise<AttemptResult<T>> => {
     const { description: quoted, body } = await readRefusal(arrived);
     const reason = description ?? sentences(quoted, redirectNote(arrived, asked), note);
-    const keyHeaders = turn.keyHeaders(turn.past.mayBeApplied || effect === "possible");
+    const mayBeApplied = turn.past.mayBeApplied || effect === "possible";
+    // A 409 may answer a repeat that the browser has made by itself.
+    const isInDoubt = !mayBeApplied && (status === 409 || asked.mayHideRedirect);
+    const keyHeaders = { ...turn.keyHeaders(mayBeApplied || isInDoubt, mayBeApplied), ...(isInDoubt && { HttpKeepKey: "true" }) };
     return { kind: "fail", reason, effect, health, headers: { HttpStatus: String(status), HttpBody: body, ...keyHeaders } };
   };
   if (decision.verdict === "fail") return fail("up", decision);
-  const isServerFailure = status >= 500 && !headers.has("retry-after") && !wasOffline && !isOffline();
+  const isServerFailure = hasServerFailed(arrived.response, wasOffline);
   const note = isServerFailure ? givingUp(turn) : undefined;
   if (note !== undefined) return fail("down", { note });
   drain(arrived);
@@ -115,11 +121,28 @@ async function conclude<T>(turn: Turn<T>, arrived: Arrived, asked: Asked, decisi
   return {
     kind: "retry", reason: sentences(decision.reason, redirectNote(arrived, asked)), after, effect, isServerFailure,
     // These answers are about one request, and each has to be tried to reach the end of its hour.
-    health: pauseOf(arrived) !== undefined || [403, 409, 423].includes(status) ? "up" : "down",
+    health: pauseOf(arrived) !== undefined || isForbidden(status) || status === 409 || status === 423 ? "up" : "down",
     isFirm: after !== undefined,
     // A refusal that began in the future begins now: the clock was set back.
     refusedSince: decision.isRefusal ? Math.min(turn.past.refusedSince ?? now, now) : undefined,
   };
+}
+
+/** `onResponse` has thrown. That means a retry, but the answer's waits and limits still hold. */
+async function concludeThrown<T>(turn: Turn<T>, arrived: Arrived, asked: Asked, error: unknown, wasOffline: boolean): Promise<AttemptResult<T>> {
+  const own = deferral(error);
+  // `RetryLater` is deliberate, like the verdict "retry".
+  const table = arrived.response.ok || errorKind(error) === "later" ? undefined : await decide(arrived, asked);
+  const decision = table?.verdict !== "done" && table?.isRefusal ? table : { verdict: "retry", reason: own.reason } as const;
+  const result = await conclude(turn, arrived, asked, decision, wasOffline);
+  if (result.kind !== "retry") return result;
+  const wait = own.after === undefined ? {} : { after: Math.max(own.after, result.after ?? 0), health: own.health };
+  return { ...own, ...result, ...wait, reason: own.reason, isDeferral: !result.isFirm && !result.isServerFailure };
+}
+
+/** Whether an answer, or the lack of one, counts toward `maxServerFailures`. */
+function hasServerFailed(response: Response | undefined, wasOffline: boolean): boolean {
+  return !wasOffline && !isOffline() && (response === undefined || (response.status >= 500 && !response.headers.has("retry-after")));
 }
 
 /** For how many milliseconds the server wants no request at all. */
@@ -146,19 +169,12 @@ function sentences(first: string, ...more: (string | undefined)[]): string {
 async function ask<T>({ onResponse }: Job<T>, arrived: Arrived, asked: Asked): Promise<Decision | undefined> {
   if (onResponse === undefined) return undefined;
   const { response } = arrived;
-  try {
-    const copy = response.clone();
-    if (asked.isRedirected && !copy.redirected) Object.defineProperty(copy, "redirected", { value: true });
-    const verdict = await onResponse(copy);
-    if (verdict === undefined || verdict === null) return undefined;
-    if (verdict === "done") return { verdict };
-    if (verdict === "fail") return { verdict, note: "`onResponse` returned \"fail\"." };
-    if (verdict === "retry") return { verdict, reason: `The server answered ${named(response)}, and \`onResponse\` asked for a retry.` };
-    throw new TypeError(`\`onResponse\` must return "done", "retry", "fail" or nothing, not ${typeof verdict === "string" ? JSON.stringify(verdict) : describe(verdict)}.`);
-  } catch (error) {
-    drain(arrived);
-    throw error;
-  }
+  const verdict = await onResponse(copyOf(response, asked.isRedirected));
+  if (verdict === undefined || verdict === null) return undefined;
+  if (verdict === "done") return { verdict };
+  if (verdict === "fail") return { verdict, note: "`onResponse` returned \"fail\"." };
+  if (verdict === "retry") return { verdict, reason: `The server answered ${named(response)}, and \`onResponse\` asked for a retry.` };
+  throw new TypeError(`\`onResponse\` must return "done", "retry", "fail" or nothing, not ${typeof verdict === "string" ? JSON.stringify(verdict) : describe(verdict)}.`);
 }
 
 async function askedBy<T>({ call, past, context }: Turn<T>, arrived: Arrived, { isFetchGiven }: RequestSettings): Promise<Asked> {
@@ -166,9 +182,8 @@ async function askedBy<T>({ call, past, context }: Turn<T>, arrived: Arrived, { 
   return {
     method,
     accept: new Headers(call.init.headers).get("accept") ?? "",
-    isRepeated: past.isRepeated,
-    // The application's own `fetch` may send the request to another URL on purpose.
-    isRedirected: isFetchGiven ? arrived.response.redirected : await isRedirected(arrived, url),
+    isRepeated: past.mayBeApplied,
+    ...await redirectsOf(arrived, url, isFetchGiven),
     isKeyInUse: await isKeyInUse(arrived),
     refusedFor: past.refusedSince === undefined ? 0 : context.now() - past.refusedSince,
   };
@@ -186,13 +201,13 @@ export function standaloneContext(): AttemptContext {
     now: () => Date.now(),
     hasTimedOut: (messageId) => pasts.get(messageId)?.hasTimedOut === true,
     async run(messageId, _destination, sendNow) {
-      const past = pasts.get(messageId) ?? { isRepeated: false, mayBeApplied: false, refusedSince: undefined, serverFailures: 0 };
+      const past = pasts.get(messageId) ?? { mayBeApplied: false, refusedSince: undefined, serverFailures: 0 };
       const result = await sendNow(past);
       if (result.kind !== "retry") {
         pasts.delete(messageId);
       } else if (result.effect !== "unsent") {
         const serverFailures = past.serverFailures + (result.isServerFailure ? 1 : 0);
-        pasts.set(messageId, { isRepeated: true, mayBeApplied: past.mayBeApplied || result.effect === "possible", refusedSince: result.refusedSince, serverFailures, hasTimedOut: result.isTimeout === true });
+        pasts.set(messageId, { mayBeApplied: past.mayBeApplied || result.effect === "possible", refusedSince: result.refusedSince, serverFailures, hasTimedOut: result.isTimeout === true });
       }
       return result;
     },

@@ -6,7 +6,7 @@ import { inTurn, uploadSucceeded, uploadTimedOut, type Upload } from "./uploads.
 import { timeToUpload, type RequestSettings } from "./settings.js";
 import { originOf, targetOf, type Call } from "./target.js";
 import { LARGE } from "./to-stored-request.js";
-import { sendByXhr } from "./xhr.js";
+import { mayBeIntercepted, sendByXhr } from "./xhr.js";
 import { isOffline } from "../util/retry-later.js";
 import { outsideAngular } from "../util/zones.js";
 
@@ -20,9 +20,9 @@ const timeoutText = ({ onProgress }: Call, ms: number): string => (onProgress ==
 
 /**
  * Does something that is given up after `ms`, or with the signal, and is told so by a signal of its own: whatever it does then, nobody waits for it.
- * `text` is that of the TimedOut. `restart` begins the time again.
+ * `text` is that of the TimedOut. `restart` begins the time again, and may give another limit and text for that once.
  */
-export async function limited<T>(ms: number, signal: AbortSignal, text: string, work: (own: AbortController, restart: () => void) => Promise<T>): Promise<T> {
+export async function limited<T>(ms: number, signal: AbortSignal, text: string, work: (own: AbortController, restart: (ms?: number, text?: string) => void) => Promise<T>): Promise<T> {
   const own = new AbortController();
   let isOver = false;
   let timer: ReturnType<typeof setTimeout> | undefined;
@@ -36,9 +36,9 @@ export async function limited<T>(ms: number, signal: AbortSignal, text: string, 
       abort = () => stop(signal.reason);
       signal.throwIfAborted();
       signal.addEventListener("abort", abort, { once: true });
-      const restart = (): void => {
+      const restart = (limit = ms, reason = text): void => {
         clearTimeout(timer);
-        if (ms <= LONGEST_TIMER && !isOver) timer = setTimeout(() => stop(new TimedOut(text)), ms);
+        if (limit <= LONGEST_TIMER && !isOver) timer = setTimeout(() => stop(new TimedOut(reason)), limit);
       };
       restart();
       work(own, restart).then(resolve, reject);
@@ -67,6 +67,11 @@ export function fetchWithin<T>(call: Call, settings: RequestSettings, upload: Up
     const { input, onProgress } = call;
     const init: RequestInit = { ...call.init, ...(forbidsRedirects && { redirect: "manual" }), signal: own.signal };
     const isNative = goesNative(call, settings);
+    if (onProgress !== undefined && mayBeIntercepted()) {
+      // Until the first upload event, silence does not mean that no byte moves.
+      const whole = settings.timeout + timeToUpload(upload.size);
+      restart(whole, tookLonger("The answer", whole));
+    }
     let response: Response;
     try {
       if (onProgress !== undefined) response = await outsideAngular(() => sendByXhr(input as string, init, { onProgress, onMove: restart, limit: upload.limit }));

@@ -64,7 +64,8 @@ export async function withRedirect(response: Response, call: Call, { isFetchGive
   // The application's own `fetch` may send the request to another URL on purpose, so there only a web page counts.
   const redirected = isFetchGiven ? await isRedirected({ response, cut: (): void => {} }, url) : placeOf(final) !== placeOf(url);
   if (redirected && redirect !== "follow") return withFields(new Response(), { url, type: "opaqueredirect", status: 0, ok: false });
-  return withFields(new Response(response.body, response), { url: final, redirected });
+  // A redirect back to the same URL does not show, so `redirected` is never set to false.
+  return withFields(new Response(response.body, response), { url: final, ...(redirected && { redirected }) });
 }
 
 /** iOS escapes more characters in a URL than browsers do. */

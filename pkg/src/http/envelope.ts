@@ -1,5 +1,6 @@
 // Envelopes as they are, to an endpoint that speaks the wire protocol: it answers with acknowledgements, and with envelopes for this broker.
 import { doubled } from "../util/waiting.js";
+import { parseEnvelopes } from "../util/parse-json.js";
 import { judge, readUpTo, retryAfter, text, type Answer } from "./answer.js";
 import { exchange, limited, textOf, tookLonger } from "./call.js";
 import type { TransportSettings } from "./options.js";
@@ -138,7 +139,7 @@ class Link {
       if (!content.isWhole) return { kind: "retry", after: undefined, reason: `The answer has more than ${LONGEST_ANSWER} bytes: let the server say it in parts.` };
       let value: unknown;
       try {
-        value = JSON.parse(text(content));
+        value = parseEnvelopes(text(content));
       } catch {
         value = undefined;
       }

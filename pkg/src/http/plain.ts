@@ -6,7 +6,9 @@ import { attempt, deferral, standaloneContext } from "./attempt.js";
 import { limited, textOf, tookLonger } from "./call.js";
 import { forCapacitor } from "./capacitor.js";
 import { KEY_HEADER, newKey, setKey } from "./key.js";
-import { type Call } from "./target.js";
+import { toHeaders } from "./settings.js";
+import type { Call } from "./target.js";
+import { parseJson } from "../util/parse-json.js";
 import { tagOf } from "../util/tag.js";
 import type { TransportSettings } from "./options.js";
 import { decodeBody, SystemMessage, UnrecoverableError } from "../index.js";
@@ -21,7 +23,7 @@ const LONGEST_REPLY = 4 * 1024 * 1024;
 const UNSENDABLE = -9615;
 
 /** What a message has got in the error queue is not for the server. */
-const FAILURE_HEADERS = ["HttpStatus", "HttpBody", "HttpRetryKey", "HttpAttempted"];
+const FAILURE_HEADERS = ["HttpStatus", "HttpBody", "HttpRetryKey", "HttpAttempted", "HttpKeepKey"];
 
 const NOT_BEGUN: SendResult = { status: "retry", after: 0, reason: "Not sent yet: the requests before it have taken long." };
 
@@ -87,14 +89,14 @@ async function sendOne(settings: TransportSettings, envelope: MessageEnvelope, h
     messageId, call, isLate, wasAttempted: wasAttempted(envelope.headers),
     onResponse: onResponse && ((response) => onResponse(response, envelope)),
     read: async (arrived) => (arrived.response.ok ? replyIn(arrived, envelope, settings) : undefined),
-    keyHeaders: (mayBeApplied) => keyHeaders(envelope, mayBeApplied),
+    keyHeaders: (keepsKey, mayBeApplied) => keyHeaders(envelope, keepsKey, mayBeApplied),
   }, settings, hook, signal).catch((error: unknown) => deferral(error));
   return outcome && resultOf(outcome, settings);
 }
 
 /** A message that comes back from the error queue has a new sequence number, and with it a new default key and no history. */
-function keyHeaders(envelope: MessageEnvelope, mayBeApplied: boolean): FailureHeaders {
-  if (mayBeApplied) return { HttpRetryKey: keyOf(envelope), HttpAttempted: "true" };
+function keyHeaders(envelope: MessageEnvelope, keepsKey: boolean, mayBeApplied: boolean): FailureHeaders {
+  if (keepsKey || envelope.headers["HttpKeepKey"]) return { HttpRetryKey: keyOf(envelope), ...(mayBeApplied && { HttpAttempted: "true" }) };
   return envelope.headers["HttpRetryKey"] === undefined ? {} : { HttpRetryKey: newKey() };
 }
 
@@ -138,7 +140,7 @@ async function callFor(settings: TransportSettings, envelope: MessageEnvelope): 
   setKey(headers, keyOf(envelope), settings);
   headers.set("x-conversation-id", envelope.conversationId);
   headers.set(...fieldOf("x-message-type", envelope.messageType));
-  if (own.headers !== undefined) for (const [name, value] of new Headers(own.headers)) headers.set(name, value);
+  for (const [name, value] of toHeaders(own.headers)) headers.set(name, value);
   const init: RequestInit = { ...own, method, headers, ...(body != null && { body }) };
   if (settings.request !== undefined) checkInit(settings.url, init);
   return { input: settings.url, init };
@@ -228,7 +230,7 @@ async function replyIn(arrived: Arrived, envelope: MessageEnvelope, { reply }: T
   if (!content.isWhole) return undefined;
   let value: unknown;
   try {
-    value = JSON.parse(text(content));
+    value = parseJson(text(content));
   } catch {
     // It is no message of ours; what was sent has arrived all the same.
     return undefined;

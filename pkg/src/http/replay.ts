@@ -3,6 +3,7 @@ import { contextOf, destinationOf, SENDER, wasAttempted, type AttemptContext, ty
 import { describe } from "../util/check.js";
 import { errorKind, isOffline } from "../util/retry-later.js";
 import { report } from "../util/unheard.js";
+import { copyOf } from "./answer.js";
 import { attempt, deferral, standaloneContext } from "./attempt.js";
 import { limited, textOf, TimedOut, tookLonger } from "./call.js";
 import { forCapacitor } from "./capacitor.js";
@@ -74,7 +75,7 @@ function resultOf(result: AttemptResult): HandlerResult {
   const { reason, cause } = result;
   if (result.kind === "fail") return { kind: "unrecoverable", error: cause ?? new UnrecoverableError(reason) };
   // A postponed message is not logged, so a mistake in a callback would be retried in silence. Offline, callbacks are expected to fail.
-  const isMistake = result.isDeferral && "cause" in result && errorKind(cause) !== "later" && !(result.effect === "unsent" && isOffline());
+  const isMistake = result.isThrown && errorKind(cause) !== "later" && !(result.effect === "unsent" && isOffline());
   if (isMistake && cause instanceof TimedOut) report("A callback of replay has not ended, and the request will be retried", new Error(reason), "Check what `headers` and `request` await.");
   else if (isMistake) report("A callback of replay threw, and the request will be retried", cause, "If that is intended, throw RetryLater.");
   return { kind: "later", after: result.after, error: new RetryLater(result.after, reason, cause === undefined ? undefined : { cause }) };
@@ -115,14 +116,14 @@ async function send(settings: ReplaySettings, message: Message<StoredRequest>, t
     onResponse: onResponse && ((response) => onResponse(response, message, tx)),
     async read(arrived, orElse) {
       const { response } = arrived;
-      const copy = onResponse && response.clone();
+      const copy = onResponse && copyOf(response);
       if (context.replayed === undefined) return { copy };
       // Without a key, asking again for the body would apply the request twice.
       if (!response.ok || !new Headers(headers).has(KEY_HEADER)) orElse({ copy, result: withoutBody(response) });
       return { copy, result: await readResult(arrived) };
     },
     // Servers answer a known key with the response that they saved for it.
-    keyHeaders: (mayBeApplied) => (mayBeApplied ? {} : { HttpRetryKey: newKey() }),
+    keyHeaders: (keepsKey) => (keepsKey || message.headers["HttpKeepKey"] ? {} : { HttpRetryKey: newKey() }),
   }, settings, context, tx.signal) as AttemptResult<Kept>;
 }
 

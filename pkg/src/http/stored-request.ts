@@ -3,6 +3,7 @@ import { bytesOf } from "../body/blobs.js";
 import { describe } from "../util/check.js";
 import { tagOf } from "../util/tag.js";
 import { textOf } from "./call.js";
+import { toHeaders } from "./settings.js";
 import { fetchSettingsOf } from "./to-stored-request.js";
 import { UnrecoverableError } from "../index.js";
 import type { StoredRequest } from "../types/http.js";
@@ -33,7 +34,7 @@ export function fromStoredRequest(stored: StoredRequest): { url: string; init: R
   const isBody = body === undefined || typeof body === "string" || tagOf(body) === "ArrayBuffer" || isBlob(body);
   if (!isBody) throw wrong(`its body must be a string, an ArrayBuffer or a Blob, not ${describe(body)}`);
   try {
-    const init = { method, headers: new Headers(headers), ...fetchSettingsOf(stored), ...(stored.cache === "only-if-cached" && { mode: "same-origin" as const }) };
+    const init = { method, headers: toHeaders(headers), ...fetchSettingsOf(stored), ...(stored.cache === "only-if-cached" && { mode: "same-origin" as const }) };
     // fetch would refuse these, with an error that looks like a network's.
     new Request(url, init);
     if (body !== undefined && /^(get|head)$/i.test(method)) throw new TypeError(`${method} has no body`);

@@ -31,7 +31,7 @@ export async function toStoredRequest(request: Request): Promise<StoredRequest> 
   // Both are cloned now, because the caller may use the request before this call resolves.
   const [whole, small] = [request.clone(), request.clone()];
   try {
-    const blob = await (headers["content-type"]?.startsWith("multipart/") ? copyOfForm(whole) : blobOf(whole));
+    const blob = await copyOfBody(whole);
     if (blob.size >= LARGE) {
       // The Blob may only refer to a file, which may be gone.
       await new Response(blob.slice(-1)).text();
@@ -54,8 +54,8 @@ export async function blobOf(request: Request): Promise<Blob> {
   return (await new Request(request).blob()).slice();
 }
 
-/** In Chromium, the Blob of a form only refers to its files, and so does the database of a private window. The user may delete them. */
-async function copyOfForm(request: Request): Promise<Blob> {
+/** In Chromium, a Blob only refers to the files that it was made of, and so does the database of a private window. The user may delete them. */
+async function copyOfBody(request: Request): Promise<Blob> {
   return request.body && /Chrome\//.test(globalThis.navigator?.userAgent) ? new Response(inOneBuffer(request.body)).blob() : blobOf(request);
 }
 

@@ -1,8 +1,9 @@
 // The answer table: what a response means for a request of `replay` or of the plain transport.
 // A request is done only on evidence that the server applied it, and is retried only while a retry can help.
-import { named, readUpTo, text, type Arrived } from "./answer.js";
+import { safely } from "../util/errors.js";
+import { isForbidden, named, readUpTo, text, type Arrived } from "./answer.js";
 
-/** A 403, or a 409 or 423 that may come from an attempt that is still running, is retried for so many milliseconds. */
+/** A 403 or 419, or a 409 or 423 that may come from an attempt that is still running, is retried for so many milliseconds. */
 const PATIENCE = 3_600_000;
 /** So many bytes show what kind of body it is. */
 const SNIFFED = 1_024;
@@ -13,16 +14,18 @@ export type Decision =
   | { readonly verdict: "done" }
   /** `isRefusal`: the retries end after an hour. */
   | { readonly verdict: "retry"; readonly reason: string; readonly isRefusal?: boolean }
-  /** `description` replaces the status and the start of the body; `note` follows them. */
-  | { readonly verdict: "fail"; readonly description?: string; readonly note?: string };
+  /** `description` replaces the status and the start of the body; `note` follows them. `isRefusal`: that hour is over. */
+  | { readonly verdict: "fail"; readonly description?: string; readonly note?: string; readonly isRefusal?: boolean };
 
 /** What the table needs to know about the request. */
 export interface Asked {
   readonly method: string;
   readonly accept: string;
-  /** An earlier attempt may have reached the server. */
+  /** An earlier attempt may have been applied. */
   readonly isRepeated: boolean;
   readonly isRedirected: boolean;
+  /** The answer is a web page, and a redirect back to the same path would not show. */
+  readonly mayHideRedirect: boolean;
   readonly isKeyInUse: boolean;
   /** For how many milliseconds the server has refused it. */
   readonly refusedFor: number;
@@ -42,25 +45,45 @@ export async function decide(arrived: Arrived, asked: Asked): Promise<Decision> 
   if (status < 400) return ambiguous(`${answered}${asked.isRedirected ? ` from ${response.url}` : ""}, which does not say whether it applied the request. Decide in \`onResponse\`.`);
   if (status >= 500 || [408, 425, 429].includes(status)) return { verdict: "retry", reason: `${answered}.` };
   if (status === 401) return { verdict: "retry", reason: `${answered}. The request is retried with the credentials that are current then.` };
-  if (status === 403 || status === 423 || (status === 409 && (asked.isRepeated || asked.isKeyInUse))) {
-    if (asked.refusedFor >= PATIENCE) return { verdict: "fail", note: status === 403 ? "It has refused the request for an hour." : `It has answered so for an hour. ${IF_APPLIED}` };
-    const why = status === 403 ? "credentials may change" : "an earlier attempt may still be running";
+  if (isForbidden(status) || status === 423 || (status === 409 && (asked.isRepeated || asked.isKeyInUse))) {
+    if (asked.refusedFor >= PATIENCE) return { verdict: "fail", isRefusal: true, note: isForbidden(status) ? "It has refused the request for an hour." : `It has answered so for an hour. ${IF_APPLIED}` };
+    const why = isForbidden(status) ? "credentials may change" : "an earlier attempt may still be running";
     return { verdict: "retry", isRefusal: true, reason: `${answered}. The request is retried for an hour, because ${why}.` };
   }
-  if (asked.isRepeated && !asked.isRedirected && asked.method === "DELETE" && (status === 404 || status === 410)) return DONE;
+  if (asked.isRepeated && !asked.isRedirected && asked.method === "DELETE" && (status === 404 || status === 410)) return doneIfDirect(response, asked);
   return { verdict: "fail", ...(asked.isRepeated && status === 412 && { note: IF_APPLIED }) };
 }
 
 async function decideSuccess(arrived: Arrived, asked: Asked): Promise<Decision> {
   const { response } = arrived;
-  if (asked.isRedirected && ![201, 202, 204].includes(response.status)) {
+  const isProof = [201, 202, 204].includes(response.status);
+  if (asked.isRedirected && !isProof) {
     return ambiguous(`The server redirected the request to ${response.url}, which answered ${named(response)}. `
       + "That may be a confirmation or a sign-in page, so the request may or may not have been applied. Decide in `onResponse`.");
   }
   if (names(asked.accept, "json") && !names(asked.accept, "html") && await isWebPage(arrived)) {
     return { verdict: "retry", reason: `The request asked for JSON and got an HTML page with ${named(response)}: a captive portal or a proxy may have answered. If the server did, decide in \`onResponse\`.` };
   }
-  return DONE;
+  return isProof ? DONE : doneIfDirect(response, asked);
+}
+
+function doneIfDirect(response: Response, { mayHideRedirect }: Asked): Decision {
+  if (!mayHideRedirect) return DONE;
+  return ambiguous(`The server answered ${named(response)} with an HTML page from ${response.url}. \`progress\` or a replacement for \`fetch\` hides whether a redirect led there, `
+    + "as to a sign-in page, so the request may or may not have been applied. Decide in `onResponse`.");
+}
+
+/** Only the browser can give a Response its real `url`. Other code has to cover that property. */
+const isFromBrowser = (response: Response): boolean => safely(() => Reflect.get(Response.prototype, "url", response)) === response.url;
+
+/** What a response shows of redirects. */
+export async function redirectsOf(arrived: Arrived, sentTo: string, isFetchGiven: boolean): Promise<Pick<Asked, "isRedirected" | "mayHideRedirect">> {
+  const { response } = arrived;
+  // The application's own `fetch` may send the request to another URL on purpose.
+  const isSeen = isFetchGiven && isFromBrowser(response) ? response.redirected : await isRedirected(arrived, sentTo);
+  // A constructed Response says false unless its maker has set `redirected`.
+  const isStated = response instanceof Response ? isFromBrowser(response) || Object.hasOwn(response, "redirected") : "redirected" in response;
+  return { isRedirected: isSeen, mayHideRedirect: !isSeen && !isStated && await isWebPage(arrived) };
 }
 
 /** A patched `fetch` may follow a redirect without saying so. A web page from another address than `sentTo` shows it. */
@@ -93,6 +116,10 @@ function names(accept: string, format: string): boolean {
 async function isWebPage({ response }: Arrived): Promise<boolean> {
   const type = response.headers.get("content-type");
   if (type !== null && !/html/i.test(type)) return false;
-  const start = text(await readUpTo({ response: response.clone(), cut: () => {} }, SNIFFED)).trimStart();
+  // The status of a failure counts even if its body breaks off.
+  const content = await readUpTo({ response: response.clone(), cut: () => {} }, SNIFFED, !response.ok);
+  const start = text(content).trimStart();
+  // Templates can put any amount of white space before the first tag.
+  if (start === "") return type !== null && !content.isWhole;
   return type === null ? /^<(!doctype html|html)/i.test(start) : !/^[{["]/.test(start) && /<[a-z!?]/i.test(start);
 }

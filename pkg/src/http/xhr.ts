@@ -1,5 +1,6 @@
 // XMLHttpRequest behind the interface of `fetch`, because only it reports upload progress. Its Response goes through the same answer table.
 import type { Progress } from "../types/pending.js";
+import { LONGEST_TIMER } from "../util/check.js";
 import { safely } from "../util/errors.js";
 import { withFields } from "./answer.js";
 import { hasCapacitorHttp } from "./capacitor.js";
@@ -20,6 +21,12 @@ const WAIT_FOR_END = 2_000;
 /** Whether there is a body to report on, and XMLHttpRequest can send the request as `fetch` would. `init` has no setting that is the default. */
 export function fitsXhr({ body, credentials, redirect, cache, referrerPolicy, mode }: RequestInit): boolean {
   return typeof XMLHttpRequest === "function" && !hasCapacitorHttp() && body !== undefined && credentials !== "omit" && (redirect ?? cache ?? referrerPolicy ?? mode) === undefined;
+}
+
+/** Whether a service worker may send the request in our place, which hides its progress and its redirects. Some workers can't ask. */
+export function mayBeIntercepted(): boolean {
+  const container = safely(() => navigator.serviceWorker);
+  return container ? container.controller !== null : globalThis.document === undefined && globalThis.isSecureContext;
 }
 
 /** The body of the Response may still be arriving. */
@@ -48,9 +55,9 @@ export function sendByXhr(url: string, { method = "GET", headers = {}, body, cre
     const settle = (): void => {
       xhr.onloadend = null;
       clearTimeout(timer);
-      const wasRedirected = timing.end();
+      const wasRedirected = timing.end(xhr.readyState === xhr.DONE && (sent > 0 || !mayBeIntercepted()));
       if (head === undefined) reject(new TypeError("The request failed"));
-      else resolve(responseOf(head, stream, wasRedirected || isElsewhere(head, request)));
+      else resolve(responseOf(head, stream, isElsewhere(head, request) || wasRedirected));
     };
     xhr.onloadend = settle;
     xhr.onreadystatechange = (): void => {
@@ -58,9 +65,10 @@ export function sendByXhr(url: string, { method = "GET", headers = {}, body, cre
       xhr.onreadystatechange = null;
       head = headOf(xhr);
       onMove();
-      // A redirect back to the same URL shows only at the end of the response.
+      // A redirect back to the same URL shows only at the end of the response. A web page is not done without that.
+      const patience = xhr.status === 200 && /html/i.test(head.headers.get("content-type") ?? "") ? LONGEST_TIMER : WAIT_FOR_END;
       if (isElsewhere(head, request)) settle();
-      else timer = setTimeout(settle, Math.min(WAIT_FOR_END, limit / 2));
+      else timer = setTimeout(settle, Math.min(patience, limit / 2));
     };
     signal?.addEventListener("abort", (): void => xhr.abort(), { once: true });
     // XMLHttpRequest changes the charset in the Content-Type of a string.
@@ -108,8 +116,8 @@ function headOf(xhr: XMLHttpRequest): Head {
 const isElsewhere = ({ url }: Head, sent: Request): boolean => url !== "" && url !== sent.url.split("#")[0];
 
 /** The constructor refuses some statuses that servers send. */
-function responseOf({ headers, ...head }: Head, body: ReadableStream<Uint8Array>, redirected: boolean): Response {
-  return withFields(new Response(body, { headers }), { ...head, redirected, ok: head.status >= 200 && head.status < 300 });
+function responseOf({ headers, ...head }: Head, body: ReadableStream<Uint8Array>, redirected: boolean | undefined): Response {
+  return withFields(new Response(body, { headers }), { ...head, ...(redirected !== undefined && { redirected }), ok: head.status >= 200 && head.status < 300 });
 }
 
 /** XMLHttpRequest shows only the final URL. Resource Timing also shows a redirect back to the same one, unless another origin withholds that. */
@@ -128,12 +136,18 @@ class Timing {
     });
   }
 
-  /** Returns whether the request was redirected. Of the entries with its URL, its own began closest to `began`. */
-  end(): boolean {
+  /**
+   * Returns whether the request was redirected, or undefined if that is unknown. Of the entries with its URL, its own began closest to `began`.
+   * `isObserved`: it has ended, and no service worker has sent it.
+   */
+  end(isObserved: boolean): boolean | undefined {
     const entries = [...this.#entries, ...this.#observer?.takeRecords() ?? []] as PerformanceResourceTiming[];
     this.#observer?.disconnect();
     const distance = ({ startTime }: PerformanceEntry): number => Math.abs(startTime - this.#began);
-    const [own] = entries.filter(({ name, initiatorType }) => name === this.#url && initiatorType === "xmlhttprequest").sort((a, b) => distance(a) - distance(b));
-    return own !== undefined && own.redirectEnd > 0;
+    const candidates = entries.filter(({ name, initiatorType }) => name === this.#url && initiatorType === "xmlhttprequest").sort((a, b) => distance(a) - distance(b));
+    if (candidates[0] === undefined) return undefined;
+    if (candidates[0].redirectEnd > 0) return true;
+    // Times that are withheld read as 0. Requests that began together can't be told apart.
+    return isObserved && candidates.every(({ responseStart, redirectEnd }) => responseStart > 0 && redirectEnd === 0) ? false : undefined;
   }
 }

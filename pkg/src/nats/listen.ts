@@ -2,6 +2,7 @@
 // When the stream is full, the last two steps change places: removing the message makes room for its acknowledgement.
 import { doubled } from "../util/waiting.js";
 import type { JsMsg } from "@nats-io/jetstream";
+import { parseEnvelopes } from "../util/parse-json.js";
 import { isId, token, type Names } from "./names.js";
 import type { Outbox, Publication } from "./outbox.js";
 import { isFull, isOutOfStorage, isTooLarge, wordsFor, type Server } from "./server.js";
@@ -226,7 +227,7 @@ function groups(letters: readonly Letter[]): Letter[][] {
 function parsed(message: JsMsg): unknown {
   const text = message.string();
   try {
-    const envelope: unknown = JSON.parse(text);
+    const envelope = parseEnvelopes(text);
     if (typeof envelope !== "object" || envelope === null) return envelope;
     // The broker takes ids in capitals for the same ones, and so does who claims for it.
     for (const name of ["conversationId", "fromBroker", "toBroker"] as const) {

@@ -55,7 +55,7 @@ export interface ReplayResult<B = unknown> {
   location: string | null;
   /** Its `ETag` header, or null. */
   etag: string | null;
-  /** The parsed JSON, or else the text. Null above 64 KiB, or if it broke off and the request could not safely be repeated. */
+  /** The parsed JSON, in which an unsafe integer is a string, or else the text. Null above 64 KiB, or if it broke off and the request could not safely be repeated. */
   body: B | null;
 }
 

@@ -8,8 +8,6 @@ export interface HandlerFailure { readonly kind: "ordinary" | "unrecoverable" | 
 
 /** What is known about the earlier attempts to send one message. */
 export interface Past {
-  /** One of them may have reached the server. */
-  readonly isRepeated: boolean;
   /** One of them may have taken effect. */
   readonly mayBeApplied: boolean;
   /** Since when the server has refused it in a way that may pass, in epoch milliseconds. */
@@ -25,6 +23,8 @@ export interface FailureHeaders {
   HttpRetryKey?: string;
   /** "true": the request may have been applied. */
   HttpAttempted?: string;
+  /** "true": a refusal has left room for doubt, so no later one leads to a new key. */
+  HttpKeepKey?: string;
 }
 
 /** What an attempt has shown, whatever becomes of its message. */
@@ -48,6 +48,8 @@ export interface Retry extends Evidence {
   readonly after?: number | undefined;
   /** No request has failed: a callback has thrown, or the request was held back. */
   readonly isDeferral?: boolean;
+  /** `cause` is what a callback has thrown. */
+  readonly isThrown?: boolean;
   /** The server named the wait, so the `online` event does not end it. */
   readonly isFirm?: boolean;
   /** The cause is probably the message's own, such as a parent that is not done. */

@@ -133,7 +133,7 @@ async function sendDeleted(page) {
       form.set("video", file);
       const broker = await h.open({ definitions: { queues: { q: {} } } });
       for (const store of [broker, await t.openOutbox(broker.name)]) {
-        for (const body of [file, form]) await store.enqueue("q", await t.toStoredRequest(new Request("/api/x", { method: "POST", body })));
+        for (const body of [file, form, new File([file], "b.mp4"), new Blob(["head", file]), file.slice(), new Blob([file.slice(0, 6), file.slice(6)])]) await store.enqueue("q", await t.toStoredRequest(new Request("/api/x", { method: "POST", body })));
       }
       h.state.broker = broker;
     }));
@@ -154,7 +154,7 @@ withPages("a file that is deleted after it was queued arrives whole, also in a p
   for (const open of [newPage, newPrivatePage]) {
     const page = await open();
     try {
-      assert.deepEqual(await sendDeleted(page), [true, true, true, true]);
+      assert.deepEqual(await sendDeleted(page), Array(12).fill(true));
       await page.cleanUp();
     } finally {
       await page.close();

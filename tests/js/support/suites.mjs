@@ -31,7 +31,7 @@ const WITHOUT_LOCKS = [
 export const SLOW = [
   // Long runs over features that other files test.
   "backlog", "delayed-crash", "delayed-elsewhere", "fault-matrix", "fuzz", "leaks", "live-list-property", "live-list-requests", "pages", "pending-tabs",
-  "quota-steps", "readers", "released-data", "replay-pending", "replay-progress", "two-brokers", "unheard",
+  "quota-steps", "readers", "released-data", "replay-pending", "replay-progress", "replay-unseen", "two-brokers", "unheard",
   // Rare damage, and faults that other projects have reported.
   "bug-reports", "corrupt", "eviction", "kill-findings", "lost-files",
   // Further cases of an add-on that has another file in the quick suite.

@@ -19,9 +19,9 @@ forBothSenders("a 404 after a redirect fails even a repeated DELETE, names the f
   }
 });
 
-forReplay("a web page from another path counts as redirected, unless the application gave its own fetch", async (h, _, t) => {
+forReplay("a web page from a fetch that does not report redirects is not done, whether that is the global one or the option", async (h, _, t) => {
   const page = (path, type = "text/html") => [200, { "Content-Type": type }, "<h1>Sign in</h1>", { url: location.origin + path }];
-  const cases = [[page("/login"), false, 1], [page("/login"), true, 0], [page("/api/x?saved"), false, 0], [page("/login", "text/plain"), false, 0]];
+  const cases = [[page("/login"), false, 1], [page("/login"), true, 1], [page("/api/x?login"), false, 1], [page("/login", "text/plain"), false, 0]];
   for (const [answer, isGiven, failed] of cases) {
     const { fetch } = t.scriptedServer(answer);
     const sender = await t.open(isGiven ? { fetch } : {});
@@ -52,7 +52,7 @@ forReplay("after a refusal, the key is new only if no attempt may have been appl
   }
 });
 
-forReplay("a first 409 keeps the key if Retry-After or its body says that the key is in use, also when onResponse fails it", async (h, _, t) => {
+forReplay("a first 409 keeps the key, and may have been applied if Retry-After or its body says that the key is in use", async (h, _, t) => {
   const inUse = ["A request is outstanding for this Idempotency-Key", "A previous request is still in progress for this key.", '{"code":"REQUEST_IN_PROGRESS"}', "Wait."];
   for (const body of [...inUse, "The inspection is in progress."]) {
     for (const verdict of [undefined, "fail"]) {
@@ -60,10 +60,10 @@ forReplay("a first 409 keeps the key if Retry-After or its body says that the ke
       const sender = await t.open({ fetch: server.fetch, onResponse: () => verdict });
       const id = await sender.add("a");
       await sender.start();
-      const { state } = await sender.broker.pending("requests").first();
+      const { state, mayBeApplied } = await sender.broker.pending("requests").first();
       await sender.broker.retryNow("requests");
       await sender.settle();
-      h.equal([state, server.requests[1].key === id], [inUse.includes(body) && !verdict ? "retrying" : "failed", inUse.includes(body)], body);
+      h.equal([state, mayBeApplied, server.requests[1].key === id], [inUse.includes(body) && !verdict ? "retrying" : "failed", inUse.includes(body), true], body);
     }
   }
 });
