@@ -62,6 +62,7 @@ impl Recover {
         };
         let mut retry = self.take_retry(work, side);
         retry.server_failures += u64::from(self.assessment.is_server_failure);
+        retry.has_timed_out = self.assessment.has_timed_out;
         // On a full disk the attempt has no mark that would say so.
         if self.marks.applied != Some(0) {
             side.set_may_be_applied(self.row);

@@ -2,6 +2,7 @@
 import { resultOf } from "./browser/storage.mjs";
 import { Tab, WASM } from "./browser/tab.mjs";
 import { readParents } from "./checks/after.mjs";
+import { quirkyOptions, withoutToken } from "./quirks.mjs";
 
 /** @import { Transaction } from "../../../pkg/src/types/broker.js" */
 /** @import { Change } from "./ledger.mjs" */
@@ -44,11 +45,16 @@ export class App {
   }
 
   activate() {
-    const { settings: { queues, faults, readsParents, reportsProgress, maxReaders, top, policy, maxServerFailures }, violate } = this.#world;
+    const { settings: { queues, faults, readsParents, reportsProgress, maxReaders, top, policy, maxServerFailures, hasQuirks }, violate } = this.#world;
     const request = readsParents || reportsProgress || faults.includes("a callback that asks for waits") ? ({ url }, _, tx) => this.#prepare(url, tx) : undefined;
-    let handler = this.tab.api.replay({ request });
+    const options = !hasQuirks ? { request } : {
+      ...quirkyOptions(this.#world, this.tab),
+      headers: { authorization: "token", accept: "*/*" },
+      request: (given, { body }, tx) => this.#prepare(given.url, tx).then(() => withoutToken(given, body.body)),
+    };
+    let handler = this.tab.api.replay(options);
     try {
-      if (maxServerFailures) handler = this.tab.api.replay({ request, maxServerFailures });
+      if (maxServerFailures) handler = this.tab.api.replay({ ...options, maxServerFailures });
     } catch (error) {
       // The run goes on, to show what a build without the option does.
       violate("error: option refused", error.message);

@@ -96,9 +96,13 @@ export const isDirect4xx = ({ answer }) => answer?.status >= 400 && answer.statu
 /** @type {(attempt: Attempt) => boolean} */
 export const seemsUnsent = ({ end, onLine }) => end === "network error" && !onLine.includes(true);
 
+/** @type {(attempt: Attempt) => boolean} */
+export const isConflict = ({ answer }) => answer?.status === 409 && !answer.retryAfter;
+
 /** @type {(attempt: Attempt) => boolean} Whether it must set `mayBeApplied`. */
 export const isAmbiguous = (attempt) => {
   const { end, answer } = attempt;
+  if (isConflict(attempt)) return false;
   return answer ? answer.status >= 500 || Boolean(answer.redirect || answer.isCut) || [409, 423].includes(answer.status) : end !== undefined && !seemsUnsent(attempt);
 };
 
@@ -107,9 +111,10 @@ export const isServerFailure = ({ end, answer, onLine }) => onLine.includes(true
 
 /** @type {(world: World, change: Change) => boolean} */
 export const mayHaveFailed = ({ settings, jumps }, { attempts }) => attempts.some(({ answer }) => answer?.redirect || [400, 422].includes(answer?.status))
+  || attempts.some(isConflict)
   || attempts.filter(isServerFailure).length >= settings.maxServerFailures
   // These are retried for an hour by the device's clock.
-  || attempts.some(({ answer, beganAt }) => [409, 423].includes(answer?.status) && jumps.some((at) => at > beganAt));
+  || attempts.some(({ answer, beganAt }) => [403, 409, 419, 423].includes(answer?.status) && jumps.some((at) => at > beganAt));
 
 /** @type {(world: World, change: Change) => boolean} Whether so many requests have failed that its origin may back off as a whole. */
 export const mayBeDown = ({ changes }, { url }) =>

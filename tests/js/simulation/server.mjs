@@ -1,5 +1,6 @@
 // A server that remembers idempotency keys, and the ways in which an exchange with it goes wrong.
 import { describe, keepsItsPlace, mayBeStopped, precedes, seemsUnsent } from "./ledger.mjs";
+import { QUIRKY_MISHAPS } from "./quirks.mjs";
 
 /** @import { Attempt, Change } from "./ledger.mjs" */
 /** @import { World } from "./world.mjs" */
@@ -22,10 +23,13 @@ export const MISHAPS = {
   "refusal by a gateway": ({ serve, attempt: { change } }) => (change.applied > 0 && change.attempts.some(seemsUnsent) ? serve() : { status: 400 }),
 };
 
+/** The server writes it as a number, and an outcome must have all of its digits. */
+export const SERIAL = "1234567890123456789";
+
 /** @type {(url: string, answer: Answer) => {status: number, location: string | null, etag: string, body: unknown}} What an answer in JSON says. */
 export const contentOf = (url, { status }) => {
   const id = new URL(url).pathname.slice(1);
-  return { status, location: status === 201 ? `${url}/saved` : null, etag: `"${id}"`, body: status === 204 ? "" : { id } };
+  return { status, location: status === 201 ? `${url}/saved` : null, etag: `"${id}"`, body: status === 204 ? "" : { id, serial: SERIAL } };
 };
 
 export class Server {
@@ -45,7 +49,7 @@ export class Server {
     if (isCalm) return serve();
     if (broken.has(attempt.change.name)) return { status: 500 };
     const mishap = odds(settings.mishapRate) && pick(settings.mishaps);
-    if (mishap) return MISHAPS[mishap]({ serve, attempt, pick });
+    if (mishap) return (MISHAPS[mishap] ?? QUIRKY_MISHAPS[mishap])({ serve, attempt, pick });
     const answer = serve();
     return settings.cutsBodies && answer.status === 201 && odds(settings.mishapRate) ? { ...answer, isCut: true } : answer;
   };

@@ -12,6 +12,7 @@ import { checkSending } from "./checks/sending.mjs";
 import { settle } from "./checks/soon.mjs";
 import { FAULTS } from "./faults.mjs";
 import { noteEntry } from "./ledger.mjs";
+import { withQuirks } from "./quirks.mjs";
 import { MISHAPS, Server } from "./server.mjs";
 import { ACTIONS, interrupt, press, save, saveFamily } from "./user.mjs";
 
@@ -76,7 +77,7 @@ export class World extends BaseWorld {
   constructor(seed, isPlain) {
     super();
     this.chance = new Chance(seed);
-    this.settings = { ...settingsOf(this.chance), ...(isPlain ? { queues: [QUEUE] } : relationsOf(this.chance)) };
+    this.settings = withQuirks({ ...settingsOf(this.chance), ...(isPlain ? { queues: [QUEUE] } : relationsOf(this.chance)) }, seed, this.chance);
     this.network.on("send", (attempt) => {
       attempt.change.messageId ??= attempt.key;
       noteEntry(this, attempt.change);

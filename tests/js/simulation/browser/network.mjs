@@ -1,7 +1,8 @@
 // `fetch`, over one link whose rate all uploads share.
 import { EventEmitter } from "node:events";
 import { endOf } from "../ledger.mjs";
-import { contentOf } from "../server.mjs";
+import { retryHeaders } from "../quirks.mjs";
+import { contentOf, SERIAL } from "../server.mjs";
 
 /** @import { Attempt } from "../ledger.mjs" */
 /** @import { Answer } from "../server.mjs" */
@@ -14,17 +15,17 @@ const cutOff = (text) => new ReadableStream({
   pull: (stream) => stream.error(new TypeError("network error")),
 });
 
-/** @type {(url: string, answer: Answer) => Response} */
-const responseOf = (url, answer) => {
+/** @type {(url: string, answer: Answer, settings: World["settings"]) => Response} */
+const responseOf = (url, answer, settings) => {
   const { status, redirect, isPage, isCut, retryAfter } = answer;
   const { location, etag, body: json } = contentOf(url, answer);
-  const headers = { "content-type": isPage ? "text/html" : "application/json", etag, ...(location && { location }), ...(retryAfter && { "retry-after": retryAfter }) };
-  const text = isPage ? "<!doctype html><p>Welcome" : JSON.stringify(json);
+  const headers = { "content-type": isPage ? "text/html" : "application/json", etag, ...(location && { location }), ...(retryAfter && retryHeaders(retryAfter, settings.spelling)) };
+  const text = isPage ? "<!doctype html><p>Welcome" : JSON.stringify(json).replace(`"${SERIAL}"`, SERIAL);
   const body = isCut ? cutOff(text) : text;
   return Object.defineProperties(new Response(status === 204 ? null : body, { status, headers }), {
     url: { value: new URL(redirect ?? url, url).href },
-    redirected: { value: redirect !== undefined },
-    clone: { value: () => responseOf(url, answer) },
+    ...(!settings.hidesRedirects && { redirected: { value: redirect !== undefined } }),
+    clone: { value: () => responseOf(url, answer, settings) },
   });
 };
 
@@ -75,7 +76,7 @@ export class Network extends EventEmitter {
       this.emit("end", attempt);
       if (!signal.aborted) tab.reach("answer");
       tab.whenAwake(() => {
-        if (answer) resolve(responseOf(url, answer));
+        if (answer) resolve(responseOf(url, answer, settings));
         else if (!tab.isClosed) reject(signal.reason ?? new TypeError("Failed to fetch"));
       });
     };

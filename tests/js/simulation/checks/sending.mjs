@@ -1,5 +1,6 @@
 // What must hold whenever a request is sent. The server itself reports a request that it applies twice.
-import { describe, isAmbiguous, isDirect4xx, isServerFailure, isSuccess, keepsItsPlace, mayBeGone, mayBeStopped, NOTICE, precedes, stoppedAt } from "../ledger.mjs";
+import { describe, isServerFailure, isSuccess, keepsItsPlace, mayBeGone, mayBeStopped, NOTICE, precedes, stoppedAt } from "../ledger.mjs";
+import { checkVerdicts } from "./verdicts.mjs";
 
 /** @import { Attempt } from "../ledger.mjs" */
 /** @import { World } from "../world.mjs" */
@@ -8,7 +9,8 @@ import { describe, isAmbiguous, isDirect4xx, isServerFailure, isSuccess, keepsIt
 const STORING = 2_000;
 
 /** @type {(world: World, attempt: Attempt) => void} */
-export const checkSending = (world, { change, tab, key }) => {
+export const checkSending = (world, attempt) => {
+  const { change, tab, init } = attempt;
   const { changes, clock, settings } = world;
   const { attempts, retries } = change;
   const violate = (rule, text) => world.violate(rule, `${describe(change)} ${text}`);
@@ -21,8 +23,8 @@ export const checkSending = (world, { change, tab, key }) => {
   const isCancelled = (change.isCancelled || stopped < Infinity) && !isUnaware;
   if (change.isRefused || isCancelled) violate("once: sent though withdrawn", `was ${change.isRefused ? "not stored" : "cancelled"}`);
   if (attempts.some((earlier) => earlier.tab === tab && isSuccess(earlier) && keptItsLock(earlier))) violate("once: sent after its success", `is sent again by ${tab.name}`);
-  const last = attempts.at(-1);
-  if (last && last.key !== key && (!isDirect4xx(last) || attempts.some(isAmbiguous))) violate("once: new key", "gets a new idempotency key");
+  checkVerdicts(world, attempt);
+  if (new Headers(init.headers).has("authorization")) violate("headers: added again", "has the token that `request` removed");
 
   for (const other of changes) {
     if (precedes(other, change) && keepsItsPlace(world, other) && !mayBeGone(world, other)) violate("order", `is sent before ${describe(other)}`);

@@ -1,5 +1,6 @@
 // The application that each tab runs: an offline fetch, and a list of what is unsent.
 import { Tab } from "../browser/tab.mjs";
+import { quirkyOptions } from "../quirks.mjs";
 import { watchUnsent } from "./checks/unsent.mjs";
 import { hadBadStorage, was } from "./ledger.mjs";
 
@@ -27,12 +28,13 @@ export class App {
     world.apps.push(this);
     world.log(`${this.tab.name} opens`);
     this.offline = this.tab.api.createOfflineFetch(NAME, {
+      ...quirkyOptions(world, this.tab),
       match: "/r",
       wait: world.settings.wait,
       key: ({ url }) => world.changeAt(url).options.key,
       headers: async () => {
         await new Promise(this.tab.soon);
-        return { authorization: "current" };
+        return { authorization: "current", ...(world.settings.hasQuirks && { accept: "*/*" }) };
       },
     });
     watchUnsent(world, this);

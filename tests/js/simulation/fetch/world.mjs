@@ -1,6 +1,7 @@
 // One run of `pocket-broker/fetch`: its settings, its parts, and its story.
 import { BaseWorld } from "../base-world.mjs";
 import { Chance } from "../chance.mjs";
+import { withQuirks } from "../quirks.mjs";
 import { MISHAPS } from "../server.mjs";
 import { App } from "./app.mjs";
 import { checkEnd, settle } from "./checks/end.mjs";
@@ -49,7 +50,7 @@ export class FetchWorld extends BaseWorld {
   constructor(seed) {
     super();
     this.chance = new Chance(seed).fork();
-    this.settings = settingsOf(this.chance);
+    this.settings = withQuirks(settingsOf(this.chance), seed, this.chance);
     this.network.on("send", (attempt) => checkSending(this, attempt));
   }
 

@@ -1,5 +1,6 @@
 // What must hold whenever a request is sent. The server itself reports a request that it applies twice, or out of order.
-import { describe, isAmbiguous, isDirect4xx, mayHaveFailed } from "../../ledger.mjs";
+import { checkVerdicts } from "../../checks/verdicts.mjs";
+import { describe, mayHaveFailed } from "../../ledger.mjs";
 import { BRIEFLY, hadBadStorage, hasJumped, isBefore, isDirect, isOwed, noteStored, was, wasFree } from "../ledger.mjs";
 
 /** @import { Attempt } from "../../ledger.mjs" */
@@ -25,7 +26,7 @@ const isPausing = (world, { answer, endedAt, tab }, sender) => {
 
 /** @type {(world: FetchWorld, attempt: Attempt) => void} */
 export const checkSending = (world, attempt) => {
-  const { change: write, tab, key, init } = attempt;
+  const { change: write, tab, init } = attempt;
   const { attempts, result, isUnstored } = write;
   const violate = (rule, other) => world.violate(rule, `${tab.name} sends ${describe(write)}${other ? `, with ${describe(other)}` : ""}`);
   if (!isUnstored) noteStored(world, write);
@@ -35,8 +36,7 @@ export const checkSending = (world, attempt) => {
   if (result === "answered" || result === "rejected") violate(`once: sent though ${result}`);
   if (write.isFlushed) violate("flush: sent after 0");
   if (isDirect(attempt) && attempts.length > 0) violate("direct: not the first attempt");
-  const last = attempts.at(-1);
-  if (last && last.key !== key && (!isDirect4xx(last) || attempts.some(isAmbiguous))) violate("once: new key");
+  checkVerdicts(world, attempt);
   if (attempts.some((earlier) => isPausing(world, earlier, tab))) violate("Retry-After: sent early");
 
   for (const other of world.changes.filter(({ options }) => options.key === write.options.key)) {
