@@ -165,6 +165,11 @@ impl Range {
         Self { lower: Bound::Including(from), upper: Bound::Including(to) }
     }
 
+    /// One key.
+    pub(crate) fn only(key: &Key) -> Self {
+        Self::between(key.clone(), key.clone())
+    }
+
     /// `from ≤ key < to`.
     pub fn up_to(from: Key, to: Key) -> Self {
         Self { lower: Bound::Including(from), upper: Bound::Excluding(to) }

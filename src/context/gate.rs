@@ -108,6 +108,14 @@ impl Store for Gated<dyn Store> {
         self.port.connections()
     }
 
+    fn has_quota(&self) -> bool {
+        self.port.has_quota()
+    }
+
+    fn compact(&self) -> LocalBoxFuture<'_, bool> {
+        self.gate.opened().then(|()| self.port.compact()).boxed_local()
+    }
+
     fn take_lost(&self) -> Vec<(StoreName, Key)> {
         self.port.take_lost()
     }

@@ -160,6 +160,11 @@ impl Due {
         }
     }
 
+    /// The key of a timer's large body.
+    pub(crate) fn body_key(&self) -> Key {
+        Key::list(["timer".into(), record::float(self.stamp).into()])
+    }
+
     /// The row that removes an endpoint in state CD.
     pub(crate) fn closes(conversation: u64, (at, stamp): (f64, u64)) -> Self {
         Self { at, stamp, kind: DueKind::Closed, number: conversation }

@@ -122,7 +122,7 @@ pub(crate) struct Run {
 }
 
 /// A body that gets its own record: the row's number and the value.
-pub(crate) type LargeBody = (u64, Value);
+pub(crate) type LargeBody = (u64, Part);
 
 impl Run {
     /// Makes a run of consecutive rows, and returns the large bodies to store separately. `first` is the first row's
@@ -140,7 +140,7 @@ impl Run {
             .iter()
             .enumerate()
             .filter(|(_, row)| row.body.is_large())
-            .map(|(index, row)| (first + count(index), row.body.value.value()))
+            .map(|(index, row)| (first + count(index), row.body.value.clone()))
             .collect();
         let run = Self {
             side,

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::{Instant, Role, Value};
+use crate::base::{Instant, Part, Role, Value};
 use crate::model::columns::Column;
 use crate::model::lane::LaneRecord;
 use crate::model::message::{self, count};
@@ -14,6 +14,9 @@ use crate::model::{Class, Columns, Conversation, Fields, LaneKey, NEVER, Number,
 use crate::rules::repair::rows::read_or_quarantine;
 use crate::store::{Bound, Change, Key, Range, StoreName};
 use crate::work::{Interrupt, Outcome, UnitOfWork};
+
+/// The first part of the keys of archived large bodies. Before format 4, they were inside the archive record.
+const BODIES: &str = "archive";
 
 /// Archives all rows of an endpoint, or only the received ones. Returns their count.
 pub(crate) fn copy(
@@ -78,16 +81,20 @@ pub(crate) fn copy(
         let received = |status| !only_received || status == Status::RetainedReceived;
         for (from, to, status) in segments(side, run).into_iter().filter(|(.., status)| received(*status)) {
             let mut rows = Rows::of(&work.catalog, &owner, run, from, to, status);
+            let key = [work.now, float(stamp), float(part), float(count(rows.count))];
+            let mut large = Vec::new();
             for index in run.large_between(from, to) {
                 let place = (run.class, run.first() + count(index));
                 match bodies.iter().chain(&fresh).find(|(other, _)| *other == place) {
-                    Some((_, body)) => rows = rows.with_body(index - from, body.clone()),
+                    Some((_, body)) => {
+                        work.put_body(body_key(&key, index - from), body);
+                        large.push((index - from, run.size_of(index)));
+                    }
                     // A lost body is undefined, with nothing to decode.
                     None => rows.packings = rows.packings.with_item(index - from, Value::from(0u32)),
                 }
             }
-            let key = [work.now, float(stamp), float(part), float(count(rows.count))];
-            let record = archived(&owner, queue, key, run, from, &rows);
+            let record = archived(&owner, queue, key, run, from, &rows, large);
             work.write(Change::Put(StoreName::Archive, Key::list(key.map(Key::Number)), record));
             part += 1;
             copied += count(rows.count);
@@ -95,6 +102,18 @@ pub(crate) fn copy(
     }
     work.changes.notification.archive = true;
     Ok(copied)
+}
+
+/// The key of a large body in the archive record with this key.
+pub(crate) fn body_key(record: &[f64], index: usize) -> Key {
+    let numbers = record.iter().copied().chain([float(count(index))]).map(Key::Number);
+    Key::List([BODIES.into()].into_iter().chain(numbers).collect())
+}
+
+/// The keys of all large bodies in the archive record with this key.
+pub(crate) fn body_keys(record: &Key) -> Range {
+    let parts = if let Key::List(parts) = record { parts } else { std::slice::from_ref(record) };
+    Range::prefix([&[BODIES.into()], parts].concat())
 }
 
 fn read_runs(
@@ -109,13 +128,13 @@ fn read_runs(
 }
 
 /// Reads the bodies that have their own records, and returns them with their class and number.
-fn large_bodies(work: &mut UnitOfWork<'_>, runs: &[Run]) -> Outcome<Vec<((Class, u64), Value)>> {
+fn large_bodies(work: &mut UnitOfWork<'_>, runs: &[Run]) -> Outcome<Vec<((Class, u64), Part)>> {
     let places =
         runs.iter().flat_map(|run| run.large_between(0, run.count).map(move |index| (run, run.first() + count(index))));
     let mut bodies = Vec::new();
     let mut is_missing = false;
     for (run, number) in places {
-        match work.get(StoreName::Bodies, message::key(run.side, run.class, number)) {
+        match work.body(message::key(run.side, run.class, number)) {
             Ok(body) => bodies.extend(body.map(|body| ((run.class, number), body))),
             Err(Interrupt::NeedsRead) => is_missing = true,
             Err(interrupt) => return Err(interrupt),
@@ -124,7 +143,15 @@ fn large_bodies(work: &mut UnitOfWork<'_>, runs: &[Run]) -> Outcome<Vec<((Class,
     if is_missing { Err(Interrupt::NeedsRead) } else { Ok(bodies) }
 }
 
-fn archived(owner: &Owner, queue: &str, key: [f64; 4], run: &Run, from: usize, rows: &Rows) -> Value {
+fn archived(
+    owner: &Owner,
+    queue: &str,
+    key: [f64; 4],
+    run: &Run,
+    from: usize,
+    rows: &Rows,
+    large: Vec<(usize, f64)>,
+) -> Value {
     let copy = Run {
         service: None,
         first_order: rows.order,
@@ -138,7 +165,7 @@ fn archived(owner: &Owner, queue: &str, key: [f64; 4], run: &Run, from: usize, r
             headers: rows.headers.clone(),
             bodies: rows.bodies.clone(),
             packings: rows.packings.clone(),
-            large: Vec::new(),
+            large,
             size: run.columns.size,
         },
         expires: Column::Same(NEVER),
@@ -217,6 +244,8 @@ pub(crate) fn purge(work: &mut UnitOfWork<'_>, before: Instant) -> Outcome<u64> 
     if !keys.is_empty() {
         work.changes.notification.archive = true;
         work.write(Change::DeleteRange(StoreName::Archive, range));
+        let bodies = Range::up_to(Key::list([BODIES.into()]), Key::list([BODIES.into(), before.into()]));
+        work.write(Change::DeleteRange(StoreName::Bodies, bodies));
     }
     Ok(purged)
 }

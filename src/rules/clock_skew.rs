@@ -10,7 +10,7 @@ use crate::base::{BLUR, Body, EndpointId, Instant, Result, Value};
 use crate::model::countdown::Countdown;
 use crate::model::delayed::run::Run;
 use crate::model::delayed::{Place, all_messages};
-use crate::model::due::{retry_record, timer_body, timer_countdown, timer_record};
+use crate::model::due::{retry_record, timer_countdown};
 use crate::model::{Delayed, Due, DueKind, NEVER, Number, Numbers};
 use crate::rules::delayed::change::{self, Found};
 use crate::rules::delayed::runs;
@@ -160,10 +160,12 @@ impl Scan {
                 move_retry(work, due, at)?;
             }
             DueKind::Timer => {
-                let to = self.shortened(work, place(due), timer_countdown(&record));
+                let Some(to) = self.shortened(work, place(due), timer_countdown(&record)) else { return Ok(()) };
                 // An unreadable row is repaired when it is due.
-                let (Some(to), Ok(body)) = (to, timer_body(&record)) else { return Ok(()) };
+                let Ok(body) = work.timer_body(due)? else { return Ok(()) };
                 move_timer(work, due, &body, to)?;
+                work.drop_timer(due, body.is_large());
+                return Ok(());
             }
             DueKind::PutBack if began_in_future(1) => change::resume(work, place(due))?,
             // A delivery is due at the time it was created.
@@ -184,10 +186,11 @@ pub(crate) fn move_timer(
 ) -> Outcome<()> {
     let id = EndpointId::from_number(due.number);
     let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(()) };
-    let mut timers = conversation.side_mut(id.role).iter_mut().flat_map(|side| &mut side.timers);
-    let Some(timer) = timers.find(|timer| Due::timer(id, timer) == *due) else { return Ok(()) };
+    let Some(side) = conversation.side_mut(id.role) else { return Ok(()) };
+    side.has_bodies |= body.is_large();
+    let Some(timer) = side.timers.iter_mut().find(|timer| Due::timer(id, timer) == *due) else { return Ok(()) };
     (timer.at, timer.stamp) = (at, begin(work)?);
-    work.put_due(&Due::timer(id, timer), timer_record(id, &timer.name, body, Some(countdown)));
+    work.put_timer(id, timer, body, countdown);
     work.save(conversation);
     Ok(())
 }

@@ -81,11 +81,7 @@ fn put_runs(work: &mut UnitOfWork<'_>, pending: &Pending, first_order: u64) {
     for (run, bodies) in pending.runs(first_order) {
         for (number, value) in bodies {
             has_bodies = true;
-            work.changes.writes.push(Change::Put(
-                StoreName::Bodies,
-                message::key(pending.side, pending.class, number),
-                value,
-            ));
+            work.put_body(message::key(pending.side, pending.class, number), &value);
         }
         work.changes.writes.push(Change::Put(StoreName::Messages, run.key(), run.record()));
         runs += 1;

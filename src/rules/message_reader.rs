@@ -11,6 +11,7 @@ use crate::model::{Class, Conversation, Owner, Rows, Run, Status, System};
 use crate::rules::consume::{Consume, ConsumedRun};
 use crate::rules::run_reader::{END, cache_runs, missing, no_body, read_system};
 use crate::store::{StoreName, Tx};
+use crate::work::bodies::read_body;
 use crate::work::{Expired, Interrupt, Outcome, UnitOfWork};
 
 /// The most rows and body bytes that RECEIVE returns without `top`. A single larger row is returned alone.
@@ -264,7 +265,7 @@ fn put_large_bodies(work: &mut UnitOfWork<'_>, run: &Run, from: usize, to: usize
 pub(crate) async fn with_large_bodies(tx: &Tx, run: &Run, from: usize, to: usize, mut rows: Rows) -> Result<Rows> {
     for index in run.large_between(from, to) {
         let key = run.body_key(index);
-        let body = tx.get(StoreName::Bodies, &key).await?.ok_or_else(|| no_body(&key))?;
+        let body = read_body(tx, &key).await?.ok_or_else(|| no_body(&key))?;
         rows = rows.with_body(index - from, body);
     }
     Ok(rows)

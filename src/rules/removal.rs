@@ -134,7 +134,9 @@ fn remove_returned(work: &mut UnitOfWork<'_>, id: EndpointId, side: &mut Endpoin
     for row in side.system.extract_if(.., is_meant) {
         side.unread = side.unread.saturating_sub(u64::from(!row.held));
         let key = message::key(id, Class::System, row.number);
-        work.write(Change::Delete(StoreName::Bodies, key.clone()));
+        if side.has_bodies {
+            work.write(Change::Delete(StoreName::Bodies, key.clone()));
+        }
         work.write(Change::Delete(StoreName::Messages, key));
     }
 }

@@ -228,7 +228,9 @@ pub(crate) fn forget_message(work: &mut UnitOfWork<'_>, id: EndpointId, message:
         if run.class == Class::Received {
             let number = run.first() + count(index);
             EndpointRecord::cut_interval(&mut side.kept_intervals, number, number + 1);
-            work.write(Change::Delete(StoreName::Bodies, run.body_key(index)));
+            if side.has_bodies {
+                work.write(Change::Delete(StoreName::Bodies, run.body_key(index)));
+            }
         }
         if !side.needs(&run) {
             delete(work, &run, side);

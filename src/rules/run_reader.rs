@@ -24,12 +24,12 @@ pub(crate) fn copy_row(run: &Run, work: &mut UnitOfWork<'_>, index: usize) -> Ou
     let value = match run.large_between(index, index + 1).next() {
         Some(_) => {
             let key = run.body_key(index);
-            work.get(StoreName::Bodies, key.clone())?.ok_or_else(|| no_body(&key))?
+            work.body(key.clone())?.ok_or_else(|| no_body(&key))?
         }
-        None => run.columns.bodies.item(index),
+        None => run.columns.bodies.item(index).into(),
     };
     let packing = run.columns.packings.item(index).number().and_then(|packing| packing.to_u32()).unwrap_or(0);
-    Ok(run.row_with(index, Body { value: value.into(), packing, size: run.size_of(index) }))
+    Ok(run.row_with(index, Body { value, packing, size: run.size_of(index) }))
 }
 
 /// Copies one unread row to be stored elsewhere. Also returns its sequence number and its run.

@@ -147,7 +147,9 @@ pub(crate) fn append_last_word(
         for (copy, end) in copied.iter().copied().chain([(next, next)]) {
             if from < copy {
                 let range = message::keys_between(id, Class::Sent, from, copy - 1);
-                work.write(Change::DeleteRange(StoreName::Bodies, range.clone()));
+                if side.has_bodies {
+                    work.write(Change::DeleteRange(StoreName::Bodies, range.clone()));
+                }
                 work.write(Change::DeleteRange(StoreName::Messages, range));
             }
             from = end;

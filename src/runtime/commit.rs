@@ -3,6 +3,7 @@
 //! Verbs issued while a storage transaction runs wait for the next one, so ten thousand calls without `await` need only
 //! a handful. A refused verb fails alone. If the shared transaction fails and the storage may be intact (a full
 //! quota, a File that is gone), the batch is split until the failing verbs are isolated. Order is kept.
+//! A verb that then still does not fit may use the [reserve].
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::VecDeque;
@@ -18,6 +19,7 @@ use crate::model::Tally;
 use crate::runtime::batch::{Cancelled, Command, Done};
 use crate::runtime::core::Core;
 use crate::runtime::forecast::{lock_ahead, lock_further};
+use crate::runtime::reserve;
 use crate::store::{Mode, StoreName, Tx, transact};
 use crate::verbs::{Answer, Verb};
 use crate::work::{Interrupt, Outcome, Purpose};
@@ -152,6 +154,7 @@ impl Core {
                         }
                         drop(command.answer.send(outcome));
                     }
+                    self.keep_reserve().await;
                 }
                 Err(error) => {
                     self.forget_uncommitted();
@@ -159,7 +162,11 @@ impl Core {
                     if error.code() == ErrorCode::StorageLost && !error.is_rolled_back() {
                         self.announce(&self.anything_changed());
                     }
-                    if part.len() == 1 || (error.is_storage() && !error.may_be_file()) {
+                    if let [command] = part.as_slice()
+                        && self.make_room(&command.verb, &error).await
+                    {
+                        parts.push(part);
+                    } else if part.len() == 1 || (error.is_storage() && !error.may_be_file()) {
                         part.into_iter().for_each(|command| drop(command.answer.send(Err(error.clone().into()))));
                     } else {
                         // In order: what was issued first is committed first.
@@ -173,6 +180,9 @@ impl Core {
 
     /// Runs a batch in one storage transaction. Starts over for missing locks, a stale catalogue, a suspension or a rollback.
     async fn attempt(self: &Rc<Self>, batch: &[Command]) -> Result<Vec<Done>> {
+        if batch.iter().any(|command| reserve::share(&command.verb) == 0) {
+            self.require_reserve().await?;
+        }
         let (mut is_stale, mut retried, mut asks) = (false, false, ASKS);
         let predicted = batch.iter().filter(|command| command.purpose == Purpose::Commit);
         let predicted = predicted

@@ -14,6 +14,7 @@ use crate::rules::definitions::load;
 use crate::rules::upgrade;
 use crate::runtime::commit::GroupCommit;
 use crate::runtime::poller::{Poller, first_due};
+use crate::runtime::reserve::Reserve;
 use crate::runtime::speculation::Speculation;
 use crate::runtime::store_poller::StorePoller;
 use crate::runtime::transaction::Transaction;
@@ -38,6 +39,7 @@ pub(crate) struct Core {
     pub(crate) next_heartbeat: Cell<Option<futures_channel::oneshot::Sender<()>>>,
     pub(crate) wake: QueueNotifier,
     pub(crate) commits: GroupCommit,
+    pub(super) reserve: Reserve,
     pub(crate) speculation: Speculation,
     pub(crate) poller: Poller,
     /// The poller of a custom delayed message store.
@@ -86,6 +88,7 @@ impl Core {
             next_heartbeat: Cell::new(None),
             wake: QueueNotifier::default(),
             commits: GroupCommit::default(),
+            reserve: Reserve::default(),
             speculation: Speculation::default(),
             poller: Poller::default(),
             store_poller: StorePoller::default(),
@@ -109,6 +112,7 @@ impl Core {
             locks.on_lost(Rc::new(move |group| _ = core.upgrade().map(|core| core.lost(group, None))));
         }
         crate::runtime::sweeper::resume(self);
+        self.start_reserve();
         due.into_iter().for_each(|at| self.poll_by(at));
     }
 

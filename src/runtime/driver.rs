@@ -7,7 +7,7 @@ use crate::model::Catalog;
 use crate::rules::definitions::load;
 use crate::rules::flush::flush;
 use crate::runtime::core::Core;
-use crate::runtime::range_deletes;
+use crate::runtime::{body_references, range_deletes};
 use crate::store::{StoreName, Tx};
 use crate::work::{ChangeSet, Interrupt, Outcome, Purpose, ReadSet, UnitOfWork};
 
@@ -55,7 +55,8 @@ impl<'a> Driver<'a> {
     /// Flushes the changes into the storage transaction, so that later reads see them.
     pub(crate) async fn hand_over(&mut self) -> Outcome<()> {
         self.run(Purpose::Commit, flush).await?;
-        let writes = range_deletes::merge(self.tx, std::mem::take(&mut self.changes.writes)).await?;
+        let writes = body_references::resolve(self.tx, std::mem::take(&mut self.changes.writes)).await?;
+        let writes = range_deletes::merge(self.tx, writes).await?;
         writes.into_iter().for_each(|change| self.tx.apply(change));
         self.changes.handed_over();
         self.reads.clear();

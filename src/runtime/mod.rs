@@ -3,6 +3,7 @@
 
 pub(crate) mod attempts;
 pub(crate) mod batch;
+mod body_references;
 pub(crate) mod call;
 pub(crate) mod commit;
 pub(crate) mod core;
@@ -13,6 +14,7 @@ pub(crate) mod heartbeat;
 pub(crate) mod poller;
 mod range_deletes;
 pub(crate) mod repair;
+mod reserve;
 mod speculation;
 pub(crate) mod store_poller;
 pub(crate) mod suspend;

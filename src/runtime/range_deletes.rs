@@ -23,7 +23,7 @@ pub(super) async fn merge(tx: &Tx, mut writes: Vec<Change>) -> Result<Vec<Change
         };
         let mut is_deleted = vec![false; stored.len()];
         writes.retain(|change| {
-            let Some(range) = deleted(change, store) else { return true };
+            let Some(range) = change.deleted(store) else { return true };
             let found = range.positions_in(&stored);
             // Records after the last key that was read are unknown.
             let stays = stored.len() == limit && found.end == limit;
@@ -46,18 +46,10 @@ pub(super) async fn merge(tx: &Tx, mut writes: Vec<Change>) -> Result<Vec<Change
 
 /// The range of all deletes in a store, and their number. `None` if they are few, or if their order matters because of a put.
 fn span(writes: &[Change], store: StoreName) -> Option<(Range, usize)> {
-    let ranges: Vec<Range> = writes.iter().filter_map(|change| deleted(change, store)).collect();
+    let ranges: Vec<Range> = writes.iter().filter_map(|change| change.deleted(store)).collect();
     let ends: Vec<(&Key, &Key)> = ranges.iter().map(Range::ends).collect::<Option<_>>()?;
     let (first, last) = (ends.iter().map(|(first, _)| *first).min()?, ends.iter().map(|(_, last)| *last).max()?);
     let span = Range::between(first.clone(), last.clone());
     let has_put = |change: &Change| matches!(change, Change::Put(own, key, _) if *own == store && span.contains(key));
     (ranges.len() >= MANY && !writes.iter().any(has_put)).then_some((span, ranges.len()))
-}
-
-fn deleted(change: &Change, store: StoreName) -> Option<Range> {
-    match change {
-        Change::Delete(own, key) if *own == store => Some(Range::between(key.clone(), key.clone())),
-        Change::DeleteRange(own, range) if *own == store => Some(range.clone()),
-        _ => None,
-    }
 }

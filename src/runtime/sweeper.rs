@@ -9,8 +9,9 @@ use crate::context::cache::DEAD;
 use crate::model::record::float;
 use crate::model::{Fields, Read, message};
 use crate::rules::sweep::key;
+use crate::runtime::body_references;
 use crate::runtime::core::Core;
-use crate::store::{Key, Mode, Range, Source, StoreName, Tx};
+use crate::store::{Change, Key, Mode, Range, Source, StoreName, Tx};
 
 /// The runs deleted per storage transaction.
 const SLICE: u32 = 128;
@@ -72,16 +73,22 @@ async fn sweep_slice(tx: &Tx) -> Result<bool> {
     match (keys.first(), keys.last()) {
         (Some(from), Some(to)) => {
             let range = Range::between(from.clone(), to.clone());
-            tx.delete_range(StoreName::Bodies, range.clone());
+            delete_bodies(tx, range.clone()).await?;
             tx.delete_range(StoreName::Messages, range);
         }
         _ => {
-            tx.delete_range(StoreName::Bodies, message::keys_of(side));
+            delete_bodies(tx, message::keys_of(side)).await?;
             tx.delete(StoreName::Meta, key(side));
             walk(tx, service, first, last).await?;
         }
     }
     Ok(true)
+}
+
+async fn delete_bodies(tx: &Tx, rows: Range) -> Result<()> {
+    let writes = body_references::resolve(tx, vec![Change::DeleteRange(StoreName::Bodies, rows)]).await?;
+    writes.into_iter().for_each(|change| tx.apply(change));
+    Ok(())
 }
 
 /// The count is discarded: a read-write walk is what makes Chromium drop the index entries of deleted runs.

@@ -29,6 +29,16 @@ use crate::base::error::Result;
 /// What a store puts in place of a record that the browser has lost. It decodes as no kind of record.
 pub(crate) const LOST: &str = "the browser has lost the file that held it";
 
+/// Bytes that take their full size in a store, although browsers compress values.
+pub(crate) fn noise(length: u32) -> Value {
+    let (mut bytes, mut word) = (Vec::new(), 1_u32);
+    for _ in 0..length / 4 {
+        word = word.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
+        bytes.extend_from_slice(&word.to_le_bytes());
+    }
+    Value::from_bytes(&bytes)
+}
+
 /// Whether a storage transaction may write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
@@ -103,6 +113,15 @@ impl Change {
             Self::Put(store, ..) | Self::Delete(store, _) | Self::DeleteRange(store, _) => *store,
         }
     }
+
+    /// The keys that it deletes from `store`.
+    pub(crate) fn deleted(&self, store: StoreName) -> Option<Range> {
+        match self {
+            Self::Delete(own, key) if *own == store => Some(Range::only(key)),
+            Self::DeleteRange(own, range) if *own == store => Some(range.clone()),
+            _ => None,
+        }
+    }
 }
 
 /// Something that keeps object stores.
@@ -128,6 +147,16 @@ pub trait Store {
     /// The places of the values that it has found lost and replaced since the last call. They need repair.
     fn take_lost(&self) -> Vec<(StoreName, Key)> {
         Vec::new()
+    }
+
+    /// Whether other data can use up its space. The broker then keeps a reserve in it.
+    fn has_quota(&self) -> bool {
+        false
+    }
+
+    /// After `QuotaExceeded`, tries to reclaim the space of deleted records. Resolves to whether that may have helped.
+    fn compact(&self) -> LocalBoxFuture<'_, bool> {
+        Box::pin(std::future::ready(false))
     }
 }
 

@@ -6,15 +6,16 @@
 /// The version that this build writes. IndexedDB's version number is the number of the last step.
 ///
 /// Step 1 creates the object stores. Step 2 changes only records, in `rules::upgrade`; its number keeps older builds out.
-/// So does that of step 3, which adds dependencies and outcomes and changes no stored record.
-pub const VERSION: u32 = 3;
+/// So does that of step 3, which adds dependencies and outcomes and changes no stored record,
+/// and that of step 4, which adds references to large bodies.
+pub const VERSION: u32 = 4;
 
 /// An object store of the broker's database. `docs/storage-format.md` lists the keys and values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum StoreName {
-    /// Reserved and empty.
+    /// The reserve: filler that is deleted when the quota is full.
     Journal,
-    /// The instance id, sequences, pending sweeps and leases.
+    /// The instance id, sequences, pending sweeps, leases and references to large bodies.
     Meta,
     /// What `define` made.
     Definitions,

@@ -190,7 +190,7 @@ fn discard_pending(
 ) -> Outcome<u64> {
     let id = conversation.id_of(role);
     let received = work.changes.taken.get(&id).map_or(0, |taken| taken.rows);
-    side.timers.iter().for_each(|timer| work.drop_due(&Due::timer(id, timer)));
+    side.timers.iter().for_each(|timer| work.drop_timer(&Due::timer(id, timer), side.has_bodies));
     if let Some(side) = conversation.side_mut(role) {
         poison::settle(work, side)?;
         recoverability::forget(work, id, side);
@@ -239,7 +239,9 @@ fn remove_runs(work: &mut UnitOfWork<'_>, id: EndpointId, side: &EndpointRecord,
         let arrived = side.outgoing.as_ref().and_then(|outgoing| outgoing.acknowledged.checked_sub(1));
         for (class, last) in others.into_iter().chain(parked).chain(arrived.map(|last| (Class::Sent, last))) {
             let range = message::keys_between(id, class, 0, last);
-            work.write(Change::DeleteRange(StoreName::Bodies, range.clone()));
+            if side.has_bodies {
+                work.write(Change::DeleteRange(StoreName::Bodies, range.clone()));
+            }
             work.write(Change::DeleteRange(StoreName::Messages, range));
         }
     } else {
@@ -263,7 +265,9 @@ fn drop_held(work: &mut UnitOfWork<'_>, conversation: &mut Conversation, peer: R
         messages = (held.from, side.next_expected.saturating_sub(held.from + u64::from(held.ends)));
         let range = message::keys_between(id, Class::Received, held.from, side.next_expected);
         side.next_expected = held.from;
-        work.write(Change::DeleteRange(StoreName::Bodies, range.clone()));
+        if side.has_bodies {
+            work.write(Change::DeleteRange(StoreName::Bodies, range.clone()));
+        }
         work.write(Change::DeleteRange(StoreName::Messages, range));
         work.changes
             .drop_rows(&|pending| pending.side == id && pending.class == Class::Received && pending.first >= held.from);

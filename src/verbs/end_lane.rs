@@ -26,7 +26,7 @@ pub(crate) fn end_lane(
         poison::settle(work, side)?;
     }
     side.clear_in_flight(None);
-    side.timers.iter().for_each(|timer| work.drop_due(&Due::timer(id, timer)));
+    side.timers.iter().for_each(|timer| work.drop_timer(&Due::timer(id, timer), side.has_bodies));
     let taken = work.changes.taken.get(&id).cloned().unwrap_or_default();
     // DialogTimers end with this conversation. Rows redriven from the error queue count as unread.
     let (returned, timers): (Vec<_>, Vec<_>) =
@@ -113,7 +113,9 @@ fn delete_received(
     for (class, from, to) in stretches {
         if from < to {
             let range = message::keys_between(id, class, from, to - 1);
-            work.write(Change::DeleteRange(StoreName::Bodies, range.clone()));
+            if side.has_bodies {
+                work.write(Change::DeleteRange(StoreName::Bodies, range.clone()));
+            }
             work.write(Change::DeleteRange(StoreName::Messages, range));
         }
     }

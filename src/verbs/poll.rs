@@ -5,7 +5,7 @@ use std::rc::Rc;
 use num_traits::ToPrimitive;
 
 use crate::base::{Body, EndpointId, Error, Instant, Role, Value};
-use crate::model::due::{timer_body, timer_countdown};
+use crate::model::due::timer_countdown;
 use crate::model::{Due, DueKind, FIRST_QUEUE, State};
 use crate::rules::clock_skew::Scan;
 use crate::rules::delayed::due::read_due;
@@ -94,7 +94,7 @@ impl Poll {
             };
         }
         for (due, body) in rows.iter().zip(bodies).filter(|(due, _)| due.kind != DueKind::Expiry) {
-            work.drop_due(due);
+            work.drop_timer(due, body.as_ref().is_some_and(Body::is_large));
             moved += match (&due.kind, body) {
                 (_, Some(body)) => fire(work, due, body)?,
                 (DueKind::Dedupe(_), None) => {
@@ -155,11 +155,8 @@ fn read_bodies(work: &mut UnitOfWork<'_>, rows: &[Due]) -> Outcome<Vec<Option<Bo
     let mut is_missing = false;
     for due in rows {
         bodies.push(match due.kind {
-            DueKind::Timer => match work.get(StoreName::Due, due.key()) {
-                Ok(record) => {
-                    let body = timer_body(&record.unwrap_or_default());
-                    Some(body.map_err(|problem| problem.at(StoreName::Due, &due.key()))?)
-                }
+            DueKind::Timer => match work.timer_body(due) {
+                Ok(body) => Some(body.map_err(|problem| problem.at(StoreName::Due, &due.key()))?),
                 // Keep going, so that all missing records are read in one phase.
                 Err(Interrupt::NeedsRead) => {
                     is_missing = true;

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use crate::base::{Body, Error, Instant, Result};
 use crate::context::host::Host;
 use crate::model::countdown::Countdown;
-use crate::model::{Due, MAX_NAME, Timer, due};
+use crate::model::{Due, MAX_NAME, Timer};
 use crate::rules::clock_skew;
 use crate::rules::delayed::schedule::check_lifetime;
 use crate::verbs::errors;
@@ -98,10 +98,10 @@ impl BeginTimer {
         if before.is_none() && begun.is_none() {
             return Ok(());
         }
-        before.iter().for_each(|timer| work.drop_due(&Due::timer(id, timer)));
+        before.iter().for_each(|timer| work.drop_timer(&Due::timer(id, timer), side.has_bodies));
         if let Some(timer) = &begun {
-            let countdown = Some(Countdown::new(timer.at - work.now));
-            work.put_due(&Due::timer(id, timer), due::timer_record(id, &timer.name, &self.options.body, countdown));
+            side.has_bodies |= self.options.body.is_large();
+            work.put_timer(id, timer, &self.options.body, Countdown::new(timer.at - work.now));
         }
         work.save(conversation);
         Ok(())

@@ -1,5 +1,5 @@
 //! The unit of work, through which a verb reads records and states its effects. It builds on `context` and the layers
-//! below, and must not use `rules` or any later layer. Only [`ReadSet::fetch`], which the runtime calls, awaits.
+//! below, and must not use `rules` or any later layer. Only [`ReadSet::fetch`] and the reads of [`bodies`] await.
 //!
 //! A verb is a synchronous function, so it cannot close an IndexedDB transaction by awaiting something else. When it
 //! asks for a record that is not read yet, it returns [`Interrupt::NeedsRead`]. The driver reads everything missing at
@@ -8,6 +8,7 @@
 //!
 //! Effects stay in memory until `rules::flush`. Verbs that share a storage transaction see each other's effects there.
 
+pub(crate) mod bodies;
 pub(crate) mod change_set;
 pub(crate) mod interrupt;
 mod locking;
@@ -16,10 +17,12 @@ mod pending;
 mod pipeline;
 pub(crate) mod read_set;
 pub(crate) mod sequences;
+mod timers;
 
 pub(crate) use change_set::{Cached, ChangeSet};
 pub(crate) use interrupt::{Expired, Interrupt, Outcome, for_all, pass_over};
 pub(crate) use pending::Pending;
+pub(crate) use pipeline::pipeline;
 pub(crate) use read_set::{ReadSet, Request};
 
 use std::collections::BTreeMap;

@@ -5,7 +5,7 @@ use futures_util::future::maybe_done;
 
 /// Starts the futures, then awaits them in order, both up to the first error. Storage answers in order, so one future is
 /// polled at a time. `try_join_all` would poll several per answer, and start the rest of a long list after a failure.
-pub(super) async fn pipeline<T, E>(
+pub(crate) async fn pipeline<T, E>(
     futures: impl Iterator<Item = impl Future<Output = Result<T, E>>>,
 ) -> Result<Vec<T>, E> {
     let mut slots = Vec::new();

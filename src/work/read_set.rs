@@ -1,9 +1,11 @@
 //! The reads of a unit of work. Requests are collected and fetched together, in as few phases as possible.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::{Rc, Weak};
 
 use num_traits::ToPrimitive;
 
+use super::bodies::{read_bodies, read_body};
 use super::pipeline::pipeline;
 use crate::base::{Result, Role, Value};
 use crate::model::message::count;
@@ -33,6 +35,8 @@ pub(crate) enum Request {
     Sides(u32),
     /// Each service's counters, recomputed from its endpoints.
     Recount,
+    /// The large bodies of a range of rows.
+    Bodies(Range),
     Get(StoreName, Key),
 }
 
@@ -58,6 +62,8 @@ pub(crate) struct ReadSet {
     requests: BTreeSet<Request>,
     /// Ranges of `members`, each with all its keys: see [`Self::read_keys`].
     known_keys: Vec<(Range, Vec<Key>)>,
+    /// See [`Self::remember`].
+    body_rows: Vec<Rc<Key>>,
 
     /// Sorted.
     conversations: Vec<u64>,
@@ -135,10 +141,17 @@ impl ReadSet {
         }
     }
 
+    /// The key of a row whose large body was read. It is valid as long as the results are.
+    pub(super) fn remember(&mut self, row: Key) -> Weak<Key> {
+        self.body_rows.push(Rc::new(row));
+        self.body_rows.last().map(Rc::downgrade).unwrap_or_default()
+    }
+
     /// Forgets the results, which a flush makes stale.
     pub(crate) fn clear(&mut self) {
         self.answers.clear();
         self.known_keys.clear();
+        self.body_rows.clear();
     }
 
     /// Whether no request is queued.
@@ -201,6 +214,8 @@ impl ReadSet {
 
 async fn ask(tx: &Tx, request: &Request) -> Result<Vec<Value>> {
     match request {
+        Request::Get(StoreName::Bodies, row) => Ok(read_body(tx, row).await?.into_iter().collect()),
+        Request::Bodies(rows) => read_bodies(tx, rows).await,
         Request::Get(store, key) => Ok(tx.get(*store, key).await?.into_iter().collect()),
         Request::Range(Source::Store(StoreName::Messages), range, Some(limit), Direction::Forward) => {
             read_in_pages(tx, range.clone(), *limit).await

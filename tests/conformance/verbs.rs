@@ -11,6 +11,7 @@ mod events;
 mod groups;
 mod lanes;
 mod large;
+mod large_moves;
 mod lifetimes;
 mod move_conversation;
 pub(crate) mod poller;

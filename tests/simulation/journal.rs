@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::future;
 use std::rc::Rc;
 
-use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
+use futures_util::{FutureExt, TryFutureExt};
 use pocket_broker::body::Value;
 use pocket_broker::clock::Clock;
 use pocket_broker::error::Result;
@@ -16,8 +16,10 @@ use crate::executor::{TabId, TaskId, Tasks};
 use crate::time::Wall;
 use crate::waiting::Waiting;
 
+mod bodies;
 mod expired;
 
+use bodies::ReadBodies;
 use expired::Expired;
 
 /// A storage transaction over the conversations that was committed.
@@ -122,6 +124,7 @@ impl Store for JournalStore {
                 gone: RefCell::default(),
                 reader: (mode == Mode::Relaxed).then(|| self.tasks.current()),
                 expired: Expired::default(),
+                bodies: ReadBodies::default(),
             });
             Ok(session)
         }
@@ -164,6 +167,7 @@ struct JournalSession {
     /// Only the receives of transactions ask for relaxed durability.
     reader: Option<TaskId>,
     expired: Expired,
+    bodies: ReadBodies,
 }
 
 /// Whether a key is of the built-in delayed store.
@@ -183,7 +187,8 @@ fn gone(change: &Change) -> Option<(Rc<str>, f64)> {
 
 impl Session for JournalSession {
     fn get<'a>(&'a self, store: StoreName, key: &Key) -> LocalBoxFuture<'a, Result<Option<Value>>> {
-        self.inner.get(store, key)
+        let (read, key) = (self.inner.get(store, key), key.clone());
+        read.inspect_ok(move |found| self.bodies.note(store, key, found.as_ref())).boxed_local()
     }
 
     fn get_range<'a>(
@@ -225,12 +230,13 @@ impl Session for JournalSession {
             }
             self.gone.borrow_mut().extend(gone(&change));
         }
-        self.expired.note(&change);
+        self.bodies.check(&change);
+        self.expired.note(self.bodies.referred(&change).as_ref().unwrap_or(&change));
         self.inner.write(change)
     }
 
     fn commit(self: Box<Self>) -> LocalBoxFuture<'static, Result<()>> {
-        let Self { inner, live, tab, is_event, wrote, fires, shortens, delayed, gone, reader, expired } = *self;
+        let Self { inner, live, tab, is_event, wrote, fires, shortens, delayed, gone, reader, expired, .. } = *self;
         let number = live.0.len();
         let committed = inner.commit();
         if is_event {

@@ -13,7 +13,9 @@ mod value;
 
 pub use value::Value;
 
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
+
+use crate::base::key::Key;
 
 /// A value, or a reference to an item of a list. Adjacent items can be copied to a new list in one JavaScript call.
 #[derive(Clone, Debug)]
@@ -26,6 +28,7 @@ const STRETCHES: usize = 8;
 enum Inner {
     Own(Value),
     Item(Rc<Value>, usize),
+    Stored(Value, Weak<Key>),
 }
 
 impl Part {
@@ -34,10 +37,20 @@ impl Part {
         Self(Inner::Item(Rc::clone(list), index))
     }
 
+    /// A large body with the key of its row. The key is weak, because the body may outlive the row, as in an envelope.
+    pub(crate) fn stored(value: Value, row: Weak<Key>) -> Self {
+        Self(Inner::Stored(value, row))
+    }
+
+    /// The row that it was read from, while that read is current.
+    pub(crate) fn source(&self) -> Option<Key> {
+        if let Inner::Stored(_, row) = &self.0 { row.upgrade().as_deref().cloned() } else { None }
+    }
+
     /// The value.
     pub fn value(&self) -> Value {
         match &self.0 {
-            Inner::Own(value) => value.clone(),
+            Inner::Own(value) | Inner::Stored(value, _) => value.clone(),
             Inner::Item(list, index) => list.item(*index),
         }
     }
@@ -90,6 +103,11 @@ impl Body {
     /// A small body, as it is.
     pub fn small(value: Value) -> Self {
         Self { value: value.into(), packing: 0, size: 64.0 }
+    }
+
+    /// Whether it is large, and its value has not been read or is lost.
+    pub(crate) fn is_absent(&self) -> bool {
+        self.is_large() && self.value.value().is_undefined()
     }
 
     /// Whether it gets a record of its own.

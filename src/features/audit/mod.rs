@@ -6,7 +6,7 @@
 //! | counters of an endpoint | a recount of its rows, by [`crate::model::visibility`] |
 //! | counters of a queue | the sums over the endpoints of its services |
 //! | runs of an endpoint | each row that is in the queue, held or to be transmitted, once, and no unneeded run; orders rise with numbers |
-//! | bodies | one for each large row, and no other |
+//! | bodies | one for each large row, under its key or by a reference, and no other |
 //! | index entries, members, due rows | exactly those that conversations and dedupe keys name; a transmission's retry row may be gone |
 //! | a delayed message | is counted, by its endpoint too, and found by its id and its key |
 //! | a lane | has one endpoint, something in it, and a record that names it; a failed one is found by its key |
@@ -15,6 +15,7 @@
 //! | an outcome | is in its lists, in a queue that keeps outcomes |
 //! | an endpoint that is gone | leaves nothing, or runs that are listed for the sweep |
 
+mod bodies;
 pub(crate) mod delayed;
 mod dependencies;
 pub(crate) mod rows;
@@ -44,6 +45,7 @@ use crate::store::{Direction, Key, Mode, Range, Store, StoreName, Tx, transact};
 pub async fn audit(store: &dyn Store) -> Result<Vec<String>> {
     transact(store, &StoreName::ALL, Mode::ReadOnly, async |tx| {
         let mut audit = Audit::read(tx).await?;
+        audit.follow_references(tx).await?;
         audit.check();
         Ok(audit.found)
     })
@@ -56,6 +58,8 @@ struct Audit {
     conversations: BTreeMap<u64, Conversation>,
     runs: BTreeMap<EndpointId, Vec<Run>>,
     bodies: BTreeSet<Key>,
+    /// Rows whose reference leads to no body.
+    lost_bodies: BTreeSet<Key>,
     entries: BTreeSet<Key>,
     members: BTreeSet<Key>,
     /// Conversation numbers by the keys of their reuse and lane records.
@@ -77,6 +81,7 @@ impl Audit {
             conversations: BTreeMap::new(),
             runs: BTreeMap::new(),
             bodies: keys(tx, StoreName::Bodies).await?,
+            lost_bodies: BTreeSet::new(),
             entries: keys(tx, StoreName::Turns).await?,
             members: keys(tx, StoreName::Members).await?,
             named: BTreeMap::new(),

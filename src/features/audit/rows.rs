@@ -106,6 +106,7 @@ impl Audit {
         let extra = self
             .bodies
             .difference(&named)
+            .chain(self.lost_bodies.difference(&named))
             .filter(|key| !is_swept(key))
             .map(|key| format!("body {key:?}: no row has it"));
         let found: Vec<String> = missing.chain(extra).collect();

@@ -15,6 +15,7 @@ use crate::store::{Bound, Direction, Key, Mode, Range, StoreName};
 use crate::verbs::custom_store::claim::{Claim, Claimed};
 use crate::verbs::custom_store::stored::{NotStored, Stored};
 use crate::verbs::custom_store::{Step, StepResult};
+use crate::work::bodies::read_body;
 
 /// The most rows, and bytes of bodies, given to the store before a commit records it.
 const ROWS: u32 = 32;
@@ -36,7 +37,7 @@ struct HandoffPage {
 
 async fn read_page(core: &Core, range: &Range) -> Result<HandoffPage> {
     let closings = core.gate.closings();
-    core.transact(&[StoreName::Delayed, StoreName::Bodies], Mode::ReadOnly, async |tx| {
+    core.transact(&[StoreName::Delayed, StoreName::Bodies, StoreName::Meta], Mode::ReadOnly, async |tx| {
         let keys = tx.get_keys(StoreName::Delayed, range, Some(ROWS)).await?;
         let records = tx.get_range(StoreName::Delayed, range, Some(ROWS), Direction::Forward).await?;
         let mut page = HandoffPage { messages: Vec::new(), last: None, problem: None, closings };
@@ -53,7 +54,7 @@ async fn read_page(core: &Core, range: &Range) -> Result<HandoffPage> {
             match read {
                 Ok(delayed) => {
                     let body = match delayed.is_large() {
-                        true => tx.get(StoreName::Bodies, &delayed.body_key()).await?,
+                        true => read_body(tx, &delayed.body_key()).await?,
                         false => None,
                     };
                     page.messages.push(Rc::new(whole(delayed, body)));

@@ -11,6 +11,7 @@ use crate::rules::delayed::handoff::{read, rows, stamp_of, whole};
 use crate::runtime::core::Core;
 use crate::store::{Direction, Key, Mode, StoreName};
 use crate::verbs::errors::store_lacks;
+use crate::work::bodies::read_body;
 
 /// Answers a view of delayed messages. `None`: the database alone answers this view. The handoff may have rows even
 /// without a custom store, if the broker was opened with one before.
@@ -120,11 +121,11 @@ async fn in_handoff(core: &Core) -> Result<Vec<Delayed>> {
 
 /// Adds the large bodies to messages from the handoff.
 async fn with_bodies(core: &Core, messages: Vec<Delayed>) -> Result<Vec<DelayedMessage>> {
-    core.transact(&[StoreName::Bodies], Mode::ReadOnly, async |tx| {
+    core.transact(&[StoreName::Bodies, StoreName::Meta], Mode::ReadOnly, async |tx| {
         let mut shown = Vec::with_capacity(messages.len());
         for delayed in &messages {
             let body = match delayed.is_large() {
-                true => tx.get(StoreName::Bodies, &delayed.body_key()).await?,
+                true => read_body(tx, &delayed.body_key()).await?,
                 false => None,
             };
             shown.push(whole(delayed.clone(), body).into());

@@ -7,10 +7,11 @@ use num_traits::ToPrimitive;
 use super::{Extent, PAGE_BYTES, PAGE_ROWS, Page};
 use crate::model::message::count;
 use crate::model::{RowQuery, Rows};
-use crate::rules::archive::Archived;
+use crate::rules::archive::{Archived, body_key};
 use crate::runtime::driver::Driver;
 use crate::store::{Bound, Key, Range, StoreName};
 use crate::work::Outcome;
+use crate::work::bodies::read_body;
 
 /// Records that are read at once.
 const RECORDS: u32 = 32;
@@ -68,6 +69,13 @@ pub(crate) async fn select_archive(
                         return Ok(page);
                     }
                     let mut part = Rows::of(&driver.catalog, &archived.owner, &archived.run, from, to, status);
+                    for index in archived.run.large_between(from, to) {
+                        match read_body(driver.tx, &body_key(&key, index)).await? {
+                            Some(body) => part = part.with_body(index - from, body),
+                            // A lost body is undefined, with nothing to decode.
+                            None => part.packings = part.packings.with_item(index - from, 0u32.into()),
+                        }
+                    }
                     part.is_reversed = filter.reverse;
                     part.archived = Some((archived.at, Rc::clone(&archived.queue)));
                     rows += count(part.count);

@@ -14,6 +14,7 @@ use crate::rules::delayed::handoff::whole;
 use crate::runtime::driver::Driver;
 use crate::store::{Bound, Direction, Key, Range, StoreName};
 use crate::work::Outcome;
+use crate::work::bodies::read_body;
 
 /// The first read takes `FEW` records, since one run may fill a page. Each further read takes four times as many, up to
 /// `RECORDS`.
@@ -66,7 +67,7 @@ pub(crate) async fn select_delayed(
                 looked_at += 1;
                 if is_meant(&delayed) {
                     if delayed.is_large() {
-                        let body = driver.tx.get(StoreName::Bodies, &place.body()).await?;
+                        let body = read_body(driver.tx, &place.body()).await?;
                         delayed = whole(delayed, body);
                     }
                     bytes += delayed.body.size;

@@ -156,7 +156,7 @@ async fn query_once(
         filter.check()?;
     }
     let scope: &[StoreName] = match view {
-        View::Archive(_) => &[StoreName::Meta, StoreName::Archive],
+        View::Archive(_) => &[StoreName::Meta, StoreName::Archive, StoreName::Bodies],
         View::Delayed(_) | View::NextDelayed => &[StoreName::Meta, StoreName::Delayed, StoreName::Bodies],
         View::NextDue => &[StoreName::Meta, StoreName::Delayed, StoreName::Due, StoreName::Turns],
         View::Pending(_) | View::PendingChanges(_) => &StoreName::ALL,

@@ -13,8 +13,8 @@ use crate::model::visibility::segments;
 use crate::model::{Conversation, Owner, RowQuery, Rows, Run, Status};
 use crate::rules::message_reader::with_large_bodies;
 use crate::runtime::driver::Driver;
-use crate::store::StoreName;
 use crate::work::Outcome;
+use crate::work::bodies::read_body;
 
 /// Whose rows to select.
 #[derive(Clone, Copy, Debug)]
@@ -102,9 +102,7 @@ impl Cursor {
             if let Some(conversation) = cached.and_then(|cached| cached.current.as_ref()) {
                 let mut lost = Vec::new();
                 for index in run.large_between(0, if driver.omits_unreadable { run.count } else { 0 }) {
-                    lost.extend(
-                        driver.tx.get(StoreName::Bodies, &run.body_key(index)).await?.is_none().then_some(index),
-                    );
+                    lost.extend(read_body(driver.tx, &run.body_key(index)).await?.is_none().then_some(index));
                 }
                 for stretch in wanted(filter, conversation, (run, &lost), last, *shows_held) {
                     let (from, to, status) = filter.limited(stretch, *left);

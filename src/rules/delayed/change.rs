@@ -40,11 +40,11 @@ impl Found {
         self.stored.filter(|_| self.delayed.handoff.is_none())
     }
 
-    /// Returns the message at a new place. A large body is keyed by the stamp, so it is read and deleted here.
+    /// Returns the message at a new place. A large body is keyed by the stamp, so it moves too.
     pub(crate) fn delayed_to(&self, work: &mut UnitOfWork<'_>, at: Instant) -> Outcome<Delayed> {
         let mut moved = Delayed::clone(&self.delayed);
         if let Some(place) = self.stored.filter(|_| moved.is_large() && !work.is_dry_run()) {
-            moved.body.value = work.get(StoreName::Bodies, place.body())?.unwrap_or_default().into();
+            moved.body.value = work.body(place.body())?.unwrap_or(moved.body.value);
             work.write(Change::Delete(StoreName::Bodies, place.body()));
         }
         (moved.place, moved.is_named) = (Place { at, stamp: work.claim(Number::Stamp, 1)? }, true);

@@ -119,7 +119,7 @@ impl Remains {
         }
         self.bodies = match &self.mark {
             Some(mark) => marked_bodies(mark, work)?,
-            None => work.get_range(StoreName::Bodies, run.bodies(), None)?.to_vec(),
+            None => work.bodies(run.bodies())?.map(|(_, body)| body).collect(),
         };
         Ok(())
     }
@@ -162,8 +162,8 @@ impl Due {
     fn read_bodies(&mut self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         let (mut is_missing, mut lost) = (false, Vec::new());
         for delayed in self.messages.iter_mut().filter(|delayed| delayed.is_large()) {
-            match work.get(StoreName::Bodies, delayed.body_key()) {
-                Ok(Some(body)) => delayed.body.value = body.into(),
+            match work.body(delayed.body_key()) {
+                Ok(Some(body)) => delayed.body.value = body,
                 Ok(None) => lost.push(delayed.place),
                 Err(Interrupt::NeedsRead) => is_missing = true,
                 Err(interrupt) => return Err(interrupt),

@@ -66,12 +66,9 @@ fn runs_to_change(work: &mut UnitOfWork<'_>) -> Outcome<Vec<Run>> {
 
 /// Writes the records kept outside a message's run: its large body and its name.
 fn put_apart(work: &mut UnitOfWork<'_>, delayed: &Delayed) {
-    if delayed.is_large() {
-        let body = delayed.body.value.value();
-        // A missing body stays missing.
-        if !body.is_undefined() {
-            work.write(Change::Put(StoreName::Bodies, delayed.body_key(), body));
-        }
+    // A missing body stays missing.
+    if delayed.is_large() && !delayed.body.value.value().is_undefined() {
+        work.put_body(delayed.body_key(), &delayed.body.value);
     }
     if delayed.is_named && delayed.handoff.is_none() {
         let Place { at, stamp } = delayed.place;

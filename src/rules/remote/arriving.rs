@@ -180,7 +180,9 @@ pub(crate) fn drop_parked(work: &mut UnitOfWork<'_>, conversation: &mut Conversa
     side.ahead = crate::model::Ahead::default();
     work.changes.drop_rows(&|pending| pending.side == id && pending.class == Class::Parked);
     let range = message::keys_between(id, Class::Parked, 0, END);
-    work.write(Change::DeleteRange(StoreName::Bodies, range.clone()));
+    if side.has_bodies {
+        work.write(Change::DeleteRange(StoreName::Bodies, range.clone()));
+    }
     work.write(Change::DeleteRange(StoreName::Messages, range));
     work.count(service, |counters| counters.parked = counters.parked.saturating_sub(parked))?;
     let reason = "the conversation failed before what was sent before it had arrived";

@@ -9,7 +9,7 @@ use crate::base::{Decoded, EndpointId, Role, Value};
 use crate::model::delayed::marks_of;
 use crate::model::delayed::run::count_marked;
 use crate::model::message::count;
-use crate::model::{Conversation, Due, State, ready_index};
+use crate::model::{Conversation, Due, DueKind, State, ready_index};
 use crate::rules::delayed::handoff;
 use crate::rules::membership::{all_members, read_member};
 use crate::rules::remote::failing::fail_salvaged;
@@ -130,6 +130,14 @@ fn expunge(work: &mut UnitOfWork<'_>, number: u64) -> Outcome<Vec<Value>> {
             };
             if is_its {
                 work.write(Change::Delete(store, key.clone()));
+                let due =
+                    Due::read(&key.to_value()).filter(|due| store == StoreName::Due && due.kind == DueKind::Timer);
+                if let Some(row) = due.map(|due| due.body_key()) {
+                    gone.extend(
+                        work.get(StoreName::Bodies, row.clone())?.map(|body| Value::list(vec![row.to_value(), body])),
+                    );
+                    work.write(Change::Delete(StoreName::Bodies, row));
+                }
                 if store != StoreName::Turns {
                     gone.push(Value::list(vec![key.to_value(), record]));
                 }

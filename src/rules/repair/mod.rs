@@ -24,7 +24,7 @@ use crate::model::{
     Class, Conversation, DEFAULT, Dropped, ERROR_QUEUE, FailedAt, HeldEntry, Lane, OutgoingEntry, ReadyEntry, Row,
     Thrown, Unreadable, ready_index,
 };
-use crate::rules::archive::Archived;
+use crate::rules::archive::{Archived, body_keys};
 use crate::rules::dropped::shared_columns;
 use crate::rules::{arrival, error_queue};
 use crate::store::{Change, Key, StoreName};
@@ -101,7 +101,9 @@ fn quarantine_at(work: &mut UnitOfWork<'_>, (store, key): &RecordAddress) -> Out
 fn repair_archived(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> {
     let Some(record) = work.get(StoreName::Archive, key.clone())? else { return Ok(true) };
     if let Err(problem) = Archived::read(&record) {
-        quarantine_record(work, (StoreName::Archive, key), (record, 0), Vec::new(), problem)?;
+        let bodies = work.bodies(body_keys(key))?.map(|(_, body)| body).collect();
+        quarantine_record(work, (StoreName::Archive, key), (record, 0), bodies, problem)?;
+        work.write(Change::DeleteRange(StoreName::Bodies, body_keys(key)));
         work.write(Change::Delete(StoreName::Archive, key.clone()));
         work.changes.notification.archive = true;
     }

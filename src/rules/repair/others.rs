@@ -3,7 +3,7 @@
 use super::{Lost, delayed, lost_in, problem_of, raw_row};
 use crate::base::{Body, EndpointId, Value};
 use crate::model::dependency::NODES;
-use crate::model::due::{timer_body, timer_record};
+use crate::model::due::timer_record;
 use crate::model::outcome::OUTCOMES;
 use crate::model::{Conversation, Due, DueKind, FailedAt, Lane, MessageOutcome, Queue, record};
 use crate::rules::dedupe::{self, DedupeKey};
@@ -19,7 +19,7 @@ use crate::work::{Interrupt, Outcome, UnitOfWork, pass_over};
 pub(crate) fn repair_timer(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool> {
     let due = Due::read(&key.to_value()).filter(|due| due.kind == DueKind::Timer);
     let (Some(due), Some(record)) = (due, work.get(StoreName::Due, key.clone())?) else { return Ok(false) };
-    let problem = match timer_body(&record) {
+    let problem = match work.timer_body(&due)? {
         Ok(_) => return Ok(true),
         Err(problem) => problem_of(problem, (StoreName::Due, key))?,
     };
@@ -27,9 +27,10 @@ pub(crate) fn repair_timer(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool
     let conversation = work.conversation(id.conversation)?;
     let side = conversation.as_ref().and_then(|conversation| conversation.side(id.role));
     let timer = side.and_then(|side| side.timers.iter().find(|timer| Due::timer(id, timer) == due));
+    let bodies = work.get(StoreName::Bodies, due.body_key())?.into_iter().collect();
+    work.drop_timer(&due, true);
     let (Some(conversation), Some(timer)) = (&conversation, timer) else {
         // No endpoint has this timer, so the row would do nothing.
-        work.write(Change::Delete(StoreName::Due, key.clone()));
         return Ok(true);
     };
     let body = match &*timer.name {
@@ -37,7 +38,7 @@ pub(crate) fn repair_timer(work: &mut UnitOfWork<'_>, key: &Key) -> Outcome<bool
         name => Body::small(Value::object(vec![("name", Value::from(name))])),
     };
     work.write(Change::Put(StoreName::Due, key.clone(), timer_record(id, &timer.name, &body, None)));
-    let row = raw_row(work, StoreName::Due, key, record, Vec::new());
+    let row = raw_row(work, StoreName::Due, key, record, bodies);
     Lost::nothing(conversation, id.role).quarantine(work, row, &problem)?;
     Ok(true)
 }

@@ -340,9 +340,7 @@ impl Rows {
 
     /// Their large bodies, each with its number.
     fn bodies(&self, work: &mut UnitOfWork<'_>) -> Outcome<Vec<Value>> {
-        let keys: Vec<Value> = work.get_keys(StoreName::Bodies, self.range(), None)?.to_vec();
-        let bodies = work.get_range(StoreName::Bodies, self.range(), None)?.iter().cloned();
-        Ok(keys.iter().zip(bodies).map(|(key, body)| Value::list(vec![key.item(2), body])).collect())
+        Ok(work.bodies(self.range())?.map(|(key, body)| Value::list(vec![key.item(2), body])).collect())
     }
 
     pub(super) fn lost<'a>(&self, conversation: &'a Conversation, rows: u64) -> Lost<'a> {

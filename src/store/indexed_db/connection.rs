@@ -20,7 +20,7 @@ use super::transaction::{Running, Transactions};
 use super::watchdog::Watchdog;
 use super::{CloseReason, IndexedDbOptions};
 use crate::base::browser::close;
-use crate::base::error::Result;
+use crate::base::error::{ErrorCode, Result};
 
 /// What has become of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +41,8 @@ pub(super) struct Connection {
     pub(super) transactions: Rc<Transactions>,
     pub(super) watchdog: Watchdog,
     pub(super) losses: Losses,
+    /// The browser has aborted a transaction for the quota since the last compaction.
+    pub(super) was_full: Cell<bool>,
     /// Whether a commit has to be asked for from a success handler.
     pub(super) commits_late: bool,
     /// See [`Requests::add_sentinel`].
@@ -101,6 +103,7 @@ impl Connection {
             transactions,
             watchdog: Watchdog::default(),
             losses: Losses::default(),
+            was_full: Cell::new(false),
             commits_late: sys::commits_late(),
             needs_sentinel: sys::is_firefox(),
             arguments: TransactionArguments::new(options.durability),
@@ -119,7 +122,9 @@ impl Connection {
 
     /// Begins a transaction. This is also where a connection that closed without an event is detected.
     pub(super) fn begin(&self, scope: &[StoreName], mode: Mode) -> Result<IdbTransaction> {
-        self.arguments.begin(&self.database, &self.scope(scope), mode).map_err(|exception| {
+        // This is how a block of the reserve is released.
+        let only_deletes = scope == [StoreName::Journal] && mode == Mode::Relaxed;
+        self.arguments.begin(&self.database, &self.scope(scope), mode, only_deletes).map_err(|exception| {
             let is_closed = is_over(&exception);
             if is_closed || is_unknown(&exception) {
                 lose(&self.fate);
@@ -130,7 +135,11 @@ impl Connection {
 
     /// Has the connection replaced if a transaction failed because its server is gone. The `close` event may never come.
     pub(super) fn note_failure(&self, running: &Running) {
-        if running.transaction().error().is_some_and(|exception| is_server_gone(&exception)) {
+        let Some(exception) = running.transaction().error() else { return };
+        if from_exception(exception.clone().into()).code() == ErrorCode::QuotaExceeded {
+            self.was_full.set(true);
+        }
+        if is_server_gone(&exception) {
             lose(&self.fate);
         }
     }

@@ -10,13 +10,12 @@
 //! can be written and read.
 
 use std::cell::{Cell, RefCell};
-use std::iter::successors;
 use std::rc::Rc;
 
 use futures_util::future::join3;
 use wasm_bindgen_futures::spawn_local;
 
-use super::super::{Change, Direction, Key, LOST, Mode, Range, Session, Source, StoreName};
+use super::super::{Change, Direction, Key, LOST, Mode, Range, Session, Source, StoreName, noise};
 use super::connection::Connection;
 use super::error::{ReadFailure, read_failure};
 use super::session::IndexedDbSession;
@@ -26,7 +25,7 @@ use crate::base::error::{Error, Result};
 /// Ticks for which a doubtful value must fail: one minute.
 const PATIENCE: u32 = 12;
 /// The size of the value that shows whether large values can be read at all.
-const PROBE_BYTES: usize = 1 << 20;
+const PROBE_BYTES: u32 = 1 << 20;
 /// Keys that are tried beyond a read's limit, because the rollback has restored what its transaction had deleted.
 const SLACK: u32 = 256;
 /// How many failed reads may be repeated in a row when nothing is replaced. Another tab may have been first.
@@ -85,13 +84,10 @@ impl Connection {
     /// Writes, reads and deletes a value that gets a file of its own.
     async fn probe(self: &Rc<Self>) -> Result<()> {
         let begin = |mode| IndexedDbSession::begin(Rc::clone(self), &[StoreName::Meta], mode).map(Box::new);
-        // Noise, because Chromium compresses a value first.
-        let noise = successors(Some(1_u32), |last| Some(last.wrapping_mul(1_664_525).wrapping_add(1_013_904_223)));
-        let bytes: Vec<u8> = noise.flat_map(u32::to_le_bytes).take(PROBE_BYTES).collect();
         let key = Key::from("probe");
         // All three are requested at once, so that no other probe comes between them.
         let (writer, reader, cleaner) = (begin(Mode::Relaxed)?, begin(Mode::ReadOnly)?, begin(Mode::Relaxed)?);
-        writer.write(Change::Put(StoreName::Meta, key.clone(), Value::from_bytes(&bytes)))?;
+        writer.write(Change::Put(StoreName::Meta, key.clone(), noise(PROBE_BYTES)))?;
         cleaner.write(Change::Delete(StoreName::Meta, key.clone()))?;
         let (written, read, deleted) =
             join3(writer.commit(), reader.get(StoreName::Meta, &key), cleaner.commit()).await;

@@ -11,6 +11,7 @@
 //!
 //! This module must not interpret records, or expose IndexedDB types through the port.
 
+mod compact;
 mod connection;
 mod error;
 mod keys;
@@ -191,6 +192,15 @@ impl Store for IndexedDbStore {
 
     fn connections(&self) -> u64 {
         self.connections.get()
+    }
+
+    fn has_quota(&self) -> bool {
+        true
+    }
+
+    fn compact(&self) -> LocalBoxFuture<'_, bool> {
+        let was_full = self.connection.borrow().was_full.take();
+        async move { was_full && compact::compact().await.is_ok() }.boxed_local()
     }
 
     fn take_lost(&self) -> Vec<(StoreName, Key)> {

@@ -78,6 +78,19 @@ pub(super) async fn open(name: &str, is_known: bool) -> Result<Database> {
     in_time(name, answer).await
 }
 
+/// Creates a database without object stores, and closes it.
+pub(super) async fn create_empty(name: &str) -> Result<()> {
+    let mut request = factory()?.open(name, None).map_err(from_idb)?;
+    let settled = settled(&mut request);
+    let (sender, answer) = oneshot::channel();
+    spawn_local(async move {
+        let _ = settled.await;
+        // The receiver is gone after a timeout.
+        let _ = sender.send(request.database().map(|database| drop(Database(database.into()))).map_err(from_idb));
+    });
+    in_time(name, answer).await
+}
+
 /// A database that was opened, if it has the broker's object stores.
 fn ours(database: idb::Database) -> Result<Database> {
     let checked = check_stores(&database);

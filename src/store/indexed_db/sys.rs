@@ -81,7 +81,13 @@ impl TransactionArguments {
         }
     }
 
-    pub(super) fn begin(&self, database: &IdbDatabase, scope: &Array, mode: Mode) -> Result<IdbTransaction, JsValue> {
+    pub(super) fn begin(
+        &self,
+        database: &IdbDatabase,
+        scope: &Array,
+        mode: Mode,
+        only_deletes: bool,
+    ) -> Result<IdbTransaction, JsValue> {
         let (mode, options) = match mode {
             Mode::ReadOnly => (&self.read_only, &self.options),
             Mode::ReadWrite => (&self.read_write, &self.options),
@@ -89,8 +95,9 @@ impl TransactionArguments {
         };
         let begin = || database.unchecked_ref::<Transactional>().transaction(scope, mode, options);
         let transaction = begin()?;
-        // After a quota error, Firefox gives the next writer the mode "cleanup", which refuses `put`. That one is left to finish empty.
-        if transaction.unchecked_ref::<Begun>().mode() == *mode { Ok(transaction) } else { begin() }
+        // After a quota error, Firefox gives the next writer the mode "cleanup", which needs no room but refuses `put`.
+        // For other work, that one is left to finish empty.
+        if only_deletes || transaction.unchecked_ref::<Begun>().mode() == *mode { Ok(transaction) } else { begin() }
     }
 }
 

@@ -62,8 +62,7 @@ impl NotStored {
             return Ok(());
         }
         if delayed.is_large() {
-            let body = work.get(StoreName::Bodies, delayed.body_key())?;
-            delayed.body.value = body.unwrap_or_default().into();
+            delayed.body.value = work.body(delayed.body_key())?.unwrap_or(delayed.body.value);
         }
         crate::verbs::custom_store::dispatch::leave_all(work, &delayed)?;
         withdraw(work, &delayed, true);

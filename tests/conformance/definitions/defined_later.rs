@@ -203,7 +203,7 @@ async fn waiting_messages_arrive_with_their_large_bodies(shop: &Shop) {
     shop.send_large(&handle, "large").await;
     define(&shop.broker, &["Ordering"]).await;
     shop.pass(0.0).await;
-    assert_eq!(shop.records_in(StoreName::Bodies).await, 2, "the copy's, and the message's");
+    assert_eq!(shop.records_in(StoreName::Bodies).await, 1, "the copy and the message share it");
     assert_eq!(shop.receive("kitchen").await, ["0 Order 0 m1", "0 Note 1 large"]);
     assert_eq!(shop.rows("counter").await, ["3 Order 0 m1", "3 Note 1 large"]);
     shop.end(&handle).await;

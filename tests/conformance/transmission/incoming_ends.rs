@@ -255,6 +255,7 @@ async fn end_conversation_discards_parked_messages(shop: &Shop) {
         EndResult { discarded: 4, archived: 4 }
     );
     assert_eq!(shop.rows("kitchen").await, [""; 0]);
+    shop.broker.purge_archive(8e15).await.expect("it can be purged");
     assert_eq!(shop.records_in(StoreName::Bodies).await, 0);
     assert_eq!(shop.state(&handle).await, "DO");
     assert_eq!(deliver_one(shop, far.message(1, "Note", "late")).await, "repeated, 1");

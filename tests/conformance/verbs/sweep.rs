@@ -33,8 +33,12 @@ async fn many_runs(shop: &Shop) -> Dialog {
 
 /// The EndDialog at the other side stays.
 async fn until_swept(shop: &Shop) {
+    until_swept_except(shop, 0).await;
+}
+
+async fn until_swept_except(shop: &Shop, bodies: u64) {
     for _ in 0..2_000 {
-        if shop.records_in(StoreName::Messages).await == 1 && shop.records_in(StoreName::Bodies).await == 0 {
+        if shop.records_in(StoreName::Messages).await == 1 && shop.records_in(StoreName::Bodies).await == bodies {
             return;
         }
         tick().await;
@@ -71,11 +75,11 @@ async fn a_failed_sweep_is_finished_when_another_tab_opens(shop: &Shop) {
     // Its sweep fails in the middle.
     shop.faults.plan(
         Operation::GetKeys,
-        2,
+        3,
         Fault::Fail(Error::new(ErrorCode::StorageUnavailable, "The disk is on fire.")),
     );
     shop.end(&dialog.target).await;
-    while shop.faults.calls(Operation::GetKeys) < 2 {
+    while shop.faults.calls(Operation::GetKeys) < 3 {
         tick().await;
     }
     let left = shop.records_in(StoreName::Messages).await;
@@ -89,7 +93,7 @@ async fn a_failed_sweep_is_finished_when_another_tab_opens(shop: &Shop) {
 async fn a_sweep_stopped_by_suspend_continues_after_restore(shop: &Shop) {
     let dialog = many_runs(shop).await;
     // In the middle of the second slice.
-    shop.faults.plan(Operation::GetKeys, 2, Fault::Delay);
+    shop.faults.plan(Operation::GetKeys, 3, Fault::Delay);
     shop.end(&dialog.target).await;
     while shop.faults.held() == 0 {
         tick().await;
@@ -108,6 +112,7 @@ async fn many_runs_are_archived_before_they_are_swept(shop: &Shop) {
     let dialog = many_runs(shop).await;
     let ended = shop.broker.end_conversation(&dialog.target, archived()).await.expect("it can be ended");
     assert_eq!(ended, EndResult { discarded: 601, archived: 601 });
-    until_swept(shop).await;
+    // The archive keeps the six large bodies.
+    until_swept_except(shop, 6).await;
     assert_eq!(shop.broker.purge_archive(f64::MAX).await.expect("it can be purged"), 601);
 }

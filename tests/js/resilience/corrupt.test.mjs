@@ -115,7 +115,7 @@ inPage("garbage in any object store is rebuilt, set aside or named, and costs no
       h.ok(found.includes("jobs: new") && found.includes("kitchen: new"), `new messages flow, but ${missing} did not`);
       h.ok(missing.length <= (store === "conversations" ? 5 : 1), `lost ${missing}`);
       // Any value is a valid body, so a damaged one is delivered as it is.
-      if (store === "bodies") return h.ok(found.includes("jobs: garbage"));
+      if (store === "bodies") return h.ok(found.includes(key[0] === "timer" ? "counter: garbage" : "jobs: garbage"));
       if (store === "delayed" && missing.length > 0) {
         // A damaged delayed message is set aside when it is due.
         await broker.close();

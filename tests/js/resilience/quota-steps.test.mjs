@@ -133,15 +133,11 @@ withPages("with the quota full, each step happens whole or is QuotaExceeded, and
   });
 }, { timeout: 200_000 });
 
-withPages("a queue that has filled the quota by itself stays readable, and drains once a reserve is freed", 1, async ([page]) => {
+withPages("a queue that has filled the quota by itself stays readable, and drains", 1, async ([page]) => {
   await storageOf(page);
   await page.run(async (h) => {
     const { noise } = await import("/fixtures/database.mjs");
     const broker = await h.openShop();
-    const folder = await navigator.storage.getDirectory();
-    const reserve = await (await folder.getFileHandle("reserve", { create: true })).createWritable();
-    await reserve.write(noise(2_000_000));
-    await reserve.close();
     let stored = 0;
     for (const size of [1_000_000, 100_000, 10_000]) {
       const fill = async () => { for (; ; stored += 1) await broker.enqueue("kitchen", noise(size)); };
@@ -149,7 +145,6 @@ withPages("a queue that has filled the quota by itself stays readable, and drain
     }
     h.ok(stored > 0);
     h.equal((await broker.select("kitchen").toArray()).length, stored);
-    await folder.removeEntry("reserve");
     h.equal(await broker.drain("kitchen", () => {}), { handled: stored, failed: 0, remaining: 0 });
   });
 });

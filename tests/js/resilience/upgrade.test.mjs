@@ -119,7 +119,7 @@ withOldDatabase("an upgrade of the records that fails is done at the next open",
 withOldDatabase("the build that wrote it can't open it afterwards, and leaves it unchanged", async (h, pb, t) => {
   await (await t.open()).close();
   const upgraded = await t.dump(t.name);
-  h.equal(upgraded.version, 3);
+  h.equal(upgraded.version, 4);
   // Such a build asks for its own version.
   h.patch(IDBFactory.prototype, "open", (original) => function (name, version) { return original.call(this, name, version && t.database.version); });
   await h.rejects(pb.openBroker(t.name), { code: "VersionTooNew" });

@@ -71,6 +71,8 @@ export const FAULTS = {
     await aWhile(world);
     world.storage.isFull = false;
     world.fullUntil = world.clock.now;
+    // A batch is split before a block is released, and a tab may close in between.
+    if (world.storage.needlessRefusals > 5) world.violate("soon: unused reserve", "a message could not be finished, although the reserve had a block");
   },
 
   /** Tabs close just after a save, a request or an answer, when their commits are under way. */

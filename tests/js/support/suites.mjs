@@ -10,7 +10,7 @@ const NOT_IN_WEBKIT = [
   // A few cases are not repeatable there yet: see "The fault matrix" in CONTRIBUTING.md.
   "fault-matrix",
   // Its MiniBrowser can't be given a small quota.
-  "quota-steps",
+  "quota-recovery", "quota-steps",
   // These need viewports and keys that webkit.mjs does not have. The first two demos (form-page, page) run.
   "inspector", "inspector-pending", "inspector-requests", "inspector-stress", "later-page", "orders-page", "tabs-page",
 ];

@@ -17,10 +17,19 @@ const reach = ({ db, mode }, moment) => tabOf.get(db)?.reach(`${db.name} ${mode}
 for (const name of ["add", "put"]) {
   const write = fake.IDBObjectStore.prototype[name];
   fake.IDBObjectStore.prototype[name] = function (...values) {
-    this.transaction.needsRoom = true;
+    this.transaction.written = new Set(this.transaction.written).add(this.name);
     return write.apply(this, values);
   };
 }
+
+const remove = fake.IDBObjectStore.prototype.delete;
+fake.IDBObjectStore.prototype.delete = function (key) {
+  this.transaction.deleted = new Set(this.transaction.deleted).add(this.name);
+  return remove.call(this, key);
+};
+
+/** The commits that fit in the space of one block of the reserve. They are few, so that runs also use it up. */
+const COMMITS_PER_BLOCK = 2;
 
 // As in Chromium, the quota is checked at the commit, and a transaction that only deletes passes.
 const step = fake.IDBTransaction.prototype._start;
@@ -36,7 +45,7 @@ fake.IDBTransaction.prototype._start = function () {
       storageOf.get(this.db).blockers.delete(this);
       this._start();
     });
-  } else if (isCommit() && this.needsRoom && storageOf.get(this.db)?.isFull) this._abort("QuotaExceededError");
+  } else if (isCommit() && storageOf.get(this.db)?.refuses(this)) this._abort("QuotaExceededError");
   else step.call(this);
 };
 
@@ -84,6 +93,26 @@ export class Storage {
   /** @type {Map<IDBTransaction, Tab>} The open transactions of frozen tabs. */
   blockers = new Map();
   factory = new fake.IDBFactory();
+  /** How many commits that only finish messages were refused in a row, although the reserve had a block. */
+  needlessRefusals = 0;
+  #room = 0;
+
+  /** @param {IDBTransaction} transaction one that is about to commit */
+  refuses({ db, written, deleted }) {
+    if (!this.isFull) return false;
+    if (deleted?.has("journal")) {
+      this.#room += COMMITS_PER_BLOCK;
+      this.needlessRefusals = 0;
+    }
+    if (written === undefined) return false;
+    if (this.#room > 0 && !written.has("journal")) {
+      this.#room -= 1;
+      return false;
+    }
+    const finishes = deleted?.has("messages") && !written.has("messages");
+    if (finishes && db._rawDatabase.rawObjectStores.get("journal").count() > 0) this.needlessRefusals += 1;
+    return true;
+  }
 
   /** @type {(tab: Tab) => IDBFactory} */
   apiFor = (tab) => Object.assign(Object.create(this.factory), {

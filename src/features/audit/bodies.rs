@@ -1,0 +1,47 @@
+//! Checks the references to large bodies, and the bodies of the archive and of timers.
+
+use std::collections::BTreeSet;
+
+use super::{Audit, keys, records};
+use crate::base::Result;
+use crate::model::due::{Due, timer_body};
+use crate::rules::archive::{Archived, body_key};
+use crate::store::{StoreName, Tx};
+use crate::work::bodies::Reference;
+
+impl Audit {
+    /// Turns `bodies` from the stored keys into the keys of the rows that have a body, apart from archived rows and timers.
+    pub(super) async fn follow_references(&mut self, tx: &Tx) -> Result<()> {
+        let meta = keys(tx, StoreName::Meta).await?;
+        let references: BTreeSet<Reference> = meta.iter().filter_map(Reference::from_key).collect();
+        let stored = self.bodies.clone();
+        references.iter().for_each(|reference| _ = self.bodies.remove(&reference.location));
+        for reference in &references {
+            if !reference.keys().iter().all(|key| meta.contains(key)) {
+                self.find("body", reference, "it is not found from both ends");
+            }
+            // A lost body is reported with its row, if that still needs it.
+            if !stored.contains(&reference.location) {
+                self.lost_bodies.insert(reference.row.clone());
+            } else if !self.bodies.insert(reference.row.clone()) {
+                self.find("body", reference, "its row has another one");
+            }
+        }
+        let mut rows = Vec::new();
+        for (_, record) in records(tx, StoreName::Archive).await? {
+            let Ok(Archived { key, run, .. }) = Archived::read(&record) else { continue };
+            rows.extend(run.large_between(0, run.count).map(|index| body_key(&key, index)));
+        }
+        for (key, record) in records(tx, StoreName::Due).await? {
+            if timer_body(&record).is_ok_and(|body| body.is_absent()) {
+                rows.extend(Due::read(&key.to_value()).map(|due| due.body_key()));
+            }
+        }
+        for row in rows {
+            if !self.bodies.remove(&row) {
+                self.find("body", &row, "it is missing");
+            }
+        }
+        Ok(())
+    }
+}
