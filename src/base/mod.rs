@@ -2,6 +2,7 @@
 //!
 //! This is the lowest layer. It must not use any other module of the crate.
 
+mod backoff;
 pub mod body;
 #[cfg(target_arch = "wasm32")]
 pub(crate) mod browser;
@@ -12,6 +13,7 @@ pub mod ids;
 pub(crate) mod key;
 pub(crate) mod notifier;
 
+pub(crate) use backoff::doubled;
 pub(crate) use body::{Body, LARGE_BODY, Part, Value};
 pub(crate) use circuit_breaker::{BreakerState, CircuitBreaker, FailureRate};
 pub(crate) use clock::{BLUR, Clock, Instant, RealTime, Timer};

@@ -9,7 +9,7 @@
 
 use std::rc::Rc;
 
-use crate::base::{EndpointId, Instant};
+use crate::base::{EndpointId, Instant, doubled};
 use crate::model::message::header_object;
 use crate::model::{
     Assessment, Class, Due, EndpointRecord, Failed, Failure, FailureKind, Finally, NEVER, Next, OutcomeState,
@@ -164,8 +164,9 @@ impl Recover {
                 return (Next::Delayed, Some(after.min(f64::MAX)));
             }
             let times = if self.assessment.is_deferral { &mut retry.deferrals } else { &mut retry.backoffs };
+            let wait = doubled(FIRST, *times, LONGEST);
             *times += 1;
-            return (Next::Delayed, Some((doubling(*times) * (1.0 - self.report.jitter.clamp(0.0, 1.0))).round()));
+            return (Next::Delayed, Some((wait * (1.0 - self.report.jitter.clamp(0.0, 1.0))).round()));
         }
         (retry.postponed, retry.backoffs, retry.deferrals) = (0, 0, 0);
         retry.attempts += 1;
@@ -188,12 +189,6 @@ impl Recover {
         }
         (Next::Delayed, Some(wait))
     }
-}
-
-/// One second, two, four, up to a minute.
-fn doubling(times: u64) -> f64 {
-    let exponent = i32::try_from(times.saturating_sub(1)).unwrap_or(i32::MAX).min(16);
-    (FIRST * 2.0_f64.powi(exponent)).min(LONGEST)
 }
 
 /// Stores the retry state of an endpoint's first row. With `retry_at`, readers skip the endpoint until then.

@@ -11,7 +11,7 @@ use super::clean::clean;
 use super::fetch::fetch_all;
 use super::forwarder::forward;
 use super::leader::run;
-use crate::base::{CircuitBreaker, Error, ErrorCode, Instant};
+use crate::base::{CircuitBreaker, Error, ErrorCode, Instant, doubled};
 use crate::model::DelayedMessageStore;
 use crate::runtime::core::Core;
 use crate::runtime::store_poller::{Job, State};
@@ -40,9 +40,8 @@ pub(crate) struct Round {
 
 /// The back-off after `failures` failures: 1 s, doubling up to 60 s, less up to a quarter of jitter.
 pub(crate) fn back_off(core: &Core, failures: u64) -> f64 {
-    let doubled = crate::model::record::float(1 << failures.min(6));
     let jitter = core.host.ids.uuid().as_bytes().last().copied().map_or(0.0, f64::from) / 256.0;
-    (FIRST * doubled).min(LONGEST) * (1.0 - jitter / 4.0)
+    doubled(FIRST, failures, LONGEST) * (1.0 - jitter / 4.0)
 }
 
 /// Records a failure, and reports it when the breaker says so. Returns the pause before the next attempt.
@@ -206,5 +205,5 @@ fn look_again(core: &Core, next: Instant) -> Instant {
     }
     let passed = core.store_poller.passed.get();
     core.store_poller.passed.set(passed + 1);
-    now + (SHORTEST * crate::model::record::float(1 << passed.min(7))).min(FIRST)
+    now + doubled(SHORTEST, passed, FIRST)
 }

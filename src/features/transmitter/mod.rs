@@ -13,7 +13,7 @@ use futures_util::future::{Either, LocalBoxFuture, select};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 
-use crate::base::{EndpointId, Error, Instant, Result};
+use crate::base::{EndpointId, Error, Instant, Result, doubled};
 use crate::context::route::{Route, role_of};
 use crate::context::route_claims::ASK_AGAIN;
 use crate::model::{Report, SendResult, Services};
@@ -110,7 +110,7 @@ fn report_failure(core: &Rc<Core>, failures: &mut u32, error: &Error) -> f64 {
         core.warn("transmission", error.into());
     }
     *failures = failures.saturating_add(1);
-    PAUSE * f64::from(1u32 << failures.saturating_sub(1).min(6))
+    doubled(PAUSE, failures.saturating_sub(1).into(), LONGEST)
 }
 
 /// When the route may next send something. 0: at once.

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use crate::base::ids::text;
-use crate::base::{Body, EndpointId, Error, ErrorCode, Instant};
+use crate::base::{Body, EndpointId, Error, ErrorCode, Instant, doubled};
 use crate::model::countdown::Countdown;
 use crate::model::delayed::Place;
 use crate::model::dependency::Node;
@@ -121,8 +121,7 @@ fn wait(work: &mut UnitOfWork<'_>, delayed: &Delayed) -> Outcome<()> {
         }
         work.save(conversation);
     }
-    let doubled = crate::model::record::float(1 << delayed.waits.min(6));
-    let at = (work.now + (WAIT * doubled).min(LONGEST_WAIT)).ceil();
+    let at = (work.now + doubled(WAIT, delayed.waits, LONGEST_WAIT)).ceil();
     let countdown = delayed.countdown.map(|_| Countdown::new(0.0));
     let stamp = put_back(work, Delayed { countdown, waits: delayed.waits + 1, ..delayed.clone() }, at)?;
     let row = due::Due { at, stamp, kind: due::DueKind::PutBack, number: 0 };

@@ -1,6 +1,6 @@
 //! How long a conversation waits after its transport could not take a message.
 
-use crate::base::Ids;
+use crate::base::{Ids, doubled};
 
 /// The first and the longest wait, in milliseconds.
 const FIRST: f64 = 1_000.0;
@@ -16,8 +16,7 @@ pub(crate) fn wait(ids: &dyn Ids, attempts: u64, asked: Option<f64>) -> f64 {
         // From the second failure on there is a minimum, so that asking for no wait can't cause a busy loop.
         return asked.clamp(if attempts > 1 { FIRST } else { 0.0 }, LONGEST_ASKED);
     }
-    let doublings = i32::try_from(attempts.saturating_sub(1)).unwrap_or(i32::MAX).min(16);
-    let length = (FIRST * 2.0_f64.powi(doublings)).min(LONGEST);
+    let length = doubled(FIRST, attempts.saturating_sub(1), LONGEST);
     let random = ids.uuid().as_bytes().last().copied().map_or(0.5, |byte| f64::from(byte) / 255.0);
     length * (1.0 - JITTER + 2.0 * JITTER * random)
 }
