@@ -179,7 +179,9 @@ impl Value {
     #[must_use]
     pub(crate) fn merged(&self, more: &Self) -> Self {
         let objects = [self, more].into_iter().filter_map(Self::as_object);
-        Self(objects.fold(Object::new(), |all, fields| Object::assign(&all, fields)).into())
+        // `Object.assign` would take a field named `__proto__` for the prototype.
+        let entries = objects.fold(Array::new(), |all, fields| all.concat(&Object::entries(fields)));
+        Self(Object::from_entries(&entries).unwrap_or_default().into())
     }
 
     /// The fields of a plain object; `None` for anything else.
