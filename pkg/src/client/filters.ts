@@ -57,16 +57,18 @@ export function outcomeFilter(value: unknown): RawOutcomeFilter {
   return options(value, "filter", { key: keyText, messageId: text });
 }
 
-/** For calls that change messages: a variable without a value is a mistake, and must not select them all. */
-function refuseUnset<F extends object>(filter: F, value: unknown, names: readonly string[]): F {
-  const unset = names.find((name) => Object.hasOwn(value ?? {}, name));
-  if (unset !== undefined && Object.keys(filter).length === 0) throw invalid(`filter.${unset}`, "has no value. For every message, pass {}");
-  return filter;
+/** For calls that change messages: a field without a value is a mistake, and must not select more of them. */
+function refuseUnset(value: unknown, isHarmless: (name: string, given: null | undefined) => boolean): void {
+  for (const [name, given] of Object.entries(value ?? {})) {
+    if ((given === undefined || given === null) && !isHarmless(name, given)) throw invalid(`filter.${name}`, "has no value. Give it one or leave it out. For every message, pass {}");
+  }
 }
 
 export function retryFilter(value: unknown): RawPendingFilter {
-  const { state, ...which } = refuseUnset(pendingFilter(value), value, ["key", "messageId", "state"]);
-  return { ...refuseUnset(which, value, ["key", "messageId"]), ...(state && { state }) };
+  const filter = pendingFilter(value);
+  // A row without a key gives `{ key: null, messageId }`.
+  refuseUnset(value, (name, given) => name === "key" && given === null && filter.messageId !== undefined);
+  return filter;
 }
 
 export function cancelFilter(value: unknown): RawPendingFilter {
@@ -74,16 +76,19 @@ export function cancelFilter(value: unknown): RawPendingFilter {
   return retryFilter(value);
 }
 
-/** The filter of `returnToSource` and `discardFailed`. Released programs may pass undefined, but not null, for every field but `key`. */
+/** The filter of `returnToSource`. Released programs, which have no `key`, may pass undefined for the other fields. */
 export function redriveFilter(value: unknown): RawFailedFilter {
   const filter = failedFilter(value);
-  const nulls = Object.entries(value ?? {}).filter(([, given]) => given === null).map(([name]) => name);
-  return refuseUnset(filter, value, ["key", ...nulls]);
+  const hasKey = Object.hasOwn(value ?? {}, "key");
+  refuseUnset(value, (name, given) => filter.messageId !== undefined || (given === undefined && !hasKey) || (name === "limit" && Object.keys(filter).length > 0));
+  return filter;
 }
 
 export function discardFilter(value: unknown): RawFailedFilter {
   if (value === undefined || value === null) throw invalid("filter", "is missing: pass { messageId }, { failedQueue }, or {} to discard every failed message");
-  return redriveFilter(value);
+  const filter = redriveFilter(value);
+  refuseUnset(value, (name) => name !== "messageId");
+  return filter;
 }
 
 export function delayedFilter(value: unknown): RawDelayedFilter {
