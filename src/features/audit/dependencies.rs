@@ -103,8 +103,9 @@ impl Audit {
                 expected.members.insert(key);
             }
         }
-        let is_of_key =
-            |key: &&Key| Due::read(&key.to_value()).is_some_and(|due| matches!(due.kind, DueKind::Outcomes(Some(_))));
-        expected.due.extend(self.due.iter().filter(is_of_key).cloned());
+        // No record refers to those for a key, or for outcomes from the future.
+        let is_of_outcomes =
+            |key: &&Key| Due::read(&key.to_value()).is_some_and(|due| matches!(due.kind, DueKind::Outcomes(_)));
+        expected.due.extend(self.due.iter().filter(is_of_outcomes).cloned());
     }
 }

@@ -185,7 +185,7 @@ impl EndpointRecord {
         }
     }
 
-    /// Stops retaining the rows of the run's class below `end`.
+    /// Stops retaining the rows of the run below `end`.
     pub(crate) fn forget(&mut self, run: &Run, end: u64) {
         let intervals = match run.class {
             Class::Received => &mut self.kept_intervals,
@@ -193,8 +193,7 @@ impl EndpointRecord {
             // A system row that is not listed as unread is retained as long as it is stored.
             Class::System | Class::Parked => return,
         };
-        intervals.iter_mut().for_each(|interval| interval.from = interval.from.max(end));
-        intervals.retain(|interval| interval.from < interval.to);
+        Self::cut_interval(intervals, run.first(), end);
     }
 
     /// Whether any row of a run is retained, unread, or awaiting transmission.

@@ -2,13 +2,16 @@
 //!
 //! One due row walks through the queue's list. It passes outcomes that pending messages still need, and marks their key.
 //! The end of such a message adds a due row for that key's list, so nothing polls while the messages wait.
+//!
+//! It also passes outcomes that were stored while the clock was ahead, and leaves a due row that brings it back to them.
 
 use std::rc::Rc;
 
 use super::{delete, entries, schedule};
+use crate::base::BLUR;
 use crate::model::dependency::WAITS;
 use crate::model::message::count;
-use crate::model::outcome::OutcomeKeys;
+use crate::model::outcome::{Entry, OutcomeKeys};
 use crate::model::{Dependency, Due, DueKind, FIRST_QUEUE, NEVER, QueueDefinition, record};
 use crate::rules::by_key;
 use crate::work::{Outcome, UnitOfWork, for_all, pass_over};
@@ -36,24 +39,37 @@ pub(crate) fn when_due(work: &mut UnitOfWork<'_>, rows: &[Due]) -> Outcome<bool>
     Ok(true)
 }
 
-fn walk(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, list: Option<&Rc<str>>, from: u64) -> Outcome<()> {
+fn walk(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, list: Option<&Rc<str>>, mut from: u64) -> Outcome<()> {
     let (keys, now, keep) = (OutcomeKeys(queue.number), work.now, queue.keep_outcomes);
     if is_needed(work, queue, list)? {
         return Ok(());
     }
+    if list.is_none()
+        && let Some(current) = work.member(keys.due(None))?.as_ref().and_then(Due::read)
+        && (current.at > now || current.stamp != from)
+    {
+        // The walk comes back, and continues from here.
+        work.drop_due(&current);
+        from = from.min(current.stamp);
+    }
     let mut page = entries(work, keys, (list, from), PAGE)?;
     let more = page.last().filter(|_| count(page.len()) == u64::from(PAGE)).map(|last| (now, last.stamp + 1));
     page.retain(|entry| entry.since < NEVER);
-    let (expired, later) = page.split_at(page.iter().take_while(|entry| entry.since + keep <= now).count());
-    for_all(expired.iter(), &mut |entry| {
+    for_all(page.extract_if(.., |entry| entry.since + keep <= now), &mut |entry| {
         if !is_needed(work, queue, entry.key.as_ref())? {
-            delete(work, keys, entry);
+            delete(work, keys, &entry);
             work.changes.notification.touch(&queue.name);
         }
         Ok(())
     })?;
-    let next = later.first().map(|next| ((next.since + keep).max(now + keep * PAUSE), next.stamp)).or(more);
-    let due = next.filter(|(at, _)| *at < NEVER).map(|(at, from)| Due::outcomes(queue.number, list.cloned(), at, from));
+    let (future, later): (Vec<_>, Vec<_>) = page.into_iter().partition(|entry| entry.since > now + BLUR);
+    let next = |entries: &[Entry]| {
+        let since = entries.iter().map(|entry| entry.since).fold(NEVER, f64::min);
+        entries.first().map(|first| ((since + keep).max(now + keep * PAUSE), first.stamp))
+    };
+    let due = |(at, from)| (at < NEVER).then(|| Due::outcomes(queue.number, list.cloned(), at, from));
+    next(&future).and_then(due).iter().for_each(|due| work.put_due(due, record::empty()));
+    let due = next(&later).or(more).and_then(due);
     match list {
         None => schedule(work, keys, due),
         Some(_) => due.iter().for_each(|due| work.put_due(due, record::empty())),

@@ -4,6 +4,7 @@ pub(crate) mod expiry;
 
 use std::rc::Rc;
 
+use crate::base::BLUR;
 use crate::base::ids::text;
 use crate::model::message::count;
 use crate::model::outcome::{Entry, OutcomeChange, OutcomeKeys};
@@ -91,8 +92,15 @@ fn write(
     let entry = outcome.entry(stamp);
     work.set_member(keys.outcome(&entry.id), Some(outcome.record(stamp)));
     keys.entries(&entry).into_iter().for_each(|key| work.set_member(key, Some(record::empty())));
-    if due.is_none() && entry.since + queue.keep_outcomes < NEVER {
-        schedule(work, keys, Some(Due::outcomes(queue.number, None, entry.since + queue.keep_outcomes, stamp)));
+    let expires = entry.since + queue.keep_outcomes;
+    match due.as_ref().and_then(Due::read) {
+        None if expires < NEVER => schedule(work, keys, Some(Due::outcomes(queue.number, None, expires, stamp))),
+        // The walk waits for an outcome that was stored while the clock was ahead.
+        Some(due) if due.at > expires + BLUR => {
+            work.drop_due(&due);
+            schedule(work, keys, Some(Due { at: work.now, ..due }));
+        }
+        _ => {}
     }
     Ok(())
 }
