@@ -128,7 +128,7 @@ pub(crate) enum Location {
     Row(RowAddress),
 }
 
-/// A message that has `after`, or that another waits for.
+/// A message that has `after`, that another waits for, or that replaces a running one.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Node {
     pub(crate) message: MessageRef,
@@ -141,6 +141,8 @@ pub(crate) struct Node {
     pub(crate) hold: Option<Rc<str>>,
     /// When a dependency of a delayed message last ended. That may be after it was due.
     pub(crate) waited_until: Option<Instant>,
+    /// It replaces a message that was in flight, whose lane must learn when it is done.
+    pub(crate) replaces_running: bool,
 }
 
 impl Node {
@@ -153,6 +155,7 @@ impl Node {
             time_to_live: NEVER,
             hold: None,
             waited_until: None,
+            replaces_running: false,
         }
     }
 
@@ -200,9 +203,11 @@ impl Node {
         ]);
         if let Location::Row((id, (class, number))) = self.location {
             record.extend([record::value(id.number()), Value::from(class == Class::System), record::value(number)]);
-        } else if let Some(at) = self.waited_until {
-            record.extend([Value::null(), Value::from(at)]);
+        } else {
+            record.push(Value::null());
         }
+        let waited_until = self.waited_until.filter(|_| self.location == Location::Delayed);
+        record.extend([waited_until.map_or_else(Value::null, Value::from), Value::from(self.replaces_running)]);
         Value::list(record)
     }
 
@@ -227,6 +232,7 @@ impl Node {
                 None => Location::Delayed,
             },
             waited_until: fields.any().number(),
+            replaces_running: fields.any().boolean() == Some(true),
         })
     }
 }

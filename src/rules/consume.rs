@@ -125,6 +125,9 @@ impl Consume {
         }
         side.advance(self.to.max(side.cursor));
         side.system.retain(|row| !self.system.contains(&(row.kind, row.number)));
+        if !side.is_replaced(side.first_message()) && !side.is_replaced((Class::Received, side.cursor)) {
+            side.attempted.replaced = None;
+        }
         poison::settle(work, side)?;
         side.unread = side.unread.saturating_sub(consumed);
         let retains = work.queue_of(service)?.retention;

@@ -9,10 +9,10 @@ use crate::base::ids::text;
 use crate::base::{EndpointId, Instant};
 use crate::model::message::count;
 use crate::model::record::float;
-use crate::model::{Class, Conversation, Due, DueKind, Expiry, FailedAt, Lane, NEVER, Row, Thrown};
+use crate::model::{Class, Conversation, Due, DueKind, Expiry, FailedAt, InFlight, Lane, NEVER, Row, Thrown};
 use crate::rules::dependencies::nodes;
 use crate::rules::run_reader::{copy_row, read_runs};
-use crate::rules::{error_queue, removal};
+use crate::rules::{error_queue, removal, replaced};
 use crate::work::{Expired, Outcome, UnitOfWork, for_all};
 
 /// The most messages that expire in one commit, and the most bytes of one lane's.
@@ -31,16 +31,20 @@ struct Scan {
     rest: Option<Expiry>,
 }
 
-/// Expires the row that interrupted a RECEIVE, and others near it.
+/// Expires the row that interrupted a RECEIVE, and others near it. A replaced row ends as replaced.
 #[derive(Debug)]
 pub(crate) struct Expire(pub(crate) Expired);
 
 impl Expire {
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         work.after_others()?;
-        let Expired { side: id, number, is_locked } = self.0;
+        let Expired { side: id, row, is_locked } = self.0;
         let Some(lane) = work.conversation(id.conversation)? else { return Ok(()) };
         let in_flight = removal::in_flight(&lane, |group| Ok(is_locked || work.try_lock(group)?))?;
+        if lane.side(id.role).is_some_and(|side| side.is_replaced(row)) {
+            return if in_flight == InFlight::default() { replaced::end(work, &lane).map(drop) } else { Ok(()) };
+        }
+        let (Class::Received, number) = row else { return Ok(()) };
         let found = scan(work, &lane, id, (number, in_flight.received), true)?;
         read_nodes(work, &lane, &found)?;
         // The lane's summary stays as it is, because earlier rows were not scanned.
@@ -52,7 +56,9 @@ impl Expire {
 pub(crate) fn when_due(work: &mut UnitOfWork<'_>, rows: &[Due]) -> Outcome<()> {
     let mut scans = Vec::new();
     let mut room = ROWS;
-    for_all(rows.iter().filter(|due| due.kind == DueKind::Expiry), &mut |due| {
+    let rows = rows.iter().filter(|due| due.kind == DueKind::Expiry);
+    for_all(rows.clone(), &mut |due| replaced::end_abandoned(work, EndpointId::from_number(due.number).conversation))?;
+    for_all(rows, &mut |due| {
         let id = EndpointId::from_number(due.number);
         let lane = work.conversation(id.conversation)?;
         let expiry = lane.as_ref().and_then(|lane| lane.side(id.role)?.expiry).filter(|own| own.at == due.at);

@@ -117,6 +117,10 @@ pub(crate) fn read_rows(
     else {
         return Ok(consumes);
     };
+    let mut heads = system.iter().map(|(_, number)| (Class::System, *number)).chain([(Class::Received, from)]);
+    if let Some(row) = heads.find(|row| side.is_replaced(*row)) {
+        return Err(expired(work, owner, id, row));
+    }
     loop {
         let to = side.gaps.iter().find(|gap| gap.from >= from).map_or(end, |gap| gap.from.min(end));
         let stretch = Readable { from, to, system: std::mem::take(&mut system) };
@@ -146,6 +150,10 @@ pub(crate) fn read_rows(
             return Ok(consumes);
         }
     }
+}
+
+fn expired(work: &UnitOfWork<'_>, owner: &Owner, side: EndpointId, row: (Class, u64)) -> Interrupt {
+    Interrupt::Expired(Box::new(Expired { side, row, is_locked: work.holds(&owner.group_id) }))
 }
 
 fn fill(
@@ -193,8 +201,7 @@ fn fill(
         let mut to = from;
         while to < run.count && first + count(to) < readable.to && allowance.take(run.size_of(to)) {
             if side.expires_at(&run, to) <= work.now {
-                let (number, is_locked) = (first + count(to), work.holds(&owner.group_id));
-                return Err(Interrupt::Expired(Box::new(Expired { side: id, number, is_locked })));
+                return Err(expired(work, owner, id, (Class::Received, first + count(to))));
             }
             to += 1;
         }

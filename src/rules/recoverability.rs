@@ -17,7 +17,7 @@ use crate::model::{
 };
 use crate::rules::poison::{self, Attempt};
 use crate::rules::removal::Marks;
-use crate::rules::{clock_skew, error_queue, outcomes, pauses};
+use crate::rules::{clock_skew, error_queue, outcomes, pauses, replaced};
 use crate::work::{Outcome, UnitOfWork};
 
 /// The cap, in milliseconds, for waits that keep growing.
@@ -44,6 +44,11 @@ pub(crate) struct Recover {
 
 impl Recover {
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Recovered> {
+        let recovered = self.count(work)?;
+        replaced::end_unmarked(work, &self.marks.sides).map(|()| recovered)
+    }
+
+    fn count(&self, work: &mut UnitOfWork<'_>) -> Outcome<Recovered> {
         let is_counted =
             self.policy.finally == Finally::Rollback && !matches!(self.failure.kind, FailureKind::Later(_));
         for side in &self.attempts {
@@ -93,7 +98,11 @@ impl Recover {
             wait = wait.and(Some(0.0));
         }
         let is_unordered = self.row.0 == Class::Received && conversation.is_unordered();
-        work.save(conversation);
+        let is_replaced = conversation.side(self.id.role).is_some_and(|side| side.is_replaced(self.row));
+        work.save(conversation.clone());
+        if is_replaced && replaced::end(work, &conversation)? {
+            return Ok(nothing);
+        }
         let mut moved = None;
         if next == Next::ErrorQueue || (is_unordered && wait.is_some()) {
             let unread = error_queue::Unread::read(work, self.id, self.row)?;

@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 use uuid::Uuid;
 
 use crate::base::ids::text;
-use crate::base::{EndpointId, Instant};
+use crate::base::{BLUR, EndpointId, Instant};
 use crate::model::message::{self, count};
 use crate::model::record::float;
 use crate::model::visibility::segments;
@@ -55,9 +55,10 @@ fn bound_queue(
     let mut next = None;
     if retained > 0 && (excess > 0 || max_age.is_some()) {
         let effects = work.changes.effects;
-        let left = drop_oldest(work, queue, excess, max_age.map(|age| work.now - age))?;
+        let is_due = max_age.is_some() && due.is_none_or(|due| due <= work.now);
+        let left = drop_oldest(work, queue, excess, max_age.map(|age| work.now - age), is_due)?;
         next = max_age.and_then(|age| match left {
-            Left::Row(oldest) => Some((oldest + age).max(work.now + age / PART)),
+            Left::Row(oldest) => Some((oldest.min(work.now) + age).max(work.now + age / PART)),
             // Continue at once while there is progress.
             Left::Unseen if work.changes.effects > effects => Some(work.now),
             Left::Unseen => Some(work.now + age / PART),
@@ -120,16 +121,18 @@ enum Left {
     Nothing,
 }
 
-/// Drops the `excess` oldest rows, and all rows up to the time `before`.
+/// Drops the `excess` oldest rows, and all rows up to the time `before`. Rows that were stored while the clock was ahead
+/// are passed only if the age check `is_due`, so that not every commit reads them.
 fn drop_oldest(
     work: &mut UnitOfWork<'_>,
     queue: &QueueDefinition,
     mut excess: u64,
     before: Option<Instant>,
+    is_due: bool,
 ) -> Outcome<Left> {
     let services: Vec<u32> = work.catalog.services_on(queue.number).map(|service| service.number).collect();
     let mut scans: Vec<OldestRuns> = services.into_iter().map(OldestRuns::new).collect();
-    let mut pages = PAGES;
+    let (mut pages, mut left) = (PAGES, Left::Nothing);
     loop {
         let mut next: Option<(usize, u64)> = None;
         for (index, scan) in scans.iter_mut().enumerate() {
@@ -142,9 +145,11 @@ fn drop_oldest(
             return Ok(Left::Unseen);
         }
         let run = next.and_then(|(index, _)| scans.get_mut(index)?.runs.pop_front());
-        let Some(run) = run else { return Ok(Left::Nothing) };
-        if let Some(stays) = drop_of_run(work, &run, &mut excess, before)? {
-            return Ok(Left::Row(stays));
+        let Some(run) = run else { return Ok(left) };
+        match drop_of_run(work, &run, &mut excess, before)? {
+            Some(stays) if is_due && stays > work.now + BLUR => left = Left::Row(stays),
+            Some(stays) => return Ok(Left::Row(stays)),
+            None => {}
         }
     }
 }

@@ -4,7 +4,7 @@
 use crate::base::{Error, ErrorCode};
 use crate::model::InFlight;
 use crate::rules::consume::Consume;
-use crate::rules::removal;
+use crate::rules::{removal, replaced};
 use crate::work::change_set::Taken;
 use crate::work::{Outcome, UnitOfWork};
 
@@ -36,7 +36,7 @@ impl SetWaiting {
             work.changes.notification.touch(&queue.name);
             work.save(lane);
         }
-        Ok(())
+        replaced::end_unmarked(work, &self.received.iter().map(|consume| consume.side).collect::<Vec<_>>())
     }
 
     fn check(&self, work: &mut UnitOfWork<'_>, consume: &Consume) -> Outcome<()> {

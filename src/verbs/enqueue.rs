@@ -9,18 +9,18 @@ use crate::base::{Error, Result};
 use crate::context::Context;
 use crate::model::dependency::{Location, MAX_DEPENDENCIES, Node};
 use crate::model::expiry::check_time_to_live;
-use crate::model::lane::UNORDERED_LANES;
+use crate::model::lane::{ROLE, UNORDERED_LANES};
 use crate::model::message::count;
 use crate::model::record::float;
 use crate::model::{
-    Catalog, DEFAULT, Delay, Dependency, Lane, LaneKey, MessageRef, OutcomeState, OutgoingMessage, QueueDefinition,
-    Row, To,
+    Catalog, Conversation, DEFAULT, Delay, Dependency, Lane, LaneKey, MessageRef, OutcomeState, OutgoingMessage,
+    QueueDefinition, Row, To,
 };
 use crate::rules::dedupe::DedupeKey;
 use crate::rules::delayed::schedule::schedule;
 use crate::rules::dependencies::cycles::Search;
 use crate::rules::dependencies::{arrival, link, nodes};
-use crate::rules::{by_key, lane, outcomes};
+use crate::rules::{by_key, lane, outcomes, replaced};
 use crate::store::StoreName;
 use crate::verbs::errors;
 use crate::verbs::pending::{Scope, cancel};
@@ -62,6 +62,7 @@ impl Default for EnqueueOptions {
 pub struct PendingOptions {
     /// In the same commit, first removes what [`Broker::cancel_pending`](crate::broker::Broker::cancel_pending) would
     /// for the key, which it needs. With a delay this is a debounce. A duplicate removes nothing.
+    /// A running message is removed when its attempt ends, unless that commits.
     pub replace: bool,
     /// Milliseconds from the commit, or from the end of the delay. After that the message reaches no reader, and moves
     /// to the error queue with the error name "Expired". Infinity: never. Default: that of the queue.
@@ -171,9 +172,8 @@ impl Enqueue {
         queue: &QueueDefinition,
         replace: bool,
     ) -> Outcome<(Enqueued, Option<Node>)> {
-        if replace || queue.max_length < f64::INFINITY {
-            self.make_room(work, queue, replace)?;
-        }
+        let needs_room = replace || queue.max_length < f64::INFINITY;
+        let running = if needs_room { self.make_room(work, queue, replace)? } else { Vec::new() };
         let time_to_live = self.pending.time_to_live.unwrap_or(queue.time_to_live).ceil();
         let left = (time_to_live - self.lived).ceil();
         // The messages are invisible until the commit, even to their own transaction.
@@ -196,7 +196,11 @@ impl Enqueue {
         }
 
         let (mut id, replaced) = (first.id, std::mem::take(&mut work.changes.finished));
-        let node = link::node(work, first, &self.after, &replaced)?;
+        let mut node = link::node(work, first.clone(), &self.after, &replaced)?;
+        // A custom store refuses a message with a node, so there it gets one only if dependents need it.
+        if !running.is_empty() && (!self.goes_to_custom_store(work) || self.is_awaited(work)?) {
+            node.get_or_insert(Node::new(first)).replaces_running = true;
+        }
         let node_of = |id| node.clone().map(|node| Node { message: self.message(id), time_to_live, ..node });
         let mut enqueued = Enqueued::Now;
         if let Some(delay) = self.options.delay {
@@ -213,6 +217,10 @@ impl Enqueue {
             let rows = messages.into_iter().map(|message| Row { expires, ..row(now, DEFAULT.into(), message) });
             arrival::arrive(work, (&lane, &service.name), rows.collect(), nodes)?;
         }
+        for lane in &running {
+            let now: Vec<Uuid> = self.messages.iter().map(|message| message.id).collect();
+            replaced::note(work, lane, if let Enqueued::Later(ids) = &enqueued { ids } else { &now })?;
+        }
         // A delayed message takes the dedupe key now, not when it is due.
         dedupe.map(|key| key.take_for(work, id, self.options.dedupe_window, self.age)).transpose()?;
         replaced
@@ -223,8 +231,17 @@ impl Enqueue {
 
     /// Refuses messages that have nodes and would go to a custom store.
     fn check_store(&self, work: &UnitOfWork<'_>) -> Outcome<()> {
-        let is_custom = self.options.delay.is_some() && work.context.host.delayed_store.is_some();
-        if is_custom { work.reject(link::in_custom_store()) } else { Ok(()) }
+        if self.goes_to_custom_store(work) { work.reject(link::in_custom_store()) } else { Ok(()) }
+    }
+
+    fn goes_to_custom_store(&self, work: &UnitOfWork<'_>) -> bool {
+        self.options.delay.is_some() && work.context.host.delayed_store.is_some()
+    }
+
+    /// Whether a message waits for one with its key.
+    fn is_awaited(&self, work: &mut UnitOfWork<'_>) -> Outcome<bool> {
+        let key = self.options.key.clone().map(|key| Dependency { queue: Rc::clone(&self.queue), key });
+        key.map_or(Ok(false), |key| nodes::is_awaited(work, &key))
     }
 
     pub(super) fn message(&self, id: Uuid) -> MessageRef {
@@ -232,7 +249,13 @@ impl Enqueue {
     }
 
     /// Removes the messages that are replaced, then checks `maxLength`. A duplicate does neither.
-    fn make_room(&self, work: &mut UnitOfWork<'_>, queue: &QueueDefinition, replace: bool) -> Outcome<()> {
+    /// Returns the lanes in which running messages are left to replace.
+    fn make_room(
+        &self,
+        work: &mut UnitOfWork<'_>,
+        queue: &QueueDefinition,
+        replace: bool,
+    ) -> Outcome<Vec<Conversation>> {
         let replaced = self.options.key.as_ref().filter(|_| replace);
         let dedupe = self.dedupe_key(queue.number);
         if replaced.is_some() {
@@ -241,29 +264,31 @@ impl Enqueue {
         }
         // A dry run can't tell what will be replaced, or whether this is a duplicate. The commit decides.
         if work.is_dry_run() && (replaced.is_some() || dedupe.is_some()) {
-            return Ok(());
+            return Ok(Vec::new());
         }
         if dedupe.map(|id| id.find_for(work, self.age)).transpose()?.flatten().is_some() {
-            return Ok(());
+            return Ok(Vec::new());
         }
-        let ready = |work: &mut UnitOfWork<'_>| work.queue(queue.number).map(|queue| queue.total(|of| of.ready));
-        let (before, mut removed) = (ready(work)?, 0);
+        let mut removed = cancel::Removed::default();
         if let Some(key) = replaced {
             let scope = Scope::of(work, &self.queue)?;
-            removed = cancel::key(work, &scope, key)?;
+            removed = cancel::remove_key(work, &scope, key)?;
         }
-        let (after, added) = (ready(work)?, count(self.messages.len()));
+        let added = count(self.messages.len());
         // Delayed messages take no room yet, but a full queue refuses them too, unless they replace as many.
-        let (grows, needed) = match self.options.delay {
-            Some(_) => (added > removed, 1),
-            None => (after + added > before, added),
-        };
+        let (freed, needed) =
+            if self.options.delay.is_some() { (removed.rows + removed.delayed, 1) } else { (removed.rows, added) };
         // In a dry run, the rows that the transaction has received are still counted as ready.
-        let left = after.saturating_sub(work.changes.taken.values().map(|taken| taken.rows).sum());
-        if grows && float(left + needed) > queue.max_length {
-            return work.reject(errors::queue_is_full(queue, left, needed));
+        let taken = work.changes.taken.values().map(|taken| taken.rows).sum();
+        let length = work.queue(queue.number)?.total(|of| of.ready).saturating_sub(taken);
+        if added > freed && float(length + needed) > queue.max_length {
+            // Dependents may be what fills the queue, so whatever they wait for can be replaced.
+            let running = removed.left.iter().filter_map(|lane| lane.side(ROLE)).flat_map(|side| side.rows_in_flight());
+            if added > removed.rows + removed.delayed + count(running.count()) || !self.is_awaited(work)? {
+                return work.reject(errors::queue_is_full(queue, length, needed));
+            }
         }
-        Ok(())
+        Ok(removed.left)
     }
 
     /// Schedules the messages, with a time to live. Returns their ids.

@@ -64,7 +64,7 @@ use crate::rules::removal::Marks;
 use crate::rules::repair::{RecordAddress, RepairOutcome, repair};
 use crate::rules::resume::Resume;
 use crate::rules::turn::SetWaiting;
-use crate::rules::{change_log, finish};
+use crate::rules::{change_log, finish, replaced};
 use crate::store::StoreName;
 use crate::verbs::custom_store::{Step, StepResult};
 use crate::verbs::enqueue::Enqueued;
@@ -278,7 +278,8 @@ impl Verb {
                 for side in sides {
                     poison::count(work, *side, *attempt)?;
                 }
-                marks.clear(work).map(|()| Answer::Done)
+                marks.clear(work)?;
+                replaced::end_unmarked(work, &marks.sides).map(|()| Answer::Done)
             }
             Self::Recover(recover) => recover.run(work).map(Answer::Recovered),
             Self::BeginChangeLog(queue) => change_log::begin(work, queue).map(|()| Answer::Done),

@@ -14,7 +14,7 @@ use crate::model::{Class, Conversation, FailedAt, Lane, LaneKey, Row, State, mes
 use crate::rules::dependencies::{self, nodes};
 use crate::rules::error_queue::Unread;
 use crate::rules::send::send;
-use crate::rules::{arrival, by_key, error_queue, finish, lane, outcomes};
+use crate::rules::{arrival, by_key, error_queue, finish, lane, outcomes, replaced};
 use crate::store::{Key, StoreName};
 use crate::verbs::end_lane::end_lane;
 use crate::work::{Outcome, UnitOfWork, for_all, pass_over};
@@ -184,7 +184,7 @@ impl Candidate {
         Ok(is_meant.then_some(Self { number, order: side.first_order, failed, row: unread.row, node }))
     }
 
-    /// Returns the message to where it failed. False: it stays, because it is still too large, or that endpoint or queue
+    /// Returns the message to where it failed. False: it was replaced, it is still too large, or that endpoint or queue
     /// is gone.
     pub(super) fn give_back(self, work: &mut UnitOfWork<'_>, size_limit: &SizeLimit) -> Outcome<bool> {
         let Self { number, failed, row, node, .. } = self;
@@ -192,6 +192,9 @@ impl Candidate {
             return Ok(false);
         }
         let Some(conversation) = work.conversation(number)? else { return Ok(false) };
+        if replaced::end(work, &conversation)? {
+            return Ok(false);
+        }
         let Some((mut target, role)) = source(work, &failed)? else {
             work.changes.notification.failed.push(failed.notification(text(row.id)));
             return Ok(false);

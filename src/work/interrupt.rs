@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use crate::base::{EndpointId, Error, ErrorCode};
+use crate::model::Class;
 use crate::store::StoreName;
 
 /// Why a verb returned early, and what the runtime does about it.
@@ -25,16 +26,16 @@ pub(crate) enum Interrupt {
     /// The origin-wide lock of this group is needed. It is requested outside the storage transaction, and the verb runs
     /// again.
     NeedsLock(Rc<str>),
-    /// RECEIVE has met an expired message. It is moved to the error queue in a commit of its own, and the verb runs again.
+    /// RECEIVE has met an expired or replaced message. It leaves its lane in a commit of its own, and the verb runs again.
     // In a box, because every `?` of a verb copies an interrupt.
     Expired(Box<Expired>),
 }
 
-/// The expired row that a reader has met.
+/// The expired or replaced row that a reader has met.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Expired {
     pub(crate) side: EndpointId,
-    pub(crate) number: u64,
+    pub(crate) row: (Class, u64),
     /// The reader's transaction holds the group, so no handler has this row.
     pub(crate) is_locked: bool,
 }

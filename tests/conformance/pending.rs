@@ -4,6 +4,7 @@ mod after;
 mod attempts;
 mod backlog;
 mod cancel;
+mod clock_ahead;
 mod costs;
 mod custom_store;
 mod damage;
@@ -15,6 +16,7 @@ mod outcomes;
 mod races;
 mod relay;
 mod replace;
+mod replace_running;
 mod running;
 mod upgrade;
 

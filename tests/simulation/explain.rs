@@ -133,6 +133,9 @@ impl<'a> Search<'a> {
             path.refused += 1;
             return self.go(index, path);
         }
+        if event.wrote {
+            self.end_replaced(index, &path);
+        }
         let expires = event.wrote && path.expired < event.expires.len();
         if expires {
             self.expire(index, &path);
@@ -167,6 +170,18 @@ impl<'a> Search<'a> {
             self.stuck(index, || {
                 format!("must be placed: {:?}", must.iter().map(|number| &self.records[*number]).collect::<Vec<_>>())
             });
+        }
+    }
+
+    /// Goes on after the commit has removed replaced messages whose attempt may be over.
+    fn end_replaced(&mut self, index: usize, path: &Path) {
+        for end in path.model.world.sides.keys() {
+            let rows = path.model.replaced_in(end);
+            if !rows.is_empty() && !rows.iter().any(|row| self.running[index].certain.contains(&row.body)) {
+                let mut after = path.clone();
+                after.model.end_replaced(end);
+                self.go(index, after);
+            }
         }
     }
 

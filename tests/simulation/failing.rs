@@ -95,6 +95,10 @@ impl Model {
             let is_nothing = answer.is_none() || says_nothing;
             return if is_nothing { Ok(()) } else { Err(Differs("there is nothing to try".into())) };
         };
+        if self.replaced.contains(&row.body) && !(says_nothing && row.returned.is_some()) {
+            self.end_replaced(&end);
+            return if answer.is_none() || says_nothing { Ok(()) } else { Err(Differs("it was replaced".into())) };
+        }
         if says_nothing {
             // It may have gone to the error queue and come back since.
             let may_be = row.returned.is_some() || self.key_of(&end) == Some(&LaneKey::Own);

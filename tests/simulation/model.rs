@@ -83,6 +83,8 @@ pub(crate) struct Model {
     pub(crate) spent: BTreeSet<Rc<str>>,
     /// Messages that were cancelled or have expired, by the lane that they left. Whoever saw one there knows its handle.
     pub(crate) removed: BTreeMap<End, Bodies>,
+    /// Messages that were replaced while they ran. Only their own commit may receive them.
+    pub(crate) replaced: Bodies,
     pub(crate) has_bin: bool,
     /// What is delayed, in the order in which it will go.
     pub(crate) delayed: Vec<Delayed>,

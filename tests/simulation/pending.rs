@@ -101,16 +101,30 @@ impl Model {
             let goes = |row: &&Row| which.has_enqueued(side, row) && !self.busy.contains(&row.body);
             let gone: Vec<Row> = side.rows.iter().chain(&side.held).filter(goes).cloned().collect();
             count += gone.len() as u64;
-            gone.iter().for_each(|row| self.remove_row(&end, row));
-            // A queue may have retained copies when the messages failed. Those go too.
-            for side in self.world.sides.values_mut() {
-                side.rows.retain(|copy| copy.status != 0 || gone.iter().all(|row| row.body != copy.body));
-            }
+            self.remove_with_copies(&end, &gone);
         }
         for body in self.delayed_of(which) {
             count += u64::from(self.cancel(&body));
         }
         Ok(count)
+    }
+
+    /// A queue may have retained copies when the messages failed. Those go too.
+    fn remove_with_copies(&mut self, end: &End, gone: &[Row]) {
+        gone.iter().for_each(|row| self.remove_row(end, row));
+        for side in self.world.sides.values_mut() {
+            side.rows.retain(|copy| copy.status != 0 || gone.iter().all(|row| row.body != copy.body));
+        }
+    }
+
+    /// The unread rows of a lane that were replaced while they ran.
+    pub(crate) fn replaced_in(&self, end: &End) -> Vec<Row> {
+        let rows = self.world.sides[end].rows.iter();
+        rows.filter(|row| row.status == 1 && self.replaced.contains(&row.body)).cloned().collect()
+    }
+
+    pub(crate) fn end_replaced(&mut self, end: &End) {
+        self.remove_with_copies(end, &self.replaced_in(end));
     }
 
     /// Removes an unread row without retaining it. A head takes its retry state and its attempt counts along.
@@ -167,12 +181,18 @@ impl Model {
         if self.is_seen(enqueue, now) {
             return Ok(false);
         }
-        let (limits, before) = (self.limits[enqueue.queue], self.length(enqueue.queue));
-        let removed = enqueue.replaced().map_or(Ok(0), |which| self.cancel_pending(&which))?;
+        let (limits, mut freed) = (self.limits[enqueue.queue], 0);
+        if let Some(which) = enqueue.replaced() {
+            let delayed = if ready.is_some() { 0 } else { self.delayed_of(&which).len() };
+            freed = self.cancel_pending(&which)? as usize - delayed;
+            for side in self.world.sides.values() {
+                let running = side.rows.iter().filter(|row| which.has_enqueued(side, row));
+                self.replaced.extend(running.map(|row| row.body.clone()));
+            }
+        }
         let (after, added) = (self.length(enqueue.queue), enqueue.messages.len());
         // A delayed enqueue needs room for one. One that replaces as many as it adds needs none.
-        let (grows, needed) =
-            if ready.is_some() { (added as u64 > removed, 1) } else { (after + added > before, added) };
+        let (grows, needed) = (added > freed, if ready.is_some() { 1 } else { added });
         if grows && limits.max_length.is_some_and(|most| (after + needed) as f64 > most) {
             return Err(ErrorCode::QueueFull);
         }
@@ -214,13 +234,18 @@ impl Model {
         expired.map(|(queue, row)| (queue, row.body.clone())).collect()
     }
 
-    /// Moves a message to the error queue. Returns false if it is in no lane, or has time left.
+    /// Moves a message to the error queue. Returns false if it is in no lane, was replaced, or has time left.
     pub(crate) fn expire(&mut self, body: &str, now: f64) -> bool {
         let find = |(end, side): (&End, &Side)| {
             let row = side.rows.iter().chain(&side.held).find(|row| row.status == 1 && row.body == body)?;
             Some((end.clone(), row.clone()))
         };
-        let found = self.world.sides.iter().find_map(find).filter(|_| self.is_expired(body, now));
+        let found = self
+            .world
+            .sides
+            .iter()
+            .find_map(find)
+            .filter(|_| self.is_expired(body, now) && !self.replaced.contains(body));
         let Some((end, row)) = found else { return false };
         let side = &self.world.sides[&end];
         let attempts = side.retry.as_ref().filter(|retry| retry.row == row).map_or(0, |retry| retry.attempts);

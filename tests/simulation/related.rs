@@ -12,6 +12,7 @@ mod check;
 mod client;
 mod dice;
 mod model;
+mod replace;
 mod run;
 mod world;
 

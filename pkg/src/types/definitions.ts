@@ -68,8 +68,8 @@ export interface QueueOptions {
   /** The default `timeToLive` of messages that are enqueued from now on, in milliseconds. Default Infinity. */
   timeToLive?: number;
   /**
-   * `enqueue` rejects with QueueFull rather than exceed this many messages of status 1. A `replace` that adds no more than it removes is accepted, and
-   * delayed and retried messages always enter when their time comes. Default Infinity.
+   * `enqueue` rejects with QueueFull rather than exceed this many messages of status 1. A full queue still takes the replacement of a message that
+   * waits in it, has failed or has dependents. Delayed and retried messages always enter when their time comes. Default Infinity.
    */
   maxLength?: number;
   /**

@@ -3,9 +3,12 @@
 //! A row that is marked as in flight may be applied, because its tab can die at any moment. When the mark goes, the row
 //! stays so for good, unless the handler has ruled that out for this attempt.
 
+use uuid::Uuid;
+
 use super::System;
 use super::endpoint::EndpointRecord;
 use crate::base::Value;
+use crate::base::ids::text;
 use crate::model::attempts::Retry;
 use crate::model::message::Class;
 use crate::model::record::{self, Fields, Read};
@@ -19,15 +22,51 @@ pub(crate) struct Attempted {
     system: Vec<u64>,
     /// The retry state of a row that a redriven one has overtaken. Its headers hold the row's idempotency key.
     pub(crate) overtaken: Option<Box<Retry>>,
+    pub(crate) replaced: Option<Box<Replaced>>,
+}
+
+/// The rows that `replace` had to leave, because they were in flight.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Replaced {
+    /// The number after the last row in sequence.
+    pub(crate) received: u64,
+    /// The number after the last redriven row.
+    pub(crate) returned: u64,
+    /// The id for their outcomes.
+    pub(crate) by: Uuid,
+    /// The replacements that are not done.
+    pub(crate) unfinished: Vec<Uuid>,
+}
+
+impl Replaced {
+    fn record(&self) -> Value {
+        let ids = std::iter::once(&self.by).chain(&self.unfinished).map(|id| Value::from(&*text(*id)));
+        Value::list([self.received, self.returned].map(record::value).into_iter().chain(ids).collect())
+    }
+
+    fn read(value: &Value) -> Read<Option<Self>> {
+        if value.is_undefined() {
+            return Ok(None);
+        }
+        let mut fields = Fields::part(value)?;
+        Ok(Some(Self {
+            received: fields.number()?,
+            returned: fields.number()?,
+            by: fields.id()?,
+            unfinished: (3..value.len()).map(|_| fields.id()).collect::<Read<_>>()?,
+        }))
+    }
 }
 
 impl Attempted {
     pub(super) fn record(&self) -> Value {
-        Value::list(vec![
+        let mut record = vec![
             record::value(self.received),
             Value::list(self.system.iter().copied().map(record::value).collect()),
             self.overtaken.as_ref().map_or_else(Value::null, |retry| retry.record()),
-        ])
+        ];
+        record.extend(self.replaced.as_deref().map(Replaced::record));
+        Value::list(record)
     }
 
     pub(super) fn read(value: &Value) -> Read<Self> {
@@ -36,6 +75,7 @@ impl Attempted {
             received: fields.number()?,
             system: fields.list()?.iter().map(record::whole).collect::<Read<_>>()?,
             overtaken: Retry::read(&fields.any())?.map(Box::new),
+            replaced: Replaced::read(&fields.any())?.map(Box::new),
         })
     }
 }
@@ -53,6 +93,17 @@ impl EndpointRecord {
     pub(crate) fn is_in_flight(&self, (class, number): (Class, u64)) -> bool {
         let mark = self.attempt_counts.in_flight;
         number < if class == Class::System { mark.returned } else { mark.received }
+    }
+
+    /// Whether an unread message was replaced while it was in flight.
+    pub(crate) fn is_replaced(&self, (class, number): (Class, u64)) -> bool {
+        self.attempted.replaced.as_ref().is_some_and(|replaced| match class {
+            Class::System => {
+                number < replaced.returned
+                    && self.system.iter().any(|row| (row.kind, row.number) == (System::Returned, number))
+            }
+            _ => number < replaced.received,
+        })
     }
 
     /// Rows in sequence are attempted in order, so this includes those before it.

@@ -18,7 +18,7 @@
 //!
 //! This module must not read or write storage. The verbs and rules make the transitions.
 
-mod attempted;
+pub(crate) mod attempted;
 pub(crate) mod endpoint;
 mod gaps;
 pub(crate) mod links;

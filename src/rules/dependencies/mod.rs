@@ -4,6 +4,7 @@
 
 pub(crate) mod arrival;
 pub(crate) mod cycles;
+pub(crate) mod hand_over;
 pub(crate) mod link;
 pub(crate) mod nodes;
 pub(crate) mod release;

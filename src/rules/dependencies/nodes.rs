@@ -3,7 +3,7 @@
 use uuid::Uuid;
 
 use crate::base::Value;
-use crate::model::dependency::{Location, Lookup, Node, RANKS};
+use crate::model::dependency::{Location, Lookup, Node, RANKS, WAITS};
 use crate::model::lane::ROLE;
 use crate::model::{Class, Conversation, Dependency, Finished, MessageRef, NEVER, record};
 use crate::rules::outcomes;
@@ -35,6 +35,12 @@ pub(crate) fn lookups(work: &mut UnitOfWork<'_>, range: Range, limit: Option<u32
 /// The message of a key that has the lowest rank.
 pub(crate) fn first_ranked(work: &mut UnitOfWork<'_>, key: &Dependency) -> Outcome<Option<Lookup>> {
     Ok(lookups(work, key.all(RANKS), Some(1))?.pop())
+}
+
+/// Whether a message waits for one of this key.
+pub(crate) fn is_awaited(work: &mut UnitOfWork<'_>, key: &Dependency) -> Outcome<bool> {
+    let Some(first) = first_ranked(work, key)? else { return Ok(false) };
+    Ok(!lookups(work, key.between(WAITS, first.rank, u64::MAX), Some(1))?.is_empty())
 }
 
 pub(crate) fn save(work: &mut UnitOfWork<'_>, node: &Node) {

@@ -13,7 +13,7 @@ use crate::model::message::count;
 use crate::model::{
     Class, Conversation, Dependency, Expiry, Failed, Finished, NEVER, Next, OutcomeState, Recovered, Thrown,
 };
-use crate::rules::{change_log, lane_rows, outcomes};
+use crate::rules::{change_log, lane_rows, outcomes, replaced};
 use crate::work::{Outcome, UnitOfWork, for_all, pass_over};
 
 const CANCELLED: &str = "DependencyCancelled";
@@ -24,7 +24,10 @@ const ANNOUNCED: u32 = 256;
 pub(crate) fn dependents_of(work: &mut UnitOfWork<'_>, finished: &[Finished]) -> Outcome<()> {
     let mut ranks = Vec::new();
     for (one, node) in nodes::remove(work, finished)? {
-        let is_done = matches!(one.state, OutcomeState::Done { .. });
+        if node.replaces_running && matches!(one.state, OutcomeState::Done { .. }) {
+            replaced::note_done(work, &node.message)?;
+        }
+        let is_done = !matches!(one.state, OutcomeState::Cancelled { .. });
         ranks.extend(node.message.dependency().zip(node.rank).map(|(key, rank)| (key, is_done, rank)));
     }
     // The dependents of a key's lowest rank include those of its other ranks.
@@ -104,7 +107,7 @@ pub(crate) fn end_holds(work: &mut UnitOfWork<'_>, lanes: &[Conversation], rows:
     update_rows(work, changed).map(|()| ended)
 }
 
-fn update_rows(work: &mut UnitOfWork<'_>, mut changed: Vec<Node>) -> Outcome<()> {
+pub(super) fn update_rows(work: &mut UnitOfWork<'_>, mut changed: Vec<Node>) -> Outcome<()> {
     let lane_of = |node: &Node| node.row().map(|(id, _)| id.conversation);
     changed.iter().for_each(|node| announce(work, node));
     // Stable, so that the last change of a node is applied last.

@@ -11,16 +11,15 @@ use crate::base::ids::text;
 use crate::model::delayed::all_messages;
 use crate::model::delayed::run::Run;
 use crate::model::lane::ROLE;
-use crate::model::{Class, Conversation, PendingState, ReadyEntry, RowAddress, System, ready_index};
+use crate::model::{Class, Conversation, PendingState, ReadyEntry, RowAddress, ready_index};
 use crate::rules::dedupe::DedupeKey;
 use crate::rules::delayed::tombstones::{Removal, recall, remember};
 use crate::rules::delayed::{due, handoff, runs};
-use crate::rules::run_reader::read_row;
-use crate::rules::{by_key, finish, removal, retention};
+use crate::rules::{by_key, discard, finish};
 use crate::store::{Key, StoreName};
 use crate::verbs::custom_store::change;
 use crate::verbs::{Cancel, errors};
-use crate::work::{Outcome, UnitOfWork, for_all, pass_over};
+use crate::work::{Outcome, UnitOfWork, for_all};
 
 /// The delayed runs examined between two flushes.
 const RUNS: u32 = 32;
@@ -35,22 +34,40 @@ pub(crate) fn check_store(work: &UnitOfWork<'_>) -> Outcome<()> {
 
 /// Removes the messages of a key. In a transaction's commit, that includes those that it has enqueued itself.
 pub(crate) fn key(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, key: &Rc<str>) -> Outcome<u64> {
+    remove_key(work, scope, key).map(|removed| removed.rows + removed.delayed)
+}
+
+/// What [`key`] has done.
+#[derive(Default)]
+pub(crate) struct Removed {
+    /// From the queue and the error queue.
+    pub(crate) rows: u64,
+    pub(crate) delayed: u64,
+    /// The lanes that have messages left.
+    pub(crate) left: Vec<Conversation>,
+}
+
+/// [`key`], with the details that `replace` needs.
+pub(crate) fn remove_key(work: &mut UnitOfWork<'_>, scope: &Scope<'_>, key: &Rc<str>) -> Outcome<Removed> {
     // All are requested before the first `?`, so that they share their read phases.
     let stored = by_key::delayed(work, scope.queue, key);
     let names = handoff::names(work);
     let found = by_key::lanes(work, Some(scope.service), key);
     let (stored, mut found) = (names.and(stored)?, found?);
     found.retain(|lane| scope.has_failed(lane) || lane.side(ROLE).is_some_and(|side| side.service == scope.service));
-    let mut count = lanes(work, scope, &found)?;
+    let (rows, mut delayed) = (lanes(work, scope, &found)?, 0);
+    let mut left = by_key::read_all(work, &found.iter().map(|lane| lane.number).collect::<Vec<_>>())?;
+    left.retain(|lane| lane.enqueued_to() == Some(scope.queue) && lane.side(ROLE).is_some_and(|it| it.has_pending()));
     if !scope.has(PendingState::Delayed) {
-        return Ok(count);
+        return Ok(Removed { rows, delayed, left });
     }
     let own = work.changes.delayed.values().filter_map(|shift| shift.to.as_ref());
     let own = own.filter(|delayed| delayed.to.queue_and_key() == Some((scope.queue, Some(key))));
     for id in own.map(|delayed| text(delayed.id)).collect::<Vec<_>>() {
-        count += u64::from(Cancel { id }.run(work)?);
+        delayed += u64::from(Cancel { id }.run(work)?);
     }
-    Ok(count + delayed_runs(work, scope, &stored)? + custom(work, scope, Some(key))?)
+    delayed += delayed_runs(work, scope, &stored)? + custom(work, scope, Some(key))?;
+    Ok(Removed { rows, delayed, left })
 }
 
 /// Removes one message, unless it came by a dialog or the scope leaves it in flight.
@@ -128,30 +145,9 @@ fn remove_in_state(
     meant.map(|(_, rows)| remove(work, lane, class, rows.start, rows.end)).sum()
 }
 
-/// Removes rows of a lane and, for messages that have failed before, the copies that their queue retains.
 fn remove(work: &mut UnitOfWork<'_>, lane: &Conversation, class: Class, from: u64, to: u64) -> Outcome<u64> {
-    let id = lane.id_of(ROLE);
-    let Some(side) = lane.side(ROLE) else { return Ok(0) };
     finish::cancelled(work, lane, class, from..to)?;
-    let (source, numbers): (_, Vec<u64>) = match (lane.failed(), class) {
-        (Some(failed), Class::Received) => (Rc::clone(&failed.handle), (side.cursor..side.next_expected).collect()),
-        (_, Class::System) => {
-            let returned = side.system.iter().filter(|row| row.kind == System::Returned);
-            (lane.handle(ROLE), returned.map(|row| row.number).collect())
-        }
-        _ => return removal::remove(work, id, class, from, to),
-    };
-    for number in numbers.into_iter().filter(|number| (from..to).contains(number)) {
-        let found = pass_over(work.find(&source), &mut None)?.flatten();
-        let Some((source, role)) = found.filter(|(found, role)| found.side(*role).is_some_and(|side| side.kept > 0))
-        else {
-            break;
-        };
-        let (row, sequence, _) = read_row(work, id, class, number)?;
-        let sequence = lane.failed().map_or(sequence, |failed| failed.sequence);
-        retention::forget_message(work, source.id_of(role), row.id, sequence)?;
-    }
-    removal::remove(work, id, class, from, to)
+    discard::rows(work, lane, class, from, to)
 }
 
 /// Deletes whole runs. A message that this unit of work has changed is no longer where its run says.

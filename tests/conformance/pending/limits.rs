@@ -12,6 +12,8 @@ mount! {
     a_full_queue_refuses_enqueue_until_there_is_room,
     replace_in_a_full_queue_succeeds_only_if_the_queue_does_not_grow,
     a_full_queue_refuses_a_transaction_at_enqueue_and_at_commit,
+    a_full_queue_takes_the_replacement_of_a_message_that_others_wait_for,
+    a_full_queue_takes_the_retry_or_replacement_of_a_failed_message,
     bad_limits_are_refused,
 }
 
@@ -78,4 +80,36 @@ async fn bad_limits_are_refused(shop: &Shop) {
     for limits in [length(-1.0), length(1.5), length(f64::NAN), negative] {
         refused(shop.broker.limit_queue(QUEUE, limits).await, ErrorCode::InvalidArgument);
     }
+}
+
+async fn a_full_queue_takes_the_replacement_of_a_message_that_others_wait_for(shop: &Shop) {
+    for state in ["failed", "expired", "delayed", "running"] {
+        limit(shop, 3.0).await;
+        enqueue(shop, "old", expiring(5.0, if state == "delayed" { delayed("p", 1e9) } else { keyed("p") })).await;
+        enqueue_many(shop, 0..2, after(&["p"], keyed("c"))).await;
+        limit(shop, 2.0).await;
+        match state {
+            "failed" => drop(make_failed(&shop.broker, Then::ErrorQueue).await),
+            "expired" => drop(shop.pass(5.0).await),
+            _ => {}
+        }
+        let (handler, _) = handle(&shop.broker, 1).await;
+        let two = vec![shop.message("DEFAULT", "m"), shop.message("DEFAULT", "m")];
+        refused(enqueue_on(&shop.broker, two, replacing(keyed("p"))).await, ErrorCode::QueueFull);
+        enqueue(shop, "new", replacing(keyed("p"))).await;
+        handler.withdraw().await;
+        assert_eq!(drain(&shop.broker).await, ["new", "0", "1"], "{state}");
+    }
+}
+
+async fn a_full_queue_takes_the_retry_or_replacement_of_a_failed_message(shop: &Shop) {
+    limit(shop, 1.0).await;
+    for name in ["a", "b"] {
+        enqueue(shop, name, keyed(name)).await;
+        make_failed(&shop.broker, Then::ErrorQueue).await;
+    }
+    enqueue(shop, "c", keyed("c")).await;
+    assert_eq!(retry_now(&shop.broker, &key("a")).await, 1);
+    enqueue(shop, "new", replacing(keyed("b"))).await;
+    assert_eq!(drain(&shop.broker).await, ["c", "a", "new"]);
 }

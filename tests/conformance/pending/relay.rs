@@ -158,12 +158,12 @@ async fn a_replace_that_finds_the_queue_full_removes_nothing(shop: &Shop) {
     enqueue(shop, "stored", delayed("k", 5.0)).await;
     let records = numbered([
         staged(shop, "same batch", delayed("k", 6.0)),
-        invalid(staged(shop, "invalid", keyed("k"))),
+        invalid(staged(shop, "invalid", keyed("b"))),
         staged(shop, "other", keyed("a")),
         staged(shop, "new", replacing(EnqueueOptions { dedupe_id: Some("x".into()), ..keyed("k") })),
         to("counter", staged(shop, "passes", keyed("k"))),
     ]);
-    let kept = ["invalid failed", "stored delayed", "same batch delayed"];
+    let kept = ["stored delayed", "same batch delayed"];
     let (checkpoint, full) = commit(&shop.broker, 0, &records).await;
     assert_eq!((keys(&checkpoint), full), (vec![1.0, 2.0, 3.0, 5.0], vec![QUEUE.into()]));
     assert_eq!(states(&shop.broker, &key("k")).await, kept);
@@ -176,7 +176,7 @@ async fn a_replace_that_finds_the_queue_full_removes_nothing(shop: &Shop) {
 
     assert_eq!(drain(&shop.broker).await, ["other"]);
     commit(&shop.broker, 1, &records[3..4]).await;
-    assert_eq!(states(&shop.broker, &all()).await, ["new ready"]);
+    assert_eq!(states(&shop.broker, &key("k")).await, ["new ready"]);
 }
 
 async fn a_record_for_an_unknown_queue_fails_alone_and_can_be_redriven(shop: &Shop) {

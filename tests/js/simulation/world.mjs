@@ -8,6 +8,7 @@ import { checkDependencies } from "./checks/after.mjs";
 import { checkCancels } from "./checks/cancel.mjs";
 import { Observer } from "./checks/observer.mjs";
 import { Outcomes } from "./checks/outcomes.mjs";
+import { checkReplacements } from "./checks/replace.mjs";
 import { checkSending } from "./checks/sending.mjs";
 import { settle } from "./checks/soon.mjs";
 import { FAULTS } from "./faults.mjs";
@@ -106,6 +107,7 @@ export class World extends BaseWorld {
     await observer.look();
     checkDependencies(this);
     checkCancels(this);
+    checkReplacements(this);
   }
 
   #plan() {

@@ -39,7 +39,11 @@ fn successors(model: &Model, step: &Step) -> Vec<Model> {
     let (mut choices, mut bits) = (0, 0);
     while choices < 1 << bits {
         let mut next = Model { choices, ..model.clone() };
+        next.end_replaced();
+        next.settle();
         let answer = next.apply(&step.call, step);
+        next.end_replaced();
+        next.settle();
         (choices, bits) = (choices + 1, next.choices_made.max(bits));
         next.reach(Case::UnansweredCommit, is_unknown);
         match answer.filter(|answer| is_unknown || *answer == step.answer) {
@@ -177,7 +181,7 @@ impl Model {
 
     fn receive(&mut self, ids: &[Id], starts_handler: bool) -> Option<Answer> {
         for (index, id) in ids.iter().enumerate() {
-            let message = self.find(*id).filter(|message| message.is_free())?;
+            let message = self.find(*id).filter(|message| message.is_free() && message.replaced.is_none())?;
             self.ahead_of(message).iter().all(|ahead| ids[..index].contains(ahead)).then_some(())?;
         }
         for id in ids {
@@ -203,7 +207,9 @@ impl Model {
     }
 
     fn fail(&mut self, id: Id, verdict: Verdict) {
+        self.end_replaced();
         match verdict {
+            _ if self.find(id).is_none() => {}
             Verdict::RetryAtOnce => {}
             Verdict::RetryIn(time) => self.get_mut(id).place = Place::Retrying(self.now + time),
             Verdict::Hold => {

@@ -32,6 +32,7 @@ pub(super) enum Case {
     DependentOfRunningHeld,
     FailureAfterCancel,
     LostByCheck,
+    ReplacedWhileRunning,
     UnansweredCommit,
 }
 
@@ -67,6 +68,8 @@ pub(super) struct Message {
     pub(super) was_started: bool,
     /// Its transaction has vanished. The broker may still take it for running.
     pub(super) is_abandoned: bool,
+    /// It was replaced while it ran: by which message, and the replacements that are not done.
+    pub(super) replaced: Option<(Id, Vec<Id>)>,
     /// Until it starts.
     pub(super) time_to_live: Option<Seconds>,
     pub(super) expires: Option<Seconds>,
@@ -206,6 +209,7 @@ impl Model {
     }
 
     pub(super) fn finish(&mut self, id: Id, result: Option<Id>) {
+        self.messages.iter_mut().flat_map(|it| &mut it.replaced).for_each(|(_, new)| new.retain(|new| *new != id));
         for dependent in self.end(id, Fate::Done(result)) {
             self.get_mut(dependent).released_at = Some(self.now);
             self.cases.insert(Case::Released);
@@ -216,14 +220,20 @@ impl Model {
         for id in ids {
             let may_be_applied = self.get_mut(*id).was_started;
             for dependent in self.end(*id, Fate::Cancelled { may_be_applied }) {
-                let message = self.get_mut(dependent);
-                if !std::mem::replace(&mut message.is_orphan, true) && message.is_in_lane() {
-                    let lane = message.lane;
-                    self.record(dependent, lane, Fate::Failed(DEPENDENCY_CANCELLED));
-                    self.reach(Case::DependencyCancelled, !ids.contains(&dependent));
-                }
+                let is_held = self.orphan(dependent);
+                self.reach(Case::DependencyCancelled, is_held && !ids.contains(&dependent));
             }
         }
+    }
+
+    /// Notes that a dependency was cancelled. Returns whether the message goes on hold now.
+    pub(super) fn orphan(&mut self, id: Id) -> bool {
+        let message = self.get_mut(id);
+        let (lane, is_held) = (message.lane, !std::mem::replace(&mut message.is_orphan, true) && message.is_in_lane());
+        if is_held {
+            self.record(id, lane, Fate::Failed(DEPENDENCY_CANCELLED));
+        }
+        is_held
     }
 
     /// Before `cancel` removes these messages: dooms the transactions of those that are running.
@@ -278,17 +288,15 @@ impl Model {
             return Some(vec![first]);
         }
         let place = call.delay.map_or(Place::Queued, |delay| Place::Delayed(self.now + delay));
-        let mut next = call.replace.then(|| self.replaced(call, place)).flatten().unwrap_or_else(|| {
+        let replaced = call.replace.then(|| self.replaced(call, place)).flatten();
+        let is_exempt = replaced.as_ref().is_some_and(|next| self.needs_no_room(call, next));
+        let mut next = replaced.unwrap_or_else(|| {
             let mut next = self.clone();
             next.add(call, place);
             next
         });
-        let length = |model: &Self| model.ids(|message| message.lane.queue == queue && message.is_in_lane()).len();
-        let overflows = match call.delay {
-            Some(_) => next.messages.len() > self.messages.len() && length(&next) >= MAX_LENGTH,
-            None => length(&next) > length(self).max(MAX_LENGTH),
-        };
-        if queue == LIMITED && overflows {
+        let length = next.ids(|message| message.lane.queue == queue && message.is_in_lane()).len();
+        if queue == LIMITED && !is_exempt && length + usize::from(call.delay.is_some()) > MAX_LENGTH {
             return None;
         }
         next.dedupe.extend(dedupe.map(|id| (id, call.ids[0])));
@@ -308,6 +316,7 @@ impl Model {
             is_returned: false,
             was_started: false,
             is_abandoned: false,
+            replaced: None,
             time_to_live: call.time_to_live.filter(|_| place != Place::Rejected),
             expires: None,
             released_at: None,
@@ -324,6 +333,9 @@ impl Model {
         let inherited: Vec<_> = awaited.filter_map(|id| self.find(*id)).filter(|other| is_left(other)).collect();
         let mut next = self.clone();
         old.iter().for_each(|id| _ = next.end(*id, Fate::Replaced(call.ids[0])));
+        for running in next.messages.iter_mut().filter(|it| it.matches(&filter)) {
+            running.replaced = Some((call.ids[0], call.ids.clone()));
+        }
         next.add(call, place);
         for id in &call.ids {
             next.get_mut(*id).waits_for.extend(inherited.iter().map(|other| other.id));

@@ -1,0 +1,35 @@
+//! Deletes cancelled and replaced messages, so that no copy of them is left.
+
+use std::rc::Rc;
+
+use crate::model::lane::ROLE;
+use crate::model::{Class, Conversation, System};
+use crate::rules::removal::remove;
+use crate::rules::retention;
+use crate::rules::run_reader::read_row;
+use crate::work::{Outcome, UnitOfWork, pass_over};
+
+/// Removes rows of a lane and, for messages that have failed before, the copies that their queue retains.
+pub(crate) fn rows(work: &mut UnitOfWork<'_>, lane: &Conversation, class: Class, from: u64, to: u64) -> Outcome<u64> {
+    let id = lane.id_of(ROLE);
+    let Some(side) = lane.side(ROLE) else { return Ok(0) };
+    let (source, numbers): (_, Vec<u64>) = match (lane.failed(), class) {
+        (Some(failed), Class::Received) => (Rc::clone(&failed.handle), (side.cursor..side.next_expected).collect()),
+        (_, Class::System) => {
+            let returned = side.system.iter().filter(|row| row.kind == System::Returned);
+            (lane.handle(ROLE), returned.map(|row| row.number).collect())
+        }
+        _ => return remove(work, id, class, from, to),
+    };
+    for number in numbers.into_iter().filter(|number| (from..to).contains(number)) {
+        let found = pass_over(work.find(&source), &mut None)?.flatten();
+        let Some((source, role)) = found.filter(|(found, role)| found.side(*role).is_some_and(|side| side.kept > 0))
+        else {
+            break;
+        };
+        let (row, sequence, _) = read_row(work, id, class, number)?;
+        let sequence = lane.failed().map_or(sequence, |failed| failed.sequence);
+        retention::forget_message(work, source.id_of(role), row.id, sequence)?;
+    }
+    remove(work, id, class, from, to)
+}
