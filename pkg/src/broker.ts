@@ -21,15 +21,17 @@ import { FETCH, type FetchHook } from "./util/fetch-hooks.js";
 import { thrown } from "./features/handlers.js";
 import { EMPTY_NOTICE, Hints } from "./client/hints.js";
 import { Line } from "./client/line.js";
+import { deleteStagedBodies } from "./client/placeholders.js";
 import { brokerStats, stuck } from "./body/messages.js";
 import { OutcomeWaits } from "./features/outcome.js";
-import { Passes } from "./features/relay/pass.js";
+import { relayOnce } from "./features/relay/pass.js";
 import { relaySource, RunningRelay } from "./features/relay/relay.js";
 import { REPORT, Reporter, type Report } from "./features/report.js";
 import { Routes, type GivenRoute } from "./features/routes.js";
 import type { CloseReason, Notice, RawBroker } from "./wasm/raw.js";
 import { release } from "./wasm/release.js";
 import { request } from "./features/request.js";
+import { cancelTime } from "./util/staged.js";
 import { SYNC, type SyncHook } from "./util/sync-hook.js";
 import { transact, type UnitOfWork } from "./client/transaction.js";
 import { onTrap, terminated } from "./wasm/trap.js";
@@ -80,6 +82,7 @@ export class PocketBroker extends Target implements Broker {
     this.name = name;
     this.instanceId = raw.instanceId;
     raw.setNextTask(nextTurn);
+    raw.setStagingClock(cancelTime);
     const core: Core = {
       name, raw, ...settings, line: this.#line, incoming: new Line(),
       hints: new Hints(this, {
@@ -191,6 +194,7 @@ export class PocketBroker extends Target implements Broker {
     const [name, which, { running }] = reading(() => [text(queue, "queue"), cancelFilter(filter), options(given, "options", { running: flag })] as const);
     const count = await this.#inTurn((raw) => (running ? raw.cancelRunning(name, which) : raw.changePending(name, which, false)));
     if (running && count > 0) this.#core.hints.cancelled();
+    if (count > 0) await deleteStagedBodies(this.#core, name);
     return count;
   }
 
@@ -294,11 +298,7 @@ export class PocketBroker extends Target implements Broker {
       resume: (queues = []) => this.#endWaits(queues),
       isAllOnHold: (queue) => this.#isAllOnHold(queue),
       isTransmittable: () => openRaw(core).isTransmittable().catch(rethrowOf(core)),
-      relay: async (source) => {
-        const { blocked } = await new Passes(core, relaySource(source, this.name)).run();
-        for (const error of blocked.values()) if (error !== undefined) throw error;
-        return blocked.size > 0;
-      },
+      relay: async (source) => relayOnce(core, relaySource(source, this.name)),
       warn: (source, error) => { if (core.closed === undefined) core.raw.warn(source, ...thrown(error)); },
     };
   }

@@ -12,7 +12,7 @@ import { wasmIsAt } from "./wasm/load.js";
 export * from "./index.js";
 export { createOfflineFetch, isQueued } from "./fetch.js";
 export * from "./http.js";
-export { openOutbox, stage } from "./outbox.js";
+export { openOutbox, stage, stageCancel } from "./outbox.js";
 export * from "./service-worker.js";
 
 // Only a page tells a script its own URL, and only during the script's first run.

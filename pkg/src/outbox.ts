@@ -8,6 +8,6 @@
  */
 export { toStoredRequest } from "./http/to-stored-request.js";
 export { openOutbox } from "./outbox/open.js";
-export { stage } from "./outbox/stage.js";
+export { stage, stageCancel } from "./outbox/stage.js";
 export type { StoredRequest } from "./types/http.js";
 export type { Outbox, OutboxOptions, StageArguments, StagingStore } from "./types/outbox.js";

@@ -6,7 +6,7 @@ use super::Broker;
 use crate::base::Result;
 use crate::model::Dependency;
 use crate::runtime::call::Call;
-use crate::verbs::relay::{Relay, Relayed, StagedRecord};
+use crate::verbs::relay::{Relay, RelayAnswer, Relayed, Staged, StagedRecord, Step};
 use crate::verbs::{Answer, Verb};
 
 impl Broker {
@@ -39,18 +39,21 @@ impl Broker {
         revision: u64,
         records: Vec<(StagedRecord, Vec<Dependency>)>,
     ) -> Result<Relayed> {
-        self.commit_relay(Relay { source: Rc::from(source), revision, records, polled_at: 0.0, validated_by: None })
-            .await
+        let staged =
+            |(record, after): (StagedRecord, _)| Staged { at: record.staged_at, record, after, step: Step::Enqueue };
+        let records = records.into_iter().map(staged).collect();
+        let relay = Relay { source: Rc::from(source), revision, records, polled_at: 0.0, validated_by: None };
+        Ok(self.commit_relay(relay).await?.relayed)
     }
 
-    pub(crate) async fn commit_relay(&self, mut relay: Relay) -> Result<Relayed> {
+    pub(crate) async fn commit_relay(&self, mut relay: Relay) -> Result<RelayAnswer> {
         // A record whose delay is over enters its queue directly. It must not overtake delayed messages that are due.
         let now = self.core.host.clock.now();
         relay.polled_at = now;
         if relay
             .records
             .iter()
-            .any(|(record, _)| record.options.delay.is_some_and(|by| by.due(record.staged_at) <= now))
+            .any(|Staged { record, .. }| record.options.delay.is_some_and(|by| by.due(record.staged_at) <= now))
         {
             self.poll_due().await?;
         }

@@ -12,10 +12,10 @@ pub(crate) mod route;
 pub(crate) mod route_claims;
 pub(crate) mod stamp_ages;
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 
-use crate::base::{Error, ids};
+use crate::base::{Error, Instant, ids};
 use crate::context::cache::{DeadEntries, EndpointQueues, Heads, Lanes, Runs};
 use crate::context::gate::Gate;
 use crate::context::group_locks::{GroupLocks, Locking};
@@ -41,6 +41,8 @@ pub(crate) struct Context {
     pub(crate) lanes: Lanes,
     pub(crate) dead: DeadEntries,
     pub(crate) stamp_ages: StampAges,
+    /// The clock that dates staged records, if that is not the host's. It dates cancels too.
+    pub(crate) staging_clock: OnceCell<Box<dyn Fn() -> Instant>>,
     pub(crate) transmission: Transmission,
     /// An unreadable record that a verb skipped. The runtime repairs it after the call.
     pub(crate) passed_over: RefCell<Option<Error>>,
@@ -69,6 +71,7 @@ impl Context {
             lanes: Lanes::default(),
             dead: DeadEntries::default(),
             stamp_ages: StampAges::default(),
+            staging_clock: OnceCell::new(),
             transmission: Transmission::default(),
             passed_over: RefCell::default(),
             catalog: RefCell::new(Rc::new(catalog)),

@@ -77,7 +77,7 @@ impl MessageRef {
         Some(Dependency { queue: Rc::clone(&self.queue), key: self.key.clone()? })
     }
 
-    fn parts(&self) -> [Key; 3] {
+    pub(crate) fn parts(&self) -> [Key; 3] {
         [Key::Text(Rc::clone(&self.queue)), Key::text_or_zero(self.key.as_ref()), Key::Text(text(self.id))]
     }
 
@@ -143,6 +143,8 @@ pub(crate) struct Node {
     pub(crate) waited_until: Option<Instant>,
     /// It replaces a message that was in flight, whose lane must learn when it is done.
     pub(crate) replaces_running: bool,
+    /// It is a placeholder: its body is still in a staging store.
+    pub(crate) lacks_body: bool,
 }
 
 impl Node {
@@ -156,6 +158,7 @@ impl Node {
             hold: None,
             waited_until: None,
             replaces_running: false,
+            lacks_body: false,
         }
     }
 
@@ -164,7 +167,7 @@ impl Node {
     }
 
     pub(crate) fn is_released(&self) -> bool {
-        self.hold.is_none() && self.unmet().next().is_none()
+        self.hold.is_none() && !self.lacks_body && self.unmet().next().is_none()
     }
 
     /// Its lane and number, if it is a row in sequence. Only those can be blocked.
@@ -207,7 +210,8 @@ impl Node {
             record.push(Value::null());
         }
         let waited_until = self.waited_until.filter(|_| self.location == Location::Delayed);
-        record.extend([waited_until.map_or_else(Value::null, Value::from), Value::from(self.replaces_running)]);
+        record.push(waited_until.map_or_else(Value::null, Value::from));
+        record.extend([self.replaces_running, self.lacks_body].map(Value::from));
         Value::list(record)
     }
 
@@ -232,7 +236,8 @@ impl Node {
                 None => Location::Delayed,
             },
             waited_until: fields.any().number(),
-            replaces_running: fields.any().boolean() == Some(true),
+            replaces_running: fields.flag()?,
+            lacks_body: fields.flag()?,
         })
     }
 }

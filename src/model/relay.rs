@@ -1,11 +1,12 @@
 //! The checkpoint of a relay: which records of an application's staging store the last batch has taken.
 //!
-//! It is one record of `meta` per staging store, under `["relay", source]`: the revision, then 24 bytes per receipt.
-//! It is never deleted and has no expiry, so it holds however long a relay is away.
+//! It is one record of `meta` per staging store, under `["relay", source]`: the revision, 24 bytes per receipt, and
+//! the placeholders. It is never deleted and has no expiry, so it holds however long a relay is away.
 
 use uuid::Uuid;
 
 use crate::base::Value;
+use crate::model::MessageRef;
 use crate::model::record::{self, Fields, Read, Unreadable};
 use crate::store::Key;
 
@@ -31,14 +32,27 @@ impl RelayCheckpoint {
     pub(crate) fn key(source: &str) -> Key {
         Key::list(["relay".into(), source.into()])
     }
+}
 
+/// The record of a staging store.
+#[derive(Debug, Default)]
+pub(crate) struct SourceRecord {
+    pub(crate) checkpoint: RelayCheckpoint,
+    /// The records that were enqueued without their bodies. Each stays here until it has a receipt, also if its message
+    /// is cancelled, so that it is not enqueued again.
+    pub(crate) placeholders: Vec<MessageRef>,
+}
+
+impl SourceRecord {
     pub(crate) fn record(&self) -> Value {
         let mut bytes = Vec::new();
-        for receipt in &self.receipts {
+        for receipt in &self.checkpoint.receipts {
             bytes.extend_from_slice(&receipt.key.to_be_bytes());
             bytes.extend_from_slice(receipt.id.as_bytes());
         }
-        Value::list(vec![Value::from(1u32), record::value(self.revision), Value::from_bytes(&bytes)])
+        let placeholders = self.placeholders.iter().map(|message| Key::list(message.parts()).to_value()).collect();
+        let revision = record::value(self.checkpoint.revision);
+        Value::list(vec![Value::from(1u32), revision, Value::from_bytes(&bytes), Value::list(placeholders)])
     }
 
     pub(crate) fn read(record: &Value) -> Read<Self> {
@@ -49,6 +63,8 @@ impl RelayCheckpoint {
             let (key, id) = bytes.split_first_chunk()?;
             Some(Receipt { key: f64::from_be_bytes(*key), id: Uuid::from_slice(id).ok()? })
         };
-        Ok(Self { revision, receipts: bytes.chunks_exact(24).filter_map(receipt).collect() })
+        let checkpoint = RelayCheckpoint { revision, receipts: bytes.chunks_exact(24).filter_map(receipt).collect() };
+        let message = |parts: &Value| MessageRef::read(&mut Fields::part(parts)?);
+        Ok(Self { checkpoint, placeholders: fields.list()?.iter().map(message).collect::<Read<_>>()? })
     }
 }

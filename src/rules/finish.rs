@@ -7,11 +7,11 @@ use std::ops::Range;
 
 use uuid::Uuid;
 
-use crate::base::{Body, Part};
+use crate::base::{Body, Instant, Part};
 use crate::model::lane::ROLE;
-use crate::model::{Class, Conversation, Finished, MessageRef, OutcomeState, was_attempted};
+use crate::model::{Class, Conversation, Finished, MessageRef, OutcomeState, System, was_attempted};
 use crate::rules::consume::Consume;
-use crate::rules::dependencies::release;
+use crate::rules::dependencies::{cancellations, release};
 use crate::rules::{lane_rows, outcomes};
 use crate::work::{Interrupt, Outcome, UnitOfWork};
 
@@ -21,7 +21,10 @@ pub(crate) fn received(work: &mut UnitOfWork<'_>, consume: &Consume, results: &[
     if consume.ids.is_empty() {
         return Ok(());
     }
-    let Some(lane) = work.conversation(consume.side.conversation)?.filter(|lane| is_tracked(work, lane)) else {
+    let Some(lane) = work
+        .conversation(consume.side.conversation)?
+        .filter(|lane| is_tracked(work, lane) || (lane.has_failed() && !work.is_dry_run()))
+    else {
         return Ok(());
     };
     for message in consume.ids.iter().filter_map(|id| lane.message(*id)) {
@@ -39,7 +42,18 @@ pub(crate) fn received(work: &mut UnitOfWork<'_>, consume: &Consume, results: &[
 
 /// Notes unread rows of a lane as cancelled. The caller removes them afterwards.
 pub(crate) fn cancelled(work: &mut UnitOfWork<'_>, lane: &Conversation, class: Class, rows: Range<u64>) -> Outcome<()> {
-    let Some(side) = lane.side(ROLE).filter(|_| is_tracked(work, lane)) else { return Ok(()) };
+    let Some(side) = lane.side(ROLE).filter(|_| !work.is_dry_run()) else { return Ok(()) };
+    if !is_tracked(work, lane) {
+        // Only the key matters, to dependents that are still staged. So no row is read.
+        let has_any = match class {
+            Class::System => side.system.iter().any(|row| row.kind == System::Returned && rows.contains(&row.number)),
+            _ => side.count_between(rows.start.max(side.cursor), rows.end.min(side.next_expected)) > 0,
+        };
+        if let Some(message) = lane.message(Uuid::nil()).filter(|message| has_any && message.key.is_some()) {
+            unsent(work, message);
+        }
+        return Ok(());
+    }
     for (number, row) in lane_rows::without_bodies(work, lane, class, rows)? {
         let Some(message) = lane.message(row.id) else { continue };
         let may_be_applied = lane.failed().map_or(side.may_be_applied((class, number)), |failed| failed.may_be_applied);
@@ -47,6 +61,12 @@ pub(crate) fn cancelled(work: &mut UnitOfWork<'_>, lane: &Conversation, class: C
         work.changes.note_finished(Finished { message, is_linked: lane.is_linked(), state });
     }
     Ok(())
+}
+
+/// Notes a message as cancelled that has no node, and that no handler has had.
+pub(crate) fn unsent(work: &mut UnitOfWork<'_>, message: MessageRef) {
+    let state = OutcomeState::Cancelled { may_be_applied: false };
+    work.changes.note_finished(Finished { message, is_linked: false, state });
 }
 
 /// [`cancelled`] for all rows.
@@ -67,7 +87,7 @@ pub(crate) fn cancelled_delayed(
         return Err(Interrupt::StaleCatalog);
     }
     let is_linked = numbers.delayed_nodes > 0;
-    if is_linked || outcomes::are_kept(work, &message.queue) {
+    if is_linked || message.key.is_some() || outcomes::are_kept(work, &message.queue) {
         work.changes.note_finished(Finished {
             message,
             is_linked,
@@ -77,19 +97,26 @@ pub(crate) fn cancelled_delayed(
     Ok(())
 }
 
-/// Whether the end of a lane's messages has any consequence.
+/// Whether the end of a lane's messages concerns a node or an outcome.
 fn is_tracked(work: &UnitOfWork<'_>, lane: &Conversation) -> bool {
     !work.is_dry_run() && (lane.is_linked() || lane.enqueued_to().is_some_and(|queue| outcomes::are_kept(work, queue)))
 }
 
 pub(crate) fn settle(work: &mut UnitOfWork<'_>) -> Outcome<()> {
+    settle_as_of(work, None)
+}
+
+/// `staged_at`: the time of a staged cancel.
+pub(crate) fn settle_as_of(work: &mut UnitOfWork<'_>, staged_at: Option<Instant>) -> Outcome<()> {
     if work.changes.finished.is_empty() {
         return Ok(());
     }
     // A copy, because the earlier pages of a verb do not run again after an interrupt.
     let finished = work.changes.finished.clone();
     finished.iter().for_each(|one| outcomes::set(work, &one.message, Some(one.state.clone())));
-    release::dependents_of(work, &finished)?;
+    // Both run before the `?`, so that they share a read phase.
+    let noted = cancellations::note(work, &finished, staged_at);
+    release::dependents_of(work, &finished).and(noted)?;
     work.changes.finished.clear();
     Ok(())
 }

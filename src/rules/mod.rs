@@ -27,6 +27,7 @@ pub(crate) mod membership;
 pub(crate) mod message_reader;
 pub(crate) mod outcomes;
 pub(crate) mod pauses;
+pub(crate) mod placeholder;
 pub(crate) mod poison;
 pub(crate) mod receive_order;
 pub(crate) mod recoverability;

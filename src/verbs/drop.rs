@@ -6,6 +6,7 @@ use std::rc::Rc;
 use crate::base::{EndpointId, Error, Result};
 use crate::model::{Conversation, ERROR_QUEUE, FIRST_QUEUE, Queue, QueueDefinition, ServiceDefinition, State};
 use crate::rules::definitions::define::Defining;
+use crate::rules::dependencies::cancellations;
 use crate::rules::dropped::drop_stored;
 use crate::rules::membership;
 use crate::rules::remote::closed;
@@ -71,6 +72,7 @@ pub(crate) fn drop_queue(work: &mut UnitOfWork<'_>, name: &str) -> Outcome<()> {
     if let Some(at) = work.queue(queue.number)?.oldest_due {
         work.drop_due(&Queue::due(queue.number, at));
     }
+    cancellations::forget(work, name);
     let mut defining = Defining::from(&work.catalog);
     defining.drop_service(name);
     defining.drop_queue(queue);

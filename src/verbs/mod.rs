@@ -74,7 +74,7 @@ use crate::verbs::pending::ChangePending;
 use crate::verbs::receive::{Received, check_timeout, receive};
 use crate::verbs::receive_next::ReceiveNext;
 use crate::verbs::redrive::Redriven;
-use crate::verbs::relay::{Relay, Relayed};
+use crate::verbs::relay::{Relay, RelayAnswer, Staged};
 use crate::work::{Interrupt, Outcome, UnitOfWork};
 
 /// A verb with its arguments. All verbs share this one type, and so one call path, which keeps the wasm small.
@@ -162,7 +162,7 @@ pub(crate) enum Answer {
     Transmission(transmit::StepResult),
     Recovered(Recovered),
     Redriven(Redriven),
-    Relayed(Relayed),
+    Relayed(RelayAnswer),
     Delivered(Delivery),
     RepairOutcome(RepairOutcome),
     /// The verb goes on as this one, after a flush in the same storage transaction.
@@ -349,7 +349,7 @@ impl Verb {
             Self::Enqueue(enqueue) => {
                 enqueue.options.delay.is_none() && !enqueue.pending.replace && enqueue.after.is_empty()
             }
-            Self::Relay(relay) => relay.records.iter().all(|(record, after)| record.is_plain() && after.is_empty()),
+            Self::Relay(relay) => relay.records.iter().all(Staged::is_plain),
             Self::Define(..) | Self::AlterQueue(..) | Self::AlterService(..) => false,
             Self::DropService(_) | Self::DropQueue(_) => false,
             Self::Attempts(.., attempt) => attempt.is_harmless(),
@@ -364,7 +364,7 @@ impl Verb {
             Self::Send(Send { messages, .. }) | Self::Enqueue(Enqueue { messages, .. }) => {
                 messages.iter().map(|message| message.body.size).sum()
             }
-            Self::Relay(relay) => relay.records.iter().map(|(record, _)| record.message.body.size).sum(),
+            Self::Relay(relay) => relay.records.iter().map(|staged| staged.record.message.body.size).sum(),
             Self::BeginTimer(timer) => timer.size(),
             Self::Custom(step) => step.size(),
             Self::Transmit(step) => step.size(),

@@ -34,7 +34,7 @@ impl Verb {
                 let first = relay
                     .records
                     .first()
-                    .and_then(|(first, _)| Some(context.catalog().queues.get(&first.queue)?.number));
+                    .and_then(|first| Some(context.catalog().queues.get(&first.record.queue)?.number));
                 first.into_iter().for_each(|queue| reads.want_queue(queue));
             }
             Self::Pending(change) => {

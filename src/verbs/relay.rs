@@ -7,16 +7,22 @@
 
 use std::rc::Rc;
 
+use serde::Deserialize;
+
 use crate::base::ids::text;
 use crate::base::{Error, ErrorCode, Instant};
-use crate::model::relay::{Receipt, RelayCheckpoint};
+use crate::model::dependency::Node;
+use crate::model::relay::{Receipt, RelayCheckpoint, SourceRecord};
 use crate::model::{
-    Catalog, DEFAULT, Delay, Dependency, FailedAt, NEVER, OutgoingMessage, QueueDefinition, Thrown, Unreadable,
+    Catalog, Class, DEFAULT, Delay, Dependency, FailedAt, MessageRef, NEVER, OutgoingMessage, QueueDefinition, Thrown,
+    Unreadable,
 };
 use crate::rules::delayed::handoff;
-use crate::rules::dependencies::link;
-use crate::rules::{by_key, error_queue};
+use crate::rules::dependencies::relayed::FromRelay;
+use crate::rules::dependencies::{cancellations, link};
+use crate::rules::{by_key, error_queue, finish, placeholder, removal};
 use crate::store::{Change, StoreName};
+use crate::verbs::pending::{Scope, cancel};
 use crate::verbs::send::row;
 use crate::verbs::{Enqueue, EnqueueOptions, PendingOptions, errors};
 use crate::work::{Interrupt, Outcome, Purpose, UnitOfWork, for_all};
@@ -60,8 +66,44 @@ pub enum Relayed {
     },
 }
 
-/// A record and its `after`.
-pub(crate) type Staged = (StagedRecord, Vec<Dependency>);
+#[derive(Debug)]
+pub(crate) struct RelayAnswer {
+    pub(crate) relayed: Relayed,
+    /// The placeholders of the source, each with whether it was cancelled or replaced.
+    pub(crate) placeholders: Vec<(MessageRef, bool)>,
+}
+
+/// What to do with a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Step {
+    Enqueue,
+    /// Enqueues it as a [`placeholder`]. It gets no receipt yet.
+    Placeholder,
+    /// Gives its placeholder the body, or fails it with the problem. The record must be alone in its batch.
+    Fill,
+    /// Cancels the messages of its key.
+    Cancel,
+    /// Ends it as cancelled. The next `Cancel` of the batch has overtaken it.
+    Drop,
+}
+
+#[derive(Debug)]
+pub(crate) struct Staged {
+    pub(crate) record: StagedRecord,
+    pub(crate) after: Vec<Dependency>,
+    pub(crate) step: Step,
+    /// When it was staged, by the staging clock.
+    pub(crate) at: Instant,
+}
+
+impl Staged {
+    /// Whether it needs no more than the object stores of an ordinary `enqueue`.
+    pub(crate) fn is_plain(&self) -> bool {
+        let Self { record, after, step, .. } = self;
+        *step == Step::Enqueue && after.is_empty() && record.options.delay.is_none() && !record.pending.replace
+    }
+}
 
 #[derive(Debug)]
 pub(crate) struct Relay {
@@ -75,45 +117,78 @@ pub(crate) struct Relay {
 }
 
 impl Relay {
-    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Relayed> {
+    pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<RelayAnswer> {
         work.after_others()?;
-        let before = self.checkpoint(work)?;
-        if before.revision != self.revision {
-            return Ok(Relayed::Stale(before));
-        }
+        let mut source = self.source(work)?;
+        let relayed = if source.checkpoint.revision == self.revision {
+            let full = self.take_all(work, &mut source)?;
+            Relayed::Committed { checkpoint: source.checkpoint, full }
+        } else {
+            Relayed::Stale(source.checkpoint)
+        };
+        let mut placeholders = Vec::new();
+        for_all(source.placeholders.into_iter(), &mut |message| {
+            placeholder::node(work, &message).map(|node| placeholders.push((message, node.is_none())))
+        })?;
+        Ok(RelayAnswer { relayed, placeholders })
+    }
+
+    /// Takes the records and stores the next checkpoint. Returns the queues whose records stay staged.
+    fn take_all(&self, work: &mut UnitOfWork<'_>, source: &mut SourceRecord) -> Outcome<Vec<Rc<str>>> {
         work.purpose = Purpose::Relay;
         self.read_ahead(work)?;
-        link::read_ahead(work, &self.records.iter().flat_map(|(_, after)| after).collect::<Vec<_>>())?;
         let (catalog, mut receipts, mut full) = (Rc::clone(&work.catalog), Vec::new(), Vec::new());
-        let together =
-            |(a, first): &Staged, (b, next): &Staged| first.is_empty() && next.is_empty() && a.goes_with(b, &catalog);
-        for_all(self.records.chunk_by(together), &mut |records| {
-            let Some((first, after)) = records.first().filter(|(first, _)| !full.contains(&first.queue)) else {
-                return Ok(());
+        let mut is_changed = false;
+        let together = |a: &Staged, b: &Staged| a.is_plain() && b.is_plain() && a.record.goes_with(&b.record, &catalog);
+        for_all(self.records.chunk_by(together), &mut |chunk| {
+            let Some(first) = chunk.first().filter(|first| !full.contains(&first.record.queue)) else { return Ok(()) };
+            let Staged { record, after, step, .. } = first;
+            let messages = chunk.iter().map(|staged| staged.record.message.clone()).collect();
+            let enqueue = Enqueue::new(
+                Rc::clone(&record.queue),
+                messages,
+                (record.options.clone(), record.pending),
+                after.clone(),
+            );
+            let message = enqueue.message(record.message.id);
+            let is_taken = match step {
+                _ if after.iter().any(|key| full.contains(&key.queue)) => false,
+                Step::Enqueue | Step::Placeholder => self.take(work, first, enqueue)?,
+                Step::Fill => self.fill(work, record, enqueue, &mut source.placeholders)?,
+                Step::Cancel => cancel_key(work, first, &enqueue)?,
+                Step::Drop => {
+                    finish::unsent(work, message.clone());
+                    true
+                }
             };
-            let messages = records.iter().map(|(record, _)| record.message.clone()).collect();
-            let enqueue =
-                Enqueue::new(Rc::clone(&first.queue), messages, (first.options.clone(), first.pending), after.clone());
-            if !after.iter().any(|key| full.contains(&key.queue)) && self.take(work, first, enqueue)? {
-                receipts.extend(records.iter().map(|(record, _)| Receipt { key: record.key, id: record.message.id }));
+            is_changed |= is_taken;
+            if !is_taken {
+                full.push(message.queue);
+            } else if *step == Step::Placeholder {
+                source.placeholders.push(message);
             } else {
-                full.push(Rc::clone(&first.queue));
+                receipts.extend(
+                    chunk.iter().map(|Staged { record, .. }| Receipt { key: record.key, id: record.message.id }),
+                );
             }
             Ok(())
         })?;
-        if receipts.is_empty() {
-            return Ok(Relayed::Committed { checkpoint: before, full });
+        if is_changed {
+            // Dropped records come out of staging order.
+            if self.records.iter().any(|staged| staged.step == Step::Drop) {
+                receipts.sort_unstable_by(|one: &Receipt, other| one.key.total_cmp(&other.key));
+            }
+            source.checkpoint = RelayCheckpoint { revision: self.revision + 1, receipts };
+            work.write(Change::Put(StoreName::Meta, RelayCheckpoint::key(&self.source), source.record()));
         }
-        let checkpoint = RelayCheckpoint { revision: before.revision + 1, receipts };
-        work.write(Change::Put(StoreName::Meta, RelayCheckpoint::key(&self.source), checkpoint.record()));
-        Ok(Relayed::Committed { checkpoint, full })
+        Ok(full)
     }
 
     /// Reads the lookups of all keys first. Otherwise every record would be enqueued once more for each read phase.
     fn read_ahead(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         for service in Rc::clone(&work.catalog).services.values() {
             let records =
-                || self.records.iter().map(|(record, _)| record).filter(|record| record.queue == service.name);
+                || self.records.iter().map(|staged| &staged.record).filter(|record| record.queue == service.name);
             let mut keys: Vec<_> = records().filter_map(|record| record.options.key.as_ref()).collect();
             keys.dedup();
             if keys.len() < MANY_KEYS {
@@ -127,20 +202,25 @@ impl Relay {
             // `replace` needs them for each key.
             handoff::names(work)?;
         }
+        let awaited: Vec<_> = self.records.iter().flat_map(|staged| &staged.after).collect();
+        awaited.iter().for_each(|key| cancellations::prefetch(work, &key.queue));
+        link::read_ahead(work, &awaited)?;
         work.need([], [])
     }
 
-    fn checkpoint(&self, work: &mut UnitOfWork<'_>) -> Outcome<RelayCheckpoint> {
+    fn source(&self, work: &mut UnitOfWork<'_>) -> Outcome<SourceRecord> {
         let key = RelayCheckpoint::key(&self.source);
-        match work.get(StoreName::Meta, key.clone())?.as_ref().map(RelayCheckpoint::read) {
+        match work.get(StoreName::Meta, key.clone())?.as_ref().map(SourceRecord::read) {
             Some(Err(newer @ Unreadable::Format(_))) => Err(newer.at(StoreName::Meta, &key).into()),
             // A damaged checkpoint can repeat one batch. Refusing it would stop the relay for good.
             read => Ok(read.and_then(Result::ok).unwrap_or_default()),
         }
     }
 
-    /// Enqueues or dead-letters records that go together. False: their queue is full.
-    fn take(&self, work: &mut UnitOfWork<'_>, first: &StagedRecord, mut enqueue: Enqueue) -> Outcome<bool> {
+    /// Enqueues or dead-letters records that go together. False: they stay staged.
+    fn take(&self, work: &mut UnitOfWork<'_>, staged: &Staged, mut enqueue: Enqueue) -> Outcome<bool> {
+        let first = &staged.record;
+        enqueue.from_relay = FromRelay { staged_at: Some(staged.at), lacks_body: staged.step == Step::Placeholder };
         let queue = match work.look_up(|catalog| catalog.queue(&first.queue)) {
             Ok(queue) => self.check_validation(work, &queue).map(|()| Ok(queue))?,
             Err(Interrupt::Failed(error)) if error.code() == ErrorCode::QueueNotFound => Err(error),
@@ -169,6 +249,36 @@ impl Relay {
         }
     }
 
+    /// Ends a placeholder's wait for its body. False: that is not possible where the placeholder is now.
+    fn fill(
+        &self,
+        work: &mut UnitOfWork<'_>,
+        record: &StagedRecord,
+        mut enqueue: Enqueue,
+        placeholders: &mut Vec<MessageRef>,
+    ) -> Outcome<bool> {
+        let Some(message) = placeholders.iter().find(|message| message.id == record.message.id) else {
+            return Ok(false);
+        };
+        let is_over = match (placeholder::node(work, message)?, &record.problem) {
+            (None, _) => true,
+            (Some(node), None) => {
+                record.count_from_staging(&mut enqueue, work.now, self.polled_at);
+                placeholder::fill(work, node, &record.message.body, enqueue.lived)?
+            }
+            (Some(node), Some(problem)) => {
+                let Some((lane, number)) = node.row() else { return Ok(false) };
+                removal::remove(work, lane, Class::Received, number, number + 1)?;
+                // The notice of a lost record has no options.
+                enqueue.options.key.clone_from(&message.key);
+                fail(work, (&enqueue, &record.message), Some(Node { lacks_body: false, ..node }), problem, false)?;
+                true
+            }
+        };
+        placeholders.retain(|message| !is_over || message.id != record.message.id);
+        Ok(is_over)
+    }
+
     /// Refuses the batch if its bodies were validated by other definitions of the queue, or by none.
     fn check_validation(&self, work: &mut UnitOfWork<'_>, queue: &QueueDefinition) -> Outcome<()> {
         work.queue(queue.number)?;
@@ -182,16 +292,11 @@ impl Relay {
 }
 
 impl StagedRecord {
-    /// Whether it needs no more than the object stores of an ordinary `enqueue`.
-    pub(crate) fn is_plain(&self) -> bool {
-        self.options.delay.is_none() && !self.pending.replace
-    }
-
-    /// Whether one `enqueue` of both has the result of one each.
+    /// Whether one `enqueue` of two plain records has the result of one each.
     fn goes_with(&self, next: &Self, catalog: &Catalog) -> bool {
         let is_simple = |record: &Self| {
             let has_own_limit = record.pending.time_to_live.is_some() || record.options.dedupe_id.is_some();
-            record.is_plain() && !has_own_limit && record.problem.is_none()
+            !has_own_limit && record.problem.is_none()
         };
         let has_no_limit = |queue: &QueueDefinition| queue.max_length == f64::INFINITY && queue.time_to_live == NEVER;
         (&self.queue, &self.options) == (&next.queue, &next.options)
@@ -225,30 +330,58 @@ fn is_refusal(error: &Error) -> bool {
     )
 }
 
+/// Runs a staged cancel. One that `cancel` would refuse goes to the error queue.
+fn cancel_key(work: &mut UnitOfWork<'_>, staged: &Staged, enqueue: &Enqueue) -> Outcome<bool> {
+    let problem = match cancel::check_store(work).and_then(|()| Scope::of(work, &enqueue.queue)) {
+        Ok(scope) => {
+            enqueue.options.key.iter().try_for_each(|key| cancel::key(work, &scope, key).map(drop))?;
+            None
+        }
+        Err(Interrupt::Failed(error)) if is_refusal(&error) => Some(Thrown::from(&error)),
+        Err(interrupt) => return Err(interrupt),
+    };
+    finish::settle_as_of(work, Some(staged.at))?;
+    problem.map_or(Ok(true), |problem| dead_letter(work, enqueue, &problem, false))
+}
+
 /// Moves the messages to the error queue. An invalid one is quarantined, because a redrive would skip its validation.
 fn dead_letter(work: &mut UnitOfWork<'_>, enqueue: &Enqueue, error: &Thrown, is_valid: bool) -> Outcome<bool> {
+    // A reader of the error queue would get no body.
+    if enqueue.from_relay.lacks_body {
+        return Ok(false);
+    }
     for message in &enqueue.messages {
         // It keeps its dependencies for a redrive. If it can't, it is quarantined too.
         let after = if enqueue.check().is_ok() { enqueue.after.as_slice() } else { &[] };
         let (node, is_valid) = match link::node(work, enqueue.message(message.id), after, &[]) {
             Err(Interrupt::Failed(error)) if is_refusal(&error) => (None, false),
-            node => (node?, is_valid),
+            node => (enqueue.from_relay.apply(work, node?, enqueue.message(message.id))?, is_valid),
         };
-        let failed = FailedAt {
-            queue: Rc::clone(&enqueue.queue),
-            handle: "".into(),
-            lane: Some((enqueue.lane_key(message), enqueue.priority())),
-            sequence: 0,
-            attempts: is_valid.into(),
-            error: error.clone(),
-            stack: "".into(),
-            endpoint: Rc::clone(&work.context.host.name),
-            at: work.now,
-            was_delayed: true,
-            may_be_applied: false,
-        };
-        work.changes.notification.failed.push(failed.notification(text(message.id)));
-        error_queue::put_with(work, failed, row(work.now, DEFAULT.into(), message), node)?;
+        fail(work, (enqueue, message), node, error, is_valid)?;
     }
     Ok(true)
+}
+
+fn fail(
+    work: &mut UnitOfWork<'_>,
+    (enqueue, message): (&Enqueue, &OutgoingMessage),
+    node: Option<Node>,
+    error: &Thrown,
+    is_valid: bool,
+) -> Outcome<()> {
+    let failed = FailedAt {
+        queue: Rc::clone(&enqueue.queue),
+        handle: "".into(),
+        lane: Some((enqueue.lane_key(message), enqueue.priority())),
+        sequence: 0,
+        attempts: is_valid.into(),
+        error: error.clone(),
+        stack: "".into(),
+        endpoint: Rc::clone(&work.context.host.name),
+        at: work.now,
+        was_delayed: true,
+        may_be_applied: false,
+    };
+    work.changes.notification.failed.push(failed.notification(text(message.id)));
+    error_queue::put_with(work, failed, row(work.now, DEFAULT.into(), message), node)
 }

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use js_sys::{Array, Promise};
+use js_sys::{Array, Function, Promise};
 use num_traits::ToPrimitive;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -14,14 +14,23 @@ use super::error::{checked, promise};
 use super::outgoing::{Columns, enqueue_options};
 use super::output;
 use crate::base::Result;
+use crate::base::ids::text;
 use crate::model::record::float;
 use crate::model::{OutgoingMessage, Thrown};
-use crate::verbs::relay::{Relay, Relayed, Staged, StagedRecord};
+use crate::verbs::relay::{Relay, RelayAnswer, Relayed, Staged, StagedRecord, Step};
 
 #[wasm_bindgen]
 impl RawBroker {
+    /// Sets the clock that dates staged records. All brokers of a context give the same.
+    #[wasm_bindgen(js_name = setStagingClock)]
+    pub fn set_staging_clock(&self, clock: Function) {
+        let now = move || clock.call0(&JsValue::UNDEFINED).ok().and_then(|now| now.as_f64()).unwrap_or_default();
+        self.member.core.staging_clock.get_or_init(|| Box::new(now));
+    }
+
     /// Relays a batch, given as columns. `ids` has the text of each id, without a separator. `numbers` has each record's
-    /// key and staging time. A target has the queue, the options and the problem; undefined repeats the previous one.
+    /// key, and its staging time by the host's clock and by the staging clock. A target has the queue, the options, the
+    /// step and the problem; undefined repeats the previous one.
     #[expect(clippy::too_many_arguments, reason = "columns cross the boundary faster than objects")]
     pub fn relay(
         &self,
@@ -55,6 +64,7 @@ impl RawBroker {
 #[derive(Deserialize)]
 struct RawTarget {
     queue: Rc<str>,
+    step: Option<Step>,
     problem: Option<Problem>,
 }
 
@@ -67,15 +77,21 @@ struct Problem {
 
 fn records(messages: Vec<OutgoingMessage>, numbers: &[f64], targets: &Array) -> Result<Vec<Staged>> {
     let mut records: Vec<Staged> = Vec::new();
-    for ((message, &[key, staged_at]), target) in messages.into_iter().zip(numbers.as_chunks().0).zip(targets.iter()) {
+    for ((message, &[key, staged_at, at]), target) in
+        messages.into_iter().zip(numbers.as_chunks().0).zip(targets.iter())
+    {
         records.push(match records.last().filter(|_| target.is_undefined()) {
-            Some((previous, after)) => (StagedRecord { key, staged_at, message, ..previous.clone() }, after.clone()),
+            Some(previous) => {
+                let record = StagedRecord { key, staged_at, message, ..previous.record.clone() };
+                Staged { record, after: previous.after.clone(), step: previous.step, at }
+            }
             None => {
-                let RawTarget { queue, problem } = read(&target, "target")?;
+                let RawTarget { queue, step, problem } = read(&target, "target")?;
                 let problem =
                     problem.map(|Problem { message, code }| Thrown { name: "BrokerError".into(), message, code });
                 let (options, pending, after) = enqueue_options(&target)?;
-                (StagedRecord { key, staged_at, queue, message, options, pending, problem }, after)
+                let record = StagedRecord { key, staged_at, queue, message, options, pending, problem };
+                Staged { record, after, step: step.unwrap_or(Step::Enqueue), at }
             }
         });
     }
@@ -88,10 +104,11 @@ struct RawRelayed {
     keys: Vec<f64>,
     ids: Opaque,
     full: Option<Vec<Rc<str>>>,
+    placeholders: Vec<(Rc<str>, Rc<str>, bool)>,
 }
 
-impl From<Relayed> for RawRelayed {
-    fn from(relayed: Relayed) -> Self {
+impl From<RelayAnswer> for RawRelayed {
+    fn from(RelayAnswer { relayed, placeholders }: RelayAnswer) -> Self {
         let (checkpoint, full) = match relayed {
             Relayed::Stale(checkpoint) => (checkpoint, None),
             Relayed::Committed { checkpoint, full } => (checkpoint, Some(full)),
@@ -101,6 +118,10 @@ impl From<Relayed> for RawRelayed {
             keys: checkpoint.receipts.iter().map(|receipt| receipt.key).collect(),
             ids: Opaque(output::ids(checkpoint.receipts.iter().map(|receipt| receipt.id))),
             full,
+            placeholders: placeholders
+                .into_iter()
+                .map(|(message, is_gone)| (text(message.id), message.queue, is_gone))
+                .collect(),
         }
     }
 }

@@ -1,6 +1,6 @@
 import { openBroker, type PendingMessage, RetryLater, watch } from "pocket-broker";
 import { replay } from "pocket-broker/http";
-import { stage, toStoredRequest } from "pocket-broker/outbox";
+import { stage, stageCancel, toStoredRequest } from "pocket-broker/outbox";
 import type { Entry, UserDatabase } from "./database";
 import { csrfToken, isSignedIn, markExpired } from "./session";
 export type { PendingMessage };
@@ -26,7 +26,7 @@ export async function startSync(db: UserDatabase, show: (pending?: PendingMessag
     },
     async request(request, { key }) {
       const entry = await db.entries.get(String(key));
-      if (!entry) return "done"; // It was discarded.
+      if (!entry) return "done"; // It was discarded, and the relay has not run the cancel yet.
       const parent = entry.parent ? await db.entries.get(entry.parent) : undefined;
       return parent && new Request(request.url.replace(":parent", String(parent.serverId)), request);
     },
@@ -37,13 +37,17 @@ export async function startSync(db: UserDatabase, show: (pending?: PendingMessag
       return "retry"; // By default, a 403 fails after an hour.
     },
   }), { maxReaders: 4, recoverability: { finally: "hold" } });
-  watch(broker, (views) => views.pending("changes").toArray()).subscribe(show);
-  const blank = { url: location.origin, method: "GET", headers: {} }; // Replaces a discarded request, and is not sent.
+  watch(broker, (views) => views.pending("changes").toArray()).subscribe((pending) => {
+    // The record after a discarded one is put on hold. It only waited for its turn, so it can go.
+    const held = pending?.filter(({ lastError }) => lastError?.startsWith("DependencyCancelled")) ?? [];
+    for (const { key } of held) broker.retryNow("changes", { key: String(key) }).catch(console.error);
+    show(pending?.filter((message) => !held.includes(message)));
+  });
   return {
     resume: () => broker.retryNow("changes", { state: "retrying" }),
     retry: (key: string) => broker.retryNow("changes", { key }),
     discard: (keys: string[]) => db.transaction("rw", db.entries, db.outbox, async () => {
-      for (const key of keys) await stage(db.outbox, "changes", blank, { key, replace: true });
+      for (const key of keys) await stageCancel(db.outbox, "changes", { key });
       await db.entries.bulkDelete(keys);
     }),
   };

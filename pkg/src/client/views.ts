@@ -8,6 +8,7 @@ import { brokerStats, dateOrNull, delayedMessage, endpoint, expand, expandArchiv
 import type { Batch, Page, RawBroker, RawFailedFilter, RawPending, RawPendingFilter } from "../wasm/raw.js";
 import { conversationHandle } from "./refs.js";
 import { applied, currentRow, listReaders, type PendingListReader } from "./pending-list.js";
+import { batchesWithStagedBodies, withStagedBodies } from "./placeholders.js";
 import { RowPages } from "./rows.js";
 import { fallbackMarks } from "./fallback-marks.js";
 import { waitReason } from "./wait-reasons.js";
@@ -93,12 +94,12 @@ export class ViewCalls implements Omit<Views, "delayed"> {
 
   transmissionQueue(filter?: unknown): ReturnType<Views["transmissionQueue"]> {
     return this.#rows(() => transmissionFilter(filter), (raw, given, token, all) => raw.transmissionQueue(given, token, all),
-      async (rows) => (await this.#decoded(rows)).map(transmissionRow));
+      async (rows) => (await this.#decoded(await withStagedBodies(this.#core, rows))).map(transmissionRow));
   }
 
   delayed(filter?: unknown): Rows<DelayedMessage> {
     return this.#rows(() => delayedFilter(filter), (raw, given, token, all, one) => raw.delayed(one ? { ...given, limit: Math.min(1, given.limit ?? 1) } : given, token, all),
-      async (rows) => (await this.#decoded(rows)).map(delayedMessage));
+      async (rows) => (await this.#decoded(await withStagedBodies(this.#core, rows))).map(delayedMessage));
   }
 
   countDelayed(): Promise<number> {
@@ -157,7 +158,8 @@ export class ViewCalls implements Omit<Views, "delayed"> {
   }
 
   /** A failed message with a damaged body is shown as it is stored, so that it can be found and cancelled. */
-  #decodedPending(rows: RawPending[]): RawPending[] | Promise<RawPending[]> {
+  async #decodedPending(stored: RawPending[]): Promise<RawPending[]> {
+    const rows = await withStagedBodies(this.#core, stored);
     const { codec } = this.#core;
     return codec === undefined ? rows : Promise.all(rows.map((row) => codec.row(row).catch((error: BrokerError) => {
       if (error.retryable || row.state !== "failed") throw error;
@@ -166,7 +168,8 @@ export class ViewCalls implements Omit<Views, "delayed"> {
   }
 
   /** Damaged bodies end up in the error queue or on hold. Their queue must stay readable, so it shows them as they are stored. */
-  #decodedBatches(batches: Batch[]): Batch[] | Promise<Batch[]> {
+  async #decodedBatches(stored: Batch[]): Promise<Batch[]> {
+    const batches = await batchesWithStagedBodies(this.#core, stored);
     return this.#core.codec?.batches(batches, (error, { failed, isOnHold }) => { if (failed === undefined && !isOnHold) throw error; }) ?? batches;
   }
 

@@ -6,7 +6,7 @@ import type { Views } from "../types/broker.js";
 import type { PendingMessage } from "../types/pending.js";
 import { BrokerError } from "../util/errors.js";
 import { fetchDatabase, type FetchHook, type LastBatch } from "../util/fetch-hooks.js";
-import { type Blocked, type Checkpoint, readCheckpoint, relayBatch } from "./relay/batch.js";
+import { type Blocked, type Checkpoint, NO_CHECKPOINT, readCheckpoint, relayBatch } from "./relay/batch.js";
 
 const batchOf = ({ revision, ids }: Checkpoint): LastBatch => ({ revision, ids: idTexts(ids) });
 
@@ -17,7 +17,7 @@ export function fetchHook(core: Core, views: Pick<Views, "pending">): FetchHook 
     lastBatch,
     async relay(revision, entries): Promise<LastBatch> {
       const blocked: Blocked = new Map();
-      const relayed = await relayBatch(core, source, { revision, keys: [], ids: new Uint8Array() }, entries, blocked);
+      const relayed = await relayBatch(core, source, { ...NO_CHECKPOINT, revision }, entries, blocked);
       if (relayed === undefined) return lastBatch();
       if (relayed.checkpoint.revision !== revision) return batchOf(relayed.checkpoint);
       throw [...blocked.values()][0] ?? new BrokerError("QueueFull", "The queue has reached its `maxLength`.");

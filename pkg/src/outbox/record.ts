@@ -1,10 +1,10 @@
-// Checks the arguments of `stage` and `outbox.enqueue`, and makes the record.
+// Checks the arguments of `stage`, `stageCancel` and `outbox.enqueue`, and makes the record.
 // The checks of `client/outgoing.ts` would not fit this entry's size. The relay applies them too, so these only report mistakes early.
 import { BrokerError, invalid } from "../util/errors.js";
 import { epochOf, INSTANT } from "../util/instant.js";
 import { asText, check, checkOptions, isObject, isText, KEY, MILLISECONDS, NAME, type Rule } from "../util/rules.js";
 import { snapshot } from "../util/snapshot.js";
-import { MOST_DEPENDENCIES, type StagedValue, stagedValue } from "../util/staged.js";
+import { cancelTime, FORMAT, MOST_DEPENDENCIES, type StagedValue, stagedValue } from "../util/staged.js";
 import { tagOf } from "../util/tag.js";
 
 const FLAG: Rule = [(value) => typeof value === "boolean", "true or false"];
@@ -39,6 +39,12 @@ function dependency(given: unknown, argument: string, own: unknown): object {
 /** The option `after` of a message for the queue `own`. */
 function dependencies(after: unknown, own: unknown): object[] {
   return Array.isArray(after) ? Array.from(after, (each, index) => dependency(each, `after[${index}]`, own)) : [dependency(after, "after", own)];
+}
+
+export function cancelRecordOf(queue: unknown, filter: unknown): StagedValue {
+  const record = recordOf(queue, undefined, { key: check(checkOptions(filter, { key: KEY })["key"], "key", KEY) });
+  Object.assign(record.pocketBroker, { format: FORMAT, stagedAt: cancelTime(), action: "cancel" });
+  return record;
 }
 
 export function recordOf(queue: unknown, body: unknown, given: unknown): StagedValue {

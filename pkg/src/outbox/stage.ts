@@ -2,8 +2,9 @@ import type { Definitions } from "../types/definitions.js";
 import type { StageArguments, StagingStore } from "../types/outbox.js";
 import type { MessageId } from "../types/verbs.js";
 import { invalid, safely } from "../util/errors.js";
+import type { StagedValue } from "../util/staged.js";
 import { notify } from "./notify.js";
-import { recordOf } from "./record.js";
+import { cancelRecordOf, recordOf } from "./record.js";
 
 /** The fields that `stage` reads if they exist: those of an IndexedDB or `idb` store, and of a Dexie table. */
 interface StoreFields extends Partial<Pick<IDBObjectStore, "name" | "autoIncrement" | "transaction">> {
@@ -30,7 +31,29 @@ interface StoreFields extends Partial<Pick<IDBObjectStore, "name" | "autoIncreme
  */
 // biome-ignore lint/suspicious/noExplicitAny: `any` stands for no definitions, as in Broker
 export function stage<D extends Definitions = any>(store: StagingStore, ...message: StageArguments<D>): Promise<MessageId>;
-export function stage(store: StagingStore & StoreFields, queue: unknown, body?: unknown, options?: unknown): Promise<MessageId> {
+export function stage(store: StagingStore, queue: unknown, body?: unknown, options?: unknown): Promise<MessageId> {
+  return add(store, () => recordOf(queue, body, options), (id) => id);
+}
+
+/**
+ * Adds a cancel to the application's own object store, as `stage` adds a message. The relay runs it as `broker.cancel(queue, { key })`: it removes
+ * the key's messages that were staged before it, but not those that are staged after it. It needs no room in the queue.
+ *
+ * If it fails, it aborts the transaction.
+ *
+ * Errors: InvalidArgument, and the store's own errors as they are.
+ * @typeParam D The broker's definitions, as in `stageCancel<typeof shop>(…)`.
+ * @param store The store that `stage` writes to.
+ */
+// biome-ignore lint/suspicious/noExplicitAny: `any` stands for no definitions, as in Broker
+export function stageCancel<D extends Definitions = any>(store: StagingStore, queue: StageArguments<D>[0], filter: {
+  /** The key that the messages were staged or enqueued with. */
+  key: string | number;
+}): Promise<void> {
+  return add(store, () => cancelRecordOf(queue, filter), (): void => {});
+}
+
+function add<T>(store: StagingStore & StoreFields, make: () => StagedValue, resultOf: (id: MessageId) => T): Promise<T> {
   const transaction = store?.transaction ?? store?._tx ?? store?.db?.constructor.currentTransaction ?? store;
   const fail = (error: unknown): Promise<never> => {
     // It throws if there is no transaction, or if that has ended.
@@ -40,21 +63,21 @@ export function stage(store: StagingStore & StoreFields, queue: unknown, body?: 
   try {
     if (!store?.add || store.objectStoreNames) throw invalid("store", "must be an object store or table");
     if ((store.autoIncrement ?? store.schema?.primKey?.auto) === false) throw invalid("store", `must have auto-increment keys, and "${store.name}" has none`);
-    const record = recordOf(queue, body, options);
-    const { messageId } = record.pocketBroker;
+    const record = make();
+    const result = resultOf(record.pocketBroker.messageId);
     const added = store.add(record) as Partial<Promise<unknown> & IDBRequest> | undefined;
     // Dexie's own `then` keeps the caller inside Dexie's transaction.
     if (added?.then) {
-      return added.then((): MessageId => {
+      return added.then((): T => {
         notify();
-        return messageId;
+        return result;
       }, fail);
     }
     notify();
-    const written = new Promise<MessageId>((resolve, reject): void => {
+    const written = new Promise<T>((resolve, reject): void => {
       // A wrapper's `add` may return nothing to wait for.
       if (added?.readyState) {
-        added.onsuccess = (): void => resolve(messageId);
+        added.onsuccess = (): void => resolve(result);
         added.onerror = (): void => {
           reject(added.error);
           // A further request succeeds only if a listener has prevented the abort. Aborting now would leave `transaction.error` empty.
@@ -62,7 +85,7 @@ export function stage(store: StagingStore & StoreFields, queue: unknown, body?: 
             (added.source as IDBObjectStore).count().onsuccess = (): void => added.transaction?.abort();
           });
         };
-      } else resolve(messageId);
+      } else resolve(result);
     });
     // The transaction reports a failed request itself, so callers need not await this.
     written.catch((): void => {});

@@ -45,6 +45,8 @@ export class SyncAttempts {
   readonly #relay: boolean | RelaySource;
   /** The last round left records in the staging store. */
   #isStaged = false;
+  /** Why the relay failed in the last round. */
+  #relayFailure: PromiseRejectedResult | undefined;
   #broker: Promise<Broker> | undefined;
   #running: Promise<readonly string[] | "out of time"> | undefined;
   /** The last `drain` of each queue. Its handler may outlast its event. */
@@ -110,6 +112,7 @@ export class SyncAttempts {
       await this.#rounds(broker, signal);
     }
     const requests = await (broker as { [SEND_BACKLOG]?: SendBacklog })[SEND_BACKLOG]?.(signal);
+    if (this.#relayFailure !== undefined) throw this.#relayFailure.reason;
     return [...await this.#left(broker), ...(requests ? [`${requests} queued by createOfflineFetch`] : [])];
   }
 
@@ -150,14 +153,15 @@ export class SyncAttempts {
     const isFull = this.#isAsked;
     this.#isAsked = false;
     const hook = syncHookOf(broker);
-    // If the relay fails, what is in the queues still goes.
+    // If the relay fails, what is in the queues still goes. That may make room for the next round.
     const [relayed] = await Promise.allSettled([this.#relayStaged(broker)]);
+    this.#relayFailure = relayed.status === "rejected" ? relayed : undefined;
     if (isFull && this.#queues.size > 0) await this.#telling(broker, "transmission", hook?.resume([...this.#queues.keys()]));
     const moved = await Promise.allSettled([
       this.#telling(broker, "transmission", isFull ? broker.transmit().then(({ sent }) => sent) : broker.poll()),
       ...[...this.#queues].map(([queue, handler]) => this.#telling(broker, "recovery", this.#drain(broker, queue, handler, signal))),
     ]);
-    for (const outcome of [...moved, relayed]) if (outcome.status === "rejected") throw outcome.reason;
+    for (const outcome of moved) if (outcome.status === "rejected") throw outcome.reason;
     return moved.some((outcome) => outcome.status === "fulfilled" && outcome.value > 0) && !this.#isOver;
   }
 

@@ -1,8 +1,8 @@
 // What the entry `pocket-broker/outbox` and the relay agree on. All of it is covered by the storage promise.
 import { uuid } from "./uuid.js";
 
-/** The newest format. A relay leaves a record of a higher one in its store. Only a record with `after` has format 2, so that older relays take all others. */
-export const FORMAT = 2;
+/** The newest format. A relay leaves a record of a higher one in its store. Only a record with `after` has format 2, and only a cancel 3, so that older relays take all others. */
+export const FORMAT = 3;
 
 /** The most keys in one `after`. */
 export const MOST_DEPENDENCIES = 64;
@@ -16,15 +16,17 @@ export const OUTBOX_STORE = "staged";
 /** The database of `openOutbox`. */
 export const outboxDatabase = (broker: string): string => `pocket-broker:outbox:${broker}`;
 
-/** A staged message. */
+/** A staged message or cancel. */
 export interface Staged {
   format: number;
   messageId: string;
-  /** Epoch milliseconds. */
+  /** By `stagingTime`. */
   stagedAt: number;
   queue: string;
   body: unknown;
   options: unknown;
+  /** In format 3. `options` has the key. */
+  action?: "cancel";
   /** A relay wrote it for the error queue. The body is the notice of a lost record or, from an older build, a value that was no staged record. */
   isForeign?: true;
 }
@@ -32,6 +34,17 @@ export interface Staged {
 /** A value of a staging store. It has one field, so that none can be mistaken for the store's in-line key. */
 export interface StagedValue { pocketBroker: Staged }
 
+/** Epoch milliseconds. The fraction orders the records and cancels of one millisecond in this context. It is kept in a global, because the entries are bundled apart. */
+function stagingTime(step = 0): number {
+  const [shared, name, now] = [globalThis as Record<symbol, number>, Symbol.for(CHANNEL), Date.now()];
+  const last = shared[name] as number;
+  shared[name] = (Math.floor(last) === now ? last : now) + step;
+  return shared[name];
+}
+
+/** The time of a cancel: later than that of every record so far, and not later than that of the next. */
+export const cancelTime = (): number => stagingTime(1 / 2_048);
+
 export function stagedValue(queue: string, body: unknown, options: { after?: unknown } | undefined): StagedValue {
-  return { pocketBroker: { format: options?.after ? FORMAT : 1, messageId: uuid(), stagedAt: Date.now(), queue, body, options } };
+  return { pocketBroker: { format: options?.after ? 2 : 1, messageId: uuid(), stagedAt: stagingTime(), queue, body, options } };
 }

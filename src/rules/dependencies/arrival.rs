@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use super::cycles::Search;
 use super::{nodes, release};
+use crate::base::Body;
 use crate::model::conversation::links::LinkState;
 use crate::model::dependency::{Location, Node};
 use crate::model::lane::ROLE;
@@ -57,12 +58,33 @@ pub(crate) fn arrive(
         while let Some(next) = rows.next_if(|next| next.rank().is_some_and(|rank| ranks.contains(&rank))) {
             append(work, &mut lane, next)?;
         }
-        // They were counted when they first arrived.
-        let counts = work.changes.counts;
-        overtaken.into_iter().try_for_each(|arriving| append(work, &mut lane, arriving))?;
-        work.changes.counts = counts;
+        append_again(work, &mut lane, overtaken)?;
         work.save(lane);
     }
+    Ok(())
+}
+
+/// Gives a blocked row another body and node. Runs never change, so it is appended again, with the rows behind it.
+/// False: it is not in its lane.
+pub(crate) fn replace_body(work: &mut UnitOfWork<'_>, node: &Node, body: &Body) -> Outcome<bool> {
+    let Some((id, number)) = node.row() else { return Ok(false) };
+    let Some(mut lane) = work.conversation(id.conversation)?.filter(|lane| !lane.has_failed()) else {
+        return Ok(false);
+    };
+    let mut rows = take_rows(work, &mut lane, number)?;
+    if let Some(first) = rows.first_mut() {
+        (first.row.body, first.node) = (body.clone(), Some(node.clone()));
+    }
+    append_again(work, &mut lane, rows)?;
+    work.save(lane);
+    Ok(true)
+}
+
+fn append_again(work: &mut UnitOfWork<'_>, lane: &mut Conversation, rows: Vec<Arriving>) -> Outcome<()> {
+    // They were counted when they first arrived.
+    let counts = work.changes.counts;
+    rows.into_iter().try_for_each(|arriving| append(work, lane, arriving))?;
+    work.changes.counts = counts;
     Ok(())
 }
 

@@ -5,6 +5,7 @@ use crate::model::conversation::links::LinkState;
 use crate::model::dependency::{Location, NODES, Node, RANKS, WAITS, Wait};
 use crate::model::lane::{ROLE, named, names_of};
 use crate::model::pending::failed_lookups;
+use crate::model::relay::SourceRecord;
 use crate::model::{Class, Fields, Finished, MessageRef, OutcomeState};
 use crate::rules::dependencies::{nodes, release};
 use crate::rules::{by_key, lane_rows};
@@ -44,6 +45,9 @@ pub(super) fn repair_node(work: &mut UnitOfWork<'_>, key: &Key, record: &Value) 
     let message = Fields::part(&key.to_value().slice(1, 4)).and_then(|mut parts| MessageRef::read(&mut parts));
     let Ok(message) = message else { return Ok(false) };
     let mut node = Node { location: Location::Delayed, ..Node::new(message.clone()) };
+    let checkpoints = work.get_range(StoreName::Meta, all("relay"), None)?;
+    let mut sources = checkpoints.iter().filter_map(|record| SourceRecord::read(record).ok());
+    node.lacks_body = sources.any(|source| source.placeholders.contains(&message));
     let ranks = nodes::lookups(work, all(RANKS), None)?;
     node.rank = ranks.iter().find(|lookup| lookup.message == message).map(|lookup| lookup.rank);
     for wait in nodes::lookups(work, all(WAITS), None)?.into_iter().filter(|lookup| lookup.message == message) {

@@ -34,6 +34,8 @@ mount! {
     a_damaged_checkpoint_starts_over_and_a_newer_one_is_refused,
     a_dependent_stays_staged_while_an_earlier_record_of_the_awaited_queue_does,
     a_relayed_dependent_does_not_expire_while_blocked_and_still_waits_after_a_retry,
+    cancels_are_remembered_in_bounded_space_and_an_older_dependent_is_held,
+    a_cancel_from_before_the_clock_was_set_back_holds_no_later_dependent,
 }
 
 const SOURCE: &str = "app";
@@ -357,4 +359,32 @@ async fn a_relayed_dependent_does_not_expire_while_blocked_and_still_waits_after
     assert_eq!(drain(&shop.broker).await, NONE);
     shop.pass(500.0).await;
     assert_eq!(drain(&shop.broker).await, ["a", "b", "c"]);
+}
+
+async fn cancels_are_remembered_in_bounded_space_and_an_older_dependent_is_held(shop: &Shop) {
+    let before = staged(shop, "before", keyed("before"));
+    for keys in [0..1, 1..1_100] {
+        futures_util::future::join_all(keys.map(|key| enqueue(shop, "parent", keyed(&key.to_string())))).await;
+        shop.pass(1.0).await;
+        cancel(&shop.broker, &all()).await;
+    }
+    let name = Key::list(["cancelled".into(), QUEUE.into()]);
+    let record =
+        transact(&*shop.store, &[StoreName::Meta], Mode::ReadOnly, async |tx| tx.get(StoreName::Meta, &name).await);
+    let entries = record.await.expect("it can be read").and_then(|record| record.item(2).bytes());
+    assert_eq!(entries.map(|bytes| bytes.len()), Some(16 * 1_024));
+    relay_after(shop, &[(before, &["0"]), (staged(shop, "after", keyed("after")), &["0"])]).await;
+    assert_eq!(drain(&shop.broker).await, ["after"]);
+    assert_eq!(retry_now(&shop.broker, &all()).await, 1);
+    assert_eq!(drain(&shop.broker).await, ["before"]);
+}
+
+async fn a_cancel_from_before_the_clock_was_set_back_holds_no_later_dependent(shop: &Shop) {
+    enqueue(shop, "parent", keyed("a")).await;
+    let before = staged(shop, "before", keyed("before"));
+    shop.pass(1.0).await;
+    cancel(&shop.broker, &key("a")).await;
+    shop.clock().advance(-3_600_000.0);
+    relay_after(shop, &[(before, &["a"]), (staged(shop, "after", keyed("after")), &["a"])]).await;
+    assert_eq!(drain(&shop.broker).await, ["after"]);
 }

@@ -89,6 +89,23 @@ check("a body for which the broker has no room waits alone, says why, and can be
   h.equal([await offline.cancel({ key: 0 }), await offline.flush()], [1, 0]);
 });
 
+check("a small request that the broker refuses does not hold up the others of its batch", async (h, f) => {
+  let [key, refused] = [0, /video|note/];
+  const { name, offline, direct, next, shows } = f.open({ key: () => key++ });
+  await offline.broker();
+  f.fillStorage((store, value) => store.transaction.db.name === name && refused.test(JSON.stringify(value)));
+  await direct("video");
+  await direct("note");
+  await shows((rows) => rows.filter(({ lastError }) => /can't take it yet/.test(lastError)).length === 2);
+  refused = /video/;
+  // Both are due again, so they share a batch.
+  h.patch(performance, "now", (original) => () => original.call(performance) + 10_000);
+  const flushed = offline.flush();
+  const sent = await next();
+  sent.answer(201);
+  h.equal([sent.body, await flushed], ["note", 1]);
+});
+
 check("as the global fetch it sends through the earlier one, and creating it again replaces its options", async (h, f) => {
   const server = f.open();
   await server.offline.broker();

@@ -211,7 +211,7 @@ inStagingPage("a delay counts from stage, also by a clock of the application's",
 inStagingPage("a record of a newer format stays staged with all behind it, and the failure is reported once", async (h, _, t) => {
   const [broker, app] = [await t.openWith(), new t.App()];
   const errors = h.collect(broker, "critical-error");
-  await app.write((store) => [t.stage(store, "mail", 1), store.add({ pocketBroker: { format: 3 } }), t.stage(store, "mail", 3)]);
+  await app.write((store) => [t.stage(store, "mail", 1), store.add({ pocketBroker: { format: 4 } }), t.stage(store, "mail", 3)]);
   const relay = broker.relay(app.source);
   for (const _ of [1, 2]) await h.rejects(relay.idle(), { code: "VersionTooNew" });
   h.equal([await t.bodiesIn(broker), await app.keys(), await broker.failed().toArray()], [[1], [2, 3], []]);

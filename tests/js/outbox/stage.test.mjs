@@ -45,6 +45,22 @@ const LIBRARIES = {
 scripts.set("/connect.js", Object.entries(LIBRARIES).map(([library, connect]) => `export const ${library} = ${connect};`).join("\n"));
 
 for (const library of Object.keys(LIBRARIES)) {
+  inStagingPage(`stageCancel commits with a transaction of ${library}, and bad input aborts that`, async (h, _, t, library) => {
+    const [broker, app] = [await t.openWith(), new t.App()];
+    const transact = await (await import("/connect.js"))[library](h, app.source.database, null);
+    for (const key of [1, 2]) await broker.enqueue("mail", key, { key });
+    await transact(async (save, store) => {
+      h.equal(await t.stageCancel(store, "mail", { key: 1 }), undefined);
+      await save({ id: 1 });
+    });
+    h.equal(await transact(async (_, store) => {
+      await t.stageCancel(store, "mail", { key: 2 });
+      await t.stageCancel(store, "mail", {});
+    }).catch(() => "aborted"), "aborted");
+    await t.relayOnce(broker, app.source);
+    h.equal(await t.bodiesIn(broker), [2]);
+  }, { argument: library });
+
   for (const keyPath of [null, "messageId"]) {
     const body = async (h, _, t, { library, keyPath }) => {
       const [broker, app] = [await t.openWith(), new t.App()];

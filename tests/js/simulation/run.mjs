@@ -1,10 +1,11 @@
 // Runs SEEDS seeds of the simulation, starting at FROM, in JOBS threads. SEED=17 runs that seed alone and prints its traces.
-// PACKAGE names the folder of another build, with dist/ and wasm/ in it. ONLY=broker, fetch or independence makes one kind of run.
+// PACKAGE names the folder of another build, with dist/ and wasm/ in it. ONLY=broker, fetch, staging or independence makes one kind of run.
 import { once } from "node:events";
 import { availableParallelism } from "node:os";
 import { isMainThread, parentPort, Worker, workerData } from "node:worker_threads";
 import { FetchWorld } from "./fetch/world.mjs";
 import { IndependenceWorld } from "./independence.mjs";
+import { StagingWorld } from "./staging-world.mjs";
 import { World } from "./world.mjs";
 
 /** @typedef {{seed: number, rule: string, text: string}} Violation */
@@ -13,6 +14,8 @@ import { World } from "./world.mjs";
 const REPEATED = 25;
 /** One seed in so many also has a plain run, without `after` and `keepOutcomes`. Another one has a run of independence.mjs. */
 const PLAIN = 5;
+/** One seed in so many also has a run of the relay alone. */
+const STAGING = 4;
 /** How many seeds are shown for each rule. */
 const SHOWN = 5;
 /**
@@ -36,11 +39,12 @@ const setting = (name, fallback) => {
   return value;
 };
 
-/** @type {(seed: number) => [seed: number, create: () => World | FetchWorld | IndependenceWorld][]} */
+/** @type {(seed: number) => [seed: number, create: () => World | FetchWorld | StagingWorld | IndependenceWorld][]} */
 const runsOf = (seed) => {
   const broker = [() => new World(seed, false)];
   if (seed % PLAIN === 0 || RARE.includes(seed)) broker.push(() => new World(seed, true));
-  const kinds = { broker, fetch: [() => new FetchWorld(seed)], independence: seed % PLAIN === 1 ? [() => new IndependenceWorld(seed)] : [] };
+  const independence = seed % PLAIN === 1 ? [() => new IndependenceWorld(seed)] : [];
+  const kinds = { broker, independence, fetch: [() => new FetchWorld(seed)], staging: seed % STAGING === 1 ? [() => new StagingWorld(seed)] : [] };
   return (kinds[process.env.ONLY] ?? Object.values(kinds).flat()).map((create) => [seed, create]);
 };
 

@@ -165,6 +165,7 @@ is<[ReturnType<typeof H.httpTransport>] extends [C.Transport] ? true : false>();
 // ── the outbox ──
 
 is<Mutual<Parameters<typeof O.stage<any>>, Parameters<typeof C.stage>>>();
+is<Mutual<typeof O.stageCancel<any>, typeof C.stageCancel>>();
 is<Mutual<Parameters<typeof O.openOutbox>, Parameters<typeof C.openOutbox>>>();
 is<Same<O.Outbox, C.Outbox>>();
 is<Same<P.Relay, C.Relay>>();

@@ -3,16 +3,22 @@ import { isCodecError } from "../../body/codec.js";
 import { type Body, checkSize, columnsOf, takeClone, takeUnlimited } from "../../client/bodies.js";
 import { type Core, openRaw, reasonOf } from "../../client/core.js";
 import { dependencies, enqueueOptions } from "../../client/outgoing.js";
+import { type Placeholder, STAGED } from "../../client/placeholders.js";
 import { queueCheck } from "../../client/validation.js";
 import { keyText, text } from "../../util/check.js";
-import { BrokerError, fromRaw, safely } from "../../util/errors.js";
+import { BrokerError, fromRaw, isBrokerError, safely } from "../../util/errors.js";
 import type { Staged } from "../../util/staged.js";
-import type { Headers, RawDependency, RawTarget } from "../../wasm/raw.js";
+import type { Headers, RawDependency, RawRelayed, RawTarget } from "../../wasm/raw.js";
 import { LOST } from "./lost.js";
 import type { Entry, Receipts } from "./source.js";
 
 /** The broker's record of the last batch from a source. */
-export interface Checkpoint extends Receipts { revision: number }
+export interface Checkpoint extends Receipts, Pick<RawRelayed, "revision" | "placeholders"> {}
+
+export const NO_CHECKPOINT: Checkpoint = { revision: 0, keys: [], ids: new Uint8Array(), placeholders: [] };
+
+/** A record, and what to do with it other than the usual. `Step` in src/verbs/relay.rs explains that. */
+export interface Task extends Entry { step?: "fill" | "drop"; placeholder?: Placeholder; problem?: BrokerError }
 
 /** `isStale`: another relay was first, and nothing was stored. `size`: the bytes of the bodies. */
 export interface Relayed { checkpoint: Checkpoint; isStale: boolean; size: number }
@@ -29,8 +35,16 @@ export function afterOf({ queue, options }: Staged): RawDependency[] {
   return safely(() => dependencies((options as { after?: unknown } | undefined)?.after ?? [], queue)) ?? [];
 }
 
+/** The key of a record, even if its other options are invalid. */
+export const keyOf = ({ options }: Staged): string | undefined => safely(() => keyText((options as { key: unknown }).key, "key"));
+
+/** Whether one body may be why a batch was not stored: there is no room for it, or the browser can't copy it. */
+export function isAboutBody(error: unknown): error is BrokerError {
+  return isBrokerError(error) && (["QuotaExceeded", "NotCloneable", "MessageTooLarge"].includes(error.code) || error.details["mayBeFile"] === true) && !isCodecError(error);
+}
+
 /** Commits the entries whose queues are not blocked, and adds to `blocked`. undefined: the definitions have changed, so read again. */
-export async function relayBatch(core: Core, source: string, known: Checkpoint, entries: readonly Entry[], blocked: Blocked): Promise<Relayed | undefined> {
+export async function relayBatch(core: Core, source: string, known: Checkpoint, entries: readonly Task[], blocked: Blocked): Promise<Relayed | undefined> {
   const raw = openRaw(core);
   const validations = new Map<string, unknown>();
   const checks = new Map<string, (body: unknown) => void>();
@@ -66,7 +80,24 @@ export async function relayBatch(core: Core, source: string, known: Checkpoint, 
 /** The checkpoint of a source. An empty batch changes nothing. */
 export const readCheckpoint = (core: Core, source: string): Promise<Checkpoint> => commit(core, source, 0, []);
 
-function itemOf(core: Core, { key, staged }: Entry, check: ((body: unknown) => void) | undefined): Item {
+function itemOf(core: Core, task: Task, check: ((body: unknown) => void) | undefined): Item {
+  const { staged, step = staged.action, placeholder, problem } = task;
+  const key = step === undefined ? undefined : keyOf(staged);
+  if (step === "cancel" || step === "drop" || problem !== undefined) {
+    return { ...task, target: { queue: staged.queue, ...(step && { step }), ...(key !== undefined && { key }), ...(problem && { problem }) }, body: takeClone(core, undefined) };
+  }
+  if (placeholder === undefined) {
+    const item = messageOf(core, task, check);
+    if (step !== undefined) item.target.step = step;
+    return item;
+  }
+  const item = messageOf({ ...core, codec: undefined, storesBlobs: true }, task, check);
+  // An invalid message fails when its body is stored. Until then it only waits, and replaces nothing.
+  const { problem: _, ...target } = item.target.problem === undefined ? item.target : failedTarget(staged, item.target.problem);
+  return { ...item, target: { ...target, step: "placeholder" }, body: { value: placeholder, packing: STAGED, size: JSON.stringify(placeholder).length, blobSize: 0 } };
+}
+
+function messageOf(core: Core, { key, staged }: Entry, check: ((body: unknown) => void) | undefined): Item {
   let target: RawTarget | undefined;
   try {
     if (staged.isForeign) throw staged.body === LOST ? new BrokerError("StorageCorrupt", LOST) : new BrokerError("InvalidArgument", FOREIGN);
@@ -85,8 +116,7 @@ function itemOf(core: Core, { key, staged }: Entry, check: ((body: unknown) => v
 
 /** It keeps the key, so that `pending` and `cancel` find the failed message, and the dependencies, which a replacement inherits. */
 function failedTarget(staged: Staged, error: unknown): RawTarget {
-  const { queue, options } = staged;
-  const key = safely(() => keyText((options as { key: unknown }).key, "key"));
+  const [{ queue }, key] = [staged, keyOf(staged)];
   return { queue, problem: fromRaw(error), after: afterOf(staged), ...(key !== undefined && { key }) };
 }
 
@@ -101,7 +131,8 @@ async function encoded(core: Core, item: Item): Promise<void> {
     });
     item.body = takeUnlimited(core, item.staged.body);
     await item.body.ready?.catch((error: unknown): void => {
-      item.target = failedTarget(item.staged, error);
+      const { step } = item.target;
+      item.target = { ...failedTarget(item.staged, error), ...(step && { step }) };
       item.body = takeUnlimited({ ...core, codec: undefined, storesBlobs: true }, item.staged.body);
     });
   }
@@ -110,10 +141,11 @@ async function encoded(core: Core, item: Item): Promise<void> {
 function commit(core: Core, source: string, revision: number, items: readonly Item[]): ReturnType<Core["raw"]["relay"]> {
   const raw = openRaw(core);
   const skew = core.hasOwnClock ? raw.now() - Date.now() : 0;
-  const numbers = new Float64Array(2 * items.length);
+  const numbers = new Float64Array(3 * items.length);
   items.forEach(({ key, staged }, index): void => {
-    numbers[2 * index] = key;
-    numbers[2 * index + 1] = staged.stagedAt + skew;
+    numbers[3 * index] = key;
+    numbers[3 * index + 1] = Math.floor(staged.stagedAt) + skew;
+    numbers[3 * index + 2] = staged.stagedAt;
   });
   const isBare = (item: Item | undefined, queue: string): boolean => item?.staged.queue === queue && item.staged.options === undefined && item.target.problem === undefined;
   const targets = items.map((item, index) => (isBare(item, item.staged.queue) && isBare(items[index - 1], item.staged.queue) ? undefined : item.target));

@@ -1,13 +1,14 @@
 // One pass over a staging store: delete the last batch, read the next, commit it. `src/verbs/relay.rs` explains why that is exactly once.
-import { type Core, openRaw, reasonOf } from "../../client/core.js";
+import { type Core, reasonOf } from "../../client/core.js";
 import type { RelaySource } from "../../types/outbox.js";
 import type { EnqueueOptions } from "../../types/verbs.js";
 import { unlessAborted } from "../../util/abort.js";
-import { BrokerError, isBrokerError } from "../../util/errors.js";
-import { FORMAT } from "../../util/staged.js";
-import { afterOf, type Blocked, type Checkpoint, relayBatch } from "./batch.js";
+import { BrokerError } from "../../util/errors.js";
+import { afterOf, type Blocked, isAboutBody, keyOf, type Task } from "./batch.js";
+import { Commits, OUTDATED } from "./commits.js";
 import { readFailure } from "./lost.js";
-import { type Entry, type Position, type Receipts, Source } from "./source.js";
+import { type Entry, isTooNew, type Position, type Source } from "./source.js";
+import { WaitingBodies } from "./waiting-bodies.js";
 
 /** Pages start small, because the size of the bodies is unknown until they are read. */
 const FIRST_PAGE = 16;
@@ -15,8 +16,6 @@ const MAX_PAGE = 2_048;
 /** Each message key is a lane to read and write. More of them in one commit would block the page, and keep other writers waiting. */
 const MAX_KEYS = 64;
 const PAGE_BYTES = 4 * 1024 * 1024;
-
-const NO_RECEIPTS: Receipts = { keys: [], ids: new Uint8Array() };
 
 /** What a pass has done. */
 export interface Passed {
@@ -27,25 +26,34 @@ export interface Passed {
   blocked: Blocked;
 }
 
+/** One pass. Resolves with whether records are left for a full queue, and rejects if any is left for another reason. */
+export async function relayOnce(core: Core, names: RelaySource): Promise<boolean> {
+  const { blocked } = await new Passes(core, names).run(true);
+  for (const error of blocked.values()) if (error !== undefined) throw error;
+  return blocked.size > 0;
+}
+
 export class Passes {
   readonly #core: Core;
-  readonly #name: string;
   readonly #source: Source;
-  #checkpoint: Checkpoint = { revision: 0, ...NO_RECEIPTS };
+  readonly #commits: Commits;
+  readonly #bodies: WaitingBodies;
   /** The end of the last pass that left records, and their queues. While those stay blocked, a pass need not read them all again. */
   #left: { position: Position; queues: string[] } | undefined;
 
   constructor(core: Core, names: RelaySource) {
     this.#core = core;
-    this.#name = JSON.stringify([names.database, names.store]);
-    this.#source = new Source(names, ({ name, message, code }): void => openRaw(core).warn("relay", name, message, code));
+    this.#commits = new Commits(core, names);
+    this.#source = this.#commits.source;
+    this.#bodies = new WaitingBodies(core, names, this.#commits);
   }
 
-  /** Relays up to the end of the store. An abort of `signal` lets the running batch finish. */
-  async run(signal?: AbortSignal): Promise<Passed> {
+  /** Relays up to the end of the store. `retriesBodies`: it also offers the bodies that the broker could not store before. An abort of `signal` lets the running batch finish. */
+  async run(retriesBodies: boolean, signal?: AbortSignal): Promise<Passed> {
     try {
       for (let mayRepeat = true; ;) {
-        const passed = await this.#fromStart(signal).catch(async (error: unknown): Promise<undefined> => {
+        const passed = await this.#fromStart(retriesBodies, signal).catch(async (error: unknown): Promise<undefined> => {
+          if (error === OUTDATED) return;
           if (readFailure(error) === undefined) throw error;
           if (await this.#source.replaceLost()) return;
           // Once more, because another relay may have replaced the record.
@@ -70,59 +78,68 @@ export class Passes {
     this.#source.disconnect();
   }
 
-  /** undefined: what it knew was outdated, so it has to start again. */
-  async #fromStart(signal: AbortSignal | undefined): Promise<Passed | undefined> {
-    let blocked: Blocked = new Map();
+  async #fromStart(retriesBodies: boolean, signal: AbortSignal | undefined): Promise<Passed> {
+    const blocked: Blocked = new Map();
+    /** The records of blocked queues, without their bodies. */
+    const waiting: Entry[] = [];
     let position: Position | undefined;
-    let [limit, last, firstLeft] = [FIRST_PAGE, -Infinity, Infinity];
-    await this.#deleteRelayed();
+    let [limit, last, hasSkipped] = [FIRST_PAGE, -Infinity, false];
+    await this.#commits.deleteRelayed();
     for (;;) {
       signal?.throwIfAborted();
       // The read may wait for the application's upgrade, and connect after the pass has ended.
       const page = await unlessAborted(this.#source.read(position, limit, signal).finally(() => signal?.aborted && this.disconnect()), signal);
-      if (page === undefined) return undefined;
+      if (page === undefined) throw OUTDATED;
       const { entries, keys } = batchOf(page.entries);
-      const blockedBefore = new Map(blocked);
-      const relayed = await relayBatch(this.#core, this.#name, this.#checkpoint, entries, blocked).catch((error: unknown) => {
-        // Each record that is moved frees space for the next.
-        if (isBrokerError(error, "QuotaExceeded") && entries.length > 1) return null;
-        throw error;
+      const batch = entries.filter((entry) => !this.#bodies.has(entry));
+      const relayed = await this.#commits.commit(batch, blocked).catch((error: unknown) => {
+        if (!isAboutBody(error)) throw error;
+        return batch.length > 1 ? undefined : this.#bodies.add(batch[0] as Entry, error, blocked);
       });
-      if (relayed === undefined) return undefined;
-      if (relayed === null) {
-        // A later record of the batch must not hold up an earlier one.
-        blocked = blockedBefore;
+      if (relayed === undefined) {
+        // Each record that is moved frees space for the next, and one that can't be moved holds up no other.
         limit = 1;
         continue;
       }
-      // With an unchanged revision, the broker has returned receipts whose records are already deleted.
-      const isNew = relayed.checkpoint.revision !== this.#checkpoint.revision;
-      if (isNew) this.#checkpoint = relayed.checkpoint;
-      if (relayed.isStale) return undefined;
-      const taken = new Set(this.#checkpoint.keys);
-      await this.#deleteRelayed();
+      await this.#commits.deleteRelayed();
 
-      // Records of blocked queues stay in the store, so the next page starts after this one.
-      const left = entries.filter(({ key }) => !taken.has(key));
+      // Some records stay in the store, so the next page starts after this one.
+      const left = entries.filter(({ key }) => !relayed.taken.has(key));
+      for (const { key, staged } of left) if (!this.#bodies.has({ key, staged })) waiting.push({ key, staged: { ...staged, body: undefined } });
+      if (left.some(({ staged }) => staged.action === "cancel")) {
+        if (!hasSkipped) await this.#commits.commit(cancelsIn(waiting), new Map());
+        // There may be room for the others now.
+        throw OUTDATED;
+      }
       const lastLeft = left.at(-1);
       const anchor = lastLeft === undefined ? position?.anchor : { key: lastLeft.key, id: lastLeft.staged.messageId };
-      [last, firstLeft] = [entries.at(-1)?.key ?? position?.after ?? last, Math.min(firstLeft, left[0]?.key ?? Infinity)];
+      last = entries.at(-1)?.key ?? position?.after ?? last;
       position = anchor && { after: last, anchor };
       if (page.isLast && entries.length === page.entries.length) break;
       // Skip the records that the last pass left, if all their queues are still blocked.
       const before = this.#left;
-      if (position !== undefined && before !== undefined && before.position.after > last && before.queues.every((queue) => blocked.has(queue))) position = before.position;
+      if (position !== undefined && before !== undefined && before.position.after > last && before.queues.every((queue) => blocked.has(queue))) [position, hasSkipped] = [before.position, true];
       const growth = Math.min(8, MAX_KEYS / keys, PAGE_BYTES / (relayed.size + 1));
       limit = Math.max(1, Math.min(MAX_PAGE, Math.floor(entries.length * growth)));
     }
     this.#left = position && { position, queues: [...blocked.keys()] };
-    return { last, firstLeft, blocked };
+    const firstBody = await this.#bodies.settle({ retriesBodies, hasSkipped, signal }, blocked);
+    return { last, firstLeft: Math.min(firstBody, waiting[0]?.key ?? Infinity), blocked };
   }
+}
 
-  async #deleteRelayed(): Promise<void> {
-    await this.#source.delete(this.#checkpoint);
-    this.#checkpoint = { ...this.#checkpoint, ...NO_RECEIPTS };
-  }
+/** A cancel does not wait for its blocked queue. This is a batch of the cancels, each right after the earlier records of its key, which it drops. */
+function cancelsIn(waiting: readonly Entry[]): Task[] {
+  const earlier = new Map<string, Task[]>();
+  return waiting.flatMap((entry): Task[] => {
+    const name = JSON.stringify([entry.staged.queue, keyOf(entry.staged)]);
+    const dropped = earlier.get(name) ?? [];
+    const isCancel = entry.staged.action === "cancel";
+    earlier.set(name, isCancel ? [] : dropped);
+    if (isCancel) return [...dropped, entry];
+    dropped.push({ ...entry, step: "drop" });
+    return [];
+  });
 }
 
 /** The start of a page that one commit can take, and its number of message keys. A record of a newer format may be for any queue, so no later one may pass it. */
@@ -132,7 +149,7 @@ function batchOf(page: Entry[]): { entries: Entry[]; keys: number } {
     const { key } = (staged.options ?? {}) as EnqueueOptions;
     seen.add(key);
     for (const other of afterOf(staged)) seen.add(other.key);
-    return staged.format > FORMAT || seen.size > MAX_KEYS;
+    return isTooNew(staged) || seen.size > MAX_KEYS;
   });
   if (end !== 0) return { entries: end < 0 ? page : page.slice(0, end), keys: Math.min(seen.size, MAX_KEYS) };
   const format = page[0]?.staged.format;

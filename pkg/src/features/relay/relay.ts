@@ -40,6 +40,8 @@ export class RunningRelay implements Relay {
   #blocked: readonly string[] = [];
   #channel: BroadcastChannel | undefined;
   #isDue = true;
+  /** When bodies without room were last offered, by `performance.now()`. That may copy them, so not every pass does it. */
+  #retriedAt = -Infinity;
   #endSleep: (() => void) | undefined;
   /** The text of the failure that was reported last, so that one cause is reported once. */
   #reported: string | undefined;
@@ -138,10 +140,12 @@ export class RunningRelay implements Relay {
   /** Throws only what no later pass can get over. */
   async #pass(): Promise<void> {
     const waiters = [...this.#waiters];
+    const retriesBodies = waiters.length > 0 || !this.#isDue || performance.now() - this.#retriedAt >= POLL;
+    if (retriesBodies) this.#retriedAt = performance.now();
     this.#isDue = false;
     this.#changed.clear();
     try {
-      this.#settle(waiters, await this.#passes.run(this.#stopped.signal));
+      this.#settle(waiters, await this.#passes.run(retriesBodies, this.#stopped.signal));
       this.#reported = undefined;
     } catch (error) {
       if (this.#stopped.signal.aborted || this.#core.closed !== undefined) return this.#wake();

@@ -4,6 +4,7 @@ import type { RelaySource } from "../../types/outbox.js";
 import { unlessAborted } from "../../util/abort.js";
 import { BrokerError, invalid, isBrokerError, safely, shown } from "../../util/errors.js";
 import { completion, resultOf } from "../../util/indexed-db.js";
+import { openExisting } from "../../util/open-existing.js";
 import { FORMAT, type Staged, type StagedValue, stagedValue } from "../../util/staged.js";
 import { Doubt, LOST, readFailure } from "./lost.js";
 
@@ -26,11 +27,14 @@ const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/;
 
 const stagedIn = (value: unknown): Staged | undefined => (value as Partial<StagedValue> | null | undefined)?.pocketBroker;
 
+/** Whether only a newer build knows what to do with it. */
+export const isTooNew = ({ format, action }: Staged): boolean => format > FORMAT || (format === FORMAT && action !== "cancel");
+
 /** Whether it is a staged record, of a known format or a newer one. */
 function isStaged(key: IDBValidKey | undefined, value: unknown): boolean {
   const { format, messageId, stagedAt, queue }: Partial<Staged> = stagedIn(value) ?? {};
   if (typeof key !== "number" || typeof format !== "number") return false;
-  return format > FORMAT || ((format === 1 || format === FORMAT) && typeof messageId === "string" && UUID.test(messageId) && Number.isFinite(stagedAt) && typeof queue === "string");
+  return isTooNew(stagedIn(value) as Staged) || ([1, 2, FORMAT].includes(format) && typeof messageId === "string" && UUID.test(messageId) && Number.isFinite(stagedAt) && typeof queue === "string");
 }
 
 function readRange(store: IDBObjectStore, range: IDBKeyRange | null, limit?: number): Promise<[IDBValidKey[], unknown[]]> {
@@ -80,8 +84,21 @@ export class Source {
     }
   }
 
-  /** Deletes the records of a batch, if they are still there. */
-  async delete({ keys, ids }: Receipts): Promise<void> {
+  /** One record, if it is still there. */
+  async get(key: number, messageId: string): Promise<Entry | undefined> {
+    const staged = stagedIn(await this.#transact("readonly", (store) => resultOf(store.get(key))));
+    return staged?.messageId === messageId ? { key, staged } : undefined;
+  }
+
+  /** Deletes one record, if it is still there. */
+  async deleteOne(key: number, messageId: string): Promise<void> {
+    await this.#transact("readwrite", async (store): Promise<void> => {
+      if (stagedIn(await resultOf(store.get(key)))?.messageId === messageId) store.delete(key);
+    });
+  }
+
+  /** Deletes the records of a batch, if they are still there. `waiting` has the ids of earlier records that stay. */
+  async delete({ keys, ids }: Receipts, waiting: readonly unknown[]): Promise<void> {
     const last = keys.at(-1);
     if (last === undefined) return;
     await this.#transact("readwrite", async (store): Promise<void> => {
@@ -103,7 +120,7 @@ export class Source {
       for (let range: IDBKeyRange | null = null, count = 1; ; count = FOREIGN_PAGE) {
         const [next, records]: [IDBValidKey[], unknown[]] = await readRange(store, range, count);
         deleteChosen(store, next, records.map(isRelayed));
-        if (next.length < count || records.some((record, index) => isStaged(next[index], record) && !isRelayed(record))) return;
+        if (next.length < count || records.some((record, index) => isStaged(next[index], record) && !isRelayed(record) && !waiting.includes(stagedIn(record)?.messageId))) return;
         range = IDBKeyRange.lowerBound(next.at(-1), true);
       }
     });
@@ -193,23 +210,8 @@ export class Source {
   }
 
   async #open(): Promise<IDBDatabase | undefined> {
-    // Opening a missing database starts to create it. The abort below undoes that, but WebKit goes on listing the name.
-    if ((await indexedDB.databases?.())?.some(({ name }) => name === this.#names.database) === false) return undefined;
-    const request = indexedDB.open(this.#names.database);
-    let isMissing = false;
-    request.onupgradeneeded = (): void => {
-      isMissing = true;
-      request.transaction?.abort();
-    };
-    return new Promise((resolve, reject): void => {
-      request.onsuccess = (): void => resolve(Object.assign(request.result, { onversionchange: this.disconnect, onclose: this.disconnect }));
-      request.onerror = (event): void => {
-        // Firefox would report it as an uncaught error.
-        event.preventDefault();
-        if (isMissing) resolve(undefined);
-        else reject(request.error);
-      };
-    });
+    const database = await openExisting(this.#names.database);
+    return database && Object.assign(database, { onversionchange: this.disconnect, onclose: this.disconnect });
   }
 }
 

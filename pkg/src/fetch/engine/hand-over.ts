@@ -34,12 +34,18 @@ export class HandOver {
 
   readonly run: () => Promise<void> = coalesced(async (): Promise<void> => {
     const failed = new Set([...this.problems].filter(([, { until }]) => until > performance.now()).map(([id]) => id));
+    let limit = BATCH;
     while (!this.#host.closed.aborted) {
       // The records must be read after this revision was confirmed.
       const revision = this.#revision;
-      const batch = nextBatch(await this.#host.store.list(), failed);
+      const batch = nextBatch(await this.#host.store.list(), failed).slice(0, limit);
       if (batch.length === 0) break;
       await this.#relay(revision, batch).catch((error: unknown): void => {
+        // One request may be the cause, so each gets a try of its own.
+        if (batch.length > 1) {
+          limit = 1;
+          return;
+        }
         const problem = { text: `The engine can't take it yet. ${shown(error).message}`, until: performance.now() + RETRY };
         for (const { id } of batch) {
           failed.add(id);
@@ -107,7 +113,7 @@ function nextBatch(records: Listed[], failed: ReadonlySet<string>): Listed[] {
     if (record.phase === "relayed") return false;
     if (isLeased(record) || failed.has(record.id)) blocked.add(record.key);
     return !blocked.has(record.key);
-  }).slice(0, BATCH);
+  });
   const large = ready.findIndex(({ isLarge }) => isLarge);
   return large < 0 ? ready : ready.slice(0, Math.max(1, large));
 }
