@@ -19,6 +19,7 @@ use crate::model::{
 use crate::rules::dedupe::DedupeKey;
 use crate::rules::delayed::schedule::schedule;
 use crate::rules::dependencies::cycles::Search;
+use crate::rules::dependencies::relayed::FromRelay;
 use crate::rules::dependencies::{arrival, link, nodes};
 use crate::rules::{by_key, lane, outcomes, replaced};
 use crate::store::StoreName;
@@ -91,6 +92,7 @@ pub(crate) struct Enqueue {
     pub(crate) lived: f64,
     /// How long a relayed message has been staged. Its dedupe window counts from then.
     pub(crate) age: f64,
+    pub(crate) from_relay: FromRelay,
     /// The catalog that the bodies were validated against, if they were validated.
     pub(crate) validated_by: Option<Rc<Catalog>>,
 }
@@ -102,7 +104,8 @@ impl Enqueue {
         (options, pending): (EnqueueOptions, PendingOptions),
         after: Vec<Dependency>,
     ) -> Self {
-        Self { queue, messages, options, pending, after, lived: 0.0, age: 0.0, validated_by: None }
+        let from_relay = FromRelay::default();
+        Self { queue, messages, options, pending, after, lived: 0.0, age: 0.0, from_relay, validated_by: None }
     }
 
     pub(crate) fn check(&self) -> Result<()> {
@@ -201,6 +204,7 @@ impl Enqueue {
         if !running.is_empty() && (!self.goes_to_custom_store(work) || self.is_awaited(work)?) {
             node.get_or_insert(Node::new(first)).replaces_running = true;
         }
+        let node = self.from_relay.apply(work, node, self.message(id))?;
         let node_of = |id| node.clone().map(|node| Node { message: self.message(id), time_to_live, ..node });
         let mut enqueued = Enqueued::Now;
         if let Some(delay) = self.options.delay {

@@ -70,6 +70,7 @@ pub enum Relayed {
 pub(crate) struct RelayAnswer {
     pub(crate) relayed: Relayed,
     /// The placeholders of the source, each with whether it was cancelled or replaced.
+    #[cfg_attr(not(target_arch = "wasm32"), expect(dead_code, reason = "it is for the JavaScript boundary"))]
     pub(crate) placeholders: Vec<(MessageRef, bool)>,
 }
 

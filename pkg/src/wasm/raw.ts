@@ -82,9 +82,9 @@ export interface RawDelayedStore {
 /** `timeout`: milliseconds to wait; absent or 0: not at all. */
 export interface RawEnqueue extends RawWhen { key?: string; ordered?: boolean; dedupeId?: string; dedupeWindow?: number; priority?: number; replace?: boolean; timeToLive?: number; after?: RawDependency[] }
 /** Where a staged record goes. With a `problem` it goes to the error queue instead. */
-export interface RawTarget extends RawEnqueue { queue: string; problem?: BrokerError }
+export interface RawTarget extends RawEnqueue { queue: string; problem?: BrokerError; step?: "placeholder" | "fill" | "cancel" | "drop" }
 /** The checkpoint of a relay's source, with a key and 16 bytes of `ids` per receipt. `full` names queues; it is null if the batch was stale. */
-export interface RawRelayed { revision: number; keys: number[]; ids: Uint8Array; full: string[] | null }
+export interface RawRelayed { revision: number; keys: number[]; ids: Uint8Array; full: string[] | null; placeholders: [messageId: string, queue: string, isGone: boolean][] }
 /** `activated`: refused while the queue's activation is off. */
 export interface RawReceive { top?: number; conversation?: string; group?: string; timeout?: number; activated?: boolean }
 /** `after`: milliseconds, of what is put off. */
@@ -302,6 +302,7 @@ export interface RawBroker extends RawVerbs {
     source: string, revision: number, ids: string, numbers: Float64Array, targets: (RawTarget | undefined)[],
     bodies: unknown[], packings: Uint32Array | undefined, sizes: Float64Array, headers: (Headers | undefined)[] | undefined,
   ): Promise<RawRelayed>;
+  setStagingClock(now: () => number): void;
   queues(): Promise<Omit<QueueInfo, "readers">[]>;
   conversations(filter: RawEndpointFilter, token: Token, all: boolean): Promise<Page<RawEndpoint>>;
   groups(filter: { service?: string }, token: Token, all: boolean): Promise<Page<ConversationGroup>>;

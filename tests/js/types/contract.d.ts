@@ -366,6 +366,7 @@ export function natsTransport(options: { connection: unknown; stream: string; su
 
 export function handleSync(open: () => Promise<Broker>, options?: { tag?: string; queues?: Record<string, Handler>; recoverability?: Recoverability; relay?: boolean | { database: string; store: string } }): () => void;
 
+export function stageCancel(store: { add(value: any): unknown }, queue: string, filter: { key: string | number }): Promise<void>;
 export function stage(store: { add(value: any): unknown }, queue: string, body?: unknown, options?: EnqueueOptions): Promise<MessageId>;
 export function openOutbox(name: string, options?: { durability?: "strict" | "relaxed" }): Promise<Outbox>;
 export interface Outbox { enqueue(queue: string, body?: unknown, options?: EnqueueOptions): Promise<MessageId>; count(): Promise<number>; close(): void }
