@@ -68,6 +68,24 @@ inStagingPage("a staged cancel passes the records that wait for a full queue, an
   h.equal(await t.bodiesIn(broker), ["later"]);
 });
 
+inStagingPage("the staged replacement of a failed parent passes its children that wait for a full queue", async (h, pb, t) => {
+  const [broker, app] = [await t.openWith({ mail: { maxLength: 2 } }), new t.App()];
+  h.collect(broker, "message-failed");
+  await app.stage(["wrong"], "mail", { key: "parent" });
+  await app.stage(Array(20).fill("child"), "mail", { key: "child", after: "parent" });
+  const handled = [];
+  const activation = broker.activate("mail", ([{ body }]) => {
+    if (body === "wrong") throw new pb.UnrecoverableError(body);
+    handled.push(body);
+  });
+  const relay = broker.relay(app.source);
+  await h.until(async () => (await app.keys()).length === 18);
+  await app.stage(["right"], "mail", { key: "parent", replace: true });
+  await relay.idle();
+  await activation.idle();
+  h.equal([handled, await broker.failed().toArray()], [["right", ...Array(20).fill("child")], []]);
+});
+
 inStagingPage("stageCancel refuses anything but a store, a queue and a key", async (h, _, t) => {
   const store = { add() { throw new Error("Nothing may be written."); } };
   const filters = [undefined, null, "a", {}, { key: null }, { key: NaN }, { key: "x".repeat(1_025) }, { key: 1, messageId: undefined }, { key: 1, state: "failed" }];

@@ -4,9 +4,10 @@ import type { RelaySource } from "../../types/outbox.js";
 import type { EnqueueOptions } from "../../types/verbs.js";
 import { unlessAborted } from "../../util/abort.js";
 import { BrokerError } from "../../util/errors.js";
-import { afterOf, type Blocked, isAboutBody, keyOf, type Task } from "./batch.js";
-import { Commits, OUTDATED } from "./commits.js";
+import { afterOf, type Blocked, isAboutBody } from "./batch.js";
+import { Commits, type Committed, OUTDATED } from "./commits.js";
 import { readFailure } from "./lost.js";
+import { cancelsIn, repairsIn } from "./overtaking.js";
 import { type Entry, isTooNew, type Position, type Source } from "./source.js";
 import { WaitingBodies } from "./waiting-bodies.js";
 
@@ -39,7 +40,7 @@ export class Passes {
   readonly #commits: Commits;
   readonly #bodies: WaitingBodies;
   /** The end of the last pass that left records, and their queues. While those stay blocked, a pass need not read them all again. */
-  #left: { position: Position; queues: string[] } | undefined;
+  #left: { position: Position; queues: string[]; waiting: Entry[] } | undefined;
 
   constructor(core: Core, names: RelaySource) {
     this.#core = core;
@@ -92,10 +93,7 @@ export class Passes {
       if (page === undefined) throw OUTDATED;
       const { entries, keys } = batchOf(page.entries);
       const batch = entries.filter((entry) => !this.#bodies.has(entry));
-      const relayed = await this.#commits.commit(batch, blocked).catch((error: unknown) => {
-        if (!isAboutBody(error)) throw error;
-        return batch.length > 1 ? undefined : this.#bodies.add(batch[0] as Entry, error, blocked);
-      });
+      const relayed = await this.#commit(batch, blocked);
       if (relayed === undefined) {
         // Each record that is moved frees space for the next, and one that can't be moved holds up no other.
         limit = 1;
@@ -118,28 +116,36 @@ export class Passes {
       if (page.isLast && entries.length === page.entries.length) break;
       // Skip the records that the last pass left, if all their queues are still blocked.
       const before = this.#left;
-      if (position !== undefined && before !== undefined && before.position.after > last && before.queues.every((queue) => blocked.has(queue))) [position, hasSkipped] = [before.position, true];
+      if (position !== undefined && before !== undefined && before.position.after > last && before.queues.every((queue) => blocked.has(queue))) {
+        [position, hasSkipped] = [before.position, true];
+        for (const entry of before.waiting) if (entry.key > last) waiting.push(entry);
+      }
       const growth = Math.min(8, MAX_KEYS / keys, PAGE_BYTES / (relayed.size + 1));
       limit = Math.max(1, Math.min(MAX_PAGE, Math.floor(entries.length * growth)));
     }
-    this.#left = position && { position, queues: [...blocked.keys()] };
+    // A queue that is moving needs no help.
+    if (waiting[0]?.key === this.#left?.waiting[0]?.key) await this.#relayRepairs(waiting);
+    this.#left = position && { position, queues: [...blocked.keys()], waiting };
     const firstBody = await this.#bodies.settle({ retriesBodies, hasSkipped, signal }, blocked);
     return { last, firstLeft: Math.min(firstBody, waiting[0]?.key ?? Infinity), blocked };
   }
-}
 
-/** A cancel does not wait for its blocked queue. This is a batch of the cancels, each right after the earlier records of its key, which it drops. */
-function cancelsIn(waiting: readonly Entry[]): Task[] {
-  const earlier = new Map<string, Task[]>();
-  return waiting.flatMap((entry): Task[] => {
-    const name = JSON.stringify([entry.staged.queue, keyOf(entry.staged)]);
-    const dropped = earlier.get(name) ?? [];
-    const isCancel = entry.staged.action === "cancel";
-    earlier.set(name, isCancel ? [] : dropped);
-    if (isCancel) return [...dropped, entry];
-    dropped.push({ ...entry, step: "drop" });
-    return [];
-  });
+  async #relayRepairs(waiting: readonly Entry[]): Promise<void> {
+    for (const { key, staged } of await repairsIn(this.#core, waiting)) {
+      const entry = await this.#source.get(key, staged.messageId);
+      if (entry === undefined || this.#bodies.has(entry)) throw OUTDATED;
+      const committed = await this.#commit([entry], new Map());
+      if (committed?.taken.has(key) || this.#bodies.has(entry)) throw OUTDATED;
+    }
+  }
+
+  /** undefined: a body of the batch can't be stored, so its records have to go one at a time. */
+  #commit(batch: readonly Entry[], blocked: Blocked): Promise<Committed | undefined> {
+    return this.#commits.commit(batch, blocked).catch((error: unknown) => {
+      if (!isAboutBody(error)) throw error;
+      return batch.length > 1 ? undefined : this.#bodies.add(batch[0] as Entry, error, blocked);
+    });
+  }
 }
 
 /** The start of a page that one commit can take, and its number of message keys. A record of a newer format may be for any queue, so no later one may pass it. */
