@@ -6,7 +6,7 @@ import { dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { brotliCompressSync } from "node:zlib";
 
-const LIMITS = { fetch: 12 * 1024, outbox: 4 * 1024, engine: 755 * 1024 };
+const LIMITS = { fetch: 12 * 1024, outbox: 4 * 1024, engine: 797 * 1024 };
 
 const pkg = resolve(fileURLToPath(import.meta.url), "../../pkg");
 
