@@ -29,7 +29,7 @@ impl RawBroker {
     }
 
     /// Relays a batch, given as columns. `ids` has the text of each id, without a separator. `numbers` has each record's
-    /// key, and its staging time by the host's clock and by the staging clock. A target has the queue, the options, the
+    /// key and staging time, and may end with each time by the staging clock. A target has the queue, the options, the
     /// step and the problem; undefined repeats the previous one.
     #[expect(clippy::too_many_arguments, reason = "columns cross the boundary faster than objects")]
     pub fn relay(
@@ -77,9 +77,9 @@ struct Problem {
 
 fn records(messages: Vec<OutgoingMessage>, numbers: &[f64], targets: &Array) -> Result<Vec<Staged>> {
     let mut records: Vec<Staged> = Vec::new();
-    for ((message, &[key, staged_at, at]), target) in
-        messages.into_iter().zip(numbers.as_chunks().0).zip(targets.iter())
-    {
+    let mut staging_times = numbers.iter().skip(2 * messages.len()).copied();
+    for ((message, &[key, staged_at]), target) in messages.into_iter().zip(numbers.as_chunks().0).zip(targets.iter()) {
+        let at = staging_times.next().unwrap_or(staged_at);
         records.push(match records.last().filter(|_| target.is_undefined()) {
             Some(previous) => {
                 let record = StagedRecord { key, staged_at, message, ..previous.record.clone() };

@@ -143,9 +143,9 @@ function commit(core: Core, source: string, revision: number, items: readonly It
   const skew = core.hasOwnClock ? raw.now() - Date.now() : 0;
   const numbers = new Float64Array(3 * items.length);
   items.forEach(({ key, staged }, index): void => {
-    numbers[3 * index] = key;
-    numbers[3 * index + 1] = Math.floor(staged.stagedAt) + skew;
-    numbers[3 * index + 2] = staged.stagedAt;
+    numbers[2 * index] = key;
+    numbers[2 * index + 1] = Math.floor(staged.stagedAt) + skew;
+    numbers[2 * items.length + index] = staged.stagedAt;
   });
   const isBare = (item: Item | undefined, queue: string): boolean => item?.staged.queue === queue && item.staged.options === undefined && item.target.problem === undefined;
   const targets = items.map((item, index) => (isBare(item, item.staged.queue) && isBare(items[index - 1], item.staged.queue) ? undefined : item.target));
