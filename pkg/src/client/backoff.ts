@@ -25,6 +25,8 @@ export interface Cause { readonly isDeferral?: boolean; readonly isOwn?: boolean
 export class Backoff {
   /** Probes that have failed since it went down. */
   probes = 0;
+  /** Some of the failures were deferrals, so those messages may be waiting for an earlier one. */
+  mayAwaitEarlier = false;
   /** The attempt that probes it now. */
   prober: object | undefined;
   /** The conversations that were postponed since the last success. */
@@ -48,9 +50,6 @@ export class Backoff {
 
   get isDown(): boolean { return this.#nextProbe !== undefined; }
 
-  /** Whether the failures may be those of messages that wait for an earlier one. */
-  get mayAwaitEarlier(): boolean { return !this.#hasFailedRequest || this.#failedOwn.size > 0; }
-
   /** Whether messages have failed since the last success. */
   get isFailing(): boolean { return this.#failures > 0; }
 
@@ -71,6 +70,7 @@ export class Backoff {
       this.reset();
       this.#hasFailedRequest = true;
     }
+    if (isDeferral) this.mayAwaitEarlier = true;
     if (this.isDown && isProbe) {
       this.#nextProbe = this.#clock.monotonic() + Math.round(doubled(FIRST_WAIT, this.probes, LONGEST_WAIT) * (1 - jitter()));
       this.probes += 1;
@@ -99,6 +99,7 @@ export class Backoff {
     this.probes = 0;
     this.#failures = 0;
     this.#hasFailedRequest = false;
+    this.mayAwaitEarlier = false;
     this.#failed.clear();
     this.#failedOwn.clear();
   }

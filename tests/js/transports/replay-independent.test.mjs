@@ -44,6 +44,7 @@ forReplay("a request whose broker closes while it waits for its turn has not bee
 forReplay("children that throw RetryLater until their parent is done do not hold up its retry", async (h, pb, t) => {
   const handlers = {
     request: (fetch, check) => t.replay({ fetch, request: (_, message) => check(message) }),
+    headers: (fetch, check) => (messages, tx) => t.replay({ fetch, headers: () => check(messages[0]) ?? {} })(messages, tx),
     wrapper: (fetch, check) => (messages, tx) => check(messages[0]) ?? t.replay({ fetch })(messages, tx),
     own: (fetch, check) => async ([message]) => {
       check(message);
@@ -51,7 +52,7 @@ forReplay("children that throw RetryLater until their parent is done do not hold
     },
   };
   // Where the parent's failure looks like the children's, the second probe finds it.
-  for (const [kind, children, ms] of [["request", 30, 1_000], ["wrapper", 30, 1_000], ["own", 30, 2_000], ["request", 120, 2_000]]) {
+  for (const [kind, children, ms] of [["request", 30, 1_000], ["wrapper", 30, 1_000], ["own", 30, 2_000], ["headers", 30, 2_000], ["request", 120, 2_000]]) {
     const server = t.scriptedServer(503, 200);
     const { broker, add, advance } = await t.open();
     await add("parent");
