@@ -1,21 +1,7 @@
 /** The broker works on with a real quota that is nearly or entirely used. It is a file of its own because browsers cache the quota. */
-import { address, browserName, launchWith, withPages } from "../fixtures/harness.mjs";
+import { browserName } from "../fixtures/harness.mjs";
+import { open, withQuota } from "../fixtures/quota-tests.mjs";
 import { onlyInTestAll } from "../support/quick.mjs";
-
-const QUOTA = 10 * 1024 * 1024;
-if (browserName === "firefox") launchWith({ extraPrefsFirefox: { "dom.quotaManager.temporaryStorage.fixedLimit": QUOTA / 1024 } });
-
-const open = (page, name) => page.step(async (h, _, name) => {
-  h.state.broker = await h.open({ definitions: { queues: { requests: {} } } }, name);
-  h.forget(h.state.broker.name);
-  return h.state.broker.name;
-}, name);
-
-const withQuota = (title, body, options) => withPages(title, 1, async ([page]) => {
-  const session = browserName === "chromium" ? await page.page.createCDPSession() : undefined;
-  await session?.send("Storage.overrideQuotaForOrigin", { origin: new URL(address()).origin, quotaSize: QUOTA });
-  await body(page, await open(page));
-}, options);
 
 const enqueue = (page, count, bytes, options = {}) => page.step(async (h, _, [count, bytes, options]) => {
   const { noise } = await import("/fixtures/database.mjs");

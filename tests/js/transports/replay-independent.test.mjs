@@ -90,6 +90,21 @@ forReplay("a pause or an outage holds the origin that the request was sent to, n
   }
 });
 
+forReplay("an upload that `request` sends elsewhere passes a backlog for its stored origin, most of which stays untouched", async (h, _, t) => {
+  for (const answer of [503, [429, { "Retry-After": "60" }]]) {
+    const server = t.fakeServer(({ url }) => (url.includes("bucket") ? 200 : answer));
+    let calls = 0;
+    const request = (given) => (++calls && given.url.includes("photos") ? new Request("https://bucket.example/", given) : undefined);
+    const { broker, add, start, settle } = await t.open({ fetch: server.fetch, request });
+    await Promise.all(Array.from({ length: 30 }, (_, n) => add(`${n}`)));
+    await start();
+    h.ok(calls <= 7, `${calls} calls`);
+    await broker.enqueue("requests", await t.toStoredRequest(new Request("/api/photos/1", { method: "POST", body: "photo" })), { key: "photo" });
+    await settle();
+    h.equal(await broker.count("requests"), 30);
+  }
+});
+
 forBothSenders("a page that becomes visible ends the back-off", async (h, _, t) => {
   for (const length of [1, 10]) {
     const server = t.fakeServer(() => 503);

@@ -10,7 +10,7 @@ import { BrokerError, fromRaw, isBrokerError, safely } from "../../util/errors.j
 import type { Staged } from "../../util/staged.js";
 import type { Headers, RawDependency, RawRelayed, RawTarget } from "../../wasm/raw.js";
 import { LOST } from "./lost.js";
-import type { Entry, Receipts } from "./source.js";
+import type { Entry, Receipts, Source } from "./source.js";
 
 /** The broker's record of the last batch from a source. */
 export interface Checkpoint extends Receipts, Pick<RawRelayed, "revision" | "placeholders"> {}
@@ -28,6 +28,8 @@ export type Blocked = Map<string, BrokerError | undefined>;
 
 interface Item extends Entry { target: RawTarget; headers?: Headers | undefined; body: Body }
 
+/** A batch of so many bytes may be refused although the application's own writes still fit. */
+const LARGE = 1024 * 1024;
 const FOREIGN = "The staging store had a value that `stage` did not write. It is the body of this message. Keep other data in another store.";
 
 /** The dependencies of a record, even if its other options are invalid. */
@@ -44,7 +46,7 @@ export function isAboutBody(error: unknown): error is BrokerError {
 }
 
 /** Commits the entries whose queues are not blocked, and adds to `blocked`. undefined: the definitions have changed, so read again. */
-export async function relayBatch(core: Core, source: string, known: Checkpoint, entries: readonly Task[], blocked: Blocked): Promise<Relayed | undefined> {
+export async function relayBatch(core: Core, source: string, known: Checkpoint, entries: readonly Task[], blocked: Blocked, store?: Source): Promise<Relayed | undefined> {
   const raw = openRaw(core);
   const validations = new Map<string, unknown>();
   const checks = new Map<string, (body: unknown) => void>();
@@ -64,12 +66,16 @@ export async function relayBatch(core: Core, source: string, known: Checkpoint, 
   }
   if (items.length === 0) return { checkpoint: known, isStale: false, size: 0 };
   for (const item of items) if (item.body.ready !== undefined) await encoded(core, item);
-  if ([...validations].some(([queue, validation]) => openRaw(core).bodyOf(queue) !== validation)) return undefined;
+  const size = items.reduce((sum, { body }) => sum + body.size, 0);
+  const write = async (): Promise<RawRelayed | undefined> =>
+    ([...validations].some(([queue, validation]) => openRaw(core).bodyOf(queue) !== validation) ? undefined : commit(core, source, known.revision, items));
 
   try {
-    const { full, ...checkpoint } = await commit(core, source, known.revision, items);
+    const written = await (store !== undefined && size >= LARGE ? store.withoutWriters(write) : write());
+    if (written === undefined) return undefined;
+    const { full, ...checkpoint } = written;
     for (const queue of full ?? []) blocked.set(queue, undefined);
-    return { checkpoint, isStale: full === null, size: items.reduce((sum, { body }) => sum + body.size, 0) };
+    return { checkpoint, isStale: full === null, size };
   } catch (thrown) {
     const error = reasonOf(core, thrown) as BrokerError;
     if (error.code === "Conflict") return undefined;

@@ -30,7 +30,7 @@ export class Commits {
   /** Adds to `blocked`, unless it fails. `deleteRelayed` must come before the next commit. */
   async commit(tasks: readonly Task[], blocked: Blocked): Promise<Committed> {
     const found = new Map(blocked);
-    const relayed = await relayBatch(this.#core, this.#name, this.#checkpoint, tasks, found);
+    const relayed = await relayBatch(this.#core, this.#name, this.#checkpoint, tasks, found, this.source);
     if (relayed !== undefined) this.#adopt(relayed.checkpoint);
     if (relayed === undefined || relayed.isStale) throw OUTDATED;
     for (const [queue, error] of found) blocked.set(queue, error);

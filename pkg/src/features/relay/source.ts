@@ -21,6 +21,8 @@ export interface Position { after: number; anchor: { key: number; id: string } }
 
 /** Milliseconds to wait for a transaction. It may be behind one of the application's, or the browser may have lost it. */
 const TIMEOUT = 30_000;
+/** Milliseconds for which the application's writes wait for the copy of a large body to begin. */
+const QUOTA_CHECK = 500;
 /** How many records are read at a time while none of them is a staged one. */
 const FOREIGN_PAGE = 128;
 const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/;
@@ -154,6 +156,26 @@ export class Source {
     }
     this.trust();
     return isReplaced;
+  }
+
+  /**
+   * Runs a large write to another database. If Chromium refuses it for the quota, it also refuses the small ones that commit at that moment.
+   * So a read of the store holds back the application's transactions until the quota has been checked.
+   */
+  async withoutWriters<T>(write: () => Promise<T>): Promise<T> {
+    if (!/Chrome\//.test(globalThis.navigator?.userAgent)) return write();
+    let written: Promise<T> | undefined;
+    await this.#transact("readonly", async (store): Promise<void> => {
+      await resultOf(store.count(0));
+      let end = performance.now() + QUOTA_CHECK;
+      const stop = (): void => { end = 0; };
+      written = write();
+      written.then(stop, stop);
+      while (performance.now() < end) await resultOf(store.count(0));
+    }).catch((error: unknown): void => {
+      if (written === undefined) throw error;
+    });
+    return written ?? write();
   }
 
   /** Forgets the failures of a doubtful record, because it could be read. */
