@@ -29,12 +29,12 @@ const sharesKeys = (options) => async ({ server }, t) => {
   assert.equal((failed ? JSON.parse(failed.headers.HttpBody) : (await second.result()).body).user, first.user, "the second user gets the first one's answer");
 };
 
-/** The 409 looks like a conflict, so `retryNow` takes a new key. */
+/** The 409 looks like a conflict, but `retryNow` keeps the key. */
 async function assertPassesForConflict(client) {
   const [{ state, mayBeApplied }] = await client.pending();
   assert.deepEqual([client.statuses, state, mayBeApplied], [[409], "failed", false]);
   await client.retry();
-  await assertSavedTwice(client);
+  assert.deepEqual(await client.control("notes"), ["milk"]);
 }
 
 withDefaults("django-idempotency-key", {

@@ -291,10 +291,10 @@ test("no entry has a top-level await or imports a .wasm file, and the inline and
   for (const file of readdirSync(`${packageDirectory}/dist`).filter((name) => name.endsWith(".js"))) {
     // The conversion to CommonJS throws at a top-level await.
     const { code, warnings } = transformSync(readFileSync(`${packageDirectory}/dist/${file}`), { format: "cjs" });
-    // Only Vite is led to vite.js, and its `?url` imports the file's address, not the module.
+    // Only Vite is led to vite.js and fetch-vite.js, whose `?url` imports the file's address, not the module.
     const imported = [...code.matchAll(/(?:require|import)\("[^"]*(\.wasm[^"]*)/g)].map(([, end]) => end);
-    assert.deepEqual(imported, file === "vite.js" ? [".wasm?url"] : [], file);
-    assert.equal(warnings.some(({ id }) => id === "empty-import-meta"), file === "index.js", file);
+    assert.deepEqual(imported, ["vite.js", "fetch-vite.js"].includes(file) ? [".wasm?url"] : [], file);
+    assert.equal(warnings.some(({ id }) => id === "empty-import-meta"), ["index.js", "fetch.js", "fetch-vite.js"].includes(file), file);
   }
 });
 

@@ -29,7 +29,7 @@ export function workspace(suite, ...programs) {
   const env = { ...inherited, PATH: [join(suite, "node_modules/.bin"), ...programs, process.env.PATH].join(":"), NEXT_TELEMETRY_DISABLED: "1" };
 
   /** Runs a shell command and resolves with its `stdout` and `stderr`. A failure shows both. */
-  const run = (cwd, command) => promisify(execFile)("bash", ["-c", command], { cwd, env, maxBuffer: 2 ** 26 })
+  const run = (cwd, command) => promisify(execFile)("bash", ["--norc", "-c", command], { cwd, env, maxBuffer: 2 ** 26 })
     .catch((error) => { throw new Error(`${error.message}\n${error.stdout}`); });
 
   /** Copies folders (relative to the suite) into a new one, which is removed on exit. */
@@ -52,7 +52,7 @@ export function workspace(suite, ...programs) {
 
   /** Runs a server until the test ends. Resolves with its `url`, and `printed(pattern)`, which waits for a match in its output. */
   async function start(t, cwd, command) {
-    const server = spawn("bash", ["-c", `exec ${command} 2>&1`], { cwd, env });
+    const server = spawn("bash", ["--norc", "-c", `exec ${command} 2>&1`], { cwd, env });
     const closed = once(server, "close");
     t.after(() => {
       server.kill("SIGKILL");
