@@ -70,7 +70,7 @@ withQuota("with the quota full, a backlog is sent whose commits write more than 
 }, { skip: onlyInTestAll, timeout: 200_000 });
 
 withQuota("with the quota full, eight staged requests are relayed and sent", async (page, name) => {
-  await page.step(async (h, _, name) => {
+  await page.step(async (_h, _, name) => {
     const { noise } = await import("/fixtures/database.mjs");
     const outbox = await (await import("/pkg/dist/outbox.js")).openOutbox(name);
     for (let key = 0; key < 8; key += 1) await outbox.enqueue("requests", { url: location.href, method: "PUT", headers: {}, body: noise(300_000).buffer }, { key });
