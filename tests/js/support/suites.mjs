@@ -10,7 +10,7 @@ const NOT_IN_WEBKIT = [
   // A few cases are not repeatable there yet: see "The fault matrix" in CONTRIBUTING.md.
   "fault-matrix",
   // Its MiniBrowser can't be given a small quota.
-  "quota-recovery", "quota-staging", "quota-steps",
+  "quota-entries", "quota-recovery", "quota-staging", "quota-steps",
   // These need viewports and keys that webkit.mjs does not have. The first two demos (form-page, page) run.
   "inspector", "inspector-pending", "inspector-requests", "inspector-stress", "later-page", "orders-page", "tabs-page",
 ];
@@ -31,7 +31,7 @@ const WITHOUT_LOCKS = [
 export const SLOW = [
   // Long runs over features that other files test.
   "backlog", "delayed-crash", "delayed-elsewhere", "fault-matrix", "fuzz", "leaks", "live-list-property", "live-list-requests", "pages", "pending-tabs",
-  "quota-staging", "quota-steps", "readers", "released-data", "replay-pending", "replay-progress", "replay-unseen", "two-brokers", "unheard",
+  "quota-entries", "quota-staging", "quota-steps", "readers", "released-data", "replay-pending", "replay-progress", "replay-unseen", "two-brokers", "unheard",
   // Rare damage, and faults that other projects have reported.
   "bug-reports", "corrupt", "eviction", "kill-findings", "lost-files",
   // Further cases of an add-on that has another file in the quick suite.

@@ -106,6 +106,9 @@ forReplay("an upload that `request` sends elsewhere passes a backlog for its sto
 });
 
 forBothSenders("a page that becomes visible ends the back-off", async (h, _, t) => {
+  // WebKit's test pages are hidden.
+  Object.defineProperty(document, "visibilityState", { value: "visible", configurable: true });
+  h.afterwards(() => delete document.visibilityState);
   for (const length of [1, 10]) {
     const server = t.fakeServer(() => 503);
     const sender = await t.open({ fetch: server.fetch });
