@@ -5,8 +5,10 @@ use std::fs;
 use std::path::Path;
 
 /// Lowest first.
-const LAYERS: [&str; 12] =
-    ["base", "store", "model", "context", "work", "rules", "verbs", "runtime", "features", "broker", "web", "wasm"];
+const LAYERS: [&str; 13] = [
+    "base", "store", "model", "context", "work", "rules", "verbs", "runtime", "features", "broker", "web", "client",
+    "wasm",
+];
 
 /// Files that may add methods to a type that their layer does not define. Such a method lets a lower layer call a
 /// higher one without an import, so each file needs a reason.

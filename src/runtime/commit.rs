@@ -53,7 +53,7 @@ pub(crate) struct GroupCommit {
     waiting: RefCell<VecDeque<Command>>,
     running: Cell<bool>,
     idle: Notifier,
-    /// The package sets it. Without it, readers are not brought together, no locks are requested in advance, and long
+    /// The package or `Client` sets it. Without it, readers are not brought together, no locks are requested in advance, and long
     /// work is not split over tasks.
     pub(crate) next_task: OnceCell<NextTask>,
 }

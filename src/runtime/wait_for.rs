@@ -22,7 +22,7 @@ pub(crate) struct QueueNotifier(RefCell<Vec<(Rc<str>, oneshot::Sender<()>)>>);
 
 impl QueueNotifier {
     /// Resolves when a queue is touched; "": any queue.
-    fn listen(&self, queue: &Rc<str>) -> oneshot::Receiver<()> {
+    pub(crate) fn listen(&self, queue: &Rc<str>) -> oneshot::Receiver<()> {
         let (sender, receiver) = oneshot::channel();
         let mut listeners = self.0.borrow_mut();
         listeners.retain(|(_, listener)| !listener.is_canceled());

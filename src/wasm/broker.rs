@@ -7,16 +7,17 @@ use js_sys::{Function, Promise};
 use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::JsFuture;
 
-use super::convert::{read, read_or_default, write};
 use super::error::{checked, promise, to_js};
-use super::registry::{self, Callbacks, Member};
-use super::settings::{Given, Settings, size_limit};
+use super::settings::{given, size_limit};
 use super::transaction::RawTransaction;
 use super::{BrowserBroker, input, output};
 use crate::features::views::{Extent, View};
 use crate::model::Thrown;
 use crate::runtime::core::Core;
 use crate::verbs::Verb;
+use crate::web::convert::{read, read_or_default, write};
+use crate::web::registry::{self, Member};
+use crate::web::settings::{Callbacks, Settings};
 
 /// Deletes a database. Its brokers close first, in every context.
 #[wasm_bindgen(js_name = deleteBroker)]
@@ -65,7 +66,7 @@ impl RawBroker {
     /// Opens a broker. `on_notification` receives the notifications of commits; `on_close`, once, the reason for closing.
     pub fn open(name: String, options: JsValue, on_notification: Function, on_close: Function) -> Promise {
         promise(async move {
-            let (settings, given) = (read_or_default::<Settings>(&options, "options")?, Given::read(&options)?);
+            let (settings, given) = (read_or_default::<Settings>(&options, "options")?, given(&options)?);
             let callbacks = Callbacks { on_notification, on_close, size_limit: size_limit(&options) };
             let member = registry::join(&name, &settings, given, callbacks).await?;
             Ok(Self { member }.into())

@@ -8,15 +8,15 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use wasm_bindgen::JsValue;
 
-use super::convert::{Opaque, read, write};
 use super::given::{self, Rejection};
 use super::input;
 use super::rows::RawDelayed;
 use crate::base::{Error, ErrorCode, Result, Value};
 use crate::model::{DelayedFilter, DelayedMessage, DelayedMessageStore, Fetched, TransactionMode};
+use crate::web::convert::{Opaque, read, write};
 
 /// The package's wrapper around the store. It checks arguments and results, and omits the methods that the store lacks.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Debug)]
 pub(super) struct GivenStore(pub(super) JsValue);
 
 impl GivenStore {

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 use wasm_bindgen::prelude::*;
 
 use super::broker::RawBroker;
-use super::convert::{Opaque, read, write};
 use super::error::{checked, promise};
 use super::input;
 use super::transport::RawEnvelope;
@@ -15,6 +14,7 @@ use crate::base::Result;
 use crate::model::transmission::inbound::GivenBody;
 use crate::model::{Acknowledgement, GivenEnvelope};
 use crate::verbs::{DeliverContext, Delivery};
+use crate::web::convert::{Opaque, read, write};
 
 #[wasm_bindgen]
 impl RawBroker {

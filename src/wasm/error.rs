@@ -9,8 +9,8 @@ use serde::Serialize;
 use wasm_bindgen::JsValue;
 use wasm_bindgen_futures::future_to_promise;
 
-use super::convert::{Opaque, write};
 use crate::base::{Error, Result, Value};
+use crate::web::convert::{Opaque, write};
 
 #[derive(Serialize)]
 struct RawError {

@@ -8,8 +8,8 @@ use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::JsFuture;
 use web_sys::AbortController;
 
-use super::convert::{Opaque, read};
 use crate::web::abort::AbortOnDrop;
+use crate::web::convert::{Opaque, read};
 
 /// What a wrapper rejects with.
 #[derive(Default, Deserialize)]

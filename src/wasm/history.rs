@@ -5,10 +5,10 @@ use std::rc::Rc;
 use serde::{Deserialize, Serialize};
 use wasm_bindgen::JsValue;
 
-use super::convert::read;
 use crate::base::Result;
 use crate::model::record::float;
 use crate::model::{History, RETRY_KEY, Report};
+use crate::web::convert::read;
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]

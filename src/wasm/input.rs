@@ -5,12 +5,12 @@ use std::rc::Rc;
 use serde::Deserialize;
 use wasm_bindgen::JsValue;
 
-use super::convert::{Opaque, read, read_or_default};
 use crate::base::{Body, Result, Value};
 use crate::model::{
     Failure, FailureKind, Finally, Limits, PendingFilter, PendingState, Recoverability, RowQuery, Thrown,
 };
 use crate::verbs::Verb;
+use crate::web::convert::{Opaque, read, read_or_default};
 
 /// A body that the package has packed and measured.
 pub(super) fn body(value: JsValue, packing: u32, size: f64) -> Body {

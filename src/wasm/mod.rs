@@ -1,33 +1,28 @@
 //! The JavaScript boundary: the classes `RawBroker` and `RawTransaction`, which take and return plain objects. Only the
-//! TypeScript in `pkg/src` ("the package") uses them; Rust applications use [`BrowserBroker`]. This layer converts
-//! values and wires up the browser adapters. It must not contain broker rules, and no other layer may use it.
+//! TypeScript in `pkg/src` ("the package") uses them; the Cargo feature `npm` holds them. This layer converts
+//! values. It must not contain broker rules, and no other layer may use it.
 //!
 //! - Calls become a `Verb` or a `View` and share `Broker::call`, `Transaction::call` and `Broker::see`.
 //! - Methods take `&self` and return promises that own what they need, so calls may overlap and an object may be freed
 //!   at any time. No `RefCell` borrow lives across an await.
-//! - Options, definitions and results cross through serde (`convert`). A type named `Raw…` has the shape of the
+//! - Options, definitions and results cross through serde (`web::convert`). A type named `Raw…` has the shape of the
 //!   interface of that name in `pkg/src/wasm/raw.ts`.
 //! - The package validates and clones bodies. They cross as `JsValue` and are never converted to Rust values.
 //! - The garbage collector can't see a cycle through wasm memory, so `pkg/src/wasm/release.ts` frees a `RawBroker` when it
 //!   has closed and a `RawTransaction` when it has ended.
 
 mod broker;
-mod browser_broker;
 mod codec;
-mod convert;
 mod delayed_store;
 mod deliver;
 mod error;
 mod given;
 mod history;
 mod input;
-mod notification;
 mod outgoing;
 mod output;
-mod page;
 mod panic;
 mod pending;
-mod registry;
 mod relay;
 mod rows;
 mod settings;
@@ -37,8 +32,8 @@ mod transmit;
 mod transport;
 mod verbs;
 
+pub use crate::web::browser_broker::BrowserBroker;
 pub use broker::{RawBroker, delete_broker};
-pub use browser_broker::BrowserBroker;
 #[doc(hidden)]
 pub use panic::on_panic;
 pub use transaction::RawTransaction;

@@ -7,12 +7,12 @@ use serde::Deserialize;
 use uuid::Uuid;
 use wasm_bindgen::JsValue;
 
-use super::convert::{read, read_or_default};
 use super::output;
 use crate::base::{Body, Part, Result, Value};
 use crate::model::{Delay, Dependency, OutgoingMessage};
 use crate::runtime::core::Core;
 use crate::verbs::{Enqueue, EnqueueOptions, PendingOptions, Send, Verb};
+use crate::web::convert::{read, read_or_default};
 
 /// SEND of one message on several conversations, and the ids of the messages.
 pub(super) fn send(

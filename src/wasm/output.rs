@@ -6,7 +6,6 @@ use serde::Serialize;
 use uuid::Uuid;
 use wasm_bindgen::JsValue;
 
-use super::convert::{Opaque, write};
 use super::rows::{Batch, RawDelayed, RawTransmissionRow};
 use crate::base::{Body, Result, Value};
 use crate::features::views::stats::BrokerStats;
@@ -15,6 +14,7 @@ use crate::model::record::float;
 use crate::model::stats::Counts;
 use crate::model::{MessageOutcome, Recovered, State};
 use crate::verbs::Answer;
+use crate::web::convert::{Opaque, write};
 
 /// The result of a verb, or `done` if it has none of its own.
 pub(super) fn answer(answer: Answer, done: JsValue) -> Result<JsValue> {

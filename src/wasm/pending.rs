@@ -7,7 +7,6 @@ use serde::Serialize;
 use wasm_bindgen::prelude::*;
 
 use super::broker::{RawBroker, position};
-use super::convert::{Opaque, write};
 use super::error::promise;
 use super::input;
 use super::rows::{RawObstacles, RawPending};
@@ -17,6 +16,7 @@ use crate::model::PendingMessage;
 use crate::model::change_log::Changed;
 use crate::model::record::float;
 use crate::runtime::core::Core;
+use crate::web::convert::{Opaque, write};
 
 /// The most messages that are converted in one task.
 const ROWS: usize = 1_024;

@@ -9,7 +9,6 @@ use uuid::Uuid;
 use wasm_bindgen::prelude::*;
 
 use super::broker::RawBroker;
-use super::convert::{Opaque, read, write};
 use super::error::{checked, promise};
 use super::outgoing::{Columns, enqueue_options};
 use super::output;
@@ -18,6 +17,7 @@ use crate::base::ids::text;
 use crate::model::record::float;
 use crate::model::{OutgoingMessage, Thrown};
 use crate::verbs::relay::{Relay, RelayAnswer, Relayed, Staged, StagedRecord, Step};
+use crate::web::convert::{Opaque, read, write};
 
 #[wasm_bindgen]
 impl RawBroker {

@@ -4,13 +4,13 @@ use std::rc::Rc;
 
 use serde::Serialize;
 
-use super::convert::Opaque;
 use super::history::RawHistory;
 use crate::features::views::transmission::TransmissionRow;
 use crate::model::columns::Column;
 use crate::model::history::Outage;
 use crate::model::record::float;
 use crate::model::{DelayedMessage, FailedAt, Obstacles, PendingMessage, Precedents, Rows};
+use crate::web::convert::Opaque;
 
 /// Consecutive rows as one object of columns, which is cheaper to pass than one object per row. The package expands it.
 #[derive(Serialize)]

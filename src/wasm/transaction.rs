@@ -7,7 +7,6 @@ use wasm_bindgen::prelude::*;
 use web_sys::AbortSignal;
 
 use super::broker::set_next_task;
-use super::convert::{read, write};
 use super::error::{promise, to_js};
 use super::output::{self, RawRecovered};
 use super::{history, input};
@@ -16,6 +15,7 @@ use crate::model::record::float;
 use crate::runtime::call::Call;
 use crate::runtime::transaction::Transaction;
 use crate::verbs::Verb;
+use crate::web::convert::{read, write};
 
 /// A transaction.
 #[wasm_bindgen]

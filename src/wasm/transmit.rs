@@ -7,11 +7,11 @@ use num_traits::ToPrimitive;
 use wasm_bindgen::prelude::*;
 
 use super::broker::RawBroker;
-use super::convert::{read, write};
 use super::error::{promise, to_js};
 use super::transport::GivenTransport;
 use crate::model::record::float;
 use crate::rules::resume::Resume;
+use crate::web::convert::{read, write};
 
 #[wasm_bindgen]
 impl RawBroker {

@@ -7,13 +7,13 @@ use futures_util::future::LocalBoxFuture;
 use serde::{Deserialize, Serialize};
 use wasm_bindgen::JsValue;
 
-use super::convert::{Opaque, read, write};
 use super::history::{self, FailureHeaders, RawHistory};
 use super::{given, input};
 use crate::base::ids::text;
 use crate::base::{Error, ErrorCode, Result};
 use crate::model::record::float;
 use crate::model::{History, MessageEnvelope, Refusal, Reply, Report, SendResult, Transport};
+use crate::web::convert::{Opaque, read, write};
 
 /// The package's wrapper around the transport. It checks arguments and results.
 #[derive(Clone, Debug)]

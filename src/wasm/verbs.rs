@@ -8,12 +8,12 @@ use js_sys::{Array, Promise};
 use wasm_bindgen::prelude::*;
 use web_sys::AbortSignal;
 
-use super::convert::read_or_default;
 use super::error::{checked, promise};
 use super::outgoing::{self, Columns};
 use super::{RawBroker, RawTransaction, input, output, signal};
 use crate::runtime::call::Call;
 use crate::verbs::{BeginTimer, Destination, End, Move, TimerOptions, Verb};
+use crate::web::convert::read_or_default;
 
 /// Implements the verbs for `$class`, whose field `$inner` is an `Rc` that dereferences to a broker or a transaction.
 /// With `$signal`, `send`, `sendMany` and `enqueue` take a last parameter of that name.

@@ -15,21 +15,21 @@ use crate::model::{Critical, Dropped, Failed, Notification, RoleKind, Thrown};
 /// The fields of a received notification that the Rust side acts on.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-pub(super) struct Received {
-    pub(super) queues: Vec<Rc<str>>,
-    pub(super) outgoing: bool,
-    pub(super) due: Option<f64>,
-    pub(super) hop: bool,
-    pub(super) role: Option<(Rc<str>, RoleKind)>,
-    pub(super) released: bool,
+pub(crate) struct Received {
+    pub(crate) queues: Vec<Rc<str>>,
+    pub(crate) outgoing: bool,
+    pub(crate) due: Option<f64>,
+    pub(crate) hop: bool,
+    pub(crate) role: Option<(Rc<str>, RoleKind)>,
+    pub(crate) released: bool,
 }
 
 /// `None`: the message is not a notification. Any script of the origin can post to the channel.
-pub(super) fn from_js(message: &JsValue) -> Option<Received> {
+pub(crate) fn from_js(message: &JsValue) -> Option<Received> {
     read(message, "notification").ok()
 }
 
-pub(super) fn to_js(notification: &Notification) -> JsValue {
+pub(crate) fn to_js(notification: &Notification) -> JsValue {
     let raw = RawNotification {
         queues: &notification.queues,
         enqueued: &notification.enqueued,

@@ -14,44 +14,35 @@ use js_sys::Function;
 use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::spawn_local;
 
+use super::clock::WebClock;
+use super::ids::WebIds;
+use super::lifecycle::Lifecycle;
+use super::locks::WebLocks;
 use super::notification;
 use super::page::Page;
-use super::settings::{Given, Settings, Storage};
+use super::settings::{Callbacks, Given, Identities, Settings, Storage};
+use super::timer::WebTimer;
+use super::wake::Wake;
 use crate::base::{Error, ErrorCode, RealTime, Result};
 use crate::broker::Broker;
 use crate::context::host::Host;
 use crate::context::locks::Sharing;
-use crate::model::{DelayedMessageStore, ElectionMessage};
+use crate::model::ElectionMessage;
 use crate::store::{CloseReason, Durability, IndexedDbOptions, IndexedDbStore, MemoryStore, Store};
-use crate::verbs::redrive::SizeLimit;
-use crate::web::clock::WebClock;
-use crate::web::ids::WebIds;
-use crate::web::lifecycle::Lifecycle;
-use crate::web::locks::WebLocks;
-use crate::web::timer::WebTimer;
-use crate::web::wake::Wake;
-
-/// A broker's callbacks: for notifications, for the reason why it was closed, and for its size limits.
-#[derive(Clone, Debug)]
-pub(super) struct Callbacks {
-    pub(super) on_notification: Function,
-    pub(super) on_close: Function,
-    pub(super) size_limit: SizeLimit,
-}
 
 /// A connection and the brokers on it.
 #[derive(Debug)]
-pub(super) struct Connection {
+pub(crate) struct Connection {
     name: String,
     durability: Durability,
-    given: Given,
+    identities: Identities,
     host: Host,
     root: Broker,
     members: RefCell<Vec<Weak<Member>>>,
     open: Cell<u32>,
     can_store_blobs: Cell<Option<bool>>,
     /// The package's validators, shared by the brokers on this connection. Rust never reads them.
-    pub(super) validators: js_sys::Map,
+    pub(crate) validators: js_sys::Map,
     /// `None` once the connection is closed, while the page is suspended, and for a memory store.
     wake: Rc<RefCell<Option<Wake>>>,
     lifecycle: RefCell<Option<Lifecycle>>,
@@ -59,9 +50,9 @@ pub(super) struct Connection {
 
 /// One broker on a connection.
 #[derive(Debug)]
-pub(super) struct Member {
-    pub(super) broker: Broker,
-    pub(super) connection: Rc<Connection>,
+pub(crate) struct Member {
+    pub(crate) broker: Broker,
+    pub(crate) connection: Rc<Connection>,
     callbacks: Callbacks,
     is_closed: Cell<bool>,
 }
@@ -81,10 +72,10 @@ fn with<T>(work: impl FnOnce(&mut BTreeMap<String, Entry>) -> T) -> T {
 }
 
 /// Opens a broker on the connection with this name, first opening the connection if there is none.
-pub(super) async fn join(name: &str, settings: &Settings, given: Given, callbacks: Callbacks) -> Result<Rc<Member>> {
+pub(crate) async fn join(name: &str, settings: &Settings, given: Given, callbacks: Callbacks) -> Result<Rc<Member>> {
     if settings.storage == Storage::Memory {
         let connection = Rc::new(Connection::open(name, settings, given).await?);
-        return connection.join(settings, callbacks).await;
+        return Ok(connection.join(settings, callbacks));
     }
     loop {
         let waiting = with(|connections| match connections.get_mut(name) {
@@ -102,14 +93,14 @@ pub(super) async fn join(name: &str, settings: &Settings, given: Given, callback
         match waiting {
             Some(Ok(connection)) => {
                 connection.check_same(settings, &given)?;
-                return connection.join(settings, callbacks).await;
+                return Ok(connection.join(settings, callbacks));
             }
             Some(Err(receiver)) => receiver.await.map_or(Ok(()), Err)?,
             None => {
                 // Listen first, because the page may be suspended while the connection opens.
                 let page = Rc::new(Page::default());
                 let lifecycle = page.listen();
-                let connection = Connection::open(name, settings, given.clone()).await.map(Rc::new);
+                let connection = Connection::open(name, settings, given).await.map(Rc::new);
                 let connection = connection.inspect(|connection| connection.follow(&page, lifecycle));
                 let opened = connection.as_ref().ok().map(|connection| Entry::Open(Rc::clone(connection)));
                 let before = with(|connections| match opened {
@@ -122,7 +113,7 @@ pub(super) async fn join(name: &str, settings: &Settings, given: Given, callback
                 {
                     waiting.into_iter().for_each(|waiter| _ = waiter.send(error.clone()));
                 }
-                return connection?.join(settings, callbacks).await;
+                return Ok(connection?.join(settings, callbacks));
             }
         }
     }
@@ -136,7 +127,7 @@ fn open_connection(name: &str) -> Option<Rc<Connection>> {
 }
 
 /// Closes every broker that this context has open on a database.
-pub(super) fn close_all(name: &str, reason: &str) {
+pub(crate) fn close_all(name: &str, reason: &str) {
     if let Some(connection) = open_connection(name) {
         connection.close_from_outside(reason);
     }
@@ -155,15 +146,11 @@ impl Connection {
         let database = name.to_owned();
         let wake = Rc::new(RefCell::new(is_shared.then(|| open_channel(name))));
         let notified = Rc::clone(&wake);
-        let mut delayed_store: Option<Rc<dyn DelayedMessageStore>> = None;
-        if let Some(store) = &given.store {
-            delayed_store = Some(Rc::new(store.clone()));
-        }
         let host = Host {
             name: name.into(),
             store,
-            clock: Rc::new(WebClock { now: given.clock.now.clone() }),
-            timer: Rc::new(WebTimer { clock: given.clock.sleep.clone() }),
+            clock: given.clock,
+            timer: given.timer,
             ids: Rc::new(WebIds::new()?),
             sharing: match WebLocks::new(name) {
                 _ if !is_shared => Sharing::Alone,
@@ -172,8 +159,8 @@ impl Connection {
             },
             pulse: RealTime { clock: Rc::new(WebClock { now: None }), timer: Rc::new(WebTimer { clock: None }) },
             delayed: settings.delayed.clone(),
-            delayed_store,
-            is_hidden: Rc::new(crate::web::lifecycle::is_hidden),
+            delayed_store: given.store,
+            is_hidden: Rc::new(super::lifecycle::is_hidden),
             spawn: Rc::new(spawn_local),
             wake: Rc::new(move |notification| {
                 match &*notified.borrow() {
@@ -184,7 +171,7 @@ impl Connection {
                 }
             }),
         };
-        let root = match Broker::open_with_codec(host.clone(), given.codec.clone()).await {
+        let root = match Broker::open_with_codec(host.clone(), given.codec).await {
             Ok(root) => root,
             Err(error) => {
                 host.store.close();
@@ -198,7 +185,7 @@ impl Connection {
         Ok(Self {
             name: name.to_owned(),
             durability: settings.durability,
-            given,
+            identities: given.identities,
             host,
             root,
             members: RefCell::default(),
@@ -213,9 +200,9 @@ impl Connection {
     fn check_same(&self, settings: &Settings, given: &Given) -> Result<()> {
         let differs = if self.durability != settings.durability {
             Some("durability")
-        } else if self.given.clock != given.clock {
+        } else if self.identities.clock != given.identities.clock {
             Some("clock")
-        } else if self.given.store != given.store {
+        } else if self.identities.store != given.identities.store {
             Some("delayedDelivery.store")
         } else if self.host.delayed != settings.delayed {
             Some("delayedDelivery")
@@ -231,7 +218,7 @@ impl Connection {
         }
     }
 
-    async fn join(self: Rc<Self>, settings: &Settings, callbacks: Callbacks) -> Result<Rc<Member>> {
+    fn join(self: Rc<Self>, settings: &Settings, callbacks: Callbacks) -> Rc<Member> {
         self.open.set(self.open.get() + 1);
         let mut broker = self.root.another().with_lock_timeout(settings.lock_timeout);
         broker.size_limit = callbacks.size_limit.clone();
@@ -242,15 +229,15 @@ impl Connection {
         members.retain(|member| member.strong_count() > 0);
         members.push(Rc::downgrade(&member));
         drop(members);
-        Ok(member)
+        member
     }
 
     /// Whether bodies may hold Blobs. Probed once.
-    pub(super) async fn can_store_blobs(&self) -> bool {
+    pub(crate) async fn can_store_blobs(&self) -> bool {
         if let Some(known) = self.can_store_blobs.get() {
             return known;
         }
-        let known = crate::web::blobs::can_store(&*self.root.core.host.store).await;
+        let known = super::blobs::can_store(&*self.root.core.host.store).await;
         self.can_store_blobs.set(Some(known));
         known
     }
@@ -264,7 +251,7 @@ impl Connection {
         }
     }
 
-    pub(super) fn suspend(&self) {
+    pub(crate) fn suspend(&self) {
         if self.root.is_suspended() {
             return;
         }
@@ -273,13 +260,13 @@ impl Connection {
     }
 
     /// Publishes pending notifications and processes whatever is due.
-    pub(super) fn wake_up(&self) {
+    pub(crate) fn wake_up(&self) {
         // A page that is hidden may be about to close.
         self.wake.borrow().iter().for_each(Wake::flush);
         self.root.wake();
     }
 
-    pub(super) fn restore(&self) {
+    pub(crate) fn restore(&self) {
         if self.root.is_suspended() {
             self.wake.replace(Some(open_channel(&self.name)));
             self.root.restore();
@@ -333,7 +320,7 @@ impl Deref for Member {
 
 impl Member {
     /// Closes the broker, and the connection with the last one.
-    pub(super) async fn close(&self) {
+    pub(crate) async fn close(&self) {
         if self.is_closed.replace(true) {
             self.broker.close().await;
             return;

@@ -3,8 +3,8 @@
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
 
+use super::lifecycle::Lifecycle;
 use super::registry::Connection;
-use crate::web::lifecycle::Lifecycle;
 
 #[derive(Debug, Default)]
 pub(super) struct Page {

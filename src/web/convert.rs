@@ -13,7 +13,7 @@ use crate::base::{Error, ErrorCode, Part, Result, Value};
 /// A body, headers or another value that crosses by reference. serde does not look into it.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(transparent)]
-pub(super) struct Opaque(#[serde(with = "serde_wasm_bindgen::preserve")] pub(super) JsValue);
+pub(crate) struct Opaque(#[serde(with = "serde_wasm_bindgen::preserve")] pub(crate) JsValue);
 
 impl From<&Value> for Opaque {
     fn from(value: &Value) -> Self {
@@ -34,7 +34,7 @@ impl From<Opaque> for Value {
 }
 
 /// Reads the argument called `name`. A wrong type is an `InvalidArgument` that names the field.
-pub(super) fn read<T: DeserializeOwned>(value: &JsValue, name: &str) -> Result<T> {
+pub(crate) fn read<T: DeserializeOwned>(value: &JsValue, name: &str) -> Result<T> {
     serde_path_to_error::deserialize(Deserializer::from(value.clone())).map_err(|error| {
         let field = match error.path().to_string() {
             path if path == "." => name.to_owned(),
@@ -46,13 +46,13 @@ pub(super) fn read<T: DeserializeOwned>(value: &JsValue, name: &str) -> Result<T
 }
 
 /// As [`read`], for an argument that may be undefined or null.
-pub(super) fn read_or_default<T: DeserializeOwned + Default>(value: &JsValue, name: &str) -> Result<T> {
+pub(crate) fn read_or_default<T: DeserializeOwned + Default>(value: &JsValue, name: &str) -> Result<T> {
     if value.is_null_or_undefined() { Ok(T::default()) } else { read(value, name) }
 }
 
 /// Makes a plain object, with null for `None`. It fails only on a `u64` above 2^53, so a result that follows a commit
 /// holds `f64`s for numbers that can be that large.
-pub(super) fn write(value: &impl Serialize) -> Result<JsValue> {
+pub(crate) fn write(value: &impl Serialize) -> Result<JsValue> {
     const PLAIN: Serializer = Serializer::new().serialize_missing_as_null(true).serialize_maps_as_objects(true);
     value.serialize(&PLAIN).map_err(|error| {
         Error::new(ErrorCode::StorageCorrupt, format!("A stored number is too large: {}.", problem(&error)))

@@ -1,18 +1,17 @@
-//! A broker for Rust applications, on the same connection handling as the npm package's.
+//! The engine's own API in a browser, on the same connection handling as the npm package's.
 
 use std::cell::RefCell;
 use std::fmt;
 use std::ops::Deref;
 use std::rc::Rc;
 
-use js_sys::Function;
 use num_traits::ToPrimitive;
 use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::spawn_local;
 
 use super::notification;
-use super::registry::{self, Callbacks, Member};
-use super::settings::{Given, GivenClock, Settings};
+use super::registry::{self, Member};
+use super::settings::{Callbacks, Given, Settings};
 use crate::base::{Body, Result, Value};
 use crate::broker::Broker;
 use crate::model::OutgoingMessage;
@@ -35,16 +34,15 @@ impl BrowserBroker {
     pub async fn open(name: &str) -> Result<Self> {
         let listeners = Rc::<Listeners>::default();
         let weak = Rc::downgrade(&listeners);
-        let on_notification = function(move |notification| {
+        let on_notification = move |notification: JsValue| {
             let queues = notification::from_js(&notification).unwrap_or_default().queues;
             let Some(listeners) = weak.upgrade().filter(|_| !queues.is_empty()) else { return };
             let listeners = listeners.borrow().clone();
             // In a separate task, so that no application code runs inside a commit.
             spawn_local(async move { listeners.iter().for_each(|listener| listener(&queues)) });
-        });
-        let callbacks = Callbacks { on_notification, on_close: function(drop), size_limit: Default::default() };
-        let given = Given { clock: GivenClock { now: None, sleep: None }, store: None, codec: Value::undefined() };
-        let member = registry::join(name, &Settings::default(), given, callbacks).await?;
+        };
+        let callbacks = Callbacks::new(on_notification, drop);
+        let member = registry::join(name, &Settings::default(), Given::default(), callbacks).await?;
         Ok(Self { member, listeners })
     }
 
@@ -101,8 +99,4 @@ impl fmt::Debug for BrowserBroker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("BrowserBroker").field(&self.member.broker).finish()
     }
-}
-
-fn function(body: impl Fn(JsValue) + 'static) -> Function {
-    Closure::<dyn Fn(JsValue)>::new(body).into_js_value().unchecked_into()
 }

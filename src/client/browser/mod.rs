@@ -1,0 +1,84 @@
+//! The platform in a window or a worker: the connections of `web`, and the event loop. `native` offers the same names.
+
+mod delayed;
+mod events;
+pub(super) mod format;
+mod serializer;
+
+use std::rc::Rc;
+
+use futures_util::FutureExt;
+use wasm_bindgen::JsValue;
+pub(super) use wasm_bindgen_futures::{spawn_local as spawn, spawn_local as start};
+
+pub(super) use self::events::{next_task, resumes};
+use super::error::ClientError;
+use super::settings::Settings;
+use super::signals::Signals;
+use crate::base::{ErrorCode, Result, Value};
+use crate::web::browser_broker::BrowserBroker;
+use crate::web::registry::{self, Member};
+use crate::web::settings::{self, Callbacks, Given, Storage};
+
+pub(super) type OpenBroker = Member;
+
+pub(super) async fn open(settings: Settings, signals: &Rc<Signals>) -> Result<Rc<OpenBroker>> {
+    let Settings { name, is_in_memory, durability, lock_timeout, delayed, delayed_store, clock } = settings;
+    let mut given = Given::default();
+    if let Some((clock, timer)) = clock {
+        given.identities.clock.0 = Rc::as_ptr(&clock).addr().into();
+        (given.clock, given.timer) = (clock, timer);
+    }
+    if let Some(store) = delayed_store {
+        given.identities.store = Rc::as_ptr(&store).addr().into();
+        given.store = Some(store);
+    }
+    let storage = if is_in_memory { Storage::Memory } else { Storage::IndexedDb };
+    let settings = settings::Settings { durability, storage, lock_timeout, delayed };
+    let callbacks = Callbacks::new(forward(signals, on_notification), forward(signals, on_close));
+    let member = registry::join(&name, &settings, given, callbacks).await?;
+    member.core.commits.next_task.get_or_init(|| Rc::new(|| next_task().boxed_local()));
+    Ok(member)
+}
+
+/// The reference is weak, because only the garbage collector frees a callback.
+fn forward(signals: &Rc<Signals>, to: fn(&Signals, &Value)) -> impl Fn(JsValue) + use<> {
+    let signals = Rc::downgrade(signals);
+    move |value| signals.upgrade().into_iter().for_each(|signals| to(&signals, &Value(value.clone())))
+}
+
+fn on_notification(signals: &Signals, notification: &Value) {
+    let mut queues = notification.field("queues").items();
+    // With a hint, the npm package says that one of its handlers has begun: see pkg/src/client/hints.ts.
+    let hint = notification.field("hint");
+    queues.extend((!hint.is_undefined()).then(|| hint.field("queue")));
+    let queues: Vec<Rc<str>> = queues.iter().filter_map(Value::text).map(Rc::from).collect();
+    signals.changed(&queues, notification.field("delayed").boolean() == Some(true));
+    for error in notification.field("critical").items().iter().map(|critical| critical.field("error")) {
+        signals.critical(error.field("code").text().as_deref(), &error.field("message").text().unwrap_or_default());
+    }
+}
+
+fn on_close(signals: &Signals, reason: &Value) {
+    signals.close();
+    let (code, cause) = match reason.text().as_deref() {
+        Some("deleted") => (ErrorCode::Closed, "its database was deleted"),
+        Some("storage-lost") => (ErrorCode::StorageLost, "the browser has evicted its database"),
+        Some("upgraded-elsewhere") => (ErrorCode::VersionTooNew, "a newer version has upgraded its database"),
+        _ => return,
+    };
+    signals.report(ClientError::new(code, format!("The client has closed, because {cause}.")));
+}
+
+pub(super) async fn delete(name: String) -> Result<()> {
+    BrowserBroker::delete(&name).await
+}
+
+/// The event loop runs the tasks by itself.
+pub(super) fn drive<F: Future>(future: F) -> F {
+    future
+}
+
+pub(super) fn log(text: &str) {
+    web_sys::console::error_1(&text.into());
+}

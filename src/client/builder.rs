@@ -1,0 +1,124 @@
+//! Opening a client.
+
+use std::fmt;
+use std::rc::Rc;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+
+use super::connection::{Connection, in_task};
+use super::delayed::DelayedDelivery;
+use super::delayed_store::{Adapter, DelayedStore};
+use super::error::{ClientError, Result};
+use super::handle::Client;
+use super::platform;
+use super::settings::Settings;
+use super::signals::Signals;
+use super::testing::TestClock;
+use super::time::millis;
+use crate::base::Error;
+use crate::broker::LOCK_TIMEOUT;
+use crate::model::ERROR_QUEUE;
+use crate::store::Durability;
+
+/// The options of a [`Client`]. See [`Client::builder`].
+#[derive(Clone)]
+#[must_use = "call `open`"]
+pub struct ClientBuilder {
+    settings: Settings,
+    clock: Option<TestClock>,
+    on_error: Rc<dyn Fn(ClientError)>,
+}
+
+impl Client {
+    /// Begins to open the broker in the IndexedDB database `name`.
+    pub fn builder(name: impl Into<String>) -> ClientBuilder {
+        ClientBuilder {
+            settings: Settings { name: name.into(), lock_timeout: LOCK_TIMEOUT, ..Settings::default() },
+            clock: None,
+            on_error: Rc::new(|error| platform::log(&format!("pocket-broker: {error}"))),
+        }
+    }
+}
+
+impl ClientBuilder {
+    /// Keeps everything in memory, for this client and its clones alone. This also works outside a browser: see
+    /// [`testing`](super::testing).
+    pub fn in_memory(mut self) -> Self {
+        self.settings.is_in_memory = true;
+        self
+    }
+
+    /// Uses a clock that only the test advances.
+    pub fn clock(mut self, clock: &TestClock) -> Self {
+        self.clock = Some(clock.clone());
+        self
+    }
+
+    /// What a commit waits for. The default is [`Durability::Strict`].
+    pub fn durability(mut self, durability: Durability) -> Self {
+        self.settings.durability = durability;
+        self
+    }
+
+    /// How long a call waits for a conversation that a transaction holds, before it fails with `GroupLocked`. The
+    /// default is 5 seconds.
+    pub fn lock_timeout(mut self, timeout: Duration) -> Self {
+        self.settings.lock_timeout = millis(timeout);
+        self
+    }
+
+    /// The settings of delayed delivery.
+    pub fn delayed_delivery(mut self, settings: DelayedDelivery) -> Self {
+        self.settings.delayed = settings.0;
+        self
+    }
+
+    /// Keeps delayed messages in a store of your own, instead of the broker's database.
+    pub fn delayed_store(mut self, store: impl DelayedStore) -> Self {
+        self.settings.delayed_store = Some(Rc::new(Adapter(Rc::new(store))));
+        self
+    }
+
+    /// Receives the errors that no call returns: a worker can't use the storage, a [`DelayedStore`] keeps failing, or
+    /// the database was deleted or upgraded. By default they are logged to the console.
+    pub fn on_critical_error(mut self, listener: impl Fn(ClientError) + 'static) -> Self {
+        self.on_error = Rc::new(listener);
+        self
+    }
+
+    /// Opens the broker, and creates it if it is missing.
+    ///
+    /// # Errors
+    /// - `StorageUnavailable`, `UpgradeBlocked` or `VersionTooNew` if the database can't be opened.
+    /// - `InvalidArgument` if it is encrypted, or is open in this tab with other options.
+    /// - `NotSupported` outside a browser, unless it is [`in_memory`](Self::in_memory).
+    pub async fn open(self) -> Result<Client> {
+        let Self { mut settings, clock, on_error } = self;
+        if settings.name.is_empty() {
+            return Err(Error::invalid_argument("name", "is empty. Give the broker's database a name").into());
+        }
+        settings.clock = clock.as_ref().map(TestClock::ports);
+        let error_queue = Rc::clone(&settings.delayed.error_queue);
+        let signals = Rc::new(Signals::new(move |error| {
+            let on_error = Rc::clone(&on_error);
+            // In a separate task, so that no application code runs inside a commit.
+            platform::spawn(async move { on_error(error) }.boxed_local());
+        }));
+        let open = async move { Ok(Connection { broker: platform::open(settings, &signals).await?, signals }) };
+        let client = Client { connection: Rc::new(in_task(open).await?) };
+        if let Some(clock) = clock {
+            clock.attach(&client.connection);
+        }
+        if *error_queue != *ERROR_QUEUE {
+            client.queue::<()>(&*error_queue).await?;
+        }
+        Ok(client)
+    }
+}
+
+impl fmt::Debug for ClientBuilder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ClientBuilder").field("name", &self.settings.name).finish_non_exhaustive()
+    }
+}

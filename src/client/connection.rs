@@ -1,0 +1,78 @@
+//! The open broker that all handles of a client share.
+
+use std::fmt;
+use std::ops::Deref;
+use std::rc::Rc;
+
+use futures_channel::oneshot;
+use futures_util::FutureExt;
+use futures_util::future::LocalBoxFuture;
+
+use super::error::Result;
+use super::platform;
+use super::signals::Signals;
+use crate::base::Error;
+use crate::broker::Broker;
+use crate::model::Notification;
+
+/// How often a waiting task checks anyway, in milliseconds, because a notification can be lost.
+pub(super) const RECHECK: f64 = 15_000.0;
+
+/// Dropping it closes the broker.
+pub(super) struct Connection {
+    pub(super) broker: Rc<platform::OpenBroker>,
+    pub(super) signals: Rc<Signals>,
+}
+
+impl Connection {
+    /// Calls the engine: see [`in_task`].
+    pub(super) async fn run<T: 'static>(
+        self: &Rc<Self>,
+        call: impl AsyncFnOnce(&Broker) -> Result<T, Error> + 'static,
+    ) -> Result<T> {
+        let this = Rc::clone(self);
+        in_task(async move { call(&this).await }).await
+    }
+
+    /// Sleeps in real time, whatever clock the client has.
+    pub(super) fn sleep(&self, millis: f64) -> LocalBoxFuture<'static, ()> {
+        self.core.host.pulse.timer.sleep(millis)
+    }
+
+    /// Tells the live lists of all contexts about a change that no commit announces.
+    pub(super) fn announce(&self, queue: &Rc<str>) {
+        self.core.announce(&Notification { queues: vec![Rc::clone(queue)], ..Notification::default() });
+    }
+}
+
+/// Runs a call in a task of its own. The engine's futures must run to their end, and an application may drop any future
+/// or stop polling it.
+pub(super) async fn in_task<T: 'static>(call: impl Future<Output = Result<T, Error>> + 'static) -> Result<T> {
+    let (sender, result) = oneshot::channel();
+    let result = platform::drive(async {
+        platform::spawn(call.map(|result| drop(sender.send(result))).boxed_local());
+        result.await
+    });
+    Ok(result.await.unwrap_or_else(|_| Err(Error::closed()))?)
+}
+
+impl Deref for Connection {
+    type Target = Broker;
+
+    fn deref(&self) -> &Broker {
+        &self.broker
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        let broker = Rc::clone(&self.broker);
+        platform::spawn(async move { broker.close().await }.boxed_local());
+    }
+}
+
+impl fmt::Debug for Connection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.core.host.name.fmt(f)
+    }
+}

@@ -1,0 +1,104 @@
+//! Delayed messages, and the settings of their delivery.
+
+use std::time::{Duration, SystemTime};
+
+use serde::de::DeserializeOwned;
+
+use super::body::decode;
+use super::error::Result;
+use super::id::MessageId;
+use super::time::{instant, millis, system_time};
+use crate::model::{self, DelayedSettings, TransactionMode};
+
+/// The settings of delayed delivery, for [`ClientBuilder::delayed_delivery`](super::ClientBuilder::delayed_delivery).
+/// Most concern a [`DelayedStore`](super::DelayedStore). A circuit breaker reports to
+/// [`on_critical_error`](super::ClientBuilder::on_critical_error), and the broker keeps trying.
+#[derive(Clone, Debug, Default, PartialEq)]
+#[must_use]
+pub struct DelayedDelivery(pub(super) DelayedSettings);
+
+impl DelayedDelivery {
+    /// The default settings.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// How atomic it is to dispatch a message and remove it from the store. The default prevents a second delivery.
+    pub fn transaction_mode(self, mode: TransactionMode) -> Self {
+        Self(DelayedSettings { mode, ..self.0 })
+    }
+
+    /// How often a failed dispatch is retried before the message moves to the error queue. The default is 0.
+    pub fn number_of_retries(self, retries: u32) -> Self {
+        Self(DelayedSettings { number_of_retries: retries.into(), ..self.0 })
+    }
+
+    /// How long storing may keep failing before that is reported. The default is 30 seconds.
+    pub fn time_to_trigger_store_circuit_breaker(self, time: Duration) -> Self {
+        Self(DelayedSettings { store_breaker: millis(time), ..self.0 })
+    }
+
+    /// How long fetching due messages may keep failing before that is reported. The default is 30 seconds.
+    pub fn time_to_trigger_fetch_circuit_breaker(self, time: Duration) -> Self {
+        Self(DelayedSettings { fetch_breaker: millis(time), ..self.0 })
+    }
+
+    /// How long dispatching may keep failing before that is reported. The default is 30 seconds.
+    pub fn time_to_trigger_dispatch_circuit_breaker(self, time: Duration) -> Self {
+        Self(DelayedSettings { dispatch_breaker: millis(time), ..self.0 })
+    }
+
+    /// How often per second, averaged over 30 seconds, recording a failure may fail before that is reported. The default is 1.
+    pub fn maximum_recovery_failures_per_second(self, failures: u32) -> Self {
+        Self(DelayedSettings { recovery_failures: failures.into(), ..self.0 })
+    }
+
+    /// The queue for failed messages, including those of handlers. It is defined if it is missing. The default is "error".
+    pub fn error_queue(self, name: impl AsRef<str>) -> Self {
+        Self(DelayedSettings { error_queue: name.as_ref().into(), ..self.0 })
+    }
+}
+
+/// A message that waits for its time.
+///
+/// In a browser, a [`DelayedStore`](super::DelayedStore) converts it to a plain object with `JsValue::from`, and back with
+/// `DelayedMessage::try_from`.
+#[derive(Clone, Debug)]
+pub struct DelayedMessage(pub(super) model::DelayedMessage);
+
+impl DelayedMessage {
+    /// The id that `enqueue` or `send` gave it.
+    pub fn id(&self) -> MessageId {
+        MessageId::of(&self.0.message_id)
+    }
+
+    /// The name of its queue, or the handle of the conversation that it is sent on.
+    pub fn destination(&self) -> &str {
+        &self.0.destination
+    }
+
+    /// When it is to be delivered.
+    pub fn due_at(&self) -> SystemTime {
+        system_time(self.0.time.ceil())
+    }
+
+    /// How often its dispatch has failed.
+    pub fn number_of_retries(&self) -> u64 {
+        self.0.number_of_retries
+    }
+
+    /// Its body.
+    ///
+    /// # Errors
+    /// `ValidationFailed` if that is no `T`.
+    pub fn body<T: DeserializeOwned>(&self) -> Result<T> {
+        decode(&self.0.body.value.value(), self.0.body.packing)
+    }
+
+    /// For [`DelayedStore::increment_failure_count`](super::DelayedStore::increment_failure_count): counts a failed
+    /// dispatch, and makes the message due at `next_attempt`.
+    pub fn record_failure(&mut self, next_attempt: SystemTime) {
+        self.0.number_of_retries = self.0.number_of_retries.saturating_add(1);
+        self.0.time = instant(next_attempt);
+    }
+}

@@ -1,0 +1,128 @@
+//! The options of one `enqueue`.
+
+use std::rc::Rc;
+use std::time::{Duration, SystemTime};
+
+use serde::Serialize;
+
+use super::body::Draft;
+use super::error::Result;
+use super::id::MessageId;
+use super::scope::Scope;
+use super::time::{instant, millis};
+use crate::model::{Delay, Dependency};
+use crate::verbs::{self, EnqueueOptions, PendingOptions, Verb};
+
+/// A message for a queue. Awaiting it stores the message and gives its [`MessageId`].
+///
+/// ```
+/// # use pocket_broker::prelude::*;
+/// # pocket_broker::testing::block_on(async {
+/// # let client = Client::builder("notes").in_memory().open().await?;
+/// let edits = client.queue::<String>("edits").await?;
+/// for text in ["H", "Hi"] {
+///     edits.enqueue(&text.into()).key("note-1").replace().delay(Duration::from_secs(60)).await?;
+/// }
+/// assert_eq!(edits.pending().await?.len(), 1);
+/// # Ok::<_, ClientError>(()) }).unwrap();
+/// ```
+///
+/// # Errors
+/// `QueueFull`, `QuotaExceeded`, `InvalidArgument`; `NotCloneable` if the body can't be serialized.
+#[derive(Debug)]
+#[must_use = "it does nothing until it is awaited"]
+pub struct Enqueue {
+    scope: Scope,
+    queue: Rc<str>,
+    draft: Draft,
+    options: EnqueueOptions,
+    pending: PendingOptions,
+    after: Vec<Dependency>,
+}
+
+awaitable!(Enqueue => MessageId);
+
+impl Enqueue {
+    pub(super) fn new(scope: Scope, queue: &Rc<str>, body: &impl Serialize) -> Self {
+        let (options, pending, after) = Default::default();
+        Self { scope, queue: Rc::clone(queue), draft: Draft::new(body), options, pending, after }
+    }
+
+    /// Messages with the same key are handled in order, and do not hold up other keys. All messages without a key share
+    /// one order.
+    pub fn key(mut self, key: impl AsRef<str>) -> Self {
+        self.options.key = Some(key.as_ref().into());
+        self
+    }
+
+    /// Lets the message be handled in any order. It can't have a key.
+    pub fn unordered(mut self) -> Self {
+        self.options.ordered = false;
+        self
+    }
+
+    /// From 1 to 10; higher goes first, also within a key. The default is 5.
+    pub fn priority(mut self, priority: u8) -> Self {
+        self.options.priority = priority.into();
+        self
+    }
+
+    /// Puts the message into the queue so long after the commit. Until then, later messages of its key can pass it.
+    pub fn delay(mut self, delay: Duration) -> Self {
+        self.options.delay = Some(Delay::After(millis(delay)));
+        self
+    }
+
+    /// [`delay`](Self::delay) until a time. See [`Client::now`](super::Client::now).
+    pub fn deliver_at(mut self, time: SystemTime) -> Self {
+        self.options.delay = Some(Delay::At(instant(time)));
+        self
+    }
+
+    /// Removes the pending messages of its [`key`](Self::key) in the same commit. One whose handler is running gets no
+    /// further attempt.
+    pub fn replace(mut self) -> Self {
+        self.pending.replace = true;
+        self
+    }
+
+    /// Holds the message back until the messages that `key` has pending now are done. If one of them is cancelled, this
+    /// message fails. Call it once for each key.
+    pub fn after(self, key: impl AsRef<str>) -> Self {
+        let queue = Rc::clone(&self.queue);
+        self.after_in(queue, key)
+    }
+
+    /// [`after`](Self::after) for a key of another queue.
+    pub fn after_in(mut self, queue: impl AsRef<str>, key: impl AsRef<str>) -> Self {
+        self.after.push(Dependency { queue: queue.as_ref().into(), key: key.as_ref().into() });
+        self
+    }
+
+    /// If the message is not handled within this time, it expires and moves to the error queue. The time counts from the
+    /// end of its delay. `Duration::MAX` means never.
+    pub fn time_to_live(mut self, time: Duration) -> Self {
+        self.pending.time_to_live = Some(millis(time));
+        self
+    }
+
+    /// For the length of `window`, further messages with this id are ignored. Outside a transaction, their `enqueue`
+    /// gives the [`MessageId`] of the first.
+    pub fn dedupe_id(mut self, id: impl AsRef<str>, window: Duration) -> Self {
+        (self.options.dedupe_id, self.options.dedupe_window) = (Some(id.as_ref().into()), millis(window));
+        self
+    }
+
+    /// Sets one of the message's [`headers`](super::Message::headers).
+    pub fn header(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
+        self.draft.headers.insert(name.into(), value.into());
+        self
+    }
+
+    async fn run(self) -> Result<MessageId> {
+        let message = self.draft.finish(&*self.scope.connection.core.host.ids)?;
+        let id = MessageId(message.id);
+        let enqueue = verbs::Enqueue::new(self.queue, vec![message], (self.options, self.pending), self.after);
+        self.scope.store(id, Verb::Enqueue(enqueue)).await
+    }
+}

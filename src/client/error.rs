@@ -1,0 +1,64 @@
+//! The error of the typed API. Unlike the engine's, it holds no JavaScript value, so it is `Send` and `Sync`.
+
+use std::fmt;
+
+use crate::base::{Error, ErrorCode};
+
+/// The result of a call.
+pub type Result<T, E = ClientError> = std::result::Result<T, E>;
+
+/// Why a call has failed. Besides the codes that it lists, any call can fail with `Closed` or an error of the storage.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClientError {
+    code: ErrorCode,
+    message: String,
+}
+
+impl ClientError {
+    pub(super) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
+        Self { code, message: message.into() }
+    }
+
+    /// The kind of error. JavaScript has the same codes.
+    pub fn code(&self) -> ErrorCode {
+        self.code
+    }
+
+    /// Whether the same call may work later.
+    pub fn is_retryable(&self) -> bool {
+        self.code.is_retryable()
+    }
+}
+
+#[doc(hidden)]
+impl From<Error> for ClientError {
+    fn from(error: Error) -> Self {
+        Self::new(error.code(), with_rust_names(&error.to_string()))
+    }
+}
+
+impl fmt::Display for ClientError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+impl std::error::Error for ClientError {}
+
+/// The engine's texts name the functions and options of the npm package.
+pub(super) fn with_rust_names(text: &str) -> String {
+    const NAMES: [(&str, &str); 11] = [
+        (" openBroker.", " `Client::builder`."),
+        ("with define or alterQueue", "with `Client::queue`"),
+        ("limit with alterQueue", "limit with `Client::queue`"),
+        ("with retryNow,", "with `retry_now`,"),
+        ("`ordered: false`", "`unordered`"),
+        ("`dedupeId`", "`dedupe_id`"),
+        ("`deliverAt`", "`deliver_at`"),
+        ("`keepOutcomes`", "`keep_outcomes`"),
+        ("`lockTimeout`", "`lock_timeout`"),
+        ("`maxLength`", "`max_length`"),
+        ("`timeToLive`", "`time_to_live`"),
+    ];
+    NAMES.iter().fold(text.to_owned(), |text, (js, rust)| text.replace(js, rust))
+}

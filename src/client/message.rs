@@ -1,0 +1,124 @@
+//! Messages as a handler, `receive` and `select` give them.
+
+use std::collections::BTreeMap;
+use std::time::SystemTime;
+
+use num_traits::ToPrimitive;
+use serde::de::DeserializeOwned;
+
+use super::body::{decode, headers};
+use super::error::{ClientError, Result};
+use super::id::{ConversationHandle, MessageId};
+use super::time::system_time;
+use crate::base::ErrorCode;
+use crate::model::Status;
+use crate::model::message::system;
+use crate::model::rows;
+
+/// A received message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Message<T> {
+    /// Its id, which is the same at every attempt.
+    pub id: MessageId,
+    /// Its body.
+    pub body: T,
+    /// The key that it was enqueued with.
+    pub key: Option<String>,
+    /// Its headers.
+    pub headers: BTreeMap<String, String>,
+    /// The name of its message type: "DEFAULT", unless the sender chose one.
+    pub message_type: String,
+    /// This end of its conversation.
+    pub conversation: ConversationHandle,
+    /// When it entered the queue.
+    pub enqueued_at: SystemTime,
+    /// How many attempts have failed. "Retry later" does not count.
+    pub attempts: u64,
+}
+
+impl<T> Message<T> {
+    pub(super) fn new(row: &rows::Message, body: T) -> Self {
+        Self {
+            id: MessageId::of(&row.message_id),
+            body,
+            key: row.key.as_deref().map(String::from),
+            headers: headers(&row.headers),
+            message_type: row.message_type_name.to_string(),
+            conversation: ConversationHandle::of(&row.conversation_handle),
+            enqueued_at: system_time(row.message_enqueue_time),
+            attempts: row.attempts,
+        }
+    }
+}
+
+/// What arrives on a conversation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DialogEvent<T> {
+    /// The other end has sent this.
+    Message(T),
+    /// This end's timer of this name has fired.
+    Timer(String),
+    /// The other end has ended the conversation. End this one too.
+    Ended,
+    /// The conversation has failed. End it.
+    Error {
+        /// Positive if the other end gave it, and negative if the broker did.
+        code: i64,
+        /// What went wrong.
+        description: String,
+    },
+}
+
+/// A message in a service's queue: waiting, or retained. See [`Conversation::select`](super::Conversation::select).
+#[derive(Clone, Debug)]
+pub struct Row(pub(super) rows::Message);
+
+impl Row {
+    /// Whether it is waiting, was received or was sent.
+    pub fn status(&self) -> Status {
+        self.0.status
+    }
+
+    /// The name of its message type.
+    pub fn message_type(&self) -> &str {
+        &self.0.message_type_name
+    }
+
+    /// The message. The caller names the type, because sent and received bodies usually differ.
+    ///
+    /// # Errors
+    /// `ValidationFailed` if the body is no `T`.
+    pub fn message<T: DeserializeOwned>(&self) -> Result<Message<DialogEvent<T>>> {
+        read_event(&self.0).map(|event| Message::new(&self.0, event))
+    }
+}
+
+/// Makes a handler's argument of a row. `None`: the row only says that its conversation is over.
+pub(super) type Read<T> = fn(&rows::Message) -> Result<Option<T>>;
+
+pub(super) fn read_event<T: DeserializeOwned>(row: &rows::Message) -> Result<DialogEvent<T>> {
+    let text = |field| row.body.field(field).text().unwrap_or_default();
+    Ok(match &*row.message_type_name {
+        system::END_DIALOG => DialogEvent::Ended,
+        system::DIALOG_TIMER => DialogEvent::Timer(text("name")),
+        system::ERROR => {
+            let code = row.body.field("code").number().and_then(|code| code.to_i64()).unwrap_or_default();
+            DialogEvent::Error { code, description: text("description") }
+        }
+        _ => DialogEvent::Message(decode(&row.body, row.packing.to_u32().unwrap_or_default())?),
+    })
+}
+
+/// A queue's own service can be the target of a dialog, so a queue's worker can meet any event.
+pub(super) fn read_body<T: DeserializeOwned>(row: &rows::Message) -> Result<Option<T>> {
+    match read_event(row)? {
+        DialogEvent::Message(body) => Ok(Some(body)),
+        DialogEvent::Ended | DialogEvent::Error { .. } => Ok(None),
+        DialogEvent::Timer(_) => Err(ClientError::new(
+            ErrorCode::ValidationFailed,
+            "The handler of a `Queue` can't take a conversation timer. Activate the `Service` instead.",
+        )),
+    }
+}

@@ -1,0 +1,81 @@
+//! The typed API. Start with [`Client`].
+//!
+//! A call with options returns a builder, such as [`Enqueue`], which does nothing until it is awaited. Once a change has
+//! begun, it finishes even if its future is dropped.
+//!
+//! Handles are `Clone`, and belong to the thread that opened them. Errors, ids and messages are `Send` and `Sync`.
+//!
+//! <!-- This layer converts types and calls `broker`. It must not contain broker rules, or use `wasm`. -->
+
+/// Makes a builder awaitable, through its `async fn run(self)`.
+macro_rules! awaitable {
+    ($builder:ident $(<$body:ident>)? => $output:ty) => {
+        impl$(<$body: 'static>)? IntoFuture for $builder$(<$body>)? {
+            type Output = crate::client::Result<$output>;
+            type IntoFuture = std::pin::Pin<Box<dyn Future<Output = Self::Output>>>;
+
+            fn into_future(self) -> Self::IntoFuture {
+                Box::pin(self.run())
+            }
+        }
+    };
+}
+
+mod body;
+mod builder;
+mod connection;
+mod conversation;
+mod delayed;
+mod delayed_store;
+mod enqueue;
+mod error;
+mod handle;
+mod id;
+mod message;
+mod outcome;
+mod pending;
+#[cfg_attr(target_arch = "wasm32", path = "browser/mod.rs")]
+#[cfg_attr(not(target_arch = "wasm32"), path = "native/mod.rs")]
+mod platform;
+mod queue;
+mod receive;
+mod scope;
+mod service;
+mod settings;
+mod signals;
+pub mod testing;
+mod time;
+mod transaction;
+mod watch;
+mod worker;
+
+pub use builder::ClientBuilder;
+pub use conversation::{BeginDialog, Conversation, EndConversation, SendMessage};
+pub use delayed::{DelayedDelivery, DelayedMessage};
+pub use delayed_store::DelayedStore;
+pub use enqueue::Enqueue;
+pub use error::{ClientError, Result};
+pub use handle::Client;
+pub use id::{ConversationHandle, MessageId};
+pub use message::{DialogEvent, Message, Row};
+pub use outcome::{Outcome, OutcomeState};
+pub use pending::{Filter, PendingMessage};
+pub use queue::{Queue, QueueBuilder};
+pub use receive::Receive;
+pub use service::{Service, ServiceBuilder};
+pub use transaction::Transaction;
+pub use watch::Watch;
+pub use worker::{Finally, HandlerError, HandlerOutput, Worker, WorkerBuilder};
+
+#[doc(inline)]
+pub use crate::base::error::ErrorCode;
+#[doc(inline)]
+pub use crate::model::definitions::SentBy;
+#[doc(inline)]
+pub use crate::model::delayed::store::TransactionMode;
+#[doc(inline)]
+pub use crate::model::message::Status as RowStatus;
+#[doc(inline)]
+pub use crate::model::pending::PendingState;
+#[doc(inline)]
+pub use crate::store::Durability;

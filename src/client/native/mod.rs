@@ -1,0 +1,95 @@
+//! The platform outside a browser: memory, the system's clock and the calling thread. `browser` offers the same names.
+
+mod executor;
+pub(super) mod format;
+
+use std::hash::{BuildHasher, RandomState};
+use std::io::Write;
+use std::rc::Rc;
+use std::time::{Duration, UNIX_EPOCH};
+
+use futures_util::future::LocalBoxFuture;
+use futures_util::{FutureExt, Stream, stream};
+
+pub(super) use self::executor::{drive, next_task, spawn, start};
+use super::settings::Settings;
+use super::signals::{Resumed, Signals};
+use super::time::millis;
+use crate::base::{Clock, Error, ErrorCode, Ids, Instant, RealTime, Result, Timer};
+use crate::broker::Broker;
+use crate::context::host::Host;
+use crate::context::locks::Sharing;
+use crate::store::MemoryStore;
+
+pub(super) type OpenBroker = Broker;
+
+pub(super) async fn open(settings: Settings, signals: &Rc<Signals>) -> Result<Rc<OpenBroker>> {
+    if !settings.is_in_memory {
+        let text = "There is no IndexedDB outside a browser. In a test, call `in_memory` before `open`.";
+        return Err(Error::new(ErrorCode::NotSupported, text));
+    }
+    let (clock, timer) = settings.clock.unwrap_or((Rc::new(System), Rc::new(System)));
+    let host = Host {
+        name: settings.name.into(),
+        store: Rc::new(MemoryStore::new()),
+        clock,
+        timer,
+        ids: Rc::new(System),
+        sharing: Sharing::Alone,
+        pulse: RealTime { clock: Rc::new(System), timer: Rc::new(System) },
+        delayed: settings.delayed,
+        delayed_store: settings.delayed_store,
+        is_hidden: Rc::new(|| false),
+        spawn: Rc::new(spawn),
+        wake: Rc::new(|_| {}),
+    };
+    let (broker, signals) = (Broker::open(host).await?.with_lock_timeout(settings.lock_timeout), Rc::clone(signals));
+    broker.listen(Rc::new(move |notification| {
+        signals.changed(&notification.queues, notification.delayed);
+        for critical in &notification.critical {
+            signals.critical(critical.error.code.as_deref(), &critical.error.message);
+        }
+    }));
+    Ok(Rc::new(broker))
+}
+
+/// No database exists here, so there is nothing to delete.
+pub(super) async fn delete(_name: String) -> Result<()> {
+    Ok(())
+}
+
+pub(super) fn resumes() -> impl Stream<Item = Resumed> {
+    stream::pending()
+}
+
+pub(super) fn log(text: &str) {
+    // `eprintln!` would panic if stderr is closed.
+    let _ = writeln!(std::io::stderr(), "{text}");
+}
+
+struct System;
+
+impl Clock for System {
+    fn now(&self) -> Instant {
+        UNIX_EPOCH.elapsed().map_or(0.0, millis)
+    }
+}
+
+impl Timer for System {
+    fn sleep(&self, ms: f64) -> LocalBoxFuture<'static, ()> {
+        // A longer wait could overflow the system's `Instant`.
+        const CENTURY: Duration = Duration::from_hours(100 * 365 * 24);
+        match Duration::try_from_secs_f64(ms.max(0.0) / 1_000.0) {
+            Ok(wait) if wait < CENTURY => futures_timer::Delay::new(wait).boxed_local(),
+            _ => std::future::pending().boxed_local(),
+        }
+    }
+}
+
+impl Ids for System {
+    fn fill(&self, bytes: &mut [u8]) {
+        // Each `RandomState` has other keys, which the operating system has seeded.
+        let random = std::iter::repeat_with(|| RandomState::new().hash_one(()).to_le_bytes()).flatten();
+        bytes.iter_mut().zip(random).for_each(|(byte, random)| *byte = random);
+    }
+}

@@ -1,0 +1,91 @@
+//! How messages have ended.
+
+use std::rc::Rc;
+use std::time::SystemTime;
+
+use futures_util::future::select;
+use serde::de::DeserializeOwned;
+
+use super::body::decode;
+use super::connection::{Connection, RECHECK};
+use super::error::{Result, with_rust_names};
+use super::id::MessageId;
+use super::pending::Filter;
+use super::platform;
+use super::time::system_time;
+use crate::base::Error;
+use crate::features::views::Extent;
+use crate::model::{self, MessageOutcome};
+
+/// How a message has ended. See [`Queue::outcome`](super::Queue::outcome).
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Outcome<R> {
+    /// The id that `enqueue` gave the message.
+    pub id: MessageId,
+    /// The key that it was enqueued with.
+    pub key: Option<String>,
+    /// When it ended.
+    pub at: SystemTime,
+    /// What happened.
+    pub state: OutcomeState<R>,
+}
+
+/// The kinds of [`Outcome`]. All but `Failed` are final.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum OutcomeState<R> {
+    /// Its handler returned this.
+    Done(R),
+    /// It is in the error queue or on hold, for this reason. A retry withdraws this outcome.
+    Failed(String),
+    /// It was cancelled.
+    Cancelled {
+        /// Whether an attempt may have taken effect.
+        may_be_applied: bool,
+    },
+    /// This message has replaced it.
+    Replaced(MessageId),
+}
+
+pub(super) async fn list<R: DeserializeOwned>(
+    connection: &Rc<Connection>,
+    queue: &Rc<str>,
+    filter: Filter,
+) -> Result<Vec<Outcome<R>>> {
+    if filter.state.is_some() {
+        return Err(Error::invalid_argument("state", "selects pending messages, not outcomes").into());
+    }
+    let queue = Rc::clone(queue);
+    let all = connection.run(async move |broker| broker.outcomes(&queue, &filter.messages, None, Extent::All).await);
+    all.await?.rows.into_iter().map(read).collect()
+}
+
+/// `Broker::outcome` would keep waiting in its task after this future is dropped.
+pub(super) async fn wait<R: DeserializeOwned>(
+    connection: &Rc<Connection>,
+    queue: &Rc<str>,
+    id: MessageId,
+) -> Result<Outcome<R>> {
+    loop {
+        let changed = connection.signals.changes.listen(queue);
+        if let Some(outcome) = list(connection, queue, id.into()).await?.pop() {
+            return Ok(outcome);
+        }
+        platform::drive(select(changed, connection.sleep(RECHECK))).await;
+    }
+}
+
+fn read<R: DeserializeOwned>(outcome: MessageOutcome) -> Result<Outcome<R>> {
+    Ok(Outcome {
+        id: MessageId::of(&outcome.message_id),
+        key: outcome.key.as_deref().map(String::from),
+        at: system_time(outcome.at),
+        state: match outcome.state {
+            model::OutcomeState::Done { result, packing } => OutcomeState::Done(decode(&result, packing)?),
+            model::OutcomeState::Failed { error } => OutcomeState::Failed(with_rust_names(&error)),
+            model::OutcomeState::Cancelled { may_be_applied } => OutcomeState::Cancelled { may_be_applied },
+            model::OutcomeState::Replaced { by } => OutcomeState::Replaced(MessageId::of(&by)),
+        },
+    })
+}

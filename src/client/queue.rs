@@ -1,0 +1,192 @@
+//! A typed queue, and its definition.
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::rc::Rc;
+use std::time::Duration;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::connection::Connection;
+use super::enqueue::Enqueue;
+use super::error::Result;
+use super::id::MessageId;
+use super::message::{self, Message};
+use super::outcome::{self, Outcome};
+use super::pending::{Filter, PendingMessage};
+use super::scope::Scope;
+use super::time::millis;
+use super::transaction::Transaction;
+use super::watch::Watch;
+use super::worker::{HandlerError, HandlerOutput, Worker, WorkerBuilder};
+use crate::features::views::Extent;
+use crate::model::{Definitions, Limits, QueueOptions};
+use crate::runtime::call::Call;
+use crate::verbs::Verb;
+
+/// The options of a [`Queue`]. They are stored, and one that is not given keeps its stored value.
+#[derive(Debug)]
+#[must_use = "it does nothing until it is awaited"]
+pub struct QueueBuilder<T> {
+    queue: Queue<T>,
+    limits: Limits,
+}
+
+awaitable!(QueueBuilder<T> => Queue<T>);
+
+impl<T> QueueBuilder<T> {
+    pub(super) fn new(connection: &Rc<Connection>, name: String) -> Self {
+        Self { queue: Queue::new(connection, name.into()), limits: Limits::default() }
+    }
+
+    /// The default of [`Enqueue::time_to_live`]. `Duration::MAX` removes it.
+    pub fn time_to_live(mut self, time: Duration) -> Self {
+        self.limits.time_to_live = Some(millis(time));
+        self
+    }
+
+    /// While so many messages wait in the queue, `enqueue` fails with `QueueFull`.
+    pub fn max_length(mut self, messages: u32) -> Self {
+        self.limits.max_length = Some(messages.into());
+        self
+    }
+
+    /// Keeps the [`Outcome`] of each message for so long. A new queue keeps none.
+    pub fn keep_outcomes(mut self, time: Duration) -> Self {
+        self.limits.keep_outcomes = Some(millis(time));
+        self
+    }
+
+    async fn run(self) -> Result<Queue<T>> {
+        let queues = vec![(self.queue.name.to_string(), QueueOptions::default())];
+        let define = Verb::Define(Definitions { queues, ..Definitions::default() }, vec![self.limits]);
+        Scope::new(&self.queue.connection, None).call(Call::Verb(define)).await?;
+        Ok(self.queue)
+    }
+}
+
+/// A queue of messages with bodies of type `T`. See [`Client::queue`](super::Client::queue).
+///
+/// ```
+/// # use pocket_broker::prelude::*;
+/// # pocket_broker::testing::block_on(async {
+/// # let client = Client::builder("shop").in_memory().open().await?;
+/// let numbers = client.queue::<u32>("numbers").keep_outcomes(Duration::from_secs(3600)).await?;
+/// let _worker = numbers.activate(async |number| number.checked_mul(2).ok_or("too large"));
+///
+/// let id = numbers.enqueue(&21).await?;
+/// assert_eq!(numbers.outcome::<u32>(id).await?.state, OutcomeState::Done(42));
+/// # Ok::<_, ClientError>(()) }).unwrap();
+/// ```
+pub struct Queue<T> {
+    pub(super) connection: Rc<Connection>,
+    pub(super) name: Rc<str>,
+    body: PhantomData<fn(T) -> T>,
+}
+
+impl<T> Queue<T> {
+    pub(super) fn new(connection: &Rc<Connection>, name: Rc<str>) -> Self {
+        Self { connection: Rc::clone(connection), name, body: PhantomData }
+    }
+
+    /// The queue's name.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Stores a message. Awaiting this gives its id once it is committed.
+    pub fn enqueue(&self, body: &T) -> Enqueue
+    where
+        T: Serialize,
+    {
+        Enqueue::new(Scope::new(&self.connection, None), &self.name, body)
+    }
+
+    /// Removes pending messages, by [`MessageId`] or [`Filter`], and returns how many. A message whose handler is running
+    /// stays.
+    pub async fn cancel(&self, filter: impl Into<Filter>) -> Result<u64> {
+        let (name, Filter { messages, state }) = (Rc::clone(&self.name), filter.into());
+        self.connection.run(async move |broker| broker.cancel_pending_with(&name, &messages, state).await).await
+    }
+
+    /// Makes retrying and failed messages ready, by [`MessageId`] or [`Filter`], and returns how many. A failed message
+    /// gets a new set of attempts.
+    pub async fn retry_now(&self, filter: impl Into<Filter>) -> Result<u64> {
+        let (name, Filter { messages, state }) = (Rc::clone(&self.name), filter.into());
+        self.connection.run(async move |broker| broker.retry_now_with(&name, &messages, state).await).await
+    }
+
+    /// Waits until a message has ended, in any tab. `R` is what its handler returns in `Ok`. It also waits for an
+    /// unknown id, such as one whose transaction has not committed yet.
+    ///
+    /// # Errors
+    /// `InvalidArgument` without [`keep_outcomes`](QueueBuilder::keep_outcomes); `ValidationFailed` if the result is no `R`.
+    pub async fn outcome<R: DeserializeOwned>(&self, id: MessageId) -> Result<Outcome<R>> {
+        outcome::wait(&self.connection, &self.name, id).await
+    }
+
+    /// The outcomes that are kept, oldest first.
+    ///
+    /// # Errors
+    /// As [`outcome`](Self::outcome); `InvalidArgument` for a filter with a state.
+    pub async fn outcomes<R: DeserializeOwned>(&self, filter: impl Into<Filter>) -> Result<Vec<Outcome<R>>> {
+        outcome::list(&self.connection, &self.name, filter.into()).await
+    }
+}
+
+impl<T: DeserializeOwned + 'static> Queue<T> {
+    /// Starts a worker that calls `handler` with the body of each message. See [`WorkerBuilder::activate`].
+    pub fn activate<O: HandlerOutput>(&self, handler: impl AsyncFn(T) -> O + 'static) -> Worker {
+        self.worker().activate(handler)
+    }
+
+    /// Starts a worker that calls `handler` with each message and its transaction. See [`WorkerBuilder::activate_with`].
+    pub fn activate_with<R: Serialize>(
+        &self,
+        handler: impl AsyncFn(Message<T>, &Transaction) -> Result<R, HandlerError> + 'static,
+    ) -> Worker {
+        self.worker().activate_with(handler)
+    }
+
+    /// Prepares a worker with options.
+    pub fn worker(&self) -> WorkerBuilder<T> {
+        WorkerBuilder::new(&self.connection, &self.name, message::read_body)
+    }
+
+    /// The messages that are not done: first those in the error queue, then those in the queue, then the delayed ones.
+    pub async fn pending(&self) -> Result<Vec<PendingMessage<T>>> {
+        self.pending_matching(Filter::all()).await
+    }
+
+    /// [`pending`](Self::pending) for some of the messages.
+    pub async fn pending_matching(&self, filter: impl Into<Filter>) -> Result<Vec<PendingMessage<T>>> {
+        let (name, Filter { messages, state }) = (Rc::clone(&self.name), filter.into());
+        let all = self
+            .connection
+            .run(async move |broker| broker.pending_with(&name, &messages, state, None, Extent::All).await);
+        Ok(all.await?.rows.iter().map(PendingMessage::read).collect())
+    }
+
+    /// A stream of the [`pending`](Self::pending) messages: the current list, and a new one after each change in any tab.
+    pub fn watch(&self) -> Watch<T> {
+        self.watch_matching(Filter::all())
+    }
+
+    /// [`watch`](Self::watch) for some of the messages.
+    pub fn watch_matching(&self, filter: impl Into<Filter>) -> Watch<T> {
+        Watch::new(&self.connection, &self.name, filter.into())
+    }
+}
+
+impl<T> Clone for Queue<T> {
+    fn clone(&self) -> Self {
+        Self::new(&self.connection, Rc::clone(&self.name))
+    }
+}
+
+impl<T> fmt::Debug for Queue<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Queue").field(&self.name).finish()
+    }
+}

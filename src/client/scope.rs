@@ -1,0 +1,45 @@
+//! Where a change goes: into a commit of its own, or into a transaction.
+
+use std::rc::Rc;
+
+use super::connection::Connection;
+use super::error::{ClientError, Result};
+use super::id::MessageId;
+use crate::base::ErrorCode;
+use crate::runtime::call::Call;
+use crate::runtime::transaction::Transaction;
+use crate::verbs::{Answer, Verb};
+
+#[derive(Debug)]
+pub(super) struct Scope {
+    pub(super) connection: Rc<Connection>,
+    transaction: Option<Rc<Transaction>>,
+}
+
+impl Scope {
+    pub(super) fn new(connection: &Rc<Connection>, transaction: Option<&Rc<Transaction>>) -> Self {
+        Self { connection: Rc::clone(connection), transaction: transaction.cloned() }
+    }
+
+    pub(super) async fn call(&self, call: Call) -> Result<Answer> {
+        match self.transaction.clone() {
+            None => self.connection.run(async |broker| broker.call(call, None).await).await,
+            Some(transaction) if transaction.core.instance_id == self.connection.core.instance_id => {
+                self.connection.run(async move |_| transaction.call(call, None).await).await
+            }
+            Some(_) => Err(ClientError::new(
+                ErrorCode::InvalidArgument,
+                "The queue or service belongs to another broker than the transaction. Get both from one `Client`.",
+            )),
+        }
+    }
+
+    /// Runs a verb that stores the message `id`. A delayed message gets another id, and a duplicate that of the first.
+    pub(super) async fn store(&self, id: MessageId, verb: Verb) -> Result<MessageId> {
+        Ok(match self.call(Call::Verb(verb)).await? {
+            Answer::Delayed(ids) => ids.first().copied().map_or(id, MessageId),
+            Answer::Duplicate(first) => MessageId(first),
+            _ => id,
+        })
+    }
+}

@@ -1,0 +1,19 @@
+//! The options that a platform opens a broker with.
+
+use std::rc::Rc;
+
+use crate::base::{Clock, Timer};
+use crate::model::{DelayedMessageStore, DelayedSettings};
+use crate::store::Durability;
+
+#[derive(Clone, Default)]
+pub(super) struct Settings {
+    pub(super) name: String,
+    pub(super) is_in_memory: bool,
+    pub(super) durability: Durability,
+    pub(super) lock_timeout: f64,
+    pub(super) delayed: DelayedSettings,
+    pub(super) delayed_store: Option<Rc<dyn DelayedMessageStore>>,
+    /// `None`: real time.
+    pub(super) clock: Option<(Rc<dyn Clock>, Rc<dyn Timer>)>,
+}

@@ -1,0 +1,141 @@
+//! Tests that need no browser and no waiting.
+//!
+//! ```
+//! use pocket_broker::prelude::*;
+//! use pocket_broker::testing::{TestClock, block_on};
+//!
+//! block_on(async {
+//!     let clock = TestClock::new();
+//!     let client = Client::builder("shop").in_memory().clock(&clock).open().await?;
+//!     let reminders = client.queue::<String>("reminders").await?;
+//!     let _worker = reminders.activate(async |text| println!("{text}"));
+//!
+//!     reminders.enqueue(&"Tea is ready".into()).delay(Duration::from_secs(180)).await?;
+//!     clock.advance(Duration::from_secs(180)).await;
+//!     assert!(reminders.pending().await?.is_empty());
+//!     Ok::<_, ClientError>(())
+//! })?;
+//! # Ok::<_, ClientError>(())
+//! ```
+//!
+//! Outside a browser, workers run on the test's thread, and every call of a client lets them do all that they can before
+//! it returns. Any executor works. With this module's `block_on`, workers also run while the test awaits something else.
+
+use std::cell::{Cell, RefCell};
+use std::rc::{Rc, Weak};
+use std::time::{Duration, SystemTime};
+
+use futures_channel::oneshot;
+use futures_util::FutureExt;
+use futures_util::future::LocalBoxFuture;
+
+use super::connection::Connection;
+use super::platform;
+use super::time::{instant, millis, system_time};
+use crate::base::{Clock, Instant, Timer};
+
+/// Runs a future to its end, and the workers of this thread's clients beside it.
+///
+/// # Panics
+/// If it is called inside another `block_on`.
+#[cfg(not(target_arch = "wasm32"))]
+pub fn block_on<F: IntoFuture>(future: F) -> F::Output {
+    futures_executor::block_on(platform::drive(future.into_future()))
+}
+
+/// A clock that stands still until a test advances it. Delays, retries, timers, expiry and timeouts all follow it. Pass it
+/// to [`ClientBuilder::clock`](super::ClientBuilder::clock).
+#[derive(Clone, Debug)]
+pub struct TestClock(Rc<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    now: Cell<Instant>,
+    sleepers: RefCell<Vec<(Instant, oneshot::Sender<()>)>>,
+    clients: RefCell<Vec<Weak<Connection>>>,
+}
+
+impl TestClock {
+    /// A clock at the start of the year 2030, UTC.
+    pub fn new() -> Self {
+        Self::starting_at(system_time(1_893_456_000_000.0))
+    }
+
+    /// A clock at this time.
+    pub fn starting_at(time: SystemTime) -> Self {
+        Self(Rc::new(State { now: Cell::new(instant(time)), ..State::default() }))
+    }
+
+    /// The clock's time.
+    pub fn now(&self) -> SystemTime {
+        system_time(self.0.now.get())
+    }
+
+    /// Moves the clock forward, and stops at each time at which a message, a retry or a timer is due.
+    ///
+    /// At each stop, the workers of an in-memory client do all that they can. It does not wait for a handler that awaits
+    /// the network, nor for workers on IndexedDB: use [`Queue::watch`](super::Queue::watch) for those.
+    pub async fn advance(&self, by: Duration) {
+        let end = instant(system_time(self.0.now.get() + millis(by)));
+        loop {
+            let next = self.run_due().await;
+            if self.0.now.get() >= end {
+                return;
+            }
+            let now = next.min(end);
+            self.0.now.set(now);
+            // Dropping a sender wakes its sleeper.
+            self.0.sleepers.borrow_mut().retain(|(until, _)| *until > now);
+        }
+    }
+
+    /// Lets the clients do what is due, and returns when more will be.
+    async fn run_due(&self) -> Instant {
+        let clients: Vec<_> = self.0.clients.borrow().iter().filter_map(Weak::upgrade).collect();
+        let mut next = f64::INFINITY;
+        platform::next_task().await;
+        for client in &clients {
+            // The client's own pollers meet and report the same errors.
+            while client.run(async |broker| broker.poll().await).await.is_ok_and(|moved| moved > 0) {
+                platform::next_task().await;
+            }
+            platform::next_task().await;
+            if let Ok(Some(due)) = client.run(async |broker| broker.next_due().await).await
+                && due > self.0.now.get()
+            {
+                next = next.min(due);
+            }
+        }
+        next
+    }
+
+    pub(super) fn ports(&self) -> (Rc<dyn Clock>, Rc<dyn Timer>) {
+        (self.0.clone(), self.0.clone())
+    }
+
+    pub(super) fn attach(&self, connection: &Rc<Connection>) {
+        self.0.clients.borrow_mut().push(Rc::downgrade(connection));
+    }
+}
+
+impl Default for TestClock {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl Clock for State {
+    fn now(&self) -> Instant {
+        self.now.get()
+    }
+}
+
+impl Timer for State {
+    fn sleep(&self, ms: f64) -> LocalBoxFuture<'static, ()> {
+        let (sender, woken) = oneshot::channel();
+        let mut sleepers = self.sleepers.borrow_mut();
+        sleepers.retain(|(_, sleeper)| !sleeper.is_canceled());
+        sleepers.extend((ms > 0.0).then_some((self.now.get() + ms, sender)));
+        woken.map(drop).boxed_local()
+    }
+}

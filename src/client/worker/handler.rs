@@ -1,0 +1,105 @@
+//! What a handler returns.
+
+use std::any::type_name;
+use std::fmt::Display;
+use std::rc::Rc;
+use std::time::Duration;
+
+use serde::Serialize;
+
+use crate::base::ErrorCode;
+use crate::client::error::ClientError;
+use crate::client::time::millis;
+use crate::model::{Failure, FailureKind, Thrown, rows};
+
+/// Longer texts of errors are cut, as in the npm package.
+const LONGEST_TEXT: usize = 16_384;
+
+/// Why a handler has not finished its message. The text becomes the message's `last_error`.
+///
+/// | The handler returns | The message |
+/// |---|---|
+/// | Any error that implements `Display`, as with `?` | Is retried by the [worker's policy](super::WorkerBuilder), by default for a minute, and then fails |
+/// | [`retry_later`](Self::retry_later) or [`retry_after`](Self::retry_after) | Waits and is retried, without limit. Use these for network errors |
+/// | [`give_up`](Self::give_up) | Fails at once |
+///
+/// It does not implement `Display` itself, because every type that does converts into it.
+#[derive(Clone, Debug, PartialEq)]
+pub struct HandlerError {
+    pub(super) kind: FailureKind,
+    name: &'static str,
+    message: String,
+    pub(super) is_unreadable: bool,
+}
+
+impl HandlerError {
+    /// Retries after a second, and doubles the wait each time up to a minute. The wait ends early when the browser comes
+    /// online or the page becomes visible.
+    pub fn retry_later(reason: impl Display) -> Self {
+        Self::new(FailureKind::Later(None), "RetryLater", &reason)
+    }
+
+    /// [`retry_later`](Self::retry_later) with a wait of your choice.
+    pub fn retry_after(wait: Duration, reason: impl Display) -> Self {
+        Self::new(FailureKind::Later(Some(millis(wait))), "RetryLater", &reason)
+    }
+
+    /// No retry can succeed. The message moves to the error queue, or with [`Finally::Hold`](super::Finally::Hold) is put
+    /// on hold.
+    pub fn give_up(reason: impl Display) -> Self {
+        Self::new(FailureKind::Unrecoverable, "UnrecoverableError", &reason)
+    }
+
+    /// The body can't be deserialized, so no handler has seen it.
+    pub(crate) fn unreadable(error: ClientError) -> Self {
+        Self { name: "BrokerError", is_unreadable: true, ..Self::give_up(error) }
+    }
+
+    fn new(kind: FailureKind, name: &'static str, reason: &dyn Display) -> Self {
+        Self { kind, name, message: reason.to_string().chars().take(LONGEST_TEXT).collect(), is_unreadable: false }
+    }
+
+    pub(crate) fn failure(&self, row: &rows::Message, queue: &Rc<str>, broker: &Rc<str>) -> Failure {
+        let code = self.is_unreadable.then(|| ErrorCode::ValidationFailed.name().into());
+        Failure {
+            kind: self.kind,
+            error: Thrown { name: self.name.into(), message: self.message.as_str().into(), code },
+            message_id: Rc::clone(&row.message_id),
+            queue: Rc::clone(queue),
+            stack: "".into(),
+            endpoint: Rc::clone(broker),
+        }
+    }
+}
+
+impl<E: Display> From<E> for HandlerError {
+    fn from(error: E) -> Self {
+        Self::new(FailureKind::Ordinary, type_name::<E>(), &error)
+    }
+}
+
+/// What the handler of [`activate`](super::WorkerBuilder::activate) may return: `()` or a `Result`.
+#[diagnostic::on_unimplemented(note = "a handler returns `()`, or `Result<impl Serialize, impl Into<HandlerError>>`")]
+pub trait HandlerOutput {
+    /// The result for the message's [`Outcome`](crate::client::Outcome).
+    type Value: Serialize;
+
+    /// Whether the handler has succeeded.
+    fn into_result(self) -> Result<Self::Value, HandlerError>;
+}
+
+impl HandlerOutput for () {
+    type Value = ();
+
+    fn into_result(self) -> Result<(), HandlerError> {
+        Ok(())
+    }
+}
+
+impl<R: Serialize, E: Into<HandlerError>> HandlerOutput for Result<R, E> {
+    type Value = R;
+
+    fn into_result(self) -> Result<R, HandlerError> {
+        self.map_err(Into::into)
+    }
+}

@@ -1,0 +1,163 @@
+//! Workers: their options and their handle. `reader` has the loop.
+
+mod handler;
+mod reader;
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use serde::Serialize;
+
+pub use self::handler::{HandlerError, HandlerOutput};
+use self::reader::{Control, Handler, Options, Readers};
+use super::body::encode;
+use super::connection::Connection;
+use super::id::ConversationHandle;
+use super::message::{Message, Read};
+use super::platform;
+use super::time::millis;
+use super::transaction::Transaction;
+use crate::model;
+
+/// The npm package's limit, which keeps the number of all attempts from overflowing.
+const MOST_RETRIES: u32 = 1_000_000;
+
+/// What happens to a message after its last attempt.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Finally {
+    /// It moves to the error queue, and the later messages of its key go on.
+    #[default]
+    ErrorQueue,
+    /// It stays first in its key, and holds up the later ones until it is retried or cancelled.
+    Hold,
+    /// It is retried at least once a minute, unless the handler [gives up](HandlerError::give_up).
+    RetryForever,
+}
+
+/// The options of a [`Worker`]. See [`Queue::worker`](super::Queue::worker).
+///
+/// After an ordinary error, a message is retried in rounds. By default a round has 6 attempts, and 3 more rounds follow
+/// after 10, 20 and 30 seconds. The counts are stored, so they hold across tabs and reloads.
+#[derive(Debug)]
+#[must_use = "call `activate`"]
+pub struct WorkerBuilder<T> {
+    connection: Rc<Connection>,
+    queue: Rc<str>,
+    read: Read<T>,
+    options: Options,
+}
+
+impl<T: 'static> WorkerBuilder<T> {
+    pub(super) fn new(connection: &Rc<Connection>, queue: &Rc<str>, read: Read<T>) -> Self {
+        let options = Options { max_readers: 1, timeout: f64::INFINITY, policy: Default::default(), holds: false };
+        Self { connection: Rc::clone(connection), queue: Rc::clone(queue), read, options }
+    }
+
+    /// How many messages of different keys or conversations it handles at once. The default and the minimum is 1.
+    pub fn max_readers(mut self, readers: usize) -> Self {
+        self.options.max_readers = readers.max(1);
+        self
+    }
+
+    /// If a handler takes longer, its future is dropped and the attempt counts as failed. By default there is no limit.
+    pub fn handler_timeout(mut self, timeout: Duration) -> Self {
+        self.options.timeout = millis(timeout);
+        self
+    }
+
+    /// How often a failed attempt is repeated at once, in each round. The default is 5.
+    pub fn immediate_retries(mut self, retries: u32) -> Self {
+        self.options.policy.immediate_retries = retries.min(MOST_RETRIES).into();
+        self
+    }
+
+    /// How many rounds follow the first. The default is 3.
+    pub fn delayed_retries(mut self, rounds: u32) -> Self {
+        self.options.policy.delayed_retries = rounds.min(MOST_RETRIES).into();
+        self
+    }
+
+    /// The wait before the second round. Each further wait is this much longer. The default is 10 seconds.
+    pub fn time_increase(mut self, time: Duration) -> Self {
+        self.options.policy.time_increase = millis(time);
+        self
+    }
+
+    /// What happens after the last round.
+    pub fn finally(mut self, finally: Finally) -> Self {
+        (self.options.policy.finally, self.options.holds) = match finally {
+            Finally::ErrorQueue => (model::Finally::ErrorQueue, false),
+            Finally::Hold => (model::Finally::ErrorQueue, true),
+            Finally::RetryForever => (model::Finally::RetryForever, false),
+        };
+        self
+    }
+
+    /// Starts the worker, which calls `handler` with the body of each message.
+    ///
+    /// If the handler returns `()` or `Ok`, the message is removed. [`HandlerError`] says what an error does. A body that
+    /// can't be deserialized moves to the error queue without a call.
+    ///
+    /// If the tab closes before the commit, the handler runs again. To give a server the message's id as an idempotency
+    /// key, use [`activate_with`](Self::activate_with).
+    pub fn activate<O: HandlerOutput>(self, handler: impl AsyncFn(T) -> O + 'static) -> Worker {
+        self.activate_with(async move |message, _| handler(message.body).await.into_result())
+    }
+
+    /// [`activate`](Self::activate) for a handler that takes the whole message, and the transaction that removes it. What
+    /// the handler adds to the transaction is committed only if it returns `Ok`.
+    pub fn activate_with<R: Serialize>(
+        self,
+        handler: impl AsyncFn(Message<T>, &Transaction) -> Result<R, HandlerError> + 'static,
+    ) -> Worker {
+        let (handler, read) = (Rc::new(handler), self.read);
+        // Without its types, so that the loop is compiled once.
+        let handler: Handler = Box::new(move |row, tx| {
+            let handler = Rc::clone(&handler);
+            Box::pin(async move {
+                Ok(match read(row).map_err(HandlerError::unreadable)? {
+                    Some(body) => encode(&handler(Message::new(row, body), tx).await?),
+                    None => encode(&tx.end(ConversationHandle::of(&row.conversation_handle)).await?),
+                })
+            })
+        });
+        let control = Rc::<Control>::default();
+        let readers = Readers::new(self.connection, self.queue, self.options, handler, Rc::clone(&control));
+        platform::start(readers.run().boxed_local());
+        Worker(Rc::new(AbortOnDrop(control)))
+    }
+}
+
+/// Handles the messages of a queue in the background. Several tabs may run one for the same queue: each message goes to
+/// one of them, and a key's order holds.
+///
+/// Dropping the last clone stops the worker at once. The futures of running handlers are dropped, and their messages stay
+/// in the queue.
+#[derive(Clone, Debug)]
+#[must_use = "dropping a worker stops it: keep it, or call `detach`"]
+pub struct Worker(Rc<AbortOnDrop>);
+
+impl Worker {
+    /// Takes no more messages, and waits until the running handlers have finished and committed.
+    pub async fn stop(self) {
+        let AbortOnDrop(control) = &*self.0;
+        control.stopping.set();
+        platform::drive(control.stopped.wait()).await;
+    }
+
+    /// Lets the worker run until the page or the [client closes](super::Client::close).
+    pub fn detach(self) {
+        platform::spawn(async move { self.0.0.stopped.wait().await }.boxed_local());
+    }
+}
+
+#[derive(Debug)]
+struct AbortOnDrop(Rc<Control>);
+
+impl Drop for AbortOnDrop {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}

@@ -1,0 +1,263 @@
+//! A worker's loop: receive, call the handler, then commit or report the failure. The engine decides about retries.
+
+use std::cell::Cell;
+use std::pin::pin;
+use std::rc::Rc;
+
+use futures_util::future::{LocalBoxFuture, join, poll_immediate, select};
+use futures_util::{FutureExt, StreamExt, stream};
+
+use super::handler::HandlerError;
+use crate::base::{Body, Error, ErrorCode, doubled};
+use crate::client::connection::{Connection, RECHECK};
+use crate::client::error::{ClientError, Result};
+use crate::client::platform;
+use crate::client::signals::{Latch, Resumed, unless};
+use crate::client::transaction::Transaction;
+use crate::model::rows::Message;
+use crate::model::{Assessment, FailureKind, Finally, Recoverability, Report, Rows};
+use crate::rules::resume::Resume;
+use crate::verbs::ReceiveOptions;
+
+/// The waits after an error of the storage, in milliseconds.
+const FIRST_PAUSE: f64 = 1_000.0;
+const LONGEST_PAUSE: f64 = 60_000.0;
+const WAIT_FOR_ROOM: f64 = 2_000.0;
+
+const UNFINISHED: &str = "Twenty attempts in a row never ended: each time, the handler panicked or the tab closed.";
+
+/// `Ok` holds the handler's result, or why that can't be serialized.
+type Handled = Result<Result<Body>, HandlerError>;
+pub(super) type Handler = Box<dyn for<'a> Fn(&'a Message, &'a Transaction) -> LocalBoxFuture<'a, Handled>>;
+
+#[derive(Debug)]
+pub(super) struct Options {
+    pub(super) max_readers: usize,
+    pub(super) timeout: f64,
+    pub(super) policy: Recoverability,
+    pub(super) holds: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Control {
+    /// No further handler starts.
+    pub(super) stopping: Latch,
+    /// Running handlers are dropped.
+    aborted: Latch,
+    pub(super) stopped: Latch,
+}
+
+impl Control {
+    pub(super) fn abort(&self) {
+        self.stopping.set();
+        self.aborted.set();
+    }
+}
+
+/// A transaction, and the one message that it has received.
+struct Taken {
+    tx: Transaction,
+    rows: Rows,
+    /// It was received in a commit, whose notification has told the live lists.
+    is_announced: bool,
+}
+
+pub(super) struct Readers {
+    connection: Rc<Connection>,
+    queue: Rc<str>,
+    options: Options,
+    handler: Handler,
+    control: Rc<Control>,
+    /// Errors of the storage since the last successful write.
+    errors: Cell<u64>,
+    times_online: Cell<u64>,
+}
+
+impl Readers {
+    pub(super) fn new(
+        connection: Rc<Connection>,
+        queue: Rc<str>,
+        options: Options,
+        handler: Handler,
+        control: Rc<Control>,
+    ) -> Self {
+        Self { connection, queue, options, handler, control, errors: Cell::new(0), times_online: Cell::new(0) }
+    }
+
+    pub(super) async fn run(self) {
+        // At most one receive waits, and only while a reader is free.
+        let messages = stream::unfold((), async |()| Some((self.next().await?, ())));
+        let readers = messages.for_each_concurrent(self.options.max_readers, |taken| self.read(taken));
+        join(readers.map(|()| self.control.stopped.set()), unless(self.control.stopped.wait(), self.follow_events()))
+            .await;
+    }
+
+    /// Ends the waits of messages when a retry may succeed, and stops the worker when the client closes.
+    async fn follow_events(&self) {
+        let resumes = platform::resumes().for_each(async |Resumed { is_online }| {
+            self.times_online.set(self.times_online.get() + u64::from(is_online));
+            self.resume(is_online).await;
+        });
+        unless(self.connection.signals.closed.wait(), resumes).await;
+        self.control.abort();
+    }
+
+    /// A lost connection may also have caused ordinary errors, so `is_online` ends their waits too.
+    async fn resume(&self, is_online: bool) {
+        let failed_in = is_online.then(|| Rc::clone(&self.queue)).into_iter().collect();
+        // If this fails, the messages are retried at their own times.
+        let _ = self.connection.run(async |broker| broker.end_waits(Resume::All { failed_in }).await).await;
+    }
+
+    fn begin(&self) -> Option<Transaction> {
+        let tx = Transaction::begin(&self.connection).ok().filter(|_| !self.control.stopping.is_set())?;
+        tx.engine.tolerate_unfinished();
+        tx.engine.stay_open_when_full();
+        Some(tx)
+    }
+
+    /// Waits for a message. `None`: the worker has stopped.
+    async fn next(&self) -> Option<Taken> {
+        loop {
+            let tx = self.begin()?;
+            let altered = self.connection.signals.changes.listen(&self.queue);
+            match self.receive(&tx).await?.map(|mut rows| rows.pop()) {
+                Ok(Some(rows)) => return Some(Taken { tx, rows, is_announced: false }),
+                Err(error) if error.code() == ErrorCode::QueueDisabled => {
+                    drop(tx);
+                    unless(self.control.stopping.wait(), select(altered, self.connection.sleep(RECHECK))).await;
+                }
+                Err(error) if !tx.engine.is_lost() => self.pause(tx, error).await,
+                // The page was suspended. The next receive waits until it is back.
+                _ => {}
+            }
+        }
+    }
+
+    async fn receive(&self, tx: &Transaction) -> Option<Result<Vec<Rows>, Error>> {
+        let options =
+            ReceiveOptions { top: Some(1.0), timeout: Some(f64::INFINITY), activated: true, ..Default::default() };
+        let mut receive = pin!(tx.engine.receive(&self.queue, options));
+        let received = unless(self.control.stopping.wait(), &mut receive).await;
+        if received.is_none() {
+            tx.engine.put_back();
+            // It now fails, and releases whatever it has taken.
+            let _ = receive.await;
+        }
+        received
+    }
+
+    /// One reader. It goes on for as long as each commit brings it the next message.
+    async fn read(&self, mut taken: Taken) {
+        while !self.control.stopping.is_set() && taken.tx.engine.is_open() {
+            match self.attempt(&taken).await {
+                Ok(Some(next)) => taken = next,
+                Ok(None) => return,
+                Err(error) => return self.pause(taken.tx, error).await,
+            }
+        }
+        taken.tx.engine.put_back();
+        self.connection.announce(&self.queue);
+    }
+
+    /// Returns the next message, if the commit has brought one. An error is the storage's, and is not counted as an attempt.
+    async fn attempt(&self, taken: &Taken) -> Result<Option<Taken>, Error> {
+        let (tx, message, times_online) = (&taken.tx, taken.rows.message(0), self.times_online.get());
+        let lost = Rc::<Latch>::default();
+        let on_lost = Rc::clone(&lost);
+        tx.engine.on_lost(move |_| on_lost.set());
+        let interrupted = unless(self.control.aborted.wait(), lost.wait());
+        let error = match unless(interrupted, self.call(taken, &message)).await {
+            None => {
+                tx.engine.withdraw().await;
+                self.connection.announce(&self.queue);
+                return Ok(None);
+            }
+            Some(Ok(result)) => match self.commit(tx, &message, result).await {
+                // A change that the handler added is no longer possible.
+                Err(error) if !error.code().is_trouble() => ClientError::from(error).into(),
+                next => return next,
+            },
+            Some(Err(error)) => error,
+        };
+        self.fail(tx, &message, &error).await?;
+        // The browser came online during the attempt, before there was a wait to end.
+        if self.times_online.get() != times_online {
+            self.resume(true).await;
+        }
+        Ok(None)
+    }
+
+    async fn call(&self, taken: &Taken, message: &Message) -> Handled {
+        if taken.rows.precedents().is_some_and(|earlier| earlier.attempts_left == Some(0)) {
+            return Err(HandlerError::give_up(UNFINISHED));
+        }
+        let mut handling = (self.handler)(message, &taken.tx);
+        if let Some(handled) = poll_immediate(&mut handling).await {
+            return handled;
+        }
+        if !taken.is_announced {
+            self.connection.announce(&self.queue);
+        }
+        let timeout = self.options.timeout;
+        let handled = unless(self.connection.core.host.timer.sleep(timeout), handling).await;
+        handled.unwrap_or_else(|| Err(format!("The handler took longer than `handler_timeout`, {timeout} ms.").into()))
+    }
+
+    /// Commits, and receives the next message in the same storage transaction.
+    async fn commit(&self, tx: &Transaction, message: &Message, result: Result<Body>) -> Result<Option<Taken>, Error> {
+        match result {
+            Ok(result) => tx.engine.set_result(&message.message_id, result)?,
+            // The work is done, so it must not be repeated for the sake of its result.
+            Err(error) => self.connection.signals.report(error),
+        }
+        let successor = async {
+            let next = self.begin()?;
+            // After an error, the ordinary receive meets it again and deals with it.
+            let rows = next.engine.receive_after(&tx.engine, &self.queue, Some(1.0)).await.ok()?.pop()?;
+            Some(Taken { tx: next, rows, is_announced: true })
+        };
+        let (committed, next) = join(self.store(tx, async || tx.engine.commit().await), successor).await;
+        committed.map(|()| next)
+    }
+
+    async fn fail(&self, tx: &Transaction, message: &Message, error: &HandlerError) -> Result<(), Error> {
+        let (mut policy, holds) = (self.options.policy.clone(), self.options.holds && !error.is_unreadable);
+        if error.kind == FailureKind::Unrecoverable {
+            policy.finally = Finally::ErrorQueue;
+        }
+        tx.engine.assess(Assessment { applied: error.is_unreadable.then_some(0), ..Assessment::default() });
+        let failure = error.failure(message, &self.queue, &self.connection.core.host.name);
+        let count = async || tx.engine.count_failure(failure.clone(), policy.clone(), Report::default(), holds).await;
+        self.store(tx, count).await.map(drop)
+    }
+
+    /// While the disk is full, the transaction keeps its message and only the write is repeated, so no handler runs twice.
+    async fn store<T>(&self, tx: &Transaction, write: impl AsyncFn() -> Result<T, Error>) -> Result<T, Error> {
+        let mut is_reported = false;
+        loop {
+            match write().await {
+                Err(error) if tx.engine.is_open() && !self.control.stopping.is_set() => {
+                    if !std::mem::replace(&mut is_reported, true) {
+                        self.report(&error);
+                    }
+                    unless(self.control.stopping.wait(), self.connection.sleep(WAIT_FOR_ROOM)).await;
+                }
+                stored => return stored.inspect(|_| self.errors.set(0)),
+            }
+        }
+    }
+
+    async fn pause(&self, tx: Transaction, error: Error) {
+        drop(tx);
+        self.report(&error);
+        let pause = doubled(FIRST_PAUSE, self.errors.replace(self.errors.get() + 1), LONGEST_PAUSE);
+        unless(self.control.stopping.wait(), self.connection.sleep(pause)).await;
+    }
+
+    fn report(&self, error: &Error) {
+        if !self.connection.is_closed() {
+            self.connection.warn("recovery", error.into());
+        }
+    }
+}
