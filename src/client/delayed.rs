@@ -62,7 +62,7 @@ impl DelayedDelivery {
 /// A message that waits for its time.
 ///
 /// In a browser, a [`DelayedStore`](super::DelayedStore) converts it to a plain object with `JsValue::from`, and back with
-/// `DelayedMessage::try_from`.
+/// `DelayedMessage::from`.
 #[derive(Clone, Debug)]
 pub struct DelayedMessage(pub(super) model::DelayedMessage);
 

@@ -102,8 +102,15 @@ impl<S: DelayedStore> DelayedMessageStore for Adapter<S> {
 
     fn fetch_next_due_timeout(&self, at: Instant) -> Reply<Fetched> {
         self.call("fetch_next_due", async move |store| {
-            let due = store.fetch_next_due(system_time(at)).await?;
-            Ok(due.map_or(Fetched::Nothing, |message| Fetched::Message(message.0)))
+            Ok(match store.fetch_next_due(system_time(at)).await? {
+                None => Fetched::Nothing,
+                Some(DelayedMessage(damaged)) if damaged.destination.is_empty() => Fetched::Unreadable {
+                    raw: damaged.body,
+                    message_id: Some(damaged.message_id),
+                    problem: "it is not the object that `JsValue::from` has made".into(),
+                },
+                Some(DelayedMessage(message)) => Fetched::Message(message),
+            })
         })
     }
 

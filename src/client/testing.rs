@@ -34,6 +34,10 @@ use super::platform;
 use super::time::{instant, millis, system_time};
 use crate::base::{Clock, Instant, Timer};
 
+/// After so many stops, `advance` stops only for stored due times. An idle worker wakes every 15 seconds, so a year would
+/// otherwise take millions of stops.
+const FINE_STOPS: u64 = 500;
+
 /// Runs a future to its end, and the workers of this thread's clients beside it.
 ///
 /// # Panics
@@ -77,8 +81,13 @@ impl TestClock {
     /// the network, nor for workers on IndexedDB: use [`Queue::watch`](super::Queue::watch) for those.
     pub async fn advance(&self, by: Duration) {
         let end = instant(system_time(self.0.now.get() + millis(by)));
-        loop {
-            let next = self.run_due().await;
+        for stops in 0_u64.. {
+            let mut next = self.run_due().await;
+            if stops < FINE_STOPS {
+                let sleepers = self.0.sleepers.borrow();
+                let waiting = sleepers.iter().filter(|(_, sleeper)| !sleeper.is_canceled());
+                next = waiting.map(|(until, _)| *until).fold(next, f64::min);
+            }
             if self.0.now.get() >= end {
                 return;
             }

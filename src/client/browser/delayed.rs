@@ -9,7 +9,6 @@ use wasm_bindgen::JsValue;
 use super::serializer::Plain;
 use crate::base::{Body, Value};
 use crate::client::delayed::DelayedMessage;
-use crate::client::error::ClientError;
 use crate::client::id::MessageId;
 use crate::model;
 use crate::web::convert::{Opaque, read};
@@ -49,13 +48,18 @@ impl From<DelayedMessage> for JsValue {
     }
 }
 
-/// Reads what `JsValue::from` has made. Anything else is an `InvalidArgument`.
-impl TryFrom<JsValue> for DelayedMessage {
-    type Error = ClientError;
-
-    fn try_from(value: JsValue) -> Result<Self, ClientError> {
-        let record: Record = read(&value, "message")?;
-        Ok(Self(model::DelayedMessage {
+/// Reads what `JsValue::from` has made. If a store fetches anything else, the broker moves that to the error queue.
+impl From<JsValue> for DelayedMessage {
+    fn from(value: JsValue) -> Self {
+        let Ok(record) = read::<Record>(&value, "message") else {
+            let value = Value(value);
+            let id = value.field("messageId").text().unwrap_or_default();
+            return Self(model::DelayedMessage {
+                body: Body::small(value),
+                ..model::DelayedMessage::with_id(id.into())
+            });
+        };
+        Self(model::DelayedMessage {
             message_id: record.message_id.text(),
             destination: record.destination,
             time: record.time,
@@ -63,6 +67,6 @@ impl TryFrom<JsValue> for DelayedMessage {
             properties: record.properties.into_iter().collect(),
             body: Body { value: Value::from(record.body).into(), packing: record.packing, size: record.size },
             number_of_retries: record.number_of_retries,
-        }))
+        })
     }
 }

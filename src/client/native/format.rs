@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use num_traits::ToPrimitive;
+use rmp_serde::decode::Error;
 use rmp_serde::{Deserializer, Serializer};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -22,7 +23,11 @@ pub(crate) fn serialize<T: Serialize + ?Sized>(body: &T) -> Result<(Value, f64),
 pub(crate) fn deserialize<T: DeserializeOwned>(value: &Value) -> Result<T, String> {
     let bytes = value.bytes().unwrap_or_else(|| vec![NIL]);
     let mut deserializer = Deserializer::new(bytes.as_slice()).with_human_readable();
-    serde_path_to_error::deserialize(&mut deserializer).map_err(|error| error.to_string())
+    serde_path_to_error::deserialize(&mut deserializer).map_err(|error| match error.inner() {
+        // Its text is about MessagePack, which the application does not know of.
+        mismatch @ Error::TypeMismatch(_) => error.to_string().replace(&mismatch.to_string(), "invalid type"),
+        _ => error.to_string(),
+    })
 }
 
 pub(crate) fn text_object(fields: &BTreeMap<String, String>) -> Value {

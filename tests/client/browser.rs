@@ -1,0 +1,88 @@
+use std::collections::BTreeMap;
+
+use futures_util::FutureExt;
+use wasm_bindgen::JsValue;
+
+use crate::support::*;
+
+mount! {
+    javascript_sees_plain_objects_and_a_bigint_only_where_a_number_would_round,
+    no_value_of_javascript_stops_a_worker,
+    a_blob_is_stored_and_outlasts_its_client,
+    an_open_that_was_dropped_does_not_block_the_next,
+}
+
+/// A body as JavaScript sees it.
+#[derive(Serialize, Deserialize)]
+struct Js(#[serde(with = "serde_wasm_bindgen::preserve")] JsValue);
+
+fn js(expression: &str, body: &JsValue) -> JsValue {
+    js_sys::Function::new_with_args("body", &format!("return {expression}")).call1(&JsValue::NULL, body).unwrap()
+}
+
+fn random_name() -> String {
+    format!("client-{}", js_sys::Math::random())
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Order {
+    ids: Vec<u64>,
+    extras: BTreeMap<String, u32>,
+    next: Option<Box<Order>>,
+}
+
+async fn javascript_sees_plain_objects_and_a_bigint_only_where_a_number_would_round(shop: Shop) -> Result<()> {
+    let order = Order { ids: vec![(1 << 53) - 1, 1 << 53], extras: [("salt".into(), 1)].into(), next: None };
+    shop.client.queue("orders").await?.enqueue(&order).await?;
+    let Js(body) = shop.client.queue("orders").await?.pending().await?.remove(0).body?;
+    assert_eq!(
+        js("JSON.stringify(body, (_, value) => typeof value === 'bigint' ? `${value}n` : value)", &body),
+        r#"{"ids":[9007199254740991,"9007199254740992n"],"extras":{"salt":1},"next":null}"#
+    );
+    Ok(())
+}
+
+async fn no_value_of_javascript_stops_a_worker(shop: Shop) -> Result<()> {
+    let name = random_name();
+    let client = Client::builder(&name).on_critical_error(shop.errors.writer()).open().await?;
+    let orders = client.queue::<Order>("orders").keep_outcomes(secs(60)).await?;
+    let (_worker, raw) = (orders.activate(async |_| {}), pocket_broker::BrowserBroker::open(&name).await?);
+    for (body, problem) in [
+        ("undefined", "expected struct Order"),
+        ("{ ids: [2 ** 53] }", "ids[0]: invalid type"),
+        ("{ ids: [2n ** 64n] }", "ids[0]: Couldn't deserialize u64"),
+        ("{ ids: null }", "ids: invalid type"),
+        ("{ ids: new Date() }", "ids: invalid type"),
+        ("{ extras: [null] }", "a list where a map is expected"),
+        ("(body = {}, body.next = body)", "it contains itself"),
+    ] {
+        let message = raw.message("DEFAULT", js(body, &JsValue::NULL));
+        let id = message.id.to_string().parse()?;
+        raw.enqueue("orders", vec![message], Default::default(), None).await?;
+        let OutcomeState::<()>::Failed(error) = orders.outcome(id).await?.state else { panic!("{body} was handled") };
+        assert_has(error, problem);
+    }
+    assert_eq!(orders.outcome(orders.enqueue(&Order::default()).await?).await?.state, OutcomeState::Done(()));
+    Client::delete(name).await?;
+    assert_has(&shop.errors.take()[0], "its database was deleted");
+    Ok(())
+}
+
+async fn a_blob_is_stored_and_outlasts_its_client(_: Shop) -> Result<()> {
+    let name = random_name();
+    let photos = async || Client::builder(&name).on_critical_error(drop).open().await?.queue::<Js>("photos").await;
+    photos().await?.enqueue(&Js(js("new Blob([new Uint8Array(100000)])", &JsValue::NULL))).await?;
+    assert_eq!(js("body.size", &photos().await?.pending().await?.remove(0).body?.0), 100_000);
+    Client::delete(name).await
+}
+
+async fn an_open_that_was_dropped_does_not_block_the_next(shop: Shop) -> Result<()> {
+    let name = random_name();
+    let builder = Client::builder(&name).clock(&shop.clock);
+    assert!(builder.clone().open().now_or_never().is_none());
+    let client = builder.open().await?;
+    assert_has(Client::builder(&name).open().await.unwrap_err(), "`clock` differs");
+    client.close().await;
+    Client::delete(name).await
+}

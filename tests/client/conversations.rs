@@ -1,0 +1,135 @@
+use futures_util::FutureExt;
+use futures_util::future::join;
+use pocket_broker::client::{RowStatus, SentBy};
+use pocket_broker::prelude::DialogEvent::{Ended, Error, Timer};
+
+use crate::support::*;
+
+mount! {
+    retention_keeps_both_directions_until_the_end,
+    retention_has_bounds,
+    a_contract_limits_what_each_end_sends,
+    timers_and_the_lifetime_arrive_as_events,
+    a_handler_sets_a_timer_and_ends_with_an_error,
+    the_worker_of_a_queue_ends_a_dialog_that_its_peer_has_ended,
+    receive_moves_an_unreadable_body_to_the_error_queue,
+    a_receive_that_was_dropped_while_it_waited_takes_nothing,
+}
+
+async fn services(shop: &Shop) -> Result<(Service<String>, Service<u32>)> {
+    Ok((shop.client.service("Counter").await?, shop.client.service("Kitchen").await?))
+}
+
+async fn events(dialog: &Conversation<String>) -> Result<Vec<DialogEvent<String>>> {
+    let mut events = Vec::new();
+    while let Some(message) = dialog.receive().await? {
+        events.push(message.body);
+    }
+    Ok(events)
+}
+
+async fn retention_keeps_both_directions_until_the_end(shop: Shop) -> Result<()> {
+    shop.client.service::<String>("Counter").retention(true).await?;
+    let (counter, kitchen) = services(&shop).await?;
+    let dialog = counter.begin_dialog("Kitchen").await?;
+    let id = dialog.send(&7).header("waiter", "3").await?;
+    let order = kitchen.receive().await?.unwrap();
+    assert_eq!((order.id, &order.body, &*order.headers["waiter"]), (id, &DialogEvent::Message(7), "3"));
+    kitchen.conversation(order.conversation).send("ready").await?;
+    assert_eq!(events(&dialog).await?, [DialogEvent::Message("ready".into())]);
+
+    let rows = dialog.select().await?;
+    assert_eq!(
+        Vec::from_iter(rows.iter().map(|row| row.status())),
+        [RowStatus::RetainedSent, RowStatus::RetainedReceived]
+    );
+    assert_eq!(rows[0].message::<u32>()?.body, order.body);
+    dialog.end().await?;
+    assert!(counter.select().await?.is_empty());
+    assert_eq!(kitchen.receive().await?.unwrap().body, Ended);
+    Ok(())
+}
+
+async fn retention_has_bounds(shop: Shop) -> Result<()> {
+    let counter = shop.client.service::<()>("Counter").retain_at_most(2).retain_for(secs(60)).await?;
+    let dialog = counter.begin_dialog("orders").await?;
+    for order in 1..=3 {
+        dialog.send(&order).await?;
+    }
+    assert_eq!(counter.select().await?.len(), 2);
+    shop.clock.advance(secs(120)).await;
+    assert_eq!(counter.select().await?.len(), 0);
+    Ok(())
+}
+
+async fn a_contract_limits_what_each_end_sends(shop: Shop) -> Result<()> {
+    let types = [("Order", SentBy::Initiator), ("Bill", SentBy::Target)];
+    shop.client.service::<u32>("Kitchen").contract("Ordering", types).await?;
+    let (counter, kitchen) = services(&shop).await?;
+    let dialog = counter.begin_dialog("Kitchen").contract("Ordering").await?;
+    assert_eq!(dialog.send(&1).message_type("Bill").await.unwrap_err().code(), ErrorCode::WrongDirection);
+    dialog.send(&1).message_type("Order").await?;
+    assert_eq!(kitchen.receive().await?.unwrap().message_type, "Order");
+    Ok(())
+}
+
+async fn timers_and_the_lifetime_arrive_as_events(shop: Shop) -> Result<()> {
+    let (counter, _) = services(&shop).await?;
+    let dialog = counter.begin_dialog("Kitchen").lifetime(secs(60)).reuse("table-7").await?;
+    assert_eq!(counter.begin_dialog("Kitchen").reuse("table-7").await?.handle(), dialog.handle());
+    dialog.begin_timer("remind", secs(10)).await?;
+    dialog.begin_timer("leave", secs(5)).await?;
+    dialog.cancel_timer("leave").await?;
+    shop.clock.advance(secs(10)).await;
+    assert_eq!(events(&dialog).await?, [Timer("remind".into())]);
+    shop.clock.advance(secs(50)).await;
+    assert!(matches!(events(&dialog).await?[..], [Error { code: ..0, .. }]));
+    Ok(())
+}
+
+async fn a_handler_sets_a_timer_and_ends_with_an_error(shop: Shop) -> Result<()> {
+    let (counter, kitchen) = services(&shop).await?;
+    let _cook = kitchen.activate_with(async |message, tx| match message.body {
+        Timer(name) => Ok(tx.end(message.conversation).with_error(7, name).await?),
+        _ => Ok(tx.begin_timer(message.conversation, "burnt", secs(5)).await?),
+    });
+    let tx = shop.client.begin()?;
+    let dialog = tx.begin_dialog(&counter, "Kitchen").await?;
+    tx.send(&dialog, &1).delay(secs(5)).await?;
+    tx.commit().await?;
+    let (early, ()) = join(dialog.receive().timeout(secs(9)).into_future(), shop.clock.advance(secs(9))).await;
+    assert_eq!(early?, None);
+    let (answer, ()) = join(dialog.receive().timeout(Duration::MAX).into_future(), shop.clock.advance(secs(1))).await;
+    assert_eq!(answer?.unwrap().body, Error { code: 7, description: "burnt".into() });
+    Ok(())
+}
+
+async fn the_worker_of_a_queue_ends_a_dialog_that_its_peer_has_ended(shop: Shop) -> Result<()> {
+    let dialog = services(&shop).await?.0.begin_dialog("orders").await?;
+    let _worker = shop.orders.activate(shop.handler(drop));
+    dialog.send(&1).await?;
+    dialog.end().await?;
+    assert_eq!((shop.handled_after(0).await, shop.states().await), (vec![1], vec![]));
+    Ok(())
+}
+
+async fn receive_moves_an_unreadable_body_to_the_error_queue(shop: Shop) -> Result<()> {
+    let (counter, kitchen) = services(&shop).await?;
+    let dialog = counter.begin_dialog("Kitchen").await?;
+    let bad = dialog.send("one").await?;
+    dialog.send(&2).await?;
+    assert_eq!(kitchen.receive().await?.unwrap().body, DialogEvent::Message(2));
+    assert_eq!(kitchen.queue().pending_matching(PendingState::Failed).await?[0].id, bad);
+    Ok(())
+}
+
+async fn a_receive_that_was_dropped_while_it_waited_takes_nothing(shop: Shop) -> Result<()> {
+    let (counter, kitchen) = services(&shop).await?;
+    let mut waiting = kitchen.receive().timeout(Duration::MAX).into_future();
+    assert_eq!(waiting.as_mut().now_or_never(), None);
+    let dialog = counter.begin_dialog("Kitchen").await?;
+    drop(waiting);
+    dialog.send(&1).await?;
+    assert_eq!(kitchen.receive().await?.unwrap().body, DialogEvent::Message(1));
+    Ok(())
+}

@@ -1,0 +1,177 @@
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::time::SystemTime;
+
+use pocket_broker::client::{DelayedDelivery, DelayedMessage, DelayedStore, TransactionMode};
+
+use crate::support::*;
+
+mount! {
+    delayed_messages_are_listed_moved_cancelled_and_never_early,
+    a_custom_store_behaves_like_the_built_in_one,
+    a_transaction_moves_and_cancels_at_its_commit,
+    a_store_that_keeps_failing_is_reported_and_loses_nothing,
+    a_message_that_the_store_fails_to_remove_is_delivered_once,
+    failed_messages_move_to_the_chosen_error_queue,
+    a_store_can_refuse_to_open,
+}
+
+#[derive(Clone, Default)]
+struct ListStore {
+    messages: Rc<RefCell<Vec<DelayedMessage>>>,
+    is_full: Rc<Cell<bool>>,
+}
+
+impl DelayedStore for ListStore {
+    type Error = &'static str;
+
+    async fn initialize(&self, _: &str, mode: TransactionMode) -> Result<(), Self::Error> {
+        if mode == TransactionMode::None { Err("not this mode") } else { Ok(()) }
+    }
+
+    async fn store(&self, message: DelayedMessage) -> Result<bool, Self::Error> {
+        #[cfg(target_arch = "wasm32")]
+        let message = DelayedMessage::from(wasm_bindgen::JsValue::from(message));
+        if self.is_full.get() {
+            return Err("no room");
+        }
+        let is_new = self.list().await?.iter().all(|other| other.id() != message.id());
+        self.messages.borrow_mut().extend(is_new.then_some(message));
+        Ok(is_new)
+    }
+
+    async fn remove(&self, id: MessageId) -> Result<bool, Self::Error> {
+        if self.is_full.get() {
+            return Err("no room");
+        }
+        Ok(self.messages.borrow_mut().extract_if(.., |message| message.id() == id).count() > 0)
+    }
+
+    async fn increment_failure_count(&self, id: MessageId, next_attempt: SystemTime) -> Result<bool, Self::Error> {
+        let mut messages = self.messages.borrow_mut();
+        let message = messages.iter_mut().find(|message| message.id() == id);
+        Ok(message.map(|message| message.record_failure(next_attempt)).is_some())
+    }
+
+    async fn next(&self) -> Result<Option<SystemTime>, Self::Error> {
+        Ok(self.list().await?.iter().map(DelayedMessage::due_at).min())
+    }
+
+    async fn fetch_next_due(&self, at: SystemTime) -> Result<Option<DelayedMessage>, Self::Error> {
+        Ok(self.list().await?.into_iter().filter(|message| message.due_at() <= at).min_by_key(DelayedMessage::due_at))
+    }
+
+    async fn release(&self, _: MessageId) -> Result<(), Self::Error> {
+        Ok(())
+    }
+
+    async fn list(&self) -> Result<Vec<DelayedMessage>, Self::Error> {
+        Ok(self.messages.borrow().clone())
+    }
+}
+
+async fn with_store(shop: Shop, store: &ListStore, settings: DelayedDelivery) -> Result<Shop> {
+    let builder = Client::builder("shop").in_memory().clock(&shop.clock).on_critical_error(shop.errors.writer());
+    let client = builder.delayed_store(store.clone()).delayed_delivery(settings).open().await?;
+    Ok(Shop { orders: client.queue("orders").await?, client, ..shop })
+}
+
+async fn delayed_messages_are_listed_moved_cancelled_and_never_early(shop: Shop) -> Result<()> {
+    let (_worker, now) = (shop.orders.activate(shop.handler(drop)), shop.client.now());
+    let moved = shop.orders.enqueue(&1).deliver_at(now + secs(30)).await?;
+    let cancelled = shop.orders.enqueue(&2).delay(secs(20)).await?;
+    shop.orders.enqueue(&3).delay(Duration::from_micros(1_500)).await?;
+    shop.clock.advance(Duration::from_millis(1)).await;
+    assert_eq!(Vec::from_iter(shop.client.delayed().await?.iter().map(DelayedMessage::body)), [Ok(3), Ok(2), Ok(1)]);
+    assert!(shop.client.reschedule(moved, now + secs(86_400 * 365)).await?);
+    assert!(shop.client.cancel_delayed(cancelled).await?);
+    shop.clock.advance(Duration::from_millis(1)).await;
+    assert_eq!(shop.handled.take(), [3]);
+    assert_eq!((shop.handled_after(86_400 * 365 - 1).await, shop.handled_after(1).await), (vec![], vec![1]));
+    assert!(!shop.client.cancel_delayed(moved).await?);
+    Ok(())
+}
+
+async fn a_custom_store_behaves_like_the_built_in_one(shop: Shop) -> Result<()> {
+    let shop = with_store(shop, &ListStore::default(), DelayedDelivery::new()).await?;
+    delayed_messages_are_listed_moved_cancelled_and_never_early(shop).await
+}
+
+async fn a_transaction_moves_and_cancels_at_its_commit(shop: Shop) -> Result<()> {
+    let (tx, later) = (shop.client.begin()?, shop.client.now() + secs(9));
+    assert!(tx.cancel_delayed(shop.orders.enqueue(&1).delay(secs(1)).await?).await?);
+    assert!(tx.reschedule(shop.orders.enqueue(&2).delay(secs(1)).await?, later).await?);
+    assert_eq!(shop.client.delayed().await?.len(), 2);
+    tx.commit().await?;
+    assert_eq!(Vec::from_iter(shop.client.delayed().await?.iter().map(DelayedMessage::due_at)), [later]);
+    Ok(())
+}
+
+async fn a_store_that_keeps_failing_is_reported_and_loses_nothing(shop: Shop) -> Result<()> {
+    let store = ListStore::default();
+    let shop = with_store(shop, &store, DelayedDelivery::new().time_to_trigger_store_circuit_breaker(secs(5))).await?;
+    store.is_full.set(true);
+    shop.orders.enqueue(&1).key("a").header("waiter", "3").delay(secs(600)).await?;
+    shop.clock.advance(secs(4)).await;
+    assert_eq!(shop.errors.take(), []);
+    shop.clock.advance(secs(10)).await;
+    assert_has(&shop.errors.take()[0], "has failed in `store`: no room");
+    store.is_full.set(false);
+    shop.clock.advance(secs(100)).await;
+    assert_eq!(store.messages.borrow()[0].destination(), "orders");
+    shop.clock.advance(secs(600)).await;
+    let order = shop.orders.pending_matching(Filter::key("a")).await?.remove(0);
+    assert_eq!((order.body, order.state, &*order.headers["waiter"]), (Ok(1), PendingState::Ready, "3"));
+    assert!(store.messages.borrow().is_empty());
+    Ok(())
+}
+
+async fn a_message_that_the_store_fails_to_remove_is_delivered_once(shop: Shop) -> Result<()> {
+    let store = ListStore::default();
+    let shop = with_store(shop, &store, DelayedDelivery::new()).await?;
+    let _worker = shop.orders.activate(shop.handler(drop));
+    shop.orders.enqueue(&1).delay(secs(5)).await?;
+    shop.clock.advance(secs(4)).await;
+    store.is_full.set(true);
+    shop.clock.advance(secs(1)).await;
+    assert_eq!(store.messages.borrow()[0].number_of_retries(), 1);
+    store.is_full.set(false);
+    assert_eq!(shop.handled_after(60).await, [1]);
+    assert!(store.messages.borrow().is_empty());
+    Ok(())
+}
+
+async fn failed_messages_move_to_the_chosen_error_queue(shop: Shop) -> Result<()> {
+    let shop = with_store(shop, &ListStore::default(), DelayedDelivery::new().error_queue("failed")).await?;
+    shop.orders.enqueue(&1).time_to_live(secs(1)).await?;
+    shop.clock.advance(secs(1)).await;
+    assert_eq!(shop.client.queue::<u32>("failed").await?.pending().await?[0].body, Ok(1));
+    Ok(())
+}
+
+#[cfg(target_arch = "wasm32")]
+#[wasm_bindgen_test::wasm_bindgen_test]
+async fn a_stored_object_is_delivered_and_a_damaged_one_moves_to_the_error_queue() -> Result<()> {
+    let store = ListStore::default();
+    let shop = with_store(Shop::open().await, &store, DelayedDelivery::new()).await?;
+    // Applications keep such objects, so the second must stay readable.
+    let objects = [
+        r#"{"messageId":"3f0c1b9e-7d52-4a86-9c11-5e2d8a4b6f01"}"#,
+        r#"{"messageId":"3f0c1b9e-7d52-4a86-9c11-5e2d8a4b6f02","destination":"orders","time":1893456001000,
+            "numberOfRetries":0,"headers":null,"properties":{"messageType":"DEFAULT","priority":"5"},
+            "body":7,"packing":0,"size":8}"#,
+    ];
+    store.messages.replace(objects.map(|object| js_sys::JSON::parse(object).unwrap().into()).into());
+    shop.clock.advance(secs(1)).await;
+    assert_eq!(shop.states().await, [(7, PendingState::Ready)]);
+    assert_eq!(shop.client.queue::<()>("error").await?.pending().await?.len(), 1);
+    assert!(store.messages.borrow().is_empty());
+    Ok(())
+}
+
+async fn a_store_can_refuse_to_open(shop: Shop) -> Result<()> {
+    let settings = DelayedDelivery::new().transaction_mode(TransactionMode::None);
+    let opened = with_store(shop, &ListStore::default(), settings).await;
+    assert_has(opened.err().unwrap(), "has failed in `initialize`: not this mode");
+    Ok(())
+}

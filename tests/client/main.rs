@@ -1,0 +1,20 @@
+//! The typed API, natively and in a browser. The conformance suite tests the rules below it.
+
+// A test that panics says where and why: that is what it is for.
+#![allow(clippy::indexing_slicing, clippy::panic, clippy::panic_in_result_fn, clippy::unwrap_used)]
+
+#[macro_use]
+mod support;
+
+mod bodies;
+#[cfg(target_arch = "wasm32")]
+mod browser;
+mod conversations;
+mod delayed;
+#[cfg(not(target_arch = "wasm32"))]
+mod native;
+mod queues;
+mod workers;
+
+#[cfg(target_arch = "wasm32")]
+wasm_bindgen_test::wasm_bindgen_test_configure!(run_in_browser);
