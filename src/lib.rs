@@ -59,9 +59,7 @@ mod web;
 mod work;
 
 #[doc(no_inline)]
-pub use client::Client;
-#[doc(inline)]
-pub use client::testing;
+pub use client::{Client, testing};
 
 /// What most applications need: `use pocket_broker::prelude::*;`.
 pub mod prelude {

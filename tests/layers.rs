@@ -57,7 +57,7 @@ fn rank(layer: &str) -> Option<usize> {
 }
 
 fn first_word(text: &str) -> &str {
-    text.split(|letter: char| !letter.is_alphanumeric() && letter != '_').next().unwrap_or_default()
+    text.split(|letter: char| !letter.is_alphanumeric() && letter != '_' && letter != '$').next().unwrap_or_default()
 }
 
 /// The lines that name a higher layer, or name something through the crate root, which hides its layer.

@@ -19,7 +19,7 @@
 //! ```
 //!
 //! Outside a browser, workers run on the test's thread, and every call of a client lets them do all that they can before
-//! it returns. Any executor works. With this module's `block_on`, workers also run while the test awaits something else.
+//! it returns. Any executor works. With [`block_on`], workers also run while the test awaits something else.
 
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
@@ -38,11 +38,11 @@ use crate::base::{Clock, Instant, Timer};
 /// otherwise take millions of stops.
 const FINE_STOPS: u64 = 500;
 
-/// Runs a future to its end, and the workers of this thread's clients beside it.
+/// Runs a future to its end, and the workers of this thread's clients beside it. It exists only outside a browser.
 ///
 /// # Panics
 /// If it is called inside another `block_on`.
-#[cfg(not(target_arch = "wasm32"))]
+#[cfg(any(doc, not(target_arch = "wasm32")))]
 pub fn block_on<F: IntoFuture>(future: F) -> F::Output {
     futures_executor::block_on(platform::drive(future.into_future()))
 }
