@@ -24,10 +24,11 @@ TARGET := $(or $(CARGO_TARGET_DIR),target)
 WASM := pkg/wasm/pocket_broker_bg.wasm
 BOUND := $(TARGET)/bindgen/pocket_broker_bg.wasm
 DIST := pkg/dist/index.js
+MANIFEST := pkg/package.json
 
 # Folders are among the sources because a deleted file changes nothing else.
 RUST_SOURCES := Cargo.toml Cargo.lock $(shell find src -name '*.rs' -o -type d)
-TS_SOURCES := $(wildcard pkg/*.mjs pkg/package.json pkg/package-lock.json pkg/tsconfig*.json) $(shell find pkg/src -name '*.ts*' -o -name '*.css' -o -type d)
+TS_SOURCES := $(wildcard pkg/*.mjs pkg/package-lock.json pkg/tsconfig*.json) $(shell find pkg/src -name '*.ts*' -o -name '*.css' -o -type d)
 
 # What rustc's wasm32-unknown-unknown and wasm-bindgen use by themselves, in every browser since 2022; wasm-opt is to add no more.
 WASM_FEATURES := mutable-globals sign-ext nontrapping-float-to-int bulk-memory multivalue reference-types
@@ -56,11 +57,17 @@ test: ## the quick suite, which CI runs, with the time of each step and a count 
 test-all: ## the full suite, in parts: those that have not yet passed on this commit, or PART=name
 	@.ci/test-all $(PART)
 
-build: $(DIST) ## the wasm and the npm package, in pkg/
+build: $(MANIFEST) $(DIST) ## the wasm and the npm package, in pkg/
+
+# The file's age says nothing, because `wasm-pack build` writes it too. The script compares contents, and also restores pkg/README.md.
+.PHONY: always
+$(MANIFEST): always
+	@.ci/tools node
+	@node pkg/manifest.mjs
 
 # The package says itself where its wasm is (pkg/src/wasm/load.ts): a second place in the glue would make bundlers copy the file twice.
 # Cargo does no link-time optimization while it also builds the rlib, so this asks for the cdylib alone.
-$(WASM): $(RUST_SOURCES) pkg/order-wasm.mjs
+$(WASM): $(RUST_SOURCES) pkg/order-wasm.mjs | $(MANIFEST)
 	@.ci/tools wasm-target wasm-bindgen npm-pkg
 	RUSTFLAGS="$(RUSTFLAGS) $(REMAP)" cargo rustc --locked --lib --crate-type cdylib --profile npm --target $(WASM32)
 	wasm-bindgen --target web --no-typescript --omit-default-module-path --remove-producers-section --out-dir $(TARGET)/bindgen \
@@ -71,7 +78,7 @@ $(WASM): $(RUST_SOURCES) pkg/order-wasm.mjs
 	cp $(TARGET)/bindgen/pocket_broker.js pkg/wasm/
 	$(WASM_OPT) --reorder-functions-by-name --strip-debug $(BOUND) -o $@
 
-$(DIST): $(WASM) $(TS_SOURCES)
+$(DIST): $(WASM) $(MANIFEST) $(TS_SOURCES)
 	@.ci/tools npm-pkg
 	rm -rf pkg/dist
 	npm --prefix pkg run --silent build:ts
@@ -244,3 +251,4 @@ size: build ## what a page downloads: the outbox entry and the engine, with gzip
 
 clean: ## remove everything that was built
 	rm -rf target dist wasm LICENSE-THIRD-PARTY site/content site/dist site/node_modules pkg/dist pkg/wasm pkg/node_modules tests/*/node_modules
+	rm -rf pkg/{package.json,README.md,CHANGELOG.md,LICENSE-*,.gitignore,pocket_broker*,snippets}

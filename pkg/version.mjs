@@ -1,4 +1,4 @@
-// Run by `npm version`: the version is set in package.json, and the crate and the manifest for installs from git follow it.
+// Run by `npm version`: copies the new version to the crate and to the root's manifest, from which the one in this folder is generated.
 import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 

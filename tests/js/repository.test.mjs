@@ -1,9 +1,10 @@
 /** Files of the repository that must agree with each other. Needs no browser. */
 import assert from "node:assert/strict";
-import { readdirSync } from "node:fs";
+import { readdirSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import ts from "typescript";
+import { cleanCheckout } from "./support/checkout.mjs";
 import { read } from "./support/code-blocks.mjs";
 import { ROOT } from "./support/paths.mjs";
 import { SLOW } from "./support/suites.mjs";
@@ -13,6 +14,30 @@ const readJson = (path) => JSON.parse(read(path));
 test("the manifest for installs from git describes the same package as pkg/package.json", () => {
   const describe = ({ private: _private, scripts: _scripts, devDependencies: _tools, ...rest }) => rest;
   assert.deepEqual(describe(readJson("package.json")), describe(readJson("pkg/package.json")));
+});
+
+// tests/packaging/wasm-pack.check.mjs does this with the real wasm-pack and the whole build.
+test("git tracks no file that wasm-pack writes, and `make build` restores the manifest and the README once", (t) => {
+  const { folder, run } = cleanCheckout(t);
+  const build = "make build --assume-old=pkg/dist/index.js";
+  run(`
+    cd pkg
+    printf '*' >.gitignore
+    echo '{ "name": "pocket-broker", "main": "pocket_broker.js" }' >package.json
+    cp ../README.md ../LICENSE-* .
+    touch pocket_broker{.js,.d.ts,_bg.js,_bg.wasm,_bg.wasm.d.ts}
+  `);
+  assert.equal(run("git status --porcelain"), "");
+
+  run(build);
+  assert.equal(run("cat pkg/package.json"), read("pkg/package.json"));
+  assert.equal(JSON.parse(run("cat pkg/package.json")).private, undefined);
+  assert.equal(run("cat pkg/README.md"), read("pkg/npm-readme.md"));
+  assert.equal(run("touch pkg/src/new.ts; git status --porcelain"), "?? pkg/src/new.ts\n");
+
+  const { mtimeMs } = statSync(join(folder, "pkg/package.json"));
+  run(build);
+  assert.equal(statSync(join(folder, "pkg/package.json")).mtimeMs, mtimeMs);
 });
 
 test("the docs mark a cited test with † exactly if `make test` leaves it out", () => {

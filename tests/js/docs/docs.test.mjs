@@ -51,7 +51,7 @@ for (const page of pages().filter((path) => path.includes(process.env.PAGE ?? ""
 test("the quick start is ten lines at most, and the same in the package", () => {
   const first = (page) => blocks(read(page)).find(({ language }) => language === "js").code;
   assert.ok(first("README.md").trim().split("\n").length <= 10);
-  assert.equal(first("pkg/README.md"), first("README.md"));
+  assert.equal(first("pkg/npm-readme.md"), first("README.md"));
 });
 
 test("the README's other programs are ten lines at most, too", () => {
