@@ -98,11 +98,11 @@ test-native: ## the rules, the simulations and the doctests, without a browser (
 	@.ci/tools rust
 ifeq ($(QUICK),1)
 	cargo test --no-fail-fast --lib $(patsubst tests/%.rs,--test %,$(wildcard tests/*.rs))
-	SEEDS=16 cargo test --test simulation -- $(SEEDED)
-	cargo test --doc
+	cargo test --test simulation -- $(SEEDED)
 else
-	cargo test --no-fail-fast -- $(SKIP:%=--skip %)
+	ALL_SEEDS=1 cargo test --no-fail-fast --all-targets -- --include-ignored $(SKIP:%=--skip %)
 endif
+	cargo test --doc -- $(SKIP:%=--skip %)
 
 simulate: simulate-rust simulate-js ## all simulations, for a night (SEEDS=20000, FROM=1; one seed: SEED=17, which prints its trace)
 

@@ -63,7 +63,7 @@ use self::run::Summary;
 use self::sabotage::Sabotage;
 use self::seeds::check_seeds;
 
-/// Without a wish.
+/// The number of seeds with `ALL_SEEDS=1`.
 const SEEDS: u64 = 2_000;
 /// So many seeds see a broken broker, if it takes that many: what is rare is met in one of hundreds.
 const SABOTAGED: usize = 1_500;
@@ -160,6 +160,7 @@ fn a_message_lost_from_the_error_queue_is_noticed() {
 }
 
 #[test]
+#[ignore = "searches many seeds; `make test-native` runs it"]
 fn a_due_row_that_is_not_stored_is_noticed() {
     assert!(is_found(Sabotage::Sleep, Mix::Lanes, Kind::Lost));
 }
@@ -215,6 +216,7 @@ fn a_cancel_without_a_tombstone_is_noticed() {
 }
 
 #[test]
+#[ignore = "searches many seeds; `make test-native` runs it"]
 fn a_poller_that_wakes_late_is_noticed_among_storage_faults() {
     for (mix, text) in [(Mix::Later, "overdue in the built-in store"), (Mix::Elsewhere, "overdue in the custom store")]
     {
@@ -263,6 +265,7 @@ fn an_early_expiry_is_noticed() {
 }
 
 #[test]
+#[ignore = "searches many seeds; `make test-native` runs it"]
 fn an_expiry_of_a_running_message_is_noticed() {
     assert!(is_found_in_pending(Sabotage::NoMark, Kind::Expired, "while it was running"));
 }
@@ -273,6 +276,7 @@ fn an_expired_message_that_is_received_is_noticed() {
 }
 
 #[test]
+#[ignore = "searches many seeds; `make test-native` runs it"]
 fn an_expired_message_that_stays_in_its_queue_is_noticed() {
     assert!(is_found_in_pending(Sabotage::LongLife, Kind::Late, "a poll has left it"));
 }

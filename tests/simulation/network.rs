@@ -21,7 +21,7 @@ use crate::number;
 use crate::origin::{Kind, Violation};
 use crate::seeds::check_seeds;
 
-/// Without a wish.
+/// The number of seeds with `ALL_SEEDS=1`.
 const SEEDS: u64 = 40;
 /// Every so many have 100 brokers.
 const CROWDED: u64 = 20;

@@ -23,7 +23,7 @@ use self::run::run;
 use crate::sabotage::Sabotage;
 use crate::seeds::for_seeds;
 
-/// The default number of seeds.
+/// The number of seeds with `ALL_SEEDS=1`.
 const SEEDS: u64 = 100;
 /// Every hard case must occur, and every sabotage be noticed, within this many seeds.
 const FIRST_SEEDS: u64 = 150;
@@ -34,6 +34,7 @@ fn dependents_wait_and_each_message_has_one_final_outcome() {
 }
 
 #[test]
+#[ignore = "searches many seeds; `make test-native` runs it"]
 fn the_first_runs_reach_cycles_overtaking_and_the_other_hard_cases() {
     let mut reached = BTreeSet::new();
     for seed in 1..=FIRST_SEEDS {
@@ -46,6 +47,7 @@ fn the_first_runs_reach_cycles_overtaking_and_the_other_hard_cases() {
 }
 
 #[test]
+#[ignore = "searches many seeds; `make test-native` runs it"]
 fn each_sabotage_is_noticed_by_its_check() {
     for (sabotage, text) in [
         (Sabotage::NoAfter, "no order gives these answers\nReceive"),

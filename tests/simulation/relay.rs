@@ -19,7 +19,7 @@ use crate::origin::Kind;
 use crate::sabotage::Sabotage;
 use crate::seeds::for_seeds;
 
-/// The default number of seeds.
+/// The number of seeds with `ALL_SEEDS=1`.
 const SEEDS: u64 = 300;
 /// Every hard case must occur within this many seeds.
 const FIRST_SEEDS: u64 = 40;
