@@ -5,7 +5,7 @@
 // WebKit and the settings of its compilers, a limit on the start and a second try of a start that failed (never of a test), the end
 // of every process that a run left behind, and the rule that a run without a single test has failed.
 import { execFileSync, spawn } from "node:child_process";
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { access, constants, mkdtemp, readdir, readFile, rm } from "node:fs/promises";
 import { availableParallelism } from "node:os";
 import { delimiter, join, resolve } from "node:path";
@@ -242,8 +242,8 @@ async function main() {
 
 function hasModuleServiceWorkers() {
   if (browser !== "firefox") return true;
-  const path = JSON.parse(readFileSync(join(root, "webdriver.json"), "utf8"))["moz:firefoxOptions"].binary;
-  const major = Number(/(\d+)\./.exec(execFileSync(path, ["--version"], { encoding: "utf8" }))?.[1]);
+  // geckodriver looks for this name on PATH, too.
+  const major = Number(/(\d+)\./.exec(execFileSync("firefox", ["--version"], { encoding: "utf8" }))?.[1]);
   return !(major < 147);
 }
 

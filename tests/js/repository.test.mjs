@@ -40,6 +40,10 @@ test("git tracks no file that wasm-pack writes, and `make build` restores the ma
   assert.equal(statSync(join(folder, "pkg/package.json")).mtimeMs, mtimeMs);
 });
 
+test("webdriver.json leaves it to each driver to find its browser", () => {
+  for (const [name, { binary }] of Object.entries(readJson("webdriver.json"))) assert.equal(binary, undefined, name);
+});
+
 test("the docs mark a cited test with † exactly if `make test` leaves it out", () => {
   const citations = [...(read("docs/guarantees.md") + read("docs/security.md")).matchAll(/\[“?([^[\]]+?)”?\]\(\.\.\/(tests\/js\/.+?)\)( †)?/g)];
   const isLeftOut = (title, file) => file.includes("/torture/")

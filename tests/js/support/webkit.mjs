@@ -5,16 +5,16 @@ import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { EventEmitter, once } from "node:events";
 import { rmSync } from "node:fs";
-import { mkdtemp, readFile, rm } from "node:fs/promises";
+import { mkdtemp, rm } from "node:fs/promises";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as pause } from "node:timers/promises";
-import { ROOT } from "./paths.mjs";
 import { keyboard, mouse } from "./webkit-input.mjs";
 import { WEBKIT_SETTINGS } from "./webkit-settings.mjs";
 
+const MINIBROWSER = process.env.MINIBROWSER ?? "/usr/lib/x86_64-linux-gnu/webkit2gtk-4.1/MiniBrowser";
 const START_LIMIT = 60_000;
 const SCRIPT_LIMIT = 240_000; // Less than what `fetch` waits for an answer.
 
@@ -93,8 +93,6 @@ async function startDriver(env) {
   return { child, base };
 }
 
-const browserOptions = async () => JSON.parse(await readFile(join(ROOT, "webdriver.json"), "utf8"))["webkitgtk:browserOptions"];
-
 const environment = (display, folder) => ({
   ...process.env,
   DISPLAY: display.name,
@@ -111,7 +109,7 @@ const environment = (display, folder) => ({
  */
 export async function startUndriven(profile, args) {
   const display = await startDisplay();
-  const { child } = start((await browserOptions()).binary, args, { env: environment(display, profile), stdio: "ignore" });
+  const { child } = start(MINIBROWSER, args, { env: environment(display, profile), stdio: "ignore" });
   child.once("exit", () => [child.pid, display.child.pid].forEach(endGroup));
   return child;
 }
@@ -140,7 +138,7 @@ export async function launchWebKit({ settings, visible = false } = {}) {
     children.push(display.child);
     const driver = await startDriver({ ...environment(display, folder), ...settings });
     children.push(driver.child);
-    const options = await browserOptions();
+    const options = { binary: MINIBROWSER, args: ["--automation"] };
     const session = command(driver.base, "POST", "/session", {
       capabilities: { alwaysMatch: { "webkitgtk:browserOptions": options, timeouts: { script: SCRIPT_LIMIT, pageLoad: START_LIMIT } } },
     });
