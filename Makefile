@@ -97,7 +97,7 @@ SEEDED := seeds brokers_receive relays_move dependents_wait
 test-native: ## the rules, the simulations and the doctests, without a browser (QUICK=1: 16 seeds of each simulation; SKIP=text leaves tests out)
 	@.ci/tools rust
 ifeq ($(QUICK),1)
-	cargo test --no-fail-fast --lib $(patsubst tests/%.rs,--test %,$(wildcard tests/*.rs))
+	cargo test --no-fail-fast --lib --test client $(patsubst tests/%.rs,--test %,$(wildcard tests/*.rs))
 	cargo test --test simulation -- $(SEEDED)
 else
 	ALL_SEEDS=1 cargo test --no-fail-fast --all-targets -- --include-ignored $(SKIP:%=--skip %)
@@ -228,7 +228,7 @@ lint-rust: ## formatting, clippy and rustdoc, native and wasm32
 	cargo clippy --all-targets -- -D warnings
 	cargo fmt --manifest-path tests/fuzz/Cargo.toml --check
 	cargo clippy --manifest-path tests/fuzz/Cargo.toml --config profile.dev.debug=false --no-default-features -- -D warnings
-	cargo clippy --workspace --lib --examples --test window --test dedicated_worker --target $(WASM32) -- -D warnings
+	cargo clippy --workspace --lib --examples --test client --test window --test dedicated_worker --target $(WASM32) -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps
 	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --target $(WASM32)
 
