@@ -15,27 +15,28 @@ const folder = await copy("../../examples/rust-app");
 await run(folder, `wasm-bindgen --target web --out-dir dist "${wasm}"`);
 await writeFile(join(folder, "empty.html"), "<!doctype html>");
 
-test("a Rust app runs a conversation, then answers and hears JavaScript in another tab", { timeout: 120_000 }, async (t) => {
+test("a Rust app runs a conversation, then answers JavaScript in another tab", { timeout: 120_000 }, async (t) => {
   const url = await host(t, folder, { mounts: { "/pkg/": (await packed()).root } });
   const rust = await open(t, url);
   assert.equal(await outputOf(rust), ANSWER);
 
-  const heard = new Promise((done) => rust.on("console", (message) => { if (/^changed: .*mail/.test(message.text())) done(); }));
   const js = await openPage(rust.browserContext(), `${url}empty.html`);
-  const answer = await js.evaluate(async () => {
+  const result = await js.evaluate(async () => {
     const { openBroker } = await import("/pkg/dist/index.js");
-    const broker = await openBroker("shop", { definitions: { queues: { mail: {} } } });
-    await broker.enqueue("mail", "only this tab touches the queue");
+    const broker = await openBroker("shop");
     const dialog = await broker.beginDialog({ from: "Counter", to: "Kitchen" });
     await dialog.send("DEFAULT", "bread");
-    return (await dialog.receive({ timeout: Infinity }))[0].body;
+    const [answer, end] = await dialog.receive({ timeout: Infinity });
+    return { answer: answer.body, end: end.messageTypeName, retained: await broker.select("Kitchen").toArray() };
   });
-  assert.equal(answer, "Your bread is ready");
-  await heard;
+  assert.equal(result.answer, "Your bread is ready");
+  assert.match(result.end, /EndDialog$/);
+  assert.deepEqual(result.retained, []);
+  js.check();
   rust.check();
 });
 
-test("dropping the last BrowserBroker closes the database", { timeout: 120_000 }, async (t) => {
+test("dropping the last handle of a Client closes the database", { timeout: 120_000 }, async (t) => {
   const url = await host(t, folder);
   const kitchen = await open(t, url);
   const counter = await openPage(kitchen.browserContext(), `${url}empty.html`);

@@ -1,59 +1,46 @@
-//! A counter orders dishes and a kitchen confirms them, in the same tab or in different ones.
+//! A counter orders dishes and a kitchen cooks them, in the same tab or in different ones.
 #![cfg(target_arch = "wasm32")]
 
-use pocket_broker::definitions::{DEFAULT, Definitions, QueueOptions, ServiceOptions};
-use pocket_broker::{BeginDialog, BrowserBroker, EndOptions, ReceiveOptions, Rows};
+use pocket_broker::prelude::*;
 use wasm_bindgen::prelude::*;
-
-#[wasm_bindgen]
-extern "C" {
-    #[wasm_bindgen(js_namespace = console)]
-    fn log(text: &str);
-}
-
-async fn open_shop() -> Result<BrowserBroker, JsError> {
-    let broker = BrowserBroker::open("shop").await?;
-    let queue = |name: &str| (name.into(), QueueOptions::default());
-    let service = |queue: &str| ServiceOptions { queue: Some(queue.into()), contracts: vec![DEFAULT.into()] };
-    let queues = vec![queue("counter"), queue("kitchen")];
-    let services = vec![("Counter".into(), service("counter")), ("Kitchen".into(), service("kitchen"))];
-    broker.define(Definitions { queues, services, ..Default::default() }).await?;
-    Ok(broker)
-}
-
-fn wait_for_one() -> ReceiveOptions {
-    ReceiveOptions { top: Some(1.0), timeout: Some(f64::INFINITY), ..Default::default() }
-}
 
 /// Orders a dish and returns the kitchen's answer.
 #[wasm_bindgen]
-pub async fn order(dish: String) -> Result<Option<String>, JsError> {
-    let broker = open_shop().await?;
-    let options = BeginDialog { from: "Counter".into(), to: "Kitchen".into(), ..Default::default() };
-    let dialog = broker.begin_dialog(options).await?.handle;
-    broker.send(vec![dialog.clone()], vec![broker.message(DEFAULT, dish)], None).await?;
-
-    let options = ReceiveOptions { conversation: Some(dialog.clone()), ..wait_for_one() };
-    let answers = broker.receive("counter", options, None).await?;
-    broker.end_conversation(&dialog, EndOptions::default()).await?;
-    Ok(answers.iter().flat_map(Rows::messages).find_map(|answer| answer.body.text()))
+pub async fn order(dish: String) -> Result<String, JsError> {
+    let client = Client::builder("shop").open().await?;
+    let counter = client.service::<String>("Counter").await?;
+    let dialog = counter.begin_dialog("Kitchen").await?;
+    dialog.send(&dish).await?;
+    let answer = dialog.receive().timeout(Duration::from_secs(60)).await?;
+    dialog.end().await?;
+    match answer.map(|answer| answer.body) {
+        Some(DialogEvent::Message(text)) => Ok(text),
+        _ => Err(JsError::new("The kitchen has not answered.")),
+    }
 }
 
-/// Answers orders for as long as the page is open.
+/// Starts to answer orders, for as long as the page is open.
 #[wasm_bindgen]
 pub async fn cook() -> Result<(), JsError> {
-    let broker = open_shop().await?;
-    broker.on_change(|queues| log(&format!("changed: {}", queues.join(", "))));
-    loop {
-        // A transaction that is dropped rolls back, so an error leaves the order in its queue.
-        let tx = broker.begin()?;
-        for order in tx.receive("kitchen", wait_for_one()).await?.iter().flat_map(Rows::messages) {
-            if let Some(dish) = order.body.text() {
-                let answer = broker.message(DEFAULT, format!("Your {dish} is ready"));
-                tx.send(vec![order.conversation_handle.clone()], vec![answer]).await?;
+    let client = Client::builder("shop").open().await?;
+    let kitchen = client.service::<String>("Kitchen").retention(true).await?;
+    let worker = kitchen.clone().activate_with(async move |message, tx| {
+        let dialog = kitchen.conversation(message.conversation);
+        match message.body {
+            DialogEvent::Message(_) => tx.begin_timer(&dialog, "cooked", Duration::from_secs(1)).await?,
+            DialogEvent::Timer(_) => {
+                // Retention has kept the order, even if the page was reloaded meanwhile.
+                for row in dialog.select().await? {
+                    if let DialogEvent::Message(dish) = row.message::<String>()?.body {
+                        tx.send(&dialog, &format!("Your {dish} is ready")).await?;
+                    }
+                }
+                tx.end(&dialog).await?;
             }
-            tx.end_conversation(&order.conversation_handle, EndOptions::default()).await?;
+            _ => tx.end(&dialog).await?,
         }
-        tx.commit().await?;
-    }
+        Ok(())
+    });
+    worker.detach();
+    Ok(())
 }
