@@ -15,6 +15,7 @@ use super::queue::Queue;
 use super::receive::Receive;
 use super::scope::Scope;
 use super::time::{instant, millis};
+use super::transaction::Transaction;
 use crate::base::{Body, Value};
 use crate::features::views::Extent;
 use crate::model::{Delay, RowFilter, Rows};
@@ -24,7 +25,7 @@ use crate::verbs::{self, Answer, BeginTimer, End, EndError, EndOptions, TimerOpt
 /// One end of a conversation, which receives bodies of type `T`. Messages arrive once and in order. The conversation is
 /// stored until both ends have called [`end`](Self::end); dropping this handle changes nothing.
 ///
-/// Each call is a commit of its own. A handler holds its conversation, so it uses its [`Transaction`](super::Transaction)
+/// Each call is a commit of its own. A handler holds its conversation, so it uses its [`Transaction`]
 /// instead.
 pub struct Conversation<T> {
     pub(super) queue: Queue<T>,
@@ -80,6 +81,28 @@ impl<T> Conversation<T> {
     }
 }
 
+impl Transaction {
+    /// [`Conversation::send`] in this transaction.
+    pub fn send(&self, on: impl Into<ConversationHandle>, body: &(impl Serialize + ?Sized)) -> SendMessage {
+        SendMessage::new(self.scope(), on.into(), Draft::new(body))
+    }
+
+    /// [`Conversation::begin_timer`] in this transaction.
+    pub async fn begin_timer(&self, on: impl Into<ConversationHandle>, name: &str, timeout: Duration) -> Result<()> {
+        set_timer(self.scope(), on.into(), name, Some(timeout)).await
+    }
+
+    /// [`Conversation::cancel_timer`] in this transaction.
+    pub async fn cancel_timer(&self, on: impl Into<ConversationHandle>, name: &str) -> Result<()> {
+        set_timer(self.scope(), on.into(), name, None).await
+    }
+
+    /// [`Conversation::end`] in this transaction.
+    pub fn end(&self, conversation: impl Into<ConversationHandle>) -> EndConversation {
+        EndConversation::new(self.scope(), conversation.into())
+    }
+}
+
 impl<T> From<&Conversation<T>> for ConversationHandle {
     fn from(conversation: &Conversation<T>) -> Self {
         conversation.handle
@@ -105,12 +128,7 @@ pub(super) async fn select<T>(queue: &Queue<T>, conversation: Option<Conversatio
     Ok(all.rows.iter().flat_map(Rows::messages).map(Row).collect())
 }
 
-pub(super) async fn set_timer(
-    scope: Scope,
-    handle: ConversationHandle,
-    name: &str,
-    timeout: Option<Duration>,
-) -> Result<()> {
+async fn set_timer(scope: Scope, handle: ConversationHandle, name: &str, timeout: Option<Duration>) -> Result<()> {
     let options = TimerOptions { name: name.into(), body: Body::small(Value::object(vec![("name", name.into())])) };
     let timer = BeginTimer::new(&scope.connection.core.host, &handle.text(), timeout.map(millis), options);
     scope.call(Call::Verb(Verb::BeginTimer(timer))).await.map(drop)
@@ -178,7 +196,7 @@ pub struct SendMessage {
 awaitable!(SendMessage => MessageId);
 
 impl SendMessage {
-    pub(super) fn new(scope: Scope, handle: ConversationHandle, draft: Draft) -> Self {
+    fn new(scope: Scope, handle: ConversationHandle, draft: Draft) -> Self {
         Self { scope, handle, draft, delay: None }
     }
 
@@ -226,7 +244,7 @@ pub struct EndConversation {
 awaitable!(EndConversation => ());
 
 impl EndConversation {
-    pub(super) fn new(scope: Scope, handle: ConversationHandle) -> Self {
+    fn new(scope: Scope, handle: ConversationHandle) -> Self {
         Self { scope, end: End { handle: handle.text(), options: EndOptions::default() } }
     }
 

@@ -179,6 +179,13 @@ impl<T: DeserializeOwned + 'static> Queue<T> {
     }
 }
 
+impl Transaction {
+    /// [`Queue::enqueue`] in this transaction.
+    pub fn enqueue<T: Serialize>(&self, queue: &Queue<T>, body: &T) -> Enqueue {
+        Enqueue::new(Scope::new(&queue.connection, Some(&self.engine)), &queue.name, body)
+    }
+}
+
 impl<T> Clone for Queue<T> {
     fn clone(&self) -> Self {
         Self::new(&self.connection, Rc::clone(&self.name))

@@ -179,6 +179,14 @@ impl<T: DeserializeOwned + 'static> Service<T> {
     }
 }
 
+impl Transaction {
+    /// [`Service::begin_dialog`] in this transaction.
+    pub fn begin_dialog<T>(&self, from: &Service<T>, to: impl Into<String>) -> BeginDialog<T> {
+        let scope = Scope::new(&from.queue().connection, Some(&self.engine));
+        BeginDialog::new(scope, from.queue(), from.name(), to.into())
+    }
+}
+
 impl<T> Clone for Service<T> {
     fn clone(&self) -> Self {
         Self { name: Rc::clone(&self.name), queue: self.queue.clone() }

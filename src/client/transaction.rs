@@ -1,19 +1,12 @@
-//! Changes that are committed together.
+//! Changes that are committed together. `queue`, `service` and `conversation` add the methods for their types.
 
 use std::rc::Rc;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
-use serde::Serialize;
-
-use super::body::Draft;
 use super::connection::{Connection, in_task};
-use super::conversation::{BeginDialog, EndConversation, SendMessage, set_timer};
-use super::enqueue::Enqueue;
 use super::error::Result;
-use super::id::{ConversationHandle, MessageId};
-use super::queue::Queue;
+use super::id::MessageId;
 use super::scope::Scope;
-use super::service::Service;
 use super::time::instant;
 use crate::runtime::transaction;
 
@@ -45,37 +38,6 @@ impl Transaction {
         Ok(Self { connection: Rc::clone(connection), engine: connection.begin()? })
     }
 
-    /// [`Queue::enqueue`] in this transaction.
-    pub fn enqueue<T: Serialize>(&self, queue: &Queue<T>, body: &T) -> Enqueue {
-        Enqueue::new(Scope::new(&queue.connection, Some(&self.engine)), &queue.name, body)
-    }
-
-    /// [`Service::begin_dialog`] in this transaction.
-    pub fn begin_dialog<T>(&self, from: &Service<T>, to: impl Into<String>) -> BeginDialog<T> {
-        let scope = Scope::new(&from.queue().connection, Some(&self.engine));
-        BeginDialog::new(scope, from.queue(), from.name(), to.into())
-    }
-
-    /// [`Conversation::send`](super::Conversation::send) in this transaction.
-    pub fn send(&self, on: impl Into<ConversationHandle>, body: &(impl Serialize + ?Sized)) -> SendMessage {
-        SendMessage::new(self.scope(), on.into(), Draft::new(body))
-    }
-
-    /// [`Conversation::begin_timer`](super::Conversation::begin_timer) in this transaction.
-    pub async fn begin_timer(&self, on: impl Into<ConversationHandle>, name: &str, timeout: Duration) -> Result<()> {
-        set_timer(self.scope(), on.into(), name, Some(timeout)).await
-    }
-
-    /// [`Conversation::cancel_timer`](super::Conversation::cancel_timer) in this transaction.
-    pub async fn cancel_timer(&self, on: impl Into<ConversationHandle>, name: &str) -> Result<()> {
-        set_timer(self.scope(), on.into(), name, None).await
-    }
-
-    /// [`Conversation::end`](super::Conversation::end) in this transaction.
-    pub fn end(&self, conversation: impl Into<ConversationHandle>) -> EndConversation {
-        EndConversation::new(self.scope(), conversation.into())
-    }
-
     /// [`Client::reschedule`](super::Client::reschedule) in this transaction.
     pub async fn reschedule(&self, id: MessageId, to: SystemTime) -> Result<bool> {
         let engine = Rc::clone(&self.engine);
@@ -96,7 +58,7 @@ impl Transaction {
         in_task(async move { self.engine.commit().await }).await
     }
 
-    fn scope(&self) -> Scope {
+    pub(super) fn scope(&self) -> Scope {
         Scope::new(&self.connection, Some(&self.engine))
     }
 }

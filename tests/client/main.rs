@@ -11,6 +11,8 @@ mod bodies;
 mod browser;
 mod conversations;
 mod delayed;
+#[cfg(target_arch = "wasm32")]
+mod first_example;
 #[cfg(not(target_arch = "wasm32"))]
 mod native;
 mod queues;

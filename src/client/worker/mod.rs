@@ -13,12 +13,13 @@ pub use self::handler::{HandlerError, HandlerOutput};
 use self::reader::{Control, Handler, Options, Readers};
 use super::body::encode;
 use super::connection::Connection;
-use super::id::ConversationHandle;
 use super::message::{Message, Read};
 use super::platform;
 use super::time::millis;
 use super::transaction::Transaction;
 use crate::model;
+use crate::runtime::call::Call;
+use crate::verbs::{End, EndOptions, Verb};
 
 /// The npm package's limit, which keeps the number of all attempts from overflowing.
 const MOST_RETRIES: u32 = 1_000_000;
@@ -119,7 +120,11 @@ impl<T: 'static> WorkerBuilder<T> {
             Box::pin(async move {
                 Ok(match read(row).map_err(HandlerError::unreadable)? {
                     Some(body) => encode(&handler(Message::new(row, body), tx).await?),
-                    None => encode(&tx.end(ConversationHandle::of(&row.conversation_handle)).await?),
+                    None => {
+                        let end = End { handle: Rc::clone(&row.conversation_handle), options: EndOptions::default() };
+                        tx.scope().call(Call::Verb(Verb::End(end))).await?;
+                        encode(&())
+                    }
                 })
             })
         });
