@@ -213,6 +213,13 @@ bench-uploads: build ## the peak memory of staging, relaying and sending files o
 	@.ci/tools npm-js chromium firefox-alone
 	node bench/upload-memory.mjs
 
+.PHONY: bench-rust
+bench-rust: build ## a Rust handler beside a JavaScript one
+	@.ci/tools npm-js wasm-target wasm-bindgen chromium firefox-alone
+	cargo build --locked --package bench-rust --profile npm --target $(WASM32)
+	wasm-bindgen --target web --no-typescript --out-dir bench/rust/dist $(TARGET)/$(WASM32)/npm/bench_rust.wasm
+	node bench/run.mjs $(addprefix --line rust-,one-key keys keys-8 unordered-8)
+
 GROWTH := due-of-many next-of-many open-with-many growth-messages growth-delayed growth-retained growth-conversations
 bench-growth: build ## the lines about growth with 1 000 000 of each kind, for a night
 	@.ci/tools npm-js chromium firefox-alone
@@ -250,5 +257,5 @@ size: build ## what a page downloads: the outbox entry and the engine, with gzip
 	@node .ci/size.mjs
 
 clean: ## remove everything that was built
-	rm -rf target dist wasm LICENSE-THIRD-PARTY site/content site/dist site/node_modules pkg/dist pkg/wasm pkg/node_modules tests/*/node_modules
+	rm -rf target dist wasm LICENSE-THIRD-PARTY site/content site/dist site/node_modules bench/rust/dist pkg/dist pkg/wasm pkg/node_modules tests/*/node_modules
 	rm -rf pkg/{package.json,README.md,CHANGELOG.md,LICENSE-*,.gitignore,pocket_broker*,snippets}
