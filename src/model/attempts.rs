@@ -118,6 +118,12 @@ impl Retry {
         }
     }
 
+    /// Whether the row goes behind the queue's ready messages when its wait is over. Otherwise a few messages whose
+    /// attempts keep timing out would occupy the readers for ever.
+    pub(crate) fn goes_last(&self) -> bool {
+        self.attempts.max(self.postponed) >= 3
+    }
+
     /// Whether it waits for the application instead of a time.
     pub(crate) fn is_on_hold(&self) -> bool {
         self.until.is_some_and(|(at, _)| at == NEVER)

@@ -9,7 +9,8 @@
 //! | to transmit | [0, 3, remote service, when, 10 − priority, time, side] and [0, 4, time, side] | rows await transmission |
 //!
 //! "When" is the earliest time to transmit, or 0 for now. "Time" is when the wait began. "Order" is a lower bound of
-//! the queuing order of the oldest unread row: it is corrected lazily, not at every RECEIVE.
+//! the queuing order of the oldest unread row: it is corrected lazily, not at every RECEIVE. A row that keeps failing
+//! gets a new order here after each wait, which puts it behind the ready ones.
 //!
 //! The transmission queue has no object store. Held messages are already stored at the receiver, hidden, and messages
 //! for a remote service stay at the sender. The entries of kinds 2 and 4 find them.

@@ -115,9 +115,11 @@ fn reconcile(work: &mut UnitOfWork<'_>, id: EndpointId, arrivals: &BTreeMap<Endp
     let was_blocked = before.is_some_and(EndpointRecord::is_blocked);
     // After a wait, the oldest unread row may be older than the rows that just arrived.
     let has_waited = was_blocked || before.is_some_and(EndpointRecord::waits);
+    let may_be_late = has_waited || before.is_some_and(EndpointRecord::goes_last);
     if let Some(side) = cached.current.as_mut().and_then(|conversation| conversation.side_mut(id.role).as_mut()) {
         let arrived = arrivals.get(&id).copied().unwrap_or(side.first_order);
-        let entry = if has_waited { side.first_order } else { side.entry.unwrap_or(arrived) };
+        let kept = side.entry.filter(|_| !may_be_late || side.goes_last());
+        let entry = kept.unwrap_or(if may_be_late { side.first_order } else { arrived });
         side.entry = side.is_ready().then_some(entry);
         side.held_entry = (side.held_count() > 0).then(|| side.held_entry.unwrap_or(arrived));
         side.expiry = side.expiry.filter(|_| side.cursor < side.next_expected);

@@ -96,6 +96,11 @@ fn end_wait(work: &mut UnitOfWork<'_>, id: EndpointId, is_meant: IsMeant<'_>) ->
     let queue = work.queue_of(side.service)?;
     let Some(retry) = side.retry.as_mut().filter(|retry| is_meant(retry, &queue.name)) else { return Ok(None) };
     let until = retry.until;
+    let is_due = until.is_some_and(|(at, _)| at <= work.now);
+    if is_due && retry.goes_last() {
+        work.reserve_orders(queue.number, 1)?;
+        side.entry = Some(work.orders(side.service, 1)?);
+    }
     if retry.is_on_hold() {
         // Like a redriven message, it starts over and keeps the headers of its failure.
         **retry = Retry { headers: retry.headers.clone(), ..Retry::new(retry.row) };

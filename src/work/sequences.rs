@@ -33,14 +33,17 @@ impl UnitOfWork<'_> {
                 *wanted.entry(self.queue_of(service)?.number).or_default() += rows;
             }
         }
-        for (number, count) in wanted.iter() {
-            let queue = self.queue(*number)?;
-            if queue.next_order + count > queue.end_of_orders {
-                // More rows than one block holds take several consecutive blocks.
-                let size = count.div_ceil(ORDERS).max(1) * ORDERS;
-                let first = self.claim(Number::Order, size)?;
-                self.change_queue(*number, |queue| (queue.next_order, queue.end_of_orders) = (first, first + size));
-            }
+        wanted.iter().try_for_each(|(number, count)| self.reserve_orders(*number, *count))
+    }
+
+    /// Ensures that a queue has `count` order numbers left.
+    pub(crate) fn reserve_orders(&mut self, number: u32, count: u64) -> Outcome<()> {
+        let queue = self.queue(number)?;
+        if queue.next_order + count > queue.end_of_orders {
+            // More rows than one block holds take several consecutive blocks.
+            let size = count.div_ceil(ORDERS).max(1) * ORDERS;
+            let first = self.claim(Number::Order, size)?;
+            self.change_queue(number, |queue| (queue.next_order, queue.end_of_orders) = (first, first + size));
         }
         Ok(())
     }

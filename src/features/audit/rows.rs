@@ -245,6 +245,7 @@ fn check_entries(side: &EndpointRecord, runs: &[Run], problems: &mut Vec<String>
     };
     if let (Some(entry), Some(oldest)) = (side.entry, oldest(Status::Ready))
         && entry > oldest
+        && !side.goes_last()
     {
         problems.push(format!("its turn is {entry}, and the oldest unread row has the order {oldest}"));
     }

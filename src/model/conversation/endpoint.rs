@@ -35,7 +35,8 @@ pub(crate) struct EndpointRecord {
     pub(crate) copied_intervals: Vec<Interval>,
     pub(crate) system: Vec<SystemRow>,
     pub(crate) next_system: u64,
-    /// The order in the key of its ready entry, if it has one. At most the order of its oldest unread row.
+    /// The order in the key of its ready entry, if it has one. At most the order of its oldest unread row, unless it
+    /// [goes last](Self::goes_last).
     pub(crate) entry: Option<u64>,
     pub(crate) held: Option<Held>,
     /// The order in the key of its held entry, while messages are held back.
@@ -158,6 +159,11 @@ impl EndpointRecord {
     /// Whether it is in a back-off after a failure, or on hold. RECEIVE skips it until that ends.
     pub(crate) fn waits(&self) -> bool {
         self.retry.as_ref().is_some_and(|retry| retry.until.is_some())
+    }
+
+    /// See [`Retry::goes_last`].
+    pub(crate) fn goes_last(&self) -> bool {
+        self.retry.as_ref().is_some_and(|retry| retry.goes_last())
     }
 
     /// Whether it needs an entry in the ready index.

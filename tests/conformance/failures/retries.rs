@@ -1,10 +1,12 @@
 //! What handlers that fail come to when nobody has said anything about it, when there is no way out for long, and while activation is off.
 
+use std::collections::BTreeSet;
+
 use pocket_broker::clock::Clock;
 use pocket_broker::definitions::{QueueOptions, Status};
 use pocket_broker::error::ErrorCode;
 use pocket_broker::store::StoreName;
-use pocket_broker::{FailureKind, Next, ReceiveOptions, Recoverability, Recovered, RowFilter};
+use pocket_broker::{FailureKind, Finally, Next, ReceiveOptions, Recoverability, Recovered, RowFilter};
 
 use super::super::repair::quarantine::failed;
 use super::super::support::shop::{Shop, begin, refused, show_all, top_of};
@@ -14,6 +16,8 @@ mount! {
     b105_activation_stays_off_for_new_tabs_until_any_tab_switches_it_on,
     d35_messages_postponed_for_an_hour_all_stay_in_their_queue_in_order,
     d35_by_default_a_message_is_dead_lettered_after_24_attempts,
+    d35_messages_that_keep_timing_out_take_turns_with_newer_ones,
+    d35_after_a_message_that_went_last_its_conversation_regains_its_place,
 }
 
 /// The handler of the first row that can be had fails; `None`: there is none.
@@ -79,6 +83,49 @@ async fn d35_messages_postponed_for_an_hour_all_stay_in_their_queue_in_order(sho
         assert_eq!(shop.receive("kitchen").await, [first, "0 Note 1 0", "0 Note 2 1", "0 Note 3 2"]);
     }
     assert_eq!((shop.records_in(StoreName::Due).await, shop.queue("kitchen").await.ready), (0, 0));
+}
+
+/// Each attempt takes 30 s and no wait exceeds a minute, so one of the three is always ready.
+async fn d35_messages_that_keep_timing_out_take_turns_with_newer_ones(shop: &Shop) {
+    let retry_forever = Recoverability { immediate_retries: 0, finally: Finally::RetryForever, ..Default::default() };
+    let time_out = async |kind| {
+        let transaction = begin(shop);
+        let rows = transaction.receive("kitchen", top_of(1)).await.expect("the queue is on");
+        shop.pass(30_000.0).await;
+        transaction.recover(failure(kind), retry_forever.clone()).await.expect("it can be stored");
+        show_all(&rows).remove(0)
+    };
+    for name in ["a", "b", "c"] {
+        shop.order(name).await;
+    }
+    let mut all = ["a", "b", "c"].map(|name| format!("0 Order 0 {name}")).to_vec();
+    for (kind, newer) in [(FailureKind::Later(None), "d"), (FailureKind::Ordinary, "e")] {
+        for _ in 0..20 {
+            time_out(kind).await;
+        }
+        shop.order(newer).await;
+        all.push(format!("0 Order 0 {newer}"));
+        let mut tried = BTreeSet::new();
+        for _ in 0..2 * all.len() {
+            tried.insert(time_out(kind).await);
+        }
+        assert_eq!(Vec::from_iter(tried), all);
+    }
+}
+
+async fn d35_after_a_message_that_went_last_its_conversation_regains_its_place(shop: &Shop) {
+    let dialog = shop.order("a1").await;
+    shop.send(&dialog.initiator, "Note", "a2").await;
+    shop.order("b1").await;
+    for _ in 0..3 {
+        let (row, _) = try_and_fail(shop, FailureKind::Later(None)).await.expect("it is ready");
+        assert_eq!(row, "0 Order 0 a1", "it keeps its place after the first two waits");
+        shop.pass(60_000.0).await;
+    }
+    shop.order("c1").await;
+    for expected in ["0 Order 0 b1", "0 Order 0 a1", "0 Note 1 a2", "0 Order 0 c1"] {
+        assert_eq!(shop.receive_top("kitchen", 1).await, [expected]);
+    }
 }
 
 /// It is kept with the queue, and switched on again by anybody.
