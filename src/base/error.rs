@@ -24,7 +24,7 @@ struct Facts {
 
 macro_rules! codes {
     ($($(#[doc = $doc:literal])+ $name:ident, $retryable:literal, $number:expr;)+) => {
-        /// The meaning of an [`Error`]. JavaScript sees the name.
+        /// The kind of an error. JavaScript sees the name.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         #[non_exhaustive]
         pub enum ErrorCode { $($(#[doc = $doc])+ $name,)+ }

@@ -24,13 +24,18 @@ pub(super) fn encode<T: Serialize + ?Sized>(body: &T) -> Result<Body> {
 }
 
 pub(super) fn decode<T: DeserializeOwned>(value: &Value, packing: u32) -> Result<T> {
+    decode_named("body", value, packing)
+}
+
+/// `name` is what the error calls the value.
+pub(super) fn decode_named<T: DeserializeOwned>(name: &str, value: &Value, packing: u32) -> Result<T> {
     let body = match packing {
         AS_IS => format::deserialize(value),
         WITH_BYTES => format::deserialize(&value.field("value")),
         _ => Err("it is still in the staging store of a JavaScript outbox".into()),
     };
     body.map_err(|problem| {
-        let text = format!("The body can't be read as `{}`: {problem}.", type_name::<T>());
+        let text = format!("The {name} can't be read as `{}`: {problem}.", type_name::<T>());
         ClientError::new(ErrorCode::ValidationFailed, text)
     })
 }

@@ -64,6 +64,15 @@ impl Deref for Connection {
     }
 }
 
+/// By identity. UI frameworks compare the handles that they get as properties.
+impl PartialEq for Connection {
+    fn eq(&self, other: &Self) -> bool {
+        std::ptr::eq(self, other)
+    }
+}
+
+impl Eq for Connection {}
+
 impl Drop for Connection {
     fn drop(&mut self) {
         let broker = Rc::clone(&self.broker);

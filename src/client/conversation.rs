@@ -115,6 +115,14 @@ impl<T> Clone for Conversation<T> {
     }
 }
 
+impl<T> PartialEq for Conversation<T> {
+    fn eq(&self, other: &Self) -> bool {
+        self.queue == other.queue && self.handle == other.handle
+    }
+}
+
+impl<T> Eq for Conversation<T> {}
+
 impl<T> fmt::Debug for Conversation<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Conversation").field(&self.handle.0).finish()

@@ -1,5 +1,6 @@
 //! The options of one `enqueue`.
 
+use std::fmt::Display;
 use std::rc::Rc;
 use std::time::{Duration, SystemTime};
 
@@ -49,9 +50,9 @@ impl Enqueue {
     }
 
     /// Messages with the same key are handled in order, and do not hold up other keys. All messages without a key share
-    /// one order.
-    pub fn key(mut self, key: impl AsRef<str>) -> Self {
-        self.options.key = Some(key.as_ref().into());
+    /// one order. A key is stored as its text, so `7` and `"7"` are the same.
+    pub fn key(mut self, key: impl Display) -> Self {
+        self.options.key = Some(key.to_string().into());
         self
     }
 
@@ -88,14 +89,14 @@ impl Enqueue {
 
     /// Holds the message back until the messages that `key` has pending now are done. If one of them is cancelled, this
     /// message fails. Call it once for each key.
-    pub fn after(self, key: impl AsRef<str>) -> Self {
+    pub fn after(self, key: impl Display) -> Self {
         let queue = Rc::clone(&self.queue);
         self.after_in(queue, key)
     }
 
     /// [`after`](Self::after) for a key of another queue.
-    pub fn after_in(mut self, queue: impl AsRef<str>, key: impl AsRef<str>) -> Self {
-        self.after.push(Dependency { queue: queue.as_ref().into(), key: key.as_ref().into() });
+    pub fn after_in(mut self, queue: impl AsRef<str>, key: impl Display) -> Self {
+        self.after.push(Dependency { queue: queue.as_ref().into(), key: key.to_string().into() });
         self
     }
 
@@ -108,8 +109,8 @@ impl Enqueue {
 
     /// For the length of `window`, further messages with this id are ignored. Outside a transaction, their `enqueue`
     /// gives the [`MessageId`] of the first.
-    pub fn dedupe_id(mut self, id: impl AsRef<str>, window: Duration) -> Self {
-        (self.options.dedupe_id, self.options.dedupe_window) = (Some(id.as_ref().into()), millis(window));
+    pub fn dedupe_id(mut self, id: impl Display, window: Duration) -> Self {
+        (self.options.dedupe_id, self.options.dedupe_window) = (Some(id.to_string().into()), millis(window));
         self
     }
 

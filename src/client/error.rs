@@ -45,20 +45,26 @@ impl fmt::Display for ClientError {
 
 impl std::error::Error for ClientError {}
 
-/// The engine's texts name the functions and options of the npm package.
+/// The engine's texts name the functions, options and units of the npm package.
 pub(super) fn with_rust_names(text: &str) -> String {
-    const NAMES: [(&str, &str); 11] = [
+    const NAMES: &[(&str, &str)] = &[
         (" openBroker.", " `Client::builder`."),
         ("with define or alterQueue", "with `Client::queue`"),
         ("limit with alterQueue", "limit with `Client::queue`"),
         ("with retryNow,", "with `retry_now`,"),
         ("`ordered: false`", "`unordered`"),
         ("`dedupeId`", "`dedupe_id`"),
+        ("`dedupeWindow`", "`window`"),
         ("`deliverAt`", "`deliver_at`"),
         ("`keepOutcomes`", "`keep_outcomes`"),
         ("`lockTimeout`", "`lock_timeout`"),
         ("`maxLength`", "`max_length`"),
         ("`timeToLive`", "`time_to_live`"),
+        // A `Duration` is never negative, so only one bound can be at fault.
+        ("is not a number of milliseconds from 0 on", "is too long"),
+        ("is neither a number of milliseconds from 0 on nor null, which cancels the timer", "is too long"),
+        ("is not a number of milliseconds from 0 to 3 155 760 000 000,", "is longer than"),
+        ("Give milliseconds from 1 to 2 147 483 647 000 (68 years)", "Give a time from 1 ms to 68 years"),
     ];
     NAMES.iter().fold(text.to_owned(), |text, (js, rust)| text.replace(js, rust))
 }

@@ -18,7 +18,7 @@ use crate::model::DelayedFilter;
 /// An open broker. All tabs and workers that open the same name share its messages, from Rust or JavaScript.
 ///
 /// It closes when its clones, queues, services, workers and streams have all been dropped.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Client {
     pub(super) connection: Rc<Connection>,
 }

@@ -3,7 +3,8 @@
 //! A call with options returns a builder, such as [`Enqueue`], which does nothing until it is awaited. Once a change has
 //! begun, it finishes even if its future is dropped.
 //!
-//! Handles are `Clone`, and belong to the thread that opened them. Errors, ids and messages are `Send` and `Sync`.
+//! Handles are `Clone`, and belong to the thread that opened them. Two are equal if they name the same thing and come
+//! from the same `open`. Errors, ids and messages are `Send` and `Sync`.
 //!
 //! <!-- This layer converts types and calls `broker`. It must not contain broker rules, or use `wasm`. -->
 

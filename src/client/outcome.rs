@@ -6,7 +6,7 @@ use std::time::SystemTime;
 use futures_util::future::select;
 use serde::de::DeserializeOwned;
 
-use super::body::decode;
+use super::body::decode_named;
 use super::connection::{Connection, RECHECK};
 use super::error::{Result, with_rust_names};
 use super::id::MessageId;
@@ -82,7 +82,9 @@ fn read<R: DeserializeOwned>(outcome: MessageOutcome) -> Result<Outcome<R>> {
         key: outcome.key.as_deref().map(String::from),
         at: system_time(outcome.at),
         state: match outcome.state {
-            model::OutcomeState::Done { result, packing } => OutcomeState::Done(decode(&result, packing)?),
+            model::OutcomeState::Done { result, packing } => {
+                OutcomeState::Done(decode_named("handler's result", &result, packing)?)
+            }
             model::OutcomeState::Failed { error } => OutcomeState::Failed(with_rust_names(&error)),
             model::OutcomeState::Cancelled { may_be_applied } => OutcomeState::Cancelled { may_be_applied },
             model::OutcomeState::Replaced { by } => OutcomeState::Replaced(MessageId::of(&by)),

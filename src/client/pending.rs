@@ -1,6 +1,7 @@
 //! Messages that are not done, and how to select them.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::time::SystemTime;
 
 use serde::de::DeserializeOwned;
@@ -25,8 +26,8 @@ impl Filter {
     }
 
     /// The messages that were enqueued with this key.
-    pub fn key(key: impl AsRef<str>) -> Self {
-        Self { messages: PendingFilter { key: Some(key.as_ref().into()), message_id: None }, state: None }
+    pub fn key(key: impl Display) -> Self {
+        Self { messages: PendingFilter { key: Some(key.to_string().into()), message_id: None }, state: None }
     }
 
     /// Only those in this state.

@@ -192,6 +192,14 @@ impl<T> Clone for Queue<T> {
     }
 }
 
+impl<T> PartialEq for Queue<T> {
+    fn eq(&self, other: &Self) -> bool {
+        self.connection == other.connection && self.name == other.name
+    }
+}
+
+impl<T> Eq for Queue<T> {}
+
 impl<T> fmt::Debug for Queue<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Queue").field(&self.name).finish()

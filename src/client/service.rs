@@ -193,6 +193,14 @@ impl<T> Clone for Service<T> {
     }
 }
 
+impl<T> PartialEq for Service<T> {
+    fn eq(&self, other: &Self) -> bool {
+        self.queue == other.queue && self.name == other.name
+    }
+}
+
+impl<T> Eq for Service<T> {}
+
 impl<T> fmt::Debug for Service<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Service").field(&self.name).finish()

@@ -49,6 +49,8 @@ pub fn block_on<F: IntoFuture>(future: F) -> F::Output {
 
 /// A clock that stands still until a test advances it. Delays, retries, timers, expiry and timeouts all follow it. Pass it
 /// to [`ClientBuilder::clock`](super::ClientBuilder::clock).
+///
+/// To see a call time out, `join` it with [`advance`](Self::advance). Awaited by itself, it waits for ever.
 #[derive(Clone, Debug)]
 pub struct TestClock(Rc<State>);
 

@@ -19,7 +19,7 @@ use crate::model;
 /// How soon the list is read again after an error, or while a handler runs whose tab may die. In milliseconds.
 const SOON: f64 = 3_000.0;
 
-/// A [`Stream`] of the pending messages of a queue. See [`Queue::watch`](super::Queue::watch).
+/// A `Stream` of the pending messages of a queue. See [`Queue::watch`](super::Queue::watch).
 ///
 /// Each item is the whole list. A consumer that is slow skips to the latest one. The stream goes on after an error, and
 /// ends when the client closes.

@@ -64,7 +64,7 @@ impl From<Interrupt> for Error {
             ),
             Interrupt::GroupHeld(group) | Interrupt::NeedsLock(group) => Self::new(
                 ErrorCode::GroupLocked,
-                format!("Another reader holds the conversation group {group}. Try again, or raise `lockTimeout` in openBroker."),
+                format!("Another reader holds the conversation group {group}. In a handler, make the call on `tx`. Otherwise try again, or raise `lockTimeout` in openBroker."),
             )
             .with("group", &*group),
         }

@@ -10,6 +10,7 @@ mount! {
     no_value_of_javascript_stops_a_worker,
     a_blob_is_stored_and_outlasts_its_client,
     an_open_that_was_dropped_does_not_block_the_next,
+    an_error_converts_into_a_javascript_error,
 }
 
 /// A body as JavaScript sees it.
@@ -50,7 +51,7 @@ async fn no_value_of_javascript_stops_a_worker(shop: Shop) -> Result<()> {
     let (_worker, raw) = (orders.activate(async |_| {}), pocket_broker::BrowserBroker::open(&name).await?);
     for (body, problem) in [
         ("undefined", "expected struct Order"),
-        ("{ ids: [2 ** 53] }", "ids[0]: invalid type"),
+        ("{ ids: [2 ** 53] }", "expected u64. JavaScript must send a safe integer or a BigInt."),
         ("{ ids: [2n ** 64n] }", "ids[0]: Couldn't deserialize u64"),
         ("{ ids: null }", "ids: invalid type"),
         ("{ ids: new Date() }", "ids: invalid type"),
@@ -85,4 +86,10 @@ async fn an_open_that_was_dropped_does_not_block_the_next(shop: Shop) -> Result<
     assert_has(Client::builder(&name).open().await.unwrap_err(), "`clock` differs");
     client.close().await;
     Client::delete(name).await
+}
+
+async fn an_error_converts_into_a_javascript_error(shop: Shop) -> Result<()> {
+    let error = shop.orders.enqueue(&1).replace().await.unwrap_err();
+    assert_eq!(js("body instanceof Error && body.message", &error.clone().into()), error.to_string());
+    Ok(())
 }

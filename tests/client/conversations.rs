@@ -14,6 +14,7 @@ mount! {
     the_worker_of_a_queue_ends_a_dialog_that_its_peer_has_ended,
     receive_moves_an_unreadable_body_to_the_error_queue,
     a_receive_that_was_dropped_while_it_waited_takes_nothing,
+    errors_say_what_to_do_in_rust,
 }
 
 async fn services(shop: &Shop) -> Result<(Service<String>, Service<u32>)> {
@@ -131,5 +132,25 @@ async fn a_receive_that_was_dropped_while_it_waited_takes_nothing(shop: Shop) ->
     drop(waiting);
     dialog.send(&1).await?;
     assert_eq!(kitchen.receive().await?.unwrap().body, DialogEvent::Message(1));
+    Ok(())
+}
+
+async fn errors_say_what_to_do_in_rust(shop: Shop) -> Result<()> {
+    let client =
+        Client::builder("impatient").in_memory().clock(&shop.clock).lock_timeout(Duration::ZERO).open().await?;
+    let (counter, kitchen) = (client.service::<u32>("Counter").await?, client.service::<u32>("Kitchen").await?);
+    assert_has(counter.begin_dialog("Kitchen").lifetime(Duration::ZERO).await.unwrap_err(), "from 1 ms to 68 years");
+    let dialog = counter.begin_dialog("Kitchen").await?;
+    assert_has(dialog.begin_timer("late", Duration::MAX).await.unwrap_err(), "`timeout` is too long.");
+
+    let errors = Log::default();
+    let log = errors.writer();
+    let _worker = kitchen.clone().activate_with(async move |message, _tx| {
+        log(kitchen.conversation(message.conversation).end().await.unwrap_err());
+        Ok(())
+    });
+    dialog.send(&1).await?;
+    shop.clock.advance(secs(1)).await;
+    assert_has(&errors.take()[0], "In a handler, make the call on `tx`. Otherwise try again, or raise `lock_timeout`");
     Ok(())
 }

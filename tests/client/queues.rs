@@ -13,6 +13,8 @@ mount! {
     a_watch_gives_each_change_once_and_ends_when_the_client_closes,
     a_transaction_commits_everything_or_nothing,
     a_call_that_is_dropped_half_way_does_not_block_its_transaction,
+    a_number_is_the_same_key_as_its_text,
+    handles_are_equal_if_they_name_the_same_thing_of_one_client,
     bad_input_gets_an_error_in_the_words_of_the_rust_api,
 }
 
@@ -93,6 +95,7 @@ async fn outcomes_say_how_each_message_ended(shop: Shop) -> Result<()> {
         Vec::from_iter(all),
         [Cancelled { may_be_applied: false }, Replaced(by), Done(2), Failed("zero".into())]
     );
+    assert_has(shop.orders.outcome::<String>(by).await.unwrap_err(), "The handler's result can't be read as");
     Ok(())
 }
 
@@ -143,13 +146,35 @@ async fn a_call_that_is_dropped_half_way_does_not_block_its_transaction(shop: Sh
     Ok(())
 }
 
+async fn a_number_is_the_same_key_as_its_text(shop: Shop) -> Result<()> {
+    shop.orders.enqueue(&1).key("7").await?;
+    let parent = shop.orders.enqueue(&2).key(7).replace().await?;
+    shop.orders.enqueue(&3).key(8).after(7).await?;
+    assert_eq!(shop.states().await, [(2, Ready), (3, Ready)]);
+    assert_eq!(shop.orders.pending_matching(Filter::key(8)).await?[0].blocked_by, Some(parent));
+    Ok(())
+}
+
+async fn handles_are_equal_if_they_name_the_same_thing_of_one_client(shop: Shop) -> Result<()> {
+    let (client, other) = (shop.client.clone(), Shop::open().await);
+    assert!(client == shop.client && client != other.client);
+    assert!(shop.orders == client.queue("orders").await? && shop.orders != other.orders);
+    assert_ne!(shop.orders, client.queue("invoices").await?);
+    let counter = client.service::<u32>("Counter").await?;
+    assert!(counter == client.service("Counter").await? && counter != client.service("Kitchen").await?);
+    let dialog = counter.begin_dialog("Kitchen").await?;
+    assert!(dialog == counter.conversation(dialog.handle()) && dialog != counter.begin_dialog("Kitchen").await?);
+    Ok(())
+}
+
 async fn bad_input_gets_an_error_in_the_words_of_the_rust_api(shop: Shop) -> Result<()> {
     let (plain, other) = (shop.client.queue::<u32>("plain").await?, Shop::open().await);
     for (error, part) in [
         (shop.orders.enqueue(&1).replace().await.err(), "`replace` needs `key`"),
         (shop.orders.enqueue(&1).key("a").unordered().await.err(), "`unordered`"),
         (shop.orders.enqueue(&1).priority(0).await.err(), "`priority`"),
-        (shop.orders.enqueue(&1).delay(Duration::MAX).await.err(), "`delay`"),
+        (shop.orders.enqueue(&1).delay(Duration::MAX).await.err(), "`delay` is too long."),
+        (shop.orders.enqueue(&1).dedupe_id(1, Duration::MAX).await.err(), "`window` is longer than a hundred years."),
         (shop.orders.outcomes::<()>(Failed).await.err(), "`state`"),
         (plain.outcomes::<()>(Filter::all()).await.err(), "`keep_outcomes` is not set"),
         (shop.client.queue::<u32>("").await.err(), "is empty"),

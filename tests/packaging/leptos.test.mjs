@@ -109,6 +109,17 @@ test("after a lost response, and a reload during a request, the server has the o
   assert.equal(new Set(link.keys).size, 1);
 });
 
+test("an order is still sent after twenty reloads during its requests", async (t) => {
+  const { page, link, cooked } = await openApp(t, FAILED_POSTS);
+  const hang = () => new Promise((hanging) => { link.fault = hanging; });
+  await Promise.all([hang(), order(page, "soup")]);
+  for (let reloads = 0; reloads < 20; reloads += 1) await Promise.all([hang(), page.reload()]);
+  link.fault = null;
+  await page.reload();
+  await shows(page, {});
+  assert.deepEqual(await cooked(), ["soup"]);
+});
+
 test("a login page, a 503 and a response that breaks off are retried", async (t) => {
   const { page, link, cooked } = await openApp(t, FAILED_POSTS);
   link.fault = answer(200, "<h1>Welcome to our Wi-Fi</h1>");

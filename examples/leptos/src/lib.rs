@@ -36,7 +36,7 @@ pub fn start_sending(
     orders: &Queue<Order>,
     post: impl AsyncFn(MessageId, Order) -> Result<Reply, String> + 'static,
 ) -> Worker {
-    orders.worker().max_readers(4).activate_with(async move |message, _tx| {
+    orders.worker().max_readers(4).finally(Finally::RetryForever).activate_with(async move |message, _tx| {
         match post(message.id, message.body).await.map_err(HandlerError::retry_later)? {
             (200..300, Some(Answer::Accepted(id))) if id == message.id => Ok(()),
             (status @ (408 | 409 | 425 | 429 | 500..), _) => {

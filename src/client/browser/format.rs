@@ -46,7 +46,10 @@ fn describe(error: serde_path_to_error::Error<serde_wasm_bindgen::Error>) -> Str
     let text = error.inner().to_string();
     // Anything else is the browser's TypeError for a value that can't be iterated.
     let problem = text.strip_prefix("Error: ").unwrap_or("invalid type, expected a list or a map");
-    if error.path().iter().len() == 0 { problem.to_owned() } else { format!("{}: {problem}", error.path()) }
+    let is_inexact = problem.contains("floating point") && (problem.ends_with("u64") || problem.ends_with("i64"));
+    let advice = if is_inexact { ". JavaScript must send a safe integer or a BigInt" } else { "" };
+    let path = if error.path().iter().len() == 0 { String::new() } else { format!("{}: ", error.path()) };
+    format!("{path}{problem}{advice}")
 }
 
 /// The engine needs it to store a large body apart from its neighbours. It also checks the depth.

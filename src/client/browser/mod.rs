@@ -8,7 +8,7 @@ mod serializer;
 use std::rc::Rc;
 
 use futures_util::FutureExt;
-use wasm_bindgen::JsValue;
+use wasm_bindgen::{JsError, JsValue};
 pub(super) use wasm_bindgen_futures::{spawn_local as spawn, spawn_local as start};
 
 pub(super) use self::events::{next_task, resumes};
@@ -81,4 +81,11 @@ pub(super) fn drive<F: Future>(future: F) -> F {
 
 pub(super) fn log(text: &str) {
     web_sys::console::error_1(&text.into());
+}
+
+/// For `?` in a function that JavaScript calls. The value is an `Error`.
+impl From<ClientError> for JsValue {
+    fn from(error: ClientError) -> Self {
+        JsError::from(error).into()
+    }
 }

@@ -24,7 +24,7 @@ use crate::verbs::{End, EndOptions, Verb};
 /// The npm package's limit, which keeps the number of all attempts from overflowing.
 const MOST_RETRIES: u32 = 1_000_000;
 
-/// What happens to a message after its last attempt.
+/// What happens to a message after its last attempt, or after twenty in a row during which the tab closed or panicked.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Finally {

@@ -190,7 +190,10 @@ impl Readers {
 
     async fn call(&self, taken: &Taken, message: &Message) -> Handled {
         if taken.rows.precedents().is_some_and(|earlier| earlier.attempts_left == Some(0)) {
-            return Err(HandlerError::give_up(UNFINISHED));
+            return Err(match self.options.policy.finally {
+                Finally::RetryForever => HandlerError::retry_later(UNFINISHED),
+                _ => HandlerError::give_up(UNFINISHED),
+            });
         }
         let mut handling = (self.handler)(message, &taken.tx);
         if let Some(handled) = poll_immediate(&mut handling).await {
