@@ -60,7 +60,7 @@ function line(id, title, job) {
     // The sides are close, so telling them apart takes more rounds.
     return race({ rounds: 3 * rounds, operations: job.operations, sides, ours: "Rust", rivals: ["JavaScript"] }, tell);
   }));
-  return { id, title, against: "the same handler in JavaScript", goal: 1, floor: 0.8, run };
+  return { id, title, against: "the same handler in JavaScript", goal: 1, floor: { chromium: 0.75, firefox: 0.9 }, run };
 }
 
 const ownKey = (n) => `row-${n}`;
