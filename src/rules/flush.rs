@@ -115,6 +115,7 @@ fn reconcile(work: &mut UnitOfWork<'_>, id: EndpointId, arrivals: &BTreeMap<Endp
     let was_blocked = before.is_some_and(EndpointRecord::is_blocked);
     // After a wait, the oldest unread row may be older than the rows that just arrived.
     let has_waited = was_blocked || before.is_some_and(EndpointRecord::waits);
+    // An entry that went last is later than its rows. It stays so only while the failing row is first.
     let may_be_late = has_waited || before.is_some_and(EndpointRecord::goes_last);
     if let Some(side) = cached.current.as_mut().and_then(|conversation| conversation.side_mut(id.role).as_mut()) {
         let arrived = arrivals.get(&id).copied().unwrap_or(side.first_order);

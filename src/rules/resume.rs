@@ -96,6 +96,7 @@ fn end_wait(work: &mut UnitOfWork<'_>, id: EndpointId, is_meant: IsMeant<'_>) ->
     let queue = work.queue_of(side.service)?;
     let Some(retry) = side.retry.as_mut().filter(|retry| is_meant(retry, &queue.name)) else { return Ok(None) };
     let until = retry.until;
+    // After a wait that ends early, such as on `online`, the message keeps its place.
     let is_due = until.is_some_and(|(at, _)| at <= work.now);
     if is_due && retry.goes_last() {
         work.reserve_orders(queue.number, 1)?;
