@@ -2,6 +2,7 @@
 import { init } from "pocket-broker";
 import { LINES as AFTER } from "./after.mjs";
 import { LARGE_LINES as LARGE_BACKLOG, LINES as DAYS_BACKLOG } from "./backlog.mjs";
+import { LINES as BATCHES } from "./batches.mjs";
 import { LINES as BESIDE } from "./beside.mjs";
 import { LINES as BLOCKING } from "./blocking.mjs";
 import { GROWTH_LINES as MANY_DELAYED, LINES as DELAYED } from "./delayed.mjs";
@@ -19,7 +20,7 @@ import { LINES as TRANSMISSION } from "./transmission.mjs";
 const ROUNDS = 9;
 const BROWSER = navigator.userAgent.includes("Firefox") ? "firefox" : "chromium";
 const ON_REQUEST = [...GROWTH, ...MANY_DELAYED, ...PENDING, ...AFTER, ...LARGE_BACKLOG, ...BESIDE, ...RUST];
-const ALL = [...FETCH, ...HANDLERS, ...DAYS_BACKLOG, ...RIVALS, ...OUTBOX, ...TRANSMISSION, ...BACKLOG_LINES, ...SCALE, ...AGAINST_ITSELF, ...DELAYED, ...BLOCKING, ...ON_REQUEST];
+const ALL = [...FETCH, ...HANDLERS, ...BATCHES, ...DAYS_BACKLOG, ...RIVALS, ...OUTBOX, ...TRANSMISSION, ...BACKLOG_LINES, ...SCALE, ...AGAINST_ITSELF, ...DELAYED, ...BLOCKING, ...ON_REQUEST];
 const here = (ratio) => ratio?.[BROWSER] ?? ratio ?? null;
 /**
  * What applications do most comes first. Lines about growth run only on request.

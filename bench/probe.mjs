@@ -36,14 +36,14 @@ export class Probe {
     return probe;
   }
 
-  #stores(mode) {
-    const transaction = this.#db.transaction(STORES, mode, { durability: "strict" });
+  #stores(mode, durability = "strict") {
+    const transaction = this.#db.transaction(STORES, mode, { durability });
     return Object.fromEntries(STORES.map((name) => [name, transaction.objectStore(name)]));
   }
 
   /** Every commit reads and writes the queue's counters. It must wait for its reads, because another tab may have changed what it assumes. */
-  async #write(work) {
-    const stores = this.#stores("readwrite");
+  async #write(work, durability) {
+    const stores = this.#stores("readwrite", durability);
     const { transaction } = stores.queues;
     const done = completed(transaction);
     const read = promised(stores.queues.get(1));
@@ -128,6 +128,32 @@ export class Probe {
       return Promise.all(reads.map(promised));
     });
     await navigator.locks.request(`${this.#db.name} ${this.#first}`, () => commit);
+  }
+
+  /** Takes a Web Lock for each of the oldest messages, and reads and marks them. After `send`, one commit deletes them with their lanes. */
+  async handleBatch(count, send) {
+    const batch = Array.from({ length: count }, (_, index) => keysOf(this.#first + index));
+    this.#first += count;
+    const all = (name) => IDBKeyRange.bound(batch[0][name], batch.at(-1)[name]);
+    const released = Promise.withResolvers();
+    await Promise.all(batch.map(({ conversations }) => new Promise((granted) => {
+      navigator.locks.request(`${this.#db.name} ${conversations}`, () => granted() ?? released.promise);
+    })));
+    let runs;
+    await this.#write(async (stores) => {
+      await promised(stores.turns.getAll(all("turns")));
+      await promised(stores.conversations.getAll(all("conversations")));
+      runs = await promised(stores.messages.getAll(all("messages")));
+      for (const { conversations } of batch) stores.conversations.put(this.#samples.conversations, conversations);
+    }, "relaxed");
+    await send(runs);
+    await this.#write(async (stores) => {
+      await promised(stores.conversations.getAll(all("conversations")));
+      for (const name of ["conversations", "messages", "turns"]) stores[name].delete(all(name));
+      // An application's keys do not sort by age.
+      for (const { members } of batch) stores.members.delete(members);
+    });
+    released.resolve();
   }
 
   delete() {

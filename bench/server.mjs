@@ -14,8 +14,8 @@ const PEERS = new Map(Object.entries({
   "/bench/peers/workbox.js": 'export { Queue, QueueStore } from "workbox-background-sync"',
 }));
 const bundles = new Map();
-/** How long /bench-slow takes to answer, in milliseconds. */
-const SLOW = 20;
+/** How long these endpoints take to answer, in milliseconds. */
+const WAITS = new Map([["/bench-slow", 20], ["/bench-bulk", 100]]);
 
 /** As an application would ship it: minified, for production. */
 async function bundle(contents) {
@@ -30,8 +30,8 @@ export function handleBench({ url }, response) {
     response.writeHead(200, { "Content-Type": "application/json" }).end("{}");
     return true;
   }
-  if (url === "/bench-slow") {
-    setTimeout(() => response.writeHead(200, { "Content-Type": "application/json" }).end("{}"), SLOW);
+  if (WAITS.has(url)) {
+    setTimeout(() => response.writeHead(200, { "Content-Type": "application/json" }).end("{}"), WAITS.get(url));
     return true;
   }
   if (!PEERS.has(url)) return handleFirstVisit(url, response);

@@ -6,7 +6,7 @@
 import { describe, items, options as read, plain, text } from "./util/check.js";
 import { invalid } from "./util/errors.js";
 import { checked } from "./checked.js";
-import { policy } from "./features/activation-settings.js";
+import { BATCHING, checkAcrossKeys, policy } from "./features/activation-settings.js";
 import { openEngine } from "./fetch/engine/open.js";
 import { SYNC_TAG, WORKER_ENGINE } from "./util/fetch-hooks.js";
 import { BackgroundSync, type SyncManager } from "./service-worker/register.js";
@@ -37,12 +37,14 @@ export type { BackgroundSyncOptions, HandleSyncOptions } from "./types/service-w
  * @returns The way out: listens no more, and closes the broker.
  */
 export function handleSync<D extends Definitions = any>(open: () => Promise<Broker<D>>, options?: NoInfer<HandleSyncOptions<D>>): () => void {
-  const { tag = SYNC_TAG, queues = new Map<string, Handler>(), recoverability = {}, relay = false } = checked(() => {
+  const { tag = SYNC_TAG, queues = new Map<string, Handler>(), relay = false, ...draining } = checked(() => {
     if (typeof open !== "function") throw invalid("open", `must be a function that opens the broker, not ${describe(open)}`);
-    return read(options, "options", { tag: text, queues: readHandlers, recoverability: policy, relay: readRelay });
+    const given = read(options, "options", { tag: text, queues: readHandlers, recoverability: policy, ...BATCHING, relay: readRelay });
+    for (const handler of given.queues?.values() ?? []) checkAcrossKeys(handler, given.acrossKeys);
+    return given;
   });
   Reflect.set(globalThis, WORKER_ENGINE, openEngine);
-  const attempts = new SyncAttempts(open, queues, recoverability, relay);
+  const attempts = new SyncAttempts(open, queues, draining, relay);
   const heard = (event: Event): void => {
     const sync = event as SyncEvent;
     if (sync.tag === tag) sync.waitUntil(attempts.answer(sync));

@@ -17,6 +17,7 @@ use crate::runtime::call::{Call, unexpected};
 use crate::runtime::transaction::Transaction;
 use crate::verbs::custom_store::StepResult;
 use crate::verbs::custom_store::change::Withdrawn;
+use crate::verbs::receive::Span;
 use crate::verbs::{
     Answer, BeginDialog, BeginTimer, Cancel, ConversationInfo, Destination, End, EndOptions, EndResult, Enqueue,
     EnqueueOptions, Move, PendingOptions, ReceiveOptions, Reschedule, Send, TimerOptions, Verb,
@@ -65,7 +66,8 @@ macro_rules! shared_verbs {
                 options: ReceiveOptions,
                 $($cancelled: Option<Cancelled>,)?
             ) -> Result<Vec<Rows>> {
-                let answer = self.call(Call::Verb(Verb::Receive(queue.into(), options)), None$(.or($cancelled))?).await?;
+                let receive = Verb::Receive(queue.into(), options, Span::Group);
+                let answer = self.call(Call::Verb(receive), None$(.or($cancelled))?).await?;
                 extract!(answer, Answer::Received(rows, _) => rows)
             }
 

@@ -80,6 +80,8 @@ pub(crate) struct Expected {
     pub(crate) held: Vec<Rc<str>>,
     /// The next entry, and those after it.
     pub(crate) entries: VecDeque<ReadyEntry>,
+    /// How many of them it will take.
+    pub(crate) groups: usize,
 }
 
 /// The first entries of a queue's ready index. They are valid while the queue's record has this version.
@@ -153,9 +155,8 @@ impl Heads {
     /// The groups whose locks are worth requesting before the storage transaction begins.
     pub(crate) fn predict_groups(&self, queue: u32) -> Vec<Rc<str>> {
         let next = self.next.borrow();
-        let expected = next.get(&queue);
-        let entry = expected.and_then(|expected| expected.entries.front()).map(|entry| Rc::clone(&entry.group));
-        expected.into_iter().flat_map(|expected| expected.held.iter().cloned()).chain(entry).collect()
+        let Some(Expected { held, entries, groups }) = next.get(&queue) else { return Vec::new() };
+        held.iter().chain(entries.iter().take(*groups).map(|entry| &entry.group)).cloned().collect()
     }
 
     pub(crate) fn expect(&self, queue: u32, expected: Expected) {

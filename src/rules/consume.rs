@@ -80,11 +80,13 @@ impl Consume {
 
     /// Whether all of its rows are still unread.
     pub(crate) fn is_unread(&self, side: &EndpointRecord) -> bool {
-        side.count_between(self.from.max(side.cursor), self.to) == self.to - self.from
-            && self
-                .system
-                .iter()
-                .all(|(kind, number)| side.system.iter().any(|row| (row.kind, row.number) == (*kind, *number)))
+        self.unread(side) == self.count()
+    }
+
+    /// How many of its rows are still unread.
+    pub(crate) fn unread(&self, side: &EndpointRecord) -> u64 {
+        let system = side.system.iter().filter(|row| self.system.contains(&(row.kind, row.number)));
+        side.count_between(self.from.max(side.cursor), self.to) + message::count(system.count())
     }
 
     /// Moves the cursor. Fails if the endpoint has changed since the read, so no row is received twice.

@@ -15,7 +15,7 @@ use crate::work::bodies::read_body;
 use crate::work::{Expired, Interrupt, Outcome, UnitOfWork};
 
 /// The most rows and body bytes that RECEIVE returns without `top`. A single larger row is returned alone.
-const ROWS: u64 = 10_000;
+pub(crate) const ROWS: u64 = 10_000;
 const BYTES: f64 = 67_108_864.0;
 /// The most runs that are read at once.
 const RUNS: u64 = 2_048;
@@ -23,7 +23,7 @@ const RUNS: u64 = 2_048;
 /// How many more rows and bytes a RECEIVE may return.
 #[derive(Debug)]
 pub(crate) struct Allowance {
-    rows: u64,
+    pub(crate) rows: u64,
     bytes: f64,
     is_untouched: bool,
 }
@@ -35,13 +35,22 @@ impl Allowance {
         Self { rows, bytes, is_untouched: true }
     }
 
+    /// The caller sets `rows` for each endpoint.
+    pub(crate) fn of_bytes(bytes: f64) -> Self {
+        Self { rows: 0, bytes, is_untouched: true }
+    }
+
     pub(crate) fn is_used_up(&self) -> bool {
         self.rows == 0 || self.bytes <= 0.0
     }
 
     /// Takes one row of `size` bytes, if it fits.
     fn take(&mut self, size: f64) -> bool {
-        if self.rows == 0 || (size > self.bytes && !self.is_untouched) {
+        if size > self.bytes && !self.is_untouched && self.rows > 0 {
+            // A smaller row must not overtake it.
+            self.bytes = 0.0;
+        }
+        if self.is_used_up() {
             return false;
         }
         self.rows -= 1;
@@ -76,6 +85,12 @@ pub(crate) fn readable(work: &UnitOfWork<'_>, conversation: &Conversation, id: E
     let from = taken.map_or(side.cursor, |taken| side.skip_gap(taken.cursor.max(side.cursor)));
     let to = side.visible_end().min(side.first_blocked().unwrap_or(END)).max(from);
     (from < to || !system.is_empty()).then_some(Readable { from, to, system })
+}
+
+/// How many rows [`readable`] stands for.
+pub(crate) fn ready_count(work: &UnitOfWork<'_>, conversation: &Conversation, id: EndpointId) -> u64 {
+    let found = readable(work, conversation, id).zip(conversation.side(id.role));
+    found.map_or(0, |(rows, side)| side.count_between(rows.from, rows.to) + count(rows.system.len()))
 }
 
 /// The order of the oldest unread row.

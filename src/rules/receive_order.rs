@@ -12,9 +12,9 @@ use crate::context::cache::{Expected, HEAD, Head};
 use crate::model::ReadyEntry;
 use crate::model::message::count;
 use crate::model::ready_index::Place;
-use crate::rules::message_reader::{first_order, readable};
+use crate::rules::message_reader::{first_order, readable, ready_count};
 use crate::store::{Bound, Key, Range, StoreName};
-use crate::work::{Outcome, UnitOfWork, pass_over};
+use crate::work::{Interrupt, Outcome, UnitOfWork, pass_over};
 
 /// Ready-index entries per page.
 const PAGE: u32 = 16;
@@ -166,18 +166,18 @@ impl ReceiveOrder {
             let is_before = |rival: &&ReadyEntry| (entry.priority, rival.order) <= (rival.priority, order);
             self.entries.insert(self.entries.iter().take_while(is_before).count(), ReadyEntry { order, ..entry });
         }
-        Expected { held: self.held, entries: self.entries }
+        self.after_all().0
     }
 
     /// The prediction when the lock of `entry` must be acquired first.
     pub(crate) fn before(mut self, entry: ReadyEntry) -> Expected {
         self.entries.push_front(entry);
-        Expected { held: self.held, entries: self.entries }
+        self.after_all().0
     }
 
-    /// The prediction, and the first read error, when no entry was available.
+    /// The prediction from the entries that are left, and the first read error.
     pub(crate) fn after_all(self) -> (Expected, Option<Error>) {
-        (Expected { held: self.held, entries: self.entries }, self.problem)
+        (Expected { held: self.held, entries: self.entries, groups: 1 }, self.problem)
     }
 
     /// Reads pages until the first entry is certain. A corrected entry may belong after entries not read yet.
@@ -198,6 +198,37 @@ impl ReceiveOrder {
             self.read_page(work, limit)?;
         }
         Ok(())
+    }
+
+    /// Reads pages until it has more than `wanted` entries of free groups.
+    pub(crate) fn read_free(&mut self, work: &mut UnitOfWork<'_>, wanted: u64) -> Outcome<()> {
+        while !self.is_complete
+            && count(self.entries.iter().filter(|entry| work.is_free(&entry.group)).count()) <= wanted
+        {
+            self.read_page(work, u32::try_from(wanted + 1).unwrap_or(u32::MAX).max(PAGE))?;
+        }
+        Ok(())
+    }
+
+    /// Requests what [`Self::next`] needs for the entries that have the next `rows` rows, so that they share read phases.
+    pub(crate) fn prefetch(&self, work: &mut UnitOfWork<'_>, mut rows: u64) {
+        for entry in &self.entries {
+            if rows == 0 {
+                break;
+            }
+            if !work.is_free(&entry.group) {
+                continue;
+            }
+            // `next` meets any other interrupt again.
+            match work.stored(entry.side.conversation) {
+                Err(Interrupt::NeedsRead) => rows -= 1,
+                Ok(Some(conversation)) => {
+                    rows = rows.saturating_sub(ready_count(work, &conversation, entry.side));
+                    drop(first_order(work, &conversation, entry.side));
+                }
+                _ => {}
+            }
+        }
     }
 
     /// Reads the next page. The first entries are cached while the queue's `index_version` is unchanged.

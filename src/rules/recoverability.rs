@@ -15,10 +15,12 @@ use crate::model::{
     Assessment, Class, Due, EndpointRecord, Failed, Failure, FailureKind, Finally, NEVER, Next, OutcomeState,
     RETRY_KEY, Recoverability, Recovered, Report, Retry, due,
 };
+use crate::rules::consume::Consume;
 use crate::rules::poison::{self, Attempt};
 use crate::rules::removal::Marks;
+use crate::rules::run_reader::read_id;
 use crate::rules::{clock_skew, error_queue, outcomes, pauses, replaced};
-use crate::work::{Outcome, UnitOfWork};
+use crate::work::{Outcome, UnitOfWork, for_all, pass_over};
 
 /// The cap, in milliseconds, for waits that keep growing.
 const LONGEST: Instant = 60_000.0;
@@ -30,6 +32,8 @@ const FIRST: Instant = 1_000.0;
 pub(crate) struct Recover {
     pub(crate) id: EndpointId,
     pub(crate) row: (Class, u64),
+    /// The batch across keys that the row is the first of, if any. A later retry postpones all of it.
+    pub(crate) batch: Vec<Consume>,
     /// The endpoints on which the transaction began attempts, which end here.
     pub(crate) attempts: Vec<EndpointId>,
     pub(crate) marks: Marks,
@@ -42,13 +46,43 @@ pub(crate) struct Recover {
     pub(crate) assessment: Assessment,
 }
 
+/// A row, and the id of its message.
+type Postponed = (EndpointId, (Class, u64), Rc<str>);
+
 impl Recover {
     pub(crate) fn run(&self, work: &mut UnitOfWork<'_>) -> Outcome<Recovered> {
-        let recovered = self.count(work)?;
+        let others = self.postponed_with_it(work)?;
+        self.end_attempts(work)?;
+        let recovered = self.count(work, self.id, self.row, &self.failure.message_id)?;
+        for (id, row, message_id) in others {
+            self.count(work, id, row, &message_id)?;
+        }
         replaced::end_unmarked(work, &self.marks.sides).map(|()| recovered)
     }
 
-    fn count(&self, work: &mut UnitOfWork<'_>) -> Outcome<Recovered> {
+    /// The other rows of a postponed batch that need a wait of their own: the first of each endpoint, and unordered ones.
+    fn postponed_with_it(&self, work: &mut UnitOfWork<'_>) -> Outcome<Vec<Postponed>> {
+        let mut rows = Vec::new();
+        let batch = if matches!(self.failure.kind, FailureKind::Later(_)) { &*self.batch } else { &[] };
+        for consumes in batch.chunk_by(|one, other| one.side == other.side) {
+            let Some(first) = consumes.first() else { continue };
+            if first.is_unordered && first.system.is_empty() {
+                let numbers = consumes.iter().flat_map(|consume| consume.from..consume.to);
+                rows.extend(numbers.map(|number| (first.side, (Class::Received, number))));
+            } else {
+                rows.push((first.side, first.first()));
+            }
+        }
+        let mut others = Vec::new();
+        for_all(rows.into_iter().skip(1), &mut |(id, row)| {
+            // A row that was cancelled meanwhile may have no record.
+            others.extend(pass_over(read_id(work, id, row), &mut None)?.map(|message_id| (id, row, message_id)));
+            Ok(())
+        })?;
+        Ok(others)
+    }
+
+    fn end_attempts(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
         let is_counted =
             self.policy.finally == Finally::Rollback && !matches!(self.failure.kind, FailureKind::Later(_));
         for side in &self.attempts {
@@ -57,20 +91,29 @@ impl Recover {
         if is_counted && self.attempts.is_empty() {
             poison::count(work, self.id, Attempt::Refused)?;
         }
-        self.marks.clear(work)?;
+        self.marks.clear(work)
+    }
+
+    fn count(
+        &self,
+        work: &mut UnitOfWork<'_>,
+        id: EndpointId,
+        row: (Class, u64),
+        message_id: &Rc<str>,
+    ) -> Outcome<Recovered> {
         let nothing = Recovered { attempts: 0, next: Next::Rollback, retry_at: None, handle: "".into() };
-        let Some(mut conversation) = work.conversation(self.id.conversation)? else { return Ok(nothing) };
-        let handle = conversation.handle(self.id.role);
+        let Some(mut conversation) = work.conversation(id.conversation)? else { return Ok(nothing) };
+        let handle = conversation.handle(id.role);
         // The row was received or the conversation ended meanwhile: nothing is left to retry.
-        let Some(side) = conversation.side_mut(self.id.role).as_mut().filter(|side| side.has_unread(self.row)) else {
+        let Some(side) = conversation.side_mut(id.role).as_mut().filter(|side| side.has_unread(row)) else {
             return Ok(nothing);
         };
-        let mut retry = self.take_retry(work, side);
+        let mut retry = take_retry(work, id, side, row);
         retry.server_failures += u64::from(self.assessment.is_server_failure);
         retry.has_timed_out = self.assessment.has_timed_out;
         // On a full disk the attempt has no mark that would say so.
         if self.marks.applied != Some(0) {
-            side.set_may_be_applied(self.row);
+            side.set_may_be_applied(row);
         }
         if self.policy.finally != Finally::Rollback {
             // Only unfinished attempts in a row count.
@@ -79,7 +122,7 @@ impl Recover {
         let report = &self.report;
         let mut headers = report.headers.clone();
         // After a takeover, another attempt may have begun since the handler asked for a new key.
-        if self.assessment.applied.is_some() && side.may_be_applied(self.row) {
+        if self.assessment.applied.is_some() && side.may_be_applied(row) {
             headers.retain(|(name, _)| *name != RETRY_KEY);
         }
         // From here on `retry` says whether the row may have been sent.
@@ -97,15 +140,15 @@ impl Recover {
         if self.waits_for_ended_pause(work, side.service)? {
             wait = wait.and(Some(0.0));
         }
-        let is_unordered = self.row.0 == Class::Received && conversation.is_unordered();
-        let is_replaced = conversation.side(self.id.role).is_some_and(|side| side.is_replaced(self.row));
+        let is_unordered = row.0 == Class::Received && conversation.is_unordered();
+        let is_replaced = conversation.side(id.role).is_some_and(|side| side.is_replaced(row));
         work.save(conversation.clone());
         if is_replaced && replaced::end(work, &conversation)? {
             return Ok(nothing);
         }
         let mut moved = None;
         if next == Next::ErrorQueue || (is_unordered && wait.is_some()) {
-            let unread = error_queue::Unread::read(work, self.id, self.row)?;
+            let unread = error_queue::Unread::read(work, id, row)?;
             if next == Next::ErrorQueue && !unread.may_be_moved(work, &self.failure.queue)? {
                 (next, wait) = (Next::Delayed, Some(LONGEST));
             } else {
@@ -129,10 +172,10 @@ impl Recover {
             (Some(unread), _) => {
                 recovered.handle = error_queue::step_aside(work, unread, retry, until)?;
             }
-            (None, _) => keep(work, self.id, retry, until)?,
+            (None, _) => keep(work, id, retry, until)?,
         }
         work.changes.notification.failed.push(Failed {
-            message_id: Rc::clone(&self.failure.message_id),
+            message_id: Rc::clone(message_id),
             queue: Rc::clone(&self.failure.queue),
             handle,
             error: self.failure.error.clone(),
@@ -149,18 +192,6 @@ impl Recover {
         }
         let queue = work.queue_of(service)?.number;
         Ok(work.queue(queue)?.pauses.is_empty())
-    }
-
-    /// Takes the row's retry state from its endpoint. Of another row's state, the headers and server failures are kept.
-    fn take_retry(&self, work: &mut UnitOfWork<'_>, side: &mut EndpointRecord) -> Retry {
-        let own = side.retry_of(self.row).cloned().unwrap_or_else(|| Retry::new(self.row));
-        if let Some(Retry { row, headers, server_failures, .. }) = forget(work, self.id, side)
-            && row != self.row
-            && (!headers.is_undefined() || server_failures > 0)
-        {
-            side.attempted.overtaken = Some(Box::new(Retry { headers, server_failures, ..Retry::new(row) }));
-        }
-        own
     }
 
     /// Returns the next step and the wait before it, in milliseconds.
@@ -198,6 +229,18 @@ impl Recover {
         }
         (Next::Delayed, Some(wait))
     }
+}
+
+/// Takes the retry state of `own` from its endpoint. Of another row's state, the headers and server failures are kept.
+fn take_retry(work: &mut UnitOfWork<'_>, id: EndpointId, side: &mut EndpointRecord, own: (Class, u64)) -> Retry {
+    let retry = side.retry_of(own).cloned().unwrap_or_else(|| Retry::new(own));
+    if let Some(Retry { row, headers, server_failures, .. }) = forget(work, id, side)
+        && row != own
+        && (!headers.is_undefined() || server_failures > 0)
+    {
+        side.attempted.overtaken = Some(Box::new(Retry { headers, server_failures, ..Retry::new(row) }));
+    }
+    retry
 }
 
 /// Stores the retry state of an endpoint's first row. With `retry_at`, readers skip the endpoint until then.

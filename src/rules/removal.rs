@@ -29,6 +29,7 @@ pub(crate) struct Marks {
 impl Marks {
     /// Clears them, when the transaction ends without consuming its rows.
     pub(crate) fn clear(&self, work: &mut UnitOfWork<'_>) -> Outcome<()> {
+        work.need(self.sides.iter().map(|id| id.conversation), [])?;
         for id in &self.sides {
             let Some(mut lane) = pass_over(work.conversation(id.conversation), &mut None)?.flatten() else { continue };
             let Some(side) = lane.side_mut(id.role) else { continue };

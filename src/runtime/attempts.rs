@@ -78,7 +78,7 @@ impl Attempts {
 
     /// Whether the verb may be the transaction's first receive from its queue.
     pub(crate) fn may_begin(&self, core: &Core, verb: &Verb) -> bool {
-        let Verb::Receive(name, _) = verb else { return false };
+        let Verb::Receive(name, ..) = verb else { return false };
         let catalog = core.catalog();
         let number = catalog.queues.get(name).map(|queue| queue.number);
         number.is_none_or(|number| !self.first.borrow().contains_key(&number))

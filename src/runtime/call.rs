@@ -63,6 +63,10 @@ pub(crate) async fn with_groups<T>(
                 core.locks.ask(group, call).await;
                 continue;
             }
+            Interrupt::NeedsLocks(groups) => {
+                core.locks.ask_all(groups.iter().map(|group| (Rc::clone(group), call)).collect()).await;
+                continue;
+            }
             Interrupt::Expired(row) => {
                 let expire = Rc::new(Verb::Expire(Expire(**row)));
                 match core.commit(expire, Purpose::Commit, call, None, None).await {

@@ -24,6 +24,7 @@ pub(crate) mod pending;
 pub(crate) mod poll;
 mod prefetch;
 pub(crate) mod receive;
+pub(crate) mod receive_batch;
 pub(crate) mod receive_next;
 mod receive_selection;
 pub(crate) mod redrive;
@@ -71,7 +72,7 @@ use crate::verbs::enqueue::Enqueued;
 use crate::verbs::get_conversation_group::get_conversation_group;
 use crate::verbs::group_state::GroupState;
 use crate::verbs::pending::ChangePending;
-use crate::verbs::receive::{Received, check_timeout, receive};
+use crate::verbs::receive::{Received, Span, check_timeout, receive};
 use crate::verbs::receive_next::ReceiveNext;
 use crate::verbs::redrive::Redriven;
 use crate::verbs::relay::{Relay, RelayAnswer, Staged};
@@ -84,7 +85,7 @@ pub(crate) enum Verb {
     Send(Send),
     Enqueue(Enqueue),
     Relay(Relay),
-    Receive(Rc<str>, ReceiveOptions),
+    Receive(Rc<str>, ReceiveOptions, Span),
     ReceiveNext(ReceiveNext),
     /// The next group of a queue, and how long to wait for one.
     GetConversationGroup(Rc<str>, Option<f64>),
@@ -183,7 +184,7 @@ impl Verb {
     /// Validates the arguments, without reading anything.
     pub(crate) fn check(&self) -> Result<()> {
         match self {
-            Self::Receive(_, options) => options.check(),
+            Self::Receive(_, options, _) => options.check(),
             Self::Send(send) => send.delay.map_or(Ok(()), |delay| delay.check(0.0)),
             Self::Enqueue(enqueue) => enqueue.check(),
             Self::Cancel(cancel) => cancel.check(),
@@ -237,8 +238,8 @@ impl Verb {
             Self::Relay(relay) => relay.run(work).map(Answer::Relayed),
             Self::Cancel(cancel) => cancel.run(work).map(Answer::Was),
             Self::Reschedule(reschedule) => reschedule.run(work).map(Answer::Was),
-            Self::Receive(queue, options) => {
-                let Received { rows, consumes } = receive(work, queue, options)?;
+            Self::Receive(queue, options, span) => {
+                let Received { rows, consumes } = receive(work, queue, options, span)?;
                 if !work.is_dry_run() {
                     for consume in &consumes {
                         finish::received(work, consume, &[])?;
@@ -323,7 +324,7 @@ impl Verb {
     /// The queue and timeout of a verb that can wait for messages.
     pub(crate) fn wait(&self) -> Option<Wait> {
         let (queue, timeout) = match self {
-            Self::Receive(queue, options) => (queue, options.timeout),
+            Self::Receive(queue, options, _) => (queue, options.timeout),
             Self::GetConversationGroup(queue, timeout) => (queue, *timeout),
             _ => return None,
         };
@@ -332,7 +333,7 @@ impl Verb {
 
     /// Whether it is a RECEIVE from one given conversation or group.
     pub(crate) fn names_a_group(&self) -> bool {
-        matches!(self, Self::Receive(_, options) if options.conversation.is_some() || options.group.is_some())
+        matches!(self, Self::Receive(_, options, _) if options.conversation.is_some() || options.group.is_some())
     }
 
     /// Whether it needs only the object stores of ordinary sends and receives, which allows a narrower storage transaction.

@@ -10,6 +10,7 @@ use crate::rules::membership;
 use crate::store::StoreName;
 use crate::verbs::Verb;
 use crate::verbs::move_conversation::{Destination, Move};
+use crate::verbs::receive::Span;
 use crate::work::ReadSet;
 
 impl Verb {
@@ -61,7 +62,7 @@ impl Verb {
                     queues.into_iter().flatten().for_each(|queue| reads.want_queue(queue));
                 }
             }
-            Self::Receive(name, options) => {
+            Self::Receive(name, options, _) => {
                 let queue = context.catalog().queues.get(name).map(|queue| queue.number);
                 let side = match &options.conversation {
                     Some(handle) => named(handle),
@@ -86,7 +87,7 @@ impl Verb {
     pub(crate) fn predict_groups(&self, context: &Context) -> Vec<Rc<str>> {
         let own = |handle: &str| Decoded::parse(handle).map(|decoded| Decoded { is_group: true, ..decoded }.text());
         let one = match self {
-            Self::Receive(_, options) => match (&options.conversation, &options.group) {
+            Self::Receive(_, options, _) => match (&options.conversation, &options.group) {
                 (Some(handle), _) => own(handle),
                 (None, Some(group)) => Some(Rc::clone(group)),
                 (None, None) => {
@@ -108,7 +109,7 @@ impl Verb {
 
     /// The queue of a RECEIVE that names no conversation and no group.
     pub(crate) fn unfiltered_queue(&self, context: &Context) -> Option<u32> {
-        let Self::Receive(name, _) = self else { return None };
+        let Self::Receive(name, _, Span::Group | Span::Keys) = self else { return None };
         context.catalog().queues.get(name).map(|queue| queue.number).filter(|_| !self.names_a_group())
     }
 }

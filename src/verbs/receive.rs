@@ -1,7 +1,8 @@
-//! RECEIVE: its options and checks. `receive_selection.rs` chooses the rows, and [`Consume`] removes them.
+//! RECEIVE: its options and checks. `receive_selection.rs` or `receive_batch.rs` chooses the rows, and [`Consume`] removes them.
 
 use std::rc::Rc;
 
+use num_traits::ToPrimitive;
 use serde::Deserialize;
 
 use crate::base::{Error, Result};
@@ -10,6 +11,7 @@ use crate::rules::consume::Consume;
 use crate::rules::pauses;
 use crate::rules::poison::UNFINISHED;
 use crate::verbs::errors;
+use crate::verbs::receive_batch::{self, Reservation};
 use crate::verbs::receive_selection::select;
 use crate::work::{ChangeSet, Outcome, UnitOfWork};
 
@@ -52,6 +54,17 @@ pub(crate) fn check_timeout(timeout: Option<f64>) -> Result<()> {
     Ok(())
 }
 
+/// Where the rows of one RECEIVE may come from.
+#[derive(Debug)]
+pub(crate) enum Span {
+    /// One conversation group.
+    Group,
+    /// Any groups: a batch across keys.
+    Keys,
+    /// Such a batch that has failed.
+    Part(Reservation),
+}
+
 /// Rows, and the steps that consume them.
 #[derive(Debug, Default)]
 pub(crate) struct Received {
@@ -59,9 +72,14 @@ pub(crate) struct Received {
     pub(crate) consumes: Vec<Consume>,
 }
 
-/// Reads the ready rows of one conversation group. An empty `name` means the queue of `options.conversation`. Conversations
+/// Reads ready rows. An empty `name` means the queue of `options.conversation`. The conversations of a group
 /// come by descending priority; in each, DialogTimers come first, then the Error, then the rest by sequence number.
-pub(crate) fn receive(work: &mut UnitOfWork<'_>, name: &str, options: &ReceiveOptions) -> Outcome<Received> {
+pub(crate) fn receive(
+    work: &mut UnitOfWork<'_>,
+    name: &str,
+    options: &ReceiveOptions,
+    span: &Span,
+) -> Outcome<Received> {
     work.after_others()?;
     let queue = match (name, &options.conversation) {
         ("", Some(handle)) => own_queue(work, handle)?,
@@ -72,7 +90,12 @@ pub(crate) fn receive(work: &mut UnitOfWork<'_>, name: &str, options: &ReceiveOp
         return Err(errors::activation_is_off(&queue.name).into());
     }
 
-    let mut received = select(work, &queue, options)?;
+    let top = options.top.and_then(|top| top.to_u64());
+    let mut received = match span {
+        Span::Group => select(work, &queue, options, top),
+        Span::Keys => receive_batch::next(work, &queue, top),
+        Span::Part(reservation) => receive_batch::part(work, reservation, top),
+    }?;
     if options.activated {
         add_history(work, &queue, &mut received)?;
         add_precedents(work, &queue, &mut received)?;

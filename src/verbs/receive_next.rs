@@ -14,7 +14,7 @@ use crate::rules::consume::Consume;
 use crate::rules::poison::{self, Attempt, ROLLBACKS};
 use crate::rules::receive_order::ReceiveOrder;
 use crate::rules::{removal, run_reader};
-use crate::verbs::receive::{ReceiveOptions, Received, receive};
+use crate::verbs::receive::{ReceiveOptions, Received, Span, receive};
 use crate::work::change_set::Taken;
 use crate::work::{Outcome, ReadSet, UnitOfWork, pass_over};
 
@@ -35,7 +35,7 @@ impl ReceiveNext {
         if self.after.get().is_some_and(|previous| !work.context.locks.is_committing(previous)) {
             return Ok(Received::default());
         }
-        let received = receive(work, &self.queue, &self.options)?;
+        let received = receive(work, &self.queue, &self.options, &Span::Group)?;
         let Some(first) = received.consumes.first().map(|consume| consume.side) else { return Ok(received) };
         let conversation = work.conversation(first.conversation)?;
         let counts = conversation.and_then(|conversation| Some(conversation.side(first.role)?.attempt_counts));

@@ -1,7 +1,5 @@
 //! Chooses what RECEIVE reads: the conversation or group that the caller names, or else the first free group in receive order.
 
-use num_traits::ToPrimitive;
-
 use crate::base::{Error, Role};
 use crate::model::{Conversation, Owner, QueueDefinition};
 use crate::rules::membership;
@@ -16,8 +14,8 @@ pub(super) fn select(
     work: &mut UnitOfWork<'_>,
     queue: &QueueDefinition,
     options: &ReceiveOptions,
+    top: Option<u64>,
 ) -> Outcome<Received> {
-    let top = options.top.and_then(|top| top.to_u64());
     let sides = match (&options.conversation, &options.group) {
         (Some(handle), _) => one_conversation(work, queue, handle)?,
         (None, Some(group)) => one_group(work, queue, group)?,
@@ -56,7 +54,7 @@ fn one_group(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, id: &str) -> Ou
 
 /// Reads the first group in receive order that is free and readable. A transaction holds the group from here on. Also
 /// records which entry comes next and which groups were held, so that the next RECEIVE can prefetch its records and lock.
-fn first_ready(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, top: Option<u64>) -> Outcome<Received> {
+pub(super) fn first_ready(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, top: Option<u64>) -> Outcome<Received> {
     let mut order = ReceiveOrder::of(queue.number);
     while let Some(entry) = order.next(work)? {
         let sides = if entry.is_shared { ready_members(work, queue.number, &entry.group)? } else { entry.side.into() };
@@ -111,7 +109,7 @@ fn read_sides(work: &mut UnitOfWork<'_>, Sides { sides, mut problem }: Sides, to
 }
 
 /// Leaves an unreadable record for a background repair, so that it does not delay this RECEIVE.
-fn note_passed_over(work: &UnitOfWork<'_>, problem: Option<Error>) {
+pub(super) fn note_passed_over(work: &UnitOfWork<'_>, problem: Option<Error>) {
     if problem.is_some() {
         work.context.passed_over.replace(problem);
     }

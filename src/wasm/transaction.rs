@@ -9,12 +9,13 @@ use web_sys::AbortSignal;
 use super::broker::set_next_task;
 use super::error::{promise, to_js};
 use super::output::{self, RawRecovered};
-use super::{history, input};
+use super::{history, input, signal};
 use crate::base::{ErrorCode, Result};
+use crate::model::Rows;
 use crate::model::record::float;
 use crate::runtime::call::Call;
 use crate::runtime::transaction::Transaction;
-use crate::verbs::Verb;
+use crate::verbs::{Answer, Verb};
 use crate::web::convert::{read, write};
 
 /// A transaction.
@@ -109,6 +110,29 @@ impl RawTransaction {
         })
     }
 
+    /// Receives a batch across keys.
+    #[wasm_bindgen(js_name = receiveBatch)]
+    pub fn receive_batch(&self, queue: String, top: f64, timeout: Option<f64>, signal: Option<AbortSignal>) -> Promise {
+        let transaction = Rc::clone(&self.transaction);
+        promise(async move {
+            let nudged = Rc::clone(&transaction);
+            let cancelled = signal::cancelled(signal, move || nudged.nudge());
+            received(transaction.receive_batch(&queue, top, timeout, cancelled).await?)
+        })
+    }
+
+    /// Holds the groups of a failed batch while it is split.
+    pub fn reserve(&self, failed: &Self) -> Result<(), JsValue> {
+        self.transaction.reserve(&failed.transaction).map_err(|error| to_js(&error))
+    }
+
+    /// Receives the first messages of a reservation.
+    #[wasm_bindgen(js_name = receivePart)]
+    pub fn receive_part(&self, reservation: &Self, queue: String, top: f64) -> Promise {
+        let (transaction, reservation) = (Rc::clone(&self.transaction), Rc::clone(&reservation.transaction));
+        promise(async move { received(transaction.receive_part(&reservation, &queue, top).await?) })
+    }
+
     /// Rolls back before a handler has got the messages.
     #[wasm_bindgen(js_name = putBack)]
     pub fn put_back(&self) {
@@ -160,6 +184,10 @@ impl RawTransaction {
     pub fn rollback(&self) {
         self.transaction.rollback();
     }
+}
+
+fn received(rows: Vec<Rows>) -> Result<JsValue> {
+    output::answer(Answer::Received(rows, Vec::new()), JsValue::UNDEFINED)
 }
 
 impl RawTransaction {

@@ -12,6 +12,7 @@ use super::error::{checked, promise};
 use super::outgoing::{self, Columns};
 use super::{RawBroker, RawTransaction, input, output, signal};
 use crate::runtime::call::Call;
+use crate::verbs::receive::Span;
 use crate::verbs::{BeginTimer, Destination, End, Move, TimerOptions, Verb};
 use crate::web::convert::read_or_default;
 
@@ -107,7 +108,7 @@ macro_rules! shared_verbs {
             /// RECEIVE.
             pub fn receive(&self, queue: String, options: JsValue, signal: Option<AbortSignal>) -> Promise {
                 checked(|| {
-                    let receive = Verb::Receive(queue.into(), read_or_default(&options, "options")?);
+                    let receive = Verb::Receive(queue.into(), read_or_default(&options, "options")?, Span::Group);
                     Ok(self.call(Call::Verb(receive), signal, JsValue::UNDEFINED))
                 })
             }

@@ -26,6 +26,8 @@ pub(crate) enum Interrupt {
     /// The origin-wide lock of this group is needed. It is requested outside the storage transaction, and the verb runs
     /// again.
     NeedsLock(Rc<str>),
+    /// The same for the groups of a batch across keys, whose locks are requested together.
+    NeedsLocks(Rc<[Rc<str>]>),
     /// RECEIVE has met an expired or replaced message. It leaves its lane in a commit of its own, and the verb runs again.
     // In a box, because every `?` of a verb copies an interrupt.
     Expired(Box<Expired>),
@@ -58,7 +60,7 @@ impl From<Interrupt> for Error {
             )
             .with("store", StoreName::Queues.name()),
             // These say nothing about the stored data.
-            Interrupt::StaleRecords | Interrupt::NeedsFlush | Interrupt::NeedsRead | Interrupt::Expired(_) => Self::new(
+            Interrupt::StaleRecords | Interrupt::NeedsFlush | Interrupt::NeedsRead | Interrupt::NeedsLocks(_) | Interrupt::Expired(_) => Self::new(
                 ErrorCode::StorageUnavailable,
                 "The broker was interrupted and could not finish the call. Nothing was written: try again, and report it if it goes on.",
             ),

@@ -28,6 +28,19 @@ impl UnitOfWork<'_> {
         groups.iter().try_for_each(|group| self.lock(group))
     }
 
+    /// Interrupts until the origin-wide locks of these groups have been requested.
+    pub(crate) fn request_locks<'g>(&self, groups: impl Iterator<Item = &'g Rc<str>>) -> Outcome<()> {
+        let wanted: Vec<_> =
+            groups.filter(|group| self.context.locks.is_wanted(group, self.caller())).cloned().collect();
+        if wanted.is_empty() { Ok(()) } else { Err(Interrupt::NeedsLocks(wanted.into())) }
+    }
+
+    /// [`Self::is_free`], after the transaction has borrowed the group if `reservation` holds it.
+    pub(crate) fn borrow(&self, group: &Rc<str>, reservation: u64) -> bool {
+        self.caller().transaction.into_iter().for_each(|part| self.context.locks.lend(group, reservation, part));
+        self.is_free(group)
+    }
+
     /// Whether the group is free, or ours already. A transaction takes it.
     pub(crate) fn try_lock(&self, group: &Rc<str>) -> Outcome<bool> {
         if let Purpose::CommitOf(transaction) = self.purpose {

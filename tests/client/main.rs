@@ -6,6 +6,7 @@
 #[macro_use]
 mod support;
 
+mod batches;
 mod bodies;
 #[cfg(target_arch = "wasm32")]
 mod browser;

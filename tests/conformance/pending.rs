@@ -3,6 +3,7 @@
 mod after;
 mod attempts;
 mod backlog;
+mod batches;
 mod cancel;
 mod clock_ahead;
 mod costs;

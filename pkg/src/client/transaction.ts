@@ -164,6 +164,11 @@ export class UnitOfWork {
     await this.#raw.withdraw();
   }
 
+  /** Leaves the groups of its batch to `reservation` when it ends. */
+  reserveIn(reservation: UnitOfWork): void {
+    reservation.raw.reserve(this.#raw);
+  }
+
   /** Rolls back before a handler has got the messages. */
   putBack(): void {
     safely(() => this.#raw.putBack());

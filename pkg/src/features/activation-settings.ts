@@ -1,12 +1,16 @@
 // What `activate` and `drain` are given beside the handler.
-import { abortSignal, LONGEST_TIMER, milliseconds, oneOf, options, positiveMilliseconds, whole } from "../util/check.js";
+import { senderOf } from "../util/attempts.js";
+import { abortSignal, flag, LONGEST_TIMER, milliseconds, oneOf, options, positiveMilliseconds, whole } from "../util/check.js";
 import { invalid } from "../util/errors.js";
 import type { RawRecoverability } from "../wasm/raw.js";
 
 const FINALLY = ["error-queue", "retry-forever", "rollback", "hold"] as const;
 
+/** The default of `top` with `acrossKeys`. */
+const BATCH = 100;
+
 /** What an activation is to do, read and checked. */
-export interface Settings { maxReaders: number; top: number; handlerTimeout: number | undefined; policy: RawRecoverability; signal: AbortSignal | undefined }
+export interface Settings { maxReaders: number; top: number; acrossKeys: boolean; handlerTimeout: number | undefined; policy: RawRecoverability; signal: AbortSignal | undefined }
 
 const count = (retries: unknown, name: string): number => whole(retries, name, 0, 1_000_000);
 
@@ -30,15 +34,26 @@ const POLICY = {
 
 export const policy = (value: unknown, argument: string): RawRecoverability => options(value, argument, POLICY);
 
-export function activationSettings(given: unknown): Settings {
+/** The options that `handleSync` takes too. */
+export const BATCHING = { top: (value: unknown, name: string): number => whole(value, name, 1), acrossKeys: flag };
+
+/** Refuses `acrossKeys` if the handler is `replay`. */
+export function checkAcrossKeys(handler: unknown, acrossKeys: boolean | undefined): void {
+  if (acrossKeys && senderOf(handler) !== undefined) {
+    throw invalid("acrossKeys", "can't be used with `replay`, which sends one request for each message. Write a handler that sends the whole batch, or raise `maxReaders`");
+  }
+}
+
+export function activationSettings(given: unknown, handler: unknown): Settings {
   const misplaced = Object.keys(POLICY).find((name) => Object.hasOwn(given ?? {}, name));
   if (misplaced !== undefined) throw invalid(misplaced, `belongs in \`recoverability\`: pass { recoverability: { ${misplaced}: … } }`);
-  const { maxReaders = 1, top = 1, handlerTimeout, recoverability = {}, signal } = options(given, "options", {
+  const { maxReaders = 1, acrossKeys = false, top = acrossKeys ? BATCH : 1, handlerTimeout, recoverability = {}, signal } = options(given, "options", {
     maxReaders: (value: unknown, name: string) => whole(value, name, 1, 32_767),
-    top: (value: unknown, name: string) => whole(value, name, 1),
+    ...BATCHING,
     handlerTimeout: timeLimit,
     recoverability: policy,
     signal: abortSignal,
   });
-  return { maxReaders, top, handlerTimeout, policy: recoverability, signal };
+  checkAcrossKeys(handler, acrossKeys);
+  return { maxReaders, top: senderOf(handler) === undefined ? top : 1, acrossKeys, handlerTimeout, policy: recoverability, signal };
 }

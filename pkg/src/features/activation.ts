@@ -105,7 +105,8 @@ export class ReaderPool implements Activation {
     await this.done;
     const { core } = this.#owner;
     const remaining = await openRaw(core).count(this.queue, { status: [1] }).catch(rethrowOf(core));
-    return { handled: this.#readers.handled, failed: this.#readers.failed, remaining };
+    const { handled, failed } = this.#readers.handling;
+    return { handled, failed, remaining };
   }
 
   /** The broker has closed. */
@@ -197,7 +198,7 @@ export class ReaderPool implements Activation {
     } else if (this.#isDrain || isBrokerError(error, "QueueNotFound", "Closed", "Terminated", "VersionTooNew")) {
       this.#dispatch({ type: "stop", fatal: { error } });
     } else {
-      this.#readers.trouble(error);
+      this.#readers.handling.trouble(error);
     }
   }
 
@@ -217,9 +218,9 @@ export class ReaderPool implements Activation {
 /** Reads the arguments, and starts a pool. */
 export function activate(owner: Owner, queue: unknown, handler: unknown, given: ActivationOptions | undefined, isDrain: boolean): ReaderPool {
   return reading(() => {
-    const [name, work, settings] = [text(queue, "queue"), workOf(handler), activationSettings(given)] as const;
+    const [name, work, settings] = [text(queue, "queue"), workOf(handler), activationSettings(given, handler)] as const;
     openRaw(owner.core);
     const run = keepZone(work.run);
-    return outsideAngular(() => new ReaderPool(owner, name, { ...work, run }, work.isReplay ? { ...settings, top: 1 } : settings, isDrain));
+    return outsideAngular(() => new ReaderPool(owner, name, { ...work, run }, settings, isDrain));
   });
 }

@@ -162,10 +162,10 @@ export class Backlog {
     };
   }
 
-  /** A message was postponed, and waits in the conversation `handle`. */
-  postponed(attempt: Attempt, message: Message, handle: string): void {
+  /** A message was postponed, or the batch that it is the first of. They wait in these conversations. */
+  postponed(attempt: Attempt, message: Message, handles: string[]): void {
     const backoff = this.backoffs.all.get(attempt.destinations.get(message.messageId) ?? EVERYWHERE);
-    if (backoff?.isFailing) backoff.postponed.add(handle);
+    if (backoff?.isFailing) for (const handle of handles) backoff.postponed.add(handle);
   }
 
   /** A reader has released a group, which may have more messages. */

@@ -1,76 +1,26 @@
-// What a reader of an activation does with the messages that it has received: it calls the handler, then commits or counts the failure.
-import type { Attempt } from "../client/attempt.js";
-import { reasonOf, type Core } from "../client/core.js";
-import { counting } from "../client/failure-events.js";
-import { fallbackMarks } from "../client/fallback-marks.js";
+// What the readers of an activation receive: the next messages, or the parts of a batch that has failed. handling.ts has one attempt.
+import { reasonOf } from "../client/core.js";
 import { UnitOfWork } from "../client/transaction.js";
-import { TurnWait } from "../client/turn.js";
 import { expand } from "../body/messages.js";
-import type { AttemptResult, HandlerFailure, HandlerResult } from "../util/attempts.js";
-import { BrokerError, isBrokerError } from "../util/errors.js";
-import { sleep } from "../util/waiting.js";
-import type { Batch, RawRecovered, RawTransaction } from "../wasm/raw.js";
+import type { AttemptResult, HandlerFailure } from "../util/attempts.js";
+import { isBrokerError } from "../util/errors.js";
+import type { Batch, RawTransaction } from "../wasm/raw.js";
 import type { Message } from "../types/messages.js";
-import type { Settings } from "./activation-settings.js";
-import type { Backlog } from "./backlog.js";
-import { failureOf, resultOfThrown, thrown, UnrecoverableError, type Work } from "./handlers.js";
-import type { PoolEvent } from "./pool-state.js";
-import { Results } from "./results.js";
-
-/** From so many rollbacks of one message on there is a pause before the next attempt. */
-const POISON = 5;
-/** A handler that takes so many milliseconds is announced as running. Live views would hardly show a quicker one. */
-const NOTICEABLE = 50;
-/** While the storage is full, a result is stored again after a second, then after two, up to so many. */
-const LONGEST_WAIT_FOR_ROOM = 5;
-/** The most results that are remembered. Another tab may finish their messages, which leaves them behind. */
-const MOST_UNSTORED = 1_000;
-const UNFINISHED = "Twenty attempts in a row began and never ended: the tab or worker closed or crashed each time.";
-
-/** What the readers need from their pool. */
-export interface Pool {
-  readonly core: Core;
-  /** The broker's open transactions, which `close` ends. */
-  readonly open: Set<UnitOfWork>;
-  readonly queue: string;
-  readonly backlog: Backlog;
-  readonly work: Work;
-  readonly settings: Settings;
-  readonly isDrain: boolean;
-  readonly stopping: AbortSignal;
-  /** Whether the pool is waiting after a storage failure. */
-  isPaused(): boolean;
-  dispatch(event: PoolEvent): void;
-  /** Fires `critical-error`. */
-  warn(error: unknown): void;
-}
-
-/** A transaction and the messages that it has received. */
-export interface Taken {
-  readonly unit: UnitOfWork;
-  readonly rows: Message[];
-  /** They were received in a commit, whose notification has told the live views. */
-  readonly isAnnounced?: boolean;
-}
-
-/** "uncounted": the transaction lost its locks, or the storage could not commit it. Neither counts against the messages. */
-type Ending = HandlerResult | { readonly kind: "uncounted" };
+import { Handling, type Pool, type Taken } from "./handling.js";
 
 /** A transaction whose first receive is under way. */
 interface Successor { readonly unit: UnitOfWork; readonly batches: Promise<Batch[]> }
 
 /** The work of all readers of one pool. */
 export class Readers {
-  handled = 0;
-  failed = 0;
+  readonly handling: Handling;
   readonly #pool: Pool;
-  /** Transactions that received a body which the codec rejects. They fail as if the handler had, so that the queue moves on. */
-  readonly #damaged = new WeakMap<UnitOfWork, BrokerError>();
   /** How many of the next messages are taken one at a time, because another reader got a failed batch before it was split. */
   #suspects = 0;
 
   constructor(pool: Pool) {
     this.#pool = pool;
+    this.handling = new Handling(pool);
   }
 
   begin(): UnitOfWork {
@@ -86,15 +36,6 @@ export class Readers {
     this.#discard(unit);
   }
 
-  /** Reports a failure of the storage, and pauses the pool. */
-  trouble(error: unknown): void {
-    const { core, queue, warn, dispatch } = this.#pool;
-    if (core.closed !== undefined) return;
-    warn(error);
-    core.hints.stalled(queue, textOf(error));
-    dispatch({ type: "failed" });
-  }
-
   #discard(unit: UnitOfWork): void {
     unit.attempt?.end();
     unit.rollback(undefined);
@@ -103,8 +44,12 @@ export class Readers {
   }
 
   async receive(unit: UnitOfWork, more: { timeout?: number; conversation?: string; group?: string; top?: number }, signal?: AbortSignal): Promise<Message[]> {
-    const { queue, settings } = this.#pool;
-    return this.#decode(unit, await unit.raw.receive(queue, { top: this.#suspects > 0 ? 1 : settings.top, activated: true, ...more }, signal));
+    const { queue, settings: { acrossKeys, top: most } } = this.#pool;
+    const isNamed = (more.conversation ?? more.group) !== undefined;
+    // With `acrossKeys`, only a probe or a retry names its group.
+    const top = this.#suspects > 0 || (acrossKeys && isNamed) ? 1 : most;
+    const batches = acrossKeys && !isNamed ? unit.raw.receiveBatch(queue, top, more.timeout, signal) : unit.raw.receive(queue, { top, activated: true, ...more }, signal);
+    return this.#decode(unit, await batches);
   }
 
   /** One reader. It handles `first`, and goes on for as long as each commit brings it the next messages. */
@@ -117,7 +62,7 @@ export class Readers {
       let successor = undefined as Successor | undefined;
       if (this.#suspects > 0) this.#suspects -= 1;
       pool.core.activations += 1;
-      await this.#read(taken, (committing) => { successor = this.#follow(committing); }).catch((error: unknown) => this.trouble(reasonOf(pool.core, error)));
+      await this.#read(taken, (committing) => { successor = this.#follow(committing); }).catch((error: unknown) => this.handling.trouble(reasonOf(pool.core, error)));
       this.#discard(unit);
       pool.backlog.released(rows[0] as Message);
       taken = successor && await this.#takeOver(successor);
@@ -132,13 +77,13 @@ export class Readers {
     if (batches.length === 0) return [];
     unit.earlier = { history: batches[0]?.history, precedents: batches[0]?.precedents, isMarked: unit.isMarked };
     if (codec === undefined) return expand(batches);
-    return Promise.race([unit.stopped, codec.batches(batches, (error) => this.#damaged.set(unit, error)).then(expand)]);
+    return Promise.race([unit.stopped, codec.batches(batches, (error) => this.handling.damaged.set(unit, error)).then(expand)]);
   }
 
   /** Receives in the storage transaction of a commit. After any kind of failure the pool chooses the next message instead. */
   #follow(committing: RawTransaction): Successor | undefined {
     const { core, backlog, queue, settings, stopping, isPaused } = this.#pool;
-    if (stopping.aborted || isPaused() || this.#suspects > 0 || !backlog.isHealthy || core.closed !== undefined) return undefined;
+    if (settings.acrossKeys || stopping.aborted || isPaused() || this.#suspects > 0 || !backlog.isHealthy || core.closed !== undefined) return undefined;
     const unit = this.begin();
     // The pool's own receive meets the same error, and knows what to do about it.
     return { unit, batches: unit.raw.receiveAfter(committing, queue, settings.top).catch(() => []) };
@@ -155,25 +100,71 @@ export class Readers {
     return undefined;
   }
 
-  /** Handles one batch. If it fails, its messages are tried one at a time. */
+  /** Handles one batch. If it fails, its messages are tried one at a time, or with `acrossKeys` in halves. */
   async #read(taken: Taken, onCommit: (committing: RawTransaction) => void): Promise<void> {
     const { unit, rows } = taken;
     const first = rows[0] as Message;
     // Any message of a batch may have crashed the tab, so the last attempt is made with one.
-    if (rows.length > 1 && this.#attemptsLeft(unit) <= 1) return this.#split(taken, undefined);
-    const ending = await this.#attempt(taken, onCommit);
+    if (rows.length > 1 && this.handling.attemptsLeft(unit) <= 1) return this.#split(taken, undefined);
+    const ending = await this.handling.attempt(taken, onCommit);
     if (ending.kind === "done" || ending.kind === "uncounted") return;
+    if (this.#isToBeHalved(taken, ending)) return this.#halve(taken, ending.error);
     // Requests that were sent before the failure are to commit, even if the rest has to wait.
     const hasProgressed = [...unit.attempt?.results.values() ?? []].some(({ kind }) => kind !== "retry");
     if (rows.length > 1 && (hasProgressed || ending.kind !== "later")) await this.#split(taken, ending.error);
-    else if (await this.#isToBeTriedAgain(taken, ending)) await this.#singly(first.conversationHandle, 1);
+    else if (await this.handling.isToBeTriedAgain(taken, ending)) await this.#singly(first.conversationHandle, 1);
+  }
+
+  /** `RetryLater` is about the whole batch, unless it comes from a `replay` that the handler wraps. */
+  #isToBeHalved({ unit, rows }: Taken, { kind }: HandlerFailure): boolean {
+    return this.#pool.settings.acrossKeys && rows.length > 1 && (kind !== "later" || Boolean(unit.attempt?.results.size));
+  }
+
+  /** Handles a failed batch across keys in halves, and those that fail in halves again. What it leaves goes into a new batch. */
+  async #halve(failed: Taken, reason: unknown): Promise<void> {
+    const reservation = this.begin();
+    try {
+      failed.unit.reserveIn(reservation);
+      await this.handling.withdraw(failed.unit, reason);
+      const sizes = halves(failed.rows);
+      for (let size = sizes.pop(); size !== undefined && reservation.isOpen; size = sizes.pop()) {
+        const next = await this.#readPart(reservation, size);
+        if (next === undefined) return;
+        sizes.push(...next);
+      }
+    } finally {
+      this.#discard(reservation);
+    }
+  }
+
+  /** Returns the sizes of the parts to try next, the first one last. Undefined: no further part is to be tried. */
+  async #readPart(reservation: UnitOfWork, size: number): Promise<number[] | undefined> {
+    const unit = this.begin();
+    try {
+      const rows = await this.#decode(unit, await unit.raw.receivePart(reservation.raw, this.#pool.queue, size));
+      if (rows.length === 0 || this.#pool.stopping.aborted) return void unit.putBack();
+      const ending = await this.handling.attempt({ unit, rows });
+      if (ending.kind === "done") return [];
+      if (ending.kind === "uncounted") return undefined;
+      if (this.#isToBeHalved({ unit, rows }, ending)) return await this.handling.withdraw(unit, ending.error).then(() => halves(rows));
+      if (await this.handling.isToBeTriedAgain({ unit, rows }, ending)) return [1];
+      return ending.kind === "later" || this.#pool.isPaused() ? undefined : [];
+    } catch (error) {
+      if (this.#isGone(unit, error)) return undefined;
+      throw error;
+    } finally {
+      this.#discard(unit);
+    }
+  }
+
+  /** Whether the messages of a split batch are out of this reader's reach. */
+  #isGone(unit: UnitOfWork, error: unknown): boolean {
+    return unit.isLost || isBrokerError(reasonOf(this.#pool.core, error), "ConversationNotFound", "QueueDisabled", "QueueNotFound");
   }
 
   async #split({ unit, rows }: Taken, reason: unknown): Promise<void> {
     const { attempt } = unit;
-    attempt?.end();
-    this.#remember(unit);
-    await unit.withdraw(attempt?.report() ?? { applied: 0 }, reason);
+    await this.handling.withdraw(unit, reason);
     const counts = new Map<string, number>();
     for (const { conversationHandle: handle } of rows) counts.set(handle, (counts.get(handle) ?? 0) + 1);
     for (const [handle, count] of counts) await this.#singly(handle, count, attempt?.results);
@@ -191,150 +182,19 @@ export class Readers {
         // Another reader has it, or has failed with it.
         if (message === undefined || message.retryAt !== null || this.#pool.stopping.aborted) return unit.putBack();
         if (results?.has(message.messageId)) unit.earlier = { ...unit.earlier, results };
-        const ending = await this.#attempt({ unit, rows });
+        const ending = await this.handling.attempt({ unit, rows });
         if (results?.get(message.messageId)?.kind !== "done") results?.delete(message.messageId);
         if (ending.kind === "done") left -= 1;
-        else if (ending.kind === "uncounted" || !await this.#isToBeTriedAgain({ unit, rows }, ending)) return;
+        else if (ending.kind === "uncounted" || !await this.handling.isToBeTriedAgain({ unit, rows }, ending)) return;
       } catch (error) {
-        const failure = reasonOf(this.#pool.core, error);
-        if (unit.isLost || isBrokerError(failure, "ConversationNotFound", "QueueDisabled", "QueueNotFound")) return;
+        if (this.#isGone(unit, error)) return;
         throw error;
       } finally {
         this.#discard(unit);
       }
     }
   }
-
-  /** How many more attempts may end with their tab. A request crashes no tab, and "rollback" leaves it to the poison rule. */
-  #attemptsLeft(unit: UnitOfWork): number {
-    const { work, settings } = this.#pool;
-    return work.isReplay || settings.policy.finally === "rollback" ? Infinity : unit.earlier.precedents?.attemptsLeft ?? Infinity;
-  }
-
-  /** Calls the handler, and commits if it succeeds. */
-  async #attempt(taken: Taken, onCommit?: (committing: RawTransaction) => void): Promise<Ending> {
-    const { core, queue, backlog, dispatch } = this.#pool;
-    const { unit, rows } = taken;
-    const attempt = backlog.begin(rows, { results: core.unstored, ...unit.earlier });
-    unit.attempt = attempt;
-    if (unit.earlier.isMarked) attempt.turn = new TurnWait(() => unit.raw);
-    unit.received.push({ queue, rows: [...rows] });
-    try {
-      const results = core.raw.keepsOutcomes(queue) ? new Results(core, queue) : undefined;
-      attempt.replayed = results?.replayed;
-      const result = await this.#call(taken, attempt, results);
-      if (result.kind !== "done") return result;
-      if (results !== undefined && !await this.#addResults(unit, results)) return { kind: "uncounted" };
-      if (!await this.#store(taken, (isFirst) => unit.commit(isFirst ? onCommit : undefined).then(() => true))) return { kind: "uncounted" };
-      this.handled += rows.length;
-      dispatch({ type: "committed" });
-      backlog.succeed(attempt, rows[0] as Message);
-      return result;
-    } catch (error) {
-      if (!unit.isLost) return resultOfThrown(error);
-      this.#remember(unit);
-      core.hints.running(queue);
-      return { kind: "uncounted" };
-    }
-  }
-
-  async #call({ unit, rows, isAnnounced }: Taken, attempt: Attempt, results: Results | undefined): Promise<HandlerResult> {
-    const { core, queue, work, settings: { handlerTimeout } } = this.#pool;
-    if (this.#damaged.has(unit)) return resultOfThrown(this.#damaged.get(unit));
-    if (this.#attemptsLeft(unit) === 0) return resultOfThrown(new UnrecoverableError(UNFINISHED));
-    const timers = isAnnounced ? [] : [setTimeout(() => core.hints.running(queue), NOTICEABLE)];
-    const contenders = [unit.stopped, work.run(rows, unit.facade, attempt, results)];
-    if (handlerTimeout !== undefined) {
-      contenders.push(new Promise((_, reject) => {
-        timers.push(setTimeout(() => reject(new BrokerError("Timeout", `The handler took longer than \`handlerTimeout\`, ${handlerTimeout} ms.`, { retryable: true })), handlerTimeout));
-      }));
-    }
-    try {
-      return await Promise.race(contenders);
-    } finally {
-      for (const timer of timers) clearTimeout(timer);
-    }
-  }
-
-  /** Returns false if they can't be encoded now. That is not the messages' fault, so the attempt is withdrawn. */
-  async #addResults(unit: UnitOfWork, results: Results): Promise<boolean> {
-    try {
-      await results.addTo(unit);
-      return true;
-    } catch (thrownByRaw) {
-      if (unit.isLost) throw thrownByRaw;
-      const error = reasonOf(this.#pool.core, thrownByRaw);
-      this.#remember(unit);
-      this.trouble(error);
-      await unit.withdraw(unit.attempt?.report() ?? {}, error);
-      return false;
-    }
-  }
-
-  /**
-   * Stores a result with `write`. While the storage is full, the transaction keeps its group and only the write is repeated, so no tab
-   * repeats the work. Returns null if it has given up.
-   */
-  async #store<T>({ unit, rows }: Taken, write: (isFirst: boolean) => Promise<T | null>): Promise<T | null> {
-    const { core, queue, isDrain, stopping, warn } = this.#pool;
-    const ids = rows.map(({ messageId }) => messageId);
-    for (let tries = 1; ; tries += 1) {
-      try {
-        const stored = await write(tries === 1);
-        if (stored === null) return null;
-        for (const id of unit.attempt?.results.keys() ?? []) {
-          core.unstored.delete(id);
-          fallbackMarks.delete(id);
-        }
-        core.hints.stored(queue, ids);
-        return stored;
-      } catch (error) {
-        const needsRoom = isBrokerError(error, "QuotaExceeded") && unit.isOpen;
-        this.#remember(unit);
-        if (unit.isLost || !(needsRoom || unit.isUnstored)) throw error;
-        // Sent at each try, because a tab may have opened since.
-        core.hints.stalled(queue, textOf(error), ids);
-        if (!needsRoom || isDrain || stopping.aborted) {
-          this.trouble(error);
-          return null;
-        }
-        if (tries === 1) warn(error);
-        await sleep(1_000 * Math.min(tries, LONGEST_WAIT_FOR_ROOM), stopping);
-      }
-    }
-  }
-
-  /** Keeps the results of requests that may have taken effect. Any other may be outdated by the next attempt, and is safe to repeat. */
-  #remember({ attempt }: UnitOfWork): void {
-    const { unstored } = this.#pool.core;
-    if (unstored.size >= MOST_UNSTORED) unstored.clear();
-    for (const [messageId, result] of attempt?.results ?? []) if (result.effect === "possible") unstored.set(messageId, result);
-  }
-
-  /** Counts a failure of the first message. Returns whether it is to be tried again at once. */
-  async #isToBeTriedAgain(taken: Taken, result: HandlerFailure): Promise<boolean> {
-    const { core, queue, backlog, settings, isDrain, dispatch } = this.#pool;
-    const { unit } = taken;
-    const message = taken.rows[0] as Message;
-    const attempt = unit.attempt as Attempt;
-    const failure = backlog.fail(attempt, message, failureOf(result, message, queue, core.name), !isDrain);
-    counting.set(message.messageId, result.error);
-    const recover = (): Promise<RawRecovered | null> => unit.recover({ ...failure, ...attempt.report() }, settings.policy, result.error);
-    const recovered = await this.#store(taken, recover).finally(() => counting.delete(message.messageId));
-    if (recovered === null) {
-      this.#remember(unit);
-      return false;
-    }
-    if (recovered.next === "immediate") return true;
-    if (failure.kind === "later") backlog.postponed(attempt, message, recovered.handle);
-    // If poison handling does not switch the queue off, nothing else would make it pause.
-    if (recovered.next === "rollback" && recovered.attempts >= POISON) dispatch({ type: "failed" });
-    this.failed += 1;
-    return false;
-  }
 }
 
-function textOf(error: unknown): string {
-  const [name, message, code] = thrown(error);
-  return `${code ?? name}: ${message}`;
-}
+/** The sizes of the second and the first half. */
+const halves = ({ length }: Message[]): number[] => [Math.floor(length / 2), Math.ceil(length / 2)];

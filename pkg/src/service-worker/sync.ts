@@ -5,7 +5,7 @@ import { BrokerError, isBrokerError } from "../index.js";
 import { SEND_BACKLOG, type SendBacklog } from "../util/fetch-hooks.js";
 import { syncHookOf } from "../util/sync-hook.js";
 import { report } from "../util/unheard.js";
-import type { Handler, Recoverability } from "../types/activation.js";
+import type { ActivationOptions, Handler } from "../types/activation.js";
 import type { Broker } from "../types/broker.js";
 import type { RelaySource } from "../types/outbox.js";
 import { activityIn, isSame, untilChanged, waitingQueues } from "./other-readers.js";
@@ -41,7 +41,7 @@ async function requestEvent(tag: string): Promise<boolean> {
 export class SyncAttempts {
   readonly #open: () => Promise<Broker>;
   readonly #queues: ReadonlyMap<string, Handler>;
-  readonly #recoverability: Recoverability;
+  readonly #draining: ActivationOptions;
   readonly #relay: boolean | RelaySource;
   /** The last round left records in the staging store. */
   #isStaged = false;
@@ -55,10 +55,10 @@ export class SyncAttempts {
   #isAsked = false;
   #isOver = false;
 
-  constructor(open: () => Promise<Broker>, queues: ReadonlyMap<string, Handler>, recoverability: Recoverability, relay: boolean | RelaySource) {
+  constructor(open: () => Promise<Broker>, queues: ReadonlyMap<string, Handler>, draining: ActivationOptions, relay: boolean | RelaySource) {
     this.#open = open;
     this.#queues = queues;
-    this.#recoverability = recoverability;
+    this.#draining = draining;
     this.#relay = relay;
   }
 
@@ -167,7 +167,7 @@ export class SyncAttempts {
 
   /** Waits for a handler that an earlier event left running, so that uploads do not pile up on a slow link. Returns how many messages were handled. */
   async #drain(broker: Broker, queue: string, handler: Handler, signal: AbortSignal): Promise<number> {
-    const drain = Promise.allSettled([this.#drains.get(queue)]).then(() => broker.drain(queue, handler, { recoverability: this.#recoverability, signal }));
+    const drain = Promise.allSettled([this.#drains.get(queue)]).then(() => broker.drain(queue, handler, { ...this.#draining, signal }));
     this.#drains.set(queue, drain);
     return (await drain).handled;
   }

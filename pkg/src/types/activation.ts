@@ -33,10 +33,16 @@ type WithSystem<M extends Message> = M | Exclude<SystemMessages<{}>, { messageTy
 
 /** Options of `activate` and `drain`. */
 export interface ActivationOptions {
-  /** Readers of this activation that may run side by side, one group each. Default 1. */
+  /** Readers of this activation that may run side by side, each with groups of its own. Default 1. */
   maxReaders?: number;
-  /** Messages handed over at once, of one group. Default 1. */
+  /** The most messages that one call of the handler gets. They are of one key or group, unless `acrossKeys` is set. Default 1, or 100 with `acrossKeys`. */
   top?: number;
+  /**
+   * For a bulk endpoint: a call gets ready messages of any keys, those of one key in order, and at most 1 MiB unless one message is larger. One commit
+   * removes them all. `RetryLater` postpones the whole batch. After any other error the handler gets each half, and so on, until the message at fault
+   * fails alone. `replay` refuses it with InvalidArgument. Default false.
+   */
+  acrossKeys?: boolean;
   /** Milliseconds after which `tx.signal` aborts and the attempt counts as failed. Default: none. */
   handlerTimeout?: number;
   /** What a failing handler means. */

@@ -11,6 +11,10 @@ export interface HandleSyncOptions<D extends Definitions = any> {
   queues?: IsUntyped<D> extends true ? Record<string, Handler> : { [Q in NamesOf<D>["queue"]]?: HandlerOf<D, Q> };
   /** As for `drain`, for all of `queues`. If pages use `finally: "hold"`, give it here too. */
   recoverability?: Recoverability;
+  /** As for `drain`, for all of `queues`. */
+  top?: number;
+  /** As for `drain`, for all of `queues`. For a queue whose handler is `replay`, call `handleSync` a second time. */
+  acrossKeys?: boolean;
   /** Relays staged records before it drains: true for those of `openOutbox`, or a source as for `broker.relay`. Default false. */
   relay?: boolean | RelaySource;
 }

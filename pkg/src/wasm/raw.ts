@@ -241,6 +241,12 @@ export interface RawTransaction extends RawVerbs {
   getConversationGroup(queue: string, timeout: number | undefined, signal: AbortSignal | undefined): Promise<string | null>;
   /** A reader's next messages, in the storage transaction that commits `previous`. Call it right after that `commit`. Gives none if the commit fails. */
   receiveAfter(previous: RawTransaction, queue: string, top: number): Promise<Batch[]>;
+  /** A batch across keys, for an activation. `recover` postpones all of it. */
+  receiveBatch(queue: string, top: number, timeout: number | undefined, signal: AbortSignal | undefined): Promise<Batch[]>;
+  /** Holds the groups of a failed batch from the end of its transaction until this one ends. */
+  reserve(failed: RawTransaction): void;
+  /** The first messages of a reserved batch that are still ready. */
+  receivePart(reservation: RawTransaction, queue: string, top: number): Promise<Batch[]>;
   /** Rolls back before a handler has got the messages. */
   putBack(): void;
   /** It stays open if the storage is too full for its result. `toleratesUnfinished`: attempts that never ended do not switch the queue off. */

@@ -13,10 +13,12 @@ pub use self::handler::{HandlerError, HandlerOutput};
 use self::reader::{Control, Handler, Options, Readers};
 use super::body::encode;
 use super::connection::Connection;
+use super::error::Result;
 use super::message::{Message, Read};
 use super::platform;
 use super::time::millis;
 use super::transaction::Transaction;
+use crate::base::Body;
 use crate::model;
 use crate::runtime::call::Call;
 use crate::verbs::{End, EndOptions, Verb};
@@ -52,11 +54,12 @@ pub struct WorkerBuilder<T> {
 
 impl<T: 'static> WorkerBuilder<T> {
     pub(super) fn new(connection: &Rc<Connection>, queue: &Rc<str>, read: Read<T>) -> Self {
-        let options = Options { max_readers: 1, timeout: f64::INFINITY, policy: Default::default(), holds: false };
+        let options =
+            Options { top: None, max_readers: 1, timeout: f64::INFINITY, policy: Default::default(), holds: false };
         Self { connection: Rc::clone(connection), queue: Rc::clone(queue), read, options }
     }
 
-    /// How many messages of different keys or conversations it handles at once. The default and the minimum is 1.
+    /// How many calls of the handler may run at once, each for other keys or conversations. The default and the minimum is 1.
     pub fn max_readers(mut self, readers: usize) -> Self {
         self.options.max_readers = readers.max(1);
         self
@@ -113,19 +116,51 @@ impl<T: 'static> WorkerBuilder<T> {
         self,
         handler: impl AsyncFn(Message<T>, &Transaction) -> Result<R, HandlerError> + 'static,
     ) -> Worker {
+        self.start(async move |mut messages, tx| match messages.pop() {
+            Some(message) => Ok(encode(&handler(message, tx).await?)),
+            None => Ok(encode(&())),
+        })
+    }
+
+    /// [`activate_with`](Self::activate_with) for a server with a bulk endpoint. Each call has up to `top` ready messages of
+    /// any keys, those of one key in order, and at most 1 MiB unless one message is larger. One commit removes them all.
+    ///
+    /// [`retry_later`](HandlerError::retry_later) postpones the whole batch. After any other error, the handler gets each
+    /// half, and so on, until the message at fault fails alone. So a message may come again in another batch: give the
+    /// server each message's id.
+    pub fn activate_across_keys<R: Serialize>(
+        mut self,
+        top: u32,
+        handler: impl AsyncFn(Vec<Message<T>>, &Transaction) -> Result<R, HandlerError> + 'static,
+    ) -> Worker {
+        self.options.top = Some(top.max(1));
+        self.start(async move |messages, tx| {
+            Ok(if messages.is_empty() { encode(&()) } else { encode(&handler(messages, tx).await?) })
+        })
+    }
+
+    /// `handler` gets no message for a row that only says that its conversation is over.
+    fn start(
+        self,
+        handler: impl AsyncFn(Vec<Message<T>>, &Transaction) -> Result<Result<Body>, HandlerError> + 'static,
+    ) -> Worker {
         let (handler, read) = (Rc::new(handler), self.read);
         // Without its types, so that the loop is compiled once.
-        let handler: Handler = Box::new(move |row, tx| {
+        let handler: Handler = Box::new(move |rows, tx| {
             let handler = Rc::clone(&handler);
             Box::pin(async move {
-                Ok(match read(row).map_err(HandlerError::unreadable)? {
-                    Some(body) => encode(&handler(Message::new(row, body), tx).await?),
-                    None => {
-                        let end = End { handle: Rc::clone(&row.conversation_handle), options: EndOptions::default() };
-                        tx.scope().call(Call::Verb(Verb::End(end))).await?;
-                        encode(&())
+                let mut messages = Vec::new();
+                for row in rows {
+                    match read(row).map_err(HandlerError::unreadable)? {
+                        Some(body) => messages.push(Message::new(row, body)),
+                        None => {
+                            let end =
+                                End { handle: Rc::clone(&row.conversation_handle), options: EndOptions::default() };
+                            tx.scope().call(Call::Verb(Verb::End(end))).await?;
+                        }
                     }
-                })
+                }
+                handler(messages, tx).await
             })
         });
         let control = Rc::<Control>::default();

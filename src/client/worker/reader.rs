@@ -14,8 +14,10 @@ use crate::client::error::{ClientError, Result};
 use crate::client::platform;
 use crate::client::signals::{Latch, Resumed, unless};
 use crate::client::transaction::Transaction;
+use crate::model::message::count;
+use crate::model::record::float;
 use crate::model::rows::Message;
-use crate::model::{Assessment, FailureKind, Finally, Recoverability, Report, Rows};
+use crate::model::{Assessment, FailureKind, Finally, Next, Recoverability, Report, Rows};
 use crate::rules::resume::Resume;
 use crate::verbs::ReceiveOptions;
 
@@ -28,10 +30,12 @@ const UNFINISHED: &str = "Twenty attempts in a row never ended: each time, the h
 
 /// `Ok` holds the handler's result, or why that can't be serialized.
 type Handled = Result<Result<Body>, HandlerError>;
-pub(super) type Handler = Box<dyn for<'a> Fn(&'a Message, &'a Transaction) -> LocalBoxFuture<'a, Handled>>;
+pub(super) type Handler = Box<dyn for<'a> Fn(&'a [Message], &'a Transaction) -> LocalBoxFuture<'a, Handled>>;
 
 #[derive(Debug)]
 pub(super) struct Options {
+    /// The size of a batch across keys. `None`: one message at a time.
+    pub(super) top: Option<u32>,
     pub(super) max_readers: usize,
     pub(super) timeout: f64,
     pub(super) policy: Recoverability,
@@ -54,12 +58,34 @@ impl Control {
     }
 }
 
-/// A transaction, and the one message that it has received.
+/// A transaction, and the messages that it has received.
 struct Taken {
     tx: Transaction,
-    rows: Rows,
+    messages: Vec<Message>,
+    /// Too many attempts at the first message have ended with their tab.
+    is_poison: bool,
     /// It was received in a commit, whose notification has told the live lists.
     is_announced: bool,
+}
+
+impl Taken {
+    /// `None` if there are no rows.
+    fn new(tx: Transaction, rows: &[Rows], is_announced: bool) -> Option<Self> {
+        let is_poison = rows.first()?.precedents().is_some_and(|earlier| earlier.attempts_left == Some(0));
+        Some(Self { tx, messages: rows.iter().flat_map(Rows::messages).collect(), is_poison, is_announced })
+    }
+}
+
+/// How an attempt has ended.
+enum Ending {
+    /// With the next message, if the commit has brought one.
+    Committed(Option<Taken>),
+    /// A batch has failed, and nothing is counted. Its transaction still has to be withdrawn.
+    FailedBatch,
+    /// The failure of one message is counted.
+    Failed(Next),
+    /// The messages were postponed, or the transaction was interrupted.
+    Deferred,
 }
 
 pub(super) struct Readers {
@@ -121,8 +147,8 @@ impl Readers {
         loop {
             let tx = self.begin()?;
             let altered = self.connection.signals.changes.listen(&self.queue);
-            match self.receive(&tx).await?.map(|mut rows| rows.pop()) {
-                Ok(Some(rows)) => return Some(Taken { tx, rows, is_announced: false }),
+            match self.receive(&tx).await? {
+                Ok(rows) if !rows.is_empty() => return Taken::new(tx, &rows, false),
                 Err(error) if error.code() == ErrorCode::QueueDisabled => {
                     drop(tx);
                     unless(self.control.stopping.wait(), select(altered, self.connection.sleep(RECHECK))).await;
@@ -135,9 +161,12 @@ impl Readers {
     }
 
     async fn receive(&self, tx: &Transaction) -> Option<Result<Vec<Rows>, Error>> {
-        let options =
-            ReceiveOptions { top: Some(1.0), timeout: Some(f64::INFINITY), activated: true, ..Default::default() };
-        let mut receive = pin!(tx.engine.receive(&self.queue, options));
+        let timeout = Some(f64::INFINITY);
+        let one = ReceiveOptions { top: Some(1.0), timeout, activated: true, ..Default::default() };
+        let mut receive = pin!(match self.options.top {
+            Some(top) => tx.engine.receive_batch(&self.queue, top.into(), timeout, None).left_future(),
+            None => tx.engine.receive(&self.queue, one).right_future(),
+        });
         let received = unless(self.control.stopping.wait(), &mut receive).await;
         if received.is_none() {
             tx.engine.put_back();
@@ -150,52 +179,86 @@ impl Readers {
     /// One reader. It goes on for as long as each commit brings it the next message.
     async fn read(&self, mut taken: Taken) {
         while !self.control.stopping.is_set() && taken.tx.engine.is_open() {
-            match self.attempt(&taken).await {
-                Ok(Some(next)) => taken = next,
-                Ok(None) => return,
-                Err(error) => return self.pause(taken.tx, error).await,
+            let ended = match self.attempt(&taken).await {
+                Ok(Ending::Committed(Some(next))) => {
+                    taken = next;
+                    continue;
+                }
+                Ok(Ending::FailedBatch) => self.halve(&taken).await,
+                ended => ended.map(drop),
+            };
+            if let Err(error) = ended {
+                self.pause(taken.tx, error).await;
             }
+            return;
         }
         taken.tx.engine.put_back();
         self.connection.announce(&self.queue);
     }
 
-    /// Returns the next message, if the commit has brought one. An error is the storage's, and is not counted as an attempt.
-    async fn attempt(&self, taken: &Taken) -> Result<Option<Taken>, Error> {
-        let (tx, message, times_online) = (&taken.tx, taken.rows.message(0), self.times_online.get());
+    /// Handles a failed batch in halves, and those that fail in halves again. What it leaves goes into a new batch.
+    async fn halve(&self, failed: &Taken) -> Result<(), Error> {
+        let Some(reservation) = self.begin() else { return Ok(()) };
+        reservation.engine.reserve(&failed.tx.engine)?;
+        // The sizes of the parts to come, the next one last.
+        let mut parts = split(failed).await.to_vec();
+        while let Some((top, tx)) = parts.pop().zip(self.begin()) {
+            let rows = match tx.engine.receive_part(&reservation.engine, &self.queue, float(top)).await {
+                Err(error) if tx.engine.is_lost() || error.code() == ErrorCode::QueueDisabled => break,
+                rows => rows?,
+            };
+            if self.control.stopping.is_set() {
+                tx.engine.put_back();
+                break;
+            }
+            let Some(part) = Taken::new(tx, &rows, false) else { break };
+            match self.attempt(&part).await? {
+                Ending::FailedBatch => parts.extend(split(&part).await),
+                Ending::Failed(Next::Immediate) => parts.push(1),
+                Ending::Committed(_) | Ending::Failed(_) => {}
+                Ending::Deferred => break,
+            }
+        }
+        self.connection.announce(&self.queue);
+        Ok(())
+    }
+
+    /// An error is the storage's, and is not counted as an attempt.
+    async fn attempt(&self, taken: &Taken) -> Result<Ending, Error> {
+        let (tx, times_online) = (&taken.tx, self.times_online.get());
         let lost = Rc::<Latch>::default();
         let on_lost = Rc::clone(&lost);
         tx.engine.on_lost(move |_| on_lost.set());
         let interrupted = unless(self.control.aborted.wait(), lost.wait());
-        let error = match unless(interrupted, self.call(taken, &message)).await {
+        let error = match unless(interrupted, self.call(taken)).await {
             None => {
                 tx.engine.withdraw().await;
                 self.connection.announce(&self.queue);
-                return Ok(None);
+                return Ok(Ending::Deferred);
             }
-            Some(Ok(result)) => match self.commit(tx, &message, result).await {
+            Some(Ok(result)) => match self.commit(taken, result).await {
                 // A change that the handler added is no longer possible.
                 Err(error) if !error.code().is_trouble() => ClientError::from(error).into(),
-                next => return next,
+                next => return next.map(Ending::Committed),
             },
             Some(Err(error)) => error,
         };
-        self.fail(tx, &message, &error).await?;
+        let ending = self.fail(taken, &error).await?;
         // The browser came online during the attempt, before there was a wait to end.
         if self.times_online.get() != times_online {
             self.resume(true).await;
         }
-        Ok(None)
+        Ok(ending)
     }
 
-    async fn call(&self, taken: &Taken, message: &Message) -> Handled {
-        if taken.rows.precedents().is_some_and(|earlier| earlier.attempts_left == Some(0)) {
+    async fn call(&self, taken: &Taken) -> Handled {
+        if taken.is_poison {
             return Err(match self.options.policy.finally {
                 Finally::RetryForever => HandlerError::retry_later(UNFINISHED),
                 _ => HandlerError::give_up(UNFINISHED),
             });
         }
-        let mut handling = (self.handler)(message, &taken.tx);
+        let mut handling = (self.handler)(&taken.messages, &taken.tx);
         if let Some(handled) = poll_immediate(&mut handling).await {
             return handled;
         }
@@ -207,32 +270,37 @@ impl Readers {
         handled.unwrap_or_else(|| Err(format!("The handler took longer than `handler_timeout`, {timeout} ms.").into()))
     }
 
-    /// Commits, and receives the next message in the same storage transaction.
-    async fn commit(&self, tx: &Transaction, message: &Message, result: Result<Body>) -> Result<Option<Taken>, Error> {
+    /// Commits. A worker without batches receives its next message in the same storage transaction.
+    async fn commit(&self, Taken { tx, messages, .. }: &Taken, result: Result<Body>) -> Result<Option<Taken>, Error> {
         match result {
-            Ok(result) => tx.engine.set_result(&message.message_id, result)?,
+            Ok(result) => messages.iter().try_for_each(|one| tx.engine.set_result(&one.message_id, result.clone()))?,
             // The work is done, so it must not be repeated for the sake of its result.
             Err(error) => self.connection.signals.report(error),
         }
         let successor = async {
-            let next = self.begin()?;
+            let next = self.options.top.is_none().then(|| self.begin())??;
             // After an error, the ordinary receive meets it again and deals with it.
-            let rows = next.engine.receive_after(&tx.engine, &self.queue, Some(1.0)).await.ok()?.pop()?;
-            Some(Taken { tx: next, rows, is_announced: true })
+            let rows = next.engine.receive_after(&tx.engine, &self.queue, Some(1.0)).await.ok()?;
+            Taken::new(next, &rows, true)
         };
         let (committed, next) = join(self.store(tx, async || tx.engine.commit().await), successor).await;
         committed.map(|()| next)
     }
 
-    async fn fail(&self, tx: &Transaction, message: &Message, error: &HandlerError) -> Result<(), Error> {
+    async fn fail(&self, Taken { tx, messages, .. }: &Taken, error: &HandlerError) -> Result<Ending, Error> {
         let (mut policy, holds) = (self.options.policy.clone(), self.options.holds && !error.is_unreadable);
         if error.kind == FailureKind::Unrecoverable {
             policy.finally = Finally::ErrorQueue;
         }
         tx.engine.assess(Assessment { applied: error.is_unreadable.then_some(0), ..Assessment::default() });
+        let is_later = matches!(error.kind, FailureKind::Later(_));
+        let Some(message) = messages.first().filter(|_| is_later || messages.len() == 1 || tx.engine.is_lost()) else {
+            return Ok(Ending::FailedBatch);
+        };
         let failure = error.failure(message, &self.queue, &self.connection.core.host.name);
         let count = async || tx.engine.count_failure(failure.clone(), policy.clone(), Report::default(), holds).await;
-        self.store(tx, count).await.map(drop)
+        let recovered = self.store(tx, count).await?.filter(|_| !is_later);
+        Ok(recovered.map_or(Ending::Deferred, |recovered| Ending::Failed(recovered.next)))
     }
 
     /// While the disk is full, the transaction keeps its message and only the write is repeated, so no handler runs twice.
@@ -263,4 +331,11 @@ impl Readers {
             self.connection.warn("recovery", error.into());
         }
     }
+}
+
+/// Withdraws a failed batch. Returns the sizes of its second and its first half.
+async fn split(failed: &Taken) -> [u64; 2] {
+    failed.tx.engine.withdraw().await;
+    let size = count(failed.messages.len());
+    [size / 2, size.div_ceil(2)]
 }

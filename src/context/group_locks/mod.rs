@@ -10,6 +10,7 @@
 //! A commit must not rely on these locks, because a frozen tab may have lost them. See `rules::consume`.
 
 pub(crate) mod origin;
+mod reservation;
 mod succession;
 pub(crate) mod takeovers;
 
@@ -54,7 +55,7 @@ struct Holders {
     since: Instant,
     /// A lease for it is stored.
     has_lease: bool,
-    /// The committing transaction that `transaction` has inherited the group from.
+    /// Who gets the group when `transaction` is released: the committing transaction that it follows, or a reservation.
     predecessor: Option<u64>,
     /// When the first transaction claimed the group, by the broker's clock, and how many have inherited it since.
     claimed_at: Instant,

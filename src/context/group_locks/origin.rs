@@ -181,6 +181,8 @@ impl GroupLocks {
         self.groups.borrow_mut().values_mut().for_each(|holders| {
             if holders.transaction == Some(transaction) && std::mem::take(&mut holders.has_lease) {
                 had_lease = true;
+                // A reservation must not get the group back without its lease.
+                holders.predecessor = None;
                 // Where the lease was the lock, calls that shared it have lost it too, and must request it again.
                 if holders.guard.is_none() {
                     holders.calls.clear();

@@ -62,6 +62,7 @@ impl Transaction {
 }
 
 fn loss(work: &mut UnitOfWork<'_>, transaction: u64, received: &[Consume]) -> Outcome<Option<Loss>> {
+    work.need(received.iter().map(|consume| consume.side.conversation), [])?;
     for consume in received {
         let lane = work.conversation(consume.side.conversation)?;
         if !lane.as_ref().and_then(|lane| lane.side(consume.side.role)).is_some_and(|side| consume.is_unread(side)) {

@@ -157,7 +157,9 @@ impl Transaction {
         marks.applied = marks.applied.or(report.sent);
         let assessment = self.attempts.assessment.borrow().clone();
         let reported_at = self.core.host.clock.now();
-        let recover = Recover { id, row, attempts, marks, failure, policy, holds, report, reported_at, assessment };
+        let batch = self.batch.borrow().clone();
+        let recover =
+            Recover { id, row, batch, attempts, marks, failure, policy, holds, report, reported_at, assessment };
         let purpose = if is_open { Purpose::CommitOf(self.number) } else { Purpose::Commit };
         let outcome = self
             .core

@@ -9,6 +9,7 @@
 //!
 //! The public verb methods are in `broker/verbs.rs`. This module must not use `features` or any later layer.
 
+mod batches;
 mod cancellation;
 mod ending;
 mod successor;
@@ -73,6 +74,8 @@ pub struct Transaction {
     first: RefCell<Option<(EndpointId, (Class, u64))>>,
     /// What it has received from lanes, where `cancel` can remove it.
     cancellable: RefCell<Vec<Consume>>,
+    /// Its batch across keys, or the one that it reserves.
+    batch: RefCell<Vec<Consume>>,
     /// It has received messages that no handler has had before. Only a successor knows.
     is_first_attempt: Cell<bool>,
     stays_open_when_full: Cell<bool>,
@@ -114,6 +117,7 @@ impl Transaction {
             results: Results::default(),
             first: RefCell::default(),
             cancellable: RefCell::default(),
+            batch: RefCell::default(),
             is_first_attempt: Cell::new(false),
             stays_open_when_full: Cell::new(false),
             on_lost: RefCell::default(),

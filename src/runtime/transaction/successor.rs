@@ -18,9 +18,7 @@ impl Transaction {
     pub(crate) async fn call_after(self: &Rc<Self>, previous: &Self, queue: &str, top: Option<f64>) -> Result<Answer> {
         let options = ReceiveOptions { top, activated: true, ..ReceiveOptions::default() };
         options.check()?;
-        if !Rc::ptr_eq(&self.core, &previous.core) {
-            return Err(Error::invalid_argument("previous", "is a transaction of another database"));
-        }
+        self.check_same_database(previous, "previous")?;
         if self.is_open() && self.state.borrow().as_ref().is_none_or(|state| !state.done.is_empty()) {
             return Err(Error::invalid_argument("previous", "can be followed only by a transaction's first call"));
         }

@@ -47,6 +47,14 @@ inPage("arguments are checked at the call, with errors of the main entry, and no
   h.equal(t.sync(), undefined, "nobody listens");
 });
 
+inPage("an event drains in batches with acrossKeys and top", async (h, pb, t) => {
+  const page = await h.open({ definitions: { queues: { mail: {} } } });
+  await Promise.all([1, 2, 3].map((key) => page.enqueue("mail", key, { key })));
+  const batches = [];
+  t.handle(() => pb.openBroker(page.name), { queues: { mail: (messages) => batches.push(h.bodies(messages)) }, acrossKeys: true, top: 2 });
+  h.equal([await t.sync(), batches], ["sent", [[1, 2], [3]]]);
+});
+
 inPage("an event opens the broker, transmits, drains queues, and is over when all has gone", async (h, pb, t) => {
   const page = await h.openShop({}, {});
   await page.define({ queues: { mail: {} } });

@@ -1,4 +1,4 @@
-/** The recipe of docs/recipes/multi-tab.md, which needs more than the one page that docs.test.mjs gives a program. */
+/** The recipes multi-tab.md and bulk-endpoint.md, which need more than the one page that docs.test.mjs gives a program. */
 import { newPage, withPages } from "../fixtures/harness.mjs";
 
 withPages("tabs work on different books at once, and one takes over the chapter of a tab that closes", 1, async ([staying]) => {
@@ -20,5 +20,28 @@ withPages("tabs work on different books at once, and one takes over the chapter 
     const { broker } = await import("/fixtures/shared-work.js");
     await h.until(async () => await broker.count("chapters") === 0, "the first book", 30_000);
     h.equal(h.bodies(await broker.select("counts").toArray()), [3, 1, 2]);
+  });
+});
+
+withPages("a bulk endpoint stores each reading once, in its meter's order, despite a lost response and a refused item", 1, async ([page]) => {
+  await page.run(async (h) => {
+    const stored = new Map();
+    let requests = 0;
+    h.watchFetch(async (real, url, init) => {
+      if (url !== "/api/readings") return real(url, init);
+      const items = JSON.parse(init.body);
+      if (items.some(({ reading }) => reading.value === 7)) return new Response(null, { status: 422 });
+      for (const { id, reading } of items) stored.set(id, reading);
+      if (++requests === 1) throw new TypeError("Failed to fetch");
+      return new Response(null, { status: 204 });
+    });
+    const { broker, save, sender } = await import("/fixtures/bulk-endpoint.js");
+    broker.addEventListener("message-failed", () => {});
+    await Promise.all(Array.from({ length: 250 }, (_, value) => save({ meter: value % 50, value })));
+    await h.until(async () => await broker.count("readings") === 0, "the backlog");
+    await sender.stop();
+    const valuesOf = (meter) => [...stored.values()].filter((reading) => reading.meter === meter).map(({ value }) => value);
+    h.equal([stored.size, valuesOf(0), valuesOf(7)], [249, [0, 50, 100, 150, 200], [57, 107, 157, 207]]);
+    h.equal((await broker.pending("readings").toArray()).map(({ state, lastError }) => [state, lastError]), [["failed", "The server answered 422."]]);
   });
 });

@@ -1,8 +1,9 @@
 // Runs SEEDS seeds of the simulation, starting at FROM, in JOBS threads. SEED=17 runs that seed alone and prints its traces.
-// PACKAGE names the folder of another build, with dist/ and wasm/ in it. ONLY=broker, fetch, staging or independence makes one kind of run.
+// PACKAGE names the folder of another build, with dist/ and wasm/ in it. ONLY=broker, fetch, staging, batches or independence makes one kind of run.
 import { once } from "node:events";
 import { availableParallelism } from "node:os";
 import { isMainThread, parentPort, Worker, workerData } from "node:worker_threads";
+import { BatchesWorld } from "./batches-world.mjs";
 import { FetchWorld } from "./fetch/world.mjs";
 import { IndependenceWorld } from "./independence.mjs";
 import { StagingWorld } from "./staging-world.mjs";
@@ -14,7 +15,7 @@ import { World } from "./world.mjs";
 const REPEATED = 25;
 /** One seed in so many also has a plain run, without `after` and `keepOutcomes`. Another one has a run of independence.mjs. */
 const PLAIN = 5;
-/** One seed in so many also has a run of the relay alone. */
+/** One seed in so many also has a run of the relay alone, and another one a run of `acrossKeys`. */
 const STAGING = 4;
 /** How many seeds are shown for each rule. */
 const SHOWN = 5;
@@ -39,12 +40,13 @@ const setting = (name, fallback) => {
   return value;
 };
 
-/** @type {(seed: number) => [seed: number, create: () => World | FetchWorld | StagingWorld | IndependenceWorld][]} */
+/** @type {(seed: number) => [seed: number, create: () => World | FetchWorld | StagingWorld | IndependenceWorld | BatchesWorld][]} */
 const runsOf = (seed) => {
   const broker = [() => new World(seed, false)];
   if (seed % PLAIN === 0 || RARE.includes(seed)) broker.push(() => new World(seed, true));
   const independence = seed % PLAIN === 1 ? [() => new IndependenceWorld(seed)] : [];
-  const kinds = { broker, independence, fetch: [() => new FetchWorld(seed)], staging: seed % STAGING === 1 ? [() => new StagingWorld(seed)] : [] };
+  const batches = seed % STAGING === 2 ? [() => new BatchesWorld(seed)] : [];
+  const kinds = { broker, independence, batches, fetch: [() => new FetchWorld(seed)], staging: seed % STAGING === 1 ? [() => new StagingWorld(seed)] : [] };
   return (kinds[process.env.ONLY] ?? Object.values(kinds).flat()).map((create) => [seed, create]);
 };
 

@@ -23,7 +23,7 @@ const IN_CHROMIUM_ALONE = ["accessibility", "bench-page", "comparison", "fetch-s
  * group, or have Web Locks for their subject.)
  */
 const WITHOUT_LOCKS = [
-  "activation", "conversation", "custom-store", "delayed", "enqueue", "events", "failures", "live-list-property", "move", "pages", "pending-tabs",
+  "activation", "batches", "conversation", "custom-store", "delayed", "enqueue", "events", "failures", "live-list-property", "move", "pages", "pending-tabs",
   "poison", "receive", "retries", "services", "stats", "stopping", "timers", "transaction", "transmitters", "waiting",
 ];
 

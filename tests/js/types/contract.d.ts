@@ -230,7 +230,7 @@ export type FailedMessage = Message & { failedQueue: string; exceptionType: stri
 
 export type Handler<B = any> = ((messages: Message<B>[], tx: Transaction) => unknown) | { readonly [messageType: string]: (message: Message<B>, tx: Transaction) => unknown };
 export interface ActivationOptions {
-  maxReaders?: number;
+  maxReaders?: number; acrossKeys?: boolean;
   top?: number;
   handlerTimeout?: number;
   recoverability?: Recoverability; signal?: AbortSignal;
@@ -364,7 +364,7 @@ export interface StoredRequest {
 
 export function natsTransport(options: { connection: unknown; stream: string; subjectPrefix?: string }): Transport;
 
-export function handleSync(open: () => Promise<Broker>, options?: { tag?: string; queues?: Record<string, Handler>; recoverability?: Recoverability; relay?: boolean | { database: string; store: string } }): () => void;
+export function handleSync(open: () => Promise<Broker>, options?: { tag?: string; queues?: Record<string, Handler>; recoverability?: Recoverability; top?: number; acrossKeys?: boolean; relay?: boolean | { database: string; store: string } }): () => void;
 
 export function stageCancel(store: { add(value: any): unknown }, queue: string, filter: { key: string | number }): Promise<void>;
 export function stage(store: { add(value: any): unknown }, queue: string, body?: unknown, options?: EnqueueOptions): Promise<MessageId>;

@@ -129,6 +129,9 @@ impl Model {
                     }
                 }
             }
+            Call::Fail { is_batch: true, ids, verdict: verdict @ Verdict::RetryIn(_), .. } => {
+                self.postpone(ids, *verdict)?
+            }
             // The failure of a cancelled message counts against no other.
             Call::Fail { ids, .. } if self.is_any_revoked(&ids[..1]) => {
                 self.stop(ids)?;
@@ -203,6 +206,22 @@ impl Model {
             self.find(*id).filter(|message| message.place == Place::Running)?;
             self.get_mut(*id).place = Place::Queued;
         }
+        Some(())
+    }
+
+    /// Of a batch across keys, the first message of each ordered lane waits, and each unordered one.
+    fn postpone(&mut self, ids: &[Id], verdict: Verdict) -> Option<()> {
+        let (mut lanes, mut waiting) = (Vec::new(), Vec::new());
+        for id in ids {
+            let lane = self.revoked.get(id).copied().or_else(|| Some(self.find(*id)?.lane))?;
+            if !self.revoked.contains_key(id) && !(lane.is_ordered && lanes.contains(&lane)) {
+                waiting.push(*id);
+            }
+            lanes.push(lane);
+        }
+        self.stop(ids)?;
+        self.reach(Case::BatchPostponed, waiting.len() > 1);
+        waiting.into_iter().for_each(|id| self.fail(id, verdict));
         Some(())
     }
 

@@ -84,6 +84,8 @@ pub(super) enum Call {
     Poll,
     /// A broker's receive finishes the messages, and a transaction's starts their handler.
     Receive {
+        /// Only a transaction that follows no other can receive a batch across keys.
+        is_batch: bool,
         queue: usize,
         top: usize,
     },
@@ -94,6 +96,7 @@ pub(super) enum Call {
     Handled(Vec<Id>),
     Commit(Vec<Call>),
     Fail {
+        is_batch: bool,
         queue: usize,
         ids: Vec<Id>,
         verdict: Verdict,

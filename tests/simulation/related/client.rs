@@ -149,7 +149,10 @@ impl Client {
                 broker.keep_outcomes(QUEUES[*queue], ms(time)).await?;
             }
             Call::Poll => _ = broker.poll().await?,
-            Call::Receive { queue, top } => {
+            Call::Receive { is_batch: true, queue, top } => {
+                return Ok(received(&transaction().receive_batch(QUEUES[*queue], *top as f64, None, None).await?));
+            }
+            Call::Receive { queue, top, .. } => {
                 let (queue, top) = (QUEUES[*queue], Some(*top as f64));
                 let options = ReceiveOptions { top, ..ReceiveOptions::default() };
                 return Ok(received(&match (&caller.transaction, &caller.previous) {
@@ -178,7 +181,7 @@ impl Client {
                     outcome => outcome?,
                 }
             }
-            Call::Fail { queue, ids, verdict } => self.fail(transaction(), *queue, ids[0], *verdict).await?,
+            Call::Fail { queue, ids, verdict, .. } => self.fail(transaction(), *queue, ids[0], *verdict).await?,
             Call::Handled(_) | Call::Abandon(_) => panic!("only the model knows {call:?}"),
         }
         Ok(Answer::Done)

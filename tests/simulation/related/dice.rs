@@ -99,7 +99,7 @@ impl Dice {
 
     pub(super) fn receive(&mut self, model: &Model) -> Call {
         let queue = self.message(model, Message::is_free).map_or(0, |message| message.lane.queue);
-        Call::Receive { queue, top: self.pick(&[1, 1, 2, 10]) }
+        Call::Receive { is_batch: false, queue, top: self.pick(&[1, 1, 2, 10]) }
     }
 
     /// A call that a transaction can make too.

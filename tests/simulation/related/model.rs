@@ -33,6 +33,7 @@ pub(super) enum Case {
     FailureAfterCancel,
     LostByCheck,
     ReplacedWhileRunning,
+    BatchPostponed,
     UnansweredCommit,
 }
 

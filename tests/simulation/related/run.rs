@@ -37,6 +37,7 @@ struct Run {
 struct Handler {
     tab: usize,
     caller: Caller,
+    is_batch: bool,
     /// What its commit will do.
     calls: Vec<Call>,
 }
@@ -271,7 +272,7 @@ impl Run {
             } else if let Some(message) = model.messages.iter().find(has_failed) {
                 Call::RetryNow(Filter { queue: message.lane.queue, ..Filter::default() })
             } else if let Some(message) = model.messages.iter().find(is_next) {
-                Call::Receive { queue: message.lane.queue, top: 10 }
+                Call::Receive { is_batch: false, queue: message.lane.queue, top: 10 }
             } else {
                 self.pass(LONGEST_STEP);
                 Call::Poll

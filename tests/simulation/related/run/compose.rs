@@ -46,7 +46,14 @@ impl Run {
                         let call = Call::Enqueue(self.dice.enqueue(false));
                         self.add(&mut handler, call);
                     }
-                    calls.push(Planned { tab, caller: handler.caller.clone(), call: receive });
+                    let call = match receive {
+                        Call::Receive { queue, top, .. } if self.dice.chance.one_in(2) => {
+                            handler.is_batch = true;
+                            Call::Receive { is_batch: true, queue, top: top + 2 }
+                        }
+                        receive => receive,
+                    };
+                    calls.push(Planned { tab, caller: handler.caller.clone(), call });
                     starting.push((calls.len() - 1, handler));
                 }
                 8 if may_receive => {
@@ -95,7 +102,7 @@ impl Run {
     fn begin(&mut self, tab: usize, verbs: usize) -> Handler {
         let mut caller = self.world.caller(tab);
         caller.transaction = Some(caller.broker.begin().expect("the broker is open"));
-        let mut handler = Handler { tab, caller, calls: Vec::new() };
+        let mut handler = Handler { tab, caller, is_batch: false, calls: Vec::new() };
         self.add_any(&mut handler, verbs);
         handler
     }
@@ -122,7 +129,8 @@ impl Run {
             let ids = handled(&handler.calls);
             let model = &self.models[0];
             let queue = model.find(ids[0]).map_or_else(|| model.revoked[&ids[0]], |message| message.lane).queue;
-            return Planned { call: Call::Fail { queue, ids, verdict: self.dice.verdict() }, ..handler.commit() };
+            let call = Call::Fail { is_batch: handler.is_batch, queue, ids, verdict: self.dice.verdict() };
+            return Planned { call, ..handler.commit() };
         }
         let verbs = self.dice.pick(&[0, 0, 1, 2]);
         self.add_any(&mut handler, verbs);

@@ -1,0 +1,57 @@
+/** A backlog that goes to a bulk endpoint, against the loop that an application would write with Dexie instead. */
+import { fill, ownKey } from "./handlers.mjs";
+import { withDurability } from "./libraries.mjs";
+import { body, withBroker } from "./lines.mjs";
+import { check, OURS, PROBE, race } from "./measure.mjs";
+import { Dexie } from "./peers/dexie.js";
+import { withProbe } from "./probe.mjs";
+
+const KEYS = 2_000;
+const TOP = 100;
+/** A round takes ten seconds, and varies little. */
+const ROUNDS = 3;
+
+const post = async (items) => check((await fetch("/bench-bulk", { method: "POST", body: JSON.stringify(items) })).status, 200, "the status of an answer");
+
+async function dexieLoop(table) {
+  for (;;) {
+    const rows = await table.limit(TOP).toArray();
+    if (rows.length === 0) return;
+    await post(rows);
+    await table.bulkDelete(rows.map(({ id }) => id));
+  }
+}
+
+const run = (_, tell) => withDurability("strict", () => withProbe((probe) => withBroker(async (broker) => {
+  const db = new Dexie(`${broker.name}-dexie`);
+  db.version(1).stores({ rows: "++id" });
+  const send = (messages) => post(messages.map(({ messageId, body: item }) => ({ id: messageId, ...item })));
+  const sides = {
+    Dexie: {
+      before: () => db.rows.bulkAdd(Array.from({ length: KEYS }, (_, n) => body(n))),
+      work: () => dexieLoop(db.rows),
+      after: async () => check(await db.rows.count(), 0, "rows left"),
+    },
+    [OURS]: {
+      before: () => fill(broker, KEYS, ownKey),
+      work: () => broker.drain("rows", send, { acrossKeys: true, top: TOP }),
+      after: async () => check(await broker.count("rows"), 0, "messages left"),
+    },
+    [PROBE]: {
+      before: () => probe.fill(KEYS),
+      async work() {
+        for (let left = KEYS; left > 0; left -= TOP) await probe.handleBatch(TOP, (runs) => post(runs.map(({ b }) => b)));
+      },
+    },
+  };
+  return race({ rounds: ROUNDS, warmUp: 1, operations: KEYS, sides, rivals: ["Dexie"] }, tell).finally(() => db.delete());
+}, { definitions: { queues: { rows: {} } } })));
+
+export const LINES = [{
+  id: "batches",
+  title: "send 2 000 keys in batches of 100, to a server that takes 100 ms",
+  against: "a Dexie loop of limit, fetch and bulkDelete",
+  goal: 1,
+  floor: 0.5,
+  run,
+}];

@@ -1,0 +1,151 @@
+//! Chooses and reads a *batch across keys*: ready rows of any number of groups, for one call of a handler.
+//!
+//! It takes the groups in receive order, each with all its ready rows, until it has `top` rows or [`BYTES`]. It ends before
+//! a message that has failed if the first has not, and the reverse, so that a bad message spoils only one batch.
+
+use std::rc::Rc;
+
+use crate::base::{EndpointId, Error};
+use crate::model::{Conversation, EndpointRecord, Owner, QueueDefinition};
+use crate::rules::consume::Consume;
+use crate::rules::message_reader::{Allowance, ROWS, read_rows, ready_count};
+use crate::rules::receive_order::{ReceiveOrder, ready_members};
+use crate::verbs::receive::Received;
+use crate::verbs::receive_selection::{first_ready, note_passed_over};
+use crate::work::{Interrupt, Outcome, UnitOfWork, for_all, pass_over};
+
+/// The most body bytes of a batch, which is also what nginx accepts by default. A larger message goes alone.
+const BYTES: f64 = 1_048_576.0;
+
+/// The rows of a failed batch, and the transaction that holds their groups while the batch is split.
+#[derive(Debug)]
+pub(crate) struct Reservation {
+    pub(crate) holder: u64,
+    pub(crate) consumes: Vec<Consume>,
+}
+
+/// Locks and reads the first ready rows of a queue.
+pub(super) fn next(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, top: Option<u64>) -> Outcome<Received> {
+    let mut plan = Plan::new(top);
+    let mut order = ReceiveOrder::of(queue.number);
+    // The second half tells the next batch which locks to request ahead.
+    order.read_free(work, 2 * plan.room)?;
+    let chosen = choose(work, queue, &mut order, &mut plan);
+    if matches!(chosen, Err(Interrupt::NeedsRead)) {
+        order.prefetch(work, plan.room);
+    }
+    chosen?;
+    let received = plan.read(work, &mut order.problem)?;
+    let (mut expected, problem) = order.after_all();
+    if received.consumes.is_empty() && problem.is_some() {
+        // An ordinary RECEIVE looks behind the unreadable records, or reports them.
+        return first_ready(work, queue, Some(1));
+    }
+    note_passed_over(work, problem);
+    expected.groups = plan.shares.len();
+    work.context.heads.expect(queue.number, expected);
+    Ok(received)
+}
+
+fn choose(
+    work: &mut UnitOfWork<'_>,
+    queue: &QueueDefinition,
+    order: &mut ReceiveOrder,
+    plan: &mut Plan,
+) -> Outcome<()> {
+    while plan.room > 0
+        && let Some(entry) = order.next(work)?
+    {
+        if entry.is_shared && plan.shares.iter().any(|share| share.group == entry.group) {
+            continue;
+        }
+        let members =
+            if entry.is_shared { ready_members(work, queue.number, &entry.group)? } else { entry.side.into() };
+        for id in members.sides {
+            let conversation = pass_over(work.stored(id.conversation), &mut order.problem)?.flatten();
+            let Some(conversation) = conversation else { continue };
+            if plan.shares.is_empty() {
+                // A batch that ended with its tab is halved too, until the message that crashes the tab is alone.
+                let unfinished = conversation.side(id.role).map_or(0, |side| side.attempt_counts.unfinished);
+                plan.room = (plan.room >> unfinished.min(63)).max(1);
+            }
+            let rows = ready_count(work, &conversation, id);
+            plan.add(conversation, id, rows);
+        }
+    }
+    Ok(())
+}
+
+/// Reads the first rows of a failed batch that are still ready, and borrows their groups from the reservation.
+pub(super) fn part(work: &mut UnitOfWork<'_>, reservation: &Reservation, top: Option<u64>) -> Outcome<Received> {
+    let (mut plan, mut problem) = (Plan::new(top), None);
+    reservation.consumes.iter().for_each(|consume| work.reads.want_stored(consume.side.conversation));
+    for consumes in reservation.consumes.chunk_by(|one, other| one.side == other.side) {
+        let Some(id) = consumes.first().map(|consume| consume.side).filter(|_| plan.room > 0) else { break };
+        let Some(conversation) = pass_over(work.stored(id.conversation), &mut problem)?.flatten() else { continue };
+        let Some(side) = conversation.side(id.role).filter(|side| !side.waits()) else { continue };
+        let rows = consumes.iter().map(|consume| consume.unread(side)).sum();
+        if rows > 0 && work.borrow(&conversation.group(id.role), reservation.holder) {
+            plan.add(conversation, id, rows);
+        }
+    }
+    let received = plan.read(work, &mut problem)?;
+    note_passed_over(work, problem);
+    Ok(received)
+}
+
+/// The endpoints of a batch, chosen by their records before any row is read.
+struct Plan {
+    shares: Vec<Share>,
+    /// How many more rows it may take.
+    room: u64,
+    /// Whether its messages have failed before. `None` while it is empty.
+    is_retry: Option<bool>,
+}
+
+struct Share {
+    conversation: Box<Conversation>,
+    id: EndpointId,
+    group: Rc<str>,
+    rows: u64,
+}
+
+impl Plan {
+    fn new(top: Option<u64>) -> Self {
+        Self { shares: Vec::new(), room: top.unwrap_or(ROWS).min(ROWS), is_retry: None }
+    }
+
+    fn add(&mut self, conversation: Box<Conversation>, id: EndpointId, ready: u64) {
+        let is_retry = conversation.side(id.role).is_some_and(has_failed);
+        if *self.is_retry.get_or_insert(is_retry) != is_retry {
+            self.room = 0;
+        }
+        // The rows behind a failed message have not failed.
+        let rows = ready.min(if is_retry { 1 } else { ready }).min(self.room);
+        if rows > 0 {
+            self.room -= rows;
+            self.shares.push(Share { group: conversation.group(id.role), conversation, id, rows });
+        }
+    }
+
+    /// The transaction holds the groups of the returned rows from here on.
+    fn read(&self, work: &mut UnitOfWork<'_>, problem: &mut Option<Error>) -> Outcome<Received> {
+        work.request_locks(self.shares.iter().map(|share| &share.group))?;
+        let (mut received, mut allowance) = (Received::default(), Allowance::of_bytes(BYTES));
+        for_all(self.shares.iter(), &mut |Share { conversation, id, rows, .. }| {
+            allowance.rows = *rows;
+            if !allowance.is_used_up() {
+                let owner = Owner::of(conversation, id.role);
+                let consumes = read_rows(work, conversation, *id, &owner, &mut allowance, &mut received.rows);
+                received.consumes.extend(pass_over(consumes, problem)?.unwrap_or_default());
+            }
+            Ok(())
+        })?;
+        received.consumes.iter().try_for_each(|consume| work.lock(&consume.group))?;
+        Ok(received)
+    }
+}
+
+fn has_failed(side: &EndpointRecord) -> bool {
+    side.retry.as_ref().is_some_and(|retry| retry.attempts > 0)
+}

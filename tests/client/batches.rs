@@ -1,0 +1,75 @@
+//! `activate_across_keys`. tests/conformance/pending/batches.rs has the rules for what a batch holds.
+
+use pocket_broker::client::WorkerBuilder;
+use pocket_broker::prelude::PendingState::Failed;
+
+use crate::support::*;
+
+mount! {
+    one_call_and_one_result_serve_many_keys,
+    one_bad_message_of_a_hundred_fails_alone_within_twenty_calls,
+    a_server_that_takes_only_sixty_items_still_gets_batches,
+    retry_later_postpones_the_batch_whole,
+    an_unreadable_body_fails_alone_and_reaches_no_handler,
+}
+
+type Answer = Result<u32, HandlerError>;
+
+async fn fill(shop: &Shop, count: u32) -> Result<()> {
+    for order in 0..count {
+        shop.orders.enqueue(&order).key(order).await?;
+    }
+    Ok(())
+}
+
+/// A worker that logs the size of each batch.
+fn start(shop: &Shop, options: WorkerBuilder<u32>, answer: fn(&[u32]) -> Answer) -> Worker {
+    let log = shop.handled.writer();
+    options.activate_across_keys(100, async move |messages, _| {
+        log(messages.len() as u32);
+        answer(&Vec::from_iter(messages.iter().map(|message| message.body)))
+    })
+}
+
+async fn one_call_and_one_result_serve_many_keys(shop: Shop) -> Result<()> {
+    fill(&shop, 129).await?;
+    let last = shop.orders.enqueue(&129).await?;
+    let _worker = start(&shop, shop.orders.worker(), |orders| Ok(orders[0]));
+    assert_eq!((shop.handled_after(0).await, shop.states().await), (vec![100, 30], vec![]));
+    assert_eq!(shop.orders.outcome::<u32>(last).await?.state, OutcomeState::Done(100));
+    Ok(())
+}
+
+async fn one_bad_message_of_a_hundred_fails_alone_within_twenty_calls(shop: Shop) -> Result<()> {
+    fill(&shop, 100).await?;
+    let options = shop.orders.worker().max_readers(4).delayed_retries(0).finally(Finally::Hold);
+    let _worker = start(&shop, options, |orders| if orders.contains(&0) { Err("no soup".into()) } else { Ok(0) });
+    let calls = shop.handled_after(0).await;
+    assert_eq!(calls, [100, 50, 25, 13, 7, 4, 2, 1, 1, 1, 1, 1, 1, 1, 2, 3, 6, 12, 25, 50]);
+    assert_eq!(shop.states().await, [(0, Failed)]);
+    Ok(())
+}
+
+async fn a_server_that_takes_only_sixty_items_still_gets_batches(shop: Shop) -> Result<()> {
+    fill(&shop, 200).await?;
+    let answer = |orders: &[u32]| if orders.len() > 60 { Err(HandlerError::give_up("413")) } else { Ok(0) };
+    let _worker = start(&shop, shop.orders.worker(), answer);
+    assert_eq!((shop.handled_after(0).await, shop.states().await), (vec![100, 50, 50, 100, 50, 50], vec![]));
+    Ok(())
+}
+
+async fn retry_later_postpones_the_batch_whole(shop: Shop) -> Result<()> {
+    fill(&shop, 30).await?;
+    let _worker = start(&shop, shop.orders.worker(), |_| Err(HandlerError::retry_later("offline")));
+    assert_eq!((shop.handled_after(0).await, shop.handled_after(1).await), (vec![30], vec![30]));
+    Ok(())
+}
+
+async fn an_unreadable_body_fails_alone_and_reaches_no_handler(shop: Shop) -> Result<()> {
+    shop.client.queue::<String>("orders").await?.enqueue(&"soup".into()).key("text").await?;
+    fill(&shop, 3).await?;
+    let _worker = start(&shop, shop.orders.worker(), |_| Ok(0));
+    assert_eq!(shop.handled_after(0).await, [1, 2]);
+    assert_eq!(Vec::from_iter(shop.orders.pending().await?.iter().map(|order| order.state)), [Failed]);
+    Ok(())
+}
