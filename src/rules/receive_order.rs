@@ -14,7 +14,7 @@ use crate::model::message::count;
 use crate::model::ready_index::Place;
 use crate::rules::message_reader::{first_order, readable, ready_count};
 use crate::store::{Bound, Key, Range, StoreName};
-use crate::work::{Interrupt, Outcome, UnitOfWork, pass_over};
+use crate::work::{Outcome, UnitOfWork, pass_over};
 
 /// Ready-index entries per page.
 const PAGE: u32 = 16;
@@ -202,31 +202,32 @@ impl ReceiveOrder {
 
     /// Reads pages until it has more than `wanted` entries of free groups.
     pub(crate) fn read_free(&mut self, work: &mut UnitOfWork<'_>, wanted: u64) -> Outcome<()> {
-        while !self.is_complete
-            && count(self.entries.iter().filter(|entry| work.is_free(&entry.group)).count()) <= wanted
-        {
-            self.read_page(work, u32::try_from(wanted + 1).unwrap_or(u32::MAX).max(PAGE))?;
+        loop {
+            let free = count(self.entries.iter().filter(|entry| work.is_free(&entry.group)).count());
+            if self.is_complete || free > wanted {
+                return Ok(());
+            }
+            // No more than is missing, so that the cache can hold it all.
+            self.read_page(work, u32::try_from(wanted + 1 - free).unwrap_or(u32::MAX).max(PAGE))?;
         }
-        Ok(())
     }
 
     /// Requests what [`Self::next`] needs for the entries that have the next `rows` rows, so that they share read phases.
     pub(crate) fn prefetch(&self, work: &mut UnitOfWork<'_>, mut rows: u64) {
-        for entry in &self.entries {
+        for ReadyEntry { side, group, .. } in &self.entries {
             if rows == 0 {
                 break;
             }
-            if !work.is_free(&entry.group) {
+            if !work.is_free(group) {
                 continue;
             }
-            // `next` meets any other interrupt again.
-            match work.stored(entry.side.conversation) {
-                Err(Interrupt::NeedsRead) => rows -= 1,
-                Ok(Some(conversation)) => {
-                    rows = rows.saturating_sub(ready_count(work, &conversation, entry.side));
-                    drop(first_order(work, &conversation, entry.side));
-                }
-                _ => {}
+            // `next` meets any error again.
+            if !work.changes.has_read(side.conversation) {
+                work.reads.want_conversation(side.conversation);
+                rows -= 1;
+            } else if let Ok(Some(conversation)) = work.stored(side.conversation) {
+                rows = rows.saturating_sub(ready_count(work, &conversation, *side));
+                drop(first_order(work, &conversation, *side));
             }
         }
     }

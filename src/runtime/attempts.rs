@@ -19,6 +19,8 @@ use crate::work::{Cached, ChangeSet, Outcome, Purpose, ReadSet, UnitOfWork};
 /// Follows the cached receive order until it gets the lock of a group. Learning from the store that a group is held
 /// would cost one storage transaction per group.
 pub(crate) async fn lock_next_ready(core: &Core, queue: u32, caller: Caller) {
+    // Those that were requested during the previous commit would be released in the next task.
+    core.heads.predict_groups(queue).iter().for_each(|group| core.locks.share(group, caller.call));
     while let Some(entry) = core.heads.predict(queue).filter(|_| core.locks.are_asked_for_cheaply()) {
         if !core.locks.is_held_by_another(&entry.group, caller) {
             core.locks.ask(&entry.group, caller.call).await;
@@ -76,6 +78,11 @@ impl Attempts {
         !self.first.borrow().is_empty()
     }
 
+    /// The groups that the next receives from its queues will probably need.
+    pub(crate) fn next_groups(&self, core: &Core) -> Vec<Rc<str>> {
+        self.first.borrow().keys().flat_map(|queue| core.heads.predict_groups(*queue)).collect()
+    }
+
     /// Whether the verb may be the transaction's first receive from its queue.
     pub(crate) fn may_begin(&self, core: &Core, verb: &Verb) -> bool {
         let Verb::Receive(name, ..) = verb else { return false };
@@ -91,7 +98,9 @@ impl Attempts {
         let (mut reads, mut changes) = (ReadSet::default(), ChangeSet::default());
         let late = &reader.changes.late;
         for number in late.iter().map(|(late, _)| *late).chain(removal::to_mark(consumes)).map(|id| id.conversation) {
-            if let Some(record) = reader.reads.stored(number) {
+            if let Some(cached) = reader.changes.unchanged(number) {
+                changes.conversations.insert(number, cached.clone());
+            } else if let Some(record) = reader.reads.stored(number) {
                 changes.read_conversation(number, Some(record));
             }
         }

@@ -195,7 +195,7 @@ impl Core {
             let verbs: Vec<_> = batch.iter().map(|command| (&*command.verb, command.call)).collect();
             forecasts = lock_ahead(self, &verbs).await;
         }
-        let _further = lock_further(self, &forecasts);
+        let _further = lock_further(self, forecasts.iter().flat_map(|forecast| forecast.next_groups.clone()).collect());
         let is_plain = batch.iter().all(|command| command.verb.is_plain());
         loop {
             let scope: &[StoreName] = if is_plain && !is_stale { &PLAIN } else { &StoreName::ALL };

@@ -49,8 +49,7 @@ pub(crate) async fn lock_ahead(core: &Core, verbs: &[(&Verb, u64)]) -> Vec<Forec
 
 /// While a storage transaction runs, requests the locks for the one after it. They are released in the task after the
 /// result is dropped, so only readers whose handlers finish at once get them, and no group waits for a slow handler.
-pub(crate) fn lock_further(core: &Rc<Core>, forecasts: &[Forecast]) -> Option<oneshot::Sender<()>> {
-    let groups: Vec<Rc<str>> = forecasts.iter().flat_map(|forecast| forecast.next_groups.iter().cloned()).collect();
+pub(crate) fn lock_further(core: &Rc<Core>, groups: Vec<Rc<str>>) -> Option<oneshot::Sender<()>> {
     let is_useful = !groups.is_empty() && matches!(core.host.sharing, Sharing::Locks(_));
     let next_task = core.commits.next_task.get().filter(|_| is_useful).cloned()?;
     let ((running, ended), this) = (oneshot::channel(), Rc::clone(core));

@@ -77,9 +77,16 @@ fn choose(
 }
 
 /// Reads the first rows of a failed batch that are still ready, and borrows their groups from the reservation.
-pub(super) fn part(work: &mut UnitOfWork<'_>, reservation: &Reservation, top: Option<u64>) -> Outcome<Received> {
+pub(super) fn part(
+    work: &mut UnitOfWork<'_>,
+    queue: &QueueDefinition,
+    reservation: &Reservation,
+    top: Option<u64>,
+) -> Outcome<Received> {
+    // Otherwise the commit of each part would request the locks of the next batch.
+    work.context.heads.expect(queue.number, Default::default());
     let (mut plan, mut problem) = (Plan::new(top), None);
-    reservation.consumes.iter().for_each(|consume| work.reads.want_stored(consume.side.conversation));
+    work.need(reservation.consumes.iter().map(|consume| consume.side.conversation), [])?;
     for consumes in reservation.consumes.chunk_by(|one, other| one.side == other.side) {
         let Some(id) = consumes.first().map(|consume| consume.side).filter(|_| plan.room > 0) else { break };
         let Some(conversation) = pass_over(work.stored(id.conversation), &mut problem)?.flatten() else { continue };

@@ -153,6 +153,11 @@ impl ChangeSet {
         self.conversations.contains_key(&number) || self.unreadable.contains_key(&number)
     }
 
+    /// A conversation that was only read.
+    pub(crate) fn unchanged(&self, number: u64) -> Option<&Cached<Box<Conversation>>> {
+        self.conversations.get(&number).filter(|cached| !cached.dirty)
+    }
+
     /// Forgets records that were only read, because other commits may have changed them since.
     pub(crate) fn forget_unchanged(&mut self) {
         self.unreadable = BTreeMap::new();

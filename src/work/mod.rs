@@ -154,7 +154,7 @@ impl UnitOfWork<'_> {
     /// In a dry run, the conversation as it is stored now, with this transaction's group moves applied. A receive in a
     /// transaction must see what has arrived since the transaction's last call.
     pub(crate) fn stored(&mut self, number: u64) -> Outcome<Option<Box<Conversation>>> {
-        if !self.is_dry_run() {
+        if !self.is_dry_run() || self.changes.unchanged(number).is_some() {
             return self.conversation(number);
         }
         let key = Key::from(crate::model::record::float(number));

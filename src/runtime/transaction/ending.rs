@@ -8,6 +8,7 @@ use crate::model::{Counts, Failure, Loss, Recoverability, Recovered, Report};
 use crate::rules::poison::Attempt;
 use crate::rules::recoverability::Recover;
 use crate::runtime::call::unexpected;
+use crate::runtime::forecast::lock_further;
 use crate::verbs::{Answer, Verb};
 use crate::work::{Outcome, Purpose};
 
@@ -21,6 +22,8 @@ impl Transaction {
     pub async fn commit(&self) -> Result<()> {
         let state = self.borrow_state().await?;
         self.phase.set(Phase::Committing);
+        let is_batch = !self.batch.borrow().is_empty();
+        let _further = is_batch.then(|| lock_further(&self.core, self.attempts.next_groups(&self.core)));
         let outcome = if state.done.is_empty() {
             Ok(())
         } else {

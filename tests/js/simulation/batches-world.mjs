@@ -88,7 +88,7 @@ export class BatchesWorld extends BaseWorld {
   async #cancel({ broker }) {
     const item = this.chance.pick(this.#items);
     item.mayBeCancelled = true;
-    this.log(`cancel of ${item.name}: ${await broker.cancel(QUEUE, { messageId: item.id, running: this.chance.odds(0.5) })}`);
+    this.log(`cancel of ${item.name}: ${await broker.cancel(QUEUE, { messageId: item.id }, { running: this.chance.odds(0.5) })}`);
   }
 
   #outage() {
