@@ -18,9 +18,8 @@ use crate::model::{
 };
 use crate::rules::dedupe::DedupeKey;
 use crate::rules::delayed::schedule::schedule;
-use crate::rules::dependencies::cycles::Search;
 use crate::rules::dependencies::relayed::FromRelay;
-use crate::rules::dependencies::{arrival, link, nodes};
+use crate::rules::dependencies::{arrival, cycles, link, nodes};
 use crate::rules::{by_key, lane, outcomes, replaced};
 use crate::store::StoreName;
 use crate::verbs::errors;
@@ -158,23 +157,16 @@ impl Enqueue {
         }
         if self.pending.replace {
             let start = work.changes.savepoint();
-            let (enqueued, node) = self.store(work, &queue, true)?;
-            if node.map_or(Ok(None), |node| Search::default().reaches(work, &node, &node))?.is_none() {
+            if let (enqueued, false) = self.store(work, &queue, true)? {
                 return Ok(enqueued);
             }
-            // The replacement would wait for itself.
             work.changes.back_to(&start);
         }
         Ok(self.store(work, &queue, false)?.0)
     }
 
-    /// Also returns the node that the messages have, apart from their ids.
-    fn store(
-        &self,
-        work: &mut UnitOfWork<'_>,
-        queue: &QueueDefinition,
-        replace: bool,
-    ) -> Outcome<(Enqueued, Option<Node>)> {
+    /// Also returns whether a replacement would wait for itself, which the caller must undo.
+    fn store(&self, work: &mut UnitOfWork<'_>, queue: &QueueDefinition, replace: bool) -> Outcome<(Enqueued, bool)> {
         let needs_room = replace || queue.max_length < f64::INFINITY;
         let running = if needs_room { self.make_room(work, queue, replace)? } else { Vec::new() };
         let time_to_live = self.pending.time_to_live.unwrap_or(queue.time_to_live).ceil();
@@ -183,7 +175,7 @@ impl Enqueue {
         let Some(first) = self.messages.first().map(|first| self.message(first.id)).filter(|_| !work.is_dry_run())
         else {
             let ids = self.options.delay.map(|delay| self.later(work, None, (delay, left))).transpose()?;
-            return Ok((ids.map_or(Enqueued::Now, Enqueued::Later), None));
+            return Ok((ids.map_or(Enqueued::Now, Enqueued::Later), false));
         };
         let service = work.look_up(|catalog| catalog.service(&self.queue))?;
         let shares = if self.options.delay.is_none() { self.shares(service.number) } else { Vec::new() };
@@ -195,11 +187,11 @@ impl Enqueue {
             if work.purpose != Purpose::Commit && earlier != first.id {
                 outcomes::set(work, &first, Some(OutcomeState::Replaced { by: text(earlier) }));
             }
-            return Ok((Enqueued::Before(earlier), None));
+            return Ok((Enqueued::Before(earlier), false));
         }
 
         let (mut id, replaced) = (first.id, std::mem::take(&mut work.changes.finished));
-        let mut node = link::node(work, first.clone(), &self.after, &replaced)?;
+        let (mut node, earlier) = link::node(work, first.clone(), &self.after, &replaced)?;
         // A custom store refuses a message with a node, so there it gets one only if dependents need it.
         if !running.is_empty() && (!self.goes_to_custom_store(work) || self.is_awaited(work)?) {
             node.get_or_insert(Node::new(first)).replaces_running = true;
@@ -230,7 +222,7 @@ impl Enqueue {
         replaced
             .iter()
             .for_each(|old| outcomes::set(work, &old.message, Some(OutcomeState::Replaced { by: text(id) })));
-        Ok((enqueued, node))
+        Ok((enqueued, node.map_or(Ok(false), |node| cycles::waits_for_itself(work, node, &earlier))?))
     }
 
     /// Refuses messages that have nodes and would go to a custom store.

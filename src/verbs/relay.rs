@@ -356,7 +356,7 @@ fn dead_letter(work: &mut UnitOfWork<'_>, enqueue: &Enqueue, error: &Thrown, is_
         let after = if enqueue.check().is_ok() { enqueue.after.as_slice() } else { &[] };
         let (node, is_valid) = match link::node(work, enqueue.message(message.id), after, &[]) {
             Err(Interrupt::Failed(error)) if is_refusal(&error) => (None, false),
-            node => (enqueue.from_relay.apply(work, node?, enqueue.message(message.id))?, is_valid),
+            node => (enqueue.from_relay.apply(work, node?.0, enqueue.message(message.id))?, is_valid),
         };
         fail(work, (enqueue, message), node, error, is_valid)?;
     }

@@ -7,12 +7,25 @@ use std::collections::BTreeMap;
 
 use super::nodes;
 use crate::model::Dependency;
-use crate::model::dependency::{NODES, Node, Wait};
+use crate::model::dependency::{NODES, Node, RANKS, Wait};
 use crate::store::Range;
-use crate::work::{Outcome, UnitOfWork};
+use crate::work::{Outcome, UnitOfWork, for_all};
 
 /// After so many keys all nodes are read at once, because each read runs the verb again.
 const KEYS: usize = 16;
+
+/// Whether a replacement would wait for itself. `earlier` are the waits of the message whose rank it takes. They closed
+/// no cycle, so only a wait for further messages is searched.
+pub(crate) fn waits_for_itself(work: &mut UnitOfWork<'_>, mut node: Node, earlier: &[Wait]) -> Outcome<bool> {
+    for_all(node.waits.iter_mut().filter(|wait| !wait.is_met), &mut |wait| {
+        let Some(old) = earlier.iter().find(|old| old.on == wait.on) else { return Ok(()) };
+        let further = wait.on.between(RANKS, old.rank + 1, wait.rank + 1);
+        // The search passes over met waits.
+        wait.is_met = wait.rank <= old.rank || work.member_keys(further, Some(1))?.is_empty();
+        Ok(())
+    })?;
+    Ok(Search::default().reaches(work, &node, &node)?.is_some())
+}
 
 /// The messages that the search has reached so far.
 #[derive(Default)]

@@ -11,16 +11,19 @@ use crate::rules::by_key::{self, KeyMessages};
 use crate::rules::lane_rows;
 use crate::work::{Outcome, UnitOfWork, for_all};
 
-/// The node of a message that is about to be stored, if it needs one. Deletes the nodes of the `replaced` messages.
+/// The node of a message that is about to be stored, if it needs one, and the waits of the message whose rank it takes.
+/// Deletes the nodes of the `replaced` messages.
 pub(crate) fn node(
     work: &mut UnitOfWork<'_>,
     message: MessageRef,
     after: &[Dependency],
     replaced: &[Finished],
-) -> Outcome<Option<Node>> {
-    let mut node = Node::new(message);
+) -> Outcome<(Option<Node>, Vec<Wait>)> {
+    let (mut node, mut earlier) = (Node::new(message), Vec::new());
     for (_, old) in nodes::remove(work, replaced)? {
-        node.rank = node.rank.into_iter().chain(old.rank).min();
+        if old.rank.is_some_and(|rank| node.rank.is_none_or(|lowest| rank < lowest)) {
+            (node.rank, earlier) = (old.rank, old.waits.clone());
+        }
         old.waits.into_iter().for_each(|wait| add(&mut node, wait));
     }
     // Met waits only keep outcomes, and must not pile up over many replacements.
@@ -37,7 +40,7 @@ pub(crate) fn node(
         let last = nodes::lookups(work, wait.on.between(RANKS, 0, wait.rank + 1), None)?.pop();
         (wait.is_met, wait.rank) = (last.is_none(), last.map_or(0, |last| last.rank));
     }
-    Ok((node.rank.is_some() || !node.waits.is_empty()).then_some(node))
+    Ok(((node.rank.is_some() || !node.waits.is_empty()).then_some(node), earlier))
 }
 
 /// A wait for a higher rank includes one for a lower rank.

@@ -17,6 +17,7 @@ mount! {
     the_time_to_live_of_a_dependent_starts_when_it_is_released,
     a_replacement_inherits_dependents_and_dependencies,
     a_replacement_that_would_close_a_cycle_replaces_nothing,
+    a_repeated_or_inherited_dependency_can_close_a_cycle_too,
     a_due_message_goes_ahead_of_those_of_its_key_that_depend_on_it,
     a_cancelled_dependency_puts_its_dependents_on_hold,
     every_way_to_discard_a_dependency_counts_as_cancelling_it,
@@ -160,6 +161,19 @@ async fn a_replacement_that_would_close_a_cycle_replaces_nothing(shop: &Shop) {
         names.push("new".into());
         assert_eq!(drain(&shop.broker).await, names);
     }
+}
+
+async fn a_repeated_or_inherited_dependency_can_close_a_cycle_too(shop: &Shop) {
+    shop.enqueue_key(QUEUE, "a", "a1").await;
+    enqueue(shop, "b1", after(&["a"], keyed("b"))).await;
+    enqueue(shop, "a2", after(&["b"], keyed("a"))).await;
+    // Its `after` is that of "b1", but now includes "a2".
+    enqueue(shop, "b2", replacing(after(&["a"], keyed("b")))).await;
+    // It would take the rank of "a1", and the dependency of "a2".
+    enqueue(shop, "a3", replacing(keyed("a"))).await;
+    let mut bodies = drain(&shop.broker).await;
+    bodies[3..].sort();
+    assert_eq!(bodies, ["a1", "b1", "a2", "a3", "b2"]);
 }
 
 async fn a_due_message_goes_ahead_of_those_of_its_key_that_depend_on_it(shop: &Shop) {
