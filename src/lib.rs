@@ -85,6 +85,7 @@ pub use self::{
     context::locks::{Guard, Locks, Sharing},
     features::views::endpoints::{Endpoint, EndpointFilter},
     features::views::groups::{ConversationGroup, HeldBy},
+    features::views::outcomes::OutcomeChanges,
     features::views::pending_changes::PendingChanges,
     features::views::queues::QueueInfo,
     features::views::stats::{BrokerStats, Gauges},

@@ -2,6 +2,7 @@
 
 use super::Broker;
 use crate::base::{Error, ErrorCode, Result};
+use crate::features::views::outcomes::OutcomeChanges;
 use crate::features::views::{Extent, Page, QueryResult, View};
 use crate::model::{Limits, MessageOutcome, PendingFilter, QueueOptions};
 use crate::runtime::call::Call;
@@ -33,6 +34,20 @@ impl Broker {
     ) -> Result<Page<MessageOutcome>> {
         let view = View::Outcomes(queue.into(), filter.clone());
         extract!(self.see(&view, position, extent).await?, QueryResult::Outcomes(page) => page)
+    }
+
+    /// What has changed among the [`outcomes`](Self::outcomes) of a queue, or of one of its keys. `since` is the version
+    /// that [`OutcomeChanges::apply`] last returned for these arguments, or empty for the whole list.
+    ///
+    /// # Errors
+    /// As `outcomes`.
+    pub async fn outcome_changes(&self, queue: &str, key: Option<&str>, since: &[f64]) -> Result<OutcomeChanges> {
+        if since.is_empty() {
+            // If this fails, as on a full disk, the list is read whole and the next call tries again.
+            let _ = self.call(Call::Verb(Verb::BeginChangeLog(queue.into())), None).await;
+        }
+        let view = View::OutcomeChanges(queue.into(), key.map(Into::into));
+        extract!(self.see(&view, Some(since), Extent::All).await?, QueryResult::OutcomeChanges(changes) => changes)
     }
 
     /// Waits until a message has an outcome, for `timeout` milliseconds or without a limit. An unknown id is waited for

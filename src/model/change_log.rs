@@ -1,18 +1,23 @@
-//! A queue's change log: where its pending messages have changed lately. A live list reads only those places again.
+//! A queue's change log: where its pending messages have changed lately, and which of its outcomes were deleted. A live
+//! list reads only those places again.
 //!
 //! The log is part of the queue's record, which nearly every commit writes anyway. It is stored and not sent with the
 //! notifications, because a notification can be lost. A queue gets its log with its first live list, so that other
 //! queues pay nothing.
+
+use num_traits::ToPrimitive;
 
 use super::conversation::Interval;
 use super::delayed::Place;
 use super::record::{self, Fields, Read};
 use crate::base::{Instant, Value};
 
-/// How many changes the log keeps.
-pub(crate) const LENGTH: usize = 128;
+/// How many changes the log usually keeps.
+const LENGTH: usize = 128;
+/// How many it keeps at most. After a commit with more than [`LENGTH`], it grows to this before it is cut again.
+pub(crate) const LONGEST: usize = 1_024;
 
-/// Where pending messages may have come, gone or changed.
+/// Where pending messages may have come, gone or changed, or an outcome has gone.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Changed {
     /// The lane or dialog with this number, except for its rows in sequence that have these numbers. Those are as
@@ -20,6 +25,8 @@ pub(crate) enum Changed {
     Conversation(u64, Interval),
     /// One delayed message.
     Delayed(Place),
+    /// The outcome with this stamp. New ones need no entry, because they have the highest stamps.
+    Outcome(u64),
     Anywhere,
 }
 
@@ -46,6 +53,7 @@ impl Changed {
                 Value::list(record::values(&[number, from, to]).collect())
             }
             Self::Delayed(Place { at, stamp }) => Value::list(vec![Value::from(at), record::value(stamp)]),
+            Self::Outcome(stamp) => Value::list(vec![record::value(stamp)]),
             Self::Anywhere => Value::null(),
         }
     }
@@ -54,6 +62,7 @@ impl Changed {
     fn read(value: &Value) -> Read<Self> {
         let Ok(mut fields) = Fields::part(value) else { return record::whole(value).map(Self::conversation) };
         Ok(match value.len() {
+            1 => Self::Outcome(fields.number()?),
             2 => Self::Delayed(Place { at: fields.float()?, stamp: fields.number()? }),
             _ => Self::Conversation(fields.number()?, Interval { from: fields.number()?, to: fields.number()? }),
         })
@@ -82,15 +91,23 @@ impl ChangeLog {
     }
 
     pub(crate) fn add(&mut self, changes: &[Changed]) {
-        let changes = if changes.len() > LENGTH { &[Changed::Anywhere] } else { changes };
+        let changes = if changes.len() > LONGEST { &[Changed::Anywhere] } else { changes };
         let added = Value::list(changes.iter().map(|changed| changed.record()).collect());
         let length = self.latest.len();
-        self.latest = self.latest.slice((length + changes.len()).saturating_sub(LENGTH), length).concat(added);
+        let grows = length.max(changes.len()) > LENGTH && length + changes.len() <= LONGEST;
+        let kept = if grows { length } else { LENGTH.saturating_sub(changes.len()) };
+        self.latest = self.latest.slice(length.saturating_sub(kept), length).concat(added);
         self.count += super::message::count(changes.len());
     }
 
-    /// The changes after the first `count`. `None` if the log does not know them all.
-    pub(crate) fn since(&self, count: u64) -> Option<Vec<Changed>> {
+    /// What the version of a live list begins with. `definitions` is their stamp.
+    pub(crate) fn version(&self, definitions: u64) -> [f64; 3] {
+        [record::float(definitions), self.began, record::float(self.count)]
+    }
+
+    /// The changes after a [`version`](Self::version). `None` if the log does not know them all.
+    pub(crate) fn since(&self, definitions: u64, version: &[f64]) -> Option<Vec<Changed>> {
+        let count = version.strip_prefix(&[record::float(definitions), self.began])?.first()?.to_u64()?;
         let (wanted, length) = (usize::try_from(self.count.checked_sub(count)?).ok()?, self.latest.len());
         self.latest
             .slice(length.checked_sub(wanted)?, length)

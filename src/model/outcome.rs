@@ -29,6 +29,8 @@ pub struct MessageOutcome {
     pub at: Instant,
     /// What happened.
     pub state: OutcomeState,
+    /// Its place in its lists.
+    pub(crate) stamp: u64,
 }
 
 /// The kinds of [`MessageOutcome`]. All but `Failed` are final.
@@ -71,11 +73,11 @@ impl OutcomeState {
 }
 
 impl MessageOutcome {
-    pub(crate) fn record(&self, stamp: u64) -> Value {
+    pub(crate) fn record(&self) -> Value {
         let (name, detail, packing) = self.state.parts();
         Value::list(vec![
             Value::from(1u32),
-            record::value(stamp),
+            record::value(self.stamp),
             Value::from(&*self.message_id),
             record::optional(self.key.as_deref()),
             Value::from(self.at),
@@ -95,14 +97,14 @@ impl MessageOutcome {
             "replaced" => OutcomeState::Replaced { by: fields.text()? },
             _ => return Err(Unreadable::Field("an unknown outcome")),
         };
-        let outcome = Self { message_id, key, at, state };
-        let entry = outcome.entry(stamp);
+        let outcome = Self { message_id, key, at, state, stamp };
+        let entry = outcome.entry();
         Ok((outcome, entry))
     }
 
-    pub(crate) fn entry(&self, stamp: u64) -> Entry {
+    pub(crate) fn entry(&self) -> Entry {
         let since = if matches!(self.state, OutcomeState::Failed { .. }) { NEVER } else { self.at };
-        Entry { stamp, id: Rc::clone(&self.message_id), key: self.key.clone(), since }
+        Entry { stamp: self.stamp, id: Rc::clone(&self.message_id), key: self.key.clone(), since }
     }
 }
 

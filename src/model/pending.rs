@@ -113,6 +113,7 @@ impl ListPlace {
                 self.is_in(number) && !self.row.is_some_and(|row| (same.from..same.to).contains(&row))
             }
             Changed::Delayed(place) => self.part == DELAYED && self.source == place.stamp,
+            Changed::Outcome(_) => false,
             Changed::Anywhere => true,
         }
     }

@@ -11,7 +11,7 @@ use super::error::{checked, promise, to_js};
 use super::settings::{given, size_limit};
 use super::transaction::RawTransaction;
 use super::{BrowserBroker, input, output};
-use crate::features::views::{Extent, View};
+use crate::features::views::{Extent, QueryResult, View};
 use crate::model::Thrown;
 use crate::runtime::core::Core;
 use crate::verbs::Verb;
@@ -162,6 +162,17 @@ impl RawBroker {
     /// The outcomes of a queue's messages.
     pub fn outcomes(&self, queue: String, filter: JsValue, token: JsValue, all: bool) -> Promise {
         checked(|| Ok(self.see(View::Outcomes(queue.into(), read_or_default(&filter, "filter")?), token, all)))
+    }
+
+    /// What has changed among them since a version.
+    #[wasm_bindgen(js_name = outcomeChanges)]
+    pub fn outcome_changes(&self, queue: String, key: Option<String>, since: JsValue) -> Promise {
+        let member = Rc::clone(&self.member);
+        promise(async move {
+            let changes =
+                member.outcome_changes(&queue, key.as_deref(), &position(&since)?.unwrap_or_default()).await?;
+            output::result(None, &QueryResult::OutcomeChanges(changes))
+        })
     }
 
     /// Whether a queue has `keepOutcomes`, by the cached definitions.

@@ -52,6 +52,11 @@ pub(super) fn result(view: Option<&View>, result: &QueryResult) -> Result<JsValu
         // `wasm::pending` converts these, over several tasks.
         QueryResult::Pending(_) | QueryResult::PendingChanges(_) => Ok(JsValue::UNDEFINED),
         QueryResult::Outcomes(outcomes) => page(outcomes, RawOutcome::from),
+        QueryResult::OutcomeChanges(changes) => write(&RawOutcomeChanges {
+            added: changes.added.iter().map(RawOutcome::from).collect(),
+            deleted: changes.deleted.as_ref().map(|stamps| stamps.iter().copied().map(float).collect()),
+            version: changes.version.clone(),
+        }),
         // A custom store's count plus our own can exceed 2^53.
         QueryResult::Count(count) => write(&float(*count)),
         QueryResult::Groups(groups) => write(groups),
@@ -79,13 +84,29 @@ struct RawOutcome<'a> {
     state: &'static str,
     detail: Opaque,
     packing: u32,
+    stamp: f64,
 }
 
 impl<'a> From<&'a MessageOutcome> for RawOutcome<'a> {
-    fn from(MessageOutcome { message_id, key, at, state }: &'a MessageOutcome) -> Self {
+    fn from(MessageOutcome { message_id, key, at, state, stamp }: &'a MessageOutcome) -> Self {
         let (state, detail, packing) = state.parts();
-        Self { message_id, key: key.as_deref(), at: *at, state, detail: Opaque(detail.0), packing }
+        Self {
+            message_id,
+            key: key.as_deref(),
+            at: *at,
+            state,
+            detail: Opaque(detail.0),
+            packing,
+            stamp: float(*stamp),
+        }
     }
+}
+
+#[derive(Serialize)]
+struct RawOutcomeChanges<'a> {
+    added: Vec<RawOutcome<'a>>,
+    deleted: Option<Vec<f64>>,
+    version: Vec<f64>,
 }
 
 #[derive(Serialize)]

@@ -66,7 +66,7 @@ impl RawBroker {
                 match changed {
                     Changed::Conversation(number, same) => conversations.push([*number, same.from, same.to].map(float)),
                     Changed::Delayed(place) => stamps.push(float(place.stamp)),
-                    Changed::Anywhere => {}
+                    Changed::Outcome(_) | Changed::Anywhere => {}
                 }
             }
             let places = changes.rows.iter().map(|row| row.place);

@@ -9,6 +9,7 @@ mod costs;
 mod custom_store;
 mod damage;
 mod expiry;
+mod flat;
 mod hold;
 mod limits;
 mod list;

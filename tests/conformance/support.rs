@@ -3,6 +3,7 @@
 #![allow(clippy::expect_used, clippy::panic, clippy::indexing_slicing, reason = "a test fails so")]
 
 pub(crate) mod chance;
+pub(crate) mod counted;
 pub(crate) mod custom_store;
 pub(crate) mod host;
 pub(crate) mod live;

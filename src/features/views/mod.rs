@@ -5,7 +5,7 @@ pub(crate) mod archived;
 pub(crate) mod delayed;
 pub(crate) mod endpoints;
 pub(crate) mod groups;
-mod outcomes;
+pub(crate) mod outcomes;
 pub(crate) mod pending;
 pub(crate) mod pending_changes;
 pub(crate) mod queues;
@@ -26,6 +26,7 @@ use crate::features::views::archived::select_archive;
 use crate::features::views::delayed::{next_delayed, next_due, select_delayed};
 use crate::features::views::endpoints::{Endpoint, EndpointFilter, conversations, info};
 use crate::features::views::groups::{ConversationGroup, fill_held_by, groups};
+use crate::features::views::outcomes::OutcomeChanges;
 use crate::features::views::pending::{PendingQuery, pending};
 use crate::features::views::pending_changes::{PendingChanges, changes};
 use crate::features::views::queues::{QueueInfo, count_rows, queues};
@@ -76,6 +77,8 @@ pub(crate) enum View {
     /// Its position is the version of the earlier list.
     PendingChanges(PendingQuery),
     Outcomes(Rc<str>, PendingFilter),
+    /// Of a queue, or of one of its keys. Its position is a version too.
+    OutcomeChanges(Rc<str>, Option<Rc<str>>),
     Queues,
     Stats,
     Conversations(EndpointFilter),
@@ -99,6 +102,7 @@ pub(crate) enum QueryResult {
     Pending(Page<PendingMessage>),
     PendingChanges(PendingChanges),
     Outcomes(Page<MessageOutcome>),
+    OutcomeChanges(OutcomeChanges),
     Count(u64),
     Queues(Vec<QueueInfo>),
     Stats(BrokerStats),
@@ -204,10 +208,6 @@ async fn answer(
         View::PendingChanges(query) => {
             changes(driver, query, position.unwrap_or_default()).await.map(QueryResult::PendingChanges)
         }
-        View::Outcomes(queue, filter) => driver
-            .look(|work| outcomes::outcomes(work, (queue, filter), position, extent))
-            .await
-            .map(QueryResult::Outcomes),
         View::Count(queue, filter) => count_rows(driver, queue, filter).await.map(QueryResult::Count),
         View::Conversations(filter) => {
             conversations(driver, filter, position, extent).await.map(QueryResult::Endpoints)
@@ -223,13 +223,20 @@ async fn answer(
         }
         View::NextDelayed => next_delayed(driver).await.map(QueryResult::Next),
         View::NextDue => next_due(driver).await.map(QueryResult::Next),
-        // These read what they need without paging.
-        _ => driver.look(|work| look(work, view)).await,
+        // These need only the unit of work.
+        _ => driver.look(|work| look(work, view, position, extent)).await,
     }
 }
 
-fn look(work: &mut UnitOfWork<'_>, view: &View) -> Outcome<QueryResult> {
+fn look(work: &mut UnitOfWork<'_>, view: &View, position: Option<&[f64]>, extent: Extent) -> Outcome<QueryResult> {
     match view {
+        View::Outcomes(queue, filter) => {
+            outcomes::outcomes(work, (queue, filter), position, extent).map(QueryResult::Outcomes)
+        }
+        View::OutcomeChanges(queue, key) => {
+            outcomes::changes(work, (queue, key.as_ref()), position.unwrap_or_default())
+                .map(QueryResult::OutcomeChanges)
+        }
         View::Info(handle) => info(work, handle)
             .map(|found| QueryResult::Endpoints(Page { rows: found.into_iter().collect(), next: None })),
         View::Transmittable(routes) => is_transmittable(work, routes).map(QueryResult::Transmittable),

@@ -1,19 +1,62 @@
 //! `outcomes`: how a queue's messages have ended, oldest first.
 
+use std::rc::Rc;
+
 use num_traits::ToPrimitive;
 
 use super::{Extent, Page};
 use crate::base::Error;
+use crate::model::change_log::Changed;
 use crate::model::message::count;
 use crate::model::outcome::{Entry, OutcomeKeys};
 use crate::model::record::float;
 use crate::model::{MessageOutcome, PendingFilter};
+use crate::rules::change_log;
 use crate::rules::outcomes::entries;
 use crate::store::StoreName;
 use crate::work::{Outcome, UnitOfWork, for_all};
 
 /// The outcomes in a page. Each may have a large result.
 const PAGE: u32 = 64;
+
+/// The difference between an earlier list of outcomes and the current one.
+#[derive(Debug)]
+pub struct OutcomeChanges {
+    pub(crate) added: Vec<MessageOutcome>,
+    /// Their stamps. `None`: `added` is the whole list.
+    pub(crate) deleted: Option<Vec<u64>>,
+    /// That of the change log, and then the next stamp.
+    pub(crate) version: Vec<f64>,
+}
+
+impl OutcomeChanges {
+    /// Updates the list whose version was passed as `since`, and returns its new version.
+    pub fn apply(self, list: &mut Vec<MessageOutcome>) -> Vec<f64> {
+        list.retain(|outcome| self.deleted.as_ref().is_some_and(|deleted| !deleted.contains(&outcome.stamp)));
+        list.extend(self.added);
+        self.version
+    }
+}
+
+pub(super) fn changes(
+    work: &mut UnitOfWork<'_>,
+    (queue, key): (&str, Option<&Rc<str>>),
+    since: &[f64],
+) -> Outcome<OutcomeChanges> {
+    let number = work.look_up(|catalog| catalog.queue(queue))?.number;
+    let (log, definitions) = (change_log::of(work, number)?, work.catalog.stamp);
+    let logged = log.as_ref().and_then(|log| log.since(definitions, since));
+    let from = since.get(3..).filter(|_| logged.is_some());
+    let filter = PendingFilter { key: key.cloned(), message_id: None };
+    let added = outcomes(work, (queue, &filter), from, Extent::All)?.rows;
+    let stamp = |changed| if let Changed::Outcome(stamp) = changed { Some(stamp) } else { None };
+    let next = float(work.numbers()?.next_stamp());
+    Ok(OutcomeChanges {
+        added,
+        deleted: logged.map(|logged| logged.into_iter().filter_map(stamp).collect()),
+        version: log.map_or_else(Vec::new, |log| [&log.version(definitions)[..], &[next]].concat()),
+    })
+}
 
 pub(super) fn outcomes(
     work: &mut UnitOfWork<'_>,

@@ -69,15 +69,10 @@ impl PendingChanges {
 pub(super) async fn changes(driver: &mut Driver<'_>, query: &PendingQuery, since: &[f64]) -> Outcome<PendingChanges> {
     let number = driver.look(|work| work.look_up(|catalog| catalog.queue(&query.queue))).await?.number;
     let log = driver.look(|work| change_log::of(work, number)).await?;
-    let current = float(driver.catalog.stamp);
+    let definitions = driver.catalog.stamp;
     let log = log.filter(|_| query.can_use_log(&driver.core.host) && !driver.omits_unreadable);
-    let (logged, locked) = match (since, &log) {
-        ([stamp, began, count, locked @ ..], Some(log)) if (*stamp, *began) == (current, log.began) => {
-            (count.to_u64().and_then(|count| log.since(count)), locked)
-        }
-        _ => (None, &[][..]),
-    };
-    let locked = locked.chunks(2).filter_map(|pair| {
+    let logged = log.as_ref().and_then(|log| log.since(definitions, since));
+    let locked = since.get(3..).unwrap_or_default().chunks(2).filter_map(|pair| {
         let (number, from) = (pair.first()?.to_u64()?, pair.last()?.to_u64());
         Some(from.map_or(Changed::conversation(number), |from| {
             Changed::Conversation(number, Interval { from, to: MAX_ROW })
@@ -99,7 +94,7 @@ pub(super) async fn changes(driver: &mut Driver<'_>, query: &PendingQuery, since
     let heads = heads.collect();
     rows.retain(|row| query.has(row));
     let obstacles = driver.look(|work| waits::obstacles(work, &query.queue)).await?;
-    Ok(PendingChanges { rows, changed, heads, obstacles, log: log.map(|log| [current, log.began, float(log.count)]) })
+    Ok(PendingChanges { rows, changed, heads, obstacles, log: log.map(|log| log.version(definitions)) })
 }
 
 /// The part of a version that has a conversation read again: up to a row, or all of it.

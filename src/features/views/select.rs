@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use super::streams::{Stream, places, streams};
+use super::streams::{Stream, places, read_ahead, streams};
 use super::{Extent, PAGE_BYTES, PAGE_ROWS, Page};
 use crate::model::change_log::Changed;
 use crate::model::message::count;
@@ -70,6 +70,7 @@ impl Cursor {
         let places = position.and_then(|position| position.get(2..)).unwrap_or_default();
         let mut streams = driver.look(|work| streams(work, selection, &filter, places, reached)).await?;
         streams.iter_mut().for_each(|stream| stream.reads_all = extent == Extent::All && left == u64::MAX);
+        read_ahead(driver.tx, &mut streams, filter.direction()).await?;
         Ok(Self { streams, filter, shows_held: selection.shows_held, reached, left })
     }
 

@@ -16,8 +16,8 @@ use crate::model::{Class, Conversation, Due, EndpointRecord, RUN_ROWS, ReadyEntr
 use crate::rules::repair::place_of;
 use crate::rules::{by_key, error_queue};
 use crate::runtime::driver::Driver;
-use crate::store::{Bound, Direction, Key, Range, Source, StoreName};
-use crate::work::{Outcome, UnitOfWork};
+use crate::store::{Bound, Direction, Key, Range, Source, StoreName, Tx};
+use crate::work::{Outcome, UnitOfWork, pipeline};
 
 /// Runs in the order of their rows: those of a service, or those of one class of a side.
 pub(super) struct Stream {
@@ -130,6 +130,15 @@ impl Stream {
             _ => error,
         })
     }
+}
+
+/// Makes the first read of all streams in one phase. A live list has a stream for each lane that has changed.
+pub(super) async fn read_ahead(tx: &Tx, streams: &mut [Stream], direction: Direction) -> Result<()> {
+    let reads = streams.iter().map(|stream| tx.get_range(stream.source, &stream.range, Some(stream.batch), direction));
+    for (records, stream) in pipeline(reads).await?.into_iter().zip(streams) {
+        stream.ahead = Some(records);
+    }
+    Ok(())
 }
 
 fn order_key(service: u32, order: u64) -> Key {

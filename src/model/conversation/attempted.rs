@@ -125,12 +125,13 @@ impl EndpointRecord {
         self.attempt_counts.in_flight = Default::default();
     }
 
-    /// The first row after those that show anything of an attempt. `None` unless the rows from there on are all alike:
-    /// in sequence, without dependencies, and waiting for the row at the cursor.
+    /// The first row after those that show anything of an attempt or a dependency. `None` unless the rows from there on
+    /// are all alike: in sequence, and waiting for the row at the cursor.
     pub(crate) fn first_untouched(&self) -> Option<u64> {
-        let is_plain = self.links.is_none() && self.system.is_empty() && self.held.is_none();
+        let is_plain = self.system.is_empty() && self.held.is_none();
         let is_plain = is_plain && self.retries().all(|retry| retry.row == (Class::Received, self.cursor));
-        is_plain.then(|| (self.cursor + 1).max(self.attempt_counts.in_flight.received).max(self.attempted.received))
+        let attempted = self.attempt_counts.in_flight.received.max(self.attempted.received);
+        is_plain.then(|| (self.cursor + 1).max(attempted).max(self.end_of_blocked()))
     }
 
     /// The marked rows that are still unread, in the order in which the handler got them.

@@ -96,6 +96,11 @@ impl EndpointRecord {
         self.spans().iter().find(|span| !matches!(span.state, LinkState::Expires(_))).map(|span| span.from)
     }
 
+    /// The number after the last row that is not released.
+    pub(crate) fn end_of_blocked(&self) -> u64 {
+        self.spans().iter().rfind(|span| !matches!(span.state, LinkState::Expires(_))).map_or(0, |span| span.to)
+    }
+
     /// The rows whose dependency was cancelled.
     pub(crate) fn spans_on_hold(&self) -> impl Iterator<Item = &Span> {
         self.spans().iter().filter(|span| span.state == LinkState::OnHold)

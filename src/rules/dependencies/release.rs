@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use super::nodes;
 use crate::base::ids::text;
-use crate::model::change_log::{Changed, LENGTH};
+use crate::model::change_log::{Changed, LONGEST};
 use crate::model::conversation::links::LinkState;
 use crate::model::dependency::{Location, Node, WAITS};
 use crate::model::lane::ROLE;
@@ -57,8 +57,10 @@ pub(crate) fn dependents_of(work: &mut UnitOfWork<'_>, finished: &[Finished]) ->
 
 /// Notifies the queues of the messages that wait for a rank of the key, because their `blockedBy` may have changed.
 pub(super) fn announce_blocker(work: &mut UnitOfWork<'_>, key: &Dependency, rank: u64) -> Outcome<()> {
-    let waits = nodes::lookups(work, key.between(WAITS, rank, u64::MAX), Some(ANNOUNCED))?;
-    let queues: Vec<Rc<str>> = if count(waits.len()) < u64::from(ANNOUNCED) {
+    let range = key.between(WAITS, rank, u64::MAX);
+    let mut waits = nodes::lookups(work, range.clone(), Some(ANNOUNCED))?;
+    let has_all = count(waits.len()) < u64::from(ANNOUNCED);
+    let queues: Vec<Rc<str>> = if has_all {
         waits.iter().map(|wait| Rc::clone(&wait.message.queue)).collect()
     } else {
         work.catalog.queues.keys().cloned().collect()
@@ -67,7 +69,10 @@ pub(super) fn announce_blocker(work: &mut UnitOfWork<'_>, key: &Dependency, rank
     if waits.is_empty() || !work.numbers()?.has_logs {
         return Ok(());
     }
-    if waits.len() > LENGTH {
+    if !has_all {
+        waits = nodes::lookups(work, range, u32::try_from(LONGEST + 1).ok())?;
+    }
+    if waits.len() > LONGEST {
         queues.iter().for_each(|queue| change_log::note(work, queue, Changed::Anywhere));
         return Ok(());
     }

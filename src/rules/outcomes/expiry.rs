@@ -57,7 +57,7 @@ fn walk(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, list: Option<&Rc<str
     page.retain(|entry| entry.since < NEVER);
     for_all(page.extract_if(.., |entry| entry.since + keep <= now), &mut |entry| {
         if !is_needed(work, queue, entry.key.as_ref())? {
-            delete(work, keys, &entry);
+            delete(work, queue, &entry);
             work.changes.notification.touch(&queue.name);
         }
         Ok(())

@@ -6,13 +6,14 @@ use std::rc::Rc;
 
 use crate::base::BLUR;
 use crate::base::ids::text;
+use crate::model::change_log::Changed;
 use crate::model::message::count;
 use crate::model::outcome::{Entry, OutcomeChange, OutcomeKeys};
 use crate::model::{
     Catalog, Class, Conversation, Dependency, Due, MessageOutcome, MessageRef, NEVER, Number, OutcomeState,
     QueueDefinition, record,
 };
-use crate::rules::lane_rows;
+use crate::rules::{change_log, lane_rows};
 use crate::store::{Change, StoreName};
 use crate::work::{Outcome, UnitOfWork, for_all};
 
@@ -85,12 +86,12 @@ fn write(
     let (keys, message_id) = (OutcomeKeys(queue.number), text(message.id));
     let (due, before) = (work.member(keys.due(None)), work.member(keys.outcome(&message_id))?);
     if let Some((_, entry)) = before.and_then(|record| MessageOutcome::read(&record).ok()) {
-        delete(work, keys, &entry);
+        delete(work, queue, &entry);
     }
     let (due, Some(state)) = (due?, state) else { return Ok(()) };
-    let outcome = MessageOutcome { message_id, key: message.key, at: work.now, state };
-    let entry = outcome.entry(stamp);
-    work.set_member(keys.outcome(&entry.id), Some(outcome.record(stamp)));
+    let outcome = MessageOutcome { message_id, key: message.key, at: work.now, state, stamp };
+    let entry = outcome.entry();
+    work.set_member(keys.outcome(&entry.id), Some(outcome.record()));
     keys.entries(&entry).into_iter().for_each(|key| work.set_member(key, Some(record::empty())));
     let expires = entry.since + queue.keep_outcomes;
     match due.as_ref().and_then(Due::read) {
@@ -105,7 +106,9 @@ fn write(
     Ok(())
 }
 
-fn delete(work: &mut UnitOfWork<'_>, keys: OutcomeKeys, entry: &Entry) {
+fn delete(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, entry: &Entry) {
+    let keys = OutcomeKeys(queue.number);
+    change_log::note(work, &queue.name, Changed::Outcome(entry.stamp));
     work.set_member(keys.outcome(&entry.id), None);
     keys.entries(entry).into_iter().for_each(|key| work.set_member(key, None));
 }

@@ -71,13 +71,19 @@ async fn a_live_list_update_costs_the_same_however_long_the_lane(shop: &Shop) {
 async fn a_live_list_is_right_after_any_number_of_changes(shop: &Shop) {
     let (lists, mut next) = (LiveLists::default(), 0);
     // The log holds 128 changes.
-    for commits in [&[1][..], &[128], &[129], &[64, 64], &[64, 65], &[129, 1], &[]] {
+    for commits in [&[1][..], &[128], &[64, 64], &[64, 65], &[129], &[129, 1], &[]] {
         for size in commits {
             fill(shop, next..next + size).await;
             next += size;
         }
         lists.check(&shop.broker, QUEUE).await.expect("it can be listed");
     }
+    // It has grown for the large commits. These make it longer than 1 024, and the last has more than that.
+    enqueue_many(shop, 0..400, delayed("late", 1e6)).await;
+    enqueue_many(shop, 0..400, delayed("late", 1e6)).await;
+    lists.check(&shop.broker, QUEUE).await.expect("it can be listed");
+    cancel(&shop.broker, &all()).await;
+    lists.check(&shop.broker, QUEUE).await.expect("it can be listed");
 }
 
 async fn cancel_deletes_by_ranges_and_leaves_the_records_in_between(shop: &Shop) {

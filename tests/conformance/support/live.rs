@@ -1,17 +1,20 @@
-//! Lists of pending messages that are kept up to date by `pending_changes`.
+//! Lists that are kept up to date by `pending_changes` and `outcome_changes`.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use pocket_broker::error::Result;
-use pocket_broker::{Broker, Extent, PendingFilter, PendingMessage, PendingState};
+use pocket_broker::{Broker, Extent, MessageOutcome, PendingFilter, PendingMessage, PendingState};
 
 /// A list with its version.
-type Versioned = (Vec<PendingMessage>, Vec<f64>);
+type Versioned<T> = (Vec<T>, Vec<f64>);
 
 /// By queue and filter.
 #[derive(Default)]
-pub(crate) struct LiveLists(RefCell<BTreeMap<String, Versioned>>);
+pub(crate) struct LiveLists {
+    pending: RefCell<BTreeMap<String, Versioned<PendingMessage>>>,
+    outcomes: RefCell<BTreeMap<String, Versioned<MessageOutcome>>>,
+}
 
 impl LiveLists {
     pub(crate) async fn update(
@@ -21,12 +24,12 @@ impl LiveLists {
         state: Option<PendingState>,
     ) -> Result<Vec<String>> {
         let name = format!("{queue} {state:?}");
-        let (mut list, version) = self.0.borrow_mut().remove(&name).unwrap_or_default();
+        let (mut list, version) = self.pending.borrow_mut().remove(&name).unwrap_or_default();
         let changes = broker.pending_changes(queue, &PendingFilter::default(), state, &version).await?;
         let version = changes.version();
         changes.apply(&mut list);
         let shown = list.iter().map(show).collect();
-        self.0.borrow_mut().insert(name, (list, version));
+        self.pending.borrow_mut().insert(name, (list, version));
         Ok(shown)
     }
 
@@ -39,6 +42,19 @@ impl LiveLists {
             assert_eq!(self.update(broker, queue, state).await?, wanted, "the list of {queue}, {state:?}");
         }
         Ok(())
+    }
+
+    pub(crate) async fn outcomes(
+        &self,
+        broker: &Broker,
+        queue: &str,
+        key: Option<&str>,
+    ) -> Result<Vec<MessageOutcome>> {
+        let name = format!("{queue} {key:?}");
+        let (mut list, version) = self.outcomes.borrow_mut().remove(&name).unwrap_or_default();
+        let version = broker.outcome_changes(queue, key, &version).await?.apply(&mut list);
+        self.outcomes.borrow_mut().insert(name, (list.clone(), version));
+        Ok(list)
     }
 }
 

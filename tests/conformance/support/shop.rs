@@ -18,6 +18,7 @@ use pocket_broker::{
 
 use uuid::Uuid;
 
+use super::counted::Counted;
 use super::custom_store::{Elsewhere, watch};
 use super::host::{ManualClock, ManualTimer, RunningClock, TestHost, host};
 use super::locks::OriginLocks;
@@ -28,6 +29,7 @@ pub(crate) struct Shop {
     pub(crate) broker: Broker,
     pub(crate) store: Rc<dyn Store>,
     pub(crate) faults: Faults,
+    records: Rc<Cell<usize>>,
     bench: Bench,
     host: TestHost,
     tabs: Cell<u64>,
@@ -49,7 +51,8 @@ impl Shop {
     pub(crate) async fn open(bench: Bench) -> Self {
         let bench = bench.with_faults();
         watch(bench.faults());
-        let store = bench.connect().await;
+        let records = Rc::default();
+        let store: Rc<dyn Store> = Rc::new(Counted { inner: bench.connect().await, records: Rc::clone(&records) });
         let mut host = host(Rc::clone(&store), 1);
         if bench.has_leases {
             host.host.sharing = Sharing::Leases;
@@ -60,6 +63,7 @@ impl Shop {
             broker,
             faults: bench.faults().clone(),
             store,
+            records,
             bench,
             host,
             tabs: Cell::new(1),
@@ -80,6 +84,13 @@ impl Shop {
         self.broker.close().await;
         self.store.close();
         self.bench.remove().await;
+    }
+
+    /// How many records and keys all tabs read during a call.
+    pub(crate) async fn records_read<T>(&self, call: impl Future<Output = T>) -> usize {
+        self.records.set(0);
+        call.await;
+        self.records.get()
     }
 
     pub(crate) async fn assert_sound(&self) {

@@ -36,6 +36,7 @@ impl Snapshot {
                 Err(error) if error.code() == ErrorCode::InvalidArgument => continue,
                 page => page?.rows,
             };
+            assert_eq!(lists.outcomes(broker, name, None).await?, rows, "the live outcomes of {name}");
             assert!(rows.is_sorted_by_key(|row| row.at), "the oldest outcome is not first: {rows:?}");
             for row in &rows {
                 let other = snapshot.outcomes.insert(number_of(&row.message_id), outcome(queue, row));
@@ -44,8 +45,10 @@ impl Snapshot {
             let Some(row) = rows.get(sample) else { continue };
             assert_eq!(broker.outcome(name, &row.message_id, None).await?, *row);
             let of_key = rows.iter().filter(|other| row.key.is_none() || other.key == row.key);
+            let of_key = Vec::from_iter(of_key.cloned());
+            assert_eq!(lists.outcomes(broker, name, row.key.as_deref()).await?, of_key);
             let filter = PendingFilter { key: row.key.clone(), message_id: None };
-            assert_eq!(broker.outcomes(name, &filter, None, Extent::All).await?.rows, Vec::from_iter(of_key.cloned()));
+            assert_eq!(broker.outcomes(name, &filter, None, Extent::All).await?.rows, of_key);
         }
         Ok(snapshot)
     }
