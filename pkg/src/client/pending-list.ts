@@ -1,8 +1,6 @@
 // A list of pending messages that `watch` keeps between reads, so that it reads and decodes only the messages that have changed.
 import { AS_IS, unpack } from "../body/blobs.js";
-import { copied } from "../util/copy.js";
 import type { RawObstacles, RawPending, RawPendingChanges } from "../wasm/raw.js";
-import type { PendingMessage } from "../types/pending.js";
 
 /** The part of the list that has the delayed messages. See `ListPlace` in src/model/pending.rs. */
 const DELAYED = 2;
@@ -15,16 +13,6 @@ export interface PendingList {
   obstacles: RawObstacles | undefined;
   version: number[];
 }
-
-export interface PendingListReader {
-  /** The current list. Without `earlier`, it reads the whole queue. */
-  read(earlier: PendingList | undefined): Promise<PendingList>;
-  /** New objects for the application. */
-  messages(list: PendingList): Promise<PendingMessage[]>;
-}
-
-/** By the result of `pending`. */
-export const listReaders: WeakMap<object, PendingListReader> = /* @__PURE__ */ new WeakMap();
 
 /** `rows` are those of `changes`, decoded. `PendingChanges::apply` does the same in Rust. */
 export function applied(earlier: PendingList | undefined, changes: RawPendingChanges, rows: RawPending[]): PendingList {
@@ -55,10 +43,10 @@ function unchanged(entries: Entry[], changes: RawPendingChanges): Entry[] {
   });
 }
 
-/** A kept row as a new read would return it: with the queue's current obstacles, and a body that the application may change. */
+/** A kept row as a new read would return it: with the queue's current obstacles. Its body is still the kept one. */
 export function currentRow({ row }: Entry, obstacles: RawObstacles | undefined): RawPending {
   const waits = (row.state === "ready" || row.state === "retrying") && !row.running;
   // A row whose group is held has just been read.
   const isHeld = row.obstacles?.isLeased || row.obstacles?.awaitsTurn;
-  return { ...row, body: copied(row.body), obstacles: waits && !isHeld ? obstacles : row.obstacles };
+  return { ...row, obstacles: waits && !isHeld ? obstacles : row.obstacles };
 }

@@ -38,3 +38,14 @@ export class RowPages<R> implements Rows<R> {
     return undefined;
   }
 }
+
+/** Keeps the rows of a view up to date, by reading only what has changed. A list never changes. */
+export interface ListReader<L = unknown, R = unknown> {
+  /** The current list. Without `earlier`, it reads everything. */
+  read(earlier: L | undefined): Promise<L>;
+  /** New objects for the application. */
+  rows(list: L): Promise<R[]>;
+}
+
+/** By the result of `pending` or `outcomes`. */
+export const listReaders: WeakMap<object, ListReader> = /* @__PURE__ */ new WeakMap();

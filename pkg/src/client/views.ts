@@ -5,13 +5,14 @@ import { reading, refuse, type BrokerError } from "../util/errors.js";
 import { archiveFilter, delayedFilter, endpointFilter, failedFilter, groupFilter, outcomeFilter, pendingFilter, rowFilter, transmissionFilter } from "./filters.js";
 import { AS_IS } from "../body/blobs.js";
 import { brokerStats, dateOrNull, delayedMessage, endpoint, expand, expandArchive, expandFailed, outcomeRow, pendingMessage, transmissionRow } from "../body/messages.js";
-import type { Batch, Page, RawBroker, RawFailedFilter, RawPending, RawPendingFilter } from "../wasm/raw.js";
+import type { Batch, Page, RawBroker, RawFailedFilter, RawOutcome, RawOutcomeFilter, RawPending, RawPendingFilter } from "../wasm/raw.js";
 import { conversationHandle } from "./refs.js";
-import { applied, currentRow, listReaders, type PendingListReader } from "./pending-list.js";
+import { applied, currentRow, type PendingList } from "./pending-list.js";
 import { batchesWithStagedBodies, withStagedBodies } from "./placeholders.js";
-import { RowPages } from "./rows.js";
+import { type ListReader, listReaders, RowPages } from "./rows.js";
 import { fallbackMarks } from "./fallback-marks.js";
 import { waitReason } from "./wait-reasons.js";
+import { copied, copyAt } from "../util/copy.js";
 import { inSlices } from "../util/turns.js";
 import { wasAttempted } from "../util/attempts.js";
 import type { Views } from "../types/broker.js";
@@ -21,6 +22,9 @@ import type { Outcome } from "../types/outcomes.js";
 import type { PendingMessage } from "../types/pending.js";
 import type { ConversationRef } from "../types/verbs.js";
 import type { VerbCalls } from "./verbs.js";
+
+/** `outcomes` are by stamp, oldest first. */
+interface OutcomeList { outcomes: ReadonlyMap<number, Outcome>; version: number[] }
 
 /** The engine has not seen the mark of an attempt that began while the storage was full. */
 function withFallbackMark<R>(outcome: Outcome<R>): Outcome<R> {
@@ -60,13 +64,20 @@ export class ViewCalls implements Omit<Views, "delayed"> {
     };
     const rows = this.#rows(check, (raw, [name, given], token, all) => raw.pending(name, given, token, all),
       (page) => inSlices(page, async (slice) => this.#explained(queue, await this.#decodedPending(slice))));
-    if (checked !== undefined) listReaders.set(rows, this.#listReader(...checked));
+    if (checked !== undefined) listReaders.set(rows, this.#pendingReader(...checked));
     return rows;
   }
 
   outcomes<R>(queue: string, filter?: unknown): Rows<Outcome<R>> {
-    return this.#rows(() => [text(queue, "queue"), outcomeFilter(filter)] as const, (raw, [name, given], token, all) => raw.outcomes(name, given, token, all),
-      async (rows) => (await this.#decoded(rows.map((row) => ({ ...row, body: row.detail })))).map(outcomeRow<R>).map(withFallbackMark));
+    let checked: [string, RawOutcomeFilter] | undefined;
+    const check = (): [string, RawOutcomeFilter] => {
+      checked = [text(queue, "queue"), outcomeFilter(filter)];
+      return checked;
+    };
+    const rows = this.#rows(check, (raw, [name, given], token, all) => raw.outcomes(name, given, token, all),
+      async (page) => (await this.#decodedOutcomes(page)).map(outcomeRow<R>).map(withFallbackMark));
+    if (checked !== undefined && checked[1].messageId === undefined) listReaders.set(rows, this.#outcomeReader(...checked));
+    return rows;
   }
 
   archive(filter?: unknown): ReturnType<Views["archive"]> {
@@ -135,14 +146,33 @@ export class ViewCalls implements Omit<Views, "delayed"> {
     return codec === undefined ? rows : Promise.all(rows.map((row) => codec.row(row)));
   }
 
-  #listReader(queue: string, filter: RawPendingFilter): PendingListReader {
+  #pendingReader(queue: string, filter: RawPendingFilter): ListReader<PendingList, PendingMessage> {
     return {
       read: async (earlier) => {
         const changes = await this.#ask((raw) => raw.pendingChanges(queue, filter, earlier?.version ?? null));
         return applied(earlier, changes, await inSlices(changes.rows, (slice) => this.#decodedPending(slice)));
       },
-      messages: ({ entries, obstacles }) => inSlices(entries, (slice) => this.#explained(queue, slice.map((entry) => currentRow(entry, obstacles)))),
+      rows: ({ entries, obstacles }) => inSlices(entries, (slice) =>
+        this.#explained(queue, slice.map((entry) => currentRow(entry, obstacles))).map((message) => copyAt(message, "body"))),
     };
+  }
+
+  /** `OutcomeChanges::apply` does the same in Rust. */
+  #outcomeReader(queue: string, { key }: RawOutcomeFilter): ListReader<OutcomeList, Outcome> {
+    return {
+      read: async (earlier) => {
+        const { added, deleted, version } = await this.#ask((raw) => raw.outcomeChanges(queue, key, earlier?.version ?? null));
+        const outcomes = new Map(deleted ? earlier?.outcomes : []);
+        for (const stamp of deleted ?? []) outcomes.delete(stamp);
+        for (const row of await this.#decodedOutcomes(added)) outcomes.set(row.stamp, outcomeRow(row));
+        return { outcomes, version };
+      },
+      rows: ({ outcomes }) => inSlices([...outcomes.values()], (slice) => slice.map(copied).map(withFallbackMark)),
+    };
+  }
+
+  async #decodedOutcomes(rows: RawOutcome[]): Promise<(RawOutcome & { body: unknown })[]> {
+    return this.#decoded(rows.map((row) => ({ ...row, body: row.detail })));
   }
 
   #explained(queue: string, rows: RawPending[]): PendingMessage[] {

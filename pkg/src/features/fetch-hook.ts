@@ -1,7 +1,7 @@
 // A broker's side of `FetchHook`.
 import { idTexts } from "../body/messages.js";
 import { type Core, openRaw, rethrowOf } from "../client/core.js";
-import { listReaders, type PendingList, type PendingListReader } from "../client/pending-list.js";
+import { type ListReader, listReaders } from "../client/rows.js";
 import type { Views } from "../types/broker.js";
 import type { PendingMessage } from "../types/pending.js";
 import { BrokerError } from "../util/errors.js";
@@ -24,11 +24,11 @@ export function fetchHook(core: Core, views: Pick<Views, "pending">): FetchHook 
     },
     pause: (queue, origin, until): Promise<void> => openRaw(core).pauseDestination(queue, origin, until).catch(rethrowOf(core)),
     pendingReader<B>(queue: string): () => Promise<PendingMessage<B>[]> {
-      const reader = listReaders.get(views.pending(queue)) as PendingListReader;
-      let list: PendingList | undefined;
+      const reader = listReaders.get(views.pending(queue)) as ListReader;
+      let list: unknown;
       return async (): Promise<PendingMessage<B>[]> => {
         list = await reader.read(list);
-        return await reader.messages(list) as PendingMessage<B>[];
+        return await reader.rows(list) as PendingMessage<B>[];
       };
     },
   };

@@ -1,6 +1,6 @@
 // Keeps what the views answered in one read of a `watch`. After a progress event the read runs on those answers, and needs no storage transaction.
-// After a commit, a list of pending messages is brought up to date instead of being read again.
-import { listReaders, type PendingList } from "../client/pending-list.js";
+// After a commit, a list of pending messages or outcomes is brought up to date instead of being read again.
+import { listReaders } from "../client/rows.js";
 import type { Views } from "../types/broker.js";
 import type { Rows } from "../types/messages.js";
 import { copied } from "../util/copy.js";
@@ -9,7 +9,8 @@ import { safely } from "../util/errors.js";
 /** By view, arguments and the way in which the rows were read. */
 export class Answers {
   readonly values = new Map<string, unknown>();
-  readonly pending = new Map<string, PendingList>();
+  /** Those that have a `ListReader`. */
+  readonly lists = new Map<string, unknown>();
 }
 
 const LISTS = ["select", "pending", "outcomes", "conversations", "transmissionQueue", "archive", "groups", "failed"] as const;
@@ -32,10 +33,10 @@ export function remembering(views: Views, answers: Answers, earlier: Answers, is
   const whole = async (key: string, rows: Rows<unknown>): Promise<unknown[]> => {
     const reader = listReaders.get(rows);
     if (reader === undefined) return answer(key, () => rows.toArray());
-    const before = earlier.pending.get(key);
-    const pending = isCurrent && before !== undefined ? before : await reader.read(before);
-    answers.pending.set(key, pending);
-    return reader.messages(pending);
+    const before = earlier.lists.get(key);
+    const current = isCurrent && before !== undefined ? before : await reader.read(before);
+    answers.lists.set(key, current);
+    return reader.rows(current);
   };
   const list = (key: string, rows: Rows<unknown>): Rows<unknown> => ({
     toArray: () => whole(key, rows),

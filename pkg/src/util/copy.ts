@@ -5,9 +5,34 @@ import { tagOf } from "./tag.js";
 
 type Copies = Map<unknown, unknown>;
 
-/** Only Blobs, which can't change, and instances of the application's classes are shared. */
+/** From these sizes on, a buffer or an array costs more to copy than to define an accessor for. */
+const LARGE_BYTES = 4_096;
+const LARGE_ITEMS = 256;
+
+/** Only Blobs, which can't change, and instances of the application's classes are shared. `value` must never change: see `copyAt`. */
 export function copied<T>(value: T): T {
   return copy(value, undefined) as T;
+}
+
+/** Replaces a property by its copy. A large value is copied when it is first read, so a list does not pay for photos that it never shows. */
+export function copyAt<T>(owner: T, key: keyof T, copies?: Copies): T {
+  let value: unknown = owner[key];
+  if (!isLarge(value)) {
+    owner[key] = copy(value, copies) as T[keyof T];
+    return owner;
+  }
+  let isOwn = false;
+  const set = (own: unknown): unknown => {
+    [value, isOwn] = [own, true];
+    return own;
+  };
+  return Object.defineProperty(owner, key, { get: () => (isOwn ? value : set(copy(value, copies))), set });
+}
+
+function isLarge(value: unknown): boolean {
+  if (Array.isArray(value)) return value.length >= LARGE_ITEMS;
+  const buffer = ArrayBuffer.isView(value) ? value.buffer : value;
+  return tagOf(buffer) === "ArrayBuffer" && (buffer as ArrayBuffer).byteLength >= LARGE_BYTES;
 }
 
 /** `copies` has the objects met so far, because a value may contain one twice, or itself. A flat value needs none. */
@@ -22,7 +47,7 @@ function copy(value: unknown, copies: Copies | undefined): unknown {
   for (const key of Object.keys(own)) {
     if (typeof own[key] !== "object" || own[key] === null) continue;
     known ??= new Map([[value, own]]);
-    own[key] = copy(own[key], known);
+    copyAt(own, key, known);
   }
   return own;
 }

@@ -47,7 +47,9 @@ export interface RawObstacles { isOff: boolean; isActivationOff: boolean; isLeas
 export interface RawOutage { destination: string; reason: string }
 export type RawOutcomeFilter = Omit<RawPendingFilter, "state">;
 /** `detail` is the field that belongs to the state. */
-export interface RawOutcome extends Pick<Outcome, "messageId" | "key" | "state"> { at: number; detail: unknown; packing: number }
+export interface RawOutcome extends Pick<Outcome, "messageId" | "key" | "state"> { at: number; detail: unknown; packing: number; stamp: number }
+/** `deleted` has stamps. Without it, `added` is the whole list. */
+export interface RawOutcomeChanges { added: RawOutcome[]; deleted?: number[] | null; version: number[] }
 export interface RawDependency { queue: string; key: string }
 export interface RawFailedFilter { messageId?: string; key?: string; failedQueue?: string; failedBefore?: number; limit?: number }
 export interface RawArchiveFilter extends RawFilter { queue?: string; conversationId?: string }
@@ -294,6 +296,7 @@ export interface RawBroker extends RawVerbs {
   /** By the cached definitions, which are current after a receive. */
   keepsOutcomes(queue: string): boolean;
   outcomes(queue: string, filter: RawOutcomeFilter, token: Token, all: boolean): Promise<Page<RawOutcome>>;
+  outcomeChanges(queue: string, key: string | undefined, since: number[] | null): Promise<RawOutcomeChanges>;
   /** `retry`: `retryNow`; otherwise `cancel`. */
   changePending(queue: string, filter: RawPendingFilter, retry: boolean): Promise<number>;
   cancelRunning(queue: string, filter: RawPendingFilter): Promise<number>;

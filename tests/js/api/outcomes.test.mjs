@@ -147,3 +147,28 @@ withPages("a chain runs across two tabs, and outcome resolves even if the notifi
     h.equal((await h.state.waiting).state, "cancelled");
   });
 });
+
+test("a watch reads the same few records for one more outcome however many are kept, and drops those that go", async (h, pb, t) => {
+  const broker = await t.open();
+  const seen = (await import("/fixtures/live-list-cost.mjs")).countReads();
+  const live = pb.watch(broker, (views) => views.outcomes("notes").toArray());
+  h.afterwards(live.subscribe(() => {}));
+  const shows = (length) => h.until(() => live.getSnapshot()?.length === length, `${length} outcomes`);
+  for (const count of [100, 1_000]) {
+    await broker.enqueueMany("notes", Array(count - (await broker.outcomes("notes").toArray()).length).fill(1));
+    await broker.cancel("notes", {});
+    await broker.enqueue("notes", 1, { key: count });
+    await shows(count);
+    seen.records = 0;
+    await broker.cancel("notes", { key: count });
+    await shows(count + 1);
+    h.ok(seen.records > 0 && seen.records < 20, `${seen.records} records among ${count} outcomes`);
+  }
+  await broker.enqueue("notes", 1, { key: "refused" });
+  await broker.drain("notes", t.refuse);
+  await shows(1_002);
+  live.getSnapshot()[0].at.setTime(0);
+  await broker.retryNow("notes", {});
+  await shows(1_001);
+  h.equal(live.getSnapshot(), await broker.outcomes("notes").toArray());
+});

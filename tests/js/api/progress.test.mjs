@@ -74,6 +74,34 @@ inPage("a watch follows progress without a storage transaction, also if it chang
   h.equal(transactions, []);
 });
 
+inPage("a progress report copies no large body of a live list, however many wait", async (h, pb, t) => {
+  const { broker, tx } = await t.running();
+  const timers = h.stopTimers();
+  const live = pb.watch(broker, (views) => views.pending("q").toArray());
+  h.afterwards(live.subscribe(() => {}));
+  let bytes = 0;
+  const counted = (original) => function (...call) {
+    const copy = original.apply(this, call);
+    bytes += copy?.byteLength ?? 0;
+    return copy;
+  };
+  h.patch(globalThis, "structuredClone", counted);
+  h.patch(ArrayBuffer.prototype, "slice", counted);
+  const SIZE = 9_000;
+  const photo = (_, n) => (n % 2 ? new Uint8Array(SIZE) : { name: "photo", bytes: new ArrayBuffer(SIZE) });
+  for (const count of [20, 200]) {
+    await broker.cancel("q", { key: "a" });
+    await broker.enqueueMany("q", Array.from({ length: count }, photo), { key: "a" });
+    await timers.advanceUntil(() => live.getSnapshot()?.length === count + 1, "the photos");
+    bytes = 0;
+    tx.progress({ loaded: count });
+    await timers.advanceUntil(() => live.getSnapshot()[0].progress?.loaded === count, "the report");
+    const [, first, second] = live.getSnapshot();
+    h.equal([first.body.name, bytes], ["photo", 0], `${count} photos`);
+    h.equal([first.body.bytes.byteLength, second.body.length, second.body.at(0), bytes], [SIZE, SIZE, 0, 2 * SIZE], "each is copied once");
+  }
+});
+
 inPage("cancel with running stops a handler that never returns, without a failure, and its key goes on", async (h, _, t) => {
   const { broker, tx, messageId, attempts } = await t.running();
   const failures = h.collect(broker, "message-failed");

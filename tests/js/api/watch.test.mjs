@@ -242,3 +242,19 @@ inPage("each value of a live list has bodies of its own, of the same kinds and s
     await broker.enqueue("q", 2, { key: "b" });
   }
 });
+
+inPage("a large part of a body is each value's own too, whenever it is first read", async (h, { watch }) => {
+  const broker = await h.open({ definitions: { queues: { q: {} } } });
+  const bytes = new Uint8Array(9_000);
+  await broker.enqueue("q", { bytes, same: bytes, list: Array(300).fill(0), other: new ArrayBuffer(9_000) }, { key: "a" });
+  for await (const [{ body }, second] of watch(broker, (views) => views.pending("q").toArray())) {
+    if (second) Object.freeze(body);
+    h.equal([body.bytes[0], body.same === body.bytes, body.list.length, structuredClone(body).other.byteLength], [0, true, 300, 9_000]);
+    if (second) break;
+    body.bytes[0] = 1;
+    body.list.pop();
+    body.other = null;
+    h.equal([body.bytes[0], body.list.length, body.other], [1, 299, null]);
+    await broker.enqueue("q", 2, { key: "b" });
+  }
+});
