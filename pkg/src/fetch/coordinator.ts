@@ -45,12 +45,18 @@ export class Coordinator implements Host {
     if (closed.aborted) return;
     await unsent.update(() => this.#read());
     if (closed.aborted || (store.known.length === 0 && unsent.live.error === undefined)) return;
-    this.#poll = setTimeout(this.refresh, store.known.some(({ phase }) => !loader.engine || phase !== "relayed") ? POLL : SLOW_POLL);
+    this.#poll = setTimeout(this.#reread, store.known.some(({ phase }) => !loader.engine || phase !== "relayed") ? POLL : SLOW_POLL);
   }));
 
+  /** For when a notification may have been missed. */
+  readonly #reread = (): void => {
+    this.store.isStale = true;
+    void this.refresh();
+  };
+
   async #read(): Promise<Found> {
-    const { loader } = this;
-    const records = await this.store.list();
+    const { store, loader } = this;
+    const records = await (loader.engine ? store.listRecent() : store.list());
     const { engine } = loader;
     let { error } = loader;
     if (records.some(isBacklog)) loader.loadIfDue();
@@ -78,7 +84,7 @@ export class Coordinator implements Host {
     for (let hasBegun = false; !signal.aborted && !this.closed.aborted;) {
       const changed = store.nextChange();
       const hadCalls = store.leases.own.size > 0;
-      const records = await store.list();
+      const records = await (hasBegun ? store.listRecent() : store.list());
       if (!hasBegun && (loader.engine || records.some((record) => isBacklog(record) && !isFailed(record)))) {
         hasBegun = true;
         await loader.load().then((engine) => engine.handOver().then(() => endWaits(engine.broker))).catch(() => {});
@@ -98,7 +104,7 @@ export class Coordinator implements Host {
       this.#isClosing = false;
       store.connect();
       this.loader.endWait();
-      void this.refresh();
+      this.#reread();
     };
     const suspend = (): void => {
       clearTimeout(this.#poll);

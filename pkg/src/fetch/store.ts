@@ -19,8 +19,10 @@ export const recordWith = ({ requests }: Stores, id: string): Promise<RequestRec
 export class RequestStore {
   readonly database: Database;
   readonly leases: Leases = new Leases();
-  /** The last result of `list`. */
+  /** The last list, with what `reconcile` has stored since. */
   known: Listed[] = [];
+  /** The next list takes nothing from `known`. */
+  isStale = false;
   /** Resolves when every `add` so far has ended. */
   added: Promise<unknown> = Promise.resolve();
   /** The batch that still takes requests. */
@@ -35,14 +37,30 @@ export class RequestStore {
   constructor(broker: string, onChange: () => void) {
     this.#name = fetchDatabase(broker);
     this.#onChange = onChange;
-    this.database = new Database(this.#name, onChange);
+    this.database = new Database(this.#name, (): void => {
+      this.isStale = true;
+      onChange();
+    });
   }
 
   /** All records, oldest first. */
-  readonly list: () => Promise<Listed[]> = coalesced(async (): Promise<Listed[]> => {
+  list(): Promise<Listed[]> {
+    this.isStale = true;
+    return this.listRecent();
+  }
+
+  /** The same for a page with the engine. The leading relayed records are not read again, because they only follow their messages. */
+  readonly listRecent: () => Promise<Listed[]> = coalesced(async (): Promise<Listed[]> => {
+    let last = 0;
+    for (const { phase, order } of this.known) {
+      if (this.isStale || phase !== "relayed") break;
+      last = order;
+    }
+    this.isStale = false;
     for (;;) {
-      const [records, ids] = await this.database.transact("readonly", ({ requests, unrelayed }) =>
-        Promise.all([resultOf<RequestRecord[]>(requests.getAll()), resultOf(unrelayed.getAllKeys())])) ?? [[], []];
+      const [recent, ids] = await this.database.transact("readonly", ({ requests, unrelayed }) =>
+        Promise.all([resultOf<RequestRecord[]>(requests.getAll(IDBKeyRange.lowerBound(last, true))), resultOf(unrelayed.getAllKeys())])) ?? [[], []];
+      const records = [...this.known.filter(({ order }) => order <= last), ...recent];
       // A tab releases its lock after its last write, which this read may have missed.
       if (await this.leases.check(records)) continue;
       const unrelayed = new Set(ids);

@@ -170,3 +170,27 @@ withPages("after a reload without the engine, unsent lists what it can, and a fa
     h.equal((await f.failure(() => small.offline.cancel({}))).code, "LoadFailed");
   }), names);
 });
+
+check("one more request rereads no record of those that the engine has", async (h, f) => {
+  // The poll reads them all.
+  h.stopTimers();
+  const { offline, direct, post } = f.open();
+  await direct("first", 429, { "Retry-After": "600" });
+  const queue = async (count) => {
+    await Promise.all(Array.from({ length: count }, () => post("more")));
+    // It waits for the hand-over and for the next read.
+    await offline.retry({ key: "none" });
+  };
+  let most;
+  h.patch(IDBObjectStore.prototype, "getAll", (original) => function (...call) {
+    const request = original.apply(this, call);
+    if (this.name === "requests") request.addEventListener("success", () => { most = Math.max(most, request.result.length); });
+    return request;
+  });
+  for (const [more, total] of [[7, 9], [80, 90]]) {
+    await queue(more);
+    most = 0;
+    await queue(1);
+    h.equal([offline.unsent.getSnapshot().length, most], [total, 1]);
+  }
+});

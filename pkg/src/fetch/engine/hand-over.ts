@@ -38,7 +38,7 @@ export class HandOver {
     while (!this.#host.closed.aborted) {
       // The records must be read after this revision was confirmed.
       const revision = this.#revision;
-      const batch = nextBatch(await this.#host.store.list(), failed).slice(0, limit);
+      const batch = nextBatch(await this.#host.store.listRecent(), failed).slice(0, limit);
       if (batch.length === 0) break;
       await this.#relay(revision, batch).catch((error: unknown): void => {
         // One request may be the cause, so each gets a try of its own.

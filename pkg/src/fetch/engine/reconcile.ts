@@ -32,4 +32,8 @@ export async function change(store: RequestStore, changes: Map<string, Partial<R
     if (fields === undefined) stores.requests.delete(record.order);
     else stores.requests.put({ ...record, ...fields });
   })));
+  store.known = store.known.flatMap((record) => {
+    const fields = changes.get(record.id);
+    return fields ? { ...record, ...fields } : changes.has(record.id) ? [] : record;
+  });
 }
