@@ -26,7 +26,7 @@ async fn fill(shop: &Shop, count: u32) -> Result<()> {
 fn start(shop: &Shop, options: WorkerBuilder<u32>, answer: fn(&[u32]) -> Answer) -> Worker {
     let log = shop.handled.writer();
     options.activate_across_keys(100, async move |messages, _| {
-        log(messages.len() as u32);
+        log(u32::try_from(messages.len()).unwrap());
         answer(&Vec::from_iter(messages.iter().map(|message| message.body)))
     })
 }
