@@ -214,7 +214,8 @@ impl Model {
         let (mut lanes, mut waiting) = (Vec::new(), Vec::new());
         for id in ids {
             let lane = self.revoked.get(id).copied().or_else(|| Some(self.find(*id)?.lane))?;
-            if !self.revoked.contains_key(id) && !(lane.is_ordered && lanes.contains(&lane)) {
+            let is_behind = lane.is_ordered && lanes.contains(&lane);
+            if !self.revoked.contains_key(id) && !is_behind {
                 waiting.push(*id);
             }
             lanes.push(lane);
