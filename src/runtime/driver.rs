@@ -64,8 +64,11 @@ impl<'a> Driver<'a> {
     }
 
     /// Runs a function as a dry run.
-    pub(crate) async fn look<T>(&mut self, view: impl Fn(&mut UnitOfWork<'_>) -> Outcome<T>) -> Outcome<T> {
-        self.run(Purpose::DryRun(0), view).await
+    pub(crate) fn look<T>(
+        &mut self,
+        view: impl Fn(&mut UnitOfWork<'_>) -> Outcome<T>,
+    ) -> impl Future<Output = Outcome<T>> {
+        self.run(Purpose::DryRun(0), view)
     }
 
     /// Runs `verb` until it has all the records that it needs. Its effects are undone before each new run.
@@ -74,6 +77,18 @@ impl<'a> Driver<'a> {
         purpose: Purpose,
         verb: impl Fn(&mut UnitOfWork<'_>) -> Outcome<T>,
     ) -> Outcome<T> {
+        // A run that succeeds replaces this.
+        let mut answer = Err(Interrupt::NeedsRead);
+        self.repeat(purpose, &mut |work| verb(work).map(|value| answer = Ok(value))).await?;
+        answer
+    }
+
+    /// [`Self::run`] without its types, so that it is compiled once.
+    async fn repeat(
+        &mut self,
+        purpose: Purpose,
+        verb: &mut dyn FnMut(&mut UnitOfWork<'_>) -> Outcome<()>,
+    ) -> Outcome<()> {
         if !self.reads.is_complete() {
             self.reads.fetch(self.tx, self.changes).await?;
         }
