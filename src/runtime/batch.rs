@@ -117,7 +117,7 @@ async fn run_verbs(
         outcomes.push((outcome, std::mem::take(&mut driver.changes.counts)));
     }
     if let Some(group) = locks.check_assumed(tx).await? {
-        return Err(Interrupt::NeedsLock(group));
+        return Err(Interrupt::NeedsLock(group.into()));
     }
     driver.hand_over().await?;
     if driver.run(Purpose::Commit, retention::bound).await? {

@@ -7,6 +7,7 @@ use crate::model::Class;
 use crate::store::StoreName;
 
 /// Why a verb returned early, and what the runtime does about it.
+// Each variant holds one pointer at most, because every `?` of a verb copies an interrupt.
 #[derive(Debug)]
 pub(crate) enum Interrupt {
     /// It is refused, or the storage failed.
@@ -22,12 +23,11 @@ pub(crate) enum Interrupt {
     /// The batch ran against cached records that have changed. It runs again after reading them.
     StaleRecords,
     /// Another transaction holds this group. The call waits for a release, for up to `lockTimeout`.
-    GroupHeld(Rc<str>),
+    GroupHeld(Box<Rc<str>>),
     /// The origin-wide lock of this group is needed. It is requested outside the storage transaction, and the verb runs
     /// again.
-    NeedsLock(Rc<str>),
+    NeedsLock(Box<Rc<str>>),
     /// RECEIVE has met an expired or replaced message. It leaves its lane in a commit of its own, and the verb runs again.
-    // In a box, because every `?` of a verb copies an interrupt.
     Expired(Box<Expired>),
 }
 
@@ -66,7 +66,7 @@ impl From<Interrupt> for Error {
                 ErrorCode::GroupLocked,
                 format!("Another reader holds the conversation group {group}. In a handler, make the call on `tx`. Otherwise try again, or raise `lockTimeout` in openBroker."),
             )
-            .with("group", &*group),
+            .with("group", &**group),
         }
     }
 }

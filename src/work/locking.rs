@@ -12,18 +12,18 @@ use crate::work::{Purpose, UnitOfWork};
 impl UnitOfWork<'_> {
     /// Refuses with [`Interrupt::GroupHeld`] when another transaction holds the group; takes it for this one otherwise.
     pub(crate) fn lock(&self, group: &Rc<str>) -> Outcome<()> {
-        if self.try_lock(group)? { Ok(()) } else { Err(Interrupt::GroupHeld(Rc::clone(group))) }
+        if self.try_lock(group)? { Ok(()) } else { Err(Interrupt::GroupHeld(Rc::clone(group).into())) }
     }
 
     /// Locks all the groups or none, so that a caller never blocks some groups while it waits for another.
     pub(crate) fn lock_all(&self, groups: &[&Rc<str>]) -> Outcome<()> {
         if let Some(held) = groups.iter().find(|group| !self.is_free(group)) {
-            return Err(Interrupt::GroupHeld(Rc::clone(held)));
+            return Err(Interrupt::GroupHeld(Rc::clone(held).into()));
         }
         let is_commit = matches!(self.purpose, Purpose::CommitOf(_));
         let wanted = |group: &&&Rc<str>| !is_commit && self.context.locks.is_wanted(group, self.caller());
         if let Some(wanted) = groups.iter().find(wanted) {
-            return Err(Interrupt::NeedsLock(Rc::clone(wanted)));
+            return Err(Interrupt::NeedsLock(Rc::clone(wanted).into()));
         }
         groups.iter().try_for_each(|group| self.lock(group))
     }
@@ -42,7 +42,7 @@ impl UnitOfWork<'_> {
         match claim {
             Claim::Ours => Ok(true),
             Claim::Held => Ok(false),
-            Claim::Wanted => Err(Interrupt::NeedsLock(Rc::clone(group))),
+            Claim::Wanted => Err(Interrupt::NeedsLock(Rc::clone(group).into())),
         }
     }
 
