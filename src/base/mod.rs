@@ -11,7 +11,9 @@ pub mod clock;
 pub mod error;
 pub mod ids;
 pub(crate) mod key;
+mod map;
 pub(crate) mod notifier;
+pub(crate) mod sort;
 
 pub(crate) use backoff::doubled;
 pub(crate) use body::{Body, LARGE_BODY, Part, Value};
@@ -19,4 +21,5 @@ pub(crate) use circuit_breaker::{BreakerState, CircuitBreaker, FailureRate};
 pub(crate) use clock::{BLUR, Clock, Instant, RealTime, Timer};
 pub(crate) use error::{Error, ErrorCode, Result};
 pub(crate) use ids::{Bits, Decoded, EndpointId, Ids, Role};
+pub(crate) use map::Map;
 pub(crate) use notifier::Notifier;

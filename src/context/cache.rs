@@ -2,10 +2,12 @@
 //! a prediction of what to prefetch.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::rc::Rc;
 
-use crate::base::EndpointId;
+use litemap::LiteMap;
+
+use crate::base::{EndpointId, Map};
 use crate::model::message::{RUN_BYTES, count};
 use crate::model::{Lane, ReadyEntry, Run};
 
@@ -69,8 +71,8 @@ impl Runs {
 /// Per queue: the first ready-index entries, and a prediction of the next entry.
 #[derive(Debug, Default)]
 pub(crate) struct Heads {
-    first: RefCell<BTreeMap<u32, Head>>,
-    next: RefCell<BTreeMap<u32, Expected>>,
+    first: RefCell<LiteMap<u32, Head>>,
+    next: RefCell<LiteMap<u32, Expected>>,
 }
 
 /// What the next reader of a queue will probably meet.
@@ -165,28 +167,28 @@ impl Heads {
 
 /// The queue of each endpoint, so that it can be prefetched together with the conversation.
 #[derive(Debug, Default)]
-pub(crate) struct EndpointQueues(RefCell<BTreeMap<EndpointId, u32>>);
+pub(crate) struct EndpointQueues(RefCell<Map<u64, u32>>);
 
 /// The most entries kept.
 const ENDPOINTS: usize = 2_048;
 
 impl EndpointQueues {
     pub(crate) fn get(&self, side: EndpointId) -> Option<u32> {
-        self.0.borrow().get(&side).copied()
+        self.0.borrow().get(&side.number()).copied()
     }
 
     pub(crate) fn put(&self, side: EndpointId, queue: u32) {
         let mut queues = self.0.borrow_mut();
-        if queues.len() >= ENDPOINTS && !queues.contains_key(&side) {
-            queues.pop_first();
+        if queues.len() >= ENDPOINTS && !queues.contains_key(&side.number()) {
+            queues.remove_first();
         }
-        queues.insert(side, queue);
+        queues.insert(side.number(), queue);
     }
 }
 
 /// The conversation number of each lane, for prefetching. The conversation's record confirms or refutes it.
 #[derive(Debug, Default)]
-pub(crate) struct Lanes(RefCell<BTreeMap<Lane, u64>>);
+pub(crate) struct Lanes(RefCell<Map<Lane, u64>>);
 
 /// The most entries kept.
 const LANES: usize = 2_048;
@@ -199,7 +201,7 @@ impl Lanes {
     pub(crate) fn put(&self, lane: Lane, number: u64) {
         let mut lanes = self.0.borrow_mut();
         if lanes.len() >= LANES && !lanes.contains_key(&lane) {
-            lanes.pop_first();
+            lanes.remove_first();
         }
         lanes.insert(lane, number);
     }

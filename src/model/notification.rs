@@ -1,12 +1,11 @@
 //! Notifications: what a commit publishes, as hints for other contexts and as events for the application. They also
 //! carry critical errors and election messages.
 
-use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::{Instant, Value};
+use crate::base::{Instant, Map, Value};
 use crate::model::failure::{Recovered, Thrown};
 
 /// The most states that are published in one task. Each becomes an event, and `cancel` may end thousands of lanes.
@@ -146,10 +145,10 @@ pub(crate) struct Checkpoint {
 }
 
 fn keep_last(entries: &mut Vec<(Rc<str>, &'static str)>) {
-    let mut later = BTreeSet::new();
+    let mut later = Map::default();
     // Reversed, so that `retain` meets the last entry of each name first.
     entries.reverse();
-    entries.retain(|(name, _)| later.insert(Rc::clone(name)));
+    entries.retain(|(name, _)| later.insert(Rc::clone(name), ()).is_none());
     entries.reverse();
 }
 

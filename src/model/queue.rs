@@ -2,7 +2,7 @@
 //!
 //! A queue is the set of services on it. The counters are per service, and move with a service to another queue.
 
-use std::collections::BTreeMap;
+use litemap::LiteMap;
 
 use crate::base::{Instant, Result, Role, Value};
 use crate::model::change_log::ChangeLog;
@@ -31,7 +31,7 @@ pub(crate) struct Counters {
     /// Endpoints by state.
     pub(crate) states: [u64; State::COUNT],
     /// The number of endpoints for each nonzero count of consecutive rollbacks. Gives the maximum without a scan.
-    pub(crate) trials: BTreeMap<u64, u64>,
+    pub(crate) trials: LiteMap<u64, u64>,
     /// Incremented when the rollback counts are reset, which invalidates the counts in the endpoints' records.
     pub(crate) epoch: u64,
     /// Unfinished endpoints of conversations that a remote broker began.
@@ -104,8 +104,18 @@ impl Counters {
     }
 }
 
+/// The counters of each service.
+pub(crate) fn read_services(records: &[Value]) -> Read<LiteMap<u32, Counters>> {
+    let mut services = LiteMap::new();
+    for record in records {
+        let (service, counters) = read_counters(record)?;
+        services.insert(service, counters);
+    }
+    Ok(services)
+}
+
 /// Reads the counters of one service.
-pub(crate) fn read_counters(record: &Value) -> Read<(u32, Counters)> {
+fn read_counters(record: &Value) -> Read<(u32, Counters)> {
     let mut fields = Fields::part(record)?;
     let service = fields.small()?;
     let mut counters = Counters {
@@ -116,7 +126,7 @@ pub(crate) fn read_counters(record: &Value) -> Read<(u32, Counters)> {
         held: fields.number()?,
         outgoing: fields.number()?,
         states: [0; State::COUNT],
-        trials: BTreeMap::new(),
+        trials: LiteMap::new(),
         epoch: 0,
         from_outside: 0,
         failed: 0,
@@ -146,7 +156,7 @@ pub(crate) struct Queue {
     pub(crate) end_of_orders: u64,
     /// Incremented at every change of the queue's ready index. Validates a cached receive order.
     pub(crate) index_version: u64,
-    pub(crate) services: BTreeMap<u32, Counters>,
+    pub(crate) services: LiteMap<u32, Counters>,
     /// When the oldest retained row expires, if a due row exists for that.
     pub(crate) oldest_due: Option<Instant>,
     /// The pauses that servers asked for. Some may have ended.
@@ -166,7 +176,7 @@ impl Queue {
             next_order: 0,
             end_of_orders: 0,
             index_version: 0,
-            services: BTreeMap::new(),
+            services: LiteMap::new(),
             oldest_due: None,
             pauses: Vec::new(),
             outages: Vec::new(),
@@ -195,7 +205,7 @@ impl Queue {
 
     /// Resets the rollback counts of all endpoints.
     pub(crate) fn forget_trials(&mut self) {
-        self.services.values_mut().for_each(|counters| {
+        self.services.iter_mut().for_each(|(_, counters)| {
             counters.trials.clear();
             counters.epoch += 1;
         });
@@ -214,7 +224,7 @@ impl Queue {
             next_order: fields.number()?,
             end_of_orders: fields.number()?,
             index_version: fields.number()?,
-            services: fields.list()?.iter().map(read_counters).collect::<Read<_>>()?,
+            services: read_services(&fields.list()?)?,
             oldest_due: fields.any().number(),
             pauses: fields.list()?.iter().map(Pause::read).collect::<Read<_>>()?,
             outages: fields.list()?.iter().map(Outage::read).collect::<Read<_>>()?,

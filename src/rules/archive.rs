@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::{Instant, Part, Role, Value};
+use crate::base::{Instant, Part, Role, Value, sort};
 use crate::model::columns::Column;
 use crate::model::lane::LaneRecord;
 use crate::model::message::{self, count};
@@ -74,7 +74,7 @@ pub(crate) fn copy(
         }
     }
     // Queue order, which interleaves sent and received rows.
-    runs.sort_by_key(|run| run.first_order);
+    sort::by_key(&mut runs, |run| run.first_order);
     let owner = Owner::of(conversation, role);
     let (mut part, mut copied) = (0u64, 0);
     for run in &runs {

@@ -57,7 +57,7 @@ impl DedupeKey {
 
     /// The record, including changes by this unit of work that are not stored yet.
     fn known(&self, work: &mut UnitOfWork<'_>) -> Outcome<Option<DedupeRecord>> {
-        if let Some(noted) = work.changes.seen.get(&(self.queue, Rc::clone(&self.id))) {
+        if let Some(noted) = work.changes.seen.get(&self.key()) {
             return Ok(*noted);
         }
         let record = work.get(StoreName::Seen, self.key())?;
@@ -72,7 +72,7 @@ impl DedupeKey {
         let Some(holder) = self.known(work)?.filter(|holder| holder.message == message) else { return Ok(()) };
         work.drop_due(&self.due(holder.expires_at));
         work.write(Change::Delete(StoreName::Seen, self.key()));
-        work.changes.note_dedupe_key((self.queue, Rc::clone(&self.id)), None);
+        work.changes.note_dedupe_key(self.key(), None);
         Ok(())
     }
 
@@ -96,8 +96,7 @@ impl DedupeKey {
             work.drop_due(&self.due(expired.expires_at));
         }
         let expires_at = work.now + window;
-        work.changes
-            .note_dedupe_key((self.queue, Rc::clone(&self.id)), Some(DedupeRecord { message, expires_at, age }));
+        work.changes.note_dedupe_key(self.key(), Some(DedupeRecord { message, expires_at, age }));
         let mut record = vec![Value::from(1u32), Value::from_bytes(message.as_bytes()), Value::from(expires_at)];
         record.extend((age > 0.0).then(|| Value::from(age)));
         work.write(Change::Put(StoreName::Seen, self.key(), Value::list(record)));

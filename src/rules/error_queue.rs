@@ -8,7 +8,7 @@
 
 use std::rc::Rc;
 
-use crate::base::{EndpointId, Instant};
+use crate::base::{EndpointId, Instant, sort};
 use crate::model::dependency::Node;
 use crate::model::lane::ROLE;
 use crate::model::message::system;
@@ -155,7 +155,7 @@ pub(crate) fn queues(work: &mut UnitOfWork<'_>) -> Outcome<Vec<u32>> {
             found.push(queue.number);
         }
     }
-    found.sort_unstable();
+    sort::ascending(&mut found);
     Ok(found)
 }
 

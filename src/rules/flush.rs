@@ -1,8 +1,6 @@
 //! Turns a unit of work's changes into writes: runs, ready-index entries, conversations and queue records.
 
-use std::collections::BTreeMap;
-
-use crate::base::{EndpointId, Role};
+use crate::base::{EndpointId, Map, Role};
 use crate::context::cache::IndexChange;
 use crate::model::record::{self, float};
 use crate::model::{Class, Conversation, Due, EndpointRecord, HeldEntry, Lane, OutgoingEntry, ReadyEntry, message};
@@ -64,8 +62,8 @@ fn remove_empty_lanes(work: &mut UnitOfWork<'_>) -> Outcome<()> {
 }
 
 /// Writes pending rows as runs. Returns the order of each endpoint's first new row to receive, held or not.
-fn flush_rows(work: &mut UnitOfWork<'_>) -> Outcome<BTreeMap<EndpointId, u64>> {
-    let mut arrivals = BTreeMap::new();
+fn flush_rows(work: &mut UnitOfWork<'_>) -> Outcome<Map<EndpointId, u64>> {
+    let mut arrivals = Map::default();
     for pending in std::mem::take(&mut work.changes.pending).into_iter().filter(|pending| !pending.rows.is_empty()) {
         let order = work.orders(pending.service, message::count(pending.rows.len()))?;
         if matches!(pending.class, Class::System | Class::Received) && !arrivals.contains_key(&pending.side) {
@@ -109,7 +107,7 @@ fn remember_queue(work: &UnitOfWork<'_>, id: EndpointId) {
 
 /// Makes an endpoint's ready-index entries match its record: a ready entry while it has rows to receive,
 /// a held entry while rows are held, and an outgoing entry while rows await transmission. Likewise its due rows.
-fn reconcile(work: &mut UnitOfWork<'_>, id: EndpointId, arrivals: &BTreeMap<EndpointId, u64>) {
+fn reconcile(work: &mut UnitOfWork<'_>, id: EndpointId, arrivals: &Map<EndpointId, u64>) {
     let Some(cached) = work.changes.conversations.get_mut(&id.conversation) else { return };
     let before = cached.stored.as_ref().and_then(|stored| stored.side(id.role));
     let was_blocked = before.is_some_and(EndpointRecord::is_blocked);

@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use crate::base::{EndpointId, Error, Result};
+use crate::base::{EndpointId, Error, Result, sort};
 use crate::model::delayed::run::read_ids;
 use crate::model::message::count;
 use crate::model::{Class, Conversation, Owner, Rows, Run, Status, System};
@@ -72,7 +72,7 @@ pub(crate) fn readable(work: &UnitOfWork<'_>, conversation: &Conversation, id: E
     let is_new = |row: &(System, u64)| taken.is_none_or(|taken| !taken.system.contains(row));
     let mut system: Vec<_> =
         side.system.iter().filter(|row| !row.held).map(|row| (row.kind, row.number)).filter(is_new).collect();
-    system.sort_unstable();
+    sort::ascending(&mut system);
     let from = taken.map_or(side.cursor, |taken| side.skip_gap(taken.cursor.max(side.cursor)));
     let to = side.visible_end().min(side.first_blocked().unwrap_or(END)).max(from);
     (from < to || !system.is_empty()).then_some(Readable { from, to, system })

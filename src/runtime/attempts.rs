@@ -1,8 +1,9 @@
 //! Tracks a transaction's attempts for poison message handling. `rules::poison` does the counting.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::rc::Rc;
+
+use litemap::LiteMap;
 
 use crate::base::{EndpointId, Error, ErrorCode, Result};
 use crate::context::group_locks::Caller;
@@ -44,7 +45,7 @@ pub(crate) struct Begun {
 #[derive(Debug)]
 pub(crate) struct Attempts {
     /// Per queue, the endpoint that it first received from.
-    first: RefCell<BTreeMap<u32, EndpointId>>,
+    first: RefCell<LiteMap<u32, EndpointId>>,
     /// The endpoints in which it has marked rows as in flight, and the number that identifies it there.
     marked: RefCell<Vec<EndpointId>>,
     pub(crate) reader: u64,

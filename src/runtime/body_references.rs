@@ -1,8 +1,6 @@
 //! Rewrites a flush's writes so that a large body is deleted with its last row. [`crate::work::bodies`] has the records.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use crate::base::Result;
+use crate::base::{Map, Result, sort};
 use crate::model::record;
 use crate::store::{Bound, Change, Key, Range, StoreName, Tx};
 use crate::work::bodies::Reference;
@@ -10,7 +8,7 @@ use crate::work::pipeline;
 
 /// Reads nothing unless the writes move or delete a large body.
 pub(super) async fn resolve(tx: &Tx, writes: Vec<Change>) -> Result<Vec<Change>> {
-    let sources: BTreeSet<Key> = writes.iter().filter_map(moved).map(|moved| moved.location).collect();
+    let sources = sort::distinct(writes.iter().filter_map(moved).map(|moved| moved.location).collect());
     let deletes = writes.iter().filter_map(|change| change.deleted(StoreName::Bodies));
     let mut before = read(tx, deletes.chain(sources.iter().map(Range::only)).collect()).await?;
     if before.is_empty() && sources.is_empty() {
@@ -18,18 +16,19 @@ pub(super) async fn resolve(tx: &Tx, writes: Vec<Change>) -> Result<Vec<Change>>
     }
     // Other rows may share these bodies.
     before.extend(read(tx, before.iter().map(|reference| Range::only(&reference.location)).collect()).await?);
+    let before = sort::distinct(before);
 
-    let mut locations: BTreeMap<Key, Key> = sources.into_iter().map(|row| (row.clone(), row)).collect();
+    let mut locations = Map::default();
+    locations.extend(sources.into_iter().map(|row| (row.clone(), row)));
     locations.extend(before.iter().cloned().map(|Reference { row, location }| (row, location)));
     let after = references_after(&writes, &locations);
-    let needed: BTreeSet<Key> = after.iter().map(|reference| reference.location.clone()).collect();
+    let needed = sort::distinct(after.iter().map(|reference| reference.location.clone()).collect());
 
-    let unneeded = locations.into_values().filter(|location| !needed.contains(location));
+    let unneeded = difference(locations.values(), &needed).cloned();
     let mut resolved: Vec<Change> = unneeded.map(|location| Change::Delete(StoreName::Bodies, location)).collect();
-    let (removed, added) = (before.difference(&after), after.difference(&before));
+    let (removed, added) = (difference(before.iter(), &after), difference(after.iter(), &before));
     resolved.extend(removed.flat_map(Reference::keys).map(|key| Change::Delete(StoreName::Meta, key)));
     resolved.extend(added.flat_map(Reference::keys).map(|key| Change::Put(StoreName::Meta, key, record::empty())));
-    let needed: Vec<Key> = needed.into_iter().collect();
     for change in writes.into_iter().filter(|change| moved(change).is_none()) {
         match change.deleted(StoreName::Bodies) {
             Some(range) => resolved.extend(delete_except(range, &needed)),
@@ -44,12 +43,18 @@ fn moved(change: &Change) -> Option<Reference> {
     if let Change::Put(StoreName::Meta, key, _) = change { Reference::from_key(key) } else { None }
 }
 
-async fn read(tx: &Tx, ranges: BTreeSet<Range>) -> Result<BTreeSet<Reference>> {
+fn difference<'a, T: Ord>(items: impl Iterator<Item = &'a T>, sorted: &'a [T]) -> impl Iterator<Item = &'a T> {
+    items.filter(|item| sorted.binary_search(item).is_err())
+}
+
+async fn read(tx: &Tx, ranges: Vec<Range>) -> Result<Vec<Reference>> {
+    let ranges = sort::distinct(ranges);
     Ok(pipeline(ranges.iter().map(|range| Reference::read(tx, range))).await?.into_iter().flatten().collect())
 }
 
-/// Applies the moves and deletes in order. `locations` has those of the rows before the first write.
-fn references_after(writes: &[Change], locations: &BTreeMap<Key, Key>) -> BTreeSet<Reference> {
+/// Applies the moves and deletes in order. `locations` has those of the rows before the first write. The result
+/// is sorted.
+fn references_after(writes: &[Change], locations: &Map<Key, Key>) -> Vec<Reference> {
     let mut rows = locations.clone();
     for change in writes {
         if let Some(Reference { row, location: source }) = moved(change) {
@@ -57,10 +62,11 @@ fn references_after(writes: &[Change], locations: &BTreeMap<Key, Key>) -> BTreeS
         } else if let Some(range) = change.deleted(StoreName::Bodies).filter(|range| !range.is_empty())
             && let Some((first, last)) = range.ends()
         {
-            rows.extract_if(first..=last, |row, _| range.contains(row)).for_each(drop);
+            let inside = rows.range(first..=last).map(|(row, _)| row).filter(|row| range.contains(row));
+            inside.cloned().collect::<Vec<_>>().iter().for_each(|row| _ = rows.remove(row));
         }
     }
-    rows.into_iter().map(|(row, location)| Reference { row, location }).collect()
+    rows.iter().map(|(row, location)| Reference { row: row.clone(), location: location.clone() }).collect()
 }
 
 /// Deletes the bodies in a range, except those at the sorted locations.

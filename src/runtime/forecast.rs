@@ -1,10 +1,10 @@
 //! Before a storage transaction: predicts what its readers will receive next, and requests the locks of those groups.
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use futures_channel::oneshot;
 use futures_util::FutureExt;
+use litemap::LiteMap;
 
 use crate::context::group_locks::Caller;
 use crate::context::locks::Sharing;
@@ -14,7 +14,7 @@ use crate::verbs::receive_next::Forecast;
 
 /// One forecast for each queue that `verbs` receive from. Each verb comes with its call.
 pub(crate) async fn lock_ahead(core: &Core, verbs: &[(&Verb, u64)]) -> Vec<Forecast> {
-    let (mut consumes, mut readers) = (Vec::new(), BTreeMap::<u32, Vec<u64>>::new());
+    let (mut consumes, mut readers) = (Vec::new(), LiteMap::<u32, Vec<u64>>::new());
     let catalog = core.catalog();
     for (verb, call) in verbs {
         verb.consumes(&mut consumes);

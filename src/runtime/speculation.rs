@@ -4,7 +4,8 @@
 //! transaction commits only if their results equal the cache. Otherwise it is rolled back, and runs again without the cache.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
+
+use litemap::LiteMap;
 
 use crate::base::Result;
 use crate::model::{Conversation, Queue};
@@ -20,8 +21,8 @@ const PAUSE: u32 = 64;
 /// Records as the last commits have left them.
 #[derive(Clone, Default, PartialEq)]
 pub(crate) struct Records {
-    conversations: BTreeMap<u64, Box<Conversation>>,
-    queues: BTreeMap<u32, Queue>,
+    conversations: LiteMap<u64, Box<Conversation>>,
+    queues: LiteMap<u32, Queue>,
 }
 
 impl Records {
@@ -49,7 +50,7 @@ impl Records {
 pub(crate) struct Speculation {
     records: Cell<Records>,
     /// The cached conversations that the running storage transaction does not need.
-    spare: Cell<BTreeMap<u64, Box<Conversation>>>,
+    spare: Cell<LiteMap<u64, Box<Conversation>>>,
     pause: Cell<u32>,
 }
 

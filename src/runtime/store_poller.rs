@@ -1,7 +1,6 @@
 //! The state of the custom store's tasks. The tasks are in `features::custom_store`; the runtime only wakes them.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::fmt;
 use std::rc::Rc;
 
@@ -10,7 +9,7 @@ use futures_util::future::select;
 use uuid::Uuid;
 
 use crate::base::ids::text;
-use crate::base::{CircuitBreaker, FailureRate, Instant, Notifier};
+use crate::base::{CircuitBreaker, FailureRate, Instant, Map, Notifier};
 use crate::context::election::Election;
 use crate::context::host::Host;
 use crate::model::{Delayed, DelayedMessage, To};
@@ -70,7 +69,7 @@ pub(crate) struct StorePoller {
     pub(crate) dispatch: CircuitBreaker,
     pub(crate) rate: FailureRate,
     /// Failed dispatch attempts per message, counted here in case the store does not count them.
-    pub(crate) attempts: RefCell<BTreeMap<Uuid, u64>>,
+    pub(crate) attempts: RefCell<Map<Uuid, u64>>,
     /// Dispatched messages that the store failed to remove, in a mode without tombstones. They are not dispatched again.
     pub(crate) lingering: RefCell<Vec<Uuid>>,
     /// The problem last reported for a fetched value that is no message and has no id.

@@ -1,9 +1,8 @@
 //! `dropService` and `dropQueue`.
 
-use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use crate::base::{EndpointId, Error, Result};
+use crate::base::{EndpointId, Error, Result, sort};
 use crate::model::{Conversation, ERROR_QUEUE, FIRST_QUEUE, Queue, QueueDefinition, ServiceDefinition, State};
 use crate::rules::definitions::define::Defining;
 use crate::rules::dependencies::cancellations;
@@ -105,7 +104,7 @@ fn sides_to_end(work: &mut UnitOfWork<'_>, service: &ServiceDefinition) -> Outco
     let sides = work.sides_of(service.number)?;
     let queues: Vec<u32> = work.catalog.queues.values().map(|queue| queue.number).collect();
     work.need(sides.iter().map(|side| side.conversation), queues)?;
-    let mut groups: BTreeSet<Rc<str>> = BTreeSet::new();
+    let mut groups = Vec::new();
     for side in &sides {
         let Some(conversation) = work.conversation(side.conversation)? else { continue };
         work.lock(&conversation.group(side.role))?;
@@ -113,7 +112,7 @@ fn sides_to_end(work: &mut UnitOfWork<'_>, service: &ServiceDefinition) -> Outco
         groups.extend(explicit);
     }
     let mut is_missing = false;
-    for group in &groups {
+    for group in &sort::distinct(groups) {
         match membership::read_ahead(work, group) {
             // Keep going, so that all missing records are read in one phase.
             Err(Interrupt::NeedsRead) => is_missing = true,

@@ -7,7 +7,7 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use crate::base::EndpointId;
+use crate::base::{EndpointId, sort};
 use crate::context::Context;
 use crate::context::group_locks::Caller;
 use crate::rules::consume::Consume;
@@ -110,7 +110,7 @@ impl Forecast {
                 },
             }
         }
-        ranked.sort_by_key(|(rank, _)| *rank);
+        sort::by_key(&mut ranked, |(rank, _)| *rank);
         let mut ranked = ranked.into_iter().map(|(_, candidate)| candidate);
         candidates.extend(ranked.by_ref().take(readers));
         let has_new = candidates.iter().any(|candidate| !context.runs.has(candidate.side));

@@ -7,7 +7,7 @@ use num_traits::ToPrimitive;
 use serde::Deserialize;
 
 use crate::base::ids::text;
-use crate::base::{Decoded, Role};
+use crate::base::{Decoded, Role, sort};
 use crate::model::dependency::Node;
 use crate::model::lane::{ROLE, named, names_of};
 use crate::model::{Class, Conversation, FailedAt, Lane, LaneKey, Row, State, message};
@@ -113,7 +113,7 @@ impl Redrive {
         for queue in queues {
             services.extend(work.catalog.services_on(queue).map(|service| service.number));
         }
-        services.sort_unstable();
+        sort::ascending(&mut services);
         let from = self.from.as_ref();
         let mut services = services.into_iter().filter(|service| from.is_none_or(|(first, _)| service >= first));
         let (Some(service), next) = (services.next(), services.next()) else { return Ok((Vec::new(), None)) };
@@ -157,7 +157,7 @@ pub(super) fn candidates(
     })?;
     read_targets_ahead(work, &candidates)?;
     // Lane numbers do not give that order: each context has its own block of them.
-    candidates.sort_by_key(|candidate| candidate.order);
+    sort::by_key(&mut candidates, |candidate| candidate.order);
     Ok(candidates)
 }
 

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use serde::Deserialize;
 
 use crate::base::ids::text;
-use crate::base::{Error, ErrorCode, Instant};
+use crate::base::{Error, ErrorCode, Instant, sort};
 use crate::model::dependency::Node;
 use crate::model::relay::{Receipt, RelayCheckpoint, SourceRecord};
 use crate::model::{
@@ -177,7 +177,7 @@ impl Relay {
         if is_changed {
             // Dropped records come out of staging order.
             if self.records.iter().any(|staged| staged.step == Step::Drop) {
-                receipts.sort_unstable_by(|one: &Receipt, other| one.key.total_cmp(&other.key));
+                sort::by(&mut receipts, |one: &Receipt, other| one.key.total_cmp(&other.key));
             }
             source.checkpoint = RelayCheckpoint { revision: self.revision + 1, receipts };
             work.write(Change::Put(StoreName::Meta, RelayCheckpoint::key(&self.source), source.record()));

@@ -1,7 +1,5 @@
 //! Turns the results of verbs and views into the plain objects of `pkg/src/wasm/raw.ts`.
 
-use std::collections::BTreeMap;
-
 use serde::Serialize;
 use uuid::Uuid;
 use wasm_bindgen::JsValue;
@@ -115,7 +113,8 @@ impl<'a> From<&'a Recovered> for RawRecovered<'a> {
 struct RawStats {
     #[serde(flatten)]
     counts: Counts,
-    open_conversations: BTreeMap<State, u64>,
+    #[serde(serialize_with = "by_state")]
+    open_conversations: [u64; State::COUNT],
     transmission_queued: u64,
     delayed: f64,
     failed: u64,
@@ -124,11 +123,15 @@ struct RawStats {
     oldest_transmission: Option<f64>,
 }
 
+fn by_state<S: serde::Serializer>(counts: &[u64], serializer: S) -> std::result::Result<S::Ok, S::Error> {
+    serializer.collect_map(State::ALL.iter().zip(counts))
+}
+
 impl From<&BrokerStats> for RawStats {
     fn from(&BrokerStats { counts, gauges, breakers }: &BrokerStats) -> Self {
         Self {
             counts,
-            open_conversations: State::ALL.into_iter().zip(gauges.open_conversations).collect(),
+            open_conversations: gauges.open_conversations,
             transmission_queued: gauges.transmission_queued,
             delayed: float(gauges.delayed),
             failed: gauges.failed,

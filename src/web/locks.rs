@@ -4,7 +4,6 @@
 //! group by a lease instead.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
@@ -17,8 +16,8 @@ use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::{JsFuture, spawn_local};
 use web_sys::AbortController;
 
-use crate::base::Value;
 use crate::base::browser::sleep;
+use crate::base::{Map, Value};
 use crate::context::locks::{Guard, Locks, NoLock};
 
 /// How many seconds the browser may take to answer a request that does not queue.
@@ -52,7 +51,7 @@ pub(crate) struct WebLocks {
 type OnLost = Rc<RefCell<Option<Rc<dyn Fn(&str)>>>>;
 
 /// Locks that this context has released but the browser still counts as held, each with the calls that wait to retake it.
-type Releasing = Rc<RefCell<BTreeMap<Rc<str>, Vec<oneshot::Sender<()>>>>>;
+type Releasing = Rc<RefCell<Map<Rc<str>, Vec<oneshot::Sender<()>>>>>;
 
 /// A Web Lock is held as long as a promise is pending.
 struct Held {

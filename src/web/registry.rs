@@ -5,12 +5,12 @@
 //! `storage: "memory"` gets a connection of its own, which is not registered.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::rc::{Rc, Weak};
 
 use futures_channel::oneshot;
 use js_sys::Function;
+use litemap::LiteMap;
 use wasm_bindgen::prelude::*;
 use wasm_bindgen_futures::spawn_local;
 
@@ -64,10 +64,10 @@ enum Entry {
 }
 
 thread_local! {
-    static CONNECTIONS: RefCell<BTreeMap<String, Entry>> = const { RefCell::new(BTreeMap::new()) };
+    static CONNECTIONS: RefCell<LiteMap<String, Entry>> = const { RefCell::new(LiteMap::new()) };
 }
 
-fn with<T>(work: impl FnOnce(&mut BTreeMap<String, Entry>) -> T) -> T {
+fn with<T>(work: impl FnOnce(&mut LiteMap<String, Entry>) -> T) -> T {
     CONNECTIONS.with_borrow_mut(work)
 }
 

@@ -5,7 +5,7 @@
 //! here follow references, and `runtime::body_references` maintains them. No key is ever used for a second body.
 
 use super::{Outcome, UnitOfWork};
-use crate::base::{Part, Result, Value};
+use crate::base::{Part, Result, Value, sort};
 use crate::store::{Bound, Change, Key, Range, StoreName, Tx};
 
 const TAG: &str = "body";
@@ -60,7 +60,7 @@ pub(super) async fn read_bodies(tx: &Tx, range: &Range) -> Result<Vec<Value>> {
     let references = Reference::read(tx, range).await?;
     rows.retain(|row| references.iter().all(|reference| reference.location != *row));
     rows.extend(references.into_iter().map(|reference| reference.row).filter(|row| range.contains(row)));
-    rows.sort();
+    sort::ascending(&mut rows);
     rows.dedup();
     let mut bodies = Vec::new();
     for row in rows {

@@ -1,11 +1,11 @@
 //! The records that a unit of work has read and changed, with an undo log for the running verb.
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use litemap::LiteMap;
 use uuid::Uuid;
 
-use crate::base::{Body, EndpointId, Error, Instant, Role, Value};
+use crate::base::{Body, EndpointId, Error, Instant, Map, Role, Value};
 use crate::context::cache::IndexChange;
 use crate::model::change_log::Changed;
 use crate::model::outcome::{Finished, OutcomeChange};
@@ -57,26 +57,26 @@ type Noted = Option<DedupeRecord>;
 /// What has been read and changed. A transaction keeps it from call to call; every other unit of work begins with an empty one.
 #[derive(Debug, Default)]
 pub(crate) struct ChangeSet {
-    pub(crate) conversations: BTreeMap<u64, Cached<Box<Conversation>>>,
+    pub(crate) conversations: Map<u64, Cached<Box<Conversation>>>,
     /// Conversations whose records can't be read, and why.
-    pub(crate) unreadable: BTreeMap<u64, Error>,
-    pub(crate) queues: BTreeMap<u32, Cached<Queue>>,
+    pub(crate) unreadable: Map<u64, Error>,
+    pub(crate) queues: LiteMap<u32, Cached<Queue>>,
     pub(crate) numbers: Option<Numbers>,
     pub(crate) pending: Vec<Pending>,
-    pub(crate) taken: BTreeMap<EndpointId, Taken>,
+    pub(crate) taken: Map<EndpointId, Taken>,
     /// Endpoints that were ended.
     pub(crate) ended: Vec<EndpointId>,
     /// Endpoints whose ready-index entries sort too early, each with the order of its oldest unread row.
     pub(crate) late: Vec<(EndpointId, u64)>,
-    pub(crate) group_states: BTreeMap<Rc<str>, Option<Body>>,
+    pub(crate) group_states: Map<Rc<str>, Option<Body>>,
     /// The conversation numbers of new lanes.
-    pub(crate) lanes: BTreeMap<Lane, u64>,
-    /// Changed dedupe keys, by queue and id.
-    pub(crate) seen: BTreeMap<(u32, Rc<str>), Noted>,
+    pub(crate) lanes: Map<Lane, u64>,
+    /// Changed dedupe keys, by their keys in the store `seen`.
+    pub(crate) seen: Map<Key, Noted>,
     /// Changes to delayed messages.
-    pub(crate) delayed: BTreeMap<Uuid, Shift>,
+    pub(crate) delayed: Map<Uuid, Shift>,
     /// The records of [`UnitOfWork::set_member`](super::UnitOfWork::set_member). `None`: deleted.
-    pub(crate) members: BTreeMap<Key, Option<Value>>,
+    pub(crate) members: Map<Key, Option<Value>>,
     pub(crate) finished: Vec<Finished>,
     pub(crate) outcomes: Vec<OutcomeChange>,
     /// For the change logs, each with its queue.
@@ -116,7 +116,7 @@ pub(super) enum Undo {
     /// An index into `pending`, and the rows dropped from it.
     Dropped(usize, Vec<Row>),
     Lane(Lane, Option<u64>),
-    DedupeKey((u32, Rc<str>), Option<Noted>),
+    DedupeKey(Key, Option<Noted>),
     Delayed(Uuid, Option<Shift>),
     Member(Key, Option<Option<Value>>),
 }
@@ -155,7 +155,7 @@ impl ChangeSet {
 
     /// Forgets records that were only read, because other commits may have changed them since.
     pub(crate) fn forget_unchanged(&mut self) {
-        self.unreadable = BTreeMap::new();
+        self.unreadable.clear();
         self.conversations.retain(|_, cached| cached.dirty);
         self.queues.clear();
         self.late.clear();
@@ -170,7 +170,7 @@ impl ChangeSet {
     /// Marks all changes as stored, after they were applied to the storage transaction.
     pub(crate) fn handed_over(&mut self) {
         self.conversations.values_mut().for_each(Cached::handed_over);
-        self.queues.values_mut().for_each(Cached::handed_over);
+        self.queues.iter_mut().for_each(|(_, cached)| cached.handed_over());
         self.delayed.clear();
         self.members.clear();
         self.outcomes.clear();
@@ -320,7 +320,7 @@ impl ChangeSet {
         self.undo.push(Undo::Lane(lane, before));
     }
 
-    pub(crate) fn note_dedupe_key(&mut self, key: (u32, Rc<str>), noted: Noted) {
+    pub(crate) fn note_dedupe_key(&mut self, key: Key, noted: Noted) {
         let before = self.seen.insert(key.clone(), noted);
         self.undo.push(Undo::DedupeKey(key, before));
     }

@@ -25,9 +25,9 @@ pub(crate) use pending::Pending;
 pub(crate) use pipeline::pipeline;
 pub(crate) use read_set::{ReadSet, Request};
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use litemap::LiteMap;
 use num_traits::ToPrimitive;
 use uuid::Uuid;
 
@@ -36,7 +36,7 @@ use crate::context::Context;
 use crate::model::conversation::{Conversation, State};
 use crate::model::definitions::catalog::{Catalog, QueueDefinition};
 use crate::model::delayed::{Delayed, Place, Shift};
-use crate::model::queue::{Counters, Queue, read_counters};
+use crate::model::queue::{Counters, Queue, read_services};
 use crate::model::record::{Read, read_all};
 use crate::store::{Change, Direction, Key, Range, Source, StoreName};
 
@@ -116,8 +116,8 @@ impl UnitOfWork<'_> {
     }
 
     /// Recomputes each service's counters from its endpoints. Scans all conversations, and skips unreadable ones.
-    pub(crate) fn recount(&mut self) -> Outcome<BTreeMap<u32, Counters>> {
-        let counted = self.reads.answer(Request::Recount)?.iter().map(read_counters).collect::<Read<_>>();
+    pub(crate) fn recount(&mut self) -> Outcome<LiteMap<u32, Counters>> {
+        let counted = read_services(self.reads.answer(Request::Recount)?);
         Ok(counted.map_err(|problem| problem.at(StoreName::Queues, &Key::Number(0.0)))?)
     }
 

@@ -1,13 +1,13 @@
 //! The reads of a unit of work. Requests are collected and fetched together, in as few phases as possible.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::rc::{Rc, Weak};
 
+use litemap::LiteMap;
 use num_traits::ToPrimitive;
 
 use super::bodies::{read_bodies, read_body};
 use super::pipeline::pipeline;
-use crate::base::{Result, Role, Value};
+use crate::base::{Map, Result, Role, Value};
 use crate::model::message::count;
 use crate::model::record::{float, value};
 use crate::model::{Conversation, Counters, EndpointRecord, Queue};
@@ -58,8 +58,8 @@ impl Request {
 #[derive(Debug, Default)]
 pub(crate) struct ReadSet {
     /// Maps, because a batch may ask for thousands.
-    answers: BTreeMap<Request, Vec<Value>>,
-    requests: BTreeSet<Request>,
+    answers: Map<Request, Vec<Value>>,
+    requests: Map<Request, ()>,
     /// Ranges of `members`, each with all its keys: see [`Self::read_keys`].
     known_keys: Vec<(Range, Vec<Key>)>,
     /// See [`Self::remember`].
@@ -81,7 +81,7 @@ impl ReadSet {
         match self.answers.get(&request) {
             Some(answer) => Ok(answer),
             None => {
-                self.requests.insert(request);
+                self.requests.insert(request, ());
                 Err(Interrupt::NeedsRead)
             }
         }
@@ -180,7 +180,7 @@ impl ReadSet {
             self.conversations = std::mem::take(&mut conversations);
         }
         let queues = std::mem::take(&mut self.queues);
-        let mut all: Vec<Request> = std::mem::take(&mut self.requests).into_iter().collect();
+        let mut all: Vec<Request> = std::mem::take(&mut self.requests).into_keys().collect();
         let others = all.len();
         all.extend(span.map(|span| Request::Range(StoreName::Conversations.into(), span, None, Direction::Forward)));
         let spans = all.len() - others;
@@ -233,7 +233,7 @@ async fn ask(tx: &Tx, request: &Request) -> Result<Vec<Value>> {
             Ok(sides)
         }
         Request::Recount => {
-            let mut services: BTreeMap<u32, Counters> = BTreeMap::new();
+            let mut services: LiteMap<u32, Counters> = LiteMap::new();
             walk(tx, true, &mut |conversation, role, side| {
                 services.entry(side.service).or_default().add_side(conversation, role, side);
             })

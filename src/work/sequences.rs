@@ -1,6 +1,6 @@
 //! Numbers that are given out only once (order and conversation numbers), and due rows.
 
-use std::collections::BTreeMap;
+use litemap::LiteMap;
 
 use crate::base::Value;
 use crate::model::{CONVERSATIONS, Due, Number, Numbers, message};
@@ -25,7 +25,7 @@ impl UnitOfWork<'_> {
 
     /// Ensures that every queue has enough order numbers left for its pending rows.
     pub(crate) fn claim_orders(&mut self) -> Outcome<()> {
-        let mut wanted: BTreeMap<u32, u64> = BTreeMap::new();
+        let mut wanted: LiteMap<u32, u64> = LiteMap::new();
         for index in 0..self.changes.pending.len() {
             let pending =
                 self.changes.pending.get(index).map(|pending| (pending.service, message::count(pending.rows.len())));

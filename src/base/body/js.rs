@@ -1,10 +1,10 @@
 //! Values in a browser: `JsValue`s.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use js_sys::{Array, Number, Object, Reflect, Uint8Array};
+use litemap::LiteMap;
 use wasm_bindgen::prelude::*;
 
 use crate::base::browser::cast;
@@ -23,7 +23,7 @@ extern "C" {
 /// A field name as a cached JavaScript string. Decoding the name would cost more than the rest of reading the field.
 fn interned(name: &'static str) -> JsValue {
     thread_local! {
-        static NAMES: RefCell<BTreeMap<(usize, usize), JsValue>> = const { RefCell::new(BTreeMap::new()) };
+        static NAMES: RefCell<LiteMap<(usize, usize), JsValue>> = const { RefCell::new(LiteMap::new()) };
     }
     let address = (name.as_ptr().addr(), name.len());
     NAMES.with_borrow_mut(|names| {

@@ -14,12 +14,11 @@ mod succession;
 pub(crate) mod takeovers;
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use futures_channel::oneshot;
 
-use crate::base::{Instant, Notifier};
+use crate::base::{Instant, Map, Notifier};
 use crate::context::group_locks::takeovers::Takeovers;
 use crate::context::lease::Leases;
 use crate::context::locks::{Guard, Sharing};
@@ -79,10 +78,10 @@ pub(crate) struct GroupLocks {
     sharing: Sharing,
     /// `None`: this context is alone.
     leases: Option<Rc<Leases>>,
-    groups: RefCell<BTreeMap<Rc<str>, Holders>>,
+    groups: RefCell<Map<Rc<str>, Holders>>,
     /// Lock requests in flight, each with the other calls that await its result.
-    asking: RefCell<BTreeMap<Rc<str>, Vec<oneshot::Sender<()>>>>,
-    calls: RefCell<BTreeMap<u64, Contention>>,
+    asking: RefCell<Map<Rc<str>, Vec<oneshot::Sender<()>>>>,
+    calls: RefCell<Map<u64, Contention>>,
     /// What the running batch has claimed without a lock: see [`GroupLocks::assume`].
     assumed: RefCell<Option<Vec<Assumed>>>,
     /// The transactions whose commits have succeeded in the running storage transaction.
@@ -217,7 +216,9 @@ impl GroupLocks {
     }
 
     fn pass(&self, group: &Rc<str>, call: u64) {
-        self.calls.borrow_mut().entry(call).or_default().passed.get_or_insert_with(|| Rc::clone(group));
+        self.calls
+            .borrow_mut()
+            .change(call, |contention| _ = contention.passed.get_or_insert_with(|| Rc::clone(group)));
     }
 
     /// The first group that a call could not get, and whether another context holds it.
@@ -238,7 +239,7 @@ impl GroupLocks {
     pub(crate) fn share_contention(&self, call: u64, calls: &[u64]) {
         let elsewhere = self.elsewhere(call);
         for other in calls.iter().filter(|other| **other != call && !elsewhere.is_empty()) {
-            self.calls.borrow_mut().entry(*other).or_default().elsewhere.extend_from_slice(&elsewhere);
+            self.calls.borrow_mut().change(*other, |contention| contention.elsewhere.extend_from_slice(&elsewhere));
         }
     }
 

@@ -35,7 +35,7 @@ impl GroupLocks {
             Some(holders) => self.got(group, call, holders),
             None => {
                 if !self.groups.borrow().contains_key(&**group) {
-                    self.calls.borrow_mut().entry(call).or_default().elsewhere.push(Rc::clone(group));
+                    self.calls.borrow_mut().change(call, |contention| contention.elsewhere.push(Rc::clone(group)));
                 }
             }
         }
@@ -129,11 +129,12 @@ impl GroupLocks {
     fn got(&self, group: &Rc<str>, call: u64, new: Holders) {
         self.takeovers.cancel(group);
         let mut groups = self.groups.borrow_mut();
-        let holders = groups.entry(Rc::clone(group)).or_default();
-        // A commit may have claimed the group meanwhile, through `keep`.
-        let (transaction, mut calls) = (holders.transaction, std::mem::take(&mut holders.calls));
-        calls.push(call);
-        *holders = Holders { transaction, calls, ..new };
+        groups.change(Rc::clone(group), |holders| {
+            // A commit may have claimed the group meanwhile, through `keep`.
+            let (transaction, mut calls) = (holders.transaction, std::mem::take(&mut holders.calls));
+            calls.push(call);
+            *holders = Holders { transaction, calls, ..new };
+        });
     }
 
     // ── heartbeats ──

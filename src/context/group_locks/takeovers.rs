@@ -1,14 +1,15 @@
 //! The locks of other contexts that `runtime::takeover` is watching.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use futures_channel::oneshot;
 
+use crate::base::Map;
+
 /// The watched locks by name. Dropping a sender cancels its watch.
 #[derive(Debug, Default)]
-pub(crate) struct Takeovers(pub(crate) RefCell<BTreeMap<Rc<str>, oneshot::Sender<()>>>);
+pub(crate) struct Takeovers(pub(crate) RefCell<Map<Rc<str>, oneshot::Sender<()>>>);
 
 impl Takeovers {
     pub(crate) fn clear(&self) {

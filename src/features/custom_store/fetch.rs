@@ -1,13 +1,12 @@
 //! The fetch job: fetches due messages from the store, dispatches them and has them removed.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use uuid::Uuid;
 
 use super::calls::{ask, ask_to_the_end, commit_step};
 use super::poller::{Round, back_off, pause};
-use crate::base::{Error, ErrorCode, Instant, Result};
+use crate::base::{Error, ErrorCode, Instant, Map, Result};
 use crate::model::{DelayedMessage, DelayedMessageStore, Fetched};
 use crate::rules::delayed::tombstones::Removed;
 use crate::runtime::core::Core;
@@ -28,7 +27,7 @@ pub(crate) async fn fetch_all(
     round: &mut Round,
 ) -> Result<Option<f64>> {
     let mut removed = Removed::default();
-    let mut had: BTreeSet<Rc<str>> = BTreeSet::new();
+    let mut had: Map<Rc<str>, ()> = Map::default();
     let mut passed: Vec<Error> = Vec::new();
     let outcome = loop {
         if !core.is_open() {
@@ -59,7 +58,7 @@ pub(crate) async fn fetch_all(
                 _ => continue,
             }
         }
-        let is_repeated = !had.insert(Rc::clone(&message.message_id));
+        let is_repeated = had.insert(Rc::clone(&message.message_id), ()).is_some();
         match dispatch(core, store, (incoming, when), message, &mut removed, round).await {
             Ok(()) => {}
             Err(Left::Closed) => break Ok(None),
@@ -239,7 +238,7 @@ fn attempt(core: &Core, id: Option<Uuid>, counted: u64) -> u64 {
     let mut attempts = core.store_poller.attempts.borrow_mut();
     let Some(id) = id else { return counted + 1 };
     if attempts.len() >= COUNTED {
-        *attempts = BTreeMap::new();
+        attempts.clear();
     }
     let known = attempts.get(&id).copied().unwrap_or_default();
     let attempt = known.max(counted) + 1;

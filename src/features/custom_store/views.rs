@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use super::calls::ask;
 use crate::base::ids::text;
-use crate::base::{Decoded, Instant, Result, Value};
+use crate::base::{Decoded, Instant, Result, Value, sort};
 use crate::features::views::{Extent, QueryResult, View, query_database};
 use crate::model::{Delayed, DelayedFilter, DelayedMessage, DelayedMessageStore};
 use crate::rules::delayed::handoff::{read, rows, stamp_of, whole};
@@ -155,13 +155,13 @@ async fn merge(
     let ids: Vec<Rc<str>> = handoff.iter().map(|delayed| text(delayed.id)).collect();
     let limit = filter.limit.and_then(|limit| num_traits::ToPrimitive::to_usize(&limit)).unwrap_or(usize::MAX);
     handoff.retain(|delayed| is_wanted(&DelayedMessage::from(delayed.clone())));
-    handoff.sort_by(|one, other| one.time.total_cmp(&other.time));
+    sort::by(&mut handoff, |one, other| one.time.total_cmp(&other.time));
     handoff.truncate(limit);
     let is_elsewhere = |message: &DelayedMessage| is_wanted(message) && !ids.contains(&message.message_id);
     let mut all = own;
     all.extend(stored.into_iter().filter(is_elsewhere));
     all.extend(with_bodies(core, handoff).await?);
-    all.sort_by(|one, other| one.time.total_cmp(&other.time));
+    sort::by(&mut all, |one, other| one.time.total_cmp(&other.time));
     all.truncate(limit);
     Ok(all)
 }

@@ -2,9 +2,9 @@
 //!
 //! Each queue record carries the stamp of the definitions, so reading one shows whether a cached catalog is current.
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use litemap::LiteMap;
 use num_traits::ToPrimitive;
 
 use super::{PriorityRule, SentBy, Validation};
@@ -145,13 +145,13 @@ impl ServiceDefinition {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Catalog {
     pub(crate) stamp: u64,
-    pub(crate) message_types: BTreeMap<Rc<str>, MessageType>,
-    pub(crate) contracts: BTreeMap<Rc<str>, Contract>,
-    pub(crate) queues: BTreeMap<Rc<str>, QueueDefinition>,
-    pub(crate) services: BTreeMap<Rc<str>, ServiceDefinition>,
-    pub(crate) priorities: BTreeMap<Rc<str>, PriorityRule>,
-    queue_names: BTreeMap<u32, Rc<str>>,
-    service_names: BTreeMap<u32, Rc<str>>,
+    pub(crate) message_types: LiteMap<Rc<str>, MessageType>,
+    pub(crate) contracts: LiteMap<Rc<str>, Contract>,
+    pub(crate) queues: LiteMap<Rc<str>, QueueDefinition>,
+    pub(crate) services: LiteMap<Rc<str>, ServiceDefinition>,
+    pub(crate) priorities: LiteMap<Rc<str>, PriorityRule>,
+    queue_names: LiteMap<u32, Rc<str>>,
+    service_names: LiteMap<u32, Rc<str>>,
     /// The service that was dropped last. It can still be found by number, because the same commit cleans up after it.
     dropped: Option<ServiceDefinition>,
 }

@@ -1,10 +1,8 @@
 //! Reads a batch of due messages from the built-in store, deletes them and dispatches them.
 
-use std::collections::BTreeMap;
-
 use super::dispatch::{body_lost, dispatch, fail, lane_of, leave, nodes_of, put_back};
 use super::runs::{delete_marked, marked_bodies};
-use crate::base::{EndpointId, Error, Instant, Value};
+use crate::base::{EndpointId, Error, Instant, Map, Value};
 use crate::model::delayed::run::{Mark, Run, read_ids};
 use crate::model::delayed::{due_at, marks_of};
 use crate::model::message::count;
@@ -33,7 +31,7 @@ pub(crate) struct Due {
     count: u64,
     bytes: f64,
     /// The last run of each sending endpoint.
-    sides: BTreeMap<EndpointId, RunKey>,
+    sides: Map<EndpointId, RunKey>,
     /// The lookups of the runs that have a key.
     lookups: Vec<Key>,
     /// The first and the last key.

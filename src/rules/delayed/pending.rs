@@ -1,11 +1,10 @@
 //! Writes a unit of work's changes to delayed messages when it flushes. So messages from different verbs can share a run,
 //! a run is rewritten once for all messages that leave it, and one that is cancelled before the flush is never stored.
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use super::{handoff, runs};
-use crate::base::Value;
+use crate::base::{Map, Value};
 use crate::model::columns::run_length;
 use crate::model::delayed::Place;
 use crate::model::delayed::run::Run;
@@ -23,7 +22,7 @@ pub(crate) fn flush_delayed(work: &mut UnitOfWork<'_>) -> Outcome<()> {
         let left: Vec<_> = run.messages.into_iter().filter(is_left).map(Rc::new).collect();
         runs::put(work, &left);
     }
-    let mut stored: BTreeMap<Key, Rc<Delayed>> = BTreeMap::new();
+    let mut stored: Map<Key, Rc<Delayed>> = Map::default();
     let changed: Vec<Rc<Delayed>> = work.changes.delayed.values().filter_map(|shift| shift.to.clone()).collect();
     for delayed in changed {
         match delayed.handoff {

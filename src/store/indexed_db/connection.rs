@@ -1,11 +1,11 @@
 //! A connection to a database, and what can happen to it.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::fmt;
 use std::rc::Rc;
 
 use js_sys::Array;
+use litemap::LiteMap;
 use wasm_bindgen::prelude::*;
 use web_sys::{Event, IdbTransaction, IdbVersionChangeEvent};
 
@@ -49,7 +49,7 @@ pub(super) struct Connection {
     pub(super) needs_sentinel: bool,
     arguments: TransactionArguments,
     /// Scopes that were used, as JavaScript takes them.
-    scopes: RefCell<BTreeMap<Vec<StoreName>, Array>>,
+    scopes: RefCell<LiteMap<Vec<StoreName>, Array>>,
     fate: Rc<Cell<Fate>>,
     /// Owned here, so that they live as long as events may come.
     _on_version_change: Closure<dyn Fn(IdbVersionChangeEvent)>,

@@ -1,9 +1,11 @@
 //! The records of a memory store, and how to undo what was done to them.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops;
 
+use litemap::LiteMap;
+
 use super::super::{Bound, Change, Direction, Key, ORDER_INDEX_PATH, Range, Source, StoreName};
+use crate::base::Map;
 use crate::base::body::Value;
 use crate::base::error::Result;
 
@@ -12,9 +14,9 @@ pub(super) type Before = (StoreName, Key, Option<Value>);
 
 #[derive(Debug, Default)]
 pub(super) struct Tables {
-    stores: BTreeMap<StoreName, BTreeMap<Key, Value>>,
+    stores: LiteMap<StoreName, Map<Key, Value>>,
     /// The index `order`: index keys and the primary keys of `messages`.
-    order: BTreeMap<Key, BTreeSet<Key>>,
+    order: Map<Key, Map<Key, ()>>,
 }
 
 type Records<'a> = Box<dyn DoubleEndedIterator<Item = (&'a Key, &'a Value)> + 'a>;
@@ -59,11 +61,8 @@ impl Tables {
                 undo.push((store, key, before));
             }
             Change::DeleteRange(store, range) => {
-                let Some(bounds) = bounds(&range) else { return };
-                let removed: Vec<_> = self.stores.entry(store).or_default().extract_if(bounds, |_, _| true).collect();
-                for (key, value) in removed {
-                    self.file(store, &key, Some(&value), None);
-                    undo.push((store, key, Some(value)));
+                for key in self.get_keys(store.into(), &range, None) {
+                    self.apply(Change::Delete(store, key), undo);
                 }
             }
         }
@@ -80,14 +79,14 @@ impl Tables {
         self.stores.get(&store).and_then(|records| records.get(key))
     }
 
-    fn records<'a>(&'a self, source: Source, range: &Range) -> Records<'a> {
+    fn records<'a>(&'a self, source: Source, range: &'a Range) -> Records<'a> {
         let Some(bounds) = bounds(range) else { return Box::new(std::iter::empty()) };
         match source {
             Source::Store(store) => {
-                Box::new(self.stores.get(&store).map(|records| records.range(bounds)).unwrap_or_default())
+                Box::new(self.stores.get(&store).map(|records| records.range(bounds)).into_iter().flatten())
             }
             Source::Order => {
-                let keys = self.order.range(bounds).flat_map(|(_, keys)| keys);
+                let keys = self.order.range(bounds).flat_map(|(_, keys)| keys.keys());
                 Box::new(keys.filter_map(|key| Some((key, self.record(StoreName::Messages, key)?))))
             }
         }
@@ -115,12 +114,12 @@ impl Tables {
             }
         }
         if let Some(entry) = after.and_then(|after| index_key(store, after)) {
-            self.order.entry(entry).or_default().insert(key.clone());
+            self.order.change(entry, |keys| _ = keys.insert(key.clone(), ()));
         }
     }
 }
 
-/// A range as a `BTreeMap` takes it. `None` for an empty range, on which the map would panic.
+/// A range as a [`Map`] takes it. `None` for an empty range, on which the map would panic.
 fn bounds(range: &Range) -> Option<(ops::Bound<&Key>, ops::Bound<&Key>)> {
     let ends = [&range.lower, &range.upper].map(|bound| match bound {
         Bound::Open => ops::Bound::Unbounded,

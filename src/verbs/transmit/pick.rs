@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use num_traits::ToPrimitive;
 
-use crate::base::{EndpointId, Error, ErrorCode, Instant, Role};
+use crate::base::{EndpointId, Error, ErrorCode, Instant, Role, sort};
 use crate::model::message::count;
 use crate::model::{Class, Conversation, History, MessageEnvelope, OutgoingEntry, Services};
 use crate::rules::pauses;
@@ -168,12 +168,14 @@ impl Pick {
         if is_missing {
             return Err(Interrupt::NeedsRead);
         }
-        found.sort_by_key(|entry| entry.side);
+        sort::by_key(&mut found, |entry| entry.side);
         found.dedup_by_key(|entry| entry.side);
         let now = work.now;
         found.retain(|entry| !self.except.contains(&entry.side));
         // Stable, so entries of one level and time stay in the order of their endpoints.
-        found.sort_by(|one, other| level(other, now).total_cmp(&level(one, now)).then(one.time.total_cmp(&other.time)));
+        sort::by(&mut found, |one, other| {
+            level(other, now).total_cmp(&level(one, now)).then(one.time.total_cmp(&other.time))
+        });
         Ok(found)
     }
 
