@@ -34,7 +34,8 @@ TS_SOURCES := $(wildcard pkg/*.mjs pkg/package-lock.json pkg/tsconfig*.json) $(s
 WASM_FEATURES := mutable-globals sign-ext nontrapping-float-to-int bulk-memory multivalue reference-types
 WASM_OPT := pkg/node_modules/.bin/wasm-opt $(WASM_FEATURES:%=--enable-%)
 # Inlining and merging make the file smaller, but its gzip larger.
-WASM_PASSES := -Oz --one-caller-inline-max-function-size 20 --skip-pass=merge-similar-functions --skip-pass=local-cse
+# The low kilobyte is the far end of the stack, so no pointer wraps around to it. The second -Oz saves 3 KiB after gzip.
+WASM_PASSES := -Oz -Oz --low-memory-unused --one-caller-inline-max-function-size 20 --skip-pass=merge-similar-functions --skip-pass=local-cse
 # Panic locations of dependencies are absolute paths, which would publish the builder's home directory.
 REMAP = --remap-path-prefix=$(CARGO_BIN:/bin=)=cargo --remap-path-prefix=$(shell PATH="$(PATH)" rustc --print sysroot 2>/dev/null)=rust
 
