@@ -1,12 +1,15 @@
 // What a page downloads: the entries `pocket-broker/fetch` and `pocket-broker/outbox`, and the engine, which is the main entry with its WebAssembly.
 // It fails if one exceeds its limit after gzip. The limits only catch accidents: a commit that needs more raises them and says why.
+// It also fails if the WebAssembly is too large for Workbox.
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { brotliCompressSync } from "node:zlib";
 
-const LIMITS = { fetch: 12 * 1024, outbox: 4 * 1024, engine: 797 * 1024 };
+const LIMITS = { fetch: 12 * 1024, outbox: 4 * 1024, engine: 720 * 1024 };
+/** Workbox does not precache a larger file by default, and an application would then not work offline. Never raise it. */
+const PRECACHED = 2 * 1024 * 1024;
 
 const pkg = resolve(fileURLToPath(import.meta.url), "../../pkg");
 
@@ -39,7 +42,7 @@ function measure(files) {
 }
 
 const [wasm, script] = [measure([join(pkg, "wasm/pocket_broker_bg.wasm")]), measure(reach(entry(".")))];
-const sizes = { fetch: measure(reach(entry("./fetch"))), outbox: measure(reach(entry("./outbox"))), engine: wasm.map((bytes, index) => bytes + script[index]), "  WebAssembly": wasm, "  JavaScript": script };
+const sizes = { fetch: measure(reach(entry("./fetch"))), outbox: measure(reach(entry("./outbox"))), engine: wasm.map((bytes, index) => bytes + script[index]), "  WebAssembly": wasm, "  JavaScript": script, inline: measure(reach(entry("./inline"))) };
 
 const kib = (bytes) => (bytes / 1024).toFixed(bytes < 10_240 ? 2 : 1);
 const line = (name, cells) => console.log(name.padEnd(16) + cells.map((cell) => cell.padStart(10)).join(""));
@@ -49,5 +52,9 @@ for (const [name, limit] of Object.entries(LIMITS)) {
   const [, gzip] = sizes[name];
   if (gzip <= limit) continue;
   console.error(`size: the ${name} is ${gzip - limit} bytes over its limit of ${limit / 1024} KiB after gzip`);
+  process.exitCode = 1;
+}
+if (wasm[0] >= PRECACHED) {
+  console.error(`size: the WebAssembly has ${wasm[0]} bytes, and must stay below ${PRECACHED} for Workbox to precache it`);
   process.exitCode = 1;
 }
