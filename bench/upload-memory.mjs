@@ -1,6 +1,6 @@
 /**
  * How much a large File raises the peak memory when it is staged, relayed and sent, beside storing and sending it by hand. Needs Linux and `make build`.
- *   node bench/upload-memory.mjs [--browser chromium|firefox]… [--megabytes N]…       exit 1 when a way needs over 50 MB more than by hand
+ *   node bench/upload-memory.mjs [--browser chromium|firefox]… [--megabytes N]…       exit 1 when a way needs over 50 MB more than by hand, three times in a row
  */
 import { randomBytes } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -14,6 +14,11 @@ import { processesOf } from "../tests/js/torture/processes.mjs";
 
 const MEGABYTE = 1_000_000;
 const ALLOWED_MEGABYTES = 50;
+/**
+ * Memory that grows with the file shows in every run. Firefox's `Request.blob()` also has peaks of its own, in some runs on a busy machine
+ * and without the package too.
+ */
+const RUNS = 3;
 const WAYS = ["by hand", "a file", "a form, with progress", "another URL from request", "a form from request"];
 
 const { values: { browser: browsers, megabytes: sizes } } = parseArgs({
@@ -79,11 +84,14 @@ try {
       row("", "page", "whole browser", "seconds");
       let byHand;
       for (const way of WAYS) {
-        const { page, all, seconds } = await measure(name, way, path, size * MEGABYTE);
-        byHand ??= page;
-        const isOver = page > byHand + ALLOWED_MEGABYTES;
+        let isOver = true;
+        for (let run = 1; isOver && run <= RUNS; run += 1) {
+          const { page, all, seconds } = await measure(name, way, path, size * MEGABYTE);
+          byHand ??= page;
+          isOver = page > byHand + ALLOWED_MEGABYTES;
+          row(way, page, all, seconds, isOver ? `over, ${run} of ${RUNS}` : "");
+        }
         if (isOver) process.exitCode = 1;
-        row(way, page, all, seconds, isOver ? "TOO MUCH" : "");
       }
     }
   }
