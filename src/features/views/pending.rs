@@ -9,6 +9,7 @@ use uuid::Uuid;
 use super::delayed::select_delayed;
 use super::select::{Cursor, Selection};
 use super::{Extent, Page, waits};
+use crate::base::sort;
 use crate::context::host::Host;
 use crate::model::change_log::Changed;
 use crate::model::pending::{DELAYED, FAILED, QUEUED};
@@ -186,6 +187,6 @@ fn listed(work: &mut UnitOfWork<'_>, query: &PendingQuery) -> Outcome<Vec<Pendin
         Ok(())
     })?;
     let due = |message: &PendingMessage| message.due_at.unwrap_or(f64::NEG_INFINITY);
-    found.sort_by(|one, other| due(one).total_cmp(&due(other)));
+    sort::by(&mut found, |one, other| due(one).total_cmp(&due(other)));
     Ok(found)
 }

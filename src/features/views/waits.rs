@@ -1,12 +1,11 @@
 //! For `pending`: whether a message in a queue is running, and otherwise what it waits for.
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use uuid::Uuid;
 
-use crate::base::EndpointId;
 use crate::base::ids::text;
+use crate::base::{EndpointId, Map};
 use crate::context::locks::Sharing;
 use crate::model::conversation::links::LinkState;
 use crate::model::{Class, EndpointRecord, MessageRef, Obstacles, PendingMessage, PendingState};
@@ -123,9 +122,9 @@ fn head(side: &EndpointRecord) -> (Class, u64) {
 }
 
 /// The message id of each endpoint's head. It is read only if the head is on another page.
-fn head_ids(work: &mut UnitOfWork<'_>, messages: &[PendingMessage]) -> Outcome<BTreeMap<EndpointId, Rc<str>>> {
+fn head_ids(work: &mut UnitOfWork<'_>, messages: &[PendingMessage]) -> Outcome<Map<EndpointId, Rc<str>>> {
     work.need(messages.iter().filter_map(|message| Some(message.address?.0.conversation)), [])?;
-    let mut heads = BTreeMap::new();
+    let mut heads = Map::default();
     for_all(messages.iter(), &mut |message| {
         let Some((id, row)) = message.address.filter(|(id, _)| !heads.contains_key(id)) else { return Ok(()) };
         let conversation = work.changes.conversations.get(&id.conversation).and_then(|cached| cached.current.as_ref());
@@ -135,7 +134,7 @@ fn head_ids(work: &mut UnitOfWork<'_>, messages: &[PendingMessage]) -> Outcome<B
         } else {
             pass_over(read_id(work, id, head), &mut None)?
         };
-        heads.extend(found.map(|found| (id, found)));
+        heads.extend(found.into_iter().map(|found| (id, found)));
         Ok(())
     })?;
     Ok(heads)

@@ -3,11 +3,10 @@
 //! The broker can't know whether anything is staged, or for how long. So a queue keeps its last [`LENGTH`] cancelled keys
 //! without an expiry, in one record of `meta`. A dependent that is older than all of them is put on hold in doubt.
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use super::release::hold_reason;
-use crate::base::{Instant, Value};
+use crate::base::{Instant, Map, Value, sort};
 use crate::model::dependency::Wait;
 use crate::model::{Dependency, Fields, Finished, OutcomeState, Read};
 use crate::store::{Change, Key, StoreName};
@@ -50,7 +49,7 @@ impl Cancellations {
     }
 
     fn add(&mut self, mut hashes: Vec<u64>, at: Instant) {
-        hashes.sort_unstable();
+        sort::ascending(&mut hashes);
         hashes.dedup();
         self.entries.retain(|(hash, then)| *then > at || hashes.binary_search(hash).is_err());
         self.entries.extend(hashes.into_iter().map(|hash| (hash, at)));
@@ -74,15 +73,15 @@ fn now(work: &UnitOfWork<'_>) -> Instant {
 
 /// Notes the keys of the messages that were cancelled, now or `at` an earlier time.
 pub(crate) fn note(work: &mut UnitOfWork<'_>, finished: &[Finished], at: Option<Instant>) -> Outcome<()> {
-    let mut queues: BTreeMap<Rc<str>, Vec<u64>> = BTreeMap::new();
+    let mut queues: Map<Rc<str>, Vec<u64>> = Map::default();
     let cancelled = finished.iter().filter(|one| matches!(one.state, OutcomeState::Cancelled { .. }));
     for Dependency { queue, key } in cancelled.filter_map(|one| one.message.dependency()) {
-        queues.entry(queue).or_default().push(hash(&key));
+        queues.change(queue, |hashes| hashes.push(hash(&key)));
     }
-    for_all(queues.into_iter(), &mut |(queue, hashes)| {
-        let mut known = Cancellations::of(work, &queue)?;
-        known.add(hashes, at.unwrap_or_else(|| now(work)));
-        work.write(Change::Put(StoreName::Meta, key(&queue), known.record()));
+    for_all(queues.iter(), &mut |(queue, hashes)| {
+        let mut known = Cancellations::of(work, queue)?;
+        known.add(hashes.clone(), at.unwrap_or_else(|| now(work)));
+        work.write(Change::Put(StoreName::Meta, key(queue), known.record()));
         Ok(())
     })
 }

@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use super::nodes;
 use crate::base::ids::text;
+use crate::base::sort;
 use crate::model::change_log::{Changed, LONGEST};
 use crate::model::conversation::links::LinkState;
 use crate::model::dependency::{Location, Node, WAITS};
@@ -31,7 +32,7 @@ pub(crate) fn dependents_of(work: &mut UnitOfWork<'_>, finished: &[Finished]) ->
         ranks.extend(node.message.dependency().zip(node.rank).map(|(key, rank)| (key, is_done, rank)));
     }
     // The dependents of a key's lowest rank include those of its other ranks.
-    ranks.sort_unstable();
+    sort::ascending(&mut ranks);
     ranks.dedup_by(|(key, is_done, _), (first, is_first_done, _)| (key, is_done) == (first, is_first_done));
 
     let mut changed = Vec::new();
@@ -116,7 +117,7 @@ pub(super) fn update_rows(work: &mut UnitOfWork<'_>, mut changed: Vec<Node>) -> 
     let lane_of = |node: &Node| node.row().map(|(id, _)| id.conversation);
     changed.iter().for_each(|node| announce(work, node));
     // Stable, so that the last change of a node is applied last.
-    changed.sort_by_key(|node| node.location);
+    sort::by_key(&mut changed, |node| node.location);
     work.need(changed.iter().filter_map(lane_of), [])?;
     for nodes in changed.chunk_by(|one, other| lane_of(one) == lane_of(other)) {
         let lane = nodes.first().and_then(lane_of).map(|number| work.conversation(number)).transpose()?;
