@@ -9,7 +9,7 @@ use litemap::LiteMap;
 
 use crate::base::{EndpointId, Map};
 use crate::model::message::{RUN_BYTES, count};
-use crate::model::{Lane, ReadyEntry, Run};
+use crate::model::{Class, Lane, ReadyEntry, Run};
 
 /// For each of the endpoints that were read last, consecutive runs that a reader is partway through or about to read. A run
 /// never changes and an endpoint never reuses a row number, so a cached run stays valid as long as its endpoint exists.
@@ -163,6 +163,29 @@ impl Heads {
 
     pub(crate) fn expect(&self, queue: u32, expected: Expected) {
         self.next.borrow_mut().insert(queue, expected);
+    }
+}
+
+/// The sizes of the latest parts of failed batches, by their first rows. If a part is postponed or interrupted, the batch
+/// that begins with that row is no larger, so that a link which drops every few requests does not restart the halving.
+#[derive(Debug, Default)]
+pub(crate) struct Parts(RefCell<Vec<(FirstRow, u64)>>);
+
+type FirstRow = (EndpointId, (Class, u64));
+
+/// The most entries kept.
+const PARTS: usize = 64;
+
+impl Parts {
+    pub(crate) fn size(&self, first: FirstRow) -> Option<u64> {
+        self.0.borrow().iter().find(|(other, _)| *other == first).map(|(_, size)| *size)
+    }
+
+    pub(crate) fn put(&self, first: FirstRow, size: u64) {
+        let mut parts = self.0.borrow_mut();
+        parts.retain(|(other, _)| other.0 != first.0);
+        parts.insert(0, (first, size));
+        parts.truncate(PARTS);
     }
 }
 

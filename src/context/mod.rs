@@ -16,7 +16,7 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 
 use crate::base::{Error, Instant, ids};
-use crate::context::cache::{DeadEntries, EndpointQueues, Heads, Lanes, Runs};
+use crate::context::cache::{DeadEntries, EndpointQueues, Heads, Lanes, Parts, Runs};
 use crate::context::gate::Gate;
 use crate::context::group_locks::{GroupLocks, Locking};
 use crate::context::host::Host;
@@ -37,6 +37,7 @@ pub(crate) struct Context {
     pub(crate) leases: Option<Rc<Leases>>,
     pub(crate) runs: Runs,
     pub(crate) heads: Heads,
+    pub(crate) parts: Parts,
     pub(crate) endpoint_queues: EndpointQueues,
     pub(crate) lanes: Lanes,
     pub(crate) dead: DeadEntries,
@@ -67,6 +68,7 @@ impl Context {
             leases,
             runs: Runs::default(),
             heads: Heads::default(),
+            parts: Parts::default(),
             endpoint_queues: EndpointQueues::default(),
             lanes: Lanes::default(),
             dead: DeadEntries::default(),

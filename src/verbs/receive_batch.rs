@@ -64,10 +64,11 @@ fn choose(
         for id in members.sides {
             let conversation = pass_over(work.stored(id.conversation), &mut order.problem)?.flatten();
             let Some(conversation) = conversation else { continue };
-            if plan.shares.is_empty() {
+            if let Some(side) = conversation.side(id.role).filter(|_| plan.shares.is_empty()) {
                 // A batch that ended with its tab is halved too, until the message that crashes the tab is alone.
-                let unfinished = conversation.side(id.role).map_or(0, |side| side.attempt_counts.unfinished);
-                plan.room = (plan.room >> unfinished.min(63)).max(1);
+                let halved = (plan.room >> side.attempt_counts.unfinished.min(63)).max(1);
+                let part = work.context.parts.size((id, side.first_message())).filter(|_| !has_failed(side));
+                plan.room = part.map_or(halved, |part| part.min(halved));
             }
             let rows = ready_count(work, &conversation, id);
             plan.add(conversation, id, rows);
@@ -98,6 +99,9 @@ pub(super) fn part(
     }
     let received = plan.read(work, &mut problem)?;
     note_passed_over(work, problem);
+    if let Some(first) = received.consumes.first() {
+        work.context.parts.put((first.side, first.first()), received.consumes.iter().map(Consume::count).sum());
+    }
     Ok(received)
 }
 

@@ -60,7 +60,15 @@ async fn a_server_that_takes_only_sixty_items_still_gets_batches(shop: Shop) -> 
 
 async fn retry_later_postpones_the_batch_whole(shop: Shop) -> Result<()> {
     fill(&shop, 30).await?;
-    let _worker = start(&shop, shop.orders.worker(), |_| Err(HandlerError::retry_later("offline")));
+    let (orders, log) = (&shop.orders, shop.handled.writer());
+    let post = async move |items: Vec<(MessageId, u32)>| {
+        log(u32::try_from(items.len()).unwrap());
+        Err::<(), _>("offline")
+    };
+    let _worker = orders.worker().handler_timeout(secs(60)).activate_across_keys(100, async move |messages, _tx| {
+        let items: Vec<_> = messages.into_iter().map(|message| (message.id, message.body)).collect();
+        post(items).await.map_err(HandlerError::retry_later)
+    });
     assert_eq!((shop.handled_after(0).await, shop.handled_after(1).await), (vec![30], vec![30]));
     Ok(())
 }

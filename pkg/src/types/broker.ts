@@ -231,9 +231,9 @@ export interface Broker<D extends Definitions = any> extends Verbs<D>, Views<D>,
   ): Promise<{
     /** Messages whose transactions committed. */
     handled: number;
-    /** Messages that wait for a retry, or were moved. */
+    /** How often a message was postponed, was left for a later retry or failed for good. A message that is tried again in the same call can count twice. */
     failed: number;
-    /** Messages of status 1 in the queue now. */
+    /** Messages in the queue now, whether they are ready or wait for a retry. */
     remaining: number;
   }>;
   /**

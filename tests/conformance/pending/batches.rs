@@ -16,6 +16,7 @@ mount! {
     cancel_leaves_a_running_batch_unless_it_is_told_otherwise,
     a_reservation_keeps_other_tabs_from_a_failed_batch_until_it_ends,
     a_part_has_only_messages_of_its_batch_that_are_still_ready,
+    a_postponed_part_comes_again_at_its_own_size,
 }
 
 mount_with_locks! {
@@ -149,6 +150,17 @@ async fn a_part_has_only_messages_of_its_batch_that_are_still_ready(shop: &Shop)
     let (bad, _) = part(&shop.broker, &reservation, 1).await;
     fail_with(&bad, FailureKind::Ordinary, Then::Hold, Report::default()).await;
     assert_eq!(part(&shop.broker, &reservation, 10).await.1, ["b1", "b2", "d1"]);
+}
+
+async fn a_postponed_part_comes_again_at_its_own_size(shop: &Shop) {
+    fill(shop, &["a1", "a2", "a3", "a4", "a5"]).await;
+    let reservation = reserved(&shop.broker, 4).await;
+    let (half, _) = part(&shop.broker, &reservation, 2).await;
+    fail_with(&half, FailureKind::Later(Some(1.0)), Then::Hold, Report::default()).await;
+    reservation.withdraw().await;
+    shop.pass(1.0).await;
+    assert_eq!(handled(&shop.broker, 4).await, ["a1", "a2"]);
+    assert_eq!(handled(&shop.broker, 4).await, ["a3", "a4", "a5"]);
 }
 
 async fn each_attempt_that_ends_with_its_tab_halves_the_next_batch(shop: &Shop) {

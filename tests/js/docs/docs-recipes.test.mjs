@@ -23,16 +23,19 @@ withPages("tabs work on different books at once, and one takes over the chapter 
   });
 });
 
-withPages("a bulk endpoint stores each reading once, in its meter's order, despite a lost response and a refused item", 1, async ([page]) => {
+withPages("a bulk endpoint stores each reading once, in its meter's order, despite a login page, a lost response, a weak link and a refused item", 1, async ([page]) => {
   await page.run(async (h) => {
     const stored = new Map();
-    let requests = 0;
+    let [requests, losses] = [0, 0];
     h.watchFetch(async (real, url, init) => {
       if (url !== "/api/readings") return real(url, init);
       const items = JSON.parse(init.body);
+      requests += 1;
+      if (requests <= 2) return new Response("Sign in", { headers: { "Content-Type": "text/html" } });
+      if (items.length > 60) throw new TypeError("Failed to fetch");
       if (items.some(({ reading }) => reading.value === 7)) return new Response(null, { status: 422 });
       for (const { id, reading } of items) stored.set(id, reading);
-      if (++requests === 1) throw new TypeError("Failed to fetch");
+      if (items.some(({ reading }) => reading.value === 40) && ++losses === 1) throw new TypeError("Failed to fetch");
       return new Response(null, { status: 204 });
     });
     const { broker, save, sender } = await import("/fixtures/bulk-endpoint.js");
