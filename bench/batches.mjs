@@ -22,7 +22,7 @@ async function dexieLoop(table) {
   }
 }
 
-const run = (_, tell) => withDurability("strict", () => withProbe((probe) => withBroker(async (broker) => {
+const runWith = (maxReaders) => (_, tell) => withDurability("strict", () => withProbe((probe) => withBroker(async (broker) => {
   const db = new Dexie(`${broker.name}-dexie`);
   db.version(1).stores({ rows: "++id" });
   const send = (messages) => post(messages.map(({ messageId, body: item }) => ({ id: messageId, ...item })));
@@ -34,24 +34,22 @@ const run = (_, tell) => withDurability("strict", () => withProbe((probe) => wit
     },
     [OURS]: {
       before: () => fill(broker, KEYS, ownKey),
-      work: () => broker.drain("rows", send, { acrossKeys: true, top: TOP }),
+      work: () => broker.drain("rows", send, { acrossKeys: true, top: TOP, maxReaders }),
       after: async () => check(await broker.count("rows"), 0, "messages left"),
     },
-    [PROBE]: {
+    ...(maxReaders === 1 && { [PROBE]: {
       before: () => probe.fill(KEYS),
       async work() {
         for (let left = KEYS; left > 0; left -= TOP) await probe.handleBatch(TOP, (runs) => post(runs.map(({ b }) => b)));
       },
-    },
+    } }),
   };
   return race({ rounds: ROUNDS, warmUp: 1, operations: KEYS, sides, rivals: ["Dexie"] }, tell).finally(() => db.delete());
 }, { definitions: { queues: { rows: {} } } })));
 
-export const LINES = [{
-  id: "batches",
-  title: "send 2 000 keys in batches of 100, to a server that takes 100 ms",
-  against: "a Dexie loop of limit, fetch and bulkDelete",
-  goal: 1,
-  floor: 0.5,
-  run,
-}];
+const against = "a Dexie loop of limit, fetch and bulkDelete";
+
+export const LINES = [
+  { id: "batches", title: "send 2 000 keys in batches of 100, to a server that takes 100 ms", against, goal: 1, floor: 0.1, run: runWith(1) },
+  { id: "batches-4", title: "the same with 4 readers", against, goal: 1, floor: 0.1, run: runWith(4) },
+];

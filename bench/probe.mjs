@@ -130,15 +130,11 @@ export class Probe {
     await navigator.locks.request(`${this.#db.name} ${this.#first}`, () => commit);
   }
 
-  /** Takes a Web Lock for each of the oldest messages, and reads and marks them. After `send`, one commit deletes them with their lanes. */
+  /** Reads and marks the oldest messages. During `send` it takes a Web Lock for each key of a batch, and then one commit deletes them with their lanes. */
   async handleBatch(count, send) {
     const batch = Array.from({ length: count }, (_, index) => keysOf(this.#first + index));
     this.#first += count;
     const all = (name) => IDBKeyRange.bound(batch[0][name], batch.at(-1)[name]);
-    const released = Promise.withResolvers();
-    await Promise.all(batch.map(({ conversations }) => new Promise((granted) => {
-      navigator.locks.request(`${this.#db.name} ${conversations}`, () => granted() ?? released.promise);
-    })));
     let runs;
     await this.#write(async (stores) => {
       await promised(stores.turns.getAll(all("turns")));
@@ -146,12 +142,15 @@ export class Probe {
       runs = await promised(stores.messages.getAll(all("messages")));
       for (const { conversations } of batch) stores.conversations.put(this.#samples.conversations, conversations);
     }, "relaxed");
-    await send(runs);
+    const [sending, released] = [send(runs), Promise.withResolvers()];
+    await Promise.all([sending, ...batch.map(({ conversations }) => new Promise((granted) => {
+      navigator.locks.request(`${this.#db.name} ${conversations}`, () => granted() ?? released.promise);
+    }))]);
     await this.#write(async (stores) => {
       await promised(stores.conversations.getAll(all("conversations")));
       for (const name of ["conversations", "messages", "turns"]) stores[name].delete(all(name));
-      // An application's keys do not sort by age.
-      for (const { members } of batch) stores.members.delete(members);
+      // Keys such as "row-99" and "row-100" do not sort by age, so this takes a range for each length.
+      for (const keys of Map.groupBy(batch.map(({ members }) => members), (key) => key[2].length).values()) stores.members.delete(IDBKeyRange.bound(keys[0], keys.at(-1)));
     });
     released.resolve();
   }

@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use futures_channel::oneshot;
 use futures_util::FutureExt;
+use futures_util::future::select;
 use litemap::LiteMap;
 
 use crate::context::group_locks::Caller;
@@ -11,6 +12,11 @@ use crate::context::locks::Sharing;
 use crate::runtime::core::Core;
 use crate::verbs::Verb;
 use crate::verbs::receive_next::Forecast;
+
+/// With fewer groups in a batch, requesting their locks ahead saves too little to keep them from other tabs.
+const MANY: usize = 16;
+/// How long those locks are kept, in milliseconds. Beside a slower handler, requesting them again costs little.
+const AHEAD: f64 = 1_000.0;
 
 /// One forecast for each queue that `verbs` receive from. Each verb comes with its call.
 pub(crate) async fn lock_ahead(core: &Core, verbs: &[(&Verb, u64)]) -> Vec<Forecast> {
@@ -59,6 +65,23 @@ pub(crate) fn lock_further(core: &Rc<Core>, groups: Vec<Rc<str>>) -> Option<ones
         // The sender is only ever dropped.
         let _ = ended.await;
         next_task().await;
+    };
+    (core.host.spawn)(hold.boxed_local());
+    Some(running)
+}
+
+/// While a handler has a batch across keys, requests the locks of the next one, which takes longer than reading it. They
+/// are released as by [`lock_further`], or after [`AHEAD`].
+pub(crate) fn lock_next_batch(core: &Rc<Core>, queue: &str) -> Option<oneshot::Sender<()>> {
+    let groups = Some(core.heads.predict_groups(core.catalog().queues.get(queue)?.number));
+    let groups = groups.filter(|groups| groups.len() >= MANY)?;
+    let ((running, ended), this) = (oneshot::channel(), Rc::clone(core));
+    let hold = async move {
+        // The handler sends its request first.
+        this.next_task().await;
+        if let Some(_locks) = lock_further(&this, groups) {
+            select(ended, this.host.pulse.timer.sleep(AHEAD)).await;
+        }
     };
     (core.host.spawn)(hold.boxed_local());
     Some(running)

@@ -94,7 +94,7 @@ pub(crate) fn receive(
     let mut received = match span {
         Span::Group => select(work, &queue, options, top),
         Span::Keys => receive_batch::next(work, &queue, top),
-        Span::Part(reservation) => receive_batch::part(work, &queue, reservation, top),
+        Span::Part(reservation) => receive_batch::part(work, reservation, top),
     }?;
     if options.activated {
         add_history(work, &queue, &mut received)?;

@@ -78,14 +78,7 @@ fn choose(
 }
 
 /// Reads the first rows of a failed batch that are still ready, and borrows their groups from the reservation.
-pub(super) fn part(
-    work: &mut UnitOfWork<'_>,
-    queue: &QueueDefinition,
-    reservation: &Reservation,
-    top: Option<u64>,
-) -> Outcome<Received> {
-    // Otherwise the commit of each part would request the locks of the next batch.
-    work.context.heads.expect(queue.number, Default::default());
+pub(super) fn part(work: &mut UnitOfWork<'_>, reservation: &Reservation, top: Option<u64>) -> Outcome<Received> {
     let (mut plan, mut problem) = (Plan::new(top), None);
     work.need(reservation.consumes.iter().map(|consume| consume.side.conversation), [])?;
     for consumes in reservation.consumes.chunk_by(|one, other| one.side == other.side) {

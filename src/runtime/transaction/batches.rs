@@ -7,6 +7,7 @@ use crate::base::{Error, Result};
 use crate::model::Rows;
 use crate::runtime::batch::Cancelled;
 use crate::runtime::call::{Call, unexpected};
+use crate::runtime::forecast::lock_next_batch;
 use crate::verbs::receive::Span;
 use crate::verbs::receive_batch::Reservation;
 use crate::verbs::{Answer, ReceiveOptions, Verb};
@@ -24,7 +25,9 @@ impl Transaction {
         timeout: Option<f64>,
         cancelled: Option<Cancelled>,
     ) -> Result<Vec<Rows>> {
-        self.receive_across(queue, top, timeout, Span::Keys, cancelled).await
+        let rows = self.receive_across(queue, top, timeout, Span::Keys, cancelled).await?;
+        self.next_locks.set(lock_next_batch(&self.core, queue));
+        Ok(rows)
     }
 
     /// Takes over the groups of a failed batch when its transaction ends, so that no other reader gets its messages while

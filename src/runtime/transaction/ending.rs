@@ -8,7 +8,6 @@ use crate::model::{Counts, Failure, Loss, Recoverability, Recovered, Report};
 use crate::rules::poison::Attempt;
 use crate::rules::recoverability::Recover;
 use crate::runtime::call::unexpected;
-use crate::runtime::forecast::lock_further;
 use crate::verbs::{Answer, Verb};
 use crate::work::{Outcome, Purpose};
 
@@ -22,8 +21,6 @@ impl Transaction {
     pub async fn commit(&self) -> Result<()> {
         let state = self.borrow_state().await?;
         self.phase.set(Phase::Committing);
-        let is_batch = !self.batch.borrow().is_empty();
-        let _further = is_batch.then(|| lock_further(&self.core, self.attempts.next_groups(&self.core)));
         let outcome = if state.done.is_empty() {
             Ok(())
         } else {
@@ -249,6 +246,7 @@ impl Transaction {
         self.phase.set(phase);
         // The callback may own this transaction, which would be a reference cycle.
         drop(self.on_lost.take());
+        drop(self.next_locks.take());
         // The state is absent if a commit or a running call has it. That one then counts the rollback.
         if self.state.take().is_some_and(|state| !state.done.is_empty()) {
             self.count_rollback();

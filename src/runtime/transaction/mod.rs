@@ -76,6 +76,8 @@ pub struct Transaction {
     cancellable: RefCell<Vec<Consume>>,
     /// Its batch across keys, or the one that it reserves.
     batch: RefCell<Vec<Consume>>,
+    /// Dropping it releases the locks that were requested for the next batch.
+    next_locks: Cell<Option<oneshot::Sender<()>>>,
     /// It has received messages that no handler has had before. Only a successor knows.
     is_first_attempt: Cell<bool>,
     stays_open_when_full: Cell<bool>,
@@ -118,6 +120,7 @@ impl Transaction {
             first: RefCell::default(),
             cancellable: RefCell::default(),
             batch: RefCell::default(),
+            next_locks: Cell::default(),
             is_first_attempt: Cell::new(false),
             stays_open_when_full: Cell::new(false),
             on_lost: RefCell::default(),
