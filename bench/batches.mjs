@@ -8,7 +8,7 @@ import { withProbe } from "./probe.mjs";
 
 const KEYS = 2_000;
 const TOP = 100;
-/** A round takes ten seconds, and varies little. */
+/** A round takes about ten seconds, and varies little. */
 const ROUNDS = 3;
 
 const post = async (items) => check((await fetch("/bench-bulk", { method: "POST", body: JSON.stringify(items) })).status, 200, "the status of an answer");
@@ -50,6 +50,6 @@ const runWith = (maxReaders) => (_, tell) => withDurability("strict", () => with
 const against = "a Dexie loop of limit, fetch and bulkDelete";
 
 export const LINES = [
-  { id: "batches", title: "send 2 000 keys in batches of 100, to a server that takes 100 ms", against, goal: 1, floor: 0.1, run: runWith(1) },
-  { id: "batches-4", title: "the same with 4 readers", against, goal: 1, floor: 0.1, run: runWith(4) },
+  { id: "batches", title: "send 2 000 keys in batches of 100, to a server that takes 100 ms", against, goal: 1, floor: 0.45, run: runWith(1) },
+  { id: "batches-4", title: "the same with 4 readers", against, goal: 1, floor: { chromium: 0.6, firefox: 0.75 }, run: runWith(4) },
 ];

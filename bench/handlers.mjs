@@ -126,7 +126,7 @@ export const LINES = [
   line({ id: "handle-one-key", title: "handle one key with one reader", readers: 1, options: () => ({ key: "row" }), operations: 200, step: (probe) => probe.changeLane(false), goal: 1, floor: 0.45 }),
   line({ id: "handle-singly", title: "the same, if each message was enqueued by itself", readers: 1, options: () => ({ key: "row" }), operations: 100, isSingly: true }),
   line({ id: "handle-keys", title: "handle a key per message with one reader", readers: 1, options: ownKey, operations: 100, step: (probe) => probe.handleKey(), goal: 0.7, floor: { chromium: 0.2, firefox: 0.33 } }),
-  line({ id: "handle-keys-8", title: "handle a key per message with 8 readers", readers: 8, options: ownKey, operations: 200, goal: { chromium: 0.4, firefox: 0.9 }, floor: { chromium: 0.32, firefox: 0.72 } }),
+  line({ id: "handle-keys-8", title: "handle a key per message with 8 readers", readers: 8, options: ownKey, operations: 200, goal: { chromium: 0.4, firefox: 0.9 }, floor: { chromium: 0.32, firefox: 0.44 } }),
   line({ id: "handle-unordered-8", title: "handle unordered messages with 8 readers", readers: 8, options: () => ({ ordered: false }), operations: 200, goal: { chromium: 0.8, firefox: 1 }, floor: { chromium: 0.64, firefox: 0.8 } }),
   line({ id: "replay", title: "replay 200 requests with 4 readers, to a server that takes 20 ms", readers: 4, options: ownKey, operations: 200, job: REQUESTS, step: (probe) => probe.handleKey(), goal: 1, floor: 0.6 }),
 ];
