@@ -20,7 +20,7 @@ use crate::work::{Cached, ChangeSet, Outcome, Purpose, ReadSet, UnitOfWork};
 /// Follows the cached receive order until it gets the lock of a group. Learning from the store that a group is held
 /// would cost one storage transaction per group.
 pub(crate) async fn lock_next_ready(core: &Core, queue: u32, caller: Caller) {
-    // Those that were requested during the previous batch would be released in the next task.
+    // Keeps the locks that were requested during the previous batch, which would be released in the next task.
     core.heads.predict_groups(queue).iter().for_each(|group| core.locks.share(group, caller.call));
     while let Some(entry) = core.heads.predict(queue).filter(|_| core.locks.are_asked_for_cheaply()) {
         if !core.locks.is_held_by_another(&entry.group, caller) {

@@ -70,8 +70,8 @@ pub(crate) fn lock_further(core: &Rc<Core>, groups: Vec<Rc<str>>) -> Option<ones
     Some(running)
 }
 
-/// While a handler has a batch across keys, requests the locks of the next one, which takes longer than reading it. They
-/// are released as by [`lock_further`], or after [`AHEAD`].
+/// While a handler has a batch across keys, requests the locks of the next batch, because a hundred Web Locks take
+/// tens of milliseconds. They are released as by [`lock_further`], or after [`AHEAD`].
 pub(crate) fn lock_next_batch(core: &Rc<Core>, queue: &str) -> Option<oneshot::Sender<()>> {
     let groups = Some(core.heads.predict_groups(core.catalog().queues.get(queue)?.number));
     let groups = groups.filter(|groups| groups.len() >= MANY)?;

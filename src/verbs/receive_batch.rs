@@ -1,7 +1,7 @@
 //! Chooses and reads a *batch across keys*: ready rows of any number of groups, for one call of a handler.
 //!
-//! It takes the groups in receive order, each with all its ready rows, until it has `top` rows or [`BYTES`]. It ends before
-//! a message that has failed if the first has not, and the reverse, so that a bad message spoils only one batch.
+//! It takes the groups in receive order, each with all its ready rows, until it has `top` rows or [`BYTES`]. Messages
+//! that have failed never share a batch with those that have not, so that a bad message spoils only one batch.
 
 use std::rc::Rc;
 
@@ -28,7 +28,7 @@ pub(crate) struct Reservation {
 pub(super) fn next(work: &mut UnitOfWork<'_>, queue: &QueueDefinition, top: Option<u64>) -> Outcome<Received> {
     let mut plan = Plan::new(top);
     let mut order = ReceiveOrder::of(queue.number);
-    // The second half tells the next batch which locks to request ahead.
+    // Twice as many entries as it needs: the others say which locks to request for the next batch.
     order.read_free(work, 2 * plan.room)?;
     let chosen = choose(work, queue, &mut order, &mut plan);
     if matches!(chosen, Err(Interrupt::NeedsRead)) {
@@ -107,6 +107,7 @@ struct Plan {
     is_retry: Option<bool>,
 }
 
+/// One endpoint of a plan, and how many rows the batch takes from it.
 struct Share {
     conversation: Box<Conversation>,
     id: EndpointId,
@@ -125,7 +126,7 @@ impl Plan {
             self.room = 0;
         }
         // The rows behind a failed message have not failed.
-        let rows = ready.min(if is_retry { 1 } else { ready }).min(self.room);
+        let rows = if is_retry { ready.min(1) } else { ready }.min(self.room);
         if rows > 0 {
             self.room -= rows;
             self.shares.push(Share { group: conversation.group(id.role), conversation, id, rows });
