@@ -8,10 +8,12 @@ form.addEventListener("submit", async (event) => {
   if (form.inert) return; // a double click submits once
   form.inert = true;
   const body = new URLSearchParams([...new FormData(form)] as string[][]); // with files: the FormData itself
-  const response = await offline.fetch(form.action, { method: "POST", body }).catch(console.error);
+  const headers = { Accept: "text/html, */*" }; // as a browser's own form asks, so that a refusal has its real status
+  const response = await offline.fetch(form.action, { method: "POST", headers, body }).catch(console.error);
   form.inert = false;
   form.querySelector("input")?.focus();
-  if (response?.ok) form.reset(); // the server has it, or it is queued
+  if (response?.redirected) form.error.value = `Check at ${response.url} whether that was saved.`; // it may be a sign-in page
+  else if (response?.ok) form.reset(); // the server has it, or it is queued
   else form.error.value = "That was not saved. Please check it and try again.";
 });
 

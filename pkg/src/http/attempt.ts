@@ -179,9 +179,11 @@ async function ask<T>({ onResponse }: Job<T>, arrived: Arrived, asked: Asked): P
 
 async function askedBy<T>({ call, past, context }: Turn<T>, arrived: Arrived, { isFetchGiven }: RequestSettings): Promise<Asked> {
   const { url, method } = targetOf(call);
+  const headers = new Headers(call.init.headers);
   return {
     method,
-    accept: new Headers(call.init.headers).get("accept") ?? "",
+    accept: headers.get("accept") ?? "",
+    contentType: headers.get("content-type") ?? "",
     isRepeated: past.mayBeApplied,
     ...await redirectsOf(arrived, url, isFetchGiven),
     isKeyInUse: await isKeyInUse(arrived),

@@ -9,6 +9,9 @@ const PATIENCE = 3_600_000;
 const SNIFFED = 1_024;
 /** How idempotency middleware says that it is still working on a key. */
 const KEY_IN_USE = /idempoten|request.{0,20}in.progress|in.progress request/i;
+/** How SvelteKit's JSON for a form action begins if the action has failed or redirected. Its status is 200 even then. */
+const ACTION_RESULT = /^\{"type":"(failure|redirect)"(\}|,"(status":\d|data":"|location":"))/;
+const ACTION_RESULT_BYTES = 32;
 
 export type Decision =
   | { readonly verdict: "done" }
@@ -21,6 +24,7 @@ export type Decision =
 export interface Asked {
   readonly method: string;
   readonly accept: string;
+  readonly contentType: string;
   /** An earlier attempt may have been applied. */
   readonly isRepeated: boolean;
   readonly isRedirected: boolean;
@@ -32,6 +36,7 @@ export interface Asked {
 }
 
 const DONE: Decision = { verdict: "done" };
+const MAY_BE_SIGN_IN = "That may be a confirmation or a sign-in page, so the request may or may not have been applied. Decide in `onResponse`.";
 const IF_APPLIED = "If this means that an earlier attempt was applied, return \"done\" from `onResponse`.";
 
 /** Leaves the response's body unread. */
@@ -58,13 +63,22 @@ async function decideSuccess(arrived: Arrived, asked: Asked): Promise<Decision> 
   const { response } = arrived;
   const isProof = [201, 202, 204].includes(response.status);
   if (asked.isRedirected && !isProof) {
-    return ambiguous(`The server redirected the request to ${response.url}, which answered ${named(response)}. `
-      + "That may be a confirmation or a sign-in page, so the request may or may not have been applied. Decide in `onResponse`.");
+    return ambiguous(`The server redirected the request to ${response.url}, which answered ${named(response)}. ${MAY_BE_SIGN_IN}`);
   }
   if (names(asked.accept, "json") && !names(asked.accept, "html") && await isWebPage(arrived)) {
     return { verdict: "retry", reason: `The request asked for JSON and got an HTML page with ${named(response)}: a captive portal or a proxy may have answered. If the server did, decide in \`onResponse\`.` };
   }
-  return isProof ? DONE : doneIfDirect(response, asked);
+  if (isProof) return DONE;
+  const action = await actionResultOf(arrived, asked);
+  if (action === "failure") return { verdict: "fail", note: "That is how SvelteKit reports that a form action has failed." };
+  if (action === "redirect") return { verdict: "fail", note: `A SvelteKit form action has redirected the request to that location. ${MAY_BE_SIGN_IN}` };
+  return doneIfDirect(response, asked);
+}
+
+async function actionResultOf({ response }: Arrived, { method, contentType }: Asked): Promise<string | undefined> {
+  const isForm = method === "POST" && /^(application\/x-www-form-urlencoded|multipart\/form-data)/i.test(contentType);
+  if (!isForm || !response.headers.get("content-type")?.includes("json")) return undefined;
+  return ACTION_RESULT.exec(text(await readUpTo({ response: response.clone(), cut: () => {} }, ACTION_RESULT_BYTES)))?.[1];
 }
 
 function doneIfDirect(response: Response, { mayHideRedirect }: Asked): Decision {

@@ -133,6 +133,24 @@ forEachSender("an HTML page in answer to a request for JSON is retried; text tha
   for (const answer of [[200, html, "OK"], [201, html, '{"note":"<b>"}'], [204, html], [200, { "Content-Type": "application/xml" }, "<ok/>"]]) h.equal(await waits("application/json", answer), undefined, `${answer}`);
 });
 
+forEachSender("a SvelteKit form action that fails or redirects with status 200 goes to the error queue", async (h, _, t) => {
+  const failureOf = async (body, type = "application/x-www-form-urlencoded") => {
+    const server = t.scriptedServer([200, { "Content-Type": "application/json" }, body]);
+    const sender = await t.open({ fetch: server.fetch, init: { headers: { "Content-Type": type } } });
+    await sender.add("a");
+    await sender.start();
+    h.equal([server.requests.length, await sender.waiting()], [1, []]);
+    return (await sender.failed())[0]?.exceptionMessage;
+  };
+  for (const body of ['{"type":"failure"}', '{"type":"failure","status":422,"data":"-1"}']) h.match(await failureOf(body), /form action has failed/);
+  for (const body of ['{"type":"redirect","location":"/login"}', '{"type":"redirect","status":303,"location":"/login"}']) {
+    h.match(await failureOf(body, "multipart/form-data; boundary=b"), /"\/login".+may or may not have been applied/);
+  }
+  // A server may answer with the record that it has saved.
+  for (const body of ['{"type":"success","status":204}', '{"type":"failure","id":7}', '{"type":"failure","status":"open"}']) h.equal(await failureOf(body), undefined, body);
+  h.equal(await failureOf('{"type":"failure"}', "application/json"), undefined);
+});
+
 forEachSender("Retry-After is read in every form of RFC 9110", async (h, _, t) => {
   for (const value of ["90", "Sun, 06 Nov 1994 08:50:30 GMT", "Sunday, 06-Nov-94 08:50:30 GMT", "Sun Nov  6 08:50:30 1994"]) {
     const sender = await t.open({ fetch: t.scriptedServer([503, { "Retry-After": value, Date: "Sun, 06 Nov 1994 08:49:00 GMT" }]).fetch });
