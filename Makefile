@@ -154,7 +154,7 @@ test-packaging: build ## the tarball in fresh projects (bundlers, workers, CSP) 
 	$(NODE_TEST) $(if $(FILES),$(FILES:%=tests/packaging/*%*.test.mjs),tests/packaging/*.test.mjs)
 
 test-integrations: build ## the tarball with real frameworks, plugins and servers, in Chromium (FILES="name …" narrows it down)
-	@.ci/tools npm-js npm-packaging npm-integrations python chromium
+	@.ci/tools npm-js npm-packaging npm-integrations python rails laravel minio chromium
 	SUITE=integrations $(NODE_TEST) $(if $(FILES),$(FILES:%=tests/integrations/*%*.test.mjs),tests/integrations/*.test.mjs)
 
 # Cargo would take the released tests for today's if they shared a folder. The example is too short a run to repay optimization.

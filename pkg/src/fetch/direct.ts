@@ -76,7 +76,7 @@ export async function attempt(write: Write, stored: StoredRequest, abort: AbortC
 }
 
 /** It has the stored body, so that a server which compares the attempts of a key finds the same bytes. */
-function initOf({ request, init }: Write, stored: StoredRequest): RequestInit {
+export function initOf({ request, init }: Write, stored: StoredRequest): RequestInit {
   const { method, mode, keepalive, integrity, referrer } = request;
   let { body = null } = stored;
   if (body && typeof body !== "string" && "CapacitorWebFetch" in globalThis) body = fileOf(body, stored.headers["content-type"] ?? "");

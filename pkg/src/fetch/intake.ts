@@ -7,7 +7,7 @@ import { report } from "../util/unheard.js";
 import { uuid } from "../util/uuid.js";
 import { sleep, within } from "../util/waiting.js";
 import { runCall, type StoredWrite } from "./call.js";
-import { headersFor, limitOf, type Write } from "./direct.js";
+import { headersFor, initOf, limitOf, type Write } from "./direct.js";
 import type { Host } from "./host.js";
 import { isCallerWaiting, laneOf, type Lease, type RequestRecord } from "./record.js";
 import { keyOf } from "./settings.js";
@@ -103,6 +103,9 @@ export class Intake {
     const records = await within(POLL, store.list()).catch(() => store.known);
     if (isBrokerError(error, "VersionTooNew") || records.some(({ lane }) => lane === laneOf(key))) throw error;
     report(`A request of "${name}" could not be stored`, error, "It is sent once, as by plain fetch.");
-    return send(request, { headers: await unlessAborted(headersFor(write), request.signal), referrer: request.referrer, referrerPolicy: request.referrerPolicy });
+    const { url, signal, referrer, referrerPolicy } = request;
+    const [headers, stored] = await unlessAborted(Promise.all([headersFor(write), Promise.resolve(read(write)).catch(() => undefined)]), signal);
+    // The option `fetch` expects a URL. Only a body that can't be read has to go as the Request itself.
+    return stored ? send(url, { ...initOf(write, stored), headers, signal }) : send(request, { headers, referrer, referrerPolicy });
   }
 }

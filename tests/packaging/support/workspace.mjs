@@ -3,7 +3,7 @@ import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { rmSync } from "node:fs";
 import { cp, mkdir, mkdtemp, writeFile } from "node:fs/promises";
-import { basename, join } from "node:path";
+import { basename, join, resolve } from "node:path";
 import { promisify, stripVTControlCharacters } from "node:util";
 import { pack } from "../../js/support/packed.mjs";
 
@@ -38,7 +38,7 @@ export function workspace(suite, ...programs) {
     const folder = await mkdtemp(join(suite, ".projects/project-"));
     folders.push(folder);
     const filter = (path) => !["node_modules", "dist"].includes(basename(path));
-    for (const source of sources) await cp(join(suite, source), folder, { recursive: true, filter });
+    for (const source of sources) await cp(resolve(suite, source), folder, { recursive: true, filter });
     return folder;
   }
 
