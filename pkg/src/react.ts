@@ -41,7 +41,7 @@ export function useBroker<D extends Definitions = any>(open: () => Promise<Broke
 }
 
 /**
- * The result of `read`, read again after each commit in any tab that touches what it read.
+ * The result of `read`, read again after each commit in any tab that touches what it read. For a list, end the view with `toArray()`.
  *
  * Errors: whatever `read` rejects with, except Closed.
  * @param deps The props and state that `read` uses. When one changes, the result is undefined until read again. Default: [].

@@ -1,5 +1,6 @@
 // Views that note what they are asked for, so that `watch` knows which commits concern it.
 import type { Views } from "../types/broker.js";
+import type { DelayedFilter } from "../types/delayed.js";
 import type { BrokerEvents } from "../types/events.js";
 import type { Rows } from "../types/messages.js";
 import type { PendingMessage, Progress } from "../types/pending.js";
@@ -16,6 +17,8 @@ export class Footprint {
   readonly topics = new Set<Topic>();
   /** The pending messages that were running, each with the progress event that it showed. */
   readonly running: { queue: string; key: string | null; messageId: string; shown: Progress | undefined }[] = [];
+  /** The calls of views whose rows were not read, such as `pending("changes")`. */
+  readonly unread = new Map<Rows<unknown>, string>();
 
   isTouchedBy(changed: Changed): boolean {
     return changed.queues.some((queue) => this.queues.has(queue)) || [...this.topics].some((topic) => topic === "everything" || changed[topic]);
@@ -33,31 +36,40 @@ export class Footprint {
 }
 
 /** The same views. Each leaves its mark before it reads, so a commit during the read is not missed. */
-export function tracked(views: Views, { queues, topics, running }: Footprint, reported: Reported): Views {
+export function tracked(views: Views, { queues, topics, running, unread }: Footprint, reported: Reported): Views {
   const ofQueue = (queue: string): Views => (queues.add(queue), views);
   const of = (topic: Topic): Views => (topics.add(topic), views);
+  const noted = <R>(view: string, rows: Rows<R>, queue?: string): Rows<R> => {
+    unread.set(rows, `${view}(${typeof queue === "string" ? JSON.stringify(queue) : ""})`);
+    const read = (): Rows<R> => (unread.delete(rows), rows);
+    return { toArray: () => read().toArray(), first: () => read().first(), [Symbol.asyncIterator]: () => read()[Symbol.asyncIterator]() };
+  };
   return {
-    select: (queue, filter) => ofQueue(queue).select(queue, filter),
+    select: (queue, filter) => noted("select", ofQueue(queue).select(queue, filter), queue),
     count: (queue, filter) => ofQueue(queue).count(queue, filter),
     pending: (queue, filter) => {
       topics.add("delayed");
-      return observed(ofQueue(queue).pending(queue, filter), (row: PendingMessage) => {
+      const rows = observed(ofQueue(queue).pending(queue, filter), (row: PendingMessage) => {
         if (!row.running) return;
         const shown = reported.get(queue)?.get(row.messageId);
         if (shown !== undefined) row.progress = { ...shown };
         running.push({ queue, key: row.key, messageId: row.messageId, shown });
       });
+      return noted("pending", rows, queue);
     },
-    outcomes: (queue, filter) => ofQueue(queue).outcomes(queue, filter),
+    outcomes: (queue, filter) => noted("outcomes", ofQueue(queue).outcomes(queue, filter), queue),
     conversation: (conversation) => of("conversations").conversation(conversation),
-    conversations: (filter) => of("conversations").conversations(filter),
-    transmissionQueue: (filter) => of("transmission").transmissionQueue(filter),
-    archive: (filter) => of("archive").archive(filter),
-    get delayed() { return of("delayed").delayed; },
+    conversations: (filter) => noted("conversations", of("conversations").conversations(filter)),
+    transmissionQueue: (filter) => noted("transmissionQueue", of("transmission").transmissionQueue(filter)),
+    archive: (filter) => noted("archive", of("archive").archive(filter)),
+    get delayed() {
+      const { select, count, next, cancel, reschedule } = of("delayed").delayed;
+      return { select: (filter?: DelayedFilter) => noted("delayed.select", select(filter)), count, next, cancel, reschedule };
+    },
     queues: () => of("everything").queues(),
-    groups: (filter) => of("everything").groups(filter),
+    groups: (filter) => noted("groups", of("everything").groups(filter)),
     // Any queue may be the error queue of some context.
-    failed: (filter) => of("everything").failed(filter),
+    failed: (filter) => noted("failed", of("everything").failed(filter)),
     stats: () => of("everything").stats(),
   };
 }

@@ -8,6 +8,7 @@ import type { Broker, Views } from "../types/broker.js";
 import type { Definitions } from "../types/definitions.js";
 import type { Live } from "../types/live.js";
 import { Answers, remembering } from "./watch-answers.js";
+import { warnOfUnread } from "./watch-hint.js";
 import { Footprint, tracked, type Changed, type Reported } from "./watch-views.js";
 
 /** How often a message that is shown as running is checked, in milliseconds. A tab that dies sends no notification. */
@@ -16,6 +17,8 @@ const RECHECK = 3_000;
 /**
  * A live value: runs `read`, and runs it again after each commit of any tab that touches what it read through `views`. Commits that come
  * during a read cause one more read, however many they are. It also runs again when a pending message that it read reports progress. It is a Svelte store, and fits React's `useSyncExternalStore`.
+ *
+ * `read` must read the rows of a view itself, as with `toArray()`. Rows that it leaves unread cause a warning on the console.
  *
  * Nothing is read until the value is first asked for. Errors: throws InvalidArgument; what `read` rejects with is in {@link Live.error}.
  */
@@ -183,6 +186,7 @@ class Watch<T> implements Live<T> {
     const hadFailed = this.#failure !== undefined;
     try {
       const value = await this.#read(tracked(views, this.#footprint, this.#heard.reported));
+      warnOfUnread(this.#footprint.unread.values());
       // Only the progress of a running message repeats a read without a commit.
       if (this.#footprint.running.length === 0) answers.values.clear();
       this.#answers = answers;
@@ -190,6 +194,8 @@ class Watch<T> implements Live<T> {
       if (this.#snapshot !== undefined && Object.is(this.#snapshot.value, value)) return hadFailed;
       this.#snapshot = { value };
     } catch (error) {
+      // As from `views.pending(queue).map(…)`. Any other error may have come before the rows were needed.
+      if (error instanceof TypeError) warnOfUnread(this.#footprint.unread.values());
       // Closing the broker ends a watch; it does not fail it.
       if (this.#snapshot !== undefined && isBrokerError(error, "Closed")) return false;
       this.#failure = { error };

@@ -138,6 +138,14 @@ withReact("useWatch follows its broker and deps, and ignores an outdated read", 
   await view.shows(0);
 });
 
+withReact("useWatch warns of a query that lacks toArray", async (h, _, { mount, useWatch }) => {
+  const broker = await h.openShop();
+  const warnings = [];
+  h.patch(console, "warn", () => (text) => warnings.push(text));
+  await mount(h, () => useWatch(broker, (views) => views.pending("kitchen"))).ready();
+  h.match(warnings.join(), /views\.pending\("kitchen"\)\.toArray\(\)/);
+}, ["19"]);
+
 withReact("useWatch shows the progress of a pending message", async (h, _, { mount, useWatch }) => {
   const { broker, tx } = await (await import("/fixtures/running.mjs")).running();
   const view = mount(h, () => useWatch(broker, async (views) => (await views.pending("q").first()).progress?.loaded ?? "none"));

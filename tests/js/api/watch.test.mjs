@@ -258,3 +258,42 @@ inPage("a large part of a body is each value's own too, whenever it is first rea
     await broker.enqueue("q", 2, { key: "b" });
   }
 });
+
+inPage("a query that leaves the rows of any view unread gets one warning for each, wherever it puts them", async (h, { watch }) => {
+  const broker = await h.openShop({ kitchen: { keepOutcomes: 1_000 } });
+  const warnings = [];
+  h.patch(console, "warn", () => (text) => warnings.push(/Return or await views\.(.*)\.toArray\(\)\.$/.exec(text)[1]));
+  for (const read of [
+    (views) => views.select("kitchen"),
+    (views) => views.select("kitchen"),
+    async (views) => ({ lists: [views.outcomes("kitchen"), { failed: views.failed() }] }),
+    (views) => new Map([[1, [views.conversations(), views.groups(), views.archive(), views.transmissionQueue(), views.delayed.select()]]]),
+    async (views) => (await views.pending("kitchen")).length ?? "no length",
+    (views) => views.pending("counter").map(({ body }) => body),
+  ]) {
+    const live = watch(broker, read);
+    await h.until(() => live.error ?? live.getSnapshot());
+  }
+  h.equal(warnings, [
+    'select("kitchen")', 'outcomes("kitchen")', "failed()", "conversations()", "groups()", "archive()", "transmissionQueue()", "delayed.select()",
+    'pending("kitchen")', 'pending("counter")',
+  ]);
+});
+
+inPage("rows that a query reads cause no warning, and rows that it returns can be read later", async (h, { watch }) => {
+  const broker = await h.open({ definitions: { queues: { letters: {} } } });
+  await broker.enqueue("letters", "a");
+  const warnings = [];
+  h.patch(console, "warn", () => (text) => warnings.push(text));
+  const reading = watch(broker, async (views) => {
+    const all = [...await views.select("letters").toArray(), await views.pending("letters").first()];
+    for await (const row of views.pending("letters")) all.push(row);
+    return h.bodies(all);
+  });
+  h.equal(await h.until(reading.getSnapshot), ["a", "a", "a"]);
+  const failing = watch(broker, async (views) => [views.select("letters"), await views.count("missing")]);
+  await h.until(() => failing.error ?? failing.getSnapshot());
+  h.equal(warnings, []);
+  const rows = await h.until(watch(broker, async (views) => views.select("letters")).getSnapshot);
+  h.equal([h.bodies(await rows.toArray()), warnings.length], [["a"], 1]);
+});
