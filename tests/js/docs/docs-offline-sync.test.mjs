@@ -31,6 +31,8 @@ async function openTab(url) {
     globalThis.broker.addEventListener("message-failed", () => {});
     globalThis.states = globalThis.notes.watchStates(globalThis.broker);
     globalThis.states.subscribe(() => {});
+    globalThis.questions = [];
+    globalThis.confirm = (question) => globalThis.questions.push(question) && globalThis.agrees;
   }, user);
   const call = (name, ...rest) => page.evaluate((method, values) => globalThis.notes[method](globalThis.broker, ...values), name, rest);
   return {
@@ -55,9 +57,9 @@ function withApp(title, body, code = RECIPE) {
       if (request.url === "/notes.js") return response.writeHead(200, { "Content-Type": "text/javascript", "Set-Cookie": "session=any; path=/api; max-age=60" }).end(code);
       return request.url.startsWith("/api/") && text(request).then((note) => {
         const { authorization, cookie } = request.headers;
-        api.requests.push(`${note} as ${authorization.replace("Bearer ", "")}${cookie ? ` with ${cookie}` : ""}`);
+        api.requests.push(`${request.method === "DELETE" ? "DELETE" : note} as ${authorization.replace("Bearer ", "")}${cookie ? ` with ${cookie}` : ""}`);
         api.editedAt.push(Number(request.headers["edited-at"]));
-        const answer = (status) => response.writeHead(status).end();
+        const answer = (status, headers) => response.writeHead(status, headers).end();
         if (api.status === null) api.stalled.push(answer);
         else answer(api.status);
       }, () => response.destroy());
@@ -95,13 +97,10 @@ withApp("of quick edits only the last is sent, without cookies, and the note goe
   assert.deepEqual(api.requests, ["milk as ada"]);
 });
 
-for (const [button, sent] of [["retryNote", ["one as ada", "two as ada"]], ["discardEdits", []]]) {
-  withApp(`edit two stays behind a refused edit one, also after resume, until ${button}`, async (tab, api) => {
+for (const [button, sent] of [["retryNote", ["one as ada"]], ["discardEdits", []]]) {
+  withApp(`a refused edit stays held, also after resume, until ${button}`, async (tab, api) => {
     await tab.signIn("ada");
-    const answer = await saveAndStall(tab, api, "one");
-    await tab.call("saveNote", 1, "two");
-    answer(412);
-    await until(async () => await tab.pending() === "one: failed, two: ready");
+    (await saveAndStall(tab, api, "one"))(412);
     await tab.shows(1, "failed");
     await tab.call("resume");
     await tab.call("saveNote", 2, "other");
@@ -111,6 +110,15 @@ for (const [button, sent] of [["retryNote", ["one as ada", "two as ada"]], ["dis
     assert.deepEqual(api.requests, ["one as ada", "other as ada", ...sent]);
   });
 }
+
+withApp("an edit that is refused after the next one was saved is dropped, and the next one is sent", async (tab, api) => {
+  await tab.signIn("ada");
+  const answer = await saveAndStall(tab, api, "one");
+  await tab.call("saveNote", 1, "two");
+  answer(412);
+  await until(async () => await tab.pending() === "");
+  assert.deepEqual(api.requests, ["one as ada", "two as ada"]);
+});
 
 withApp("the server can tell that an edit is older than one that replaced it, and a retry keeps its time", async (tab, api) => {
   await tab.signIn("ada");
@@ -123,6 +131,100 @@ withApp("the server can tell that an edit is older than one that replaced it, an
   await tab.call("saveNote", 1, "new");
   await until(() => api.requests.length === 3);
   assert.deepEqual(api.editedAt.map((time) => Math.sign(time - api.editedAt[0])), [0, 0, 1]);
+});
+
+/** Saves and deletes a note in one task. Returns what was sent, once nothing is pending. */
+async function saveAndDelete(tab, api, { awaited }) {
+  await tab.signIn("ada");
+  await tab.page.evaluate(async (waits) => {
+    const { notes, broker } = globalThis;
+    const now = Date.now;
+    const stopped = now();
+    // The edit stays delayed on a slow machine too.
+    Date.now = () => stopped;
+    const saved = notes.saveNote(broker, 1, "milk");
+    if (waits) await saved;
+    await Promise.all([saved, notes.deleteNote(broker, 1)]);
+    Date.now = now;
+  }, awaited);
+  await until(async () => await tab.pending() === "");
+  return api.requests;
+}
+
+for (const awaited of [true, false]) {
+  withApp(`a delete drops an edit that is ${awaited ? "delayed" : "not stored yet"}`, async (tab, api) => {
+    assert.deepEqual(await saveAndDelete(tab, api, { awaited }), ["DELETE as ada"]);
+  });
+}
+
+withApp("control: without replace, the delayed edit arrives after the delete", async (tab, api) => {
+  assert.deepEqual(await saveAndDelete(tab, api, { awaited: true }), ["DELETE as ada", "milk as ada"]);
+}, RECIPE.replace("{ key: id, replace: true }", "{ key: id }"));
+
+withApp("a delete is the last request of its note, whether the edit is in flight, retrying, held or expired", async (tab, api) => {
+  await tab.signIn("ada");
+  const remove = () => tab.call("deleteNote", 1);
+  const becomes = (pending) => until(async () => await tab.pending() === pending);
+  const cases = {
+    "in flight, then applied": async (answer) => { await remove(); answer(204); },
+    "in flight, then unavailable": async (answer) => { await remove(); answer(503); },
+    "in flight, then refused": async (answer) => { await remove(); answer(422); },
+    retrying: async (answer) => { answer(401, { "Retry-After": "3600" }); await becomes("retrying: retrying"); await remove(); },
+    held: async (answer) => { answer(422); await becomes("held: failed"); await remove(); },
+    async expired(answer) {
+      answer(422);
+      await becomes("expired: failed");
+      await tab.page.evaluate(() => {
+        const now = Date.now;
+        Date.now = () => now() + 8 * 86_400_000;
+        return globalThis.broker.poll();
+      });
+      await until(() => tab.page.evaluate(async () => Boolean(await globalThis.broker.failed().first())));
+      await remove();
+    },
+  };
+  for (const [name, run] of Object.entries(cases)) {
+    await run(await saveAndStall(tab, api, name));
+    await becomes("");
+    assert.equal(await tab.call("retryNote", 1), 0);
+    assert.deepEqual(api.requests.splice(0), [`${name} as ada`, "DELETE as ada"]);
+    const [edited, deleted] = api.editedAt.splice(0);
+    assert.ok(edited < deleted, name);
+  }
+});
+
+withApp("a 404 ends a delete, and fails an edit", async (tab, api) => {
+  await tab.signIn("ada");
+  api.status = 404;
+  await tab.call("deleteNote", 1);
+  await tab.call("saveNote", 2, "tea");
+  await until(async () => await tab.pending() === "tea: failed");
+  assert.deepEqual(api.requests.sort(), ["DELETE as ada", "tea as ada"]);
+});
+
+withApp("signing out with discard asks about expired, delayed and just saved edits, and keeps them and the session if the user declines", async (tab, api) => {
+  await tab.signIn("ada");
+  (await saveAndStall(tab, api, "old"))(422);
+  await tab.shows(1, "failed");
+  const seen = await tab.page.evaluate(async () => {
+    const { notes, broker } = globalThis;
+    const later = Date.now() + 8 * 86_400_000;
+    Date.now = () => later;
+    await broker.poll();
+    await notes.saveNote(broker, 2, "delayed");
+    const count = await broker.count("changes");
+    const [, isSignedOut] = await Promise.all([notes.saveNote(broker, 3, "just saved"), notes.signOut(broker, { discard: true })]);
+    return [count, Boolean(isSignedOut), globalThis.questions];
+  });
+  assert.deepEqual(seen, [0, false, ["Discard 3 unsent change(s)?"]]);
+  await tab.sees("ada");
+  assert.equal(await tab.pending(), "old: failed, delayed: delayed, just saved: delayed");
+});
+
+withApp("signing out with discard asks nothing if everything is sent", async (tab) => {
+  await tab.signIn("ada");
+  assert.equal(await tab.call("signOut", { discard: true }), true);
+  assert.deepEqual(await tab.page.evaluate(() => globalThis.questions), []);
 });
 
 withApp("resume ends the wait after a 401", async (tab, api) => {
@@ -193,7 +295,8 @@ withApp("signing out with discard drops an edit that another tab is sending, and
   const answer = await saveAndStall(stale, api, "secret");
   const other = await newTab();
   await other.open("ada");
-  await other.call("signOut", { discard: true });
+  await other.page.evaluate(() => { globalThis.agrees = true; });
+  assert.equal(await other.call("signOut", { discard: true }), true);
   answer(503);
   assert.equal(await stale.page.evaluate(() => globalThis.notes.saveNote(globalThis.broker, 2, "late").catch(({ code }) => code)), "Closed");
   await other.signIn("ada");
