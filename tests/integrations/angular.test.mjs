@@ -4,7 +4,8 @@ import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { openPage } from "../js/support/browsers.mjs";
-import { host, open, outputOf } from "../packaging/support/browser.mjs";
+import { host, open } from "../packaging/support/browser.mjs";
+import { edit, savesWithoutEngine, shows, versionsThatSend } from "../packaging/support/note-app.mjs";
 import { project, run, start } from "./support/project.mjs";
 
 const NG = "env NG_CLI_ANALYTICS=false NG_FORCE_AUTOCOMPLETE=false ng";
@@ -23,27 +24,13 @@ function api(request, response) {
 
 const serveApp = async (t) => `${await host(t, built, { mounts: { "/notes/": built }, handle: api })}notes/`;
 
-// Puppeteer's mutation polling misses a change of a text node.
-const shows = (page, text) => page
-  .waitForFunction((text) => document.querySelector("output")?.textContent === text, { timeout: 60_000, polling: 20 }, text)
-  .finally(page.check);
-
-async function sendsNote(page) {
-  assert.equal(await outputOf(page), "0");
-  await page.type("input", "milk");
-  await page.click("button");
-  await shows(page, "1");
-  assert.deepEqual(await page.evaluate(async () => (await globalThis.app.broker.receive("outbox"))[0].body), { text: "milk" });
-  await shows(page, "0");
-}
-
 test("the only wasm in the build is the one from `assets`", () => {
   assert.deepEqual(readdirSync(built, { recursive: true }).filter((file) => file.endsWith(".wasm")), ["pocket_broker_bg.wasm"]);
 });
 
 test("with background work, the app becomes stable and registers its service worker, which caches the wasm", LIMIT, async (t) => {
   const page = await open(t, `${await serveApp(t)}?background`, { allow: ["/api/busy"] });
-  await shows(page, "0");
+  await shows(page, "0 unsent");
   const left = await page.evaluate(async () => {
     const { application, broker } = globalThis.app;
     await application.whenStable();
@@ -56,8 +43,8 @@ test("with background work, the app becomes stable and registers its service wor
 });
 
 for (const [mode, query] of [["zone.js", ""], ["zoneless", "?zoneless"]]) {
-  test(`${mode} change detection: a signal follows a watch`, LIMIT, async (t) => {
-    await sendsNote(await open(t, `${await serveApp(t)}${query}`));
+  test(`${mode} change detection: the app renders and saves while the wasm hangs or fails, and sends later`, LIMIT, async (t) => {
+    await savesWithoutEngine(t, built, `notes/${query}`, { "/notes/": built });
   });
 }
 
@@ -69,8 +56,8 @@ for (const callback of ["subscribe", "event", "handler", "retry", "await"]) {
     await alone.evaluate(() => globalThis.app.broker.enqueue("outbox", "note", { delay: 100 }));
     await shows(alone, "arrived");
 
-    const other = await open(t, url);
-    await shows(other, "0");
+    const other = await open(t, `${url}?zones`);
+    await shows(other, "0 unsent");
     const page = await openPage(other.browserContext(), `${url}?field=${callback}`);
     await shows(page, "waiting");
     await other.evaluate(() => globalThis.app.broker.enqueue("outbox", "note"));
@@ -78,9 +65,8 @@ for (const callback of ["subscribe", "event", "handler", "retry", "await"]) {
   });
 }
 
-test("ng serve runs the same app", { timeout: 300_000 }, async (t) => {
+test("ng serve runs the same app, and after edits only the latest handler sends", { timeout: 300_000 }, async (t) => {
   const { url } = await start(t, folder, `${NG} serve --host 127.0.0.1 --port 0`);
-  await sendsNote(await open(t, url));
   const page = await open(t, `${url}?field=handler`);
   await shows(page, "waiting");
   await page.evaluate(async () => {
@@ -90,4 +76,13 @@ test("ng serve runs the same app", { timeout: 300_000 }, async (t) => {
     await broker.enqueue("outbox", "note", { delay: 100 });
   });
   await shows(page, "arrived");
+  await page.close();
+
+  const edited = await open(t, url);
+  await shows(edited, "0 unsent");
+  await edit(join(folder, "src/note.ts"), ">Send<", ">Post<");
+  await shows(edited, "Post", "button");
+  await edit(join(folder, "src/outbox.ts"), /replay\(\)(.*)unsent/s, 'replay({ headers: { Version: "2" } })$1unsent in 2');
+  await shows(edited, "0 unsent in 2");
+  assert.deepEqual(await versionsThatSend(edited), ["2"]);
 });
