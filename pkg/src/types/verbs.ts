@@ -172,7 +172,10 @@ export interface SendOptions {
 
 /** Options of `enqueue`, and without `dedupeId` of `enqueueMany`. */
 export interface EnqueueOptions extends SendOptions {
-  /** What keeps an order of its own, an order's number say; at most 1 024 characters. Default: the whole queue is one lane, one message at a time over all tabs. */
+  /**
+   * Messages with the same key, such as a record's id, are handled in order. A delayed message takes its place in its key when it falls due, not when it is
+   * enqueued, so a later message can overtake it. At most 1 024 characters. Default: the whole queue is one lane, one message at a time over all tabs.
+   */
   key?: Key;
   /**
    * Up to 64 keys. The message reaches no handler until the messages that they have pending now are done. If one of those is cancelled or discarded,
