@@ -50,7 +50,7 @@ async function setUp(t) {
       const lines = [...document.querySelectorAll("p, li")].map((line) => line.firstChild?.textContent);
       return wanted.every((text) => lines.includes(text));
     }, { polling: "mutation", timeout: 90_000 }, texts).catch(async (cause) => {
-      throw new Error(`Expected ${JSON.stringify(texts)}, but the page says:\n${await page.evaluate(() => document.body.innerText)}`, { cause });
+      throw new Error(`Expected ${JSON.stringify(texts)}, but the page says:\n${await page.evaluate(() => document.body.textContent)}`, { cause });
     }).finally(page.check),
   };
 }
