@@ -1,5 +1,5 @@
 //! Synchronous steps on a unit of work that several verbs share: sending, arrival, receive order, retries, retention,
-//! repair and the final flush. Ids such as D13 or L19 refer to docs/behaviours.md.
+//! repair and the final flush. Ids such as D13 or L19 refer to tests/conformance/behaviours.md.
 //!
 //! Rules must not use `verbs` or any later layer, and must not await, except to read a storage transaction
 //! outside a unit of work: in `definitions::load`, `upgrade`, `clock_skew::next` and `message_reader::with_large_bodies`.

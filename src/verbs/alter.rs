@@ -127,7 +127,7 @@ impl MovedEntries {
     /// They keep their order numbers, so they sort among the new queue's rows by the queues' blocks of numbers, not by time.
     ///
     /// If the new queue is on, held rows are released. If it is off, ready rows stay ready, as in a queue that is
-    /// switched off: only held rows and later arrivals wait (D12 in docs/behaviours.md).
+    /// switched off: only held rows and later arrivals wait (D12 in tests/conformance/behaviours.md).
     fn move_to(
         self,
         work: &mut UnitOfWork<'_>,

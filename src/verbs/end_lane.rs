@@ -1,4 +1,4 @@
-//! END CONVERSATION of a lane (D24 in docs/behaviours.md). A lane has no peer to notify.
+//! END CONVERSATION of a lane (D24 in tests/conformance/behaviours.md). A lane has no peer to notify.
 //!
 //! Unread messages begin the next lane. It is stored under the same number with new random bits, so no row is touched, but its
 //! handle, conversation id and group are new and a reader of the old lane can't commit. Its rows are shown numbered from 0.

@@ -1,4 +1,4 @@
-//! Checks that the numbered rows of `docs/behaviours.md` and the numbers that tests carry agree.
+//! Checks that the numbered rows of `behaviours.md` and the numbers that tests carry agree.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -29,7 +29,7 @@ struct Test {
 #[test]
 fn every_row_has_a_test_and_every_numbered_test_has_a_row() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let page = fs::read_to_string(root.join("docs/behaviours.md")).expect("the page");
+    let page = fs::read_to_string(root.join("tests/conformance/behaviours.md")).expect("the page");
     let rows: Vec<Row> = page.lines().flat_map(rows_of).collect();
     let files = ["src", "tests/conformance", "tests/js"].into_iter().flat_map(|folder| files(&root.join(folder)));
     let tests: Vec<Test> = files.flat_map(|file| tests_in(&file)).collect();
@@ -51,7 +51,7 @@ fn every_row_has_a_test_and_every_numbered_test_has_a_row() {
             problems.push(format!("{place} carries {letter}{number}, which has no row"));
         }
     }
-    assert!(problems.is_empty(), "docs/behaviours.md:\n{}", problems.join("\n"));
+    assert!(problems.is_empty(), "tests/conformance/behaviours.md:\n{}", problems.join("\n"));
 }
 
 /// Reads "| 34 | Text. |", "| L9 | Text. |" or "| P2, P3 | Text. |".

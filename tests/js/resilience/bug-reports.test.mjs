@@ -1,4 +1,4 @@
-/** Faults reported against other libraries that no other test covers. docs/bug-reports.md lists them all. */
+/** Faults reported against other libraries that no other test covers. tests/bug-reports.md lists them all. */
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -303,7 +303,7 @@ test("the crate does not depend on getrandom", () => {
   assert.ok(!readFileSync(new URL("../../../Cargo.lock", import.meta.url), "utf8").includes('name = "getrandom"'));
 });
 
-test("docs/bug-reports.md and the tests name the same reports", () => {
+test("tests/bug-reports.md and the tests name the same reports", () => {
   const read = (file) => readFileSync(`${ROOT}/${file}`, "utf8");
   const filesIn = (folder, recursive) => readdirSync(`${ROOT}/${folder}`, { recursive }).map((file) => `${folder}/${file}`);
   const files = [...TEST_FILES.map((file) => `tests/js/${file}`), ...filesIn("tests/packaging", false), ...filesIn("tests/conformance", true)];
@@ -313,7 +313,7 @@ test("docs/bug-reports.md and the tests name the same reports", () => {
       return reports.split(", ");
     }));
   const rows = (text) => [...text.matchAll(/^\| (?!Report )(.+?) \| /gm)].map(([, reports]) => reports.split(", "));
-  const [tested, excused] = read("docs/bug-reports.md").split("## Reports that do not apply").map(rows);
+  const [tested, excused] = read("tests/bug-reports.md").split("## Reports that do not apply").map(rows);
   const listed = tested.flat();
   assert.deepEqual(listed.filter((report) => !named.includes(report)), [], "no test names these reports");
   assert.deepEqual(named.filter((report) => !listed.includes(report)), [], "these are missing from the page's tested reports");
