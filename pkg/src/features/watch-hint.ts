@@ -1,5 +1,4 @@
-// The hint for a query of `watch` that forgets `toArray()`. It is only a warning, and the value stays as the query made it: an application may
-// read the rows later, page by page, and reading them here would load a whole queue after each commit.
+// Warnings for mistakes in the query of a `watch`.
 import { safely } from "../util/errors.js";
 
 /** How many warnings a window or worker gets in all. */
@@ -7,13 +6,21 @@ const IN_ALL = 20;
 
 const warned = new Set<string>();
 
-/** Warns once of each call, which is given as text such as `pending("changes")`. */
+function warnOnce(mistake: string): void {
+  if (warned.size >= IN_ALL || warned.has(mistake)) return;
+  warned.add(mistake);
+  // A console that throws must not fail the read.
+  safely(() => console.warn(`pocket-broker: The query of a watch or useWatch ${mistake}`));
+}
+
+/**
+ * Each call is text such as `pending("changes")`. The value stays as the query made it: an application may read the rows later, page by page,
+ * and reading them here would load a whole queue after each commit.
+ */
 export function warnOfUnread(calls: Iterable<string>): void {
-  for (const call of calls) {
-    if (warned.size >= IN_ALL || warned.has(call)) continue;
-    warned.add(call);
-    // A console that throws must not fail the read.
-    safely(() => console.warn(`pocket-broker: The query of a watch or useWatch did not read the rows of views.${call}, which is not an array. `
-      + `Return or await views.${call}.toArray().`));
-  }
+  for (const call of calls) warnOnce(`did not read the rows of views.${call}, which is not an array. Return or await views.${call}.toArray().`);
+}
+
+export function warnOfIgnoredViews(): void {
+  warnOnce('does not use its argument, so its value never updates. Read through that argument, not the broker: (views) => views.pending("changes").toArray().');
 }

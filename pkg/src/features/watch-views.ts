@@ -20,6 +20,10 @@ export class Footprint {
   /** The calls of views whose rows were not read, such as `pending("changes")`. */
   readonly unread = new Map<Rows<unknown>, string>();
 
+  isEmpty(): boolean {
+    return this.queues.size === 0 && this.topics.size === 0;
+  }
+
   isTouchedBy(changed: Changed): boolean {
     return changed.queues.some((queue) => this.queues.has(queue)) || [...this.topics].some((topic) => topic === "everything" || changed[topic]);
   }

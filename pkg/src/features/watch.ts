@@ -8,7 +8,7 @@ import type { Broker, Views } from "../types/broker.js";
 import type { Definitions } from "../types/definitions.js";
 import type { Live } from "../types/live.js";
 import { Answers, remembering } from "./watch-answers.js";
-import { warnOfUnread } from "./watch-hint.js";
+import { warnOfIgnoredViews, warnOfUnread } from "./watch-hint.js";
 import { Footprint, tracked, type Changed, type Reported } from "./watch-views.js";
 
 /** How often a message that is shown as running is checked, in milliseconds. A tab that dies sends no notification. */
@@ -53,6 +53,8 @@ function listenTo(broker: Broker): Heard {
 class Watch<T> implements Live<T> {
   readonly #broker: Broker;
   readonly #read: (views: Views) => Promise<T>;
+  /** It declares no parameter. */
+  readonly #ignoresViews: boolean;
   readonly #heard: Heard;
   readonly #subscribers = new Set<{ listener: () => void; schedule: (task: () => void) => void }>();
   #footprint = new Footprint();
@@ -72,6 +74,7 @@ class Watch<T> implements Live<T> {
   constructor(broker: Broker, read: (views: Views) => Promise<T>) {
     this.#broker = broker;
     this.#read = keepZone(read);
+    this.#ignoresViews = read.length === 0;
     this.#heard = heardOf.get(broker) ?? outsideAngular(() => listenTo(broker));
     bindMembers(this);
   }
@@ -187,6 +190,7 @@ class Watch<T> implements Live<T> {
     try {
       const value = await this.#read(tracked(views, this.#footprint, this.#heard.reported));
       warnOfUnread(this.#footprint.unread.values());
+      if (this.#ignoresViews && this.#footprint.isEmpty()) warnOfIgnoredViews();
       // Only the progress of a running message repeats a read without a commit.
       if (this.#footprint.running.length === 0) answers.values.clear();
       this.#answers = answers;

@@ -75,7 +75,7 @@ export interface Views<D extends Definitions = any> {
   select<B = Inferred<D>, Q extends NamesOf<D>["queue"] = NamesOf<D>["queue"]>(
     queue: Q, filter?: RowFilter,
   ): Rows<Selected<D, Q, B>>;
-  /** Every status too: give { status: 1 } to count what waits. Errors: QueueNotFound. */
+  /** The number of rows of `select`. It leaves out delayed messages and those in the error queue: for all that are unsent, use `pending`. Errors: QueueNotFound. */
   count(queue: NamesOf<D>["queue"], filter?: RowFilter): Promise<number>;
   /**
    * The messages of the queue that are not done: first those in the error queue, then those in the queue, then the delayed ones. Works in `watch`.

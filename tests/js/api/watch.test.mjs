@@ -297,3 +297,13 @@ inPage("rows that a query reads cause no warning, and rows that it returns can b
   const rows = await h.until(watch(broker, async (views) => views.select("letters")).getSnapshot);
   h.equal([h.bodies(await rows.toArray()), warnings.length], [["a"], 1]);
 });
+
+inPage("a query that reads the broker instead of its argument gets a warning", async (h, { watch }) => {
+  const broker = await h.openShop();
+  const warnings = [];
+  h.patch(console, "warn", () => (text) => warnings.push(text));
+  for (const read of [async (_views) => "no view this time", (...given) => given[0].select("kitchen").toArray()]) await h.until(watch(broker, read).getSnapshot);
+  h.equal(warnings, []);
+  await h.until(watch(broker, () => broker.pending("kitchen").toArray()).getSnapshot);
+  h.match(warnings.join(), /does not use its argument, so its value never updates/);
+});

@@ -151,6 +151,14 @@ check("with full storage a call is a plain fetch, which is logged once, unless i
   h.equal((await f.failure(() => post("d"))).code, "QuotaExceeded");
 });
 
+check("with full storage the option fetch still gets a URL, with the method and the body", async (h, f) => {
+  f.logs();
+  const fetch = async (url, { method, body }) => Response.json([typeof url, method, body]);
+  const { post } = f.open({ ...f.NO_ENGINE, fetch });
+  f.fillStorage();
+  h.equal(await (await post("milk")).json(), ["string", "POST", "milk"]);
+});
+
 check("a body that can't be read, or whose record is deleted during the attempt, never gets queued", async (h, f) => {
   f.logs();
   const { name, offline, direct, post, next } = f.open(f.NO_ENGINE);

@@ -16,7 +16,7 @@ const NOT_IN_WEBKIT = [
 ];
 
 /** Only there can a driver hide or freeze a page, send a `sync` event, or switch the colour scheme. Other libraries are compared there, too, and what needs no browser runs once. */
-const IN_CHROMIUM_ALONE = ["accessibility", "bench-page", "comparison", "fetch-sync", "live-list-requests", "repository", "shipped", "test-all", "throttling"];
+const IN_CHROMIUM_ALONE = ["accessibility", "bench-page", "comparison", "fetch-sync", "live-list-requests", "maintainer-links", "repository", "shipped", "test-all", "throttling"];
 
 /**
  * Files about groups and who holds them: they run again, in every browser, in pages without Web Locks, as on plain http. (The others hold no
@@ -35,7 +35,7 @@ export const SLOW = [
   // Rare damage, and faults that other projects have reported.
   "bug-reports", "corrupt", "eviction", "kill-findings", "lost-files",
   // Further cases of an add-on that has another file in the quick suite.
-  "delayed-stores", "docs-nats", "docs-offline-sync", "http-answers", "inspector", "inspector-pending", "inspector-requests", "nats-conversations", "nats-full", "nats-limits",
+  "delayed-stores", "docs-nats", "docs-offline-sync", "docs-reminder", "http-answers", "inspector", "inspector-pending", "inspector-requests", "nats-conversations", "nats-full", "nats-limits",
   "nats-server", "outbox", "docs-tus", "zones", "service-worker",
   // These measure real time.
   "bench-page", "throttling",
