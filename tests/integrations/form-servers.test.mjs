@@ -37,13 +37,21 @@ for (const [name, options] of [["SvelteKit", "sveltekit"], ["Rails", "csrf"], ["
       await client.settled();
 
       await client.queue(["one", "spam", "stay"].map(form), () => expire(client.page));
-      await client.retrying(/\/login|401/);
+      await client.retrying(/401/);
       assert.deepEqual(await server.saved(), ["online"]);
       await signIn(client.page);
       const failed = await client.settled();
-      assert.deepEqual([await server.saved(), failed.map(({ status }) => status)], [["one", "stay"], [name === "Rails" ? "200" : "422"]]);
+      assert.deepEqual([await server.saved(), failed.map(({ status }) => status)], [["one", "stay"], ["422"]]);
     });
   }
+
+  test(`${name}: a direct attempt gets 401 when signed out, 422 when invalid and 201 when saved, and a read is left alone`, LIMIT, async (t) => {
+    const server = await startServer(t, name);
+    const { page, send } = await openClient(t, server.url, "fetch", options, "/notes");
+    assert.deepEqual([await send(...form("one")), await send(name === "SvelteKit" ? "/notes" : "/notes/new")], [401, 200]);
+    await signIn(page);
+    assert.deepEqual([await send(...form("spam")), await send(...form("two")), await server.saved()], [422, 201, ["two"]]);
+  });
 }
 
 test("SvelteKit without options: a form whose action fails or redirects stays in the list", LIMIT, async (t) => {

@@ -10,8 +10,8 @@ const SERVERS = {
 };
 const JSON_BODY = { "Content-Type": "application/json" };
 
-async function open(t, name, entry) {
-  const { start, options, table, row } = SERVERS[name];
+async function open(t, name, entry, options = SERVERS[name].options) {
+  const { start, table, row } = SERVERS[name];
   const server = await start(t);
   const client = await openClient(t, server.url, entry, options, table);
   const signIn = () => client.page.evaluate((token) => globalThis.signIn(token), server.token);
@@ -42,7 +42,7 @@ for (const [name, { refused }] of Object.entries(SERVERS)) {
       server.notes.set("old", "tea");
       for (const write of [create("a", "milk"), update("a", "oat milk"), remove("old")]) {
         await client.queue([write], () => { server.token += "0"; });
-        await client.retrying(/401/);
+        await client.retrying(/401|authorization token/);
         await signIn();
         assert.deepEqual(await client.settled(), []);
       }
@@ -65,6 +65,21 @@ for (const [name, { refused }] of Object.entries(SERVERS)) {
 }
 
 for (const entry of ENTRIES) {
+  test(`PocketBase, ${entry}: a delete that the rules forbid fails, also as a repeat`, LIMIT, async (t) => {
+    const { server, client, remove } = await open(t, "PocketBase", entry);
+    server.notes.set("theirs", "tea");
+    client.link.steps.push({ status: 502 });
+    await client.send(...remove("theirs"));
+    await client.until((rows) => rows[0]?.state === "failed");
+    assert.match((await client.rows())[0].lastError, /The record was not deleted/);
+  });
+
+  test(`PocketBase, ${entry}: under a second unique index, a repeated create is done, and another record with that value fails`, LIMIT, async (t) => {
+    const { server, client, create } = await open(t, "PocketBase", entry, "pocketbase-unique");
+    await client.queue([create("a", "unique"), create("b", "unique")], () => client.link.steps.push("lose"));
+    assert.deepEqual([(await client.settled()).map(({ status }) => status), [...server.notes.keys()]], [["400"], ["a"]]);
+  });
+
   test(`PostgREST, ${entry}: an update or a delete that row security ignores fails`, LIMIT, async (t) => {
     const { server, client, update, remove } = await open(t, "PostgREST", entry);
     server.notes.set("theirs", "tea");
@@ -90,16 +105,21 @@ test("PostgREST: a request keeps its own preferences", LIMIT, async (t) => {
 });
 
 test("PocketBase's client: saves that overlap all arrive, online and offline, and an invalid one rejects", LIMIT, async (t) => {
-  const { server, client } = await open(t, "PocketBase", "fetch");
+  const { server, client, signIn } = await open(t, "PocketBase", "fetch");
   const save = (...texts) => client.page.evaluate(async (all) => {
-    const sdk = await globalThis.load("pocketbase-sdk");
-    return Promise.all(all.map((text) => sdk.save({ text }).then((saved) => saved.text ?? saved.queued, ({ status }) => status)));
+    const { newId, sendOffline } = await globalThis.load("pocketbase-sdk");
+    globalThis.offline = sendOffline("ann");
+    const create = (text) => globalThis.pb.collection("notes").create({ text, id: newId() });
+    return Promise.all(all.map((text) => create(text).then((saved) => saved.text ?? saved.queued, ({ status }) => status)));
   }, texts);
   assert.deepEqual(await save("milk", "tea", ""), ["milk", "tea", 400]);
   client.link.isDown = true;
-  assert.deepEqual(await save("soup", "bread"), [true, true]);
-  await client.until((rows) => rows.length === 2);
+  assert.deepEqual(await save("soup"), [true]);
   client.link.isDown = false;
+  await client.settled();
+  server.token = "token-2";
+  assert.deepEqual(await save("bread"), [true], "a save with an expired token is queued");
+  await signIn();
   assert.deepEqual([await client.settled(), [...server.notes.values()]], [[], ["milk", "tea", "soup", "bread"]]);
   for (const id of server.notes.keys()) assert.match(id, /^[a-z\d]{15}$/);
 });

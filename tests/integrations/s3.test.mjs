@@ -65,6 +65,7 @@ for (const [entry, options] of [["fetch", "s3"], ["replay", "s3"], ["replay", "s
 test("fetch: a direct upload is signed, and one that was queued waits while the server will not sign", LIMIT, async (t) => {
   const { api, bucket, client, isStored, upload } = await open(t, "fetch", "s3");
   assert.deepEqual([await client.send(...upload), await isStored()], [200, true]);
+  assert.equal(await client.send("/app/"), 200, "a read is not signed");
   await client.queue([upload], () => { api.token = "token-2"; });
   await client.retrying(/401/);
   await client.page.evaluate('signIn("token-2")');

@@ -8,7 +8,7 @@ form.addEventListener("submit", async (event) => {
   if (form.inert) return; // a double click submits once
   form.inert = true;
   const body = new URLSearchParams([...new FormData(form)] as string[][]); // with files: the FormData itself
-  const headers = { Accept: "text/html, */*" }; // as a browser's own form asks, so that a refusal has its real status
+  const headers = { Accept: "text/html, */*" }; // without this, SvelteKit answers 200 to an invalid form
   const response = await offline.fetch(form.action, { method: "POST", headers, body }).catch(console.error);
   form.inert = false;
   form.querySelector("input")?.focus();

@@ -10,7 +10,7 @@ import { project, run } from "./project.mjs";
 export const ENTRIES = ["fetch", "replay"];
 export const LIMIT = { timeout: 120_000 };
 /** The pages get refusals and network errors on purpose. */
-export const EXPECTED = [/net::ERR_/, /^response: /, /Failed to load resource/, /A request to another origin was queued/];
+export const EXPECTED = [/net::ERR_/, /^response: /, /Failed to load resource/, /A request to another origin was queued/, /A callback of replay threw.+ClientResponseError/s];
 
 /** Listens until the test ends. `answer(request, body)` gives `{ status, headers, body }`, or nothing to break the connection. */
 export async function listen(t, answer) {
@@ -34,7 +34,7 @@ async function forward(target, { url, method, headers }, body) {
 
 /**
  * Forwards to `backend`, or below /app/ to `files`. While `link.isDown`, writes get no answer and do not arrive.
- * `link.steps` has a step for each of the next writes:
+ * `link.steps` has a step for each of the next writes, other than PocketBase's check of a token:
  * - "lose": the server answers, and the client gets a 502.
  * - "resend": the server gets it twice, as from a browser whose reused connection breaks. The client gets the second answer.
  * - An object is the answer, and the server gets nothing.
@@ -45,6 +45,7 @@ export async function gatewayTo(t, backend, files) {
     if (request.url.startsWith("/app/")) return forward(files, request, body);
     if (["GET", "OPTIONS"].includes(request.method)) return forward(backend, request, body);
     if (link.isDown) return undefined;
+    if (request.url.endsWith("/auth-refresh")) return forward(backend, request, body);
     link.writes.push(request);
     const step = link.steps.shift();
     if (typeof step === "object") return step;

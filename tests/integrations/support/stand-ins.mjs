@@ -10,7 +10,10 @@ async function standIn(t, answer) {
   return server;
 }
 
-/** The answers of PocketBase 0.40 for a collection whose rules require a user. It takes a bad token for a guest. */
+/**
+ * The answers of PocketBase 0.40 for a collection whose rules require a user. It takes a bad token for a guest.
+ * The text "unique" stands for a value under a second unique index, and the rules forbid deleting the note "theirs".
+ */
 export const pocketBase = (t) => standIn(t, ({ token, notes }, { method, url, headers }, note) => {
   const refusal = (status, message, data = {}) => json(status, { data, message, status });
   const isUser = headers.authorization === token;
@@ -18,12 +21,14 @@ export const pocketBase = (t) => standIn(t, ({ token, notes }, { method, url, he
   if (method === "POST") {
     if (!isUser) return refusal(400, "Failed to create record.");
     if (!note.text) return refusal(400, "Failed to create record.", { text: { code: "validation_required" } });
+    if (note.text === "unique" && [...notes.values()].includes(note.text)) return refusal(400, "Failed to create record.", { text: { code: "validation_not_unique" } });
     if (notes.has(note.id)) return refusal(400, "Failed to create record.", { id: { code: "validation_not_unique" } });
     notes.set(note.id, note.text);
     return json(200, note);
   }
   const id = url.split("/").at(-1);
-  if (!isUser || !notes.has(id)) return refusal(404, "The requested resource wasn't found.");
+  if (!isUser || !notes.has(id) || (method === "DELETE" && id === "theirs")) return refusal(404, "The requested resource wasn't found.");
+  if (method === "GET") return json(200, { id, text: notes.get(id) });
   if (method === "DELETE") notes.delete(id);
   else notes.set(id, note.text);
   return method === "DELETE" ? { status: 204 } : json(200, { id, ...note });

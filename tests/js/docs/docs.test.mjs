@@ -60,6 +60,12 @@ test("the README's other programs are ten lines at most, too", () => {
   for (const { code } of programs) assert.ok(code.trim().split("\n").length <= 10, code);
 });
 
+test("each snippet for a server is ten lines at most", () => {
+  const snippets = blocks(read("docs/your-server.md"));
+  assert.ok(snippets.length > 5);
+  for (const { code } of snippets) assert.ok(code.trim().split("\n").length <= 10, code);
+});
+
 test("the errors page is what `node site/errors.mjs` generates", () => assert.equal(read("docs/errors.md"), errorsPage()));
 
 /** Rows of the fault tables that cite no test, and citations that are not part of a test's title. */
