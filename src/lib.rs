@@ -100,7 +100,7 @@ pub use self::{
     model::message::OutgoingMessage,
     model::notification::{Critical, Dropped, ElectionMessage, Failed, Notification, RoleKind},
     model::outcome::{MessageOutcome, OutcomeState},
-    model::pending::{Obstacles, PendingFilter, PendingMessage, PendingState},
+    model::pending::{Awaited, Obstacles, PendingFilter, PendingMessage, PendingState},
     model::relay::{Receipt, RelayCheckpoint},
     model::row_filter::RowFilter,
     model::rows::{Message, Rows},

@@ -50,6 +50,11 @@ impl LaneKey {
         matches!(self, Self::Number(number) if *number < UNORDERED_LANES)
     }
 
+    /// Whether its messages were enqueued as ordered ones. Only unordered messages of a queue get a lane of their own.
+    pub(crate) fn keeps_order(&self) -> bool {
+        !self.is_unordered() && !matches!(self, Self::Own(_))
+    }
+
     pub(crate) fn record(&self) -> Value {
         match self {
             Self::Number(number) => Value::from(*number),

@@ -57,7 +57,7 @@ pub(crate) use lane::{Lane, LaneKey};
 pub(crate) use message::{Class, OutgoingMessage, RUN_ROWS, Row, Run, Status};
 pub(crate) use notification::{Checkpoint, Critical, Dropped, ElectionMessage, Failed, Notification, RoleKind};
 pub(crate) use outcome::{Finished, MessageOutcome, OutcomeState};
-pub(crate) use pending::{Obstacles, PendingFilter, PendingMessage, PendingState};
+pub(crate) use pending::{Awaited, Obstacles, PendingFilter, PendingMessage, PendingState};
 pub(crate) use queue::{Counters, Queue};
 pub(crate) use ready_index::{HeldEntry, OutgoingEntry, ReadyEntry};
 pub(crate) use record::{Fields, Read, Unreadable};

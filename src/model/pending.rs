@@ -16,8 +16,10 @@ use crate::base::ids::is_id;
 use crate::base::{Error, Instant, Part, Result, Value};
 use crate::model::attempts::Retry;
 use crate::model::change_log::Changed;
-use crate::model::delayed::Delayed;
 use crate::model::delayed::store::DelayedMessage;
+use crate::model::delayed::{Delayed, To};
+use crate::model::dependency::Dependency;
+use crate::model::expiry::NEVER;
 use crate::model::history::{Outage, Pause};
 use crate::model::message::Class;
 use crate::model::record::float;
@@ -151,6 +153,33 @@ pub struct PendingMessage {
     pub(crate) blocked_by: Option<Rc<str>>,
     pub(crate) may_be_applied: bool,
     pub(crate) obstacles: Option<Rc<Obstacles>>,
+    pub(crate) after: Vec<Awaited>,
+    pub(crate) priority: u32,
+    pub(crate) is_ordered: bool,
+    pub(crate) is_on_hold: bool,
+    pub(crate) is_returned: bool,
+    pub(crate) lifetime: Lifetime,
+}
+
+/// The most ids in an [`Awaited`]. Without a limit, m dependents of n messages would make a list of m × n ids.
+pub(crate) const MAX_AWAITED: u32 = 64;
+
+/// A key of a message's `after` that it still waits for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Awaited {
+    /// The key and its queue.
+    pub dependency: Dependency,
+    /// The messages of that key that it still waits for. Of more than 64, the first 64.
+    pub message_ids: Vec<Rc<str>>,
+}
+
+/// When a message expires. Both variants have [`NEVER`] if it does not.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Lifetime {
+    Until(Instant),
+    /// These milliseconds count from its release.
+    NotBegun(f64),
 }
 
 /// What keeps a message from its handler.
@@ -192,9 +221,46 @@ impl PendingMessage {
         self.obstacles.as_deref()
     }
 
+    /// The keys of its `after` that it still waits for.
+    pub fn after(&self) -> &[Awaited] {
+        &self.after
+    }
+
+    /// The priority that it was enqueued with: 1 to 10.
+    pub fn priority(&self) -> u32 {
+        self.priority
+    }
+
+    /// False if it was enqueued with `ordered: false`.
+    pub fn is_ordered(&self) -> bool {
+        self.is_ordered
+    }
+
+    /// Whether it has failed and keeps its place in its queue, instead of being in the error queue. Also true for a
+    /// delayed message that will go on hold, because a dependency was cancelled.
+    pub fn is_on_hold(&self) -> bool {
+        self.is_on_hold
+    }
+
+    /// Whether it came back from the error queue. It then goes before the rest of its key, but is listed after them.
+    pub fn is_returned(&self) -> bool {
+        self.is_returned
+    }
+
+    /// When it expires. `None` if it never does, or while it has a [`time_to_live`](Self::time_to_live) instead.
+    pub fn expires_at(&self) -> Option<Instant> {
+        if let Lifetime::Until(at) = self.lifetime { (at < NEVER).then_some(at) } else { None }
+    }
+
+    /// While it waits for a dependency: the milliseconds that it will have to live afterwards, if they are limited.
+    pub fn time_to_live(&self) -> Option<f64> {
+        if let Lifetime::NotBegun(ms) = self.lifetime { (ms < NEVER).then_some(ms) } else { None }
+    }
+
     /// The messages of some rows, as `queue` sees them. Those that failed in it and are in the error queue are failed.
     pub(crate) fn of_rows(rows: &Rows, queue: &str) -> impl Iterator<Item = Self> {
         let failed = rows.failure_in(queue);
+        let lane = failed.and_then(|failed| failed.lane.as_ref());
         rows.addresses().enumerate().map(move |(index, address)| {
             let message = rows.message(index);
             let (state, attempts, last_error) = match failed {
@@ -226,6 +292,12 @@ impl PendingMessage {
                 blocked_by: None,
                 may_be_applied: failed.is_some_and(|failed| failed.may_be_applied),
                 obstacles: None,
+                after: Vec::new(),
+                priority: lane.map_or(rows.priority, |(_, priority)| *priority),
+                is_ordered: lane.is_none_or(|(key, _)| key.keeps_order()),
+                is_on_hold: false,
+                is_returned: false,
+                lifetime: Lifetime::Until(rows.expires.get(index).copied().unwrap_or(NEVER)),
             }
         })
     }
@@ -238,6 +310,11 @@ impl PendingMessage {
 
     /// A message of a custom store. Those come last.
     pub(crate) fn of_delayed(message: &DelayedMessage) -> Self {
+        let (priority, is_ordered, expires) = match message.read() {
+            Ok(Delayed { to: To::Lane { key, priority, .. }, expires, .. }) => (priority, key.keeps_order(), expires),
+            // An invalid one goes to the error queue when it is due.
+            _ => (5, true, NEVER),
+        };
         Self {
             message_id: Rc::clone(&message.message_id),
             key: message.key().cloned(),
@@ -256,6 +333,12 @@ impl PendingMessage {
             blocked_by: None,
             may_be_applied: false,
             obstacles: None,
+            after: Vec::new(),
+            priority,
+            is_ordered,
+            is_on_hold: false,
+            is_returned: false,
+            lifetime: Lifetime::Until(expires),
         }
     }
 }

@@ -66,6 +66,8 @@ pub struct Rows {
     pub(crate) types: Column<Rc<str>>,
     pub(crate) validations: Column<&'static str>,
     pub(crate) times: Column<Instant>,
+    /// As the run has them. The lane knows better for a row that waited for a dependency.
+    pub(crate) expires: Column<Instant>,
 }
 
 impl Rows {
@@ -124,6 +126,7 @@ impl Rows {
             types,
             validations,
             times: run.times.slice(from, to),
+            expires: run.expires.slice(from, to),
         }
     }
 

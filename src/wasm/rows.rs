@@ -9,7 +9,7 @@ use crate::features::views::transmission::TransmissionRow;
 use crate::model::columns::Column;
 use crate::model::history::Outage;
 use crate::model::record::float;
-use crate::model::{DelayedMessage, FailedAt, Obstacles, PendingMessage, Precedents, Rows};
+use crate::model::{Awaited, DelayedMessage, FailedAt, Obstacles, PendingMessage, Precedents, Rows};
 use crate::web::convert::Opaque;
 
 /// Consecutive rows as one object of columns, which is cheaper to pass than one object per row. The package expands it.
@@ -125,6 +125,34 @@ pub(super) struct RawPending<'a> {
     may_be_applied: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     obstacles: Option<RawObstacles<'a>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    after: Vec<RawAwaited<'a>>,
+    priority: u32,
+    ordered: bool,
+    on_hold: bool,
+    returned: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    expires_at: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    time_to_live: Option<f64>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct RawAwaited<'a> {
+    queue: &'a str,
+    key: &'a str,
+    message_ids: Vec<&'a str>,
+}
+
+impl<'a> From<&'a Awaited> for RawAwaited<'a> {
+    fn from(Awaited { dependency, message_ids }: &'a Awaited) -> Self {
+        Self {
+            queue: &dependency.queue,
+            key: &dependency.key,
+            message_ids: message_ids.iter().map(|id| &**id).collect(),
+        }
+    }
 }
 
 #[derive(Serialize)]
@@ -163,6 +191,13 @@ impl<'a> From<&'a PendingMessage> for RawPending<'a> {
             blocked_by: message.blocked_by(),
             may_be_applied: message.may_be_applied(),
             obstacles: message.obstacles().map(RawObstacles::from),
+            after: message.after().iter().map(RawAwaited::from).collect(),
+            priority: message.priority(),
+            ordered: message.is_ordered(),
+            on_hold: message.is_on_hold(),
+            returned: message.is_returned(),
+            expires_at: message.expires_at(),
+            time_to_live: message.time_to_live(),
         }
     }
 }

@@ -14,6 +14,7 @@ mod flat;
 mod hold;
 mod limits;
 mod list;
+mod options;
 mod outcomes;
 mod races;
 mod relay;

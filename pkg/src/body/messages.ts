@@ -114,8 +114,14 @@ export function expandFailed(batches: readonly Batch[]): FailedMessage[] | Promi
   });
 }
 
-export function pendingMessage({ messageId, key, body, packing, headers, state, attempts, lastError, dueAt, running, blockedBy, mayBeApplied }: RawPending): PendingMessage {
-  return { messageId, key, body: unpack(body, packing), headers: { ...headers }, state, attempts, lastError, dueAt: dateOrNull(dueAt), running, blockedBy, mayBeApplied, progress: null };
+export function pendingMessage(raw: RawPending): PendingMessage {
+  const { messageId, key, body, packing, headers, state, attempts, lastError, dueAt, running, blockedBy, mayBeApplied, priority, ordered, onHold, returned } = raw;
+  // A live list keeps `raw`, and the application may change its row.
+  const after = raw.after?.map((awaited) => ({ ...awaited, messageIds: [...awaited.messageIds] })) ?? [];
+  return {
+    messageId, key, body: unpack(body, packing), headers: { ...headers }, state, attempts, lastError, dueAt: dateOrNull(dueAt), running, blockedBy, mayBeApplied, progress: null,
+    after, priority, ordered, onHold, returned, expiresAt: dateOrNull(raw.expiresAt), timeToLive: raw.timeToLive ?? null,
+  };
 }
 
 const DETAILS = { done: "result", failed: "error", cancelled: "mayBeApplied", replaced: "by" } as const;

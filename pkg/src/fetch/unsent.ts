@@ -88,7 +88,7 @@ function joined(known: Row[], records: Listed[], problemOf?: Found["problemOf"])
 function rowOf(record: Listed, blockedBy: string | null, problem: string | undefined): Row {
   const { id: messageId, key, request: body, failure: headers = {}, phase, mayBeApplied, lastError } = record;
   const running = phase === "late" && blockedBy === null;
-  const row = { messageId, key, body, headers, running, progress: null, dueAt: null };
+  const row = { messageId, key, body, headers, running, progress: null, dueAt: null, after: [], priority: 5, ordered: true, onHold: false, returned: false, expiresAt: null, timeToLive: null };
   if (isFailed(record)) return { ...row, state: "failed", attempts: 1, blockedBy: null, mayBeApplied, lastError };
   const reasons = [lastError, problem].filter(Boolean).join(" ");
   return {

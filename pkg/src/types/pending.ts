@@ -61,4 +61,25 @@ export interface PendingMessage<B = unknown> {
   lastError: string | null;
   /** When a "delayed" or "retrying" message becomes ready; otherwise null. */
   dueAt: Date | null;
+  /** The keys of its `after` that it still waits for. */
+  after: {
+    /** The queue of the key. */
+    queue: string;
+    /** The key, as text. */
+    key: string;
+    /** The messages of that key that it still waits for. Of more than 64, the first 64. */
+    messageIds: MessageId[];
+  }[];
+  /** As it was enqueued: 1 to 10. */
+  priority: number;
+  /** False if it was enqueued with `ordered: false`. */
+  ordered: boolean;
+  /** It is "failed" and keeps its place in its key, or it is "delayed" and a message of its `after` was cancelled. False in the error queue. */
+  onHold: boolean;
+  /** A retry has brought it back from the error queue. It goes before the rest of its key, although it is listed after them. */
+  returned: boolean;
+  /** When it expires. Null if it never does, or while it has a `timeToLive` instead. */
+  expiresAt: Date | null;
+  /** While it waits for its `after`: the milliseconds that it will have to live after that wait, if they are limited. Otherwise null. */
+  timeToLive: number | null;
 }

@@ -39,7 +39,10 @@ export interface RawFilter {
 }
 export interface RawPendingFilter { key?: string; messageId?: string; state?: PendingMessage["state"] }
 /** `reader`: of a running one, the `reader` of its transaction. */
-export interface RawPending extends Omit<PendingMessage, "headers" | "dueAt" | "progress"> { reader?: number; headers: Headers | null | undefined; packing: number; dueAt: number | null; obstacles?: RawObstacles | undefined }
+export interface RawPending extends Omit<PendingMessage, "headers" | "dueAt" | "progress" | "after" | "expiresAt" | "timeToLive"> {
+  reader?: number; headers: Headers | null | undefined; packing: number; dueAt: number | null; obstacles?: RawObstacles | undefined;
+  after?: PendingMessage["after"]; expiresAt?: number; timeToLive?: number;
+}
 /** `rows` replace those of these stamps and conversations, except the rows `from..to` of each; or all. `places` has four numbers for each row. */
 export interface RawPendingChanges { rows: RawPending[]; places: Float64Array; isWhole: boolean; conversations: [conversation: number, from: number, to: number][]; stamps: number[]; heads: [lane: number, messageId: string][]; obstacles: RawObstacles | null; version: number[] }
 /** What keeps the messages of a queue from their handlers. `paused` has destinations. */

@@ -125,6 +125,8 @@ async fn unread(driver: &mut Driver<'_>, cursor: &mut Cursor, queue: &str, part:
     let mut rows: Vec<_> = own.flat_map(|rows| PendingMessage::of_rows(rows, queue)).collect();
     if part == QUEUED {
         waits::explain(driver, queue, &mut rows).await?;
+    } else {
+        waits::explain_failed(driver, &mut rows).await?;
     }
     cursor.forget_passed(driver);
     Ok(Page { rows, next })
@@ -143,7 +145,10 @@ async fn delayed(
             select_delayed(driver, &filter, position, Extent::Page).await?
         }
     };
-    Ok(Page { rows: rows.into_iter().map(PendingMessage::of_stored).collect(), next })
+    let refs: Vec<_> = rows.iter().map(Delayed::message).collect();
+    let mut rows: Vec<_> = rows.into_iter().map(PendingMessage::of_stored).collect();
+    waits::explain_delayed(driver, &refs, &mut rows).await?;
+    Ok(Page { rows, next })
 }
 
 fn delayed_of_key(work: &mut UnitOfWork<'_>, queue: &Rc<str>, key: &Rc<str>) -> Outcome<Vec<Delayed>> {

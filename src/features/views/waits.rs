@@ -1,4 +1,4 @@
-//! For `pending`: whether a message in a queue is running, and otherwise what it waits for.
+//! For `pending`: whether a message is running, and otherwise what it waits for.
 
 use std::rc::Rc;
 
@@ -8,19 +8,26 @@ use crate::base::ids::text;
 use crate::base::{EndpointId, Map};
 use crate::context::locks::Sharing;
 use crate::model::conversation::links::LinkState;
-use crate::model::{Class, EndpointRecord, MessageRef, Obstacles, PendingMessage, PendingState};
+use crate::model::dependency::{Node, RANKS, Wait};
+use crate::model::pending::{Lifetime, MAX_AWAITED};
+use crate::model::{Awaited, Class, EndpointRecord, MessageRef, Obstacles, PendingMessage, PendingState, System};
 use crate::rules::dependencies::nodes;
 use crate::rules::pauses;
 use crate::rules::run_reader::read_id;
 use crate::runtime::core::Core;
 use crate::runtime::driver::Driver;
+use crate::store::{Key, Range};
 use crate::work::{Outcome, UnitOfWork, for_all, pass_over};
 
 /// Completes a page of the queue's own messages. A marked one counts as running until [`confirm_running`].
 pub(super) async fn explain(driver: &mut Driver<'_>, queue: &str, messages: &mut [PendingMessage]) -> Outcome<()> {
     let obstacles = driver.look(|work| obstacles(work, queue)).await?;
     let heads = driver.look(|work| head_ids(work, messages)).await?;
-    let dependencies = driver.look(|work| dependencies(work, messages)).await?;
+    let dependencies = driver.look(|work| {
+        let blocked: Vec<_> = messages.iter().map(|message| blocked(work, message)).collect();
+        dependencies(work, &blocked)
+    });
+    let dependencies = dependencies.await?;
     for (message, dependency) in messages.iter_mut().zip(dependencies) {
         let Some((id, row)) = message.address else { continue };
         let conversation =
@@ -32,11 +39,22 @@ pub(super) async fn explain(driver: &mut Driver<'_>, queue: &str, messages: &mut
         message.is_running = side.is_in_flight(row);
         message.reader = if message.is_running { side.attempt_counts.in_flight.reader } else { 0 };
         message.blocked_by = heads.get(&id).filter(|_| row != head(side) && !conversation.is_unordered()).cloned();
-        match dependency {
-            Dependencies::Met => {}
-            Dependencies::Pending(id) => message.blocked_by = Some(id),
-            Dependencies::Cancelled(error) => (message.state, message.last_error) = (PendingState::Failed, Some(error)),
+        message.is_ordered =
+            conversation.lane.as_ref().is_none_or(|lane| lane.failed.is_some() || lane.key.keeps_order());
+        message.is_returned =
+            side.system.iter().any(|own| own.kind == System::Returned && (Class::System, own.number) == row);
+        if let (Class::Received, Some(LinkState::Expires(at))) = (row.0, side.link_state(row.1)) {
+            message.lifetime = Lifetime::Until(at);
         }
+        if let Some((node, after)) = dependency {
+            if node.hold.is_some() {
+                (message.state, message.last_error) = (PendingState::Failed, node.hold);
+            } else if let Some(first) = after.first().and_then(|awaited| awaited.message_ids.first()) {
+                message.blocked_by = Some(Rc::clone(first));
+            }
+            (message.after, message.lifetime) = (after, Lifetime::NotBegun(node.time_to_live));
+        }
+        message.is_on_hold = message.state == PendingState::Failed;
         message.obstacles = obstacles.clone().filter(|_| message.state != PendingState::Failed);
         if side.attempt_counts.in_flight.is_waiting && row == head(side) {
             Rc::make_mut(message.obstacles.get_or_insert_default()).awaits_turn = true;
@@ -68,28 +86,84 @@ pub(super) async fn confirm_running(core: &Core, messages: &mut [PendingMessage]
     }
 }
 
-/// What has become of the messages that a message's `after` names.
-enum Dependencies {
-    Met,
-    /// With the id of one of them.
-    Pending(Rc<str>),
-    /// With the text of the hold.
-    Cancelled(Rc<str>),
+/// Completes a page of the error queue. Only a message that failed before it reached its queue can have dependencies left.
+pub(super) async fn explain_failed(driver: &mut Driver<'_>, messages: &mut [PendingMessage]) -> Outcome<()> {
+    let found = driver.look(|work| {
+        let never_arrived = |message: &PendingMessage| {
+            let lane = work.changes.conversations.get(&message.address?.0.conversation)?.current.as_ref()?;
+            lane.failed().filter(|failed| failed.was_delayed && lane.is_linked())?;
+            lane.message(Uuid::try_parse(&message.message_id).ok()?)
+        };
+        let refs: Vec<_> = messages.iter().map(never_arrived).collect();
+        dependencies(work, &refs)
+    });
+    let found = found.await?;
+    for (message, found) in messages.iter_mut().zip(found) {
+        message.after = found.map(|(_, after)| after).unwrap_or_default();
+    }
+    Ok(())
 }
 
-fn dependencies(work: &mut UnitOfWork<'_>, messages: &[PendingMessage]) -> Outcome<Vec<Dependencies>> {
-    let mut found = Vec::new();
-    for_all(messages.iter(), &mut |message| {
-        let node = blocked(work, message).map(|message| nodes::get(work, &message)).transpose()?.flatten();
-        found.push(match node.as_ref().map(|node| (&node.hold, node.unmet().next())) {
-            Some((Some(error), _)) => Dependencies::Cancelled(Rc::clone(error)),
-            Some((_, Some(wait))) => nodes::first_ranked(work, &wait.on)?
-                .map_or(Dependencies::Met, |first| Dependencies::Pending(text(first.message.id))),
-            _ => Dependencies::Met,
-        });
+/// Completes a page of the built-in delayed store. `refs` identifies its messages.
+pub(super) async fn explain_delayed(
+    driver: &mut Driver<'_>,
+    refs: &[Option<MessageRef>],
+    messages: &mut [PendingMessage],
+) -> Outcome<()> {
+    let found = driver.look(|work| delayed_dependencies(work, refs)).await?;
+    for (message, found) in messages.iter_mut().zip(found) {
+        let Some((node, after)) = found else { continue };
+        (message.after, message.is_on_hold) = (after, node.hold.is_some());
+        if !node.is_released() {
+            message.lifetime = Lifetime::NotBegun(node.time_to_live);
+        } else if let (Some(released), Lifetime::Until(at)) = (node.waited_until, message.lifetime) {
+            message.lifetime = Lifetime::Until(at.max(released + node.time_to_live));
+        }
+    }
+    Ok(())
+}
+
+/// The node of a message, and what it still waits for.
+type Dependencies = Option<(Node, Vec<Awaited>)>;
+
+fn delayed_dependencies(work: &mut UnitOfWork<'_>, refs: &[Option<MessageRef>]) -> Outcome<Vec<Dependencies>> {
+    if refs.is_empty() || work.numbers()?.delayed_nodes == 0 {
+        return Ok(Vec::new());
+    }
+    // A delayed message does not say whether it has a node. This spares those without one a request each.
+    let keys = || refs.iter().flatten().map(MessageRef::node_key);
+    if let Some((first, last)) = keys().min().zip(keys().max()).filter(|(first, last)| first != last) {
+        work.reads.read_keys(Range::between(first, last))?;
+    }
+    dependencies(work, refs)
+}
+
+fn dependencies(work: &mut UnitOfWork<'_>, refs: &[Option<MessageRef>]) -> Outcome<Vec<Dependencies>> {
+    let (mut found, mut ranked) = (Vec::new(), Map::default());
+    for_all(refs.iter(), &mut |message| {
+        let node = message.as_ref().map(|message| nodes::get(work, message)).transpose()?.flatten();
+        let mut after = Vec::new();
+        for_all(node.iter().flat_map(Node::unmet), &mut |wait| {
+            awaited(work, wait, &mut ranked).map(|awaited| after.extend(awaited))
+        })?;
+        found.push(node.map(|node| (node, after)));
         Ok(())
     })?;
     Ok(found)
+}
+
+/// The first ranks of keys, each with its message's id. Many dependents share a key, which is parsed only once.
+type Ranked = Map<Key, Vec<(u64, Rc<str>)>>;
+
+fn awaited(work: &mut UnitOfWork<'_>, Wait { on, rank, .. }: &Wait, ranked: &mut Ranked) -> Outcome<Option<Awaited>> {
+    let name = Key::list([&on.queue, &on.key].map(|part| Key::Text(Rc::clone(part))));
+    if !ranked.contains_key(&name) {
+        let lookups = nodes::lookups(work, on.all(RANKS), Some(MAX_AWAITED))?;
+        ranked.insert(name.clone(), lookups.iter().map(|lookup| (lookup.rank, text(lookup.message.id))).collect());
+    }
+    let own = ranked.get(&name).into_iter().flatten().take_while(|(other, _)| other <= rank);
+    let message_ids: Vec<_> = own.map(|(_, id)| Rc::clone(id)).collect();
+    Ok((!message_ids.is_empty()).then(|| Awaited { dependency: on.clone(), message_ids }))
 }
 
 /// The message, if its lane says that it is not released.

@@ -89,6 +89,13 @@ pub(crate) fn find(work: &mut UnitOfWork<'_>, id: &str) -> Outcome<Option<Found>
     run.and_then(|run| run.take(id)).map_or(Ok(None), |delayed| Found::stored(delayed).if_wanted(work))
 }
 
+/// Where a message of the built-in store was before this unit of work. Its run is not read.
+pub(crate) fn place_of(work: &mut UnitOfWork<'_>, id: Uuid) -> Outcome<Option<Place>> {
+    let key = Delayed::name(id);
+    let Some(name) = work.get(StoreName::Members, key.clone())? else { return Ok(Place::of(id)) };
+    Ok(Some(read_name(&name).map_err(|problem| problem.at(StoreName::Members, &key))?))
+}
+
 fn read_name(name: &Value) -> Read<Place> {
     let mut fields = Fields::open(name)?;
     Ok(Place { at: fields.float()?, stamp: fields.number()? })

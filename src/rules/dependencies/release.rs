@@ -14,6 +14,7 @@ use crate::model::message::count;
 use crate::model::{
     Class, Conversation, Dependency, Expiry, Failed, Finished, NEVER, Next, OutcomeState, Recovered, Thrown,
 };
+use crate::rules::delayed::change::place_of;
 use crate::rules::{change_log, lane_rows, outcomes, replaced};
 use crate::work::{Outcome, UnitOfWork, for_all, pass_over};
 
@@ -56,7 +57,7 @@ pub(crate) fn dependents_of(work: &mut UnitOfWork<'_>, finished: &[Finished]) ->
     update_rows(work, changed)
 }
 
-/// Notifies the queues of the messages that wait for a rank of the key, because their `blockedBy` may have changed.
+/// Notifies the queues of the messages that wait for a rank of the key, because their `after` and `blockedBy` may have changed.
 pub(super) fn announce_blocker(work: &mut UnitOfWork<'_>, key: &Dependency, rank: u64) -> Outcome<()> {
     let range = key.between(WAITS, rank, u64::MAX);
     let mut waits = nodes::lookups(work, range.clone(), Some(ANNOUNCED))?;
@@ -78,17 +79,20 @@ pub(super) fn announce_blocker(work: &mut UnitOfWork<'_>, key: &Dependency, rank
         return Ok(());
     }
     for_all(waits.iter(), &mut |wait| {
-        pass_over(nodes::get(work, &wait.message), &mut None)?.flatten().iter().for_each(|node| announce(work, node));
-        Ok(())
+        pass_over(nodes::get(work, &wait.message), &mut None)?.flatten().map_or(Ok(()), |node| announce(work, &node))
     })
 }
 
 /// Tells live lists that a message's dependencies have changed.
-fn announce(work: &mut UnitOfWork<'_>, node: &Node) {
+fn announce(work: &mut UnitOfWork<'_>, node: &Node) -> Outcome<()> {
     work.changes.notification.touch(&node.message.queue);
     if let Some((id, _)) = node.row() {
         change_log::note(work, &node.message.queue, Changed::conversation(id.conversation));
+    } else if node.location == Location::Delayed && work.numbers()?.has_logs {
+        let place = pass_over(place_of(work, node.message.id), &mut None)?.flatten();
+        change_log::note(work, &node.message.queue, place.map_or(Changed::Anywhere, Changed::Delayed));
     }
+    Ok(())
 }
 
 pub(crate) fn hold_reason(Dependency { queue, key }: &Dependency) -> Rc<str> {
@@ -115,7 +119,7 @@ pub(crate) fn end_holds(work: &mut UnitOfWork<'_>, lanes: &[Conversation], rows:
 
 pub(super) fn update_rows(work: &mut UnitOfWork<'_>, mut changed: Vec<Node>) -> Outcome<()> {
     let lane_of = |node: &Node| node.row().map(|(id, _)| id.conversation);
-    changed.iter().for_each(|node| announce(work, node));
+    for_all(changed.iter(), &mut |node| announce(work, node))?;
     // Stable, so that the last change of a node is applied last.
     sort::by_key(&mut changed, |node| node.location);
     work.need(changed.iter().filter_map(lane_of), [])?;

@@ -65,7 +65,8 @@ async fn a_parent_of_many_children_costs_a_live_list_the_same_however_long_the_l
 async fn a_lane_with_dependencies_costs_a_live_list_the_same_however_long_it_is(shop: &Shop) {
     let (lists, mut costs) = (LiveLists::default(), Vec::new());
     let check = async || lists.check(&shop.broker, QUEUE).await.expect("it can be listed");
-    for length in [10, 100] {
+    // The child's `after` shows up to 64 messages of the parent.
+    for length in [64, 160] {
         for (name, waits_for) in [("parent", &[][..]), ("child", &["parent"])] {
             enqueue(shop, "first", after(waits_for, keyed(name))).await;
             for _ in 0..length {

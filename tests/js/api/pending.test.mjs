@@ -75,7 +75,10 @@ inPage("a pending message has exactly its documented fields, in every state", as
   const now = t.START;
   const ids = await t.fillKey(broker, "a");
   const plain = await broker.enqueue("notes", new Map([[1n, new Date(5)]]), { headers: { trace: "t1" } });
-  const common = { key: "a", headers: {}, attempts: 0, lastError: null, dueAt: null, running: false, progress: null, blockedBy: null, mayBeApplied: false };
+  const common = {
+    key: "a", headers: {}, attempts: 0, lastError: null, dueAt: null, running: false, progress: null, blockedBy: null, mayBeApplied: false,
+    after: [], priority: 5, ordered: true, onHold: false, returned: false, expiresAt: null, timeToLive: null,
+  };
   const rows = await broker.pending("notes").toArray();
   const { dueAt } = rows[1];
   h.ok(dueAt instanceof Date && dueAt > now, `the retry is due at ${dueAt}`);
@@ -268,7 +271,8 @@ inPage("a custom delayed store with `select`: its messages are listed, replaced 
   await h.until(() => store.rows.size === 5, "the handoff");
   await shows(["1 delayed", "2 delayed", "3 delayed", "4 delayed"]);
   h.equal(await broker.pending("notes", { key: "d" }).toArray(),
-    [{ messageId: ids[3], key: "d", body: 4, headers: { trace: "t1" }, state: "delayed", attempts: 0, lastError: null, dueAt: new Date(t.START + t.HOUR + 4), running: false, progress: null, blockedBy: null, mayBeApplied: false }]);
+    [{ messageId: ids[3], key: "d", body: 4, headers: { trace: "t1" }, state: "delayed", attempts: 0, lastError: null, dueAt: new Date(t.START + t.HOUR + 4), running: false, progress: null, blockedBy: null, mayBeApplied: false,
+      after: [], priority: 5, ordered: true, onHold: false, returned: false, expiresAt: null, timeToLive: null }]);
 
   // The first replacement is replaced before it can have reached the store.
   await Promise.all([later(5, "a", { replace: true }), later(6, "a", { replace: true })]);

@@ -223,6 +223,8 @@ export interface PendingMessage<B> {
   messageId: MessageId; key: string | null; body: B; headers: Record<string, string>;
   state: "ready" | "delayed" | "retrying" | "failed"; attempts: number; lastError: string | null; dueAt: Date | null;
   running: boolean; progress: Progress | null; blockedBy: MessageId | null; mayBeApplied: boolean;
+  after: { queue: string; key: string; messageIds: MessageId[] }[]; priority: number; ordered: boolean; onHold: boolean; returned: boolean;
+  expiresAt: Date | null; timeToLive: number | null;
 }
 export interface FailedFilter { messageId?: MessageId; key?: Key; failedQueue?: string; failedBefore?: Instant; limit?: number }
 export interface Rows<R> extends AsyncIterable<R> { toArray(): Promise<R[]>; first(): Promise<R | undefined> }

@@ -1,6 +1,6 @@
 //! Reads `pending` and `outcomes` after a round, and compares them with a model.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use pocket_broker::error::{ErrorCode, Result};
 use pocket_broker::{Broker, Extent, MessageOutcome, OutcomeState, PendingFilter, PendingMessage, PendingState};
@@ -96,6 +96,11 @@ fn compare_row(model: &Model, message: &Message, row: &PendingMessage) -> Check 
     require(row.is_running() == is_running || message.is_abandoned, || format!("has running: {}", !is_running))?;
     let says_cancelled = row.last_error.as_ref().is_some_and(|error| error.starts_with(DEPENDENCY_CANCELLED));
     require(says_cancelled == (message.is_orphan && message.is_in_lane()), || format!("says {:?}", row.last_error))?;
+    let is_returned = message.is_returned && message.is_in_lane();
+    require(row.is_returned() == is_returned, || format!("has returned: {}", !is_returned))?;
+    let awaited = row.after().iter().flat_map(|awaited| &awaited.message_ids);
+    let awaited = BTreeSet::from_iter(awaited.map(|id| number_of(id)));
+    require(awaited == message.waits_for, || format!("waits for {awaited:?}, not {:?}", message.waits_for))?;
     let mut causes = model.ahead_of(message);
     causes.extend(&message.waits_for);
     let is_truthful = match row.blocked_by().map(number_of) {
