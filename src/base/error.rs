@@ -61,8 +61,8 @@ codes! {
     /// A definition contradicts the stored one.
     /// Use a new name, or alter the queue or service.
     DefinitionConflict, false, None;
-    /// Something else still depends on it.
-    /// End or drop that first.
+    /// The queue, service or other definition is still in use.
+    /// End or drop what uses it first.
     InUse, false, None;
     /// There is no queue with this name.
     /// Check the spelling, or define it.
@@ -86,7 +86,7 @@ codes! {
     /// Group only conversations of one service.
     GroupInvalid, false, Some(9610);
     /// Another reader holds the group.
-    /// Try again. Inside a transaction, call the transaction instead of the broker.
+    /// Try again. Inside a transaction, call the method on `tx`, not on the broker.
     GroupLocked, true, Some(1222);
     /// The endpoint's state does not allow the call.
     /// If the other side has ended or failed, end this side.
@@ -104,7 +104,7 @@ codes! {
     /// Replace the function or other value at the reported path.
     NotCloneable, false, None;
     /// The body and its headers exceed the size limit.
-    /// Split it, or raise the limit when opening the broker.
+    /// Split the body, or raise `maxMessageBytes` when opening the broker.
     MessageTooLarge, false, Some(8459);
     /// The queue is off.
     /// Fix any poison message, then switch the queue on.

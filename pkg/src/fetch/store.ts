@@ -10,7 +10,7 @@ import { Leases } from "./leases.js";
 import { isCallerWaiting, type Lease, type Listed, type Phase, type RequestRecord, sizeOf } from "./record.js";
 
 /** A body of so many bytes is stored outside its record, which keeps the list of records quick to read. */
-const LARGE_BODY = 8_192;
+export const LARGE_BODY = 8_192;
 /** Milliseconds between reads while waiting for another tab. One that dies sends no notification. */
 export const POLL = 1_000;
 

@@ -1,6 +1,9 @@
 import type { MessageId } from "./verbs.js";
 
-/** Messages with the same key, such as a record's id, are handled in order. At most 1 024 characters. A number is the same key as its decimal text. */
+/**
+ * Messages with the same key, such as a record's id, are handled in order. A delayed message takes its place in its key when it falls due, not when it is enqueued.
+ * At most 1 024 characters. A number is the same key as its decimal text.
+ */
 export type Key = string | number;
 
 /** A key whose pending messages another message waits for. A bare key is of that message's own queue. */

@@ -259,9 +259,10 @@ withDevices("requests of `pocket-broker/fetch` move too, and are sent after a re
   await old.run((app) => app.offline().close());
   server.isDown = true;
   await fresh.call("importFetch");
+  const unsent = () => fresh.run((app) => app.offline().unsent.getSnapshot()?.length);
+  await shows(unsent, 2);
   await fresh.reload();
-  await fresh.run((app) => app.offline().broker().then(() => {}));
-  await shows(() => fresh.run((app) => app.offline().unsent.getSnapshot()?.length), 2);
+  await shows(unsent, 2);
   server.isDown = false;
   server.lost.clear();
   assert.equal(await fresh.run((app) => app.offline().flush()), 0);

@@ -20,6 +20,19 @@ check("queued requests go in order with the same key, and only they reach reques
   await shows(([row]) => /^The request got no answer: .*redirects/.test(row.lastError));
 });
 
+check("a request that the application enqueues on the broker is sent by the next page, and a later call waits for it", async (h, f) => {
+  const first = f.open();
+  await (await first.offline.broker()).enqueue("requests", { url: `${location.origin}/api/notes`, method: "POST", headers: {}, body: "imported" });
+  (await first.next()).drop();
+  await first.shows(([row]) => row?.state === "retrying");
+  await first.offline.close();
+
+  const { offline, post, next, requests } = f.open({ name: first.name });
+  h.equal([await offline.flush({ timeout: 0 }), f.isQueued(await post("later"))], [1, true]);
+  for (const status of [201, 201]) (await next()).answer(status);
+  h.equal([await offline.flush(), requests.map(({ body }) => body)], [0, ["imported", "later"]]);
+});
+
 check("an answer after `wait` goes to replay, and the request is not sent again", async (h, f) => {
   const { offline, post, next, requests, shows } = f.open({ wait: 0 });
   const ids = [f.idOf(await post("a")), f.idOf(await post("b"))];

@@ -35,7 +35,7 @@ export const SLOW = [
   // Rare damage, and faults that other projects have reported.
   "bug-reports", "corrupt", "eviction", "kill-findings", "lost-files",
   // Further cases of an add-on that has another file in the quick suite.
-  "delayed-stores", "docs-nats", "docs-offline-sync", "docs-reminder", "http-answers", "inspector", "inspector-pending", "inspector-requests", "nats-conversations", "nats-full", "nats-limits",
+  "delayed-stores", "docs-move", "docs-nats", "docs-offline-sync", "docs-reminder", "http-answers", "inspector", "inspector-pending", "inspector-requests", "nats-conversations", "nats-full", "nats-limits",
   "nats-server", "outbox", "docs-tus", "zones", "service-worker",
   // These measure real time.
   "bench-page", "throttling",

@@ -8,6 +8,7 @@ import { syncHookOf } from "../../util/sync-hook.js";
 import { report } from "../../util/unheard.js";
 import { type Engine, type Host, QUEUE, type Row } from "../host.js";
 import { isFailed } from "../record.js";
+import { adopt, isRequest } from "./adopt.js";
 import { HandOver } from "./hand-over.js";
 import { reconcile } from "./reconcile.js";
 import { sender } from "./sender.js";
@@ -33,6 +34,12 @@ export async function openEngine(host: Host, wasm: string | URL | undefined = ho
     (await host.sendAll(signal, () => syncHookOf(broker)?.resume())).filter((record) => !isFailed(record)).length;
   Reflect.set(broker, SEND_BACKLOG, sendBacklog);
 
+  /** A message without a record was cancelled during its hand-over, or the application has enqueued it. */
+  const cancelOrAdopt = async (ids: Set<string>): Promise<void> => {
+    await handOver.confirmLast();
+    await adopt(store, (await pending()).filter((row) => ids.has(row.messageId) && isRequest(row)));
+  };
+
   return {
     broker,
     handOver: handOver.run,
@@ -41,9 +48,10 @@ export async function openEngine(host: Host, wasm: string | URL | undefined = ho
       const ids = new Set(records.map(({ id }) => id));
       for (const id of answers.keys()) if (!ids.has(id) && !store.leases.own.has(id)) answers.delete(id);
       const rows = await pending();
-      // A message without a record may have been cancelled during its hand-over. If this fails, the sender finds that out.
-      if (rows.some(({ messageId }) => !ids.has(messageId))) handOver.confirmLast().catch(() => {});
       await reconcile(store, records, rows);
+      const unrecorded = new Set(rows.map(({ messageId }) => messageId).filter((id) => !ids.has(id)));
+      // If this fails, the next read repeats it, and the sender checks for a cancel itself.
+      if (unrecorded.size > 0) await cancelOrAdopt(unrecorded).catch(() => {});
       return rows.map(explained);
     },
     async idle(): Promise<boolean> {

@@ -12,13 +12,14 @@ export async function reconcile(store: RequestStore, records: Listed[], pending:
     const row = rows.get(record.id);
     if (row === undefined) finished.set(record.id, undefined);
     else if (row.state !== "failed" && isFailed(record)) changed.set(record.id, retried(record));
-    else if (row.state === "failed" && !isFailed(record)) {
-      changed.set(record.id, { lane: undefined, failure: row.headers, lastError: row.lastError, mayBeApplied: row.mayBeApplied });
-    }
+    else if (row.state === "failed" && !isFailed(record)) changed.set(record.id, failed(row));
   }
   // The deletes commit apart, because they need no room. The next read repeats what fails.
   await Promise.allSettled([change(store, finished), change(store, changed)]);
 }
+
+/** The changes to the record of a request that has failed. */
+export const failed = ({ headers, lastError, mayBeApplied }: Row): Partial<RequestRecord> => ({ lane: undefined, failure: headers, lastError, mayBeApplied });
 
 /** The changes to the record of a failed request that is sent again. */
 export const retried = ({ key }: RequestRecord): Partial<RequestRecord> => ({ lane: laneOf(key), lastError: null });

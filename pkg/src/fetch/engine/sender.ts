@@ -19,7 +19,7 @@ export function sender(host: Host, handOver: HandOver, pending: () => Promise<Ro
   const obstacleTo = async (id: string): Promise<string | undefined> => {
     const [record, unconfirmed] = await store.database.transact("readonly", (stores) =>
       Promise.all([recordWith(stores, id), resultOf(stores.unrelayed.count(id))])) ?? [];
-    // A message that the application has enqueued on the broker itself has no record, and is sent.
+    // A message that the application has enqueued on the broker itself may have no record yet, and is sent.
     if (record === undefined || unconfirmed) {
       await handOver.confirmLast();
       return (await pending()).some(({ messageId }) => messageId === id) ? undefined : "It was cancelled.";
