@@ -31,7 +31,7 @@ export class App {
       ...quirkyOptions(world, this.tab),
       match: "/r",
       wait: world.settings.wait,
-      key: ({ url }) => world.changeAt(url).options.key,
+      key: ({ url, signal }) => Object.assign(world.changeAt(url), { requestSignal: signal }).options.key,
       headers: async () => {
         await new Promise(this.tab.soon);
         return { authorization: "current", ...(world.settings.hasQuirks && { accept: "*/*" }) };

@@ -23,6 +23,8 @@ export class Write extends Change {
   settledAt = Infinity;
   /** It was sent as by plain `fetch`. */
   isUnstored = false;
+  /** @type {AbortSignal | undefined} That of the Request which the entry has made of the call. */
+  requestSignal;
   /** A `flush` has given 0 since it was stored. */
   isFlushed = false;
 }

@@ -24,10 +24,10 @@ export const networkOf = (world) => {
   network.fetch = (tab, input, init) => {
     if (String(input).endsWith(".wasm")) return download(world, tab);
     world.clock.after(0, () => tab.reach("send"));
-    if (typeof input === "string") return fetch(tab, input, init);
-    // The entry passes on the Request itself only if it could not store it.
-    if (!tab.isClosed) world.changeAt(input.url).isUnstored = true;
-    return fetch(tab, input.url, { signal: input.signal, ...init });
+    // An attempt of a stored request has a signal of its own, for its time limit.
+    const write = world.changeAt(input);
+    if (!tab.isClosed && init.signal === write.requestSignal) write.isUnstored = true;
+    return fetch(tab, input, init);
   };
   return network;
 };

@@ -32,7 +32,7 @@ export const checkSending = (world, attempt) => {
   if (!isUnstored) noteStored(world, write);
   else if (!hadBadStorage(world, write.madeAt) && wasFree(world, tab, write.madeAt)) violate("call: not stored");
 
-  if (!isUnstored && init.body !== write.body) violate("once: another body");
+  if (init.body !== write.body) violate("once: another body");
   if (result === "answered" || result === "rejected") violate(`once: sent though ${result}`);
   if (write.isFlushed) violate("flush: sent after 0");
   if (isDirect(attempt) && attempts.length > 0) violate("direct: not the first attempt");
