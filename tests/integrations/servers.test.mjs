@@ -182,12 +182,13 @@ test("Django REST Framework with django-idempotency-key", async (t) => {
   });
 });
 
-test("each setting in the table of docs/servers.md is in the file that its row links to", () => {
-  const rows = read("docs/servers.md").split("\n").filter((line) => line.startsWith("| ")).slice(1).map((line) => line.split("|").slice(1, -1));
-  assert.deepEqual(rows.map(([name]) => name.trim().split(" ")[0]), PACKAGES);
-  for (const [name, , settings] of rows) {
-    const [module, version] = name.trim().split(" ");
-    const file = read(/\]\(\.\.\/(tests\/integrations\/fixtures\/servers\/.+?)\)/.exec(settings)[1]);
+test("each setting in the tables of docs/servers.md is in the file that its section links to", () => {
+  const sections = read("docs/servers.md").split("\n### ").slice(1);
+  assert.deepEqual(sections.map((section) => section.split(" ")[0]), PACKAGES);
+  for (const section of sections) {
+    const [module, version] = section.split(/\s/);
+    const settings = [...section.matchAll(/^\|.+\|(.+)\|$/gm)].map(([, cell]) => cell).join();
+    const file = read(/\]\(\.\.\/(tests\/integrations\/fixtures\/servers\/.+?)\)/.exec(section)[1]);
     const spans = [...settings.matchAll(/`(.+?)`/g)].map(([, code]) => code);
     assert.ok(spans.length > 0);
     assert.deepEqual(spans.filter((code) => !file.includes(code)), [], module);

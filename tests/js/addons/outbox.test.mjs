@@ -80,7 +80,7 @@ test("offline, orders are stored, in order, and the page shows it; online, they 
   assert.equal(await order(page, { n: 1 }), 202);
   network.cut();
   for (const n of [2, 3, 4]) assert.equal(await order(page, { n }), 202);
-  await shows(page, "4 to be sent.");
+  await shows(page, "4 unsent.");
   await shows(page, "can't be reached");
   assert.deepEqual(done(), [0, 1]);
   server.fault(() => undefined);
@@ -251,18 +251,30 @@ onSite("a form of another origin goes to the server untouched, so the server see
   assert.deepEqual(site.arrivals.map((headers) => [headers.origin, headers["idempotency-key"]]), [[other, undefined]]);
 });
 
+onSite("the page does not say that all is sent while a request is in the error queue", async (page) => {
+  await page.step(async (_h, pb) => {
+    const broker = await pb.openBroker("outbox", { definitions: { queues: { requests: {} } } });
+    broker.addEventListener("message-failed", () => {});
+    await broker.enqueue("requests", "order");
+    await broker.drain("requests", () => { throw new pb.UnrecoverableError("Sold out."); });
+    await broker.close();
+    await import("/outbox-page.js");
+  });
+  await shows(page, "1 unsent. Sold out.");
+});
+
 onSite("after deleteBroker, the worker and the page go on with an empty outbox", async (page, site) => {
   await page.step(() => import("/outbox-page.js").then(() => {}));
   site.isReachable = false;
   assert.equal(await post(page, "before"), 202);
-  await shows(page, "1 to be sent.");
+  await shows(page, "1 unsent.");
   await page.step((h, pb) => pb.deleteBroker("outbox"));
   await shows(page, "All sent.");
   site.isReachable = true;
   assert.equal(await post(page, "online"), 201);
   site.isReachable = false;
   assert.equal(await post(page, "offline"), 202);
-  await shows(page, "1 to be sent.");
+  await shows(page, "1 unsent.");
   site.isReachable = true;
   await site.whenSaved(2);
   assert.deepEqual(site.saved, ["online", "offline"]);

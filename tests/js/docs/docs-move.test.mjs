@@ -213,6 +213,10 @@ withDevices("a child finds the server id of a parent that the old device has sen
   await move(old, fresh);
   await fresh.call("send");
   assert.deepEqual(server.paths(), ["inspections", "inspections/1/findings", "findings/2/photos"]);
+
+  await fresh.call("save", "inspections/:id/notes", { key: "n", after: "i", headers: { parent: "i" } });
+  await fresh.call("send");
+  assert.equal(server.paths().at(-1), "inspections/1/notes", "a child that the new device has created");
 });
 
 withDevices("an import that is cut off stores nothing, and a repeated one adds nothing", async (old, fresh, server) => {
@@ -245,6 +249,7 @@ withDevices("a wrong or damaged file, and one for another server, are refused as
   }
   files.last = good;
   await assert.rejects(fresh.run((app) => app.import(`${app.api}other/`)), /has a request for .*first, which is not below/);
+  await assert.rejects(fresh.run((app) => app.import("/api/")), /which is not below \/api\//);
   await fresh.shows([]);
   await old.run((app) => app.broker.enqueue("changes", "milk"));
   await assert.rejects(old.call("export"), /is not a stored request/);
