@@ -1,6 +1,6 @@
 import { bindMembers } from "../util/bind.js";
 import { describe } from "../util/check.js";
-import { invalid, isBrokerError, reading } from "../util/errors.js";
+import { invalid, isBrokerError, reading, safely } from "../util/errors.js";
 import { waitsForChange } from "../util/listener.js";
 import { report } from "../util/unheard.js";
 import { keepZone, outsideAngular } from "../util/zones.js";
@@ -199,7 +199,7 @@ class Watch<T> implements Live<T> {
       this.#snapshot = { value };
     } catch (error) {
       // As from `views.pending(queue).map(…)`. Any other error may have come before the rows were needed.
-      if (error instanceof TypeError) warnOfUnread(this.#footprint.unread.values());
+      if (safely(() => error instanceof TypeError)) warnOfUnread(this.#footprint.unread.values());
       // Closing the broker ends a watch; it does not fail it.
       if (this.#snapshot !== undefined && isBrokerError(error, "Closed")) return false;
       this.#failure = { error };
