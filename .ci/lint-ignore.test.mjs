@@ -11,7 +11,10 @@ const ignored = files.includes.filter((pattern) => pattern.startsWith("!")).map(
 
 test("every file on the linter's ignore list exists", () => {
   const missing = ignored.filter((path) => !existsSync(new URL(`../${path}`, import.meta.url)));
-  assert.ok(missing.length === 0, `These files were moved or deleted. Change or remove their paths in .ci/lint-ignore.json: ${missing.join(", ")}`);
+  assert.ok(
+    missing.length === 0,
+    `These files were moved or deleted. Change or remove their paths in .ci/lint-ignore.json: ${missing.join(", ")}`,
+  );
 });
 
 test("the linter's ignore list has not grown", () => {

@@ -12,7 +12,9 @@ const [FEW, MANY] = [1_000, 10_000];
 /** @type {(broker: Broker, size: number, after: (n: number) => unknown) => Promise<void>} Each message has its own key, and none can run yet. */
 async function fill(broker, size, after) {
   await broker.enqueue(PARENT.queue, body(0), { key: PARENT.key });
-  await Promise.all(Array.from({ length: size }, (_, n) => broker.enqueue("rows", body(n), { key: n, after: after(n) })));
+  await Promise.all(
+    Array.from({ length: size }, (_, n) => broker.enqueue("rows", body(n), { key: n, after: after(n) })),
+  );
   check((await broker.receive("rows")).length, 0, "messages received before their parent");
 }
 
@@ -20,7 +22,12 @@ async function fill(broker, size, after) {
 async function children(broker, size) {
   await fill(broker, size, () => PARENT);
   const ms = await timed(() => broker.drain(PARENT.queue, () => {}));
-  check((await broker.pending("rows").toArray()).filter(({ state, blockedBy }) => state === "ready" && blockedBy === null).length, size, "children released");
+  check(
+    (await broker.pending("rows").toArray()).filter(({ state, blockedBy }) => state === "ready" && blockedBy === null)
+      .length,
+    size,
+    "children released",
+  );
   return ms;
 }
 
@@ -29,7 +36,11 @@ async function chain(broker, size) {
   await fill(broker, size, (n) => (n === 0 ? PARENT : n - 1));
   await broker.drain(PARENT.queue, () => {});
   let inOrder = 0;
-  const ms = await timed(() => broker.drain("rows", ([{ key }]) => { if (Number(key) === inOrder) inOrder += 1; }));
+  const ms = await timed(() =>
+    broker.drain("rows", ([{ key }]) => {
+      if (Number(key) === inOrder) inOrder += 1;
+    }),
+  );
   check(inOrder, size, "messages handled in order");
   return ms;
 }
@@ -41,7 +52,7 @@ const line = (scenario, rounds, shown) => ({
   goal: 0.67,
   floor: 0.54,
   async run(_, tell) {
-    const perMessage = async (size) => await withBroker((broker) => scenario(broker, size), OPTIONS) / size;
+    const perMessage = async (size) => (await withBroker((broker) => scenario(broker, size), OPTIONS)) / size;
     // The first run only warms up.
     await perMessage(FEW);
     const [few, many] = [[await perMessage(FEW)], []];
@@ -51,7 +62,14 @@ const line = (scenario, rounds, shown) => ({
       tell(many.length, rounds);
     }
     const ratios = many.map((ms, round) => (few[round] + few[round + 1]) / 2 / ms);
-    return { ratio: median(ratios), lowest: Math.min(...ratios), highest: Math.max(...ratios), rounds, bareMs: median(few), oursMs: median(many) };
+    return {
+      ratio: median(ratios),
+      lowest: Math.min(...ratios),
+      highest: Math.max(...ratios),
+      rounds,
+      bareMs: median(few),
+      oursMs: median(many),
+    };
   },
 });
 

@@ -58,7 +58,10 @@ function follow(live) {
   });
   return {
     async shows(wanted) {
-      while (length !== wanted) await new Promise((resolve) => { wake = resolve; });
+      while (length !== wanted)
+        await new Promise((resolve) => {
+          wake = resolve;
+        });
     },
     stop: () => (subscription.unsubscribe?.bind(subscription) ?? subscription)(),
   };
@@ -84,7 +87,9 @@ function lasting(kind, size, begin) {
 function fresh(kind, [from, to], work) {
   let outbox;
   return {
-    async before() { outbox = await OUTBOXES[kind].open(from); },
+    async before() {
+      outbox = await OUTBOXES[kind].open(from);
+    },
     work: () => work(outbox),
     async after() {
       check(await OUTBOXES[kind].count(outbox), to, `the number of messages of ${kind}`);
@@ -100,7 +105,10 @@ const LISTS = {
 };
 
 const LIVE_LISTS = {
-  [OURS]: (broker) => ({ ...follow(watch(broker, (views) => views.pending("rows").toArray())), add: (n) => broker.enqueue("rows", body(n), ownKey(n)) }),
+  [OURS]: (broker) => ({
+    ...follow(watch(broker, (views) => views.pending("rows").toArray())),
+    add: (n) => broker.enqueue("rows", body(n), ownKey(n)),
+  }),
   Dexie: (db) => ({ ...follow(liveQuery(() => db.rows.toArray())), add: (n) => db.rows.add(body(n)) }),
   [PROBE]: (probe) => ({ add: () => probe.addKeys(1), shows: () => probe.readLast() }),
 };
@@ -135,18 +143,19 @@ const JOBS = [
     goal: 0.5,
     floor: 0.8,
     operations: CHANGES,
-    side: (kind, size) => lasting(kind, size, async (outbox) => {
-      const { add, shows, stop } = LIVE_LISTS[kind](outbox);
-      let length = size;
-      await shows(length);
-      const work = async () => {
-        for (const end = length + CHANGES; length < end; length += 1) {
-          await add(length);
-          await shows(length + 1);
-        }
-      };
-      return { work, stop };
-    }),
+    side: (kind, size) =>
+      lasting(kind, size, async (outbox) => {
+        const { add, shows, stop } = LIVE_LISTS[kind](outbox);
+        let length = size;
+        await shows(length);
+        const work = async () => {
+          for (const end = length + CHANGES; length < end; length += 1) {
+            await add(length);
+            await shows(length + 1);
+          }
+        };
+        return { work, stop };
+      }),
   },
   {
     id: "list",
@@ -154,7 +163,10 @@ const JOBS = [
     against: "Dexie's toArray",
     goal: 0.25,
     floor: { chromium: 0.11, firefox: 0.08 },
-    side: (kind, size) => lasting(kind, size, (outbox) => ({ work: async () => check(await LISTS[kind](outbox), size, `the length of the list of ${kind}`) })),
+    side: (kind, size) =>
+      lasting(kind, size, (outbox) => ({
+        work: async () => check(await LISTS[kind](outbox), size, `the length of the list of ${kind}`),
+      })),
   },
   {
     id: "relay-keys",
@@ -201,7 +213,9 @@ const againstDexie = ({ side, operations = DAY, title, ...shown }) => ({
   title: `${title}, with 2 000 keys`,
   run(_, tell) {
     const sides = Object.fromEntries(Object.keys(OUTBOXES).map((kind) => [kind, side(kind, DAY)]));
-    return closing(Object.values(sides), () => race({ rounds: 5, warmUp: 1, operations, sides, rivals: ["Dexie"] }, tell));
+    return closing(Object.values(sides), () =>
+      race({ rounds: 5, warmUp: 1, operations, sides, rivals: ["Dexie"] }, tell),
+    );
   },
 });
 
@@ -213,21 +227,36 @@ const againstFewer = ({ id, title, side }) => ({
   floor: 0.5,
   async run(_, tell) {
     const [bare, ours] = [side(OURS, DAY), side(OURS, LARGE)];
-    const { ratio, lowest, highest, rounds, bareMs, oursMs } = await closing([bare, ours], () => interleave({ rounds: 3, warmUp: 0, operations: DAY, bare, ours }, tell));
+    const { ratio, lowest, highest, rounds, bareMs, oursMs } = await closing([bare, ours], () =>
+      interleave({ rounds: 3, warmUp: 0, operations: DAY, bare, ours }, tell),
+    );
     const more = LARGE / DAY;
-    return { ratio: ratio * more, lowest: lowest * more, highest: highest * more, rounds, bareMs, oursMs: oursMs / more };
+    return {
+      ratio: ratio * more,
+      lowest: lowest * more,
+      highest: highest * more,
+      rounds,
+      bareMs,
+      oursMs: oursMs / more,
+    };
   },
 });
 
-const pauses = ({ id, title, side }) => pauseLine({ id: `${id}-pause`, title: `${title}, with 20 000 keys: the page's longest pause`, goal: 1, floor: 0.4 }, (measure) => {
-  const ours = side(OURS, LARGE);
-  return closing([ours], () => measure(async () => {
-    await ours.before();
-    const ms = await longestPause(ours.work);
-    await ours.after?.();
-    return ms;
-  }));
-});
+const pauses = ({ id, title, side }) =>
+  pauseLine(
+    { id: `${id}-pause`, title: `${title}, with 20 000 keys: the page's longest pause`, goal: 1, floor: 0.4 },
+    (measure) => {
+      const ours = side(OURS, LARGE);
+      return closing([ours], () =>
+        measure(async () => {
+          await ours.before();
+          const ms = await longestPause(ours.work);
+          await ours.after?.();
+          return ms;
+        }),
+      );
+    },
+  );
 
 export const LINES = JOBS.map(againstDexie);
 export const LARGE_LINES = [...JOBS.map(againstFewer), ...JOBS.map(pauses)];

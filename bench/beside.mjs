@@ -11,11 +11,15 @@ const definitions = { queues: { rows: {} } };
 async function handleSome(broker, { job, readers }) {
   let left = OPERATIONS;
   const { promise, resolve } = Promise.withResolvers();
-  const activation = broker.activate("rows", async (...given) => {
-    await job.handler(...given);
-    left -= 1;
-    if (left === 0) resolve(activation.stop());
-  }, { maxReaders: readers });
+  const activation = broker.activate(
+    "rows",
+    async (...given) => {
+      await job.handler(...given);
+      left -= 1;
+      if (left === 0) resolve(activation.stop());
+    },
+    { maxReaders: readers },
+  );
   await promise;
 }
 
@@ -28,15 +32,40 @@ function line(id, title, work, { job = NOTHING, readers = 1, options = ownKey })
     await fill(broker, size, options, job);
     let before;
     return {
-      before: async () => { before = await broker.count("rows"); },
+      before: async () => {
+        before = await broker.count("rows");
+      },
       work: (round) => work(broker, { job, readers, options }, round),
-      after: async () => check(Math.abs(await broker.count("rows") - before) >= OPERATIONS, true, "whether the length of the queue has changed"),
+      after: async () =>
+        check(
+          Math.abs((await broker.count("rows")) - before) >= OPERATIONS,
+          true,
+          "whether the length of the queue has changed",
+        ),
     };
   };
-  const run = ({ rounds }, tell) => withBroker((few) => withBroker(async (many) => {
-    return interleave({ rounds, operations: OPERATIONS, bare: await side(few, SIZES.bare), ours: await side(many, SIZES.ours) }, tell);
-  }, { definitions }), { definitions });
-  return { id: `${id}-many`, title: `${title} beside 20 000 messages`, against: "beside 2 000", goal: 0.67, floor: 0.5, run };
+  const run = ({ rounds }, tell) =>
+    withBroker(
+      (few) =>
+        withBroker(
+          async (many) => {
+            return interleave(
+              { rounds, operations: OPERATIONS, bare: await side(few, SIZES.bare), ours: await side(many, SIZES.ours) },
+              tell,
+            );
+          },
+          { definitions },
+        ),
+      { definitions },
+    );
+  return {
+    id: `${id}-many`,
+    title: `${title} beside 20 000 messages`,
+    against: "beside 2 000",
+    goal: 0.67,
+    floor: 0.5,
+    run,
+  };
 }
 
 export const LINES = [

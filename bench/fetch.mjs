@@ -36,7 +36,11 @@ async function onlineWrites({ rounds, quick }, tell) {
   const side = (send, count) => ({
     work: async () => {
       for (let n = 0; n < operations; n += 1) {
-        const response = await send(ENDPOINT, { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body(n)) });
+        const response = await send(ENDPOINT, {
+          method: "POST",
+          headers: { "Content-Type": "application/json" },
+          body: JSON.stringify(body(n)),
+        });
         check(response.status, 200, "the status");
         await response.json();
       }
@@ -44,9 +48,16 @@ async function onlineWrites({ rounds, quick }, tell) {
     after: async () => count && check(await count(), 0, "the number of stored requests"),
   });
   try {
-    const sides = { [OURS]: side(offline.fetch, offline.flush), Dexie: side(withDexie, () => db.requests.count()), [PLAIN]: side(fetch) };
+    const sides = {
+      [OURS]: side(offline.fetch, offline.flush),
+      Dexie: side(withDexie, () => db.requests.count()),
+      [PLAIN]: side(fetch),
+    };
     // A difference of two times varies more than either, so it needs more rounds.
-    return await race({ rounds: quick ? rounds : 3 * rounds, operations, sides, rivals: ["Dexie"], addedTo: PLAIN }, tell);
+    return await race(
+      { rounds: quick ? rounds : 3 * rounds, operations, sides, rivals: ["Dexie"], addedTo: PLAIN },
+      tell,
+    );
   } finally {
     await offline.close();
     await Promise.all([deleteBroker(name), db.delete()]);
@@ -59,7 +70,8 @@ async function deleteDatabases(part) {
   for (const { name } of await indexedDB.databases()) {
     if (!name.includes(part)) continue;
     const db = await promised(indexedDB.open(name));
-    for (const store of db.objectStoreNames) records += await promised(db.transaction(store).objectStore(store).count());
+    for (const store of db.objectStoreNames)
+      records += await promised(db.transaction(store).objectStore(store).count());
     db.close();
     await promised(indexedDB.deleteDatabase(name));
   }
@@ -78,31 +90,51 @@ function firstVisit(page) {
   return {
     async work() {
       database = unique();
-      frame = Object.assign(document.createElement("iframe"), { hidden: true, src: `/bench-first-visit/${page}.html?${database}` });
+      frame = Object.assign(document.createElement("iframe"), {
+        hidden: true,
+        src: `/bench-first-visit/${page}.html?${database}`,
+      });
       const over = new AbortController();
       await new Promise((resolve, reject) => {
-        addEventListener("message", ({ source, data }) => {
-          if (source !== frame.contentWindow) return;
-          if (data.error) reject(new Error(data.error));
-          else resolve();
-        }, { signal: over.signal });
+        addEventListener(
+          "message",
+          ({ source, data }) => {
+            if (source !== frame.contentWindow) return;
+            if (data.error) reject(new Error(data.error));
+            else resolve();
+          },
+          { signal: over.signal },
+        );
         frame.onload = () => frame.contentDocument?.scripts.length || reject(new Error(`${page}.html was not built`));
         document.body.append(frame);
       }).finally(() => over.abort());
       const files = frame.contentWindow.performance.getEntriesByType("resource");
-      check(files.length > 0 && files.every((file) => file.encodedBodySize > 0), true, "that every download has a size");
+      check(
+        files.length > 0 && files.every((file) => file.encodedBodySize > 0),
+        true,
+        "that every download has a size",
+      );
       return files.reduce((bytes, file) => bytes + file.encodedBodySize, 0) / 1_024;
     },
     async after() {
       frame.remove();
-      check(await deleteDatabases(database) > 0, true, "that the order is stored");
+      check((await deleteDatabases(database)) > 0, true, "that the order is stored");
     },
   };
 }
 
 /** @param {Settings} settings @param {Tell} tell @returns {Promise<Result>} */
 function firstSave({ rounds }, tell) {
-  return race({ rounds, warmUp: 1, operations: 1, rivals: ["Dexie"], sides: { [OURS]: firstVisit("pocket-broker"), Dexie: firstVisit("dexie") } }, tell);
+  return race(
+    {
+      rounds,
+      warmUp: 1,
+      operations: 1,
+      rivals: ["Dexie"],
+      sides: { [OURS]: firstVisit("pocket-broker"), Dexie: firstVisit("dexie") },
+    },
+    tell,
+  );
 }
 
 /** @returns {Promise<Result & { each: Record<string, number> }>} */
@@ -113,13 +145,31 @@ async function firstBytes() {
     await after();
     return kib;
   };
-  const each = { [OURS]: await kibOf(firstVisit("pocket-broker")), Dexie: await kibOf(firstVisit("dexie")), limit: LIMIT_KIB };
+  const each = {
+    [OURS]: await kibOf(firstVisit("pocket-broker")),
+    Dexie: await kibOf(firstVisit("dexie")),
+    limit: LIMIT_KIB,
+  };
   return { ...once(LIMIT_KIB, each[OURS]), each };
 }
 
 export const LINES = [
-  { id: "fetch-online", title: "the time that offline.fetch adds to an online write", against: "what Dexie's add and delete add", goal: 1, floor: { chromium: 0.33, firefox: 0.52 }, run: onlineWrites },
-  { id: "fetch-first-save", title: "from navigation to the first stored offline.fetch, at 400 kbit/s and 150 ms", against: "the same page with Dexie", goal: 1, floor: 1.3, run: firstSave },
+  {
+    id: "fetch-online",
+    title: "the time that offline.fetch adds to an online write",
+    against: "what Dexie's add and delete add",
+    goal: 1,
+    floor: { chromium: 0.33, firefox: 0.52 },
+    run: onlineWrites,
+  },
+  {
+    id: "fetch-first-save",
+    title: "from navigation to the first stored offline.fetch, at 400 kbit/s and 150 ms",
+    against: "the same page with Dexie",
+    goal: 1,
+    floor: 1.3,
+    run: firstSave,
+  },
   {
     id: "fetch-first-bytes",
     title: "scripts downloaded before the first stored offline.fetch, in KiB after gzip",

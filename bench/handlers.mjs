@@ -15,10 +15,12 @@ async function dexieLoop(table, readers, handler) {
   for (;;) {
     const rows = await table.limit(readers).toArray();
     if (rows.length === 0) return;
-    await Promise.all(rows.map(async (row) => {
-      await handler(row);
-      await table.delete(row.id);
-    }));
+    await Promise.all(
+      rows.map(async (row) => {
+        await handler(row);
+        await table.delete(row.id);
+      }),
+    );
   }
 }
 
@@ -35,7 +37,9 @@ function draining(broker, operations, [handler, maxReaders], fill) {
   let handled;
   return {
     before: fill,
-    work: async () => { ({ handled } = await broker.drain("rows", handler, { maxReaders })); },
+    work: async () => {
+      ({ handled } = await broker.drain("rows", handler, { maxReaders }));
+    },
     after: async () => {
       check(handled, operations, "messages handled");
       check(await broker.count("rows"), 0, "messages left");
@@ -46,40 +50,59 @@ function draining(broker, operations, [handler, maxReaders], fill) {
 export const NOTHING = { bodyOf: body, byHand: () => {}, handler: () => {} };
 /** Stored requests for a server that takes 20 ms. */
 export const REQUESTS = {
-  bodyOf: (n) => ({ url: new URL("/bench-slow", location.href).href, method: "POST", headers: [["content-type", "application/json"]], body: JSON.stringify(body(n)) }),
-  byHand: async ({ url, method, headers, body: sent }) => check((await fetch(url, { method, headers, body: sent })).status, 200, "the status of an answer"),
+  bodyOf: (n) => ({
+    url: new URL("/bench-slow", location.href).href,
+    method: "POST",
+    headers: [["content-type", "application/json"]],
+    body: JSON.stringify(body(n)),
+  }),
+  byHand: async ({ url, method, headers, body: sent }) =>
+    check((await fetch(url, { method, headers, body: sent })).status, 200, "the status of an answer"),
   handler: replay(),
 };
 
 /** Each reader handles a message and commits. `step(probe)` makes the requests of that commit. */
 const probing = (probe, step, { readers, operations, job }) => ({
   before: () => probe.fill(operations),
-  work: () => Promise.all(Array.from({ length: readers }, async () => {
-    for (let n = 0; n < operations; n += readers) {
-      await job.byHand(job.bodyOf(n));
-      await step(probe);
-    }
-  })),
+  work: () =>
+    Promise.all(
+      Array.from({ length: readers }, async () => {
+        for (let n = 0; n < operations; n += readers) {
+          await job.byHand(job.bodyOf(n));
+          await step(probe);
+        }
+      }),
+    ),
   after: () => probe.cancel(),
 });
 
 /** `isSingly`: each message has a commit of its own, and so a record that its handler's commit must delete. */
 function line({ readers, options, operations, isSingly = false, job = NOTHING, step, ...shown }) {
-  const run = ({ rounds }, tell) => withDurability("strict", () => withProbe((probe) => withBroker(async (broker) => {
-    const db = new Dexie(`${broker.name}-dexie`);
-    db.version(1).stores({ rows: "++id" });
-    const numbers = Array.from({ length: operations }, (_, n) => n);
-    const sides = {
-      Dexie: {
-        before: () => db.rows.bulkAdd(numbers.map(job.bodyOf)),
-        work: () => dexieLoop(db.rows, readers, job.byHand),
-        after: async () => check(await db.rows.count(), 0, "rows left"),
-      },
-      [OURS]: draining(broker, operations, [job.handler, readers], () => fill(broker, operations, options, { isSingly, bodyOf: job.bodyOf })),
-      ...(step && { [PROBE]: probing(probe, step, { readers, operations, job }) }),
-    };
-    return race({ rounds, operations, sides, rivals: ["Dexie"] }, tell).finally(() => db.delete());
-  }, { definitions })));
+  const run = ({ rounds }, tell) =>
+    withDurability("strict", () =>
+      withProbe((probe) =>
+        withBroker(
+          async (broker) => {
+            const db = new Dexie(`${broker.name}-dexie`);
+            db.version(1).stores({ rows: "++id" });
+            const numbers = Array.from({ length: operations }, (_, n) => n);
+            const sides = {
+              Dexie: {
+                before: () => db.rows.bulkAdd(numbers.map(job.bodyOf)),
+                work: () => dexieLoop(db.rows, readers, job.byHand),
+                after: async () => check(await db.rows.count(), 0, "rows left"),
+              },
+              [OURS]: draining(broker, operations, [job.handler, readers], () =>
+                fill(broker, operations, options, { isSingly, bodyOf: job.bodyOf }),
+              ),
+              ...(step && { [PROBE]: probing(probe, step, { readers, operations, job }) }),
+            };
+            return race({ rounds, operations, sides, rivals: ["Dexie"] }, tell).finally(() => db.delete());
+          },
+          { definitions },
+        ),
+      ),
+    );
   return { ...shown, against: "a Dexie loop that deletes each row after its handler", run };
 }
 
@@ -102,7 +125,12 @@ async function drainBacklogs() {
 }
 
 /** One run serves the lines for time and memory. */
-const backlogs = { results: undefined, release() { this.results = undefined; } };
+const backlogs = {
+  results: undefined,
+  release() {
+    this.results = undefined;
+  },
+};
 
 const backlogLine = (figure, shown) => ({
   ...shown,
@@ -118,15 +146,76 @@ const backlogLine = (figure, shown) => ({
 });
 
 export const BACKLOG_LINES = [
-  backlogLine("time", { id: "backlog", title: "handle 10 000 keys with 8 readers, per message", goal: 0.8, floor: 0.64 }),
-  backlogLine("memory", { id: "backlog-memory", title: "WebAssembly memory after handling 10 000 keys, in MiB", goal: 0.9, floor: 0.72 }),
+  backlogLine("time", {
+    id: "backlog",
+    title: "handle 10 000 keys with 8 readers, per message",
+    goal: 0.8,
+    floor: 0.64,
+  }),
+  backlogLine("memory", {
+    id: "backlog-memory",
+    title: "WebAssembly memory after handling 10 000 keys, in MiB",
+    goal: 0.9,
+    floor: 0.72,
+  }),
 ];
 
 export const LINES = [
-  line({ id: "handle-one-key", title: "handle one key with one reader", readers: 1, options: () => ({ key: "row" }), operations: 200, step: (probe) => probe.changeLane(false), goal: 1, floor: 0.45 }),
-  line({ id: "handle-singly", title: "the same, if each message was enqueued by itself", readers: 1, options: () => ({ key: "row" }), operations: 100, isSingly: true }),
-  line({ id: "handle-keys", title: "handle a key per message with one reader", readers: 1, options: ownKey, operations: 100, step: (probe) => probe.handleKey(), goal: 0.7, floor: { chromium: 0.2, firefox: 0.33 } }),
-  line({ id: "handle-keys-8", title: "handle a key per message with 8 readers", readers: 8, options: ownKey, operations: 200, goal: { chromium: 0.4, firefox: 0.9 }, floor: { chromium: 0.32, firefox: 0.44 } }),
-  line({ id: "handle-unordered-8", title: "handle unordered messages with 8 readers", readers: 8, options: () => ({ ordered: false }), operations: 200, goal: { chromium: 0.8, firefox: 1 }, floor: { chromium: 0.64, firefox: 0.8 } }),
-  line({ id: "replay", title: "replay 200 requests with 4 readers, to a server that takes 20 ms", readers: 4, options: ownKey, operations: 200, job: REQUESTS, step: (probe) => probe.handleKey(), goal: 1, floor: 0.6 }),
+  line({
+    id: "handle-one-key",
+    title: "handle one key with one reader",
+    readers: 1,
+    options: () => ({ key: "row" }),
+    operations: 200,
+    step: (probe) => probe.changeLane(false),
+    goal: 1,
+    floor: 0.45,
+  }),
+  line({
+    id: "handle-singly",
+    title: "the same, if each message was enqueued by itself",
+    readers: 1,
+    options: () => ({ key: "row" }),
+    operations: 100,
+    isSingly: true,
+  }),
+  line({
+    id: "handle-keys",
+    title: "handle a key per message with one reader",
+    readers: 1,
+    options: ownKey,
+    operations: 100,
+    step: (probe) => probe.handleKey(),
+    goal: 0.7,
+    floor: { chromium: 0.2, firefox: 0.33 },
+  }),
+  line({
+    id: "handle-keys-8",
+    title: "handle a key per message with 8 readers",
+    readers: 8,
+    options: ownKey,
+    operations: 200,
+    goal: { chromium: 0.4, firefox: 0.9 },
+    floor: { chromium: 0.32, firefox: 0.44 },
+  }),
+  line({
+    id: "handle-unordered-8",
+    title: "handle unordered messages with 8 readers",
+    readers: 8,
+    options: () => ({ ordered: false }),
+    operations: 200,
+    goal: { chromium: 0.8, firefox: 1 },
+    floor: { chromium: 0.64, firefox: 0.8 },
+  }),
+  line({
+    id: "replay",
+    title: "replay 200 requests with 4 readers, to a server that takes 20 ms",
+    readers: 4,
+    options: ownKey,
+    operations: 200,
+    job: REQUESTS,
+    step: (probe) => probe.handleKey(),
+    goal: 1,
+    floor: 0.6,
+  }),
 ];

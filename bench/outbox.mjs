@@ -14,11 +14,16 @@ function enqueueLine(id, rival, marks) {
     const [operations, name, peerName] = [100, unique(), unique()];
     const [outbox, peer] = [await openOutbox(name), await LIBRARIES[rival](peerName)];
     const side = (add, count) => ({
-      work: async (round) => { for (let n = 0; n < operations; n += 1) await add(body(round * operations + n)); },
+      work: async (round) => {
+        for (let n = 0; n < operations; n += 1) await add(body(round * operations + n));
+      },
       after: async (round) => check(await count(), (round + 1) * operations, "the number of records"),
     });
     try {
-      const sides = { [OURS]: side((value) => outbox.enqueue("rows", value), outbox.count), [rival]: side(peer.add, peer.count) };
+      const sides = {
+        [OURS]: side((value) => outbox.enqueue("rows", value), outbox.count),
+        [rival]: side(peer.add, peer.count),
+      };
       return await race({ rounds, operations, sides, rivals: [rival] }, tell);
     } finally {
       await peer.close();
@@ -26,7 +31,13 @@ function enqueueLine(id, rival, marks) {
       await deleteBroker(name);
     }
   };
-  return { id, title: "one awaited outbox.enqueue", against: rival, ...marks, run: ({ rounds }, tell) => withDurability("strict", () => run(rounds, tell)) };
+  return {
+    id,
+    title: "one awaited outbox.enqueue",
+    against: rival,
+    ...marks,
+    run: ({ rounds }, tell) => withDurability("strict", () => run(rounds, tell)),
+  };
 }
 
 function relayLine({ operations, ...shown }) {
@@ -55,11 +66,15 @@ function relayLine({ operations, ...shown }) {
     [BARE]: side(async (staging) => check(await staging.takeAll(1_000), operations, "the number of records read")),
     [OURS]: side(relay, async (broker) => check(await broker.count("rows"), operations, "the number of messages")),
   });
-  return { ...shown, against: "getAll(1 000) + delete range until empty", run: (_, tell) => race({ rounds: 5, warmUp: 1, operations, sides: sides(), rivals: [BARE] }, tell) };
+  return {
+    ...shown,
+    against: "getAll(1 000) + delete range until empty",
+    run: (_, tell) => race({ rounds: 5, warmUp: 1, operations, sides: sides(), rivals: [BARE] }, tell),
+  };
 }
 
 /** The MiB of WebAssembly memory in a new worker after it has relayed a backlog. That memory never shrinks, so this is its peak. */
-const memoryFor = async (records) => await askWorker("./relay-memory.mjs", records) / 2 ** 20;
+const memoryFor = async (records) => (await askWorker("./relay-memory.mjs", records)) / 2 ** 20;
 
 export const LINES = [
   enqueueLine("outbox", BARE, { goal: 0.9, floor: 0.5 }),
@@ -70,7 +85,11 @@ export const LINES = [
     against: "Dexie",
     goal: 1,
     floor: 0.8,
-    run: ({ rounds }, tell) => race({ rounds, operations: 1, rivals: ["Dexie"], sides: { [OURS]: coldStart("outbox"), Dexie: coldStart("Dexie") } }, tell),
+    run: ({ rounds }, tell) =>
+      race(
+        { rounds, operations: 1, rivals: ["Dexie"], sides: { [OURS]: coldStart("outbox"), Dexie: coldStart("Dexie") } },
+        tell,
+      ),
   },
   relayLine({ id: "relay", title: "relay 10 000 records", operations: 10_000, goal: 0.5, floor: 0.4 }),
   {

@@ -33,11 +33,19 @@ async function fill(broker, size) {
   for (let n = 0; n < size; n += 1) (n % 100 === 3 ? failed : n % 10 === 7 ? delayed : ready).push(`note-${n}`);
   const enqueue = async (keys, options) => {
     for (let done = 0; done < keys.length; done += PIECE) {
-      await Promise.all(keys.slice(done, done + PIECE).map((key, n) => broker.enqueue(QUEUE, body(done + n), { key, ...options })));
+      await Promise.all(
+        keys.slice(done, done + PIECE).map((key, n) => broker.enqueue(QUEUE, body(done + n), { key, ...options })),
+      );
     }
   };
   await enqueue(failed);
-  await broker.drain(QUEUE, () => { throw new UnrecoverableError("Refused"); }, { maxReaders: 16 });
+  await broker.drain(
+    QUEUE,
+    () => {
+      throw new UnrecoverableError("Refused");
+    },
+    { maxReaders: 16 },
+  );
   await enqueue(delayed, { delay: YEAR });
   await enqueue(ready);
   const checkCounts = async () => {
@@ -60,7 +68,10 @@ const shared = {
   /** @param {number} size */
   async queue(size) {
     if (!this.queues.has(size)) {
-      const broker = await openBroker(`bench-${crypto.randomUUID()}`, { definitions: { queues: { [QUEUE]: {} } }, durability: "strict" });
+      const broker = await openBroker(`bench-${crypto.randomUUID()}`, {
+        definitions: { queues: { [QUEUE]: {} } },
+        durability: "strict",
+      });
       this.names.push(broker.name);
       this.queues.set(size, await fill(broker, size));
     }
@@ -82,7 +93,10 @@ function nextKeys(queue) {
   const { ready } = queue;
   queue.turn += 1;
   const start = Math.floor(((queue.turn * GOLDEN_RATIO) % 1) * ready.length);
-  return Array.from({ length: OPERATIONS }, (_, n) => ready[(start + Math.floor(n * ready.length / OPERATIONS)) % ready.length]);
+  return Array.from(
+    { length: OPERATIONS },
+    (_, n) => ready[(start + Math.floor((n * ready.length) / OPERATIONS)) % ready.length],
+  );
 }
 
 const pendingOf = (broker, key) => broker.pending(QUEUE, { key }).toArray();
@@ -91,7 +105,8 @@ const pendingOf = (broker, key) => broker.pending(QUEUE, { key }).toArray();
 const CALLS = {
   pending: {
     call: pendingOf,
-    after: (_, key, rows) => check(rows.map((row) => `${row.key} ${row.state}`).join(), `${key} ready`, "what is pending"),
+    after: (_, key, rows) =>
+      check(rows.map((row) => `${row.key} ${row.state}`).join(), `${key} ready`, "what is pending"),
   },
   cancel: {
     call: (broker, key) => broker.cancel(QUEUE, { key }),
@@ -102,7 +117,8 @@ const CALLS = {
   },
   replace: {
     call: (broker, key) => broker.enqueue(QUEUE, body(0), { key, replace: true }),
-    after: async (broker, key, id) => check((await pendingOf(broker, key)).map((row) => row.messageId).join(), id, `what is pending for ${key}`),
+    after: async (broker, key, id) =>
+      check((await pendingOf(broker, key)).map((row) => row.messageId).join(), id, `what is pending for ${key}`),
   },
 };
 
@@ -132,6 +148,9 @@ export const LINES = Object.entries(CALLS).map(([name, { call, after }]) => ({
       };
     };
     const sides = { bare: await side(FEW), ours: await side(Math.max(FEW, largest)) };
-    return interleave({ rounds: MORE_ROUNDS * rounds, warmUp: MORE_ROUNDS * WARM_UP, operations: OPERATIONS, ...sides }, tell);
+    return interleave(
+      { rounds: MORE_ROUNDS * rounds, warmUp: MORE_ROUNDS * WARM_UP, operations: OPERATIONS, ...sides },
+      tell,
+    );
   },
 }));

@@ -12,7 +12,12 @@ const PAGE = 500;
 const IS_FIREFOX = navigator.userAgent.includes("Firefox");
 
 /** The keys of message `n`, which has a lane of its own. */
-const keysOf = (n) => ({ conversations: n, members: ["l", SERVICE, `row-${n}`, 5], messages: [2 * n + 1, 1, 0], turns: [1, 0, 5, n, 2 * n + 1] });
+const keysOf = (n) => ({
+  conversations: n,
+  members: ["l", SERVICE, `row-${n}`, 5],
+  messages: [2 * n + 1, 1, 0],
+  turns: [1, 0, 5, n, 2 * n + 1],
+});
 const prefix = (...parts) => IDBKeyRange.bound(parts, [...parts, []]);
 
 export class Probe {
@@ -122,7 +127,11 @@ export class Probe {
     const [done, next] = [keysOf(this.#first), keysOf(this.#first + 1)];
     this.#first += 1;
     const commit = this.#write((stores) => {
-      const reads = [stores.conversations.get(done.conversations), stores.conversations.get(next.conversations), stores.messages.get(next.messages)];
+      const reads = [
+        stores.conversations.get(done.conversations),
+        stores.conversations.get(next.conversations),
+        stores.messages.get(next.messages),
+      ];
       for (const [name, key] of Object.entries(done)) stores[name].delete(key);
       stores.conversations.put(this.#samples.conversations, next.conversations);
       return Promise.all(reads.map(promised));
@@ -143,14 +152,24 @@ export class Probe {
       for (const { conversations } of batch) stores.conversations.put(this.#samples.conversations, conversations);
     }, "relaxed");
     const [sending, released] = [send(runs), Promise.withResolvers()];
-    await Promise.all([sending, ...batch.map(({ conversations }) => new Promise((granted) => {
-      navigator.locks.request(`${this.#db.name} ${conversations}`, () => granted() ?? released.promise);
-    }))]);
+    await Promise.all([
+      sending,
+      ...batch.map(
+        ({ conversations }) =>
+          new Promise((granted) => {
+            navigator.locks.request(`${this.#db.name} ${conversations}`, () => granted() ?? released.promise);
+          }),
+      ),
+    ]);
     await this.#write(async (stores) => {
       await promised(stores.conversations.getAll(all("conversations")));
       for (const name of ["conversations", "messages", "turns"]) stores[name].delete(all(name));
       // Keys such as "row-99" and "row-100" do not sort by age, so this takes a range for each length.
-      for (const keys of Map.groupBy(batch.map(({ members }) => members), (key) => key[2].length).values()) stores.members.delete(IDBKeyRange.bound(keys[0], keys.at(-1)));
+      for (const keys of Map.groupBy(
+        batch.map(({ members }) => members),
+        (key) => key[2].length,
+      ).values())
+        stores.members.delete(IDBKeyRange.bound(keys[0], keys.at(-1)));
     });
     released.resolve();
   }

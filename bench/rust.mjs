@@ -19,9 +19,13 @@ async function openJavaScript(name) {
     async handle(count, maxReaders) {
       const numbers = [];
       const { promise: allHandled, resolve } = Promise.withResolvers();
-      const activation = broker.activate("orders", ([order]) => {
-        if (numbers.push(order.body.n) === count) resolve();
-      }, { maxReaders });
+      const activation = broker.activate(
+        "orders",
+        ([order]) => {
+          if (numbers.push(order.body.n) === count) resolve();
+        },
+        { maxReaders },
+      );
       await allHandled;
       await activation.stop();
       return numbers;
@@ -35,7 +39,9 @@ function side(app, { operations, readers, keyOf }) {
   let handled;
   return {
     before: () => Promise.all(Array.from({ length: operations }, (_, n) => app.enqueue(body(n), keyOf(n)))),
-    work: async () => { handled = await app.handle(operations, readers); },
+    work: async () => {
+      handled = await app.handle(operations, readers);
+    },
     after: async () => {
       check(new Set(handled).size, operations, "messages handled");
       check(await app.left(), 0, "messages left");
@@ -55,19 +61,44 @@ async function withApp(open, work) {
 }
 
 function line(id, title, job) {
-  const run = ({ rounds }, tell) => withApp(openRust, (rust) => withApp(openJavaScript, (js) => {
-    const sides = { JavaScript: side(js, job), Rust: side(rust, job) };
-    // The sides are close, so telling them apart takes more rounds.
-    return race({ rounds: 3 * rounds, operations: job.operations, sides, ours: "Rust", rivals: ["JavaScript"] }, tell);
-  }));
-  return { id, title, against: "the same handler in JavaScript", goal: 1, floor: { chromium: 0.75, firefox: 0.9 }, run };
+  const run = ({ rounds }, tell) =>
+    withApp(openRust, (rust) =>
+      withApp(openJavaScript, (js) => {
+        const sides = { JavaScript: side(js, job), Rust: side(rust, job) };
+        // The sides are close, so telling them apart takes more rounds.
+        return race(
+          { rounds: 3 * rounds, operations: job.operations, sides, ours: "Rust", rivals: ["JavaScript"] },
+          tell,
+        );
+      }),
+    );
+  return {
+    id,
+    title,
+    against: "the same handler in JavaScript",
+    goal: 1,
+    floor: { chromium: 0.75, firefox: 0.9 },
+    run,
+  };
 }
 
 const ownKey = (n) => `row-${n}`;
 
 export const LINES = [
   line("rust-one-key", "handle one key with one reader, in Rust", { readers: 1, keyOf: () => "row", operations: 200 }),
-  line("rust-keys", "handle a key per message with one reader, in Rust", { readers: 1, keyOf: ownKey, operations: 100 }),
-  line("rust-keys-8", "handle a key per message with 8 readers, in Rust", { readers: 8, keyOf: ownKey, operations: 200 }),
-  line("rust-unordered-8", "handle unordered messages with 8 readers, in Rust", { readers: 8, keyOf: () => undefined, operations: 200 }),
+  line("rust-keys", "handle a key per message with one reader, in Rust", {
+    readers: 1,
+    keyOf: ownKey,
+    operations: 100,
+  }),
+  line("rust-keys-8", "handle a key per message with 8 readers, in Rust", {
+    readers: 8,
+    keyOf: ownKey,
+    operations: 200,
+  }),
+  line("rust-unordered-8", "handle unordered messages with 8 readers, in Rust", {
+    readers: 8,
+    keyOf: () => undefined,
+    operations: 200,
+  }),
 ];

@@ -16,15 +16,26 @@ const MEGABYTE = 1_000_000;
 const ALLOWED_MEGABYTES = 50;
 const WAYS = ["by hand", "a file", "a form, with progress", "another URL from request", "a form from request"];
 
-const { values: { browser: browsers, megabytes: sizes } } = parseArgs({
-  options: { browser: { type: "string", multiple: true, default: ["chromium", "firefox"] }, megabytes: { type: "string", multiple: true, default: ["150", "1500"] } },
+const {
+  values: { browser: browsers, megabytes: sizes },
+} = parseArgs({
+  options: {
+    browser: { type: "string", multiple: true, default: ["chromium", "firefox"] },
+    megabytes: { type: "string", multiple: true, default: ["150", "1500"] },
+  },
 });
 
 let received = 0;
 const server = await serve({
   handle(request, response) {
-    if (request.url === "/empty") response.writeHead(200, { "Content-Type": "text/html" }).end("<!doctype html><title>Uploads</title>");
-    else if (request.url === "/upload") request.on("data", (chunk) => { received += chunk.length; }).on("end", () => response.end());
+    if (request.url === "/empty")
+      response.writeHead(200, { "Content-Type": "text/html" }).end("<!doctype html><title>Uploads</title>");
+    else if (request.url === "/upload")
+      request
+        .on("data", (chunk) => {
+          received += chunk.length;
+        })
+        .on("end", () => response.end());
     else return false;
     return true;
   },
@@ -33,7 +44,7 @@ const server = await serve({
 /** The kernel's own peak, so that no short one is missed. A process that has ended counts as 0. */
 function peakOf(pid) {
   try {
-    return Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))[1]) * 1_024 / MEGABYTE;
+    return (Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))[1]) * 1_024) / MEGABYTE;
   } catch {
     return 0;
   }
@@ -51,23 +62,29 @@ async function measure(name, way, path, bytes) {
   const browser = await launch(name, { networkEnabled: false, protocolTimeout: 1_800_000 });
   try {
     const page = await openPage(browser, `${server.url}empty`);
-    const input = await page.evaluateHandle(() => document.body.appendChild(Object.assign(document.createElement("input"), { type: "file" })));
+    const input = await page.evaluateHandle(() =>
+      document.body.appendChild(Object.assign(document.createElement("input"), { type: "file" })),
+    );
     await input.uploadFile(path);
-    await page.evaluate(`import("/bench/upload-page.mjs").then(async ({ WAYS }) => { globalThis.send = await WAYS[${JSON.stringify(way)}](); })`);
+    await page.evaluate(
+      `import("/bench/upload-page.mjs").then(async ({ WAYS }) => { globalThis.send = await WAYS[${JSON.stringify(way)}](); })`,
+    );
     const { pid } = browser.process();
     const pages = processesOf(pid, "renderer");
     const growth = watchPeaks(processesOf(pid));
     const began = performance.now();
     received = 0;
     await input.evaluate(({ files }) => globalThis.send(files[0]));
-    if (received < bytes || received > bytes + 1_000) throw new Error(`The server got ${received} bytes for a file of ${bytes}.`);
+    if (received < bytes || received > bytes + 1_000)
+      throw new Error(`The server got ${received} bytes for a file of ${bytes}.`);
     return { page: growth(pages), all: growth(), seconds: (performance.now() - began) / 1_000 };
   } finally {
     await browser.close();
   }
 }
 
-const row = (way, ...cells) => console.log([way.padEnd(26), ...cells.map((cell) => (cell.toFixed?.(0) ?? cell).padStart(14))].join("").trimEnd());
+const row = (way, ...cells) =>
+  console.log([way.padEnd(26), ...cells.map((cell) => (cell.toFixed?.(0) ?? cell).padStart(14))].join("").trimEnd());
 
 const folder = await mkdtemp(join(tmpdir(), "pocket-broker-upload-"));
 try {

@@ -12,10 +12,11 @@ function formOf(file) {
   return form;
 }
 
-const settled = (target, event) => new Promise((resolve, reject) => {
-  target[event] = () => resolve(target.result);
-  target.onerror = () => reject(target.error);
-});
+const settled = (target, event) =>
+  new Promise((resolve, reject) => {
+    target[event] = () => resolve(target.result);
+    target.onerror = () => reject(target.error);
+  });
 
 async function byHand() {
   const opening = indexedDB.open("by-hand");
@@ -25,7 +26,10 @@ async function byHand() {
     const writing = db.transaction("files", "readwrite");
     writing.objectStore("files").put(file, 1);
     await settled(writing, "oncomplete");
-    await fetch(UPLOAD, { method: "POST", body: await settled(db.transaction("files").objectStore("files").get(1), "onsuccess") });
+    await fetch(UPLOAD, {
+      method: "POST",
+      body: await settled(db.transaction("files").objectStore("files").get(1), "onsuccess"),
+    });
   };
 }
 
@@ -46,5 +50,7 @@ export const WAYS = {
   "a file": staged((file) => file),
   "a form, with progress": staged(formOf, { progress: true }),
   "another URL from request": staged((file) => file, { request: (request) => new Request(UPLOAD, request) }),
-  "a form from request": staged((file) => file, { request: async (request) => new Request(request.url, { method: "POST", body: formOf(await request.blob()) }) }),
+  "a form from request": staged((file) => file, {
+    request: async (request) => new Request(request.url, { method: "POST", body: formOf(await request.blob()) }),
+  }),
 };

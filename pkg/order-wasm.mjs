@@ -35,7 +35,9 @@ function bodiesOf(wasm) {
 function compare(bodies) {
   const pieces = new Map();
   const functions = bodies.map((body, index) => {
-    const own = new Set(Array.from({ length: Math.max(0, body.length - PIECE + 1) }, (_, at) => body.slice(at, at + PIECE)));
+    const own = new Set(
+      Array.from({ length: Math.max(0, body.length - PIECE + 1) }, (_, at) => body.slice(at, at + PIECE)),
+    );
     const entry = { index, size: body.length, weight: (own.size + 1) ** -LENGTH_EXPONENT, score: 0, pieces: [] };
     for (const text of own) {
       if (!pieces.has(text)) pieces.set(text, { owners: [], inWindow: 0 });
@@ -44,7 +46,8 @@ function compare(bodies) {
     return entry;
   });
   for (const piece of pieces.values()) {
-    if (piece.owners.length > 1 && piece.owners.length <= COMMON) for (const owner of piece.owners) owner.pieces.push(piece);
+    if (piece.owners.length > 1 && piece.owners.length <= COMMON)
+      for (const owner of piece.owners) owner.pieces.push(piece);
   }
   return functions;
 }
@@ -54,14 +57,15 @@ function slide({ pieces }, step) {
   for (const piece of pieces) {
     const wasIn = piece.inWindow > 0;
     piece.inWindow += step;
-    if (wasIn !== piece.inWindow > 0) for (const owner of piece.owners) owner.score += (step * owner.weight) / Math.sqrt(piece.owners.length);
+    if (wasIn !== piece.inWindow > 0)
+      for (const owner of piece.owners) owner.score += (step * owner.weight) / Math.sqrt(piece.owners.length);
   }
 }
 
 /** The next function is always the one that repeats most of the window. */
 function order(functions) {
   const [left, placed] = [new Set(functions), []];
-  for (let oldest = 0, size = 0; left.size > 0;) {
+  for (let oldest = 0, size = 0; left.size > 0; ) {
     let best;
     for (const entry of left) if (best === undefined || entry.score > best.score) best = entry;
     left.delete(best);
@@ -80,10 +84,18 @@ const withSize = (bytes) => [...leb128(bytes.length), ...bytes];
 
 const [file] = process.argv.slice(2);
 const wasm = readFileSync(file);
-const imported = WebAssembly.Module.imports(new WebAssembly.Module(wasm)).filter(({ kind }) => kind === "function").length;
+const imported = WebAssembly.Module.imports(new WebAssembly.Module(wasm)).filter(
+  ({ kind }) => kind === "function",
+).length;
 const names = [];
 for (const [place, { index }] of order(compare(bodiesOf(wasm))).entries()) {
   names[index] = [...leb128(imported + index), ...withSize(Buffer.from(`f${String(place).padStart(6, "0")}`))];
 }
 // The custom section (0) "name", with the subsection for functions (1).
-appendFileSync(file, Buffer.from([0, ...withSize([...withSize(Buffer.from("name")), 1, ...withSize([...leb128(names.length), ...names.flat()])])]));
+appendFileSync(
+  file,
+  Buffer.from([
+    0,
+    ...withSize([...withSize(Buffer.from("name")), 1, ...withSize([...leb128(names.length), ...names.flat()])]),
+  ]),
+);

@@ -16,7 +16,8 @@ function render({ online, open, orders }) {
   byId("switches").removeAttribute("aria-busy");
   keyed(byId("received"), orders, {
     key: ({ key }) => key,
-    create: ({ number, dish }) => el("li", { class: "fresh" }, el("strong", {}, dish), el("span", { class: "chip" }, `order ${number}`)),
+    create: ({ number, dish }) =>
+      el("li", { class: "fresh" }, el("strong", {}, dish), el("span", { class: "chip" }, `order ${number}`)),
     update() {},
   });
 }

@@ -30,7 +30,11 @@ const reasonFor = (status, body) => (status === 422 && body ? body : "The server
 /** @param {string} dish @returns {Promise<void>} */
 async function place(dish) {
   say("Sending…");
-  const response = await offline.fetch(ORDERS, { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify({ dish }) });
+  const response = await offline.fetch(ORDERS, {
+    method: "POST",
+    headers: { "Content-Type": "application/json" },
+    body: JSON.stringify({ dish }),
+  });
   // A direct refusal is not queued, so the dish stays in the form.
   if (!response.ok) return say(`Refused: ${reasonFor(response.status, await response.text())}`, { isProblem: true });
   input.value = "";
@@ -52,9 +56,19 @@ function action(label, dish, act) {
 function rowFor({ messageId, state, headers, body: request }) {
   const { dish } = JSON.parse(String(request.body));
   if (state !== "failed") return el("li", {}, el("strong", {}, dish), el("span", { class: "chip" }, "waiting"));
-  return el("li", {}, el("strong", {}, dish), el("span", { class: "chip problem" }, "refused"),
+  return el(
+    "li",
+    {},
+    el("strong", {}, dish),
+    el("span", { class: "chip problem" }, "refused"),
     el("p", { class: "hint" }, reasonFor(Number(headers.HttpStatus), headers.HttpBody)),
-    el("p", { class: "actions" }, action("Retry", dish, () => offline.retry({ messageId })), action("Discard", dish, () => offline.cancel({ messageId }))));
+    el(
+      "p",
+      { class: "actions" },
+      action("Retry", dish, () => offline.retry({ messageId })),
+      action("Discard", dish, () => offline.cancel({ messageId })),
+    ),
+  );
 }
 
 byId("order-form").addEventListener("submit", async (event) => {
@@ -67,18 +81,28 @@ byId("order-form").addEventListener("submit", async (event) => {
 });
 
 // The second click of a double click would submit the emptied form, or discard the row that has moved up.
-byId("browser").addEventListener("click", (event) => {
-  if (event.detail < 2) return;
-  event.preventDefault();
-  event.stopPropagation();
-}, { capture: true });
+byId("browser").addEventListener(
+  "click",
+  (event) => {
+    if (event.detail < 2) return;
+    event.preventDefault();
+    event.stopPropagation();
+  },
+  { capture: true },
+);
 
 offline.unsent.subscribe((requests) => {
   keyed(byId("unsent"), requests ?? [], {
-    key: ({ messageId, state }) => `${messageId} ${state === "failed"}`, create: rowFor, update() {}, rest: byId("unsent-title"),
+    key: ({ messageId, state }) => `${messageId} ${state === "failed"}`,
+    create: rowFor,
+    update() {},
+    rest: byId("unsent-title"),
   });
   // No value means "not known", which is not the same as none.
-  setText(byId("no-unsent"), requests ? "None." : offline.unsent.error ? "This browser’s storage can’t be read." : "Loading…");
+  setText(
+    byId("no-unsent"),
+    requests ? "None." : offline.unsent.error ? "This browser’s storage can’t be read." : "Loading…",
+  );
   byId("inspect").hidden = !requests?.length;
   if (requests?.length === 0 && byId("outcome").textContent?.startsWith("Saved")) say("");
   void showServer();

@@ -15,5 +15,7 @@ const current = location.pathname.split("/").at(-1) || "index.html";
 
 byId("pages").append(
   el("span", { class: "brand" }, "pocket-broker"),
-  ...Object.entries(PAGES).map(([file, label]) => el("a", { href: `./${file}`, ...(file === current && { "aria-current": "page" }) }, label)),
+  ...Object.entries(PAGES).map(([file, label]) =>
+    el("a", { href: `./${file}`, ...(file === current && { "aria-current": "page" }) }, label),
+  ),
 );

@@ -15,23 +15,28 @@ import { counted } from "./words.js";
 const LARGEST = 100_000_000;
 
 /** @param {number} bytes */
-const size = (bytes) => bytes < 100_000 ? `${Math.ceil(bytes / 1_000)} kB` : `${(bytes / 1_000_000).toFixed(1)} MB`;
+const size = (bytes) => (bytes < 100_000 ? `${Math.ceil(bytes / 1_000)} kB` : `${(bytes / 1_000_000).toFixed(1)} MB`);
 
 /** @param {PendingPhoto} photo */
 function createWaiting(photo) {
   const name = nameOf(photo);
-  return el("li", { class: "fresh", "data-what": name },
+  return el(
+    "li",
+    { class: "fresh", "data-what": name },
     el("strong", {}, name),
     el("button", { type: "button", class: "small", "aria-label": `Cancel: ${name}` }, "Cancel"),
     el("progress", { "aria-label": `Upload of ${name}` }),
-    el("span", { class: "t-why" }));
+    el("span", { class: "t-why" }),
+  );
 }
 
 /** @param {PendingPhoto} photo */
 function whileSending({ progress }) {
   if (!progress?.total) return "Sending…";
   const { loaded, total } = progress;
-  return loaded < total ? `${size(loaded)} of ${size(total)} sent` : `${size(total)} sent. The server is still reading.`;
+  return loaded < total
+    ? `${size(loaded)} of ${size(total)} sent`
+    : `${size(total)} sent. The server is still reading.`;
 }
 
 /** @param {PendingPhoto} photo */
@@ -55,7 +60,12 @@ function updateWaiting(row, photo) {
 
 /** @param {PendingPhoto[]} photos */
 function showWaiting(photos) {
-  keyed(byId("photos"), photos, { key: ({ messageId }) => messageId, create: createWaiting, update: updateWaiting, rest: byId("photos-title") });
+  keyed(byId("photos"), photos, {
+    key: ({ messageId }) => messageId,
+    create: createWaiting,
+    update: updateWaiting,
+    rest: byId("photos-title"),
+  });
   byId("no-photos").hidden = photos.length > 0;
   const retry = byId("retry-photos");
   retry.hidden = photos.every(({ lastError }) => lastError === null) && document.activeElement !== retry;
@@ -63,14 +73,19 @@ function showWaiting(photos) {
 
 /** @param {Broker} broker @param {File} file */
 async function add(broker, file) {
-  if (file.size > LARGEST) return log(`${file.name} was not added: the server takes at most ${size(LARGEST)}.`, { kind: "note" });
+  if (file.size > LARGEST)
+    return log(`${file.name} was not added: the server takes at most ${size(LARGEST)}.`, { kind: "note" });
   await addPhoto(broker, file);
   log(`${file.name} (${size(file.size)}) is stored.`);
 }
 
 /** @param {Broker} broker @param {HTMLElement} row */
 async function cancel(broker, { dataset: { key = "", what } }) {
-  log(await cancelPhoto(broker, key) ? `${what} is cancelled. If all of it was sent, the server may still accept it.` : `${what} was no longer waiting.`);
+  log(
+    (await cancelPhoto(broker, key))
+      ? `${what} is cancelled. If all of it was sent, the server may still accept it.`
+      : `${what} was no longer waiting.`,
+  );
 }
 
 /**
@@ -89,7 +104,10 @@ export function livePhotos(broker, act) {
     if (file) void act("Choose a photo", () => add(broker, file));
   });
   byId("sample-photo").addEventListener("click", () => void act("Add a sample", () => add(broker, samplePicture())));
-  byId("retry-photos").addEventListener("click", () => void act("Try now", async () => log(`Trying ${counted(await retryPhotos(broker), "photo")} again.`)));
+  byId("retry-photos").addEventListener(
+    "click",
+    () => void act("Try now", async () => log(`Trying ${counted(await retryPhotos(broker), "photo")} again.`)),
+  );
   byId("photos").addEventListener("click", ({ target }) => {
     const row = /** @type {HTMLElement} */ (target).closest("button")?.closest("li");
     if (row) void act("Cancel", () => cancel(broker, row));
@@ -97,17 +115,24 @@ export function livePhotos(broker, act) {
 
   const live = watchPhotos(broker);
   const show = () => showWaiting(live.getSnapshot() ?? []);
-  live.subscribe(() => live.error === undefined ? show() : logRefusal("Reading the photos", live.error));
+  live.subscribe(() => (live.error === undefined ? show() : logRefusal("Reading the photos", live.error)));
   return show;
 }
 
 // ── the server's side ──
 
 /** @param {number} number */
-const times = (number) => number === 0 ? "never" : number === 1 ? "once" : counted(number, "time");
+const times = (number) => (number === 0 ? "never" : number === 1 ? "once" : counted(number, "time"));
 
 /** @param {OfferedPhoto} photo */
-const createOffered = ({ name }) => el("li", { class: "fresh", "data-what": name }, el("strong", {}, name), el("span", { class: "chip" }), el("span", { class: "t-why" }));
+const createOffered = ({ name }) =>
+  el(
+    "li",
+    { class: "fresh", "data-what": name },
+    el("strong", {}, name),
+    el("span", { class: "chip" }),
+    el("span", { class: "t-why" }),
+  );
 
 /** @param {HTMLElement} row @param {OfferedPhoto} photo */
 function updateOffered(row, { name, bytes, read, offered, accepted, state }) {

@@ -7,7 +7,13 @@ const HEIGHT = 2_000;
 const HEADER = 54;
 
 /** A bowl of soup on a table, from above. Each ring is a radius and a colour. @type {[number, number][]} */
-const RINGS = [[WIDTH, 0x0b6460], [850, 0xf7f6f3], [660, 0xdcdad4], [600, 0xd9622b], [90, 0x5c8a3a]];
+const RINGS = [
+  [WIDTH, 0x0b6460],
+  [850, 0xf7f6f3],
+  [660, 0xdcdad4],
+  [600, 0xd9622b],
+  [90, 0x5c8a3a],
+];
 
 /** @returns {File} */
 export function samplePicture() {
@@ -19,7 +25,15 @@ export function samplePicture() {
     }
   }
   const header = new DataView(new ArrayBuffer(HEADER));
-  const fields = { fileSize: HEADER + pixels.byteLength, reserved: 0, pixelsAt: HEADER, infoSize: 40, width: WIDTH, height: HEIGHT, planesAndBits: 1 | (32 << 16) };
+  const fields = {
+    fileSize: HEADER + pixels.byteLength,
+    reserved: 0,
+    pixelsAt: HEADER,
+    infoSize: 40,
+    width: WIDTH,
+    height: HEIGHT,
+    planesAndBits: 1 | (32 << 16),
+  };
   header.setUint16(0, 0x424d); // "BM"
   for (const [index, value] of Object.values(fields).entries()) header.setUint32(2 + 4 * index, value, true);
   return new File([header, pixels], "soup.bmp", { type: "image/bmp" });

@@ -27,11 +27,21 @@ async function buildPages() {
   // In one build, the pages would get a common chunk.
   for (const page of ["pocket-broker", "dexie"]) {
     const { outputFiles } = await build({
-      entryPoints: [join(ROOT, `bench/first-visit/${page}.mjs`)], nodePaths: [join(ROOT, "tests/js/node_modules")],
-      bundle: true, splitting: true, minify: true, format: "esm", conditions: ["production"], outdir: page, write: false,
+      entryPoints: [join(ROOT, `bench/first-visit/${page}.mjs`)],
+      nodePaths: [join(ROOT, "tests/js/node_modules")],
+      bundle: true,
+      splitting: true,
+      minify: true,
+      format: "esm",
+      conditions: ["production"],
+      outdir: page,
+      write: false,
     });
     for (const { path, contents } of outputFiles) files.set(basename(path), gzipSync(contents, { level: 9 }));
-    files.set(`${page}.html`, gzipSync(`<!doctype html><meta charset="utf-8"><script type="module" src="${page}.js"></script>`));
+    files.set(
+      `${page}.html`,
+      gzipSync(`<!doctype html><meta charset="utf-8"><script type="module" src="${page}.js"></script>`),
+    );
   }
   return files;
 }
@@ -43,7 +53,12 @@ async function sendSlowly(name, response) {
   if (bytes === undefined) return void response.writeHead(404).end();
   await pause(ROUND_TRIP);
   const type = name.endsWith(".html") ? "text/html" : "text/javascript";
-  response.writeHead(200, { "Content-Type": type, "Content-Encoding": "gzip", "Content-Length": bytes.length, "Cache-Control": "no-store" });
+  response.writeHead(200, {
+    "Content-Type": type,
+    "Content-Encoding": "gzip",
+    "Content-Length": bytes.length,
+    "Cache-Control": "no-store",
+  });
   // Not for each packet: late timers would add up, and count against the larger file.
   freeAt = Math.max(freeAt, performance.now());
   for (let at = 0; at < bytes.length && !response.destroyed; at += PACKET) {
@@ -58,6 +73,8 @@ async function sendSlowly(name, response) {
 /** @param {string} url @param {ServerResponse} response @returns {boolean} whether it answers */
 export function handleFirstVisit(url, response) {
   if (!url.startsWith(PREFIX)) return false;
-  sendSlowly(url.slice(PREFIX.length).split("?")[0], response).catch((error) => response.writeHead(500).end(error.message));
+  sendSlowly(url.slice(PREFIX.length).split("?")[0], response).catch((error) =>
+    response.writeHead(500).end(error.message),
+  );
   return true;
 }

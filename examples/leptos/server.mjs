@@ -28,13 +28,15 @@ const server = createServer(async (request, response) => {
   const send = (status, type, body) => response.writeHead(status, { "Content-Type": type }).end(body);
   const [path] = request.url.split("?");
   if (path === "/api/orders") {
-    const [status, answer] = request.method === "POST"
-      ? accept(request.headers["idempotency-key"], await json(request).catch(() => null))
-      : [200, [...orders.values()]];
+    const [status, answer] =
+      request.method === "POST"
+        ? accept(request.headers["idempotency-key"], await json(request).catch(() => null))
+        : [200, [...orders.values()]];
     return send(status, "application/json", JSON.stringify(answer));
   }
   const [file, type] = FILES.get(path) ?? [];
-  const content = file && await readFile(new URL(file, import.meta.url)).catch((error) => console.error(error.message));
+  const content =
+    file && (await readFile(new URL(file, import.meta.url)).catch((error) => console.error(error.message)));
   return content ? send(200, type, content) : send(404, "text/plain", "Not found");
 });
 server.listen(process.env.PORT ?? 8080, "127.0.0.1", () => console.log(`http://127.0.0.1:${server.address().port}/`));

@@ -26,7 +26,14 @@ function write({ name, notes }, id, base, { localId, edit, text }) {
   // If the response to a creation is lost, a newer edit can replace the request. That one has another Idempotency-Key, but the same localId.
   const known = id ? notes.get(id) : [...notes.values()].find((note) => note.localId === localId);
   // An unknown id is accepted, because this server forgets its notes when it restarts.
-  const note = known ?? { id: id || randomBytes(4).toString("hex"), localId, text, version: 1, edit, changedElsewhere: 0 };
+  const note = known ?? {
+    id: id || randomBytes(4).toString("hex"),
+    localId,
+    text,
+    version: 1,
+    edit,
+    changedElsewhere: 0,
+  };
   // For the same reason, `base` can be older than the device's own last write. Only another device's write is a conflict.
   const isConflict = base < note.changedElsewhere && text !== note.text;
   // A request that timed out can arrive after the edit that replaced it.
@@ -61,7 +68,13 @@ async function answer(account, request) {
   const change = await json(request).catch(() => null);
   const base = Number(new URLSearchParams(query).get("base"));
   const key = request.headers["idempotency-key"];
-  if (!key || !Number.isInteger(base) || typeof change?.localId !== "string" || !Number.isInteger(change.edit) || typeof change.text !== "string") {
+  if (
+    !key ||
+    !Number.isInteger(base) ||
+    typeof change?.localId !== "string" ||
+    !Number.isInteger(change.edit) ||
+    typeof change.text !== "string"
+  ) {
     return refusal(400, "Expected an Idempotency-Key, a whole number as base, and JSON with localId, edit and text.");
   }
   if (change.text.length > MAX_LENGTH) return refusal(413, `A note has at most ${MAX_LENGTH} characters.`);
@@ -83,11 +96,14 @@ async function answer(account, request) {
  */
 export function notesApi() {
   /** @type {Map<string, Account>} */
-  const accounts = new Map(["Home", "Work"].map((name) => [`Bearer ${name}`, { name, notes: new Map(), answers: new Map() }]));
+  const accounts = new Map(
+    ["Home", "Work"].map((name) => [`Bearer ${name}`, { name, notes: new Map(), answers: new Map() }]),
+  );
   return async (request, response) => {
     const account = accounts.get(request.headers.authorization);
     const { status, body } = account ? await answer(account, request) : refusal(401, "Sign in first.");
-    const [type, content] = typeof body === "string" ? ["text/plain", body] : ["application/json", JSON.stringify(body)];
+    const [type, content] =
+      typeof body === "string" ? ["text/plain", body] : ["application/json", JSON.stringify(body)];
     response.writeHead(status, { "Content-Type": type, "Cache-Control": "no-store" }).end(content);
   };
 }

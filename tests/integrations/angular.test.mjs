@@ -25,44 +25,65 @@ function api(request, response) {
 const serveApp = async (t) => `${await host(t, built, { mounts: { "/notes/": built }, handle: api })}notes/`;
 
 test("the only wasm in the build is the one from `assets`", () => {
-  assert.deepEqual(readdirSync(built, { recursive: true }).filter((file) => file.endsWith(".wasm")), ["pocket_broker_bg.wasm"]);
+  assert.deepEqual(
+    readdirSync(built, { recursive: true }).filter((file) => file.endsWith(".wasm")),
+    ["pocket_broker_bg.wasm"],
+  );
 });
 
-test("with background work, the app becomes stable and registers its service worker, which caches the wasm", LIMIT, async (t) => {
-  const page = await open(t, `${await serveApp(t)}?background`, { allow: ["/api/busy"] });
-  await shows(page, "0 unsent");
-  const left = await page.evaluate(async () => {
-    const { application, broker } = globalThis.app;
-    await application.whenStable();
-    await navigator.serviceWorker.ready;
-    return [await broker.count("requests"), (await broker.pending("uploads").toArray())[0].running];
-  });
-  assert.deepEqual(left, [1, true]);
-  await page.waitForFunction(async () => Boolean(await caches.match("pocket_broker_bg.wasm")), { timeout: 60_000, polling: 50 });
-  page.check();
-});
+test(
+  "with background work, the app becomes stable and registers its service worker, which caches the wasm",
+  LIMIT,
+  async (t) => {
+    const page = await open(t, `${await serveApp(t)}?background`, { allow: ["/api/busy"] });
+    await shows(page, "0 unsent");
+    const left = await page.evaluate(async () => {
+      const { application, broker } = globalThis.app;
+      await application.whenStable();
+      await navigator.serviceWorker.ready;
+      return [await broker.count("requests"), (await broker.pending("uploads").toArray())[0].running];
+    });
+    assert.deepEqual(left, [1, true]);
+    await page.waitForFunction(async () => Boolean(await caches.match("pocket_broker_bg.wasm")), {
+      timeout: 60_000,
+      polling: 50,
+    });
+    page.check();
+  },
+);
 
-for (const [mode, query] of [["zone.js", ""], ["zoneless", "?zoneless"]]) {
-  test(`${mode} change detection: the app renders and saves while the wasm hangs or fails, and sends later`, LIMIT, async (t) => {
-    await savesWithoutEngine(t, built, `notes/${query}`, { "/notes/": built });
-  });
+for (const [mode, query] of [
+  ["zone.js", ""],
+  ["zoneless", "?zoneless"],
+]) {
+  test(
+    `${mode} change detection: the app renders and saves while the wasm hangs or fails, and sends later`,
+    LIMIT,
+    async (t) => {
+      await savesWithoutEngine(t, built, `notes/${query}`, { "/notes/": built });
+    },
+  );
 }
 
 for (const callback of ["subscribe", "event", "handler", "retry", "await"]) {
-  test(`${callback}: a plain field updates the view after a delayed message, and after another tab's commit`, LIMIT, async (t) => {
-    const url = await serveApp(t);
-    const alone = await open(t, `${url}?field=${callback}`);
-    await shows(alone, "waiting");
-    await alone.evaluate(() => globalThis.app.broker.enqueue("outbox", "note", { delay: 100 }));
-    await shows(alone, "arrived");
+  test(
+    `${callback}: a plain field updates the view after a delayed message, and after another tab's commit`,
+    LIMIT,
+    async (t) => {
+      const url = await serveApp(t);
+      const alone = await open(t, `${url}?field=${callback}`);
+      await shows(alone, "waiting");
+      await alone.evaluate(() => globalThis.app.broker.enqueue("outbox", "note", { delay: 100 }));
+      await shows(alone, "arrived");
 
-    const other = await open(t, `${url}?zones`);
-    await shows(other, "0 unsent");
-    const page = await openPage(other.browserContext(), `${url}?field=${callback}`);
-    await shows(page, "waiting");
-    await other.evaluate(() => globalThis.app.broker.enqueue("outbox", "note"));
-    await shows(page, "arrived");
-  });
+      const other = await open(t, `${url}?zones`);
+      await shows(other, "0 unsent");
+      const page = await openPage(other.browserContext(), `${url}?field=${callback}`);
+      await shows(page, "waiting");
+      await other.evaluate(() => globalThis.app.broker.enqueue("outbox", "note"));
+      await shows(page, "arrived");
+    },
+  );
 }
 
 test("ng serve runs the same app, and after edits only the latest handler sends", { timeout: 300_000 }, async (t) => {
@@ -82,7 +103,11 @@ test("ng serve runs the same app, and after edits only the latest handler sends"
   await shows(edited, "0 unsent");
   await edit(join(folder, "src/note.ts"), ">Send<", ">Post<");
   await shows(edited, "Post", "button");
-  await edit(join(folder, "src/outbox.ts"), /replay\(\)(.*)unsent/s, 'replay({ headers: { Version: "2" } })$1unsent in 2');
+  await edit(
+    join(folder, "src/outbox.ts"),
+    /replay\(\)(.*)unsent/s,
+    'replay({ headers: { Version: "2" } })$1unsent in 2',
+  );
   await shows(edited, "0 unsent in 2");
   assert.deepEqual(await versionsThatSend(edited), ["2"]);
 });

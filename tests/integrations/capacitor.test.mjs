@@ -10,7 +10,12 @@ import { host, open } from "../packaging/support/browser.mjs";
 import { onAndroid } from "./support/android.mjs";
 
 const APP = fileURLToPath(new URL("fixtures/capacitor", import.meta.url));
-const PAGES = { "/login": [200, "text/html", "<h1>Sign in</h1>"], "/login.json": [200, "application/json", "{}"], "/reset": [205, "text/plain", ""], "/gone": [404, "text/plain", "No such page"] };
+const PAGES = {
+  "/login": [200, "text/html", "<h1>Sign in</h1>"],
+  "/login.json": [200, "application/json", "{}"],
+  "/reset": [205, "text/plain", ""],
+  "/gone": [404, "text/plain", "No such page"],
+};
 
 /** The API is on another origin. It allows that only below /cors, and redirects to `?to=`. */
 async function begin(t, { isHttpEnabled = true } = {}) {
@@ -19,21 +24,30 @@ async function begin(t, { isHttpEnabled = true } = {}) {
     const { pathname, searchParams } = new URL(request.url, api.url);
     const body = await buffer(request);
     if (pathname === "/drop") return response.destroy();
-    if (pathname === "/cors") response.setHeader("Access-Control-Allow-Origin", "*").setHeader("Access-Control-Allow-Headers", "*");
+    if (pathname === "/cors")
+      response.setHeader("Access-Control-Allow-Origin", "*").setHeader("Access-Control-Allow-Headers", "*");
     if (request.method === "OPTIONS") return response.end();
     if (searchParams.has("to")) return response.writeHead(302, { Location: searchParams.get("to") }).end();
     const [status, type, text] = PAGES[pathname] ?? [200, "application/json", '{"id":7}'];
-    if (request.method !== "GET") received.push({ type: request.headers["content-type"], digest: createHash("sha256").update(body).digest("base64"), text: String(body) });
+    if (request.method !== "GET")
+      received.push({
+        type: request.headers["content-type"],
+        digest: createHash("sha256").update(body).digest("base64"),
+        text: String(body),
+      });
     return response.writeHead(status, { "Content-Type": type }).end(text);
   }
   const api = await serve({ handle: (request, response) => Boolean(answer(request, response)) });
   t.after(api.close);
-  const page = await open(t, await host(t, APP, { mounts: { "/pkg/": await packedPackage() } }), { before: onAndroid({ isHttpEnabled, calls }) });
+  const page = await open(t, await host(t, APP, { mounts: { "/pkg/": await packedPackage() } }), {
+    before: onAndroid({ isHttpEnabled, calls }),
+  });
   await page.evaluate(`globalThis.api = "${api.url}"; globalThis.JSON_TYPE = { "Content-Type": "application/json" }`);
   return { page, received, calls };
 }
 
-const FORM = '(() => { const form = new FormData(); form.set("note", "Größe"); form.set("photo", new File([binary(SIZE)], "a.jpg")); return form; })()';
+const FORM =
+  '(() => { const form = new FormData(); form.set("note", "Größe"); form.set("photo", new File([binary(SIZE)], "a.jpg")); return form; })()';
 const BODIES = {
   "small JSON": `{ headers: JSON_TYPE, body: '{ "text": "Größe 😀", "id": 12345678901234567890, "price": 1.0 }' }`,
   "JSON of 1 MiB or more": '{ headers: JSON_TYPE, body: JSON.stringify({ text: "é".repeat(600_000) }) }',
@@ -68,7 +82,11 @@ for (const [how, options] of Object.entries(OPTIONS)) {
       const { state, lastError, result, type, digest } = await page.evaluate(`send(api, ${init}, ${options})`);
       assert.deepEqual([state, result?.body], ["done", { id: 7 }], `${what}: ${lastError}`);
       const expectedType = type ?? (what === "no body" ? undefined : "application/octet-stream");
-      assert.deepEqual(received.splice(0).map((request) => [request.type, request.digest]), [[expectedType, digest]], what);
+      assert.deepEqual(
+        received.splice(0).map((request) => [request.type, request.digest]),
+        [[expectedType, digest]],
+        what,
+      );
       // iOS sets the headers in any order, so those that differ only in case must agree.
       const types = Object.entries(calls.pop().headers).filter(([name]) => name.toLowerCase() === "content-type");
       for (const [, value] of types) assert.equal(value, expectedType, what);
@@ -94,27 +112,42 @@ test("a body that can't cross the bridge fails unsent, and the error says why", 
 
 for (const [how, isHttpEnabled, options] of [
   ["with `fetch: CapacitorWebFetch`", true, "{ fetch: window.CapacitorWebFetch }"],
-  ["with CapacitorHttp off and `fetch` wrapped by another library", false, "(globalThis.fetch = (...call) => CapacitorWebFetch(...call), {})"],
+  [
+    "with CapacitorHttp off and `fetch` wrapped by another library",
+    false,
+    "(globalThis.fetch = (...call) => CapacitorWebFetch(...call), {})",
+  ],
 ]) {
   test(`${how}, the web view sends a body of any size`, async (t) => {
     const { page, received, calls } = await begin(t, { isHttpEnabled });
-    const { state, digest } = await page.evaluate(`send(api + "cors", { body: new Blob([new Uint8Array(2 ** 25 + 1)]) }, ${options})`);
+    const { state, digest } = await page.evaluate(
+      `send(api + "cors", { body: new Blob([new Uint8Array(2 ** 25 + 1)]) }, ${options})`,
+    );
     assert.deepEqual([state, received.map((request) => request.digest), calls], ["done", [digest], []]);
   });
 }
 
 test("a redirect to a sign-in page does not count as done", async (t) => {
   const { page } = await begin(t);
-  for (const [to, options] of [["/login", "{}"], ["/login.json", "{}"], ["/?signIn", "{}"], ["/login", "{ progress: true }"], ["/login", OPTIONS["a `fetch` that wraps the global one"]]]) {
-    const { state, lastError, mayBeApplied } = await page.evaluate(`send(api + "?to=${to}", { body: "a" }, ${options})`);
+  for (const [to, options] of [
+    ["/login", "{}"],
+    ["/login.json", "{}"],
+    ["/?signIn", "{}"],
+    ["/login", "{ progress: true }"],
+    ["/login", OPTIONS["a `fetch` that wraps the global one"]],
+  ]) {
+    const { state, lastError, mayBeApplied } = await page.evaluate(
+      `send(api + "?to=${to}", { body: "a" }, ${options})`,
+    );
     assert.deepEqual([state, mayBeApplied], ["failed", true], `${to} with ${options}`);
     assert.ok(lastError.includes("redirected the request to") && lastError.includes(to), lastError);
   }
 });
 
-test("`onResponse` sees `redirected`, `url` and \"opaqueredirect\" as in a browser", async (t) => {
+test('`onResponse` sees `redirected`, `url` and "opaqueredirect" as in a browser', async (t) => {
   const { page } = await begin(t);
-  const seen = (path, init) => page.evaluate(`new Promise((resolve) => send(api + "${path}", ${init}, {
+  const seen = (path, init) =>
+    page.evaluate(`new Promise((resolve) => send(api + "${path}", ${init}, {
     onResponse: ({ redirected, url, type }) => resolve([redirected, new URL(url).pathname, type === "opaqueredirect"]),
   }))`);
   assert.deepEqual(await seen("notes?filter[a]=b%20c#top", "{}"), [false, "/notes", false]);
@@ -136,7 +169,8 @@ test("a native failure is retried, and its text does not blame CORS", async (t) 
 });
 
 /** Sends one message through `httpTransport`. Resolves with what the transmission queue and the error queue then say. */
-const transmit = (page, options, body) => page.evaluate(`(async () => {
+const transmit = (page, options, body) =>
+  page.evaluate(`(async () => {
   const broker = await PocketBroker.openBroker(crypto.randomUUID(), { definitions: { queues: { here: {} } } });
   for (const type of ["message-failed", "transmission-failed"]) broker.addEventListener(type, () => {});
   await (await broker.beginDialog({ from: "here", to: "There" })).send("DEFAULT", ${body});
@@ -149,15 +183,28 @@ test("`httpTransport` sends bytes, a Blob and a Request intact, and refuses what
   const { page, received } = await begin(t);
   const digest = await page.evaluate("digest(binary(500))");
   const request = '() => new Request(api, { method: "PUT", body: binary(500) })';
-  for (const [options, body] of [["{ url: api }", "binary(500)"], ["{ url: api }", "new Blob([binary(500)])"], [`{ url: api, request: ${request} }`, "1"]]) {
+  for (const [options, body] of [
+    ["{ url: api }", "binary(500)"],
+    ["{ url: api }", "new Blob([binary(500)])"],
+    [`{ url: api, request: ${request} }`, "1"],
+  ]) {
     assert.equal(await transmit(page, options, body), "[[],[]]");
-    assert.deepEqual(received.splice(0).map((one) => one.digest), [digest]);
+    assert.deepEqual(
+      received.splice(0).map((one) => one.digest),
+      [digest],
+    );
   }
-  assert.match(await transmit(page, "{ url: api, headers: JSON_TYPE }", "binary(500)"), /^\[\[\],.*its body is not UTF-8/);
+  assert.match(
+    await transmit(page, "{ url: api, headers: JSON_TYPE }", "binary(500)"),
+    /^\[\[\],.*its body is not UTF-8/,
+  );
   assert.deepEqual(received, []);
 });
 
 test("the envelope protocol retries after a redirect, whatever the page behind it answers", async (t) => {
   const { page } = await begin(t);
-  assert.match(await transmit(page, '{ url: api + "?to=/gone", protocol: "envelope" }', "1"), /redirects are not followed/);
+  assert.match(
+    await transmit(page, '{ url: api + "?to=/gone", protocol: "envelope" }', "1"),
+    /redirects are not followed/,
+  );
 });

@@ -8,7 +8,8 @@ import { project, run } from "./support/project.mjs";
 const folder = await project("fixtures/dexie-addons");
 await run(folder, "vite build");
 
-const inPage = async (t, work, ...values) => (await open(t, await host(t, join(folder, "dist")))).evaluate(work, ...values);
+const inPage = async (t, work, ...values) =>
+  (await open(t, await host(t, join(folder, "dist")))).evaluate(work, ...values);
 
 async function saveOne(encrypted) {
   const app = await globalThis.openApp(encrypted);

@@ -16,7 +16,8 @@ const JPEG = Buffer.concat([Buffer.from("ffd8ff", "hex"), randomBytes(200_000)])
 const serve = (t, env) => start(t, folder, `env DJANGO_SETTINGS_MODULE=probe_settings ${env} python demo.py`);
 
 /** @type {(response: Response) => Record<string, string>} */
-const cookiesOf = (response) => Object.fromEntries(response.headers.getSetCookie().map((cookie) => cookie.split(";")[0].split("=")));
+const cookiesOf = (response) =>
+  Object.fromEntries(response.headers.getSetCookie().map((cookie) => cookie.split(";")[0].split("=")));
 
 /**
  * Starts a session. `send` takes bytes, text, or an object to send as JSON.
@@ -32,14 +33,23 @@ async function signIn(url, name) {
   });
   const { csrftoken, sessionid } = cookiesOf(answer);
   const { user } = await answer.json();
-  const credentials = { Cookie: `csrftoken=${csrftoken}; sessionid=${sessionid}`, "X-CSRFToken": csrftoken, "Expected-User": user };
+  const credentials = {
+    Cookie: `csrftoken=${csrftoken}; sessionid=${sessionid}`,
+    "X-CSRFToken": csrftoken,
+    "Expected-User": user,
+  };
 
   /** @type {(path: string, body: object | string, options?: Options) => Promise<{ status: number, body: string, type: string, location: string | null }>} */
   async function send(path, body, { key, method = "POST", headers } = {}) {
     const isBytes = Buffer.isBuffer(body);
     const response = await fetch(url + path, {
       method,
-      headers: { ...credentials, "Content-Type": isBytes ? "image/jpeg" : "application/json", ...(key && { "Idempotency-Key": key }), ...headers },
+      headers: {
+        ...credentials,
+        "Content-Type": isBytes ? "image/jpeg" : "application/json",
+        ...(key && { "Idempotency-Key": key }),
+        ...headers,
+      },
       body: isBytes || typeof body === "string" ? body : JSON.stringify(body),
     });
     const [type, location] = ["Content-Type", "Location"].map((header) => response.headers.get(header));
@@ -66,9 +76,20 @@ test("the base class Idempotent", async (t) => {
   /** Sends the first half of a body. `answer` resolves with the whole response. */
   function beginUpload(path, key, body = JPEG, type = "image/jpeg") {
     const { host, hostname, port } = new URL(url);
-    const headers = { ...credentials, Host: host, Connection: "close", "Idempotency-Key": key, "Content-Type": type, "Content-Length": body.length };
+    const headers = {
+      ...credentials,
+      Host: host,
+      Connection: "close",
+      "Idempotency-Key": key,
+      "Content-Type": type,
+      "Content-Length": body.length,
+    };
     const socket = connect(Number(port), hostname);
-    socket.write(`POST /${path} HTTP/1.1\r\n${Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`).join("")}\r\n`);
+    socket.write(
+      `POST /${path} HTTP/1.1\r\n${Object.entries(headers)
+        .map(([name, value]) => `${name}: ${value}\r\n`)
+        .join("")}\r\n`,
+    );
     socket.write(body.subarray(0, body.length >> 1));
     return { answer: text(socket), cut: () => socket.end(), finish: () => socket.end(body.subarray(body.length >> 1)) };
   }
@@ -158,7 +179,11 @@ test("the base class Idempotent", async (t) => {
 
   await t.test("an empty, unknown or oversized photo is refused", async () => {
     const finding = await newFinding();
-    for (const [bytes, status] of [[Buffer.alloc(0), 400], [Buffer.from("GIF89a"), 415], [Buffer.alloc(10_000_001, JPEG), 413]]) {
+    for (const [bytes, status] of [
+      [Buffer.alloc(0), 400],
+      [Buffer.from("GIF89a"), 415],
+      [Buffer.alloc(10_000_001, JPEG), 413],
+    ]) {
       assert.equal((await send(`api/findings/${finding}/photos`, bytes, { key: randomUUID() })).status, status);
     }
     assert.deepEqual(await photosAt(finding), []);
@@ -167,7 +192,8 @@ test("the base class Idempotent", async (t) => {
   await t.test("a view that writes and then fails leaves no row, and its answer is not replayed", async () => {
     const key = randomUUID();
     const photos = await sql("select count(*) from inspections_photo");
-    for (const status of [400, 409, 503, 500]) assert.equal((await send("probe/write", { site: key, status }, { key })).status, status);
+    for (const status of [400, 409, 503, 500])
+      assert.equal((await send("probe/write", { site: key, status }, { key })).status, status);
     assert.deepEqual([await count(key), await sql("select count(*) from inspections_photo")], [0, photos]);
     assert.equal((await send("probe/write", { site: key, status: 201 }, { key })).status, 201);
     assert.equal(await count(key), 1);
@@ -175,7 +201,9 @@ test("the base class Idempotent", async (t) => {
 
   await t.test("concurrent duplicates are applied once, and all get the answer", async () => {
     const key = randomUUID();
-    const answers = await Promise.all(Array.from({ length: 6 }, () => send("probe/overlap", { site: key, count: 6 }, { key })));
+    const answers = await Promise.all(
+      Array.from({ length: 6 }, () => send("probe/overlap", { site: key, count: 6 }, { key })),
+    );
     assert.equal(answers[0].status, 201);
     assert.deepEqual(answers, Array(6).fill(answers[0]));
     assert.equal(await count(key), 1);
@@ -183,9 +211,14 @@ test("the base class Idempotent", async (t) => {
 
   await t.test("another user with the same key gets a record of their own", async () => {
     const key = randomUUID();
-    const ids = [await create(key), await supervisor.send("api/inspections", { site: key }, { key })].map(({ body }) => JSON.parse(body).id);
+    const ids = [await create(key), await supervisor.send("api/inspections", { site: key }, { key })].map(
+      ({ body }) => JSON.parse(body).id,
+    );
     const rows = await sql(`select id, user_id from inspections_inspection where site = '${key}' order by id`);
-    assert.deepEqual(rows, [[ids[0], Number(user)], [ids[1], Number(supervisor.user)]]);
+    assert.deepEqual(rows, [
+      [ids[0], Number(user)],
+      [ids[1], Number(supervisor.user)],
+    ]);
     assert.equal((await supervisor.send(`api/inspections/${ids[0]}/findings`, { text: "Leak" })).status, 404);
   });
 

@@ -22,13 +22,15 @@ async function setUp(t, omit) {
   const api = Object.assign(new EventEmitter(), { received: [] });
   const server = await serve({
     handle(request, response) {
-      if (request.url === "/") response.writeHead(200, { "Content-Type": "text/html" }).end("<input><button>Save</button><output></output>");
+      if (request.url === "/")
+        response.writeHead(200, { "Content-Type": "text/html" }).end("<input><button>Save</button><output></output>");
       else if (request.method === "OPTIONS") response.end(() => api.emit("request", "OPTIONS"));
       else if (request.method !== "POST") return false;
-      else text(request).then((body) => {
-        api.received.push(body);
-        response.end(() => api.emit("request", "POST"));
-      });
+      else
+        text(request).then((body) => {
+          api.received.push(body);
+          response.end(() => api.emit("request", "POST"));
+        });
       return true;
     },
   });
@@ -38,10 +40,14 @@ async function setUp(t, omit) {
 
   const extension = await mkdtemp(join(folder, "unpacked-"));
   await cp(join(folder, "dist"), extension, { recursive: true });
-  const edit = async (name, change) => writeFile(join(extension, name), change(await readFile(join(extension, name), "utf8")));
-  for (const name of ["manifest.json", "background.js"]) await edit(name, (source) => source.replace("https://api.example", network.url));
+  const edit = async (name, change) =>
+    writeFile(join(extension, name), change(await readFile(join(extension, name), "utf8")));
+  for (const name of ["manifest.json", "background.js"])
+    await edit(name, (source) => source.replace("https://api.example", network.url));
   // With the page's port, the content script's pattern does not cover the API.
-  await edit("manifest.json", (source) => JSON.stringify({ ...JSON.parse(source.replace("http://127.0.0.1/", server.url)), [omit]: undefined }));
+  await edit("manifest.json", (source) =>
+    JSON.stringify({ ...JSON.parse(source.replace("http://127.0.0.1/", server.url)), [omit]: undefined }),
+  );
 
   const browser = await launch("chromium", { pipe: true, enableExtensions: true });
   t.after(() => browser.close());
@@ -62,15 +68,20 @@ async function save(page, clip) {
 /** Stops the worker, as the browser does when it is idle. */
 async function stop(page, worker) {
   const session = await page.createCDPSession();
-  const stopped = new Promise((resolve) => session.on("ServiceWorker.workerVersionUpdated", ({ versions }) => {
-    if (versions.some(({ scriptURL, runningStatus }) => scriptURL === worker.url() && runningStatus === "stopped")) resolve();
-  }));
+  const stopped = new Promise((resolve) =>
+    session.on("ServiceWorker.workerVersionUpdated", ({ versions }) => {
+      if (versions.some(({ scriptURL, runningStatus }) => scriptURL === worker.url() && runningStatus === "stopped"))
+        resolve();
+    }),
+  );
   await session.send("ServiceWorker.enable");
   await worker.close();
   await stopped;
 }
 
-test("a request queued while the server is down arrives once, after an alarm has woken the stopped worker", { timeout: 120_000 }, async (t) => {
+test("a request queued while the server is down arrives once, after an alarm has woken the stopped worker", {
+  timeout: 120_000,
+}, async (t) => {
   const { api, network, worker, page } = await setUp(t);
   await network.refuse();
   assert.equal(await save(page, "first"), "Saved");

@@ -11,12 +11,19 @@ import { project, run } from "./support/project.mjs";
 
 for (const [title, command, isWasmRemoved] of [
   ["the worker sends a write that was queued offline, after the last tab has closed", "vite build", false],
-  ["a worker that calls init with the precached wasm also sends after a deployment has removed that file", "mv src/sw-cached.js src/sw.js && vite build", true],
+  [
+    "a worker that calls init with the precached wasm also sends after a deployment has removed that file",
+    "mv src/sw-cached.js src/sw.js && vite build",
+    true,
+  ],
 ]) {
   test(title, async (t) => {
     const folder = await project("../packaging/fixtures/fetch", "fixtures/pwa", "fixtures/fetch-pwa");
     await run(folder, command);
-    assert.ok(!(await readFile(join(folder, "dist/sw.js"), "utf8")).includes("import.meta"), "a classic worker can't use import.meta");
+    assert.ok(
+      !(await readFile(join(folder, "dist/sw.js"), "utf8")).includes("import.meta"),
+      "a classic worker can't use import.meta",
+    );
     const site = await siteOf(t, await host(t, join(folder, "dist")));
     const page = await openApp(t, site.url);
     await page.evaluate("navigator.serviceWorker.ready.then(() => {})");

@@ -23,35 +23,56 @@ async function startServer(t, name) {
 
 const FORM = { "Content-Type": "application/x-www-form-urlencoded" };
 /** Its Rails token is from a session that has ended. */
-const form = (message) => ["/notes", { method: "POST", headers: FORM, body: `authenticity_token=stale&message=${message}` }];
+const form = (message) => [
+  "/notes",
+  { method: "POST", headers: FORM, body: `authenticity_token=stale&message=${message}` },
+];
 const signIn = (page) => page.evaluate(() => fetch("/login", { method: "POST", body: new FormData() }));
-const expire = async (page) => page.browserContext().deleteCookie(...await page.browserContext().cookies());
+const expire = async (page) => page.browserContext().deleteCookie(...(await page.browserContext().cookies()));
 
-for (const [name, options] of [["SvelteKit", "sveltekit"], ["Rails", "csrf"], ["Laravel", "csrf"]]) {
+for (const [name, options] of [
+  ["SvelteKit", "sveltekit"],
+  ["Rails", "csrf"],
+  ["Laravel", "csrf"],
+]) {
   for (const entry of ENTRIES) {
-    test(`${name}, ${entry}: queued forms wait for the next sign-in, then the valid ones are saved and an invalid one fails`, LIMIT, async (t) => {
-      const server = await startServer(t, name);
-      const client = await openClient(t, server.url, entry, options, "/notes");
-      await signIn(client.page);
-      await client.send(...form("online"));
-      await client.settled();
+    test(
+      `${name}, ${entry}: queued forms wait for the next sign-in, then the valid ones are saved and an invalid one fails`,
+      LIMIT,
+      async (t) => {
+        const server = await startServer(t, name);
+        const client = await openClient(t, server.url, entry, options, "/notes");
+        await signIn(client.page);
+        await client.send(...form("online"));
+        await client.settled();
 
-      await client.queue(["one", "spam", "stay"].map(form), () => expire(client.page));
-      await client.retrying(/401/);
-      assert.deepEqual(await server.saved(), ["online"]);
-      await signIn(client.page);
-      const failed = await client.settled();
-      assert.deepEqual([await server.saved(), failed.map(({ status }) => status)], [["one", "stay"], ["422"]]);
-    });
+        await client.queue(["one", "spam", "stay"].map(form), () => expire(client.page));
+        await client.retrying(/401/);
+        assert.deepEqual(await server.saved(), ["online"]);
+        await signIn(client.page);
+        const failed = await client.settled();
+        assert.deepEqual([await server.saved(), failed.map(({ status }) => status)], [["one", "stay"], ["422"]]);
+      },
+    );
   }
 
-  test(`${name}: a direct attempt gets 401 when signed out, 422 when invalid and 201 when saved, and a read is left alone`, LIMIT, async (t) => {
-    const server = await startServer(t, name);
-    const { page, send } = await openClient(t, server.url, "fetch", options, "/notes");
-    assert.deepEqual([await send(...form("one")), await send(name === "SvelteKit" ? "/notes" : "/notes/new")], [401, 200]);
-    await signIn(page);
-    assert.deepEqual([await send(...form("spam")), await send(...form("two")), await server.saved()], [422, 201, ["two"]]);
-  });
+  test(
+    `${name}: a direct attempt gets 401 when signed out, 422 when invalid and 201 when saved, and a read is left alone`,
+    LIMIT,
+    async (t) => {
+      const server = await startServer(t, name);
+      const { page, send } = await openClient(t, server.url, "fetch", options, "/notes");
+      assert.deepEqual(
+        [await send(...form("one")), await send(name === "SvelteKit" ? "/notes" : "/notes/new")],
+        [401, 200],
+      );
+      await signIn(page);
+      assert.deepEqual(
+        [await send(...form("spam")), await send(...form("two")), await server.saved()],
+        [422, 201, ["two"]],
+      );
+    },
+  );
 }
 
 test("SvelteKit without options: a form whose action fails or redirects stays in the list", LIMIT, async (t) => {
@@ -96,7 +117,9 @@ test("SvelteKit: the README's form keeps what the server has not saved, online a
   await shows(page, 1);
   await expire(page);
   link.isDown = false;
-  await page.waitForFunction(() => document.querySelector("output").value === "1 unsent, 1 refused", { timeout: 60_000 });
+  await page.waitForFunction(() => document.querySelector("output").value === "1 unsent, 1 refused", {
+    timeout: 60_000,
+  });
   assert.deepEqual(await server.saved(), ["stay"]);
   page.check();
 });

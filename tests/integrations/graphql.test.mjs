@@ -26,7 +26,9 @@ const coded = (code, message) => new GraphQLError(message, { extensions: { code 
 async function setUp(t) {
   const api = { notes: [], keys: [], statuses: [], error: undefined, intercept: undefined };
   const applied = new Map();
-  const broken = () => { throw new Error("The field is broken."); };
+  const broken = () => {
+    throw new Error("The field is broken.");
+  };
   function addNote({ text }, { key }) {
     if (applied.has(key)) return applied.get(key);
     if (api.error) throw api.error;
@@ -34,12 +36,16 @@ async function setUp(t) {
     return applied.set(key, { text, preview: broken, author: broken }).get(key);
   }
   const app = express().use(express.static(join(folder, "dist")));
-  app.post("/graphql", (request, response, next) => {
-    api.keys.push(request.get("Idempotency-Key"));
-    response.on("finish", () => api.statuses.push(response.statusCode));
-    if (api.intercept) api.intercept(response);
-    else next();
-  }, createHandler({ schema, rootValue: { addNote }, context: ({ raw }) => ({ key: raw.get("Idempotency-Key") }) }));
+  app.post(
+    "/graphql",
+    (request, response, next) => {
+      api.keys.push(request.get("Idempotency-Key"));
+      response.on("finish", () => api.statuses.push(response.statusCode));
+      if (api.intercept) api.intercept(response);
+      else next();
+    },
+    createHandler({ schema, rootValue: { addNote }, context: ({ raw }) => ({ key: raw.get("Idempotency-Key") }) }),
+  );
   const server = app.listen(0, "127.0.0.1");
   await once(server, "listening");
   t.after(() => server.close().closeAllConnections());
@@ -51,17 +57,27 @@ async function setUp(t) {
   return { api, page };
 }
 
-const addNote = (page, fields = "text") => page.evaluate((query) => globalThis.mutate(globalThis.broker, query, { text: "milk" }),
-  `mutation ($text: String!) { addNote(text: $text) { ${fields} } }`);
-const outcomeOf = (page, messageId) => page.evaluate((id) => globalThis.broker.outcome("mutations", id, { timeout: 30_000 }), messageId);
+const addNote = (page, fields = "text") =>
+  page.evaluate(
+    (query) => globalThis.mutate(globalThis.broker, query, { text: "milk" }),
+    `mutation ($text: String!) { addNote(text: $text) { ${fields} } }`,
+  );
+const outcomeOf = (page, messageId) =>
+  page.evaluate((id) => globalThis.broker.outcome("mutations", id, { timeout: 30_000 }), messageId);
 const retryNow = (page) => page.evaluate(() => globalThis.broker.retryNow("mutations"));
 
 /** The message's row in `pending` once an attempt has ended, or null if it is done. */
-const afterAttempt = (page) => page.evaluate(() => new Promise((resolve) => {
-  globalThis.watch(globalThis.broker, (views) => views.pending("mutations").toArray()).subscribe((rows) => {
-    if (rows && (rows.length === 0 || ["retrying", "failed"].includes(rows[0].state))) resolve(rows[0] ?? null);
-  });
-}));
+const afterAttempt = (page) =>
+  page.evaluate(
+    () =>
+      new Promise((resolve) => {
+        globalThis
+          .watch(globalThis.broker, (views) => views.pending("mutations").toArray())
+          .subscribe((rows) => {
+            if (rows && (rows.length === 0 || ["retrying", "failed"].includes(rows[0].state))) resolve(rows[0] ?? null);
+          });
+      }),
+  );
 
 for (const [name, fields, data, errors] of [
   ["a result without errors", "text", { addNote: { text: "milk" } }, undefined],

@@ -42,29 +42,46 @@ async function begin(t) {
   const server = await start(t, folder, `env PORT=0 PYTHON=python ${database.env} ${scripts.start}`);
   const network = await proxyTo(server.url);
   t.after(network.close);
-  const page = await open(t, network.url, { allow, before: (loading) => loading.setViewport({ width: 390, height: 844 }) });
+  const page = await open(t, network.url, {
+    allow,
+    before: (loading) => loading.setViewport({ width: 390, height: 844 }),
+  });
   page.on("dialog", (dialog) => dialog.accept());
   // From here on the engine comes from the precache, so a cut cannot break its first load.
   await page.waitForFunction(() => navigator.serviceWorker.controller, { polling: 20 });
   await signIn(page, "inspector");
   await page.waitForSelector("#work", { visible: true });
   return {
-    ...database, page, network,
-    inspections: () => database.sql("select username, site from inspections_inspection i join auth_user u on u.id = user_id order by i.id"),
-    findings: () => database.sql("select site, text from inspections_finding f join inspections_inspection i on i.id = inspection_id order by f.id"),
+    ...database,
+    page,
+    network,
+    inspections: () =>
+      database.sql(
+        "select username, site from inspections_inspection i join auth_user u on u.id = user_id order by i.id",
+      ),
+    findings: () =>
+      database.sql(
+        "select site, text from inspections_finding f join inspections_inspection i on i.id = inspection_id order by f.id",
+      ),
   };
 }
 
 /** @type {(page: Page) => Promise<void>} */
 async function assertAccessible(page) {
   await page.evaluate(AXE);
-  assert.deepEqual(await page.evaluate("axe.run().then(({ violations }) => violations.map(({ id, nodes }) => [id, nodes[0].html]))"), []);
+  assert.deepEqual(
+    await page.evaluate("axe.run().then(({ violations }) => violations.map(({ id, nodes }) => [id, nodes[0].html]))"),
+    [],
+  );
   assert.equal(await page.evaluate(() => document.documentElement.scrollWidth > innerWidth), false);
 }
 
 /** Replaces the served files with a build that has another schema version and heading. */
 async function deploy() {
-  const changes = [["src/database.ts", `version(1).stores({ entries: "key,`, `version(2).stores({ entries: "key, kind,`], ["index.html", "</h1>", " 2</h1>"]];
+  const changes = [
+    ["src/database.ts", `version(1).stores({ entries: "key,`, `version(2).stores({ entries: "key, kind,`],
+    ["index.html", "</h1>", " 2</h1>"],
+  ];
   const originals = new Map();
   for (const [name, from, to] of changes) {
     const source = await readFile(join(folder, name), "utf8");
@@ -83,7 +100,10 @@ test("the types check, and no other file imports pocket-broker", async () => {
 
 test("the start script says how to install missing Python packages", async () => {
   await run(folder, "python -m venv --without-pip empty");
-  await assert.rejects(run(folder, `PYTHON=empty/bin/python ${scripts.start}`), /lacks Django.*pip install -r server\/requirements.txt/s);
+  await assert.rejects(
+    run(folder, `PYTHON=empty/bin/python ${scripts.start}`),
+    /lacks Django.*pip install -r server\/requirements.txt/s,
+  );
 });
 
 test("every record arrives once and in order, after a day on which everything goes wrong", async (t) => {
@@ -94,7 +114,11 @@ test("every record arrives once and in order, after a day on which everything go
   /** Each step needs the one before it. */
   async function step(name, body) {
     let hasPassed = false;
-    await t.test(name, () => body().then(() => { hasPassed = true; }));
+    await t.test(name, () =>
+      body().then(() => {
+        hasPassed = true;
+      }),
+    );
     assert.ok(hasPassed, name);
   }
 
@@ -121,8 +145,12 @@ test("every record arrives once and in order, after a day on which everything go
     // Only the engine knows these reasons.
     const waitsFor = (parent, ...texts) => all(`Waiting. Will be sent after its ${parent}.`, ...texts);
     await shows(page, [
-      ...all(UNREACHABLE, SITE), ...waitsFor("inspection", "Leak"), ...waitsFor("finding", "leak.jpeg"),
-      ...waitsFor("inspection", "Crack"), ...waitsFor("finding", "scan.webp", "crack.png"), ...waitsFor("inspection", "Rust"),
+      ...all(UNREACHABLE, SITE),
+      ...waitsFor("inspection", "Leak"),
+      ...waitsFor("finding", "leak.jpeg"),
+      ...waitsFor("inspection", "Crack"),
+      ...waitsFor("finding", "scan.webp", "crack.png"),
+      ...waitsFor("inspection", "Rust"),
     ]);
     assert.deepEqual(await inspections(), []);
   });
@@ -160,12 +188,19 @@ test("every record arrives once and in order, after a day on which everything go
     await signIn(page, "inspector", "wrong");
     await page.waitForSelector("#problem::-p-text(password is wrong)");
     await signIn(page, "inspector");
-    await shows(page, [...all(SENT, SITE, "Leak", "leak.jpeg", "Crack"), ...all(WRONG_FORMAT, "scan.webp"), ...all(SENT, "crack.png", "Rust")]);
+    await shows(page, [
+      ...all(SENT, SITE, "Leak", "leak.jpeg", "Crack"),
+      ...all(WRONG_FORMAT, "scan.webp"),
+      ...all(SENT, "crack.png", "Rust"),
+    ]);
     await assertAccessible(page);
   });
 
   await step("the refused photo is retried, then discarded", async () => {
-    await Promise.all([page.waitForResponse((response) => response.status() === 415), click(page, "[aria-label='Retry scan.webp']")]);
+    await Promise.all([
+      page.waitForResponse((response) => response.status() === 415),
+      click(page, "[aria-label='Retry scan.webp']"),
+    ]);
     await page.reload();
     await click(page, "[aria-label='Discard scan.webp']");
     await shows(page, all(SENT, SITE, ...LATER.filter((text) => text !== "scan.webp")));
@@ -173,9 +208,18 @@ test("every record arrives once and in order, after a day on which everything go
   });
 
   assert.deepEqual(await inspections(), [["inspector", SITE]]);
-  assert.deepEqual(await findings(), [[SITE, "Leak"], [SITE, "Crack"], [SITE, "Rust"]]);
-  const stored = await sql("select text, content from inspections_photo join inspections_finding f on f.id = finding_id order by f.id");
-  assert.deepEqual(stored.map(([text, hex]) => [text, digest(Buffer.from(hex, "hex"))]), photos);
+  assert.deepEqual(await findings(), [
+    [SITE, "Leak"],
+    [SITE, "Crack"],
+    [SITE, "Rust"],
+  ]);
+  const stored = await sql(
+    "select text, content from inspections_photo join inspections_finding f on f.id = finding_id order by f.id",
+  );
+  assert.deepEqual(
+    stored.map(([text, hex]) => [text, digest(Buffer.from(hex, "hex"))]),
+    photos,
+  );
 
   const [response] = await Promise.all([page.waitForNavigation(), click(page, "a[href^='/api/']")]);
   assert.equal((await response.json())[0].site, SITE, "the service worker leaves /api to the server");
@@ -217,11 +261,13 @@ test("a session that stays expired for hours fails nothing, and sign-in ends the
 test("one user's records are never shown to or sent as another, whichever tab signs in", async (t) => {
   const { page, inspections } = await begin(t);
   // The cookie changes and the app is not told, as after a sign-in on another page of the site.
-  await page.evaluate(() => fetch("/api/session", {
-    method: "POST",
-    headers: { "X-CSRFToken": document.cookie.match(/csrftoken=(\w+)/)[1] },
-    body: new URLSearchParams({ username: "supervisor", password: "supervisor" }),
-  }));
+  await page.evaluate(() =>
+    fetch("/api/session", {
+      method: "POST",
+      headers: { "X-CSRFToken": document.cookie.match(/csrftoken=(\w+)/)[1] },
+      body: new URLSearchParams({ username: "supervisor", password: "supervisor" }),
+    }),
+  );
   await add(page, "Depot");
   await shows(page, all(SIGNED_OUT, "Depot"));
   assert.deepEqual(await inspections(), []);
@@ -238,7 +284,10 @@ test("one user's records are never shown to or sent as another, whichever tab si
   await shows(page, []);
   await signIn(page, "inspector");
   await shows(page, all(SENT, "Depot"));
-  assert.deepEqual(await inspections(), [["supervisor", "Office"], ["inspector", "Depot"]]);
+  assert.deepEqual(await inspections(), [
+    ["supervisor", "Office"],
+    ["inspector", "Depot"],
+  ]);
 });
 
 test("a refused finding holds up later ones, until a retry succeeds or it is discarded with its photos", async (t) => {
@@ -255,19 +304,29 @@ test("a refused finding holds up later ones, until a retry succeeds or it is dis
   await shows(page, all(SENT, "Depot", "Leak", "Crack"));
 
   const long = "x".repeat(501);
-  await (await itemOf(page, "Depot")).$eval(".add input", (input, value) => {
-    input.removeAttribute("maxlength");
-    input.value = value;
-    input.form.requestSubmit();
-  }, long);
+  await (await itemOf(page, "Depot")).$eval(
+    ".add input",
+    (input, value) => {
+      input.removeAttribute("maxlength");
+      input.value = value;
+      input.form.requestSubmit();
+    },
+    long,
+  );
   await addPhoto(page, long, { folder, name: "long.png" });
   await add(page, "Rust", "Depot");
   await shows(page, [
-    ...all(SENT, "Depot", "Leak", "Crack"), `${long}: Refused. Ensure this field has no more than 500 characters.`,
-    "long.png: Waiting. Will be sent after its finding.", ...all(BEHIND, "Rust"),
+    ...all(SENT, "Depot", "Leak", "Crack"),
+    `${long}: Refused. Ensure this field has no more than 500 characters.`,
+    "long.png: Waiting. Will be sent after its finding.",
+    ...all(BEHIND, "Rust"),
   ]);
   await click(page, "[data-state=Refused] .discard");
   await shows(page, all(SENT, "Depot", "Leak", "Crack", "Rust"));
-  assert.deepEqual(await findings(), [["Depot", "Leak"], ["Depot", "Crack"], ["Depot", "Rust"]]);
+  assert.deepEqual(await findings(), [
+    ["Depot", "Leak"],
+    ["Depot", "Crack"],
+    ["Depot", "Rust"],
+  ]);
   assert.deepEqual(await sql("select id from inspections_photo"), []);
 });

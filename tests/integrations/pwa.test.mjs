@@ -18,8 +18,13 @@ async function build(command, edit = (source) => source) {
   return join(folder, "dist");
 }
 
-const assertWorkerStarts = (page) => page
-  .waitForFunction("navigator.serviceWorker.getRegistration().then((found) => found?.active?.state === 'activated')", { polling: 50 }).finally(page.check);
+const assertWorkerStarts = (page) =>
+  page
+    .waitForFunction(
+      "navigator.serviceWorker.getRegistration().then((found) => found?.active?.state === 'activated')",
+      { polling: 50 },
+    )
+    .finally(page.check);
 
 /** A page stores an order while the server refuses it, and closes. Then only the worker can send it. */
 async function assertWorkerSends(t, dist, { isWasmRemoved }) {
@@ -27,7 +32,8 @@ async function assertWorkerSends(t, dist, { isWasmRemoved }) {
   let isUp = false;
   function handle(request, response) {
     if (isUp && isWasmRemoved && request.url.endsWith(".wasm")) return response.writeHead(404).end();
-    if (request.url === "/empty") return response.writeHead(200, { "Content-Type": "text/html" }).end("<title>Empty</title>");
+    if (request.url === "/empty")
+      return response.writeHead(200, { "Content-Type": "text/html" }).end("<title>Empty</title>");
     if (request.url !== "/api/orders") return false;
     if (isUp) text(request).then((body) => server.emit("order", request.headers["idempotency-key"], body));
     return response.writeHead(isUp ? 204 : 503).end();
@@ -41,7 +47,9 @@ async function assertWorkerSends(t, dist, { isWasmRemoved }) {
   await other.goto(`${url}empty`);
   await page.close();
   const session = await other.createCDPSession();
-  const found = new Promise((resolve) => session.on("ServiceWorker.workerRegistrationUpdated", ({ registrations: [first] }) => first && resolve(first)));
+  const found = new Promise((resolve) =>
+    session.on("ServiceWorker.workerRegistrationUpdated", ({ registrations: [first] }) => first && resolve(first)),
+  );
   await session.send("ServiceWorker.enable");
   const { registrationId } = await found;
   // A running worker may have loaded the wasm already.
@@ -49,7 +57,12 @@ async function assertWorkerSends(t, dist, { isWasmRemoved }) {
 
   isUp = true;
   const arriving = once(server, "order", { signal: AbortSignal.timeout(60_000) });
-  await session.send("ServiceWorker.dispatchSyncEvent", { origin: new URL(url).origin, registrationId, tag: "pocket-broker", lastChance: false });
+  await session.send("ServiceWorker.dispatchSyncEvent", {
+    origin: new URL(url).origin,
+    registrationId,
+    tag: "pocket-broker",
+    lastChance: false,
+  });
   assert.deepEqual(await arriving, [id, "soup"]);
 }
 
@@ -75,13 +88,19 @@ test("with a relative base, a worker that embeds the wasm sends too", async (t) 
 test("the dev server runs the worker as a module", async (t) => {
   const folder = await project("fixtures/pwa");
   const config = join(folder, "vite.config.js");
-  await writeFile(config, (await readFile(config, "utf8")).replace('"sw.js"', '"sw.js", devOptions: { enabled: true, type: "module" }'));
+  await writeFile(
+    config,
+    (await readFile(config, "utf8")).replace('"sw.js"', '"sw.js", devOptions: { enabled: true, type: "module" }'),
+  );
   await assertWorkerStarts(await open(t, (await start(t, folder, "vite --host 127.0.0.1 --port 0")).url));
 });
 
 test("Vite 7 also leaves no `import.meta` in a bundle", async () => {
   const folder = await project("fixtures/pwa");
-  await writeFile(join(folder, "vite.config.js"), 'export default { build: { rollupOptions: { input: "src/sw.js", output: { entryFileNames: "sw.js" } } } };');
+  await writeFile(
+    join(folder, "vite.config.js"),
+    'export default { build: { rollupOptions: { input: "src/sw.js", output: { entryFileNames: "sw.js" } } } };',
+  );
   await run(folder, `"${VITE[7]}" build`);
   assert.doesNotMatch(await readFile(join(folder, "dist/sw.js"), "utf8"), /import\.meta/);
 });

@@ -6,28 +6,37 @@ import { MINUTE, openClient, startServer, upload } from "./support/servers.mjs";
 function withDefaults(name, cases) {
   test(`${name} by default`, async (t) => {
     const server = await startServer(t, name, "defaults");
-    for (const [title, run] of Object.entries(cases)) await t.test(title, async (t) => run(await openClient(t, server), t));
+    for (const [title, run] of Object.entries(cases))
+      await t.test(title, async (t) => run(await openClient(t, server), t));
   });
 }
 
 const assertSavedTwice = async (client) => assert.deepEqual(await client.control("notes"), ["milk", "milk"]);
 
 /** After `step`, the server answers `status` to repeats that it could apply or confirm. */
-const staysAt = (step, status, notes = []) => async (client) => {
-  await client.send({ steps: [step] });
-  await client.retry();
-  await client.retry();
-  assert.deepEqual(client.statuses.slice(1), [status, status]);
-  assert.deepEqual(await client.control("notes"), notes);
-};
+const staysAt =
+  (step, status, notes = []) =>
+  async (client) => {
+    await client.send({ steps: [step] });
+    await client.retry();
+    await client.retry();
+    assert.deepEqual(client.statuses.slice(1), [status, status]);
+    assert.deepEqual(await client.control("notes"), notes);
+  };
 
-const sharesKeys = (options) => async ({ server }, t) => {
-  const [first, second] = [await openClient(t, server, options), await openClient(t, server, options)];
-  for (const client of [first, second]) await client.send({ key: first.user });
-  assert.deepEqual(await second.control("notes"), []);
-  const [failed] = await second.pending();
-  assert.equal((failed ? JSON.parse(failed.headers.HttpBody) : (await second.result()).body).user, first.user, "the second user gets the first one's answer");
-};
+const sharesKeys =
+  (options) =>
+  async ({ server }, t) => {
+    const [first, second] = [await openClient(t, server, options), await openClient(t, server, options)];
+    for (const client of [first, second]) await client.send({ key: first.user });
+    assert.deepEqual(await second.control("notes"), []);
+    const [failed] = await second.pending();
+    assert.equal(
+      (failed ? JSON.parse(failed.headers.HttpBody) : (await second.result()).body).user,
+      first.user,
+      "the second user gets the first one's answer",
+    );
+  };
 
 /** The 409 looks like a conflict, but `retryNow` keeps the key. */
 async function assertPassesForConflict(client) {
@@ -98,7 +107,9 @@ withDefaults("express-idempotency", {
     await client.retry();
     await assertSavedTwice(client);
   },
-  async "answers a bare 409 while the first attempt is running, which passes for a conflict if the page did not see the repeat"(client) {
+  async "answers a bare 409 while the first attempt is running, which passes for a conflict if the page did not see the repeat"(
+    client,
+  ) {
     await client.send({ steps: ["leave, resend"] });
     await client.release();
     await assertPassesForConflict(client);

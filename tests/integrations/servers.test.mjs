@@ -5,13 +5,15 @@ import { read } from "../js/support/code-blocks.mjs";
 import { MINUTE, openClient, PACKAGES, startServer, upload } from "./support/servers.mjs";
 
 /** Sends a note, with one more attempt after the steps. All attempts must have the same key. */
-const survives = (steps, statuses, { form, text } = {}) => async (client) => {
-  await client.send({ steps, form });
-  for (const _ of steps) await client.retry();
-  assert.deepEqual(client.statuses, statuses);
-  assert.equal(new Set(client.keys).size, 1);
-  await client.assertSavedOnce(text);
-};
+const survives =
+  (steps, statuses, { form, text } = {}) =>
+  async (client) => {
+    await client.send({ steps, form });
+    for (const _ of steps) await client.retry();
+    assert.deepEqual(client.statuses, statuses);
+    assert.equal(new Set(client.keys).size, 1);
+    await client.assertSavedOnce(text);
+  };
 
 const photo = { form: upload(3_000_000), text: "photo with 3000000 bytes" };
 
@@ -93,7 +95,10 @@ const CASES = {
   async "a lost answer, and another body under the same key"(client, _, name) {
     await client.send({ steps: ["lose"], key: client.user });
     await client.send({ text: "eggs", key: client.user });
-    assert.deepEqual(client.statuses, ["none", { "@node-idempotency/core": 422, "express-idempotency": 417 }[name] ?? 201]);
+    assert.deepEqual(client.statuses, [
+      "none",
+      { "@node-idempotency/core": 422, "express-idempotency": 417 }[name] ?? 201,
+    ]);
     assert.deepEqual(await client.control("notes"), ["milk"]);
   },
   async "two users with the same key"(client, t) {
@@ -111,13 +116,15 @@ const CASES = {
 for (const name of PACKAGES) {
   test(`${name} saves a note once`, async (t) => {
     const server = await startServer(t, name, "settings");
-    for (const [title, run] of Object.entries(CASES)) await t.test(title, async (t) => run(await openClient(t, server), t, name));
+    for (const [title, run] of Object.entries(CASES))
+      await t.test(title, async (t) => run(await openClient(t, server), t, name));
   });
 }
 
 test("Django REST Framework with django-idempotency-key", async (t) => {
   const server = await startServer(t, "django-idempotency-key", "settings");
-  const withSession = (t, options) => openClient(t, server, { path: "/session/notes", credentials: "session", ...options });
+  const withSession = (t, options) =>
+    openClient(t, server, { path: "/session/notes", credentials: "session", ...options });
 
   /** Loses the first answer, and stays signed out for `minutes`. Resolves with the pending request. */
   async function signOutFor(client, minutes) {
@@ -135,7 +142,9 @@ test("Django REST Framework with django-idempotency-key", async (t) => {
     await client.assertSavedOnce();
   }
 
-  await t.test("an expired session gets 403, and a sign-in within the hour sends the request", async (t) => assertWaitsForSignIn(await withSession(t), 58, 403));
+  await t.test("an expired session gets 403, and a sign-in within the hour sends the request", async (t) =>
+    assertWaitsForSignIn(await withSession(t), 58, 403),
+  );
 
   await t.test("after an hour of 403 the request fails, and retryNow sends it under its key", async (t) => {
     const client = await withSession(t);
@@ -151,7 +160,11 @@ test("Django REST Framework with django-idempotency-key", async (t) => {
   });
 
   await t.test("if onResponse retries a 403, the request outlasts the hour", async (t) => {
-    await assertWaitsForSignIn(await withSession(t, { onResponse: ({ status }) => (status === 403 ? "retry" : undefined) }), 70, 403);
+    await assertWaitsForSignIn(
+      await withSession(t, { onResponse: ({ status }) => (status === 403 ? "retry" : undefined) }),
+      70,
+      403,
+    );
   });
 
   await t.test("two sessions with the same key each save their upload", async (t) => {
@@ -184,16 +197,24 @@ test("Django REST Framework with django-idempotency-key", async (t) => {
 
 test("each setting in the tables of docs/servers.md is in the file that its section links to", () => {
   const sections = read("docs/servers.md").split("\n### ").slice(1);
-  assert.deepEqual(sections.map((section) => section.split(" ")[0]), PACKAGES);
+  assert.deepEqual(
+    sections.map((section) => section.split(" ")[0]),
+    PACKAGES,
+  );
   for (const section of sections) {
     const [module, version] = section.split(/\s/);
     const settings = [...section.matchAll(/^\|.+\|(.+)\|$/gm)].map(([, cell]) => cell).join();
     const file = read(/\]\(\.\.\/(tests\/integrations\/fixtures\/servers\/.+?)\)/.exec(section)[1]);
     const spans = [...settings.matchAll(/`(.+?)`/g)].map(([, code]) => code);
     assert.ok(spans.length > 0);
-    assert.deepEqual(spans.filter((code) => !file.includes(code)), [], module);
-    const locked = JSON.parse(read("tests/integrations/package-lock.json")).packages[`node_modules/${module}`]?.version
-      ?? new RegExp(`^${module}==(.+)`, "m").exec(read("tests/integrations/requirements.txt"))[1];
+    assert.deepEqual(
+      spans.filter((code) => !file.includes(code)),
+      [],
+      module,
+    );
+    const locked =
+      JSON.parse(read("tests/integrations/package-lock.json")).packages[`node_modules/${module}`]?.version ??
+      new RegExp(`^${module}==(.+)`, "m").exec(read("tests/integrations/requirements.txt"))[1];
     assert.equal(version, locked);
   }
 });

@@ -15,7 +15,13 @@ before(async () => {
 
 /** The app and its API. `api.isDown` fails only POSTs. With `api.holdsLists`, a GET emits "list" with the function that answers it. */
 async function setUp(t) {
-  const api = Object.assign(new EventEmitter(), { todos: [{ id: "0", text: "bread" }], keys: new Set(), isDown: false, losesAnswers: false, holdsLists: false });
+  const api = Object.assign(new EventEmitter(), {
+    todos: [{ id: "0", text: "bread" }],
+    keys: new Set(),
+    isDown: false,
+    losesAnswers: false,
+    holdsLists: false,
+  });
   const applied = new Set();
   const app = express().use(express.static(join(folder, "dist")), express.json());
   app.get("/api/todos", (_, response) => {
@@ -36,23 +42,37 @@ async function setUp(t) {
   const server = app.listen(0, "127.0.0.1");
   await once(server, "listening");
   t.after(() => server.close().closeAllConnections());
-  const page = await open(t, `http://127.0.0.1:${server.address().port}/`, { allow: ["/api/todos", "favicon", "No spam."] });
+  const page = await open(t, `http://127.0.0.1:${server.address().port}/`, {
+    allow: ["/api/todos", "favicon", "No spam."],
+  });
   await shows(page, "bread");
   return { api, page };
 }
 
-const shows = (page, text) => page.waitForFunction((wanted) => [...document.querySelectorAll("li")].map((item) => item.textContent).join() === wanted, {}, text);
-const stored = (page, count) => page.waitForFunction(async (wanted) => (await globalThis.broker.pending("add").toArray()).length === wanted, {}, count);
-const settled = (page) => page.waitForFunction(() => globalThis.client.isMutating() + globalThis.client.isFetching() === 0);
+const shows = (page, text) =>
+  page.waitForFunction(
+    (wanted) => [...document.querySelectorAll("li")].map((item) => item.textContent).join() === wanted,
+    {},
+    text,
+  );
+const stored = (page, count) =>
+  page.waitForFunction(
+    async (wanted) => (await globalThis.broker.pending("add").toArray()).length === wanted,
+    {},
+    count,
+  );
+const settled = (page) =>
+  page.waitForFunction(() => globalThis.client.isMutating() + globalThis.client.isFetching() === 0);
 const refetch = (page) => page.evaluate(() => globalThis.client.refetchQueries());
 const alertOf = async (page) => (await page.waitForSelector("[role=alert]")).evaluate((element) => element.textContent);
 const textsOf = (api) => api.todos.map(({ text }) => text);
 
 /** Ends the back-off of a request that has failed, unless its own timer was first. */
-const retry = (page) => page.waitForFunction(async () => {
-  await globalThis.broker.retryNow("add", { state: "retrying" });
-  return globalThis.client.isMutating() === 0;
-});
+const retry = (page) =>
+  page.waitForFunction(async () => {
+    await globalThis.broker.retryNow("add", { state: "retrying" });
+    return globalThis.client.isMutating() === 0;
+  });
 
 async function add(page, text) {
   await page.type("input", `${text}\n`);
@@ -63,7 +83,8 @@ async function add(page, text) {
 async function watchRemovals(page) {
   const removed = await page.evaluateHandle(() => {
     const texts = [];
-    const note = (records) => texts.push(...records.flatMap(({ removedNodes }) => [...removedNodes].map((node) => node.textContent)));
+    const note = (records) =>
+      texts.push(...records.flatMap(({ removedNodes }) => [...removedNodes].map((node) => node.textContent)));
     new MutationObserver(note).observe(document.querySelector("ul"), { childList: true });
     return texts;
   });

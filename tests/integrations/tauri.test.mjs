@@ -13,7 +13,13 @@ function commands() {
       const response = await fetch(url, { method, headers, body: data && Uint8Array.from(data) });
       // The last byte of a chunk says whether the body has ended.
       const chunks = [[...new Uint8Array(await response.arrayBuffer()), 0], [1]];
-      return { status: response.status, statusText: response.statusText, url: response.url, headers: [...response.headers], rid: resources.push(chunks) - 1 };
+      return {
+        status: response.status,
+        statusText: response.statusText,
+        url: response.url,
+        headers: [...response.headers],
+        rid: resources.push(chunks) - 1,
+      };
     },
     fetch_read_body: ({ rid }) => resources[rid].shift(),
     fetch_cancel() {},
@@ -22,28 +28,40 @@ function commands() {
 }
 
 for (const entry of ENTRIES) {
-  test(`${entry}: writes reach a server without CORS, also after an outage, and a sign-in page does not count as saved`, LIMIT, async (t) => {
-    const server = { isDown: false, saved: [] };
-    const url = await listen(t, ({ method }, body) => {
-      if (server.isDown) return undefined;
-      if (method === "GET") return { status: 200, headers: { "Content-Type": "text/html" }, body: "<h1>Sign in</h1>" };
-      if (String(body) === "signed out") return { status: 303, headers: { Location: "/login" } };
-      server.saved.push(String(body));
-      return { status: 200, body: "{}" };
-    });
-    const client = await openClient(t, await listen(t, () => ({ status: 404 })), entry, "tauri", url);
-    const native = commands();
-    await client.page.exposeFunction("native", async (command, given) => native[command.split("|")[1]](given));
-    await client.page.evaluate(() => {
-      globalThis.__TAURI_INTERNALS__ = { invoke: (...call) => globalThis.native(...call).catch(({ message }) => Promise.reject(message)) };
-    });
-    const write = (body) => [`${url}notes`, { method: "POST", body }];
+  test(
+    `${entry}: writes reach a server without CORS, also after an outage, and a sign-in page does not count as saved`,
+    LIMIT,
+    async (t) => {
+      const server = { isDown: false, saved: [] };
+      const url = await listen(t, ({ method }, body) => {
+        if (server.isDown) return undefined;
+        if (method === "GET")
+          return { status: 200, headers: { "Content-Type": "text/html" }, body: "<h1>Sign in</h1>" };
+        if (String(body) === "signed out") return { status: 303, headers: { Location: "/login" } };
+        server.saved.push(String(body));
+        return { status: 200, body: "{}" };
+      });
+      const client = await openClient(t, await listen(t, () => ({ status: 404 })), entry, "tauri", url);
+      const native = commands();
+      await client.page.exposeFunction("native", async (command, given) => native[command.split("|")[1]](given));
+      await client.page.evaluate(() => {
+        globalThis.__TAURI_INTERNALS__ = {
+          invoke: (...call) => globalThis.native(...call).catch(({ message }) => Promise.reject(message)),
+        };
+      });
+      const write = (body) => [`${url}notes`, { method: "POST", body }];
 
-    await client.send(...write("milk"));
-    await client.settled();
-    server.isDown = true;
-    await client.queue([write("tea"), write("signed out")], () => { server.isDown = false; });
-    const failed = await client.settled();
-    assert.deepEqual([server.saved, failed.map(({ lastError }) => lastError.includes("/login"))], [["milk", "tea"], [true]]);
-  });
+      await client.send(...write("milk"));
+      await client.settled();
+      server.isDown = true;
+      await client.queue([write("tea"), write("signed out")], () => {
+        server.isDown = false;
+      });
+      const failed = await client.settled();
+      assert.deepEqual(
+        [server.saved, failed.map(({ lastError }) => lastError.includes("/login"))],
+        [["milk", "tea"], [true]],
+      );
+    },
+  );
 }

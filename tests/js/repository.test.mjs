@@ -45,13 +45,26 @@ test("webdriver.json leaves it to each driver to find its browser", () => {
 });
 
 test("the docs mark a cited test with † exactly if `make test` leaves it out", () => {
-  const citations = [...(read("docs/guarantees.md") + read("docs/security.md")).matchAll(/\[“?([^[\]]+?)”?\]\(\.\.\/(tests\/js\/.+?)\)( †)?/g)];
-  const isLeftOut = (title, file) => file.includes("/torture/")
-    || SLOW.some((name) => file.endsWith(`/${name}.test.mjs`))
-    || read(file).split("\n").some((line) => line.includes(title) && line.includes("onlyInTestAll"));
+  const citations = [
+    ...(read("docs/guarantees.md") + read("docs/security.md")).matchAll(
+      /\[“?([^[\]]+?)”?\]\(\.\.\/(tests\/js\/.+?)\)( †)?/g,
+    ),
+  ];
+  const isLeftOut = (title, file) =>
+    file.includes("/torture/") ||
+    SLOW.some((name) => file.endsWith(`/${name}.test.mjs`)) ||
+    read(file)
+      .split("\n")
+      .some((line) => line.includes(title) && line.includes("onlyInTestAll"));
   assert.ok(citations.length > 0);
-  const wrong = citations.filter(([, title, file, mark]) => isLeftOut(title, file) !== Boolean(mark)).map(([link]) => link);
-  assert.deepEqual(wrong, [], `Add or remove the † after these links in docs/guarantees.md or docs/security.md:\n${wrong.join("\n")}`);
+  const wrong = citations
+    .filter(([, title, file, mark]) => isLeftOut(title, file) !== Boolean(mark))
+    .map(([link]) => link);
+  assert.deepEqual(
+    wrong,
+    [],
+    `Add or remove the † after these links in docs/guarantees.md or docs/security.md:\n${wrong.join("\n")}`,
+  );
 });
 
 /** The layers of pkg/src, lowest first. A name stands for a folder and for a loose file: "http" is http/ and http.ts. */
@@ -78,8 +91,9 @@ function layerOf(path) {
 
 /** The files of pkg/src that a file imports, type-only and dynamic imports included. */
 function importsOf(path) {
-  return ts.preProcessFile(read(`pkg/src/${path}`)).importedFiles
-    .filter(({ fileName }) => fileName.startsWith("."))
+  return ts
+    .preProcessFile(read(`pkg/src/${path}`))
+    .importedFiles.filter(({ fileName }) => fileName.startsWith("."))
     .map(({ fileName }) => join(dirname(path), fileName))
     .filter((target) => !target.startsWith("../"));
 }
@@ -88,12 +102,21 @@ test("no file of pkg/src imports from a higher layer", () => {
   assert.ok(sources.some((path) => importsOf(path).length > 0));
   const upward = sources.flatMap((path) => {
     const layer = layerOf(path);
-    return importsOf(path).filter((target) => layerOf(target) > layer).map((target) => `${path} imports ${target}`);
+    return importsOf(path)
+      .filter((target) => layerOf(target) > layer)
+      .map((target) => `${path} imports ${target}`);
   });
-  assert.deepEqual(upward, [], `Move what is imported to a lower layer, or the importer to a higher one:\n${upward.join("\n")}`);
+  assert.deepEqual(
+    upward,
+    [],
+    `Move what is imported to a lower layer, or the importer to a higher one:\n${upward.join("\n")}`,
+  );
 });
 
 test(`pkg/src has at most ${MAX_LOOSE_FILES} loose files`, () => {
   const loose = readdirSync(join(ROOT, "pkg/src"), { withFileTypes: true }).filter((entry) => entry.isFile());
-  assert.ok(loose.length <= MAX_LOOSE_FILES, `pkg/src has ${loose.length} loose files. Move new ones into the folder of their layer.`);
+  assert.ok(
+    loose.length <= MAX_LOOSE_FILES,
+    `pkg/src has ${loose.length} loose files. Move new ones into the folder of their layer.`,
+  );
 });

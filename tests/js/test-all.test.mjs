@@ -21,14 +21,23 @@ run_part() {
 function repository(t) {
   const cwd = mkdtempSync(join(tmpdir(), "pocket-broker-parts-"));
   t.after(() => rmSync(cwd, { recursive: true, force: true }));
-  const git = (...args) => execFileSync("git", ["-c", "user.name=test", "-c", "user.email=test@example.com", "-c", "commit.gpgsign=false", ...args], { cwd });
+  const git = (...args) =>
+    execFileSync(
+      "git",
+      ["-c", "user.name=test", "-c", "user.email=test@example.com", "-c", "commit.gpgsign=false", ...args],
+      { cwd },
+    );
   const write = (name, text) => writeFileSync(join(cwd, name), text);
   const commit = () => {
     git("add", "--all");
     git("commit", "--allow-empty", "--message", "A change");
   };
   const run = (env = {}, ...parts) => {
-    const { status, stdout, stderr } = spawnSync(".ci/test-all", parts, { cwd, env: { ...process.env, ...env }, encoding: "utf8" });
+    const { status, stdout, stderr } = spawnSync(".ci/test-all", parts, {
+      cwd,
+      env: { ...process.env, ...env },
+      encoding: "utf8",
+    });
     return { status, stdout, stderr, ran: [...stdout.matchAll(/^##### (.+)$/gm)].map(([, part]) => part) };
   };
   for (const file of [".ci/test-all", ".ci/steps"]) cpSync(join(ROOT, file), join(cwd, file));

@@ -16,7 +16,10 @@ async function build(edit = (source) => source) {
   const folder = await project("../../examples/offline-form");
   await copyFile(join(ROOT, "tests/js/fixtures/replay-forms.js"), join(folder, "src/replay-forms.js"));
   const main = join(folder, "src/main.ts");
-  await writeFile(main, `${edit(await readFile(main, "utf8"))}\nbroker.addEventListener("message-failed", () => {});\nObject.assign(globalThis, { broker, toStoredRequest });\n`);
+  await writeFile(
+    main,
+    `${edit(await readFile(main, "utf8"))}\nbroker.addEventListener("message-failed", () => {});\nObject.assign(globalThis, { broker, toStoredRequest });\n`,
+  );
   await run(folder, `"${VITE[8]}" build`);
   return join(folder, "dist");
 }
@@ -25,7 +28,9 @@ async function build(edit = (source) => source) {
 async function serveApp(t, dist) {
   const saved = [];
   const store = new session.MemoryStore();
-  const { csrfSynchronisedProtection, generateToken } = csrfSync({ getTokenFromRequest: (request) => request.body?._csrf });
+  const { csrfSynchronisedProtection, generateToken } = csrfSync({
+    getTokenFromRequest: (request) => request.body?._csrf,
+  });
   const signedIn = (request, response, next) => (request.session.user ? next() : response.redirect("/login"));
   const html = await readFile(join(dist, "index.html"), "utf8");
   const app = express()
@@ -35,7 +40,11 @@ async function serveApp(t, dist) {
       request.session.user = "user";
       response.redirect(303, "/");
     })
-    .get("/", signedIn, (request, response) => response.send(html.replace("</form>", `<input type="hidden" name="_csrf" value="${generateToken(request)}"></form>`)))
+    .get("/", signedIn, (request, response) =>
+      response.send(
+        html.replace("</form>", `<input type="hidden" name="_csrf" value="${generateToken(request)}"></form>`),
+      ),
+    )
     .get("/csrf-token", (request, response) => response.type("text").send(generateToken(request)))
     .post("/api/feedback", signedIn, csrfSynchronisedProtection, (request, response) => {
       saved.push(request.body.message);
@@ -43,7 +52,10 @@ async function serveApp(t, dist) {
     })
     .post("/upload", express.raw({ type: "multipart/form-data" }), async (request, response) => {
       const fields = await new Response(request.body, { headers: request.headers }).formData();
-      saved.push([fields.get("_csrf") === generateToken(request), ...new Uint8Array(await fields.get("file").arrayBuffer())]);
+      saved.push([
+        fields.get("_csrf") === generateToken(request),
+        ...new Uint8Array(await fields.get("file").arrayBuffer()),
+      ]);
       response.redirect(303, "/thanks");
     })
     .get("/thanks", (_, response) => response.send("<h1>Thank you</h1>"))
@@ -62,7 +74,15 @@ async function serveApp(t, dist) {
     await page.waitForFunction(() => globalThis.broker);
   };
   await signIn();
-  return { page, saved, signIn, expire: () => new Promise((resolve) => { store.clear(resolve); }) };
+  return {
+    page,
+    saved,
+    signIn,
+    expire: () =>
+      new Promise((resolve) => {
+        store.clear(resolve);
+      }),
+  };
 }
 
 async function submit(page, message) {
@@ -70,8 +90,17 @@ async function submit(page, message) {
   await page.waitForFunction(() => document.querySelector("input").value === "");
 }
 
-const emptied = (page) => page.waitForFunction(async () => await globalThis.broker.count("outbox") === 0, { polling: 50 }).finally(page.check);
-const failures = (page) => page.evaluate(async () => (await globalThis.broker.failed().toArray()).map(({ body, exceptionMessage }) => [new URLSearchParams(body.body).get("message"), /\/(\w+), which/.exec(exceptionMessage)?.[1]]));
+const emptied = (page) =>
+  page
+    .waitForFunction(async () => (await globalThis.broker.count("outbox")) === 0, { polling: 50 })
+    .finally(page.check);
+const failures = (page) =>
+  page.evaluate(async () =>
+    (await globalThis.broker.failed().toArray()).map(({ body, exceptionMessage }) => [
+      new URLSearchParams(body.body).get("message"),
+      /\/(\w+), which/.exec(exceptionMessage)?.[1],
+    ]),
+  );
 
 test("the form as it is: each submission is saved once, and one with an expired session is kept", async (t) => {
   const { page, saved, expire } = await serveApp(t, await build());
@@ -82,14 +111,20 @@ test("the form as it is: each submission is saved once, and one with an expired 
   await submit(page, "three");
   await emptied(page);
   assert.deepEqual(saved, ["one", "two & more"]);
-  assert.deepEqual(await failures(page), [["one", "thanks"], ["two & more", "thanks"], ["three", "login"]]);
+  assert.deepEqual(await failures(page), [
+    ["one", "thanks"],
+    ["two & more", "thanks"],
+    ["three", "login"],
+  ]);
   await page.waitForFunction(() => /^3\. .*\/thanks/.test(document.querySelector("output").value));
 });
 
 test("a submission made while the engine loads is stored, not sent by the browser", async (t) => {
   const { page, saved } = await serveApp(t, await build());
   await page.setRequestInterception(true);
-  const engine = new Promise((resolve) => page.on("request", (request) => (request.url().endsWith(".wasm") ? resolve(request) : request.continue())));
+  const engine = new Promise((resolve) =>
+    page.on("request", (request) => (request.url().endsWith(".wasm") ? resolve(request) : request.continue())),
+  );
   await page.reload({ waitUntil: "domcontentloaded" });
   const held = await engine;
   await page.type("input", "early\n");
@@ -100,14 +135,19 @@ test("a submission made while the engine loads is stored, not sent by the browse
 });
 
 test("with the options of docs/replay.md, a submission waits for the next sign-in and then goes through", async (t) => {
-  const dist = await build((source) => `import { sendForms } from "./replay-forms.js";\n${source.replace("replay())", "sendForms)")}`);
+  const dist = await build(
+    (source) => `import { sendForms } from "./replay-forms.js";\n${source.replace("replay())", "sendForms)")}`,
+  );
   const { page, saved, signIn, expire } = await serveApp(t, dist);
   await submit(page, "one");
   await emptied(page);
   await expire();
   await submit(page, "two");
   await submit(page, "three");
-  await page.waitForFunction(async () => (await globalThis.broker.select("outbox").first())?.lastError?.includes("/login"), { polling: 50 });
+  await page.waitForFunction(
+    async () => (await globalThis.broker.select("outbox").first())?.lastError?.includes("/login"),
+    { polling: 50 },
+  );
   assert.deepEqual(saved, ["one"]);
   await signIn();
   await emptied(page);
@@ -116,7 +156,10 @@ test("with the options of docs/replay.md, a submission waits for the next sign-i
   await page.evaluate(async () => {
     const body = new FormData();
     body.set("file", new Blob([Uint8Array.of(0, 255)]));
-    await globalThis.broker.enqueue("outbox", await globalThis.toStoredRequest(new Request("/upload", { method: "POST", body })));
+    await globalThis.broker.enqueue(
+      "outbox",
+      await globalThis.toStoredRequest(new Request("/upload", { method: "POST", body })),
+    );
   });
   await emptied(page);
   assert.deepEqual(saved.at(-1), [true, 0, 255], "a form with a file");

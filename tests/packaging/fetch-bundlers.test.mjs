@@ -4,7 +4,13 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { siteOf } from "../js/fixtures/fetch-site.mjs";
 import { host } from "./support/browser.mjs";
-import { assertArrivesOnce, assertSavesOnline, assertSurvivesCut, isEngineScript, openApp } from "./support/fetch-app.mjs";
+import {
+  assertArrivesOnce,
+  assertSavesOnline,
+  assertSurvivesCut,
+  isEngineScript,
+  openApp,
+} from "./support/fetch-app.mjs";
 import { project, run, VITE } from "./support/project.mjs";
 
 // The first has the configuration of Rollup.
@@ -29,7 +35,11 @@ for (const [name, engine, command] of [
   ["esbuild, splitting", "embedded", `${ESBUILD} --splitting --format=esm`],
   ["Rollup", "embedded", "rollup main.js --dir dist --plugin node-resolve"],
   ["Rollup, asset plugin", "lazy", "rollup --config"],
-  ["No bundler", "lazy", "cp -R main.js notes.js node_modules/pocket-broker dist && cp import-map.html dist/index.html"],
+  [
+    "No bundler",
+    "lazy",
+    "cp -R main.js notes.js node_modules/pocket-broker dist && cp import-map.html dist/index.html",
+  ],
 ]) {
   test(`${name}: the engine is ${engine}, and a first write whose network is cut arrives once, without a reload`, async (t) => {
     const { site, visit } = await build(t, command);
@@ -59,7 +69,10 @@ test("Vite 8: if the engine's chunk stalls, and then its spare script, the third
 
 test("a page that imports only registerBackgroundSync does not get the code that sends requests", async (t) => {
   const source = 'export { registerBackgroundSync } from "pocket-broker/service-worker";';
-  const { stdout } = await run(folder, `echo '${source}' | esbuild --bundle --minify --format=esm --external:./shared.js`);
+  const { stdout } = await run(
+    folder,
+    `echo '${source}' | esbuild --bundle --minify --format=esm --external:./shared.js`,
+  );
   t.diagnostic(`${stdout.length} bytes`);
   assert.ok(stdout.length < 12_000, `It has ${stdout.length} bytes.`);
 });

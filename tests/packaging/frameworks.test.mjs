@@ -25,7 +25,9 @@ async function openBuilt(t, framework) {
 }
 
 for (const framework of Object.keys(COMPONENTS)) {
-  test(`${framework}: the app renders and saves while the wasm hangs or fails, and sends later`, LIMIT, (t) => savesWithoutEngine(t, dist, `?${framework}`));
+  test(`${framework}: the app renders and saves while the wasm hangs or fails, and sends later`, LIMIT, (t) =>
+    savesWithoutEngine(t, dist, `?${framework}`),
+  );
 }
 
 test("failed and delayed messages show as unsent, although `count` is 0", async (t) => {
@@ -49,18 +51,29 @@ async function afterHotUpdates(t, { framework, component, handler = "outbox.js",
   await prepare?.();
   const { url } = await start(t, folder, `"${VITE[8]}" --host 127.0.0.1 --port 0`);
   // A page misses the edits that come before it has connected.
-  const connection = (page) => new Promise((resolve) => page.on("console", (message) => message.text() === "[vite] connected." && resolve()));
+  const connection = (page) =>
+    new Promise((resolve) => page.on("console", (message) => message.text() === "[vite] connected." && resolve()));
   let connected;
-  const page = await open(t, `${url}?${framework}`, { before: (page) => { connected = connection(page); } });
+  const page = await open(t, `${url}?${framework}`, {
+    before: (page) => {
+      connected = connection(page);
+    },
+  });
   await connected;
   await shows(page, "0 unsent");
-  await page.evaluate(() => { globalThis.isFirstLoad = true; });
+  await page.evaluate(() => {
+    globalThis.isFirstLoad = true;
+  });
   await edit(join(folder, component), ">Send<", ">Post<");
   await shows(page, "Post", "button");
   assert.ok(await page.evaluate(() => globalThis.isFirstLoad), "a component is updated without a reload");
   for (const version of [2, 3]) {
     const reconnected = connection(page);
-    await edit(join(folder, handler), /replay\(.*?\)(.*) unsent[^`]*`/s, `replay({ headers: { Version: "${version}" } })$1 unsent in ${version}\``);
+    await edit(
+      join(folder, handler),
+      /replay\(.*?\)(.*) unsent[^`]*`/s,
+      `replay({ headers: { Version: "${version}" } })$1 unsent in ${version}\``,
+    );
     if (reloads) await reconnected;
     await shows(page, `0 unsent in ${version}`);
   }
@@ -74,12 +87,19 @@ for (const [framework, component] of Object.entries(COMPONENTS)) {
 }
 
 test("React's hooks: after hot updates only the latest handler sends", LIMIT, async (t) => {
-  assert.deepEqual(await afterHotUpdates(t, { framework: "hooks", component: "Hooks.jsx", handler: "Hooks.jsx", reloads: false }), ["3"]);
+  assert.deepEqual(
+    await afterHotUpdates(t, { framework: "hooks", component: "Hooks.jsx", handler: "Hooks.jsx", reloads: false }),
+    ["3"],
+  );
 });
 
 test("control: without the reload, three versions of the handler send", LIMIT, async (t) => {
   const prepare = () => edit(join(folder, "outbox.js"), /^import\.meta\.hot.*/m, "");
-  assert.deepEqual(await afterHotUpdates(t, { framework: "vue", component: "Note.vue", prepare, reloads: false }), ["2", "3", null]);
+  assert.deepEqual(await afterHotUpdates(t, { framework: "vue", component: "Note.vue", prepare, reloads: false }), [
+    "2",
+    "3",
+    null,
+  ]);
 });
 
 test("the state of Svelte and Vue is stored as it was at the call", async (t) => {

@@ -16,13 +16,16 @@ after(() => rm(scratch, { recursive: true, force: true }));
 
 // A commit of the working tree, so that the test sees changes that are not committed yet.
 const repository = join(scratch, "pocket-broker.git");
-await run(ROOT, `
+await run(
+  ROOT,
+  `
   set -e
   git init --quiet --bare "${repository}"
   export GIT_DIR="${repository}" GIT_WORK_TREE=.
   git add --all
   git -c user.name=test -c user.email=test@example.com -c commit.gpgsign=false commit --quiet --message "Working tree"
-`);
+`,
+);
 
 const fixture = (name) => read(`tests/packaging/fixtures/git/${name}`).replace("/path/to/pocket-broker", repository);
 
@@ -33,7 +36,10 @@ test("an install from git has the layout of the tarball, and the README's quick 
   assert.deepEqual(await filesIn(join(app, "node_modules/pocket-broker")), await filesIn((await packed()).root));
 
   const { code } = blocks(read("README.md")).find(({ language }) => language === "js");
-  await writeFile(join(app, "main.js"), `console.log = (value) => { document.querySelector("output").value = JSON.stringify(value); };\n${code}`);
+  await writeFile(
+    join(app, "main.js"),
+    `console.log = (value) => { document.querySelector("output").value = JSON.stringify(value); };\n${code}`,
+  );
   await writeFile(join(app, "index.html"), await readFile(join(ROOT, "tests/packaging/fixtures/app/index.html")));
   await run(app, `"${VITE[8]}" build`);
   assert.deepEqual(statedOutput(code), ["{ minutes: 5 }"]);
@@ -50,11 +56,17 @@ test("Cargo builds examples/rust-app with the crate from git, and it runs a conv
   // The empty table keeps the project out of the repository's workspace. The lock file pins the wasm-bindgen that is installed.
   await writeFile(join(app, "Cargo.toml"), `${fixture("Cargo.toml")}\n[workspace]\n`);
   await writeFile(join(app, "Cargo.lock"), read("Cargo.lock"));
-  await run(app, `
+  await run(
+    app,
+    `
     set -e
     cargo build --target wasm32-unknown-unknown --target-dir target
     wasm-bindgen --target web --out-dir dist target/wasm32-unknown-unknown/debug/rust_app.wasm
-  `);
-  assert.match(await readFile(join(app, "Cargo.lock"), "utf8"), /^name = "pocket-broker"\nversion = .*\nsource = "git\+file:/m);
+  `,
+  );
+  assert.match(
+    await readFile(join(app, "Cargo.lock"), "utf8"),
+    /^name = "pocket-broker"\nversion = .*\nsource = "git\+file:/m,
+  );
   assert.equal(await outputOf(await open(t, await host(t, app))), ANSWER);
 });

@@ -30,8 +30,10 @@ async function openApp(t, options) {
   const link = { fault: null, keys: [] };
   const proxy = createServer((request, response) => {
     const { url: path, method, headers } = request;
-    const pass = (onReply) => request.pipe(forward(path.startsWith("/pkg/") ? npm : server.url, { path, method, headers, agent: false }, onReply))
-      .on("error", () => response.destroy());
+    const pass = (onReply) =>
+      request
+        .pipe(forward(path.startsWith("/pkg/") ? npm : server.url, { path, method, headers, agent: false }, onReply))
+        .on("error", () => response.destroy());
     if (method === "POST") link.keys.push(headers["idempotency-key"]);
     if (method === "POST" && link.fault) link.fault(response, pass);
     else pass((reply) => reply.pipe(response.writeHead(reply.statusCode, reply.headers)));
@@ -57,14 +59,17 @@ async function order(page, dish) {
 
 /** Waits until the list has exactly these titles, each with its status. */
 async function shows(page, expected) {
-  const read = () => (document.querySelector("li") || document.querySelector("[role=status]")?.textContent.trim())
-    && [...document.querySelectorAll("li div")].map((row) => [...row.children].map((part) => part.textContent));
+  const read = () =>
+    (document.querySelector("li") || document.querySelector("[role=status]")?.textContent.trim()) &&
+    [...document.querySelectorAll("li div")].map((row) => [...row.children].map((part) => part.textContent));
   const rows = Object.entries(expected);
-  await page.waitForFunction(`JSON.stringify((${read})()) === ${JSON.stringify(JSON.stringify(rows))}`).catch(async (error) => {
-    page.check();
-    assert.deepEqual(await page.evaluate(read), rows);
-    throw error;
-  });
+  await page
+    .waitForFunction(`JSON.stringify((${read})()) === ${JSON.stringify(JSON.stringify(rows))}`)
+    .catch(async (error) => {
+      page.check();
+      assert.deepEqual(await page.evaluate(read), rows);
+      throw error;
+    });
   page.check();
 }
 
@@ -99,7 +104,9 @@ test("after a lost response, and a reload during a request, the server has the o
   await shows(page, { "Table 1: soup": OFFLINE });
   assert.deepEqual(await cooked(), ["soup"]);
 
-  await new Promise((hanging) => { link.fault = hanging; });
+  await new Promise((hanging) => {
+    link.fault = hanging;
+  });
   await shows(page, { "Table 1: soup": "Sending…" });
   link.fault = null;
   await page.reload();
@@ -111,7 +118,10 @@ test("after a lost response, and a reload during a request, the server has the o
 
 test("an order is still sent after twenty reloads during its requests", async (t) => {
   const { page, link, cooked } = await openApp(t, FAILED_POSTS);
-  const hang = () => new Promise((hanging) => { link.fault = hanging; });
+  const hang = () =>
+    new Promise((hanging) => {
+      link.fault = hanging;
+    });
   await Promise.all([hang(), order(page, "soup")]);
   for (let reloads = 0; reloads < 20; reloads += 1) await Promise.all([hang(), page.reload()]);
   link.fault = null;
@@ -146,9 +156,19 @@ test("a request that hangs holds up no other table, times out and is retried", a
       return controller.signal;
     };
   });
-  await Promise.all([new Promise((hanging) => { link.fault = hanging; }), order(page, "soup")]);
+  await Promise.all([
+    new Promise((hanging) => {
+      link.fault = hanging;
+    }),
+    order(page, "soup"),
+  ]);
   await page.select("select", "2");
-  await Promise.all([new Promise((hanging) => { link.fault = hanging; }), order(page, "tea")]);
+  await Promise.all([
+    new Promise((hanging) => {
+      link.fault = hanging;
+    }),
+    order(page, "tea"),
+  ]);
   await shows(page, { "Table 1: soup": "Sending…", "Table 2: tea": "Sending…" });
 
   link.fault = () => page.evaluate(() => dispatchEvent(new Event("time-is-up")));
@@ -185,9 +205,13 @@ test("the form keeps an order that was not stored, and a double submit stores it
   await shows(page, {});
   const makeRoom = await page.evaluateHandle(() => {
     const { add, put } = IDBObjectStore.prototype;
-    const full = () => { throw new DOMException("The disk is full.", "QuotaExceededError"); };
+    const full = () => {
+      throw new DOMException("The disk is full.", "QuotaExceededError");
+    };
     Object.assign(IDBObjectStore.prototype, { add: full, put: full });
-    return () => { Object.assign(IDBObjectStore.prototype, { add, put }); };
+    return () => {
+      Object.assign(IDBObjectStore.prototype, { add, put });
+    };
   });
   await page.locator("input").fill("soup");
   await press(page, "Order");
@@ -207,9 +231,12 @@ test("the form keeps an order that was not stored, and a double submit stores it
 });
 
 test("the page says so if the storage can't be opened", async (t) => {
-  const before = (page) => page.evaluateOnNewDocument(() => {
-    IDBFactory.prototype.open = () => { throw new DOMException("Access is denied.", "SecurityError"); };
-  });
+  const before = (page) =>
+    page.evaluateOnNewDocument(() => {
+      IDBFactory.prototype.open = () => {
+        throw new DOMException("Access is denied.", "SecurityError");
+      };
+    });
   const { page } = await openApp(t, { before });
   const alert = await page.waitForSelector("[role=alert]");
   assert.match(await alert.evaluate((element) => element.textContent), /^Orders can't be stored\. \S/);

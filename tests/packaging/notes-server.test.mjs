@@ -19,7 +19,7 @@ test("the notes server stores a success under its key, but not a conflict", asyn
       headers: { Authorization: "Bearer Home", "Idempotency-Key": key },
       body: JSON.stringify({ localId: "note", edit, text: `edit ${edit}` }),
     });
-    return { status: response.status, ...await response.json() };
+    return { status: response.status, ...(await response.json()) };
   }
 
   const created = await send("POST", "/", "first", 1);

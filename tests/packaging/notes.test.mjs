@@ -33,9 +33,13 @@ async function begin(t, { mode = "preview", ...options } = {}) {
     if (key) sent.push(`${authorization}: ${request.method()} ${new URL(request.url()).pathname}`);
   });
   await signIn(page, "Home");
-  const notes = async (account = "Home") => (await fetch(`${server.url}api/notes`, { headers: { Authorization: `Bearer ${account}` } })).json();
+  const notes = async (account = "Home") =>
+    (await fetch(`${server.url}api/notes`, { headers: { Authorization: `Bearer ${account}` } })).json();
   return {
-    page, sent, server, notes,
+    page,
+    sent,
+    server,
+    notes,
     texts: async (account) => (await notes(account)).map(({ text }) => text),
     openTab: () => openPage(page.browserContext(), server.url, { allow }),
   };
@@ -53,11 +57,13 @@ const signIn = (page, account) => click(page, `#signed-out [value=${account}]`);
  */
 async function shows(page, ...expected) {
   const read = `JSON.stringify([...document.querySelectorAll("#notes > li")].map((card) => card.querySelector(".state").textContent + ": " + card.querySelector("textarea").value))`;
-  await page.waitForFunction(`${read} === ${JSON.stringify(JSON.stringify(expected))}`, { ...WAIT, polling: 20 }).catch(async (error) => {
-    page.check();
-    assert.deepEqual(JSON.parse(await page.evaluate(read)), expected);
-    throw error;
-  });
+  await page
+    .waitForFunction(`${read} === ${JSON.stringify(JSON.stringify(expected))}`, { ...WAIT, polling: 20 })
+    .catch(async (error) => {
+      page.check();
+      assert.deepEqual(JSON.parse(await page.evaluate(read)), expected);
+      throw error;
+    });
   page.check();
 }
 
@@ -65,12 +71,18 @@ async function shows(page, ...expected) {
  * Appends to the newest note, with one input event for each character and no pause. Resolves with its state after each.
  * @type {(page: Page, text: string) => Promise<string[]>}
  */
-const type = (page, text) => page.$eval(CARD, (card, characters) => characters.map((character) => {
-  const editor = card.querySelector("textarea");
-  editor.value += character;
-  editor.dispatchEvent(new Event("input"));
-  return card.dataset.state;
-}), [...text]);
+const type = (page, text) =>
+  page.$eval(
+    CARD,
+    (card, characters) =>
+      characters.map((character) => {
+        const editor = card.querySelector("textarea");
+        editor.value += character;
+        editor.dispatchEvent(new Event("input"));
+        return card.dataset.state;
+      }),
+    [...text],
+  );
 
 /** @type {(page: Page, text: string) => Promise<void>} */
 async function addNote(page, text) {
@@ -84,14 +96,22 @@ async function addNote(page, text) {
  * What the account Home has committed: the texts of its notes, and the number of staged records.
  * @type {(page: Page) => Promise<{ texts: string[], staged: number }>}
  */
-const stored = (page) => page.evaluate(async () => {
-  const result = (request) => new Promise((resolve, reject) => Object.assign(request, { onsuccess: () => resolve(request.result), onerror: reject }));
-  const database = await result(indexedDB.open("notes of Home"));
-  const transaction = database.transaction(["notes", "outbox"]);
-  const [notes, staged] = await Promise.all([transaction.objectStore("notes").index("createdAt").getAll(), transaction.objectStore("outbox").count()].map(result));
-  database.close();
-  return { texts: notes.map(({ text }) => text), staged };
-});
+const stored = (page) =>
+  page.evaluate(async () => {
+    const result = (request) =>
+      new Promise((resolve, reject) =>
+        Object.assign(request, { onsuccess: () => resolve(request.result), onerror: reject }),
+      );
+    const database = await result(indexedDB.open("notes of Home"));
+    const transaction = database.transaction(["notes", "outbox"]);
+    const [notes, staged] = await Promise.all(
+      [transaction.objectStore("notes").index("createdAt").getAll(), transaction.objectStore("outbox").count()].map(
+        result,
+      ),
+    );
+    database.close();
+    return { texts: notes.map(({ text }) => text), staged };
+  });
 
 /**
  * Waits until every save so far has left the outbox table.
@@ -112,13 +132,19 @@ async function holdResponses(page) {
   devtools.on("Fetch.requestPaused", ({ requestId, request }) => {
     const release = () => devtools.send("Fetch.continueRequest", { requestId });
     if (request.method === "GET") return release().catch(() => {}); // The tab may have crashed.
-    held.push({ release, lose: () => devtools.send("Fetch.failRequest", { requestId, errorReason: "ConnectionReset" }) });
+    held.push({
+      release,
+      lose: () => devtools.send("Fetch.failRequest", { requestId, errorReason: "ConnectionReset" }),
+    });
     arrived();
   });
   await devtools.send("Fetch.enable", { patterns: [{ urlPattern: "*/api/notes*", requestStage: "Response" }] });
   return {
     async next() {
-      while (held.length === 0) await new Promise((resolve) => { arrived = resolve; });
+      while (held.length === 0)
+        await new Promise((resolve) => {
+          arrived = resolve;
+        });
       return held.shift();
     },
     stop: () => devtools.send("Fetch.disable"),
@@ -131,7 +157,7 @@ async function holdResponses(page) {
  */
 async function crash(page, devtools) {
   const crashed = new Promise((resolve) => page.once("error", resolve));
-  (devtools ?? await page.createCDPSession()).send("Page.crash").catch(() => {}); // It is never answered.
+  (devtools ?? (await page.createCDPSession())).send("Page.crash").catch(() => {}); // It is never answered.
   await crashed;
   await assert.rejects(page.close(), /crashed/);
 }
@@ -139,8 +165,14 @@ async function crash(page, devtools) {
 test("the sync code has at most 60 lines, and no other file runs pocket-broker", async () => {
   const lines = (await readFile(join(folder, "src/sync.ts"), "utf8")).trimEnd().split("\n");
   assert.ok(lines.length <= 60, `${lines.length} lines`);
-  assert.deepEqual(lines.filter((line) => line.length > 120), []);
-  const { stdout } = await run(folder, `grep -r '"pocket-broker' src | grep -v ':import type ' | cut -d: -f1 | sort -u`);
+  assert.deepEqual(
+    lines.filter((line) => line.length > 120),
+    [],
+  );
+  const { stdout } = await run(
+    folder,
+    `grep -r '"pocket-broker' src | grep -v ':import type ' | cut -d: -f1 | sort -u`,
+  );
   assert.equal(stdout, "src/sync.ts\n");
 });
 
@@ -153,7 +185,11 @@ test("vite dev: a note typed on the keyboard reaches the server, and markup in i
   await shows(page, `Synced: ${markup}`);
   assert.deepEqual(await texts(), [markup]);
 
-  await page.waitForFunction((text) => document.querySelector("#server-notes .text")?.textContent === text, WAIT, markup);
+  await page.waitForFunction(
+    (text) => document.querySelector("#server-notes .text")?.textContent === text,
+    WAIT,
+    markup,
+  );
   await click(page, "#server-notes button");
   await page.waitForSelector("#server-notes ::-p-text(Added on another device)");
   await type(page, "!");
@@ -186,7 +222,7 @@ test("saving needs no engine, a burst of edits is one request, and later edits u
   const typedAt = Date.now();
   const sentAt = page.waitForRequest((request) => request.method() === "PUT").then(() => Date.now());
   assert.deepEqual(await type(page, ", eggs"), Array(6).fill("waiting"));
-  assert.ok(await sentAt - typedAt >= 500, "the request waits for the delay");
+  assert.ok((await sentAt) - typedAt >= 500, "the request waits for the delay");
   await shows(page, "Synced: milk, eggs");
   const [{ id, text }, ...others] = await notes();
   assert.deepEqual([text, others], ["milk, eggs", []]);
@@ -198,7 +234,9 @@ test("a note is not stored if its message cannot be staged, and a refused edit s
   // The app does not listen to `message-failed`, so the refusal is logged.
   const refusal = "UnrecoverableError: The server answered 413";
   const { page, texts } = await begin(t, { allow: [...allow, refusal] });
-  const logged = new Promise((resolve) => page.on("console", (message) => message.text().includes(refusal) && resolve(message.text())));
+  const logged = new Promise((resolve) =>
+    page.on("console", (message) => message.text().includes(refusal) && resolve(message.text())),
+  );
   await addNote(page, "a");
   await shows(page, "Synced: a");
   await page.evaluate(() => {
@@ -284,7 +322,11 @@ test("a lost response causes no second note and no conflict, and an older edit's
 test("a conflict survives a reload, Retry sends the newest edit, and Discard keeps the server's text", async (t) => {
   const { page, notes, texts } = await begin(t);
   async function causeConflict(text) {
-    await page.waitForFunction((shown) => document.querySelector("#server-notes .text")?.textContent === shown, WAIT, text);
+    await page.waitForFunction(
+      (shown) => document.querySelector("#server-notes .text")?.textContent === shown,
+      WAIT,
+      text,
+    );
     await click(page, "#server-notes button");
     await page.waitForSelector("#server-notes ::-p-text(Added on another device)");
     await type(page, "1");
@@ -343,7 +385,10 @@ test("sign-out warns about unsent changes, which the next account neither sees n
   for (const tab of [page, other]) assert.doesNotMatch(await tab.content(), /private/);
   await other.close();
   assert.deepEqual([await texts("Home"), await texts("Work")], [["private"], ["agenda"]]);
-  assert.deepEqual(sent.filter((line) => !line.startsWith("Bearer Work")), []);
+  assert.deepEqual(
+    sent.filter((line) => !line.startsWith("Bearer Work")),
+    [],
+  );
 
   // Everything is synced, so there is no warning.
   await click(page, "#sign-out");
@@ -387,10 +432,12 @@ test("after crashes in the middle of saving and sending, the app and the server 
 
   // The tab dies at an arbitrary point in an endless run of saves.
   await addNote(third, "");
-  await third.$eval("textarea", (editor) => setInterval(() => {
-    editor.value += "x";
-    editor.dispatchEvent(new Event("input"));
-  }, 5));
+  await third.$eval("textarea", (editor) =>
+    setInterval(() => {
+      editor.value += "x";
+      editor.dispatchEvent(new Event("input"));
+    }, 5),
+  );
   while ((await stored(third)).texts[1].length < 20);
   await crash(third);
   const last = await openTab();

@@ -24,8 +24,14 @@ await Promise.all(["worker", "sw", "later"].map((mode) => run(folder, `"${VITE[8
  */
 async function assertNoEngine(root, files) {
   const contents = await Promise.all(files.map((file) => readFile(join(root, file), "latin1")));
-  assert.ok(contents.some((content) => content.includes("pocketBroker")), "the staging code is among the files");
-  assert.deepEqual(files.filter((file, index) => ENGINE.test(file) || ENGINE.test(contents[index])), []);
+  assert.ok(
+    contents.some((content) => content.includes("pocketBroker")),
+    "the staging code is among the files",
+  );
+  assert.deepEqual(
+    files.filter((file, index) => ENGINE.test(file) || ENGINE.test(contents[index])),
+    [],
+  );
   assert.ok(contents.join("").length <= MAX_BYTES, `${contents.join("").length} bytes in ${files}`);
 }
 
@@ -58,7 +64,8 @@ async function firstLoad(t, root, name) {
   /** Waits for the staged orders: each once, in order, with its message id as Idempotency-Key. */
   async function assertSent(...more) {
     const expected = [...["soup", "bread", "tea"].map((body, index) => [ids[index], body]), ...more];
-    while (orders.length < expected.length) await once(events, "order", { signal: AbortSignal.timeout(30_000) }).finally(page.check);
+    while (orders.length < expected.length)
+      await once(events, "order", { signal: AbortSignal.timeout(30_000) }).finally(page.check);
     await page.waitForFunction("outbox.count().then((count) => count === 0)", { polling: 20 });
     assert.deepEqual(orders, expected);
   }
@@ -80,7 +87,9 @@ test("a service worker with handleSync and relay: true sends what a page without
   await page.evaluate("startSending()");
   await assertSent([id, "cake"]);
   assert.ok(wasmRequests() > 0);
-  const resources = await page.evaluate(() => performance.getEntriesByType("resource").map(({ name }) => new URL(name).pathname));
+  const resources = await page.evaluate(() =>
+    performance.getEntriesByType("resource").map(({ name }) => new URL(name).pathname),
+  );
   await assertNoEngine(site, resources);
   await page.close();
 });
@@ -99,8 +108,12 @@ test("the page sends by itself when the browser refuses Background Sync", { skip
   await run(folder, `"${VITE[8]}" build --mode fallback`);
   await writeFile(join(dist, "fallback/sw.js"), "");
   const { page, assertSent } = await firstLoad(t, join(dist, "fallback"), "fallback");
-  await page.browserContext().setPermission(new URL(page.url()).origin, { permission: { name: "background-sync" }, state: "denied" });
-  await page.evaluate('navigator.serviceWorker.register("/sw.js").then(() => navigator.serviceWorker.ready).then(requestSync)');
+  await page
+    .browserContext()
+    .setPermission(new URL(page.url()).origin, { permission: { name: "background-sync" }, state: "denied" });
+  await page.evaluate(
+    'navigator.serviceWorker.register("/sw.js").then(() => navigator.serviceWorker.ready).then(requestSync)',
+  );
   await assertSent();
   await page.close();
 });

@@ -9,11 +9,14 @@ import { open } from "./support/browser.mjs";
 import { project, start, VITE } from "./support/project.mjs";
 
 const TUTORIAL = read("docs/tutorial.md");
-const code = Object.fromEntries(blocks(TUTORIAL).map(({ marker, code }) => [basename(/^from: (\S+),/.exec(marker)[1]), code]));
+const code = Object.fromEntries(
+  blocks(TUTORIAL).map(({ marker, code }) => [basename(/^from: (\S+),/.exec(marker)[1]), code]),
+);
 const FILES = ["package.json", "vite.config.js", "index.html", "main.js"];
 
 /** The texts in bold of each numbered step, in their order. */
-const PROMISED = TUTORIAL.split(/^## /m).filter((section) => /^\d/.test(section))
+const PROMISED = TUTORIAL.split(/^## /m)
+  .filter((section) => /^\d/.test(section))
   .map((section) => [...section.matchAll(/\*\*(.+?)\*\*/g)].map(([, text]) => text));
 
 /**
@@ -33,7 +36,13 @@ async function setUp(t) {
   const { url } = await start(t, folder, `"${VITE[/\d+/.exec(devDependencies.vite)[0]]}" --host 127.0.0.1 --port 0`);
 
   let loads = 0;
-  const page = await open(t, url, { allow: [/\/api\/orders.*(422|net::ERR_)|(422|net::ERR_).*\/api\/orders/], before: (tab) => tab.on("load", () => { loads += 1; }) });
+  const page = await open(t, url, {
+    allow: [/\/api\/orders.*(422|net::ERR_)|(422|net::ERR_).*\/api\/orders/],
+    before: (tab) =>
+      tab.on("load", () => {
+        loads += 1;
+      }),
+  });
   const press = (label) => page.locator(`button::-p-text(${label})`).click();
   return {
     page,
@@ -46,12 +55,23 @@ async function setUp(t) {
       await press("Save");
     },
     /** Waits until each text is a whole line of the page, apart from the line's buttons. */
-    shows: (...texts) => page.waitForFunction((wanted) => {
-      const lines = [...document.querySelectorAll("p, li")].map((line) => line.firstChild?.textContent);
-      return wanted.every((text) => lines.includes(text));
-    }, { polling: "mutation", timeout: 90_000 }, texts).catch(async (cause) => {
-      throw new Error(`Expected ${JSON.stringify(texts)}, but the page says:\n${await page.evaluate(() => document.body.textContent)}`, { cause });
-    }).finally(page.check),
+    shows: (...texts) =>
+      page
+        .waitForFunction(
+          (wanted) => {
+            const lines = [...document.querySelectorAll("p, li")].map((line) => line.firstChild?.textContent);
+            return wanted.every((text) => lines.includes(text));
+          },
+          { polling: "mutation", timeout: 90_000 },
+          texts,
+        )
+        .catch(async (cause) => {
+          throw new Error(
+            `Expected ${JSON.stringify(texts)}, but the page says:\n${await page.evaluate(() => document.body.textContent)}`,
+            { cause },
+          );
+        })
+        .finally(page.check),
   };
 }
 
@@ -61,7 +81,8 @@ test("a reader who follows the tutorial sees every text that it promises", async
   async function sees(step, ...texts) {
     await shows(...texts);
     seen[step - 1].push(...texts);
-    if (process.env.SCREENSHOTS) await page.screenshot({ path: join(process.env.SCREENSHOTS, `${step}-${seen[step - 1].length}.png`) });
+    if (process.env.SCREENSHOTS)
+      await page.screenshot({ path: join(process.env.SCREENSHOTS, `${step}-${seen[step - 1].length}.png`) });
   }
   const field = () => page.$eval("input", ({ value }) => value);
   const REFUSED = "cake was refused. We are sold out.";
@@ -137,7 +158,11 @@ test("the tutorial's app shows markup as text, discards a refused order, and sto
 });
 
 test("the tutorial's table names every entry of the package that has code", () => {
-  const entries = Object.keys(JSON.parse(read("package.json")).exports).filter((entry) => !["./wasm", "./package.json"].includes(entry));
-  const named = TUTORIAL.split("## Which entry to use when")[1].match(/(?<=`pocket-broker)[\w/-]*(?=`)/g).map((path) => `.${path}`);
+  const entries = Object.keys(JSON.parse(read("package.json")).exports).filter(
+    (entry) => !["./wasm", "./package.json"].includes(entry),
+  );
+  const named = TUTORIAL.split("## Which entry to use when")[1]
+    .match(/(?<=`pocket-broker)[\w/-]*(?=`)/g)
+    .map((path) => `.${path}`);
   assert.deepEqual(new Set(named), new Set(entries));
 });

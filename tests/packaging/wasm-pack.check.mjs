@@ -29,7 +29,10 @@ test("`wasm-pack build` changes no tracked file, and `make build` then gives the
     `);
   };
   /** @type {() => number[]} */
-  const costlyFileTimes = () => ["wasm/pocket_broker_bg.wasm", "node_modules/.package-lock.json"].map((file) => statSync(join(folder, "pkg", file)).mtimeMs);
+  const costlyFileTimes = () =>
+    ["wasm/pocket_broker_bg.wasm", "node_modules/.package-lock.json"].map(
+      (file) => statSync(join(folder, "pkg", file)).mtimeMs,
+    );
 
   buildAfter(["bundler", "bundler"]);
   const before = costlyFileTimes();

@@ -18,11 +18,13 @@ function setUpInspection(item: HTMLElement, parent: string, actions: Actions): v
 
 function setUpFinding(item: HTMLElement, parent: string, actions: Actions): void {
   const input = find<HTMLInputElement>("input", item);
-  input.addEventListener("change", () => attempt(async () => {
-    const photos = Array.from(input.files ?? []);
-    input.value = "";
-    for (const photo of photos) await actions.add({ kind: "photo", parent, text: photo.name, photo });
-  }));
+  input.addEventListener("change", () =>
+    attempt(async () => {
+      const photos = Array.from(input.files ?? []);
+      input.value = "";
+      for (const photo of photos) await actions.add({ kind: "photo", parent, text: photo.name, photo });
+    }),
+  );
 }
 
 function showPhoto(item: HTMLElement, photo: Blob): void {

@@ -3,7 +3,14 @@ import type { Note, NotesDatabase } from "./database";
 import { find, instantiate, setText } from "./dom";
 import { resolve, save, stateOf } from "./sync";
 
-const LABELS = { synced: "Synced", waiting: "Waiting", retrying: "Retrying", conflict: "Conflict", failed: "Failed", unsaved: "Not saved" };
+const LABELS = {
+  synced: "Synced",
+  waiting: "Waiting",
+  retrying: "Retrying",
+  conflict: "Conflict",
+  failed: "Failed",
+  unsaved: "Not saved",
+};
 
 /** The editor of one note. It saves at every keystroke; the debounce is in the queue, where a crash cannot lose it. */
 export class Card {
@@ -62,7 +69,8 @@ export class Card {
     if (this.#runningSaves === 0 && !this.#saveError && editor.value !== text) editor.value = text;
     const name = serverId ? `Note ${serverId}` : "New note";
     const problems: Partial<Record<typeof state, string>> = {
-      conflict: "This note was changed on another device. Retry overwrites that change with your text. Discard drops your edit and keeps this:",
+      conflict:
+        "This note was changed on another device. Retry overwrites that change with your text. Discard drops your edit and keeps this:",
       failed: `The server refused this edit. ${this.#pending?.headers.HttpBody ?? ""}`,
       unsaved: this.#saveError,
     };

@@ -20,7 +20,8 @@ showConnection();
 
 /** The account's `fetch`, which fails while "Work offline" is on. */
 export function demoFetch(account: string): typeof fetch {
-  return (input, init) => offline.checked ? Promise.reject(new TypeError("Working offline.")) : fetchAs(account, input, init);
+  return (input, init) =>
+    offline.checked ? Promise.reject(new TypeError("Working offline.")) : fetchAs(account, input, init);
 }
 
 /** Lists an account's notes as the server has them. It stands for another device, so it ignores "Work offline". */

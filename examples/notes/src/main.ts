@@ -28,7 +28,10 @@ function openAccount(account: string, signal: AbortSignal): void {
     const pending = sync?.pending.getSnapshot() ?? [];
     for (const note of notes) {
       const card = cards.get(note.id) ?? new Card(db, note);
-      card.update(note, pending.find(({ key }) => key === note.id));
+      card.update(
+        note,
+        pending.find(({ key }) => key === note.id),
+      );
       if (cards.has(note.id)) continue;
       cards.set(note.id, card);
       list.prepend(card.element);
@@ -61,21 +64,33 @@ function openAccount(account: string, signal: AbortSignal): void {
   }
   start();
 
-  find("#new-note").addEventListener("click", () => {
-    createdId = crypto.randomUUID();
-    save(db, createdId, {}).catch((error) => report(`The note could not be created: ${error}`));
-  }, { signal });
+  find("#new-note").addEventListener(
+    "click",
+    () => {
+      createdId = crypto.randomUUID();
+      save(db, createdId, {}).catch((error) => report(`The note could not be created: ${error}`));
+    },
+    { signal },
+  );
 
-  find("#sign-out").addEventListener("click", async () => {
-    // This read waits for running saves, which may not be on the screen yet.
-    notes = await db.notes.orderBy("createdAt").toArray().catch(() => notes);
-    render();
-    const states = [...cards.values()].map(({ state }) => state).filter((state) => state !== "synced");
-    if (states.length === 0) return switchTo(null);
-    find("#unsent").textContent = states.length === 1 ? "1 note has unsent changes" : `${states.length} notes have unsent changes`;
-    find("#unsaved").hidden = !states.includes("unsaved");
-    warning.showModal();
-  }, { signal });
+  find("#sign-out").addEventListener(
+    "click",
+    async () => {
+      // This read waits for running saves, which may not be on the screen yet.
+      notes = await db.notes
+        .orderBy("createdAt")
+        .toArray()
+        .catch(() => notes);
+      render();
+      const states = [...cards.values()].map(({ state }) => state).filter((state) => state !== "synced");
+      if (states.length === 0) return switchTo(null);
+      find("#unsent").textContent =
+        states.length === 1 ? "1 note has unsent changes" : `${states.length} notes have unsent changes`;
+      find("#unsaved").hidden = !states.includes("unsaved");
+      warning.showModal();
+    },
+    { signal },
+  );
 
   addEventListener("online", () => showServer(account), { signal });
 

@@ -11,7 +11,7 @@ const headers = { "Content-Type": "application/json" };
 /** Stores an edit and its request in one transaction. The request replaces the note's unsent ones. */
 export function save(db: NotesDatabase, id: string, changes: Partial<Note>): Promise<Note> {
   return db.transaction("rw", db.notes, db.outbox, async () => {
-    const old = await db.notes.get(id) ?? emptyNote(id);
+    const old = (await db.notes.get(id)) ?? emptyNote(id);
     const note = { ...old, ...changes, edit: old.edit + 1 };
     const body = JSON.stringify({ localId: id, edit: note.edit, text: note.text });
     const request: StoredRequest = { url: `${location.origin}/api/notes`, method: "POST", headers, body };
@@ -39,22 +39,25 @@ export async function startSync(db: NotesDatabase, fetch: typeof window.fetch): 
   const { replay } = await import("pocket-broker/http");
   const broker = await openBroker(`changes of ${db.account}`, { definitions });
   broker.relay({ database: db.name, store: "outbox" });
-  broker.activate("changes", replay({
-    fetch,
-    // Once the server has assigned an id, the stored POST goes out as a PUT to that id.
-    async request(request, { key }) {
-      const note = await db.notes.get(String(key));
-      if (!note?.serverId) return request;
-      const url = `${request.url}/${note.serverId}?base=${note.version}`;
-      return new Request(url, { method: "PUT", headers, body: await request.text() });
-    },
-    async onResponse(response, { key }) {
-      if (!response.ok && response.status !== 412) return;
-      const copy: ServerNote = await response.json();
-      const confirmed = { confirmedEdit: copy.edit, version: copy.version, conflict: undefined };
-      await db.notes.update(String(key), { serverId: copy.id, ...(response.ok ? confirmed : { conflict: copy }) });
-      return "done";
-    },
-  }));
+  broker.activate(
+    "changes",
+    replay({
+      fetch,
+      // Once the server has assigned an id, the stored POST goes out as a PUT to that id.
+      async request(request, { key }) {
+        const note = await db.notes.get(String(key));
+        if (!note?.serverId) return request;
+        const url = `${request.url}/${note.serverId}?base=${note.version}`;
+        return new Request(url, { method: "PUT", headers, body: await request.text() });
+      },
+      async onResponse(response, { key }) {
+        if (!response.ok && response.status !== 412) return;
+        const copy: ServerNote = await response.json();
+        const confirmed = { confirmedEdit: copy.edit, version: copy.version, conflict: undefined };
+        await db.notes.update(String(key), { serverId: copy.id, ...(response.ok ? confirmed : { conflict: copy }) });
+        return "done";
+      },
+    }),
+  );
   return { broker, pending: watch(broker, (views) => views.pending("changes").toArray()) };
 }

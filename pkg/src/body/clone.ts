@@ -20,7 +20,10 @@ export function cloneBody(body: unknown, name: string): { value: unknown; survey
 }
 
 function cloneAnyDepth(body: unknown, name: string): { value: unknown; survey: Survey } {
-  const surveyed = (value: unknown): { value: unknown; survey: Survey } => ({ value, survey: new Surveyor().look(value) });
+  const surveyed = (value: unknown): { value: unknown; survey: Survey } => ({
+    value,
+    survey: new Surveyor().look(value),
+  });
   if (Object(body) !== body && typeof body !== "symbol") return surveyed(body);
   let data = body;
   try {

@@ -9,7 +9,8 @@ let areEmulated: boolean | undefined;
 
 /** Whether Blobs must be kept away from structuredClone, and so from the store. */
 export function hasEmulatedBlobs(): boolean {
-  areEmulated ??= safely(() => structuredClone(new File([], "a")).name !== "a" || tagOf(new Blob()) !== "Blob") ?? false;
+  areEmulated ??=
+    safely(() => structuredClone(new File([], "a")).name !== "a" || tagOf(new Blob()) !== "Blob") ?? false;
   return areEmulated;
 }
 
@@ -25,5 +26,7 @@ export function cloneAroundBlobs(body: unknown, name: string): unknown {
 
 /** happy-dom's Blob lacks the tag by which the rest of the package knows one. */
 function tagged(blob: Blob): Blob {
-  return tagOf(blob) === "Object" ? Object.create(blob, { [Symbol.toStringTag]: { value: blob instanceof File ? "File" : "Blob" } }) : blob;
+  return tagOf(blob) === "Object"
+    ? Object.create(blob, { [Symbol.toStringTag]: { value: blob instanceof File ? "File" : "Blob" } })
+    : blob;
 }

@@ -54,9 +54,13 @@ export class Attempt implements AttemptContext {
   }
 
   /** The destinations that were stored as down when it began. */
-  get outages(): readonly string[] { return this.#earlier.precedents?.outages ?? []; }
+  get outages(): readonly string[] {
+    return this.#earlier.precedents?.outages ?? [];
+  }
 
-  now(): number { return this.#backoffs.clock.now(); }
+  now(): number {
+    return this.#backoffs.clock.now();
+  }
 
   awaitTurn(messageId: string): void {
     // Once a request of the batch has been sent, its mark must stay.
@@ -70,18 +74,27 @@ export class Attempt implements AttemptContext {
     if (queues.includes(this.#queue)) this.turn?.check();
   }
 
-  async run<T>(messageId: string, destination: string, send: (past: Past) => AttemptResult<T> | Promise<AttemptResult<T>>): Promise<AttemptResult<T>> {
+  async run<T>(
+    messageId: string,
+    destination: string,
+    send: (past: Past) => AttemptResult<T> | Promise<AttemptResult<T>>,
+  ): Promise<AttemptResult<T>> {
     this.#backoffs.hasRequests = true;
     this.destinations.set(messageId, destination);
     const marking = this.turn?.end();
-    const unmarked = marking && await marking.then(() => undefined, (error: unknown): Retry => ({ ...WITHHELD, reason: `Not sent yet: ${shown(error).message}` }));
+    const unmarked =
+      marking &&
+      (await marking.then(
+        () => undefined,
+        (error: unknown): Retry => ({ ...WITHHELD, reason: `Not sent yet: ${shown(error).message}` }),
+      ));
     this.#noteFallbackMark(messageId);
     const past = this.#past(messageId);
     const needsMark = this.#earlier.isMarked === false;
     if (needsMark) fallbackMarks.add(messageId, 1);
     const noted = this.#note(messageId, "possible");
     this.sending = messageId;
-    const result = unmarked ?? this.#withhold(destination) ?? await send(past);
+    const result = unmarked ?? this.#withhold(destination) ?? (await send(past));
     this.sending = undefined;
     if (this.#isOver) return result;
     if (needsMark && result.effect !== "possible") fallbackMarks.add(messageId, -1);
@@ -133,7 +146,10 @@ export class Attempt implements AttemptContext {
     if (this.#effects.length === 0) return {};
     // Another tab may have taken the message over since it was sent.
     for (const id of this.results.keys()) this.#noteFallbackMark(id);
-    const applied = this.#effects.reduce((count, { index, effect }) => (effect === "possible" ? Math.max(count, index + 1) : count), 0);
+    const applied = this.#effects.reduce(
+      (count, { index, effect }) => (effect === "possible" ? Math.max(count, index + 1) : count),
+      0,
+    );
     // A refused request counts as not sent, because a conversation takes each sent one as possibly applied.
     const counts = { sent: Math.max(this.#earlier.history?.sent ?? 0, applied), applied };
     const [messageId = "", last] = [...this.results].at(-1) ?? [];
@@ -160,11 +176,13 @@ export class Attempt implements AttemptContext {
   #past(messageId: string): Past {
     const { history, precedents } = this.#earlier;
     const index = this.#indexOf(messageId);
-    const mayBeApplied = precedents?.applied.includes(index) || this.#effects.some((own) => own.index === index && own.effect === "possible");
+    const mayBeApplied =
+      precedents?.applied.includes(index) ||
+      this.#effects.some((own) => own.index === index && own.effect === "possible");
     return {
       mayBeApplied,
-      refusedSince: index === 0 ? history?.refusedSince ?? undefined : undefined,
-      serverFailures: index === 0 ? precedents?.serverFailures ?? 0 : 0,
+      refusedSince: index === 0 ? (history?.refusedSince ?? undefined) : undefined,
+      serverFailures: index === 0 ? (precedents?.serverFailures ?? 0) : 0,
     };
   }
 

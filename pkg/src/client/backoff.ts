@@ -19,7 +19,10 @@ const MOST_SUSPECTS = 10_000;
 export const jitter = (): number => Math.random() * 0.3;
 
 /** `isDeferral`: a callback has thrown, and no request has failed. `isOwn`: the cause is probably the message's own. */
-export interface Cause { readonly isDeferral?: boolean; readonly isOwn?: boolean }
+export interface Cause {
+  readonly isDeferral?: boolean;
+  readonly isOwn?: boolean;
+}
 
 /** The state of one destination. */
 export class Backoff {
@@ -48,16 +51,24 @@ export class Backoff {
     this.#clock = clock;
   }
 
-  get isDown(): boolean { return this.#nextProbe !== undefined; }
+  get isDown(): boolean {
+    return this.#nextProbe !== undefined;
+  }
 
   /** Whether messages have failed since the last success. */
-  get isFailing(): boolean { return this.#failures > 0; }
+  get isFailing(): boolean {
+    return this.#failures > 0;
+  }
 
   /** How long until the next probe, or 0. */
-  get probeIn(): number { return Math.max(0, (this.#nextProbe ?? 0) - this.#clock.monotonic()); }
+  get probeIn(): number {
+    return Math.max(0, (this.#nextProbe ?? 0) - this.#clock.monotonic());
+  }
 
   /** How long until a new message may probe, or 0. */
-  get earlyProbeIn(): number { return Math.max(0, this.#nextEarlyProbe - this.#clock.monotonic()); }
+  get earlyProbeIn(): number {
+    return Math.max(0, this.#nextEarlyProbe - this.#clock.monotonic());
+  }
 
   probeEarly(): void {
     this.#nextEarlyProbe = this.#clock.monotonic() + EARLY_PROBES;
@@ -72,7 +83,8 @@ export class Backoff {
     }
     if (isDeferral) this.mayAwaitEarlier = true;
     if (this.isDown && isProbe) {
-      this.#nextProbe = this.#clock.monotonic() + Math.round(doubled(FIRST_WAIT, this.probes, LONGEST_WAIT) * (1 - jitter()));
+      this.#nextProbe =
+        this.#clock.monotonic() + Math.round(doubled(FIRST_WAIT, this.probes, LONGEST_WAIT) * (1 - jitter()));
       this.probes += 1;
     }
     if (this.#suspects.has(messageId)) return;
@@ -105,7 +117,8 @@ export class Backoff {
   }
 }
 
-const channelOf = (instanceId: string): BroadcastChannel | undefined => safely(() => new BroadcastChannel(`pocket-broker-resume:${instanceId}`));
+const channelOf = (instanceId: string): BroadcastChannel | undefined =>
+  safely(() => new BroadcastChannel(`pocket-broker-resume:${instanceId}`));
 
 /**
  * Tells the activations and routes of other contexts to try every destination again. Workers may get no `online` event of their own.
@@ -169,14 +182,16 @@ export class Backoffs {
   #listen(): void {
     if (this.#channel !== undefined || this.#isClosed) return;
     this.#channel = channelOf(this.#instanceId);
-    safely(() => this.#channel?.addEventListener("message", ({ data }) => {
-      if (data === null) this.resume();
-      else if (data === this.#owner.queue) this.retryNow();
-      else if (data?.queue === this.#owner.queue && this.all.get(data?.up)?.isDown) {
-        this.succeed(data.up, "");
-        this.#owner.resumed();
-      }
-    }));
+    safely(() =>
+      this.#channel?.addEventListener("message", ({ data }) => {
+        if (data === null) this.resume();
+        else if (data === this.#owner.queue) this.retryNow();
+        else if (data?.queue === this.#owner.queue && this.all.get(data?.up)?.isDown) {
+          this.succeed(data.up, "");
+          this.#owner.resumed();
+        }
+      }),
+    );
   }
 
   succeed(destination: string, messageId: string): void {

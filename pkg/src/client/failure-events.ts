@@ -16,10 +16,12 @@ const wrappers = new WeakMap<object, EventListener>();
 /** What to register for a listener. The same wrapper each time, so EventTarget itself takes care of duplicates, removal, `once` and `signal`. */
 export function noting(type: string, listener: EventListenerOrEventListenerObject): EventListenerOrEventListenerObject {
   if ((type !== "message-failed" && type !== "critical-error") || Object(listener) !== listener) return listener;
-  const wrapper = wrappers.get(listener) ?? function (this: Source, event: Event): unknown {
-    heard.add(event);
-    return typeof listener === "function" ? listener.call(this, event) : listener.handleEvent(event);
-  };
+  const wrapper =
+    wrappers.get(listener) ??
+    function (this: Source, event: Event): unknown {
+      heard.add(event);
+      return typeof listener === "function" ? listener.call(this, event) : listener.handleEvent(event);
+    };
   wrappers.set(listener, wrapper);
   return wrapper;
 }
@@ -40,6 +42,7 @@ export function reportUnlessHeard(source: Source, event: Event, subject: string,
   queueMicrotask(() => {
     failures.shift();
     if (failures.length === 0) undecided.delete(key);
-    if (![...events.values()].some((each) => heard.has(each))) report(text, error, `To handle this, listen to the broker's event "${event.type}".`);
+    if (![...events.values()].some((each) => heard.has(each)))
+      report(text, error, `To handle this, listen to the broker's event "${event.type}".`);
   });
 }

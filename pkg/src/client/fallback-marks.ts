@@ -5,18 +5,22 @@ import { safely } from "../util/errors.js";
 const PREFIX = "pocket-broker-sent:";
 
 // Node prints a warning when its localStorage is read.
-const withStorage = <T>(use: (storage: Storage) => T): T | undefined => safely(() => globalThis.document && use(localStorage));
+const withStorage = <T>(use: (storage: Storage) => T): T | undefined =>
+  safely(() => globalThis.document && use(localStorage));
 
-const countOf = (messageId: string): number => Number(withStorage((storage) => storage.getItem(PREFIX + messageId))) || 0;
+const countOf = (messageId: string): number =>
+  Number(withStorage((storage) => storage.getItem(PREFIX + messageId))) || 0;
 
 /** The marks of a message are counted, because attempts overlap after a takeover. */
 export const fallbackMarks = {
   has: (messageId: string): boolean => countOf(messageId) > 0,
-  add: (messageId: string, count: 1 | -1): void => withStorage((storage) => {
-    const sum = countOf(messageId) + count;
-    if (sum > 0) storage.setItem(PREFIX + messageId, String(sum));
-    else storage.removeItem(PREFIX + messageId);
-  }),
+  add: (messageId: string, count: 1 | -1): void =>
+    withStorage((storage) => {
+      const sum = countOf(messageId) + count;
+      if (sum > 0) storage.setItem(PREFIX + messageId, String(sum));
+      else storage.removeItem(PREFIX + messageId);
+    }),
   delete: (messageId: string): void => withStorage((storage) => storage.removeItem(PREFIX + messageId)),
-  all: (): string[] => (withStorage(Object.keys) ?? []).filter((key) => key.startsWith(PREFIX)).map((key) => key.slice(PREFIX.length)),
+  all: (): string[] =>
+    (withStorage(Object.keys) ?? []).filter((key) => key.startsWith(PREFIX)).map((key) => key.slice(PREFIX.length)),
 };

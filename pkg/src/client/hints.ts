@@ -7,8 +7,22 @@ import type { PendingMessage, Progress } from "../types/pending.js";
 
 /** A complete notice that says nothing, so that a build which does not know an added field ignores it. */
 export const EMPTY_NOTICE: Notice = {
-  queues: [], enqueued: [], states: [], dropped: [], disabled: [], transmitted: [], unsent: [], failed: [], critical: [],
-  conversations: false, delayed: false, transmission: false, archive: false, outgoing: false, released: false, due: null,
+  queues: [],
+  enqueued: [],
+  states: [],
+  dropped: [],
+  disabled: [],
+  transmitted: [],
+  unsent: [],
+  failed: [],
+  critical: [],
+  conversations: false,
+  delayed: false,
+  transmission: false,
+  archive: false,
+  outgoing: false,
+  released: false,
+  due: null,
 };
 
 export type Report = BrokerEvents["progress"];
@@ -69,7 +83,8 @@ export class Hints {
 
   /** A result has been stored. That also ends the stall of a tab that has died since. */
   stored(queue: string, messageIds: string[]): void {
-    if (this.#stalled.has(queue) || messageIds.some((id) => this.#unstored.has(id))) this.#send({ queue, storage: { messageIds, error: null } });
+    if (this.#stalled.has(queue) || messageIds.some((id) => this.#unstored.has(id)))
+      this.#send({ queue, storage: { messageIds, error: null } });
   }
 
   receive(hint: Hint): void {
@@ -124,7 +139,10 @@ export class Hints {
   }
 
   #noteStorage({ queue, storage }: News & { kind?: undefined }): void {
-    const changes = storage && [update(this.#stalled, queue, storage.error), ...storage.messageIds.map((id) => update(this.#unstored, id, storage.error))];
+    const changes = storage && [
+      update(this.#stalled, queue, storage.error),
+      ...storage.messageIds.map((id) => update(this.#unstored, id, storage.error)),
+    ];
     if (changes?.includes(true) ?? true) this.#listener.changed(queue);
   }
 }

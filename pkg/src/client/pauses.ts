@@ -7,10 +7,18 @@ const BLUR = 1_000;
 const RETRY = 1_000;
 
 /** The broker's clock, for the instants that are stored, and one that is never set back, for waits in memory. */
-export interface Clock { now(): number; monotonic(): number }
+export interface Clock {
+  now(): number;
+  monotonic(): number;
+}
 
 /** `since` is by the broker's clock, the other times by the monotonic one. */
-interface Pause { readonly queue: string; readonly end: number; since: number; storeAt: number }
+interface Pause {
+  readonly queue: string;
+  readonly end: number;
+  since: number;
+  storeAt: number;
+}
 
 export class Pauses {
   readonly #core: Core;
@@ -31,7 +39,8 @@ export class Pauses {
   /** Adds the stored pauses that came with a message. */
   load(queue: string, stored: RawHistory["pauses"]): void {
     const now = this.#clock.now();
-    for (const [destination, since, until] of stored) this.#add(queue, destination, until - (since > now + BLUR ? since : now), Infinity);
+    for (const [destination, since, until] of stored)
+      this.#add(queue, destination, until - (since > now + BLUR ? since : now), Infinity);
   }
 
   /** The milliseconds that are left. Stores the pause if the engine lacks it, or ignores it because the clock was set back. */
@@ -40,7 +49,8 @@ export class Pauses {
     if (pause === undefined) return 0;
     const time = this.#clock.monotonic();
     const left = Math.max(0, Math.round(pause.end - time));
-    if (left > 0 && (pause.storeAt <= time || pause.since > this.#clock.now() + BLUR)) void this.#store(destination, pause, left);
+    if (left > 0 && (pause.storeAt <= time || pause.since > this.#clock.now() + BLUR))
+      void this.#store(destination, pause, left);
     return left;
   }
 
@@ -52,7 +62,8 @@ export class Pauses {
   #add(queue: string, destination: string, ms: number, storeAt: number): void {
     const known = this.#byDestination.get(destination);
     const end = this.#clock.monotonic() + ms;
-    if (known === undefined || end > known.end) this.#byDestination.set(destination, { queue, end, since: this.#clock.now(), storeAt });
+    if (known === undefined || end > known.end)
+      this.#byDestination.set(destination, { queue, end, since: this.#clock.now(), storeAt });
   }
 
   async #store(destination: string, pause: Pause, left: number): Promise<void> {

@@ -5,7 +5,13 @@ import type { RawObstacles, RawPending, RawPendingChanges } from "../wasm/raw.js
 /** The part of the list that has the delayed messages. See `ListPlace` in src/model/pending.rs. */
 const DELAYED = 2;
 
-interface Entry { row: RawPending; part: number; order: number; source: number; number: number }
+interface Entry {
+  row: RawPending;
+  part: number;
+  order: number;
+  source: number;
+  number: number;
+}
 
 /** The list as of one read. It never changes. */
 export interface PendingList {
@@ -17,13 +23,19 @@ export interface PendingList {
 /** `rows` are those of `changes`, decoded. `PendingChanges::apply` does the same in Rust. */
 export function applied(earlier: PendingList | undefined, changes: RawPendingChanges, rows: RawPending[]): PendingList {
   const place = (index: number): number => changes.places[index] as number;
-  const added = rows.map((raw, index): Entry => ({
-    // Unpacking changes the stored value, so it can be done only once.
-    row: raw.packing === AS_IS ? raw : { ...raw, body: unpack(raw.body, raw.packing), packing: AS_IS },
-    part: place(4 * index), order: place(4 * index + 1), source: place(4 * index + 2), number: place(4 * index + 3),
-  }));
+  const added = rows.map(
+    (raw, index): Entry => ({
+      // Unpacking changes the stored value, so it can be done only once.
+      row: raw.packing === AS_IS ? raw : { ...raw, body: unpack(raw.body, raw.packing), packing: AS_IS },
+      part: place(4 * index),
+      order: place(4 * index + 1),
+      source: place(4 * index + 2),
+      number: place(4 * index + 3),
+    }),
+  );
   const entries = changes.isWhole ? added : unchanged(earlier?.entries ?? [], changes).concat(added);
-  if (!changes.isWhole) entries.sort((one, other) => one.part - other.part || one.order - other.order || one.source - other.source);
+  if (!changes.isWhole)
+    entries.sort((one, other) => one.part - other.part || one.order - other.order || one.source - other.source);
   return { entries, obstacles: changes.obstacles ?? undefined, version: changes.version };
 }
 

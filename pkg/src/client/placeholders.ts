@@ -11,7 +11,13 @@ import { type Core, openRaw } from "./core.js";
 export const STAGED = 3;
 
 /** Where the staged record is, and why it stays there. The storage promise covers it. */
-export interface Placeholder extends RelaySource { storeKey: number; messageId: string; queue: string; key: string | undefined; reason: string }
+export interface Placeholder extends RelaySource {
+  storeKey: number;
+  messageId: string;
+  queue: string;
+  key: string | undefined;
+  reason: string;
+}
 
 /** By message id, the placeholders that each broker has made or listed. */
 const known: WeakMap<Core, Map<string, Placeholder>> = /* @__PURE__ */ new WeakMap();
@@ -21,26 +27,36 @@ export function remember(core: Core, placeholder: Placeholder): void {
 }
 
 /** The rows, each placeholder with its staged body. */
-export function withStagedBodies<R extends { body: unknown; packing: number }>(core: Core, rows: R[]): R[] | Promise<R[]> {
+export function withStagedBodies<R extends { body: unknown; packing: number }>(
+  core: Core,
+  rows: R[],
+): R[] | Promise<R[]> {
   if (!rows.some(({ packing }) => packing === STAGED)) return rows;
-  return Promise.all(rows.map(async (row): Promise<R> => {
-    if (row.packing !== STAGED) return row;
-    const placeholder = row.body as Placeholder;
-    remember(core, placeholder);
-    // A message whose body can't be read is listed without it, so that the user can cancel it.
-    const body = await stagedBody(placeholder, "read").catch((): undefined => undefined);
-    return { ...row, body, packing: AS_IS, lastError: (row as Partial<RawPending>).lastError ?? placeholder.reason };
-  }));
+  return Promise.all(
+    rows.map(async (row): Promise<R> => {
+      if (row.packing !== STAGED) return row;
+      const placeholder = row.body as Placeholder;
+      remember(core, placeholder);
+      // A message whose body can't be read is listed without it, so that the user can cancel it.
+      const body = await stagedBody(placeholder, "read").catch((): undefined => undefined);
+      return { ...row, body, packing: AS_IS, lastError: (row as Partial<RawPending>).lastError ?? placeholder.reason };
+    }),
+  );
 }
 
 /** The same for batches. */
 export function batchesWithStagedBodies(core: Core, batches: Batch[]): Batch[] | Promise<Batch[]> {
   if (!batches.some(({ packings }) => packings?.includes(STAGED))) return batches;
-  return Promise.all(batches.map(async (batch): Promise<Batch> => {
-    if (batch.packings === null) return batch;
-    const rows = await withStagedBodies(core, batch.packings.map((packing, index) => ({ body: batch.bodies[index], packing })));
-    return { ...batch, bodies: rows.map(({ body }) => body), packings: rows.map(({ packing }) => packing) };
-  }));
+  return Promise.all(
+    batches.map(async (batch): Promise<Batch> => {
+      if (batch.packings === null) return batch;
+      const rows = await withStagedBodies(
+        core,
+        batch.packings.map((packing, index) => ({ body: batch.bodies[index], packing })),
+      );
+      return { ...batch, bodies: rows.map(({ body }) => body), packings: rows.map(({ packing }) => packing) };
+    }),
+  );
 }
 
 /** After a `cancel`: frees the space of the placeholders that are gone, because no relay may be running. */
@@ -62,10 +78,13 @@ export async function deleteStagedBodies(core: Core, queue: string): Promise<voi
 /** Milliseconds to wait for the application's database, whose transaction or upgrade may be waiting for this very call. */
 const TIMEOUT = 2_000;
 
-function stagedBody({ database, store: name, storeKey, messageId }: Placeholder, action: "read" | "delete"): Promise<unknown> {
+function stagedBody(
+  { database, store: name, storeKey, messageId }: Placeholder,
+  action: "read" | "delete",
+): Promise<unknown> {
   const work = async (db: IDBDatabase): Promise<unknown> => {
     const store = db.transaction(name, action === "read" ? "readonly" : "readwrite").objectStore(name);
-    const staged = (await resultOf(store.get(storeKey)) as Partial<StagedValue> | undefined)?.pocketBroker;
+    const staged = ((await resultOf(store.get(storeKey))) as Partial<StagedValue> | undefined)?.pocketBroker;
     if (staged?.messageId !== messageId) return undefined;
     if (action === "read") return staged.body;
     store.delete(storeKey);
@@ -73,6 +92,9 @@ function stagedBody({ database, store: name, storeKey, messageId }: Placeholder,
   };
   return new Promise((resolve, reject): void => {
     const timer = setTimeout(resolve, TIMEOUT);
-    openExisting(database).then((db) => db && work(db).finally(() => db.close())).then(resolve, reject).finally(() => clearTimeout(timer));
+    openExisting(database)
+      .then((db) => db && work(db).finally(() => db.close()))
+      .then(resolve, reject)
+      .finally(() => clearTimeout(timer));
   });
 }

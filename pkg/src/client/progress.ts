@@ -6,21 +6,31 @@ import { invalid } from "../util/errors.js";
 import type { Hints, Report } from "./hints.js";
 
 /** The messages of one receive. */
-export interface Received { readonly queue: string; readonly rows: readonly Message[] }
+export interface Received {
+  readonly queue: string;
+  readonly rows: readonly Message[];
+}
 
 /** In milliseconds. It leaves room for the last report, which does not wait, within ten a second. */
 const INTERVAL = 125;
 
 /** It also takes a ProgressEvent, whose `total` is 0 if it is unknown. */
 export function readProgress(value: unknown): Progress {
-  if (typeof value !== "object" || value === null) throw invalid("progress", `must be an object such as { loaded: 10, total: 100 }, not ${describe(value)}`);
+  if (typeof value !== "object" || value === null)
+    throw invalid("progress", `must be an object such as { loaded: 10, total: 100 }, not ${describe(value)}`);
   const { loaded, total, lengthComputable } = value as Partial<ProgressEvent>;
-  return { loaded: amount(loaded, "progress.loaded"), total: total === undefined || total === null || lengthComputable === false ? null : amount(total, "progress.total") };
+  return {
+    loaded: amount(loaded, "progress.loaded"),
+    total: total === undefined || total === null || lengthComputable === false ? null : amount(total, "progress.total"),
+  };
 }
 
 function amount(value: unknown, argument: string): number {
   if (Number.isFinite(value) && (value as number) >= 0) return value as number;
-  throw invalid(argument, `must be a finite number from 0 on, not ${typeof value === "number" ? value : describe(value)}`);
+  throw invalid(
+    argument,
+    `must be a finite number from 0 on, not ${typeof value === "number" ? value : describe(value)}`,
+  );
 }
 
 /** Sends the reports of one transaction: the first at once, and then the latest one after each interval. */

@@ -5,25 +5,39 @@ import type { PendingMessage } from "../types/pending.js";
 
 const TURN = "Not sent yet: it waits for its turn behind other requests to the same origin.";
 
-export const pauseText = (destination: string): string => `Not sent yet: ${destination} has asked for a pause (Retry-After).`;
+export const pauseText = (destination: string): string =>
+  `Not sent yet: ${destination} has asked for a pause (Retry-After).`;
 
 export function outageText(destination: string): string {
-  return destination === EVERYWHERE ? "Not handled yet: the handler is postponing other messages." : `Not sent yet: other requests to ${destination} are failing.`;
+  return destination === EVERYWHERE
+    ? "Not handled yet: the handler is postponing other messages."
+    : `Not sent yet: other requests to ${destination} are failing.`;
 }
 
 /** `stall`: why the readers of its queue can't go on, if so. */
-export function waitReason(message: PendingMessage, obstacles: RawObstacles | undefined, stall: string | undefined): string | null {
+export function waitReason(
+  message: PendingMessage,
+  obstacles: RawObstacles | undefined,
+  stall: string | undefined,
+): string | null {
   const { lastError, blockedBy, state } = message;
-  const general = (obstacles?.awaitsTurn ? TURN : offText(obstacles)) ?? (state === "ready" && blockedBy === null ? stall : undefined);
+  const general =
+    (obstacles?.awaitsTurn ? TURN : offText(obstacles)) ??
+    (state === "ready" && blockedBy === null ? stall : undefined);
   if (general !== undefined) return lastError === null ? general : `${general} The last failure: ${lastError}`;
   if (obstacles === undefined || lastError !== null || blockedBy !== null) return lastError;
-  if (obstacles.isLeased) return "Not handled yet: another tab holds the lock of its key. If that tab has closed, the lock ends within 150 s.";
+  if (obstacles.isLeased)
+    return "Not handled yet: another tab holds the lock of its key. If that tab has closed, the lock ends within 150 s.";
   const origin = destinationOf(message);
   if (obstacles.paused.includes(origin)) return pauseText(origin);
-  return obstacles.outages.find(({ destination }) => destination === origin || destination === EVERYWHERE)?.reason ?? null;
+  return (
+    obstacles.outages.find(({ destination }) => destination === origin || destination === EVERYWHERE)?.reason ?? null
+  );
 }
 
 function offText(obstacles: RawObstacles | undefined): string | undefined {
-  if (obstacles?.isOff) return "The queue is off. To go on, call alterQueue with { status: \"on\" }.";
-  return obstacles?.isActivationOff ? "The queue's activation is off. To go on, call alterQueue with { activation: \"on\" }." : undefined;
+  if (obstacles?.isOff) return 'The queue is off. To go on, call alterQueue with { status: "on" }.';
+  return obstacles?.isActivationOff
+    ? 'The queue\'s activation is off. To go on, call alterQueue with { activation: "on" }.'
+    : undefined;
 }

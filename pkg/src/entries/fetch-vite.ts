@@ -7,7 +7,9 @@ import spare from "./fetch-spare.js?url";
 
 export { isQueued } from "./fetch-core.js";
 
-interface ViteMeta extends ImportMeta { env: { MODE: string } }
+interface ViteMeta extends ImportMeta {
+  env: { MODE: string };
+}
 
 const open = /* @__PURE__ */ lazyEngine({
   // Vite 8 wraps the import of a plain string in its preload helper, which uses `import.meta`.

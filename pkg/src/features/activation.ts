@@ -37,7 +37,11 @@ export interface Owner {
 }
 
 /** The result of `drain`. */
-export interface Drained { handled: number; failed: number; remaining: number }
+export interface Drained {
+  handled: number;
+  failed: number;
+  remaining: number;
+}
 
 /** The readers of one `activate` or `drain`. */
 export class ReaderPool implements Activation {
@@ -64,7 +68,13 @@ export class ReaderPool implements Activation {
     this.#isDrain = isDrain;
     this.backlog = new Backlog(owner.core, queue, owner.events, (event) => this.#dispatch(event));
     this.#readers = new Readers({
-      core: owner.core, open: owner.open, queue, backlog: this.backlog, work, settings, isDrain,
+      core: owner.core,
+      open: owner.open,
+      queue,
+      backlog: this.backlog,
+      work,
+      settings,
+      isDrain,
       stopping: this.#stopping.signal,
       isPaused: () => this.#state.phase === "paused",
       dispatch: (event) => this.#dispatch(event),
@@ -83,7 +93,9 @@ export class ReaderPool implements Activation {
     bindMembers(this);
   }
 
-  get readers(): number { return this.#state.readers; }
+  get readers(): number {
+    return this.#state.readers;
+  }
 
   idle(): Promise<void> {
     return new Promise((resolve) => {
@@ -99,12 +111,16 @@ export class ReaderPool implements Activation {
     await this.#finished.catch(() => {});
   }
 
-  [asyncDispose](): Promise<void> { return this.stop(); }
+  [asyncDispose](): Promise<void> {
+    return this.stop();
+  }
 
   async drained(): Promise<Drained> {
     await this.done;
     const { core } = this.#owner;
-    const remaining = await openRaw(core).count(this.queue, { status: [1] }).catch(rethrowOf(core));
+    const remaining = await openRaw(core)
+      .count(this.queue, { status: [1] })
+      .catch(rethrowOf(core));
     const { handled, failed } = this.#readers.handling;
     return { handled, failed, remaining };
   }
@@ -137,7 +153,8 @@ export class ReaderPool implements Activation {
   async #step(wake: AbortSignal): Promise<void> {
     const { phase, readers } = this.#state;
     if (phase === "ready" && readers < this.#maxReaders) return this.#look();
-    if (phase === "listening") await this.#startReader((unit) => this.#readers.receive(unit, { timeout: Infinity }, wake));
+    if (phase === "listening")
+      await this.#startReader((unit) => this.#readers.receive(unit, { timeout: Infinity }, wake));
     else await sleep(this.#duration(), wake);
     if (!wake.aborted) this.#dispatch({ type: "elapsed" });
   }
@@ -145,11 +162,16 @@ export class ReaderPool implements Activation {
   /** How long the present phase lasts if no event ends it. */
   #duration(): number {
     switch (this.#state.phase) {
-      case "waiting": return this.#isDrain ? Infinity : this.backlog.sleep;
-      case "deferred": return DEFERRAL;
-      case "off": return RECHECK;
-      case "paused": return doubled(FIRST_PAUSE, this.#state.failures - 1, LONGEST_PAUSE);
-      default: return Infinity;
+      case "waiting":
+        return this.#isDrain ? Infinity : this.backlog.sleep;
+      case "deferred":
+        return DEFERRAL;
+      case "off":
+        return RECHECK;
+      case "paused":
+        return doubled(FIRST_PAUSE, this.#state.failures - 1, LONGEST_PAUSE);
+      default:
+        return Infinity;
     }
   }
 
@@ -159,9 +181,16 @@ export class ReaderPool implements Activation {
     const asked = this.#idlers.length;
     this.#dispatch({ type: "look" });
     try {
-      if (await this.#startReader((unit) => backlog.take((group) => this.#readers.receive(unit, group === undefined ? {} : { group })))) return;
+      if (
+        await this.#startReader((unit) =>
+          backlog.take((group) => this.#readers.receive(unit, group === undefined ? {} : { group })),
+        )
+      )
+        return;
       const isOutdated = backlog.isRestricted !== wasRestricted || backlog.hasNews;
-      this.#dispatch(isOutdated ? { type: "recheck" } : { type: "empty", next: wasRestricted ? "waiting" : "listening" });
+      this.#dispatch(
+        isOutdated ? { type: "recheck" } : { type: "empty", next: wasRestricted ? "waiting" : "listening" },
+      );
     } catch (error) {
       if (!isBrokerError(reasonOf(this.#owner.core, error), "QueueDisabled")) throw error;
       this.#dispatch({ type: "empty", next: "off" });
@@ -216,7 +245,13 @@ export class ReaderPool implements Activation {
 }
 
 /** Reads the arguments, and starts a pool. */
-export function activate(owner: Owner, queue: unknown, handler: unknown, given: ActivationOptions | undefined, isDrain: boolean): ReaderPool {
+export function activate(
+  owner: Owner,
+  queue: unknown,
+  handler: unknown,
+  given: ActivationOptions | undefined,
+  isDrain: boolean,
+): ReaderPool {
   return reading(() => {
     const [name, work, settings] = [text(queue, "queue"), workOf(handler), activationSettings(given, handler)] as const;
     openRaw(owner.core);

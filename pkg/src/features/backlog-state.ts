@@ -38,14 +38,20 @@ export function transition(state: BacklogState, event: BacklogEvent): BacklogSta
   if (state.name === "closed" || event.type === "close") return { name: "closed" };
   if (event.type === "resume") return { name: "resuming", commit: event.commit };
   if (state.name === "resuming") return event.type === "resumed" && event.commit === state.commit ? UNLISTED : state;
-  if (event.type === "read") return { name: "listed", index: event.index, at: event.at, news: "none", exhausted: event.exhausted };
+  if (event.type === "read")
+    return { name: "listed", index: event.index, at: event.at, news: "none", exhausted: event.exhausted };
   if (state.name !== "listed") return state;
   switch (event.type) {
-    case "read-failed": return { name: "unreadable", at: event.at };
+    case "read-failed":
+      return { name: "unreadable", at: event.at };
     case "change":
-    case "work": return state.news === "work" ? state : { ...state, news: event.type };
-    case "exhausted": return { ...state, exhausted: [...state.exhausted, event.destination] };
-    case "outdated": return UNLISTED;
-    case "resumed": return state;
+    case "work":
+      return state.news === "work" ? state : { ...state, news: event.type };
+    case "exhausted":
+      return { ...state, exhausted: [...state.exhausted, event.destination] };
+    case "outdated":
+      return UNLISTED;
+    case "resumed":
+      return state;
   }
 }

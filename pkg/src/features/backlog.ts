@@ -55,11 +55,17 @@ export class Backlog {
   }
 
   /** Whether some messages must be passed over. */
-  get isRestricted(): boolean { return this.#blocked().length > 0; }
+  get isRestricted(): boolean {
+    return this.#blocked().length > 0;
+  }
 
   /** Whether no destination is failing or paused, so that the next message in order may be taken without `take`. */
   get isHealthy(): boolean {
-    return this.#state.name !== "resuming" && !this.isRestricted && ![...this.backoffs.all.values()].some(({ isFailing }) => isFailing);
+    return (
+      this.#state.name !== "resuming" &&
+      !this.isRestricted &&
+      ![...this.backoffs.all.values()].some(({ isFailing }) => isFailing)
+    );
   }
 
   /** Whether it is restricted, and `take` may find more than last time. */
@@ -70,16 +76,25 @@ export class Backlog {
     if (listed.news !== "change") return listed.news === "work";
     // A change counts only when there is nothing else to take, so that handling many messages does not read the queue after each.
     const open = this.#open();
-    return open.every(({ ready }) => ready.size === 0) && (listed.exhausted.length > 0 || open.some(({ busy, behind }) => busy.size + behind.size > 0));
+    return (
+      open.every(({ ready }) => ready.size === 0) &&
+      (listed.exhausted.length > 0 || open.some(({ busy, behind }) => busy.size + behind.size > 0))
+    );
   }
 
   /** In how many milliseconds a probe is due or a pause ends; Infinity if only an event can change anything. */
   get dueIn(): number {
-    return Math.min(...this.#blocked().map(([destination, backoff]) => this.backoffs.pauses.left(destination) || this.#probeIn(destination, backoff)));
+    return Math.min(
+      ...this.#blocked().map(
+        ([destination, backoff]) => this.backoffs.pauses.left(destination) || this.#probeIn(destination, backoff),
+      ),
+    );
   }
 
   /** For how many milliseconds the activation may sleep if no event comes. */
-  get sleep(): number { return this.isRestricted ? Math.min(Math.ceil(this.dueIn), LONGEST_SLEEP) : 0; }
+  get sleep(): number {
+    return this.isRestricted ? Math.min(Math.ceil(this.dueIn), LONGEST_SLEEP) : 0;
+  }
 
   /** Some context has committed. */
   notify({ queues, enqueued }: Notice): void {
@@ -101,7 +116,10 @@ export class Backlog {
     if (!this.#isIndexCurrent()) this.#dispatch({ type: "outdated" });
     if (blocked.length === 0) return receive();
     for (const [destination, backoff] of blocked) {
-      const rows = backoff.probes === 0 && !this.#listed && this.#isDue(destination, backoff) ? await this.#takeNewest(destination, receive) : [];
+      const rows =
+        backoff.probes === 0 && !this.#listed && this.#isDue(destination, backoff)
+          ? await this.#takeNewest(destination, receive)
+          : [];
       if (rows.length > 0) return rows;
     }
     await this.#update();
@@ -133,21 +151,29 @@ export class Backlog {
   #noteUp(attempt: Attempt, message: Message): void {
     this.backoffs.succeed(EVERYWHERE, message.messageId);
     for (const destination of attempt.outages) {
-      const isUp = destination === EVERYWHERE || (destination === attempt.destinations.get(message.messageId) && attempt.results.get(message.messageId)?.health === "up");
+      const isUp =
+        destination === EVERYWHERE ||
+        (destination === attempt.destinations.get(message.messageId) &&
+          attempt.results.get(message.messageId)?.health === "up");
       if (!isUp) continue;
       this.backoffs.announceUp(destination);
       // If this fails, the next attempt tries again.
-      safely(() => openRaw(this.#core).endOutage(this.#queue, destination).catch(() => {}));
+      safely(() =>
+        openRaw(this.#core)
+          .endOutage(this.#queue, destination)
+          .catch(() => {}),
+      );
     }
   }
 
   /** The handler has failed. Returns the failure to store. `isLasting`: the activation will be there to end long waits when a probe succeeds. */
   fail(attempt: Attempt, message: Message, failure: RawFailure, isLasting: boolean): RawFailure & RawAssessment {
     // A handler that names a time means this message, unless the device is offline.
-    const meansAll = attempt.results.size === 0 && failure.kind === "later" && (failure.after === undefined || isOffline());
+    const meansAll =
+      attempt.results.size === 0 && failure.kind === "later" && (failure.after === undefined || isOffline());
     if (meansAll) attempt.fail(EVERYWHERE, message.messageId, { isDeferral: true });
     else this.#noteUp(attempt, message);
-    const destination = meansAll ? EVERYWHERE : attempt.destinations.get(message.messageId) ?? NOWHERE;
+    const destination = meansAll ? EVERYWHERE : (attempt.destinations.get(message.messageId) ?? NOWHERE);
     this.#learn(attempt, message, destination);
     const backoff = this.backoffs.all.get(destination);
     const isOutage = backoff?.isDown && attempt.results.get(message.messageId)?.health !== "unknown";
@@ -155,7 +181,9 @@ export class Backlog {
     const isOldest = backoff?.mayAwaitEarlier && this.#groups.get(destination)?.oldest === message.conversationGroupId;
     return {
       // The back-off decides when a probe's message is tried again. A short wait of its own would only cost storage transactions.
-      ...(isLasting && !isOldest && (backoff?.probes ?? 0) > 0 && { after: Math.round(LONGEST_WAIT * (1 - this.#jitter)) }),
+      ...(isLasting &&
+        !isOldest &&
+        (backoff?.probes ?? 0) > 0 && { after: Math.round(LONGEST_WAIT * (1 - this.#jitter)) }),
       ...failure,
       ...(isOutage && { outage: { destination, reason: outageText(destination) + cause } }),
       jitter: this.#jitter,
@@ -183,27 +211,40 @@ export class Backlog {
     this.#state = transition(this.#state, event);
   }
 
-  get #listed(): Listed | undefined { return this.#state.name === "listed" ? this.#state : undefined; }
+  get #listed(): Listed | undefined {
+    return this.#state.name === "listed" ? this.#state : undefined;
+  }
 
-  get #groups(): ReadonlyMap<string, Groups> { return this.#listed?.index.byDestination ?? new Map(); }
+  get #groups(): ReadonlyMap<string, Groups> {
+    return this.#listed?.index.byDestination ?? new Map();
+  }
 
   #resume(handles: string[]): void {
     // If this fails, they are retried at their own times.
     const resumed = (): void => this.#dispatch({ type: "resumed", commit });
-    const commit: Promise<void> = Promise.resolve(safely(() => openRaw(this.#core).resumeConversations(handles))).then(resumed, resumed);
+    const commit: Promise<void> = Promise.resolve(safely(() => openRaw(this.#core).resumeConversations(handles))).then(
+      resumed,
+      resumed,
+    );
     this.#dispatch({ type: "resume", commit });
   }
 
-  #isRecent(at: number): boolean { return this.backoffs.clock.monotonic() - at < REFRESH; }
+  #isRecent(at: number): boolean {
+    return this.backoffs.clock.monotonic() - at < REFRESH;
+  }
 
   #isIndexCurrent(): boolean {
     const [then, now] = [this.#listed?.index.blocked, this.#blocked()];
     return now.length > 0 && then?.length === now.length && now.every(([destination]) => then.includes(destination));
   }
 
-  #isAllDown(): boolean { return this.backoffs.all.get(EVERYWHERE)?.isDown === true; }
+  #isAllDown(): boolean {
+    return this.backoffs.all.get(EVERYWHERE)?.isDown === true;
+  }
 
-  #destination(message: Message): string { return this.#destinations.of(message, this.#isAllDown()); }
+  #destination(message: Message): string {
+    return this.#destinations.of(message, this.#isAllDown());
+  }
 
   #blocked(): [string, Backoff][] {
     if (this.#state.name === "unreadable" && this.#isRecent(this.#state.at)) return [];
@@ -211,14 +252,21 @@ export class Backlog {
     return [...all].filter(([destination, { isDown }]) => isDown || (hasRequests && pauses.left(destination) > 0));
   }
 
-  #isBlocked(destination: string): boolean { return this.#blocked().some(([other]) => other === destination); }
+  #isBlocked(destination: string): boolean {
+    return this.#blocked().some(([other]) => other === destination);
+  }
 
   /** The groups of the destinations that are not blocked. */
-  #open(): Groups[] { return [...this.#groups].filter(([destination]) => !this.#isBlocked(destination)).map(([, groups]) => groups); }
+  #open(): Groups[] {
+    return [...this.#groups].filter(([destination]) => !this.#isBlocked(destination)).map(([, groups]) => groups);
+  }
 
   #probeIn(destination: string, backoff: Backoff): number {
     if (backoff.prober !== undefined || this.#listed?.exhausted.includes(destination)) return Infinity;
-    return Math.min(backoff.probeIn, this.#groups.get(destination)?.arrival === undefined ? Infinity : backoff.earlyProbeIn);
+    return Math.min(
+      backoff.probeIn,
+      this.#groups.get(destination)?.arrival === undefined ? Infinity : backoff.earlyProbeIn,
+    );
   }
 
   #isDue(destination: string, backoff: Backoff): boolean {
@@ -248,7 +296,10 @@ export class Backlog {
     const at = this.backoffs.clock.monotonic();
     this.#dispatch({ type: "read", index, at, exhausted });
     try {
-      for await (const message of this.#views.select(this.#queue, { status: 1, ...(index.cursor !== undefined && { after: index.cursor }) })) {
+      for await (const message of this.#views.select(this.#queue, {
+        status: 1,
+        ...(index.cursor !== undefined && { after: index.cursor }),
+      })) {
         if (!this.#listed) return;
         index.add(message, this.#destination(message), known !== undefined);
       }
@@ -271,7 +322,10 @@ export class Backlog {
 
   /** The first probe is the newest message. If only the oldest few are at fault, it succeeds, and the queue need not be read. */
   async #takeNewest(destination: string, receive: Receive): Promise<Message[]> {
-    const newest = await this.#views.select(this.#queue, { status: 1, reverse: true }).first().catch(() => undefined);
+    const newest = await this.#views
+      .select(this.#queue, { status: 1, reverse: true })
+      .first()
+      .catch(() => undefined);
     const isFit = newest !== undefined && isReceivable(newest) && this.#destination(newest) === destination;
     return isFit ? this.#receiveFrom(newest.conversationGroupId, receive) : [];
   }
@@ -308,7 +362,7 @@ export class Backlog {
       if (rows.length > 0) return rows;
     }
     for (let misses = 0; misses < MISSES && ready.size > 0; misses += 1) {
-      const group = [...ready][Math.floor(ready.size * (backoff.probes * GOLDEN_RATIO % 1))] as string;
+      const group = [...ready][Math.floor(ready.size * ((backoff.probes * GOLDEN_RATIO) % 1))] as string;
       ready.delete(group);
       const rows = await this.#receiveFrom(group, receive);
       if (rows.length > 0) return rows;

@@ -43,7 +43,9 @@ export class Destinations {
     return isFirst || this.#expected(message) !== before;
   }
 
-  get #mayRewrite(): boolean { return this.#kept.size + this.#rewritten.size > 0; }
+  get #mayRewrite(): boolean {
+    return this.#kept.size + this.#rewritten.size > 0;
+  }
 
   #expected(message: Message): string {
     const stored = destinationOf(message);
@@ -54,8 +56,14 @@ export class Destinations {
 }
 
 /** Requests are similar if they have the same method, media type and URL, apart from the query and from segments with digits, which are probably ids. */
-const kindOf = ({ body }: Message): string | undefined => safely((): string => {
-  const { method, url, headers } = body as StoredRequest;
-  const { origin, pathname } = new URL(url);
-  return [method, headers?.["content-type"]?.split(";")[0], origin, ...pathname.split("/").filter((segment) => !/\d/.test(segment))].join(" ");
-});
+const kindOf = ({ body }: Message): string | undefined =>
+  safely((): string => {
+    const { method, url, headers } = body as StoredRequest;
+    const { origin, pathname } = new URL(url);
+    return [
+      method,
+      headers?.["content-type"]?.split(";")[0],
+      origin,
+      ...pathname.split("/").filter((segment) => !/\d/.test(segment)),
+    ].join(" ");
+  });

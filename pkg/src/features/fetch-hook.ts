@@ -22,13 +22,14 @@ export function fetchHook(core: Core, views: Pick<Views, "pending">): FetchHook 
       if (relayed.checkpoint.revision !== revision) return batchOf(relayed.checkpoint);
       throw [...blocked.values()][0] ?? new BrokerError("QueueFull", "The queue has reached its `maxLength`.");
     },
-    pause: (queue, origin, until): Promise<void> => openRaw(core).pauseDestination(queue, origin, until).catch(rethrowOf(core)),
+    pause: (queue, origin, until): Promise<void> =>
+      openRaw(core).pauseDestination(queue, origin, until).catch(rethrowOf(core)),
     pendingReader<B>(queue: string): () => Promise<PendingMessage<B>[]> {
       const reader = listReaders.get(views.pending(queue)) as ListReader;
       let list: unknown;
       return async (): Promise<PendingMessage<B>[]> => {
         list = await reader.read(list);
-        return await reader.rows(list) as PendingMessage<B>[];
+        return (await reader.rows(list)) as PendingMessage<B>[];
       };
     },
   };

@@ -33,7 +33,12 @@ export class GroupIndex {
   }
 
   of(destination: string): Groups {
-    const groups = this.byDestination.get(destination) ?? { ready: new Set(), busy: new Set(), behind: new Set(), last: new Map() };
+    const groups = this.byDestination.get(destination) ?? {
+      ready: new Set(),
+      busy: new Set(),
+      behind: new Set(),
+      last: new Map(),
+    };
     this.byDestination.set(destination, groups);
     return groups;
   }

@@ -86,7 +86,9 @@ export class Handling {
   /** How many more attempts may end with their tab. A request crashes no tab, and "rollback" leaves it to the poison rule. */
   attemptsLeft(unit: UnitOfWork): number {
     const { work, settings } = this.#pool;
-    return work.isReplay || settings.policy.finally === "rollback" ? Infinity : unit.earlier.precedents?.attemptsLeft ?? Infinity;
+    return work.isReplay || settings.policy.finally === "rollback"
+      ? Infinity
+      : (unit.earlier.precedents?.attemptsLeft ?? Infinity);
   }
 
   /** Calls the handler, and commits if it succeeds. */
@@ -102,8 +104,9 @@ export class Handling {
       attempt.replayed = results?.replayed;
       const result = await this.#call(taken, attempt, results);
       if (result.kind !== "done") return result;
-      if (results !== undefined && !await this.#addResults(unit, results)) return { kind: "uncounted" };
-      if (!await this.#store(taken, (isFirst) => unit.commit(isFirst ? onCommit : undefined).then(() => true))) return { kind: "uncounted" };
+      if (results !== undefined && !(await this.#addResults(unit, results))) return { kind: "uncounted" };
+      if (!(await this.#store(taken, (isFirst) => unit.commit(isFirst ? onCommit : undefined).then(() => true))))
+        return { kind: "uncounted" };
       this.handled += rows.length;
       dispatch({ type: "committed" });
       backlog.succeed(attempt, rows[0] as Message);
@@ -116,16 +119,37 @@ export class Handling {
     }
   }
 
-  async #call({ unit, rows, isAnnounced }: Taken, attempt: Attempt, results: Results | undefined): Promise<HandlerResult> {
-    const { core, queue, work, settings: { handlerTimeout } } = this.#pool;
+  async #call(
+    { unit, rows, isAnnounced }: Taken,
+    attempt: Attempt,
+    results: Results | undefined,
+  ): Promise<HandlerResult> {
+    const {
+      core,
+      queue,
+      work,
+      settings: { handlerTimeout },
+    } = this.#pool;
     if (this.damaged.has(unit)) return resultOfThrown(this.damaged.get(unit));
     if (this.attemptsLeft(unit) === 0) return resultOfThrown(new UnrecoverableError(UNFINISHED));
     const timers = isAnnounced ? [] : [setTimeout(() => core.hints.running(queue), NOTICEABLE)];
     const contenders = [unit.stopped, work.run([...rows], unit.facade, attempt, results)];
     if (handlerTimeout !== undefined) {
-      contenders.push(new Promise((_, reject) => {
-        timers.push(setTimeout(() => reject(new BrokerError("Timeout", `The handler took longer than \`handlerTimeout\`, ${handlerTimeout} ms.`, { retryable: true })), handlerTimeout));
-      }));
+      contenders.push(
+        new Promise((_, reject) => {
+          timers.push(
+            setTimeout(
+              () =>
+                reject(
+                  new BrokerError("Timeout", `The handler took longer than \`handlerTimeout\`, ${handlerTimeout} ms.`, {
+                    retryable: true,
+                  }),
+                ),
+              handlerTimeout,
+            ),
+          );
+        }),
+      );
     }
     try {
       return await Promise.race(contenders);
@@ -186,7 +210,8 @@ export class Handling {
   #remember({ attempt }: UnitOfWork): void {
     const { unstored } = this.#pool.core;
     if (unstored.size >= MOST_UNSTORED) unstored.clear();
-    for (const [messageId, result] of attempt?.results ?? []) if (result.effect === "possible") unstored.set(messageId, result);
+    for (const [messageId, result] of attempt?.results ?? [])
+      if (result.effect === "possible") unstored.set(messageId, result);
   }
 
   /** Counts a failure of the first message, or postpones a batch across keys. Returns whether it is to be tried again at once. */
@@ -198,7 +223,8 @@ export class Handling {
     const failure = backlog.fail(attempt, message, failureOf(result, message, queue, core.name), !isDrain);
     const affected = settings.acrossKeys ? taken.rows : [message];
     for (const { messageId } of affected) counting.set(messageId, result.error);
-    const recover = (): Promise<RawRecovered | null> => unit.recover({ ...failure, ...attempt.report() }, settings.policy, result.error);
+    const recover = (): Promise<RawRecovered | null> =>
+      unit.recover({ ...failure, ...attempt.report() }, settings.policy, result.error);
     const recovered = await this.#store(taken, recover).finally(() => {
       for (const { messageId } of affected) counting.delete(messageId);
     });
@@ -207,7 +233,11 @@ export class Handling {
       return false;
     }
     if (recovered.next === "immediate") return true;
-    if (failure.kind === "later") backlog.postponed(attempt, message, [recovered.handle, ...affected.slice(1).map((other) => other.conversationHandle)]);
+    if (failure.kind === "later")
+      backlog.postponed(attempt, message, [
+        recovered.handle,
+        ...affected.slice(1).map((other) => other.conversationHandle),
+      ]);
     // If poison handling does not switch the queue off, nothing else would make it pause.
     if (recovered.next === "rollback" && recovered.attempts >= POISON) dispatch({ type: "failed" });
     this.failed += affected.length;

@@ -16,10 +16,17 @@ const FEW = 4;
 /** Milliseconds between two such reads, which would otherwise follow every commit of a busy queue. */
 const PACE = 50;
 
-interface Call { readonly messageId: string; wake?: (value?: unknown) => void }
+interface Call {
+  readonly messageId: string;
+  wake?: (value?: unknown) => void;
+}
 
 /** The calls that wait on one queue. `news` aborts when the queue changes, and `over` when the last call ends. */
-interface Watcher { readonly calls: Set<Call>; news: AbortController; readonly over: AbortController }
+interface Watcher {
+  readonly calls: Set<Call>;
+  news: AbortController;
+  readonly over: AbortController;
+}
 
 export class OutcomeWaits {
   readonly #core: Core;
@@ -33,7 +40,9 @@ export class OutcomeWaits {
 
   async wait<R>(name: unknown, id: unknown, given: unknown): Promise<Outcome<R>> {
     if (id === undefined) throw invalid("messageId", "is missing: call outcome(queue, messageId)");
-    const [queue, messageId, { timeout = Infinity, signal }] = reading(() => [text(name, "queue"), text(id, "messageId"), groupOptions(given)] as const);
+    const [queue, messageId, { timeout = Infinity, signal }] = reading(
+      () => [text(name, "queue"), text(id, "messageId"), groupOptions(given)] as const,
+    );
     const call: Call = { messageId: messageId.toLowerCase() };
     const leave = this.#join(queue, call);
     const ended = new AbortController();
@@ -48,7 +57,9 @@ export class OutcomeWaits {
       for (;;) {
         // Both before the read, so that nothing during it is missed.
         const isLast = isLate;
-        const woken = new Promise((resolve): void => { call.wake = resolve; });
+        const woken = new Promise((resolve): void => {
+          call.wake = resolve;
+        });
         const outcome = await unlessAborted(this.#views.outcomes<R>(queue, { messageId }).first(), signal);
         if (outcome !== undefined) return outcome;
         if (isLast) break;
@@ -58,8 +69,11 @@ export class OutcomeWaits {
       ended.abort();
       leave();
     }
-    throw new BrokerError("Timeout", `The message ${JSON.stringify(messageId)} has no outcome after ${timeout} ms. It is pending, staged or unknown, or its outcome has expired.`,
-      { retryable: true, details: { queue, messageId, timeout } });
+    throw new BrokerError(
+      "Timeout",
+      `The message ${JSON.stringify(messageId)} has no outcome after ${timeout} ms. It is pending, staged or unknown, or its outcome has expired.`,
+      { retryable: true, details: { queue, messageId, timeout } },
+    );
   }
 
   changed(queues: readonly string[]): void {
@@ -79,7 +93,11 @@ export class OutcomeWaits {
 
   /** Returns the function that removes the call again. */
   #join(queue: string, call: Call): () => void {
-    const watcher = this.#watchers.get(queue) ?? { calls: new Set(), news: new AbortController(), over: new AbortController() };
+    const watcher = this.#watchers.get(queue) ?? {
+      calls: new Set(),
+      news: new AbortController(),
+      over: new AbortController(),
+    };
     this.#watchers.set(queue, watcher);
     if (watcher.calls.add(call).size === 1) void this.#watch(queue, watcher);
     return (): void => {

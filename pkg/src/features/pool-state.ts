@@ -72,7 +72,9 @@ export function transition(state: PoolState, event: PoolEvent, isDrain: boolean)
     case "reader-started":
       return { ...recheck(), readers: readers + 1 };
     case "reader-kept-group":
-      return ["looking", "listening", "waiting"].includes(phase) ? enter(news === "work" ? "ready" : "deferred") : state;
+      return ["looking", "listening", "waiting"].includes(phase)
+        ? enter(news === "work" ? "ready" : "deferred")
+        : state;
     case "reader-ended":
       return { ...recheck(), readers: readers - 1 };
     case "committed":

@@ -9,7 +9,10 @@ import type { Message } from "../types/messages.js";
 import { Handling, type Pool, type Taken } from "./handling.js";
 
 /** A transaction whose first receive is under way. */
-interface Successor { readonly unit: UnitOfWork; readonly batches: Promise<Batch[]> }
+interface Successor {
+  readonly unit: UnitOfWork;
+  readonly batches: Promise<Batch[]>;
+}
 
 /** The work of all readers of one pool. */
 export class Readers {
@@ -43,29 +46,41 @@ export class Readers {
     unit.release();
   }
 
-  async receive(unit: UnitOfWork, more: { timeout?: number; conversation?: string; group?: string; top?: number }, signal?: AbortSignal): Promise<Message[]> {
-    const { queue, settings: { acrossKeys, top: most } } = this.#pool;
+  async receive(
+    unit: UnitOfWork,
+    more: { timeout?: number; conversation?: string; group?: string; top?: number },
+    signal?: AbortSignal,
+  ): Promise<Message[]> {
+    const {
+      queue,
+      settings: { acrossKeys, top: most },
+    } = this.#pool;
     const isNamed = (more.conversation ?? more.group) !== undefined;
     // With `acrossKeys`, only a probe or a retry names its group.
     const top = this.#suspects > 0 || (acrossKeys && isNamed) ? 1 : most;
-    const batches = acrossKeys && !isNamed ? unit.raw.receiveBatch(queue, top, more.timeout, signal) : unit.raw.receive(queue, { top, activated: true, ...more }, signal);
+    const batches =
+      acrossKeys && !isNamed
+        ? unit.raw.receiveBatch(queue, top, more.timeout, signal)
+        : unit.raw.receive(queue, { top, activated: true, ...more }, signal);
     return this.#decode(unit, await batches);
   }
 
   /** One reader. It handles `first`, and goes on for as long as each commit brings it the next messages. */
   async run(first: Taken): Promise<void> {
     const pool = this.#pool;
-    for (let taken: Taken | undefined = first;;) {
+    for (let taken: Taken | undefined = first; ; ) {
       const { unit, rows }: Taken = taken;
       // The handler starts in this same microtask, so none starts after `stop`.
       if (pool.stopping.aborted) return this.putBack(unit);
       let successor = undefined as Successor | undefined;
       if (this.#suspects > 0) this.#suspects -= 1;
       pool.core.activations += 1;
-      await this.#read(taken, (committing) => { successor = this.#follow(committing); }).catch((error: unknown) => this.handling.trouble(reasonOf(pool.core, error)));
+      await this.#read(taken, (committing) => {
+        successor = this.#follow(committing);
+      }).catch((error: unknown) => this.handling.trouble(reasonOf(pool.core, error)));
       this.#discard(unit);
       pool.backlog.released(rows[0] as Message);
-      taken = successor && await this.#takeOver(successor);
+      taken = successor && (await this.#takeOver(successor));
       if (taken === undefined) return;
       const hasKeptGroup = taken.rows[0]?.conversationGroupId === rows[0]?.conversationGroupId;
       pool.dispatch({ type: pool.backlog.isRestricted ? "recheck" : hasKeptGroup ? "reader-kept-group" : "work" });
@@ -77,13 +92,24 @@ export class Readers {
     if (batches.length === 0) return [];
     unit.earlier = { history: batches[0]?.history, precedents: batches[0]?.precedents, isMarked: unit.isMarked };
     if (codec === undefined) return expand(batches);
-    return Promise.race([unit.stopped, codec.batches(batches, (error) => this.handling.damaged.set(unit, error)).then(expand)]);
+    return Promise.race([
+      unit.stopped,
+      codec.batches(batches, (error) => this.handling.damaged.set(unit, error)).then(expand),
+    ]);
   }
 
   /** Receives in the storage transaction of a commit. After any kind of failure the pool chooses the next message instead. */
   #follow(committing: RawTransaction): Successor | undefined {
     const { core, backlog, queue, settings, stopping, isPaused } = this.#pool;
-    if (settings.acrossKeys || stopping.aborted || isPaused() || this.#suspects > 0 || !backlog.isHealthy || core.closed !== undefined) return undefined;
+    if (
+      settings.acrossKeys ||
+      stopping.aborted ||
+      isPaused() ||
+      this.#suspects > 0 ||
+      !backlog.isHealthy ||
+      core.closed !== undefined
+    )
+      return undefined;
     const unit = this.begin();
     // The pool's own receive meets the same error, and knows what to do about it.
     return { unit, batches: unit.raw.receiveAfter(committing, queue, settings.top).catch(() => []) };
@@ -110,14 +136,16 @@ export class Readers {
     if (ending.kind === "done" || ending.kind === "uncounted") return;
     if (this.#isToBeHalved(taken, ending)) return this.#halve(taken, ending.error);
     // Requests that were sent before the failure are to commit, even if the rest has to wait.
-    const hasProgressed = [...unit.attempt?.results.values() ?? []].some(({ kind }) => kind !== "retry");
+    const hasProgressed = [...(unit.attempt?.results.values() ?? [])].some(({ kind }) => kind !== "retry");
     if (rows.length > 1 && (hasProgressed || ending.kind !== "later")) await this.#split(taken, ending.error);
     else if (await this.handling.isToBeTriedAgain(taken, ending)) await this.#singly(first.conversationHandle, 1);
   }
 
   /** `RetryLater` is about the whole batch, unless it comes from a `replay` that the handler wraps. */
   #isToBeHalved({ unit, rows }: Taken, { kind }: HandlerFailure): boolean {
-    return this.#pool.settings.acrossKeys && rows.length > 1 && (kind !== "later" || Boolean(unit.attempt?.results.size));
+    return (
+      this.#pool.settings.acrossKeys && rows.length > 1 && (kind !== "later" || Boolean(unit.attempt?.results.size))
+    );
   }
 
   /** Handles a failed batch across keys in halves, and those that fail in halves again. What it leaves goes into a new batch. */
@@ -146,7 +174,8 @@ export class Readers {
       const ending = await this.handling.attempt({ unit, rows });
       if (ending.kind === "done") return [];
       if (ending.kind === "uncounted") return undefined;
-      if (this.#isToBeHalved({ unit, rows }, ending)) return await this.handling.withdraw(unit, ending.error).then(() => halves(rows));
+      if (this.#isToBeHalved({ unit, rows }, ending))
+        return await this.handling.withdraw(unit, ending.error).then(() => halves(rows));
       if (await this.handling.isToBeTriedAgain({ unit, rows }, ending)) return [1];
       return ending.kind === "later" || this.#pool.isPaused() ? undefined : [];
     } catch (error) {
@@ -159,7 +188,10 @@ export class Readers {
 
   /** Whether the messages of a split batch are out of this reader's reach. */
   #isGone(unit: UnitOfWork, error: unknown): boolean {
-    return unit.isLost || isBrokerError(reasonOf(this.#pool.core, error), "ConversationNotFound", "QueueDisabled", "QueueNotFound");
+    return (
+      unit.isLost ||
+      isBrokerError(reasonOf(this.#pool.core, error), "ConversationNotFound", "QueueDisabled", "QueueNotFound")
+    );
   }
 
   async #split({ unit, rows }: Taken, reason: unknown): Promise<void> {
@@ -172,7 +204,7 @@ export class Readers {
 
   /** Handles the next messages of a conversation one at a time, up to one that has to wait. `results`: those of the batch that they were in. */
   async #singly(conversation: string, count: number, results?: Map<string, AttemptResult>): Promise<void> {
-    for (let left = count; left > 0 && !this.#pool.stopping.aborted;) {
+    for (let left = count; left > 0 && !this.#pool.stopping.aborted; ) {
       const unit = this.begin();
       try {
         const rows = await this.receive(unit, { conversation, top: 1 });
@@ -185,7 +217,7 @@ export class Readers {
         const ending = await this.handling.attempt({ unit, rows });
         if (results?.get(message.messageId)?.kind !== "done") results?.delete(message.messageId);
         if (ending.kind === "done") left -= 1;
-        else if (ending.kind === "uncounted" || !await this.handling.isToBeTriedAgain({ unit, rows }, ending)) return;
+        else if (ending.kind === "uncounted" || !(await this.handling.isToBeTriedAgain({ unit, rows }, ending))) return;
       } catch (error) {
         if (this.#isGone(unit, error)) return;
         throw error;

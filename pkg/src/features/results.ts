@@ -26,14 +26,16 @@ export class Results {
   /** Call it before the handler, which may change its messages. The returned function takes the handler's result, and clones it at once. */
   expect(messages: readonly Message[]): (value: unknown) => void {
     // Messages of other types belong to dialogs, and have no outcome.
-    const ids = messages.filter(({ messageTypeName }) => messageTypeName === "DEFAULT").map(({ messageId }) => messageId);
+    const ids = messages
+      .filter(({ messageTypeName }) => messageTypeName === "DEFAULT")
+      .map(({ messageId }) => messageId);
     return (value): void => {
       if (value === undefined) return;
       // A handler that returns the result of `replay` for a batch must not give one request the response to another.
       const isEach = ids.length > 1 && [...this.replayed.values()].includes(value);
       let body: Promise<Body | undefined> | undefined;
       for (const id of ids) {
-        body = isEach ? this.#take(this.replayed.get(id)) : body ?? this.#take(value);
+        body = isEach ? this.#take(this.replayed.get(id)) : (body ?? this.#take(value));
         // Nothing waits for it if the attempt fails.
         body.catch((): void => {});
         this.#bodies.set(id, body);
@@ -61,13 +63,21 @@ export class Results {
       if (body !== undefined && !isBrokerError(error, "NotCloneable")) throw error;
       if (isCodecError(error)) {
         await this.#core.codec?.sample().catch((): never => {
-          throw new BrokerError("StorageUnavailable", "The codec can't encode the handler's result. The message is handled again when the codec has its key.", { retryable: true, cause: error });
+          throw new BrokerError(
+            "StorageUnavailable",
+            "The codec can't encode the handler's result. The message is handled again when the codec has its key.",
+            { retryable: true, cause: error },
+          );
         });
         // It may have been unlocked just now.
         if (!isRepeated) return this.#take(value, true);
       }
       const cause = isBrokerError(error, "MessageTooLarge") ? `It takes about ${error.details["size"]} bytes.` : error;
-      report(`A handler's result in the queue "${this.#queue}" was stored as undefined`, cause, "Return a value of at most 1 MiB that can be cloned.");
+      report(
+        `A handler's result in the queue "${this.#queue}" was stored as undefined`,
+        cause,
+        "Return a value of at most 1 MiB that can be cloned.",
+      );
       return undefined;
     }
   }

@@ -13,19 +13,31 @@ export class Answers {
   readonly lists = new Map<string, unknown>();
 }
 
-const LISTS = ["select", "pending", "outcomes", "conversations", "transmissionQueue", "archive", "groups", "failed"] as const;
+const LISTS = [
+  "select",
+  "pending",
+  "outcomes",
+  "conversations",
+  "transmissionQueue",
+  "archive",
+  "groups",
+  "failed",
+] as const;
 const VALUES = ["count", "queues", "stats"] as const;
 
 /** Arguments that JSON can't write are never found again. Of a conversation or a message, only the handle counts. */
 function keyOf(call: unknown[]): string {
-  return safely(() => JSON.stringify(call, (_, value) => value?.handle ?? value?.conversationHandle ?? value)) ?? String(Math.random());
+  return (
+    safely(() => JSON.stringify(call, (_, value) => value?.handle ?? value?.conversationHandle ?? value)) ??
+    String(Math.random())
+  );
 }
 
 /** The same views. They add their answers to `answers`, and take those of `earlier` instead of reading again if they are current. */
 export function remembering(views: Views, answers: Answers, earlier: Answers, isCurrent: boolean): Views {
   const known = isCurrent ? earlier.values : undefined;
   const answer = async <T>(key: string, ask: () => Promise<T>): Promise<T> => {
-    const value = known?.has(key) ? known.get(key) as T : await ask();
+    const value = known?.has(key) ? (known.get(key) as T) : await ask();
     answers.values.set(key, value);
     // The application may sort a list or change a row.
     return copied(value);
@@ -43,7 +55,7 @@ export function remembering(views: Views, answers: Answers, earlier: Answers, is
     first: () => answer(`first ${key}`, () => rows.first()),
     async *[Symbol.asyncIterator]() {
       const all: unknown[] = [];
-      for await (const row of known?.get(key) as unknown[] | undefined ?? rows) {
+      for await (const row of (known?.get(key) as unknown[] | undefined) ?? rows) {
         all.push(row);
         yield copied(row);
       }
@@ -52,9 +64,18 @@ export function remembering(views: Views, answers: Answers, earlier: Answers, is
   });
   const ask = <T>(name: keyof Views, given: unknown[]): T => Reflect.apply(views[name] as () => T, views, given);
   return {
-    ...Object.fromEntries(LISTS.map((name) => [name, (...given: unknown[]) => list(keyOf([name, ...given]), ask(name, given))])),
-    ...Object.fromEntries(VALUES.map((name) => [name, (...given: unknown[]) => answer(keyOf([name, ...given]), () => ask<Promise<unknown>>(name, given))])),
+    ...Object.fromEntries(
+      LISTS.map((name) => [name, (...given: unknown[]) => list(keyOf([name, ...given]), ask(name, given))]),
+    ),
+    ...Object.fromEntries(
+      VALUES.map((name) => [
+        name,
+        (...given: unknown[]) => answer(keyOf([name, ...given]), () => ask<Promise<unknown>>(name, given)),
+      ]),
+    ),
     conversation: (conversation) => views.conversation(conversation),
-    get delayed() { return views.delayed; },
+    get delayed() {
+      return views.delayed;
+    },
   } as Views;
 }

@@ -10,15 +10,26 @@ import { isBacklog, type Lease, type RequestRecord } from "./record.js";
 import type { Added } from "./store.js";
 
 /** `waited` resolves when the option `wait` is over. `leasedAt` is by `performance.now()`. */
-export interface StoredWrite extends Write, Added { stored: StoredRequest; waited: Promise<void>; leasedAt: number }
+export interface StoredWrite extends Write, Added {
+  stored: StoredRequest;
+  waited: Promise<void>;
+  leasedAt: number;
+}
 
 /** Other tabs end a lease by either clock, so its holder must too. */
-const holds = ({ leasedAt }: StoredWrite, lease: Lease): boolean => timeLeft(lease) > 0 && performance.now() - leasedAt < lease.ms;
+const holds = ({ leasedAt }: StoredWrite, lease: Lease): boolean =>
+  timeLeft(lease) > 0 && performance.now() - leasedAt < lease.ms;
 
 /** Calls `respond` or rejects, and resolves when the lease is no longer needed. That may be long after `respond`. */
 export async function runCall(host: Host, write: StoredWrite, respond: (response: Response) => void): Promise<void> {
   const { store } = host;
-  const { id, record, stored, waited, request: { signal } } = write;
+  const {
+    id,
+    record,
+    stored,
+    waited,
+    request: { signal },
+  } = write;
   const { lease } = record;
   const abort = new AbortController();
   const onAbort = (): void => abort.abort(signal.reason);
@@ -32,18 +43,19 @@ export async function runCall(host: Host, write: StoredWrite, respond: (response
   };
   /** Returns false if the request is lost. After the end of the lease, a missing one has been sent by another tab. */
   const update = async (changes: Partial<RequestRecord>): Promise<boolean> =>
-    lease === undefined || await store.update(id, changes) || (!holds(write, lease) && !store.database.isDeleted);
-  const remove = async (durability?: IDBTransactionDurability): Promise<boolean> => await store.remove([record], durability).catch(() => 0) > 0;
+    lease === undefined || (await store.update(id, changes)) || (!holds(write, lease) && !store.database.isDeleted);
+  const remove = async (durability?: IDBTransactionDurability): Promise<boolean> =>
+    (await store.remove([record], durability).catch(() => 0)) > 0;
   const rejectIfAborted = async (): Promise<void> => {
     // A request that can't be removed will be sent, so its caller gets "queued".
-    if (signal.aborted && await remove()) throw signal.reason;
+    if (signal.aborted && (await remove())) throw signal.reason;
   };
 
   let attempted = UNSENT;
-  if (lease !== undefined && (write.isFirst || await getsTurn(host, write, lease))) {
+  if (lease !== undefined && (write.isFirst || (await getsTurn(host, write, lease)))) {
     const running = attempt(write, stored, abort, () => holds(write, lease) && !signal.aborted && !host.closed.aborted);
     const late = { lease: { ...lease, queuedAt: 0 } };
-    if (await Promise.race([running, waited]) === undefined && await update(late) && !signal.aborted) {
+    if ((await Promise.race([running, waited])) === undefined && (await update(late)) && !signal.aborted) {
       respondQueued(late);
       await update(handedOver(host, id, await running));
       return host.refresh();
@@ -54,15 +66,16 @@ export async function runCall(host: Host, write: StoredWrite, respond: (response
   const response = attempted.answer?.response;
   // If a power failure undoes this removal, the request is repeated with its key, as after a lost response.
   const isRepeatable = response?.ok && attempted.answer?.sent.has(KEY_HEADER);
-  if (response && attempted.isFinal && await remove(isRepeatable ? "relaxed" : "strict")) {
+  if (response && attempted.isFinal && (await remove(isRepeatable ? "relaxed" : "strict"))) {
     signal.throwIfAborted();
     return respond(response);
   }
   // A request that could not be removed is queued despite its answer. If the caller saw a refusal, it might submit it a second time.
   const changes = handedOver(host, id, attempted.isFinal ? attempted : { changes: attempted.changes });
-  if (!await update(changes)) {
+  if (!(await update(changes))) {
     signal.throwIfAborted();
-    if (response === undefined) throw new BrokerError("StorageLost", "The request got no answer, and its stored copy has been deleted.");
+    if (response === undefined)
+      throw new BrokerError("StorageLost", "The request got no answer, and its stored copy has been deleted.");
     return respond(response);
   }
   await rejectIfAborted();
@@ -80,14 +93,20 @@ function handedOver({ answers }: Host, id: string, { answer, changes }: Attempte
 
 /** Waits for the earlier direct attempts of its key. Returns false if the request has to be queued instead. */
 async function getsTurn({ store }: Host, write: StoredWrite, lease: Lease): Promise<boolean> {
-  const { record, waited, request: { signal } } = write;
+  const {
+    record,
+    waited,
+    request: { signal },
+  } = write;
   const givenUp = new Promise<true>((resolve): void => {
     void waited.then(() => resolve(true));
     signal.addEventListener("abort", () => resolve(true));
   });
   while (!signal.aborted && holds(write, lease)) {
     const changed = store.nextChange();
-    const lane = (await store.list().catch(() => [])).filter(({ lane, order }) => lane === record.lane && order <= record.order);
+    const lane = (await store.list().catch(() => [])).filter(
+      ({ lane, order }) => lane === record.lane && order <= record.order,
+    );
     if (lane.at(-1)?.id !== record.id || lane.some(isBacklog)) break;
     if (lane.length === 1) return true;
     if (await Promise.race([givenUp, changed])) break;

@@ -31,22 +31,32 @@ export class Coordinator implements Host {
   #sync: SyncManager | undefined;
   #isClosing = false;
 
-  constructor(readonly name: string, public settings: Settings, readonly closed: AbortSignal, open: OpenEngine) {
+  constructor(
+    readonly name: string,
+    public settings: Settings,
+    readonly closed: AbortSignal,
+    open: OpenEngine,
+  ) {
     this.store = new RequestStore(name, this.refresh);
     this.unsent = new Unsent(this.store, closed);
     this.loader = new EngineLoader(this, open);
     this.#listen();
   }
 
-  readonly refresh: () => Promise<void> = coalesced(() => outsideAngular(async (): Promise<void> => {
-    const { store, unsent, loader, closed } = this;
-    clearTimeout(this.#poll);
-    if (store.known.length > SHORT_LIST) await sleep(store.known.length / RECORDS_PER_MS, closed);
-    if (closed.aborted) return;
-    await unsent.update(() => this.#read());
-    if (closed.aborted || (store.known.length === 0 && unsent.live.error === undefined)) return;
-    this.#poll = setTimeout(this.#reread, store.known.some(({ phase }) => !loader.engine || phase !== "relayed") ? POLL : SLOW_POLL);
-  }));
+  readonly refresh: () => Promise<void> = coalesced(() =>
+    outsideAngular(async (): Promise<void> => {
+      const { store, unsent, loader, closed } = this;
+      clearTimeout(this.#poll);
+      if (store.known.length > SHORT_LIST) await sleep(store.known.length / RECORDS_PER_MS, closed);
+      if (closed.aborted) return;
+      await unsent.update(() => this.#read());
+      if (closed.aborted || (store.known.length === 0 && unsent.live.error === undefined)) return;
+      this.#poll = setTimeout(
+        this.#reread,
+        store.known.some(({ phase }) => !loader.engine || phase !== "relayed") ? POLL : SLOW_POLL,
+      );
+    }),
+  );
 
   /** For when a notification may have been missed. */
   readonly #reread = (): void => {
@@ -62,8 +72,11 @@ export class Coordinator implements Host {
     if (records.some(isBacklog)) loader.loadIfDue();
     // If it fails, so does the next read, which reports that.
     if (records.some(({ phase }) => phase === "queued")) engine?.handOver().catch(() => {});
-    this.pending = await engine?.reconcile(records).catch((failure: unknown): undefined => { error = failure; });
-    const problem = error === undefined ? undefined : `The engine ${engine ? "has failed" : "can't load"}. ${shown(error).message}`;
+    this.pending = await engine?.reconcile(records).catch((failure: unknown): undefined => {
+      error = failure;
+    });
+    const problem =
+      error === undefined ? undefined : `The engine ${engine ? "has failed" : "can't load"}. ${shown(error).message}`;
     return { records, pending: this.pending, problemOf: (id) => problem ?? engine?.problemOf(id) };
   }
 
@@ -81,15 +94,18 @@ export class Coordinator implements Host {
 
   async #untilIdle(signal: AbortSignal, endWaits: (broker: Broker) => unknown): Promise<void> {
     const { store, loader } = this;
-    for (let hasBegun = false; !signal.aborted && !this.closed.aborted;) {
+    for (let hasBegun = false; !signal.aborted && !this.closed.aborted; ) {
       const changed = store.nextChange();
       const hadCalls = store.leases.own.size > 0;
       const records = await (hasBegun ? store.listRecent() : store.list());
       if (!hasBegun && (loader.engine || records.some((record) => isBacklog(record) && !isFailed(record)))) {
         hasBegun = true;
-        await loader.load().then((engine) => engine.handOver().then(() => endWaits(engine.broker))).catch(() => {});
+        await loader
+          .load()
+          .then((engine) => engine.handOver().then(() => endWaits(engine.broker)))
+          .catch(() => {});
       }
-      const isIdle = await loader.engine?.idle() ?? true;
+      const isIdle = (await loader.engine?.idle()) ?? true;
       await this.refresh();
       if (isIdle && !hadCalls && !records.some(isLeased)) return;
       if (store.known.length > 0 || store.leases.own.size > 0 || !isIdle) await changed;
@@ -129,13 +145,18 @@ export class Coordinator implements Host {
     closed.addEventListener("abort", suspend);
     resume();
     this.#sync = (globalThis as { registration?: { sync?: SyncManager } }).registration?.sync;
-    safely(() => navigator.serviceWorker.ready.then(async (registration): Promise<void> => {
-      this.#sync = (registration as { sync?: SyncManager }).sync;
-      // `visibilitychange` may come too late for Chromium to accept the tag.
-      if (this.#sync) on(globalThis, "beforeunload", requestSyncIfUnsent);
-      await this.refresh();
-      requestSyncIfUnsent();
-    }, () => {}));
+    safely(() =>
+      navigator.serviceWorker.ready.then(
+        async (registration): Promise<void> => {
+          this.#sync = (registration as { sync?: SyncManager }).sync;
+          // `visibilitychange` may come too late for Chromium to accept the tag.
+          if (this.#sync) on(globalThis, "beforeunload", requestSyncIfUnsent);
+          await this.refresh();
+          requestSyncIfUnsent();
+        },
+        () => {},
+      ),
+    );
   }
 
   requestSync(): void {

@@ -44,38 +44,50 @@ function apiOf(host: Coordinator, closing: AbortController): OfflineFetch {
     return outsideAngular(work);
   };
   return {
-    fetch: (...call): Promise<Response> => new Promise((resolve, reject): void => {
-      const { plainFetch } = host.settings;
-      const request = matchingRequest(host.settings, call[0], call[1]);
-      if (request === undefined) resolve(plainFetch(...call));
-      else outsideAngular(() => intake.write(request, call[1], resolve)).catch(reject);
-    }),
+    fetch: (...call): Promise<Response> =>
+      new Promise((resolve, reject): void => {
+        const { plainFetch } = host.settings;
+        const request = matchingRequest(host.settings, call[0], call[1]);
+        if (request === undefined) resolve(plainFetch(...call));
+        else outsideAngular(() => intake.write(request, call[1], resolve)).catch(reject);
+      }),
     unsent: host.unsent.live,
-    retry: (given): Promise<number> => whileOpen(async () => {
-      const filter = readFilter(given ?? {});
-      if (!loader.engine && !(await store.list()).some(isBacklog)) return 0;
-      return (await loader.load()).retry(filter).finally(host.refresh);
-    }),
+    retry: (given): Promise<number> =>
+      whileOpen(async () => {
+        const filter = readFilter(given ?? {});
+        if (!loader.engine && !(await store.list()).some(isBacklog)) return 0;
+        return (await loader.load()).retry(filter).finally(host.refresh);
+      }),
     cancel: (given): Promise<number> => whileOpen(() => cancel(host, readFilter(given)).finally(host.refresh)),
     flush: (given): Promise<number> => whileOpen(() => flush(host, checkOptions(given, { timeout: MILLISECONDS }))),
     broker: (): Promise<Broker> => whileOpen(async () => (await loader.load()).broker),
     async close(): Promise<void> {
-      closing.abort(new BrokerError("Closed", `The offline fetch "${host.name}" is closed. Call createOfflineFetch again.`, { details: { reason: "closed" } }));
+      closing.abort(
+        new BrokerError("Closed", `The offline fetch "${host.name}" is closed. Call createOfflineFetch again.`, {
+          details: { reason: "closed" },
+        }),
+      );
       await loader.engine?.broker.close();
     },
   };
 }
 
 async function cancel({ store, loader }: Coordinator, filter: PendingFilter): Promise<number> {
-  const matching = async (phase: Listed["phase"]): Promise<Listed[]> => (await store.list())
-    .filter((record) => record.phase === phase && record.id === (filter.messageId ?? record.id) && record.key === (filter.key ?? record.key));
+  const matching = async (phase: Listed["phase"]): Promise<Listed[]> =>
+    (await store.list()).filter(
+      (record) =>
+        record.phase === phase &&
+        record.id === (filter.messageId ?? record.id) &&
+        record.key === (filter.key ?? record.key),
+    );
   let removed = (filter.state ?? "ready") === "ready" ? await store.remove(await matching("queued")) : 0;
   try {
     if (!loader.engine && (await matching("relayed")).length === 0) return removed;
     const engine = await loader.load();
     if (removed === 0) return await engine.cancel(filter);
     // A hand-over under way may still enqueue the removed ones. The last goes first, so that none gets its turn meanwhile.
-    for (const { id, key } of (await matching("relayed")).reverse()) removed += await engine.cancel({ ...filter, ...(key !== null && { key }), messageId: id });
+    for (const { id, key } of (await matching("relayed")).reverse())
+      removed += await engine.cancel({ ...filter, ...(key !== null && { key }), messageId: id });
     return removed;
   } catch (error) {
     // A rejection would say that nothing was removed. The others stay in `unsent`, with the reason.
@@ -88,9 +100,15 @@ async function flush(host: Coordinator, { timeout = FLUSH_TIMEOUT }: { timeout?:
   const over = new AbortController();
   const end = (): void => over.abort();
   void sleep(timeout, over.signal).then(end);
-  const records = await host.sendAll(over.signal, (broker) => broker.retryNow(QUEUE, { state: "retrying" })).finally(end);
+  const records = await host
+    .sendAll(over.signal, (broker) => broker.retryNow(QUEUE, { state: "retrying" }))
+    .finally(end);
   // A call counts from its start, while its body is still being read.
-  return new Set([...records.map(({ id }) => id), ...host.store.leases.own, ...(host.pending ?? []).map(({ messageId }) => messageId)]).size;
+  return new Set([
+    ...records.map(({ id }) => id),
+    ...host.store.leases.own,
+    ...(host.pending ?? []).map(({ messageId }) => messageId),
+  ]).size;
 }
 
 /** A server renders pages for many users, so it keeps nothing. */
@@ -99,8 +117,11 @@ function onServer({ plainFetch }: Settings): OfflineFetch {
   return {
     fetch: (...call): Promise<Response> => plainFetch(...call),
     unsent: liveValue<Row[]>(AbortSignal.abort())[0],
-    retry: none, cancel: none, flush: none,
-    broker: (): Promise<Broker> => Promise.reject(new BrokerError("NotSupported", "A server has no IndexedDB. Call broker() in the browser.")),
+    retry: none,
+    cancel: none,
+    flush: none,
+    broker: (): Promise<Broker> =>
+      Promise.reject(new BrokerError("NotSupported", "A server has no IndexedDB. Call broker() in the browser.")),
     async close(): Promise<void> {},
   };
 }

@@ -37,12 +37,17 @@ export class Database {
   }
 
   /** Resolves after the commit, or with undefined if the database is deleted. `work` may await only its own requests. */
-  async transact<T>(mode: "readonly" | IDBTransactionDurability, work: (stores: Stores) => Promise<T>, bytes = 0): Promise<T | undefined> {
+  async transact<T>(
+    mode: "readonly" | IDBTransactionDurability,
+    work: (stores: Stores) => Promise<T>,
+    bytes = 0,
+  ): Promise<T | undefined> {
     if (this.isDeleted) return undefined;
     let transaction: IDBTransaction | undefined;
-    const begin = (database: IDBDatabase): IDBTransaction => (mode === "readonly"
-      ? database.transaction(["requests", "unrelayed"])
-      : database.transaction(["requests", "unrelayed"], "readwrite", { durability: mode }));
+    const begin = (database: IDBDatabase): IDBTransaction =>
+      mode === "readonly"
+        ? database.transaction(["requests", "unrelayed"])
+        : database.transaction(["requests", "unrelayed"], "readwrite", { durability: mode });
     try {
       const database = await this.#connect();
       transaction = safely(() => begin(database));
@@ -52,7 +57,10 @@ export class Database {
         transaction = begin(await this.#connect());
       }
       this.#running.add(transaction);
-      const result = work({ requests: transaction.objectStore("requests"), unrelayed: transaction.objectStore("unrelayed") });
+      const result = work({
+        requests: transaction.objectStore("requests"),
+        unrelayed: transaction.objectStore("unrelayed"),
+      });
       const committed = Promise.all([result, completion(transaction)]);
       // In a page that was frozen, the timer may fire before the events of a transaction that has committed.
       return (await within(TIME_LIMIT + bytes / BYTES_PER_MS, committed).catch(() => within(TIME_LIMIT, committed)))[0];
@@ -64,9 +72,10 @@ export class Database {
       safely(() => transaction?.abort());
       this.disconnect();
       const code = CODES[shown(cause).name ?? ""] ?? "StorageUnavailable";
-      const text = code === "VersionTooNew"
-        ? "The stored requests belong to a newer version of pocket-broker. Reload the page."
-        : `The browser's storage has failed (${withName(cause)}).`;
+      const text =
+        code === "VersionTooNew"
+          ? "The stored requests belong to a newer version of pocket-broker. Reload the page."
+          : `The browser's storage has failed (${withName(cause)}).`;
       throw new BrokerError(code, text, { cause, retryable: code === "StorageUnavailable" });
     } finally {
       this.#running.delete(transaction as IDBTransaction);

@@ -14,10 +14,16 @@ import { failureText, type Settings } from "./settings.js";
 
 /** After these answers the request is queued. The caller gets any other. */
 const TRY_LATER = [408, 429, 502, 503, 504];
-const CORS = "the server can't be reached, or does not allow this page (CORS). Its Access-Control-Allow-Headers must include Idempotency-Key.";
+const CORS =
+  "the server can't be reached, or does not allow this page (CORS). Its Access-Control-Allow-Headers must include Idempotency-Key.";
 
 /** One call of `fetch` that matches. */
-export interface Write { id: string; request: Request; init: RequestInit | undefined; settings: Settings }
+export interface Write {
+  id: string;
+  request: Request;
+  init: RequestInit | undefined;
+  settings: Settings;
+}
 
 export interface Attempted {
   answer?: Answer;
@@ -46,7 +52,12 @@ export async function headersFor({ id, request, settings }: Write): Promise<Head
 }
 
 /** Never rejects. `maySend` is asked at the last moment, because the page may have been frozen since the request was stored. */
-export async function attempt(write: Write, stored: StoredRequest, abort: AbortController, maySend: () => boolean): Promise<Attempted> {
+export async function attempt(
+  write: Write,
+  stored: StoredRequest,
+  abort: AbortController,
+  maySend: () => boolean,
+): Promise<Attempted> {
   const { request, settings } = write;
   const { fetch: send } = settings;
   const limit = limitOf(settings, stored);
@@ -57,10 +68,14 @@ export async function attempt(write: Write, stored: StoredRequest, abort: AbortC
     isSent = true;
     const wasOffline = isOffline();
     try {
-      return answered({ response: await send(request.url, { ...initOf(write, stored), headers: sent, signal: abort.signal }), sent }, request);
+      return answered(
+        { response: await send(request.url, { ...initOf(write, stored), headers: sent, signal: abort.signal }), sent },
+        request,
+      );
     } catch (cause) {
       abort.signal.throwIfAborted();
-      const mayBeCors = !isOffline() && sent.has(KEY_HEADER) && new URL(request.url).origin !== globalThis.location?.origin;
+      const mayBeCors =
+        !isOffline() && sent.has(KEY_HEADER) && new URL(request.url).origin !== globalThis.location?.origin;
       if (mayBeCors) report("A request to another origin was queued", cause, `Either ${CORS}`);
       const why = mayBeCors ? CORS : isOffline() ? "the device is offline." : "the server can't be reached.";
       return { changes: { mayBeApplied: !(wasOffline && isOffline()), lastError: `${failureText(cause)}: ${why}` } };
@@ -70,7 +85,9 @@ export async function attempt(write: Write, stored: StoredRequest, abort: AbortC
     return await within(limit, unlessAborted(exchange(), abort.signal));
   } catch (cause) {
     abort.abort(cause);
-    const lastError = isSent ? `The answer took longer than \`timeout\`, ${limit} ms.` : `Its headers could not be made (${failureText(cause)}).`;
+    const lastError = isSent
+      ? `The answer took longer than \`timeout\`, ${limit} ms.`
+      : `Its headers could not be made (${failureText(cause)}).`;
     return { changes: { mayBeApplied: isSent, lastError } };
   }
 }
@@ -79,14 +96,25 @@ export async function attempt(write: Write, stored: StoredRequest, abort: AbortC
 export function initOf({ request, init }: Write, stored: StoredRequest): RequestInit {
   const { method, mode, keepalive, integrity, referrer } = request;
   let { body = null } = stored;
-  if (body && typeof body !== "string" && "CapacitorWebFetch" in globalThis) body = fileOf(body, stored.headers["content-type"] ?? "");
-  return { ...init, ...fetchSettingsOf(stored), method, keepalive, integrity, referrer, ...(mode !== "navigate" && { mode }), body };
+  if (body && typeof body !== "string" && "CapacitorWebFetch" in globalThis)
+    body = fileOf(body, stored.headers["content-type"] ?? "");
+  return {
+    ...init,
+    ...fetchSettingsOf(stored),
+    method,
+    keepalive,
+    integrity,
+    referrer,
+    ...(mode !== "navigate" && { mode }),
+    body,
+  };
 }
 
 function answered(answer: Answer, request: Request): Attempted {
   const { status, headers, url } = answer.response;
   // Native replacements for `fetch` set `url`, but never `redirected`.
-  const redirected = answer.response.redirected || (Object.hasOwn(answer.response, "url") && !!url && url !== request.url.split("#")[0]);
+  const redirected =
+    answer.response.redirected || (Object.hasOwn(answer.response, "url") && !!url && url !== request.url.split("#")[0]);
   const value = headers.get("retry-after");
   const mayBeRunning = status === 423 || (status === 409 && value !== null);
   const mayBeApplied = status < 400 || status >= 500 || redirected || mayBeRunning;

@@ -11,7 +11,10 @@ export const QUEUE = "requests";
 export type Row = PendingMessage<StoredRequest>;
 
 /** A response, and the headers of its request. */
-export interface Answer { response: Response; sent: Headers }
+export interface Answer {
+  response: Response;
+  sent: Headers;
+}
 
 /** The state of one offline fetch. */
 export interface Host {

@@ -43,7 +43,10 @@ export class Intake {
     request.signal.throwIfAborted();
     closed.throwIfAborted();
     if (request.headers.has("authorization") && !settings.hasHeaders) {
-      throw invalid("headers", "is missing. The request's Authorization header is never stored, so pass createOfflineFetch a function that returns the current one");
+      throw invalid(
+        "headers",
+        "is missing. The request's Authorization header is never stored, so pass createOfflineFetch a function that returns the current one",
+      );
     }
     const key = keyOf(settings, request);
     const write = { id: uuid(), request, init, settings };
@@ -63,7 +66,11 @@ export class Intake {
     }
   }
 
-  #storeInOrder(write: Write, key: string | null, locked: Promise<boolean>): Promise<Omit<StoredWrite, keyof Write | "waited">> {
+  #storeInOrder(
+    write: Write,
+    key: string | null,
+    locked: Promise<boolean>,
+  ): Promise<Omit<StoredWrite, keyof Write | "waited">> {
     const { request, settings } = write;
     const lane = laneOf(key);
     const queuedAt = Date.now() + settings.wait;
@@ -76,9 +83,15 @@ export class Intake {
       const leaseBehind = (first?: RequestRecord): Lease | undefined => {
         if (first !== undefined && !isCallerWaiting(first)) return undefined;
         leasedAt = performance.now();
-        return { since: Date.now(), ms: (first ? finite(settings.wait) : 0) + (hasLock ? limit : finite(limit)) + GRACE, hasLock, queuedAt };
+        return {
+          since: Date.now(),
+          ms: (first ? finite(settings.wait) : 0) + (hasLock ? limit : finite(limit)) + GRACE,
+          hasLock,
+          queuedAt,
+        };
       };
-      const add = (form: StoredRequest): Promise<Added> => this.#host.store.add({ id: write.id, key, lane, request: form }, leaseBehind);
+      const add = (form: StoredRequest): Promise<Added> =>
+        this.#host.store.add({ id: write.id, key, lane, request: form }, leaseBehind);
       const added = await add(stored).catch(async (error: unknown): Promise<Added> => {
         // Safari's private windows store bytes, but no Blob.
         if (!(stored.body instanceof Blob && isBrokerError(error, "StorageUnavailable"))) throw error;
@@ -88,7 +101,9 @@ export class Intake {
     });
     // The store keeps the order from here on, except for a Blob, which may need a second try.
     const placed = ready.then(([{ body }]): unknown => body instanceof Blob && storing);
-    const last: Promise<unknown> = Promise.allSettled([earlier, placed]).then(() => this.#storing.get(lane) === last && this.#storing.delete(lane));
+    const last: Promise<unknown> = Promise.allSettled([earlier, placed]).then(
+      () => this.#storing.get(lane) === last && this.#storing.delete(lane),
+    );
     this.#storing.set(lane, last);
     return storing;
   }
@@ -96,7 +111,10 @@ export class Intake {
   /** Sends the request as plain `fetch` would, unless it would overtake a stored one. */
   async #sendUnstored(write: Write, key: string | null, error: unknown): Promise<Response> {
     const { name, store } = this.#host;
-    const { request, settings: { fetch: send } } = write;
+    const {
+      request,
+      settings: { fetch: send },
+    } = write;
     request.signal.throwIfAborted();
     await this.#storing.get(laneOf(key));
     await store.added;
@@ -104,8 +122,13 @@ export class Intake {
     if (isBrokerError(error, "VersionTooNew") || records.some(({ lane }) => lane === laneOf(key))) throw error;
     report(`A request of "${name}" could not be stored`, error, "It is sent once, as by plain fetch.");
     const { url, signal, referrer, referrerPolicy } = request;
-    const [headers, stored] = await unlessAborted(Promise.all([headersFor(write), Promise.resolve(read(write)).catch(() => undefined)]), signal);
+    const [headers, stored] = await unlessAborted(
+      Promise.all([headersFor(write), Promise.resolve(read(write)).catch(() => undefined)]),
+      signal,
+    );
     // The option `fetch` expects a URL. Only a body that can't be read has to go as the Request itself.
-    return stored ? send(url, { ...initOf(write, stored), headers, signal }) : send(request, { headers, referrer, referrerPolicy });
+    return stored
+      ? send(url, { ...initOf(write, stored), headers, signal })
+      : send(request, { headers, referrer, referrerPolicy });
   }
 }

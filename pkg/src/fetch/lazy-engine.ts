@@ -7,7 +7,9 @@ import type { Engine, OpenEngine } from "./host.js";
 /** Milliseconds after which another download may begin. `import()` shows no progress, so a late result is still used. */
 const STALLED = 30_000;
 
-interface Script { openEngine: OpenEngine }
+interface Script {
+  openEngine: OpenEngine;
+}
 
 export interface EngineFiles {
   /** The bundler's chunk, which shares its code with the application's other imports of the package. */
@@ -27,16 +29,19 @@ export function lazyEngine(files: EngineFiles): OpenEngine {
     const importing = tries === 0 ? files.importChunk() : files.importSpare(separator + tries);
     tries += 1;
     downloads += 1;
-    const { openEngine } = await importing.finally((): void => { downloads -= 1; });
+    const { openEngine } = await importing.finally((): void => {
+      downloads -= 1;
+    });
     open ??= openEngine;
   };
   return async (host): Promise<Engine> => {
     open ??= Reflect.get(globalThis, WORKER_ENGINE);
     const cause: unknown = open ? undefined : await within(STALLED, download()).catch((error: unknown) => error);
     if (open) return open(host, host.settings.wasm ?? files.wasm());
-    const text = "ServiceWorkerGlobalScope" in globalThis
-      ? "A service worker can't download the engine's script. Call handleSync, which includes it."
-      : "The engine's script could not be downloaded.";
+    const text =
+      "ServiceWorkerGlobalScope" in globalThis
+        ? "A service worker can't download the engine's script. Call handleSync, which includes it."
+        : "The engine's script could not be downloaded.";
     throw new BrokerError("LoadFailed", text, { cause, retryable: true });
   };
 }

@@ -18,10 +18,12 @@ export class Leases {
     this.own.add(id);
     void over.then(() => this.own.delete(id));
     return new Promise<boolean>((resolve, reject): void => {
-      navigator.locks.request(lockName(id), (): Promise<void> => {
-        resolve(true);
-        return over;
-      }).catch(reject);
+      navigator.locks
+        .request(lockName(id), (): Promise<void> => {
+          resolve(true);
+          return over;
+        })
+        .catch(reject);
     }).catch(() => false);
   }
 

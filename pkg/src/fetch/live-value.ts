@@ -12,7 +12,9 @@ export function liveValue<T>(closed: AbortSignal, onUse?: () => void): [Live<T>,
   let current: T | undefined;
   let failure: unknown;
   const live: Live<T> = {
-    get error(): unknown { return failure; },
+    get error(): unknown {
+      return failure;
+    },
     getSnapshot(): T | undefined {
       onUse?.();
       return current;
@@ -33,12 +35,15 @@ export function liveValue<T>(closed: AbortSignal, onUse?: () => void): [Live<T>,
       subscribers.add(wake);
       closed.addEventListener("abort", wake);
       try {
-        for (let last: T | undefined; !closed.aborted;) {
+        for (let last: T | undefined; !closed.aborted; ) {
           if (failure !== undefined) throw failure;
           const isNew = current !== last;
           last = current;
           if (isNew && last !== undefined) yield last;
-          else await new Promise<void>((resolve): void => { resume = resolve; });
+          else
+            await new Promise<void>((resolve): void => {
+              resume = resolve;
+            });
         }
       } finally {
         subscribers.delete(wake);
@@ -46,8 +51,11 @@ export function liveValue<T>(closed: AbortSignal, onUse?: () => void): [Live<T>,
       }
     },
   };
-  return [live, (value, error): void => {
-    [current, failure] = [value, error];
-    for (const notify of subscribers) notify();
-  }];
+  return [
+    live,
+    (value, error): void => {
+      [current, failure] = [value, error];
+      for (const notify of subscribers) notify();
+    },
+  ];
 }

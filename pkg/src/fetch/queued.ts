@@ -10,9 +10,11 @@ export function queuedResponse(messageId: string): Response {
 
 /** Whether a request was stored to be sent later. It takes a Response, a response of axios, or the parsed JSON body. */
 export function isQueued(value: unknown): boolean {
-  return safely((): boolean => {
-    const { status, headers, queued, messageId } = value as Response & Record<string, unknown>;
-    if (status === 202) return Boolean(headers.get?.(HEADER) ?? Reflect.get(headers, HEADER));
-    return queued === true && typeof messageId === "string";
-  }) ?? false;
+  return (
+    safely((): boolean => {
+      const { status, headers, queued, messageId } = value as Response & Record<string, unknown>;
+      if (status === 202) return Boolean(headers.get?.(HEADER) ?? Reflect.get(headers, HEADER));
+      return queued === true && typeof messageId === "string";
+    }) ?? false
+  );
 }

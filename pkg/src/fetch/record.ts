@@ -40,7 +40,9 @@ export interface RequestRecord {
  */
 export type Phase = "direct" | "late" | "queued" | "relayed";
 
-export interface Listed extends RequestRecord { phase: Phase }
+export interface Listed extends RequestRecord {
+  phase: Phase;
+}
 
 /** IndexedDB can't index null. */
 export const laneOf = (key: string | null): string => JSON.stringify(key);
@@ -51,7 +53,8 @@ export const isBacklog = ({ phase }: Listed): boolean => phase !== "direct";
 
 export const isFailed = ({ lane }: RequestRecord): boolean => lane === undefined;
 
-export const isCallerWaiting = ({ lease }: RequestRecord): boolean => lease !== undefined && Date.now() < lease.queuedAt;
+export const isCallerWaiting = ({ lease }: RequestRecord): boolean =>
+  lease !== undefined && Date.now() < lease.queuedAt;
 
 /** About how many bytes a body has. */
 export function sizeOf({ body = "" }: StoredRequest): number {

@@ -3,7 +3,17 @@ import { type ReplaySettings, replaySettings, toHeaders } from "../http/settings
 import type { OfflineFetchOptions } from "../types/fetch.js";
 import type { PendingFilter } from "../types/pending.js";
 import { invalid, safely, withName } from "../util/errors.js";
-import { asText, check, checkOptions, FUNCTION, isObject, isText, KEY, MILLISECONDS, type Rule } from "../util/rules.js";
+import {
+  asText,
+  check,
+  checkOptions,
+  FUNCTION,
+  isObject,
+  isText,
+  KEY,
+  MILLISECONDS,
+  type Rule,
+} from "../util/rules.js";
 import { tagOf } from "../util/tag.js";
 import { outsideAngular } from "../util/zones.js";
 
@@ -12,7 +22,8 @@ const WAIT = 5_000;
 const [isFunction] = FUNCTION;
 const urlText = (value: unknown): unknown => (tagOf(value) === "URL" ? String(value) : value);
 /** Any base will do here: a relative prefix is resolved again at each call. */
-const isPrefix = (value: string): boolean => /^[^*]+$/.test(value) && safely(() => new URL(value, "http://localhost").protocol.startsWith("http")) === true;
+const isPrefix = (value: string): boolean =>
+  /^[^*]+$/.test(value) && safely(() => new URL(value, "http://localhost").protocol.startsWith("http")) === true;
 
 const MATCH: Rule = [
   (value) => isFunction(value) || (isText(value) && isPrefix(value as string)),
@@ -27,19 +38,30 @@ const OPTIONS: Record<keyof OfflineFetchOptions, Rule> = {
   headers: [
     Boolean,
     "an object of valid header names and values, or a function that returns one",
-    (value) => (isFunction(value) ? value : tagOf(value) === "Promise" ? (): unknown => value : safely(() => toHeaders(value as HeadersInit))),
+    (value) =>
+      isFunction(value)
+        ? value
+        : tagOf(value) === "Promise"
+          ? (): unknown => value
+          : safely(() => toHeaders(value as HeadersInit)),
   ],
   idempotencyKey: [(value) => value === false || isFunction(value), "false or a function"],
   request: FUNCTION,
   onResponse: FUNCTION,
-  maxServerFailures: [(value) => typeof value === "number" && value === Math.floor(value) && value > 0, "a whole number from 1 on"],
+  maxServerFailures: [
+    (value) => typeof value === "number" && value === Math.floor(value) && value > 0,
+    "a whole number from 1 on",
+  ],
   fetch: FUNCTION,
   wasm: [(value) => isText(value) && value !== "", "the URL of the .wasm file", urlText],
 };
 const FILTER: Record<keyof PendingFilter, Rule> = {
   key: KEY,
   messageId: [isText, "a string"],
-  state: [(value) => ["ready", "delayed", "retrying", "failed"].includes(value as string), '"ready", "delayed", "retrying" or "failed"'],
+  state: [
+    (value) => ["ready", "delayed", "retrying", "failed"].includes(value as string),
+    '"ready", "delayed", "retrying" or "failed"',
+  ],
 };
 
 /** Marks the `init` of an attempt. If the application's `fetch` leads back to an offline fetch, that must not queue it again. */
@@ -61,7 +83,9 @@ const resolved = (url: unknown): string | undefined =>
 /** Each browser has its own words for a network error, and none of them means anything to a user. */
 export function failureText(cause: unknown): string {
   const text = withName(cause);
-  return /^TypeError: (Failed to fetch|NetworkError|Load failed|fetch failed)/.test(text) ? "The request got no answer" : text;
+  return /^TypeError: (Failed to fetch|NetworkError|Load failed|fetch failed)/.test(text)
+    ? "The request got no answer"
+    : text;
 }
 
 export function readSettings(given: unknown, globalFetch: typeof fetch): Settings {
@@ -79,20 +103,36 @@ export function readSettings(given: unknown, globalFetch: typeof fetch): Setting
       isPassing = false;
     }
   };
-  const marked: typeof fetch = (input, init) => outsideAngular(() => plainFetch(input, { ...init, [ATTEMPT]: true } as RequestInit));
+  const marked: typeof fetch = (input, init) =>
+    outsideAngular(() => plainFetch(input, { ...init, [ATTEMPT]: true } as RequestInit));
   // `replay` recognises Capacitor's unpatched `fetch` by its identity.
   const isUnpatched = plainFetch === Reflect.get(globalThis, "CapacitorWebFetch");
-  return { ...replaySettings(read), fetch: isUnpatched ? plainFetch : marked, plainFetch: passThrough, failureText, match, key, wait, wasm, hasHeaders: "headers" in read };
+  return {
+    ...replaySettings(read),
+    fetch: isUnpatched ? plainFetch : marked,
+    plainFetch: passThrough,
+    failureText,
+    match,
+    key,
+    wait,
+    wasm,
+    hasHeaders: "headers" in read,
+  };
 }
 
 /** The call as a Request if it may be queued. Otherwise its arguments are left unused. */
-export function matchingRequest({ match }: Settings, input: RequestInfo | URL, init: RequestInit | undefined): Request | undefined {
-  const given = tagOf(input) === "Request" ? input as Request : undefined;
+export function matchingRequest(
+  { match }: Settings,
+  input: RequestInfo | URL,
+  init: RequestInit | undefined,
+): Request | undefined {
+  const given = tagOf(input) === "Request" ? (input as Request) : undefined;
   if (/^(GET|HEAD|OPTIONS)$/i.test(init?.method ?? given?.method ?? "GET") || ATTEMPT in Object(init)) return undefined;
   const url = resolved(given?.url ?? input);
   if (!url?.startsWith("http")) return undefined;
-  if (typeof match === "string") return url.startsWith(resolved(match) ?? match) ? new Request(given ?? url, init) : undefined;
-  const isMatch: unknown = match(new Request(given?.bodyUsed === false ? given.clone() : given ?? url, init));
+  if (typeof match === "string")
+    return url.startsWith(resolved(match) ?? match) ? new Request(given ?? url, init) : undefined;
+  const isMatch: unknown = match(new Request(given?.bodyUsed === false ? given.clone() : (given ?? url), init));
   if (tagOf(isMatch) === "Promise") throw invalid("match", "must return true or false, not a Promise");
   return isMatch ? new Request(given ?? url, init) : undefined;
 }
@@ -102,17 +142,23 @@ export function keyOf({ key }: Settings, request: Request): string | null {
   const [isKey, expected] = KEY;
   const text = asText(given) as string | null;
   // The engine would refuse half of a character, when the request is already queued.
-  if (text !== null && (!isKey(text) || /\p{Cs}/u.test(text))) throw invalid("key", `must return ${expected}, synchronously`);
+  if (text !== null && (!isKey(text) || /\p{Cs}/u.test(text)))
+    throw invalid("key", `must return ${expected}, synchronously`);
   return text;
 }
 
 /** A field without a value is refused, so that a missing id selects nothing. */
 export function readFilter(given: unknown): PendingFilter {
-  const fields = Object.entries(check(given, "filter", [isObject, "{ key }, { messageId }, { state }, or {} for every request"]) as object);
-  return Object.fromEntries(fields.map(([name, value]) => {
-    if (!Object.hasOwn(FILTER, name)) throw invalid(`filter.${name}`, "is not an option here. Options: key, messageId, state");
-    // It is the key of a row without one, as in `{ key: row.key, messageId: row.messageId }`.
-    if (name === "key" && value === null && "messageId" in (given as object)) return [name, value];
-    return [name, check(value, `filter.${name}`, FILTER[name as keyof PendingFilter])];
-  }));
+  const fields = Object.entries(
+    check(given, "filter", [isObject, "{ key }, { messageId }, { state }, or {} for every request"]) as object,
+  );
+  return Object.fromEntries(
+    fields.map(([name, value]) => {
+      if (!Object.hasOwn(FILTER, name))
+        throw invalid(`filter.${name}`, "is not an option here. Options: key, messageId, state");
+      // It is the key of a row without one, as in `{ key: row.key, messageId: row.messageId }`.
+      if (name === "key" && value === null && "messageId" in (given as object)) return [name, value];
+      return [name, check(value, `filter.${name}`, FILTER[name as keyof PendingFilter])];
+    }),
+  );
 }

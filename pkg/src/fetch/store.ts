@@ -14,7 +14,8 @@ export const LARGE_BODY = 8_192;
 /** Milliseconds between reads while waiting for another tab. One that dies sends no notification. */
 export const POLL = 1_000;
 
-export const recordWith = ({ requests }: Stores, id: string): Promise<RequestRecord | undefined> => resultOf(requests.index("id").get(id));
+export const recordWith = ({ requests }: Stores, id: string): Promise<RequestRecord | undefined> =>
+  resultOf(requests.index("id").get(id));
 
 export class RequestStore {
   readonly database: Database;
@@ -58,8 +59,12 @@ export class RequestStore {
     }
     this.isStale = false;
     for (;;) {
-      const [recent, ids] = await this.database.transact("readonly", ({ requests, unrelayed }) =>
-        Promise.all([resultOf<RequestRecord[]>(requests.getAll(IDBKeyRange.lowerBound(last, true))), resultOf(unrelayed.getAllKeys())])) ?? [[], []];
+      const [recent, ids] = (await this.database.transact("readonly", ({ requests, unrelayed }) =>
+        Promise.all([
+          resultOf<RequestRecord[]>(requests.getAll(IDBKeyRange.lowerBound(last, true))),
+          resultOf(unrelayed.getAllKeys()),
+        ]),
+      )) ?? [[], []];
       const records = [...this.known.filter(({ order }) => order <= last), ...recent];
       // A tab releases its lock after its last write, which this read may have missed.
       if (await this.leases.check(records)) continue;
@@ -98,11 +103,15 @@ export class RequestStore {
     const committed = this.added.then(() => {
       if (this.#batch?.inserts === inserts) this.#batch = undefined;
       this.database.isDeleted = false;
-      return this.database.transact("strict", async (stores): Promise<Added[]> => {
-        const added = await Promise.all(inserts.map((run) => run(stores)));
-        this.#broadcast();
-        return added;
-      }, bytes);
+      return this.database.transact(
+        "strict",
+        async (stores): Promise<Added[]> => {
+          const added = await Promise.all(inserts.map((run) => run(stores)));
+          this.#broadcast();
+          return added;
+        },
+        bytes,
+      );
     });
     this.added = Promise.allSettled([committed]);
     return { inserts, committed };
@@ -123,16 +132,18 @@ export class RequestStore {
 
   /** Removes those of the requests that the engine does not have, and returns their number. They will not be sent again. */
   async remove(records: RequestRecord[], durability: IDBTransactionDurability = "strict"): Promise<number> {
-    return await this.write(durability, async ({ requests, unrelayed }): Promise<number> => {
-      const counts = await Promise.all(records.map(({ id }) => resultOf(unrelayed.count(id))));
-      const removable = records.filter((_, index) => counts[index]);
-      for (const { id, order } of removable) {
-        unrelayed.delete(id);
-        requests.delete(order);
-      }
-      requests.transaction.commit?.();
-      return removable.length;
-    }) ?? 0;
+    return (
+      (await this.write(durability, async ({ requests, unrelayed }): Promise<number> => {
+        const counts = await Promise.all(records.map(({ id }) => resultOf(unrelayed.count(id))));
+        const removable = records.filter((_, index) => counts[index]);
+        for (const { id, order } of removable) {
+          unrelayed.delete(id);
+          requests.delete(order);
+        }
+        requests.transaction.commit?.();
+        return removable.length;
+      })) ?? 0
+    );
   }
 
   /** The request with its body; undefined if that is large and no longer here. */
@@ -188,19 +199,37 @@ export class RequestStore {
 }
 
 /** `isFirst`: its lane has no earlier request. */
-export interface Added { record: RequestRecord; isFirst: boolean }
+export interface Added {
+  record: RequestRecord;
+  isFirst: boolean;
+}
 
 type NewRecord = Pick<RequestRecord, "id" | "key" | "lane" | "request">;
 
 /** Gives a request's lease from the first record of its lane, which is read in the same transaction. */
 type LeaseBehind = (first?: RequestRecord) => Lease | undefined;
 
-interface Batch { inserts: ((stores: Stores) => Promise<Added>)[]; committed: Promise<Added[] | undefined> }
+interface Batch {
+  inserts: ((stores: Stores) => Promise<Added>)[];
+  committed: Promise<Added[] | undefined>;
+}
 
-async function insert({ requests, unrelayed }: Stores, given: NewRecord, isLarge: boolean, leaseBehind: LeaseBehind): Promise<Added> {
+async function insert(
+  { requests, unrelayed }: Stores,
+  given: NewRecord,
+  isLarge: boolean,
+  leaseBehind: LeaseBehind,
+): Promise<Added> {
   const { body, ...head } = given.request;
   // The lane is usually empty, so the writes do not wait for the read.
-  const draft = { ...given, ...(isLarge && { request: head }), isLarge, lease: leaseBehind(), mayBeApplied: true, lastError: null };
+  const draft = {
+    ...given,
+    ...(isLarge && { request: head }),
+    isLarge,
+    lease: leaseBehind(),
+    mayBeApplied: true,
+    lastError: null,
+  };
   const [first, order] = await Promise.all([
     resultOf<RequestRecord | undefined>(requests.index("lane").get(given.lane as string)),
     resultOf(requests.add(draft)),

@@ -29,7 +29,9 @@ export class Unsent {
 
   constructor(store: RequestStore, closed: AbortSignal) {
     this.#store = store;
-    [this.live, this.#set] = liveValue(closed, (): void => { this.isUsed = true; });
+    [this.live, this.#set] = liveValue(closed, (): void => {
+      this.isUsed = true;
+    });
   }
 
   /** Lists a request before its caller learns that it is queued. */
@@ -48,7 +50,7 @@ export class Unsent {
       for (const record of records.filter((each) => isBacklog(each) && !(pending && each.phase === "relayed"))) {
         const { id } = record;
         // A request whose body can't be read is listed without it, so that the user can cancel it.
-        const request = this.#requests.get(id) ?? await this.#store.requestOf(record).catch(() => record.request);
+        const request = this.#requests.get(id) ?? (await this.#store.requestOf(record).catch(() => record.request));
         // Only the engine has this body.
         if (request === undefined && pending === undefined) return this.#publish(undefined);
         if (request === undefined) return this.update(read);
@@ -81,18 +83,37 @@ function joined(known: Row[], records: Listed[], problemOf?: Found["problemOf"])
     if (row.state !== "failed" && !firstOfKey.has(row.key)) firstOfKey.set(row.key, row.messageId);
   };
   known.forEach(add);
-  for (const record of records) if (!rows.has(record.id)) add(rowOf(record, firstOfKey.get(record.key) ?? null, problemOf?.(record.id)));
+  for (const record of records)
+    if (!rows.has(record.id)) add(rowOf(record, firstOfKey.get(record.key) ?? null, problemOf?.(record.id)));
   return [...rows.values()];
 }
 
 function rowOf(record: Listed, blockedBy: string | null, problem: string | undefined): Row {
   const { id: messageId, key, request: body, failure: headers = {}, phase, mayBeApplied, lastError } = record;
   const running = phase === "late" && blockedBy === null;
-  const row = { messageId, key, body, headers, running, progress: null, dueAt: null, after: [], priority: 5, ordered: true, onHold: false, returned: false, expiresAt: null, timeToLive: null };
+  const row = {
+    messageId,
+    key,
+    body,
+    headers,
+    running,
+    progress: null,
+    dueAt: null,
+    after: [],
+    priority: 5,
+    ordered: true,
+    onHold: false,
+    returned: false,
+    expiresAt: null,
+    timeToLive: null,
+  };
   if (isFailed(record)) return { ...row, state: "failed", attempts: 1, blockedBy: null, mayBeApplied, lastError };
   const reasons = [lastError, problem].filter(Boolean).join(" ");
   return {
-    ...row, state: "ready", attempts: 0, blockedBy,
+    ...row,
+    state: "ready",
+    attempts: 0,
+    blockedBy,
     mayBeApplied: mayBeApplied || phase === "relayed",
     lastError: reasons || (running || blockedBy ? null : "It waits for the engine to take it."),
   };

@@ -30,27 +30,49 @@ export interface Job<T> {
 }
 
 /** Never rejects, except with the signal's reason. Gives undefined if it was too late to begin. */
-export async function attempt<T>(job: Job<T>, settings: RequestSettings, context: AttemptContext, signal: AbortSignal): Promise<AttemptResult<T> | undefined> {
+export async function attempt<T>(
+  job: Job<T>,
+  settings: RequestSettings,
+  context: AttemptContext,
+  signal: AbortSignal,
+): Promise<AttemptResult<T> | undefined> {
   const hasTimedOut = context.hasTimedOut(job.messageId);
   const upload = await uploadOf(job.call, settings, hasTimedOut);
   if (hasTimedOut) uploadTimedOutBefore(upload);
   context.awaitTurn?.(job.messageId);
   // The context has the result before the connection is free, so that the next request in line sees a pause.
-  return inTurn(upload, signal, async () => (job.isLate?.() ? undefined : context.run(job.messageId, upload.origin, (past) => {
-    if (Number.isFinite(upload.limit)) context.extend?.(upload.limit);
-    const known = job.wasAttempted ? { ...past, mayBeApplied: true } : past;
-    return send({ ...job, upload, past: known, context }, settings, signal);
-  })));
+  return inTurn(upload, signal, async () =>
+    job.isLate?.()
+      ? undefined
+      : context.run(job.messageId, upload.origin, (past) => {
+          if (Number.isFinite(upload.limit)) context.extend?.(upload.limit);
+          const known = job.wasAttempted ? { ...past, mayBeApplied: true } : past;
+          return send({ ...job, upload, past: known, context }, settings, signal);
+        }),
+  );
 }
 
 /** A function of the application's has thrown. If it names a wait, it means this message alone. */
 export function deferral(cause: unknown): Retry {
   const after = requestedWait(cause);
-  return { kind: "retry", after, reason: textOf(cause), cause, isThrown: true, isDeferral: true, effect: "unsent", health: after === undefined ? "down" : "unknown" };
+  return {
+    kind: "retry",
+    after,
+    reason: textOf(cause),
+    cause,
+    isThrown: true,
+    isDeferral: true,
+    effect: "unsent",
+    health: after === undefined ? "down" : "unknown",
+  };
 }
 
 /** A job whose turn has come. */
-interface Turn<T> extends Job<T> { readonly upload: Upload; readonly past: Past; readonly context: AttemptContext }
+interface Turn<T> extends Job<T> {
+  readonly upload: Upload;
+  readonly past: Past;
+  readonly context: AttemptContext;
+}
 
 async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSignal): Promise<AttemptResult<T>> {
   const began = performance.now();
@@ -61,7 +83,9 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
   let unread: AttemptResult<T> | undefined;
   // Firefox fails a page's requests when the user reloads or leaves it, well before `pagehide`. That is not the server's failure.
   let isLeaving = false;
-  const onLeave = (): void => { isLeaving = true; };
+  const onLeave = (): void => {
+    isLeaving = true;
+  };
   const page = turn.maxServerFailures === undefined ? undefined : globalThis.document?.defaultView;
   page?.addEventListener("beforeunload", onLeave);
   try {
@@ -73,13 +97,17 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
       const asked = await askedBy(turn, arrived, settings);
       effect = effectOf(arrived, asked, true);
       const conclusion = async (own: Decision | undefined): Promise<AttemptResult<T>> => {
-        const decision = own ?? await decide(arrived, asked);
+        const decision = own ?? (await decide(arrived, asked));
         if (decision.verdict !== "done") return conclude(turn, arrived, asked, decision, wasOffline);
-        const value = await turn.read(arrived, (partial): void => { unread = done(partial); });
+        const value = await turn.read(arrived, (partial): void => {
+          unread = done(partial);
+        });
         drain(arrived);
         return done(value);
       };
-      return ask(turn, arrived, asked).then(conclusion, (error: unknown) => concludeThrown(turn, arrived, asked, error, wasOffline));
+      return ask(turn, arrived, asked).then(conclusion, (error: unknown) =>
+        concludeThrown(turn, arrived, asked, error, wasOffline),
+      );
     });
   } catch (cause) {
     signal.throwIfAborted();
@@ -88,10 +116,27 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
     const evidence = { effect: neverLeft ? "unsent" : effect, health: "down" } as const;
     const isServerFailure = !isLeaving && hasServerFailed(response, wasOffline);
     const note = isServerFailure ? givingUp(turn) : undefined;
-    if (note !== undefined) return { kind: "fail", reason: sentences(textOf(cause), note), headers: turn.keyHeaders(true, true), ...evidence };
+    if (note !== undefined)
+      return {
+        kind: "fail",
+        reason: sentences(textOf(cause), note),
+        headers: turn.keyHeaders(true, true),
+        ...evidence,
+      };
     const firm = response && retryAfter(response.headers);
-    const after = firm ?? (cause instanceof TimedOut && mayHaveSharedLink(turn.upload, began) ? RETRY_ALONE : requestedWait(cause));
-    return { kind: "retry", after, isFirm: firm !== undefined, reason: textOf(cause), cause, refusedSince, isServerFailure, isTimeout: cause instanceof TimedOut, ...evidence };
+    const after =
+      firm ?? (cause instanceof TimedOut && mayHaveSharedLink(turn.upload, began) ? RETRY_ALONE : requestedWait(cause));
+    return {
+      kind: "retry",
+      after,
+      isFirm: firm !== undefined,
+      reason: textOf(cause),
+      cause,
+      refusedSince,
+      isServerFailure,
+      isTimeout: cause instanceof TimedOut,
+      ...evidence,
+    };
   } finally {
     page?.removeEventListener("beforeunload", onLeave);
   }
@@ -99,17 +144,35 @@ async function send<T>(turn: Turn<T>, settings: RequestSettings, signal: AbortSi
 
 const done = <T>(value: T): AttemptResult<T> => ({ kind: "done", value, effect: "possible", health: "up" });
 
-async function conclude<T>(turn: Turn<T>, arrived: Arrived, asked: Asked, decision: Exclude<Decision, { verdict: "done" }>, wasOffline: boolean): Promise<AttemptResult<T>> {
+async function conclude<T>(
+  turn: Turn<T>,
+  arrived: Arrived,
+  asked: Asked,
+  decision: Exclude<Decision, { verdict: "done" }>,
+  wasOffline: boolean,
+): Promise<AttemptResult<T>> {
   const { status, headers } = arrived.response;
   const effect = effectOf(arrived, asked, decision.verdict === "retry");
-  const fail = async (health: Evidence["health"], { description, note }: { description?: string; note?: string }): Promise<AttemptResult<T>> => {
+  const fail = async (
+    health: Evidence["health"],
+    { description, note }: { description?: string; note?: string },
+  ): Promise<AttemptResult<T>> => {
     const { description: quoted, body } = await readRefusal(arrived);
     const reason = description ?? sentences(quoted, redirectNote(arrived, asked), note);
     const mayBeApplied = turn.past.mayBeApplied || effect === "possible";
     // A 409 may answer a repeat that the browser has made by itself.
     const isInDoubt = !mayBeApplied && (status === 409 || asked.mayHideRedirect);
-    const keyHeaders = { ...turn.keyHeaders(mayBeApplied || isInDoubt, mayBeApplied), ...(isInDoubt && { HttpKeepKey: "true" }) };
-    return { kind: "fail", reason, effect, health, headers: { HttpStatus: String(status), HttpBody: body, ...keyHeaders } };
+    const keyHeaders = {
+      ...turn.keyHeaders(mayBeApplied || isInDoubt, mayBeApplied),
+      ...(isInDoubt && { HttpKeepKey: "true" }),
+    };
+    return {
+      kind: "fail",
+      reason,
+      effect,
+      health,
+      headers: { HttpStatus: String(status), HttpBody: body, ...keyHeaders },
+    };
   };
   if (decision.verdict === "fail") return fail("up", decision);
   const isServerFailure = hasServerFailed(arrived.response, wasOffline);
@@ -119,7 +182,11 @@ async function conclude<T>(turn: Turn<T>, arrived: Arrived, asked: Asked, decisi
   const after = retryAfter(headers);
   const now = turn.context.now();
   return {
-    kind: "retry", reason: sentences(decision.reason, redirectNote(arrived, asked)), after, effect, isServerFailure,
+    kind: "retry",
+    reason: sentences(decision.reason, redirectNote(arrived, asked)),
+    after,
+    effect,
+    isServerFailure,
     // These answers are about one request, and each has to be tried to reach the end of its hour.
     health: pauseOf(arrived) !== undefined || isForbidden(status) || status === 409 || status === 423 ? "up" : "down",
     isFirm: after !== undefined,
@@ -129,11 +196,18 @@ async function conclude<T>(turn: Turn<T>, arrived: Arrived, asked: Asked, decisi
 }
 
 /** `onResponse` has thrown. That means a retry, but the answer's waits and limits still hold. */
-async function concludeThrown<T>(turn: Turn<T>, arrived: Arrived, asked: Asked, error: unknown, wasOffline: boolean): Promise<AttemptResult<T>> {
+async function concludeThrown<T>(
+  turn: Turn<T>,
+  arrived: Arrived,
+  asked: Asked,
+  error: unknown,
+  wasOffline: boolean,
+): Promise<AttemptResult<T>> {
   const own = deferral(error);
   // `RetryLater` is deliberate, like the verdict "retry".
   const table = arrived.response.ok || errorKind(error) === "later" ? undefined : await decide(arrived, asked);
-  const decision = table?.verdict !== "done" && table?.isRefusal ? table : { verdict: "retry", reason: own.reason } as const;
+  const decision =
+    table?.verdict !== "done" && table?.isRefusal ? table : ({ verdict: "retry", reason: own.reason } as const);
   const result = await conclude(turn, arrived, asked, decision, wasOffline);
   if (result.kind !== "retry") return result;
   const wait = own.after === undefined ? {} : { after: Math.max(own.after, result.after ?? 0), health: own.health };
@@ -142,7 +216,11 @@ async function concludeThrown<T>(turn: Turn<T>, arrived: Arrived, asked: Asked, 
 
 /** Whether an answer, or the lack of one, counts toward `maxServerFailures`. */
 function hasServerFailed(response: Response | undefined, wasOffline: boolean): boolean {
-  return !wasOffline && !isOffline() && (response === undefined || (response.status >= 500 && !response.headers.has("retry-after")));
+  return (
+    !wasOffline &&
+    !isOffline() &&
+    (response === undefined || (response.status >= 500 && !response.headers.has("retry-after")))
+  );
 }
 
 /** For how many milliseconds the server wants no request at all. */
@@ -158,11 +236,16 @@ function effectOf({ response: { status } }: Arrived, asked: Asked, isRetried: bo
 
 /** What to say if one more server failure reaches the limit. */
 function givingUp<T>({ past, maxServerFailures = Infinity }: Turn<T>): string | undefined {
-  return past.serverFailures + 1 >= maxServerFailures ? `The request has reached \`maxServerFailures\` (${maxServerFailures}), and may have been applied.` : undefined;
+  return past.serverFailures + 1 >= maxServerFailures
+    ? `The request has reached \`maxServerFailures\` (${maxServerFailures}), and may have been applied.`
+    : undefined;
 }
 
 function sentences(first: string, ...more: (string | undefined)[]): string {
-  return more.reduce<string>((text, next) => (next === undefined ? text : `${text}${/[.!?]$/.test(text) ? "" : "."} ${next}`), first);
+  return more.reduce<string>(
+    (text, next) => (next === undefined ? text : `${text}${/[.!?]$/.test(text) ? "" : "."} ${next}`),
+    first,
+  );
 }
 
 /** The application's verdict, if it gives one. It gets a copy, so that the body can still be read here. */
@@ -172,12 +255,19 @@ async function ask<T>({ onResponse }: Job<T>, arrived: Arrived, asked: Asked): P
   const verdict = await onResponse(copyOf(response, asked.isRedirected));
   if (verdict === undefined || verdict === null) return undefined;
   if (verdict === "done") return { verdict };
-  if (verdict === "fail") return { verdict, note: "`onResponse` returned \"fail\"." };
-  if (verdict === "retry") return { verdict, reason: `The server answered ${named(response)}, and \`onResponse\` asked for a retry.` };
-  throw new TypeError(`\`onResponse\` must return "done", "retry", "fail" or nothing, not ${typeof verdict === "string" ? JSON.stringify(verdict) : describe(verdict)}.`);
+  if (verdict === "fail") return { verdict, note: '`onResponse` returned "fail".' };
+  if (verdict === "retry")
+    return { verdict, reason: `The server answered ${named(response)}, and \`onResponse\` asked for a retry.` };
+  throw new TypeError(
+    `\`onResponse\` must return "done", "retry", "fail" or nothing, not ${typeof verdict === "string" ? JSON.stringify(verdict) : describe(verdict)}.`,
+  );
 }
 
-async function askedBy<T>({ call, past, context }: Turn<T>, arrived: Arrived, { isFetchGiven }: RequestSettings): Promise<Asked> {
+async function askedBy<T>(
+  { call, past, context }: Turn<T>,
+  arrived: Arrived,
+  { isFetchGiven }: RequestSettings,
+): Promise<Asked> {
   const { url, method } = targetOf(call);
   const headers = new Headers(call.init.headers);
   return {
@@ -185,7 +275,7 @@ async function askedBy<T>({ call, past, context }: Turn<T>, arrived: Arrived, { 
     accept: headers.get("accept") ?? "",
     contentType: headers.get("content-type") ?? "",
     isRepeated: past.mayBeApplied,
-    ...await redirectsOf(arrived, url, isFetchGiven),
+    ...(await redirectsOf(arrived, url, isFetchGiven)),
     isKeyInUse: await isKeyInUse(arrived),
     refusedFor: past.refusedSince === undefined ? 0 : context.now() - past.refusedSince,
   };
@@ -209,7 +299,12 @@ export function standaloneContext(): AttemptContext {
         pasts.delete(messageId);
       } else if (result.effect !== "unsent") {
         const serverFailures = past.serverFailures + (result.isServerFailure ? 1 : 0);
-        pasts.set(messageId, { mayBeApplied: past.mayBeApplied || result.effect === "possible", refusedSince: result.refusedSince, serverFailures, hasTimedOut: result.isTimeout === true });
+        pasts.set(messageId, {
+          mayBeApplied: past.mayBeApplied || result.effect === "possible",
+          refusedSince: result.refusedSince,
+          serverFailures,
+          hasTimedOut: result.isTimeout === true,
+        });
       }
       return result;
     },

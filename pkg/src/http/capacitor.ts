@@ -21,7 +21,11 @@ const bridge = globalThis as Bridge;
 
 /** Monitoring tools and zone.js also replace `fetch`, so that alone does not tell. */
 export function hasCapacitorHttp(): boolean {
-  return bridge.CapacitorWebFetch !== undefined && bridge.CapacitorWebFetch !== globalThis.fetch && bridge.CapacitorWebXMLHttpRequest?.fullObject !== globalThis.XMLHttpRequest;
+  return (
+    bridge.CapacitorWebFetch !== undefined &&
+    bridge.CapacitorWebFetch !== globalThis.fetch &&
+    bridge.CapacitorWebXMLHttpRequest?.fullObject !== globalThis.XMLHttpRequest
+  );
 }
 
 /** Whether native code sends the call. The others go through the web view. */
@@ -40,30 +44,42 @@ export async function forCapacitor(call: Call, settings: RequestSettings): Promi
   if (request.method === "OPTIONS") throw refusal("it drops the body of an OPTIONS request");
 
   const blob = init.body instanceof Blob ? init.body : await request.blob();
-  if (blob.size > LARGEST) throw refusal(`its body has ${blob.size} bytes, and more than ${LARGEST} may exhaust the app's memory`);
+  if (blob.size > LARGEST)
+    throw refusal(`its body has ${blob.size} bytes, and more than ${LARGEST} may exhaust the app's memory`);
   // Native code sends no body without this header.
   const type = request.headers.get("Content-Type") || "application/octet-stream";
   const headers = new Headers(init.headers);
   headers.set("Content-Type", type);
   // Android takes a body of this type as text, and would send a File's base64.
-  const body = type.includes("application/json") || typeof init.body === "string" ? asText(await blob.arrayBuffer()) : fileOf(blob, type);
+  const body =
+    type.includes("application/json") || typeof init.body === "string"
+      ? asText(await blob.arrayBuffer())
+      : fileOf(blob, type);
   if (body instanceof ArrayBuffer) throw refusal("its Content-Type says JSON, but its body is not UTF-8");
   return { input, init: { ...init, headers, body }, size: blob.size };
 }
 
 /** The bridge throws on a 205, because it gives the Response a body. The only other such status, 304, answers no write. */
 export function recover205(error: unknown): Response {
-  if (error instanceof TypeError && /null body status|body with the given status/.test(error.message)) return new Response(null, { status: 205 });
+  if (error instanceof TypeError && /null body status|body with the given status/.test(error.message))
+    return new Response(null, { status: 205 });
   throw error;
 }
 
 /** The response as the browser's `fetch` would give it. Native code follows every redirect, and only the response's URL shows that. */
-export async function withRedirect(response: Response, call: Call, { isFetchGiven }: RequestSettings): Promise<Response> {
+export async function withRedirect(
+  response: Response,
+  call: Call,
+  { isFetchGiven }: RequestSettings,
+): Promise<Response> {
   const { url, redirect } = targetOf(call);
   const final = response.url || url;
   // The application's own `fetch` may send the request to another URL on purpose, so there only a web page counts.
-  const redirected = isFetchGiven ? await isRedirected({ response, cut: (): void => {} }, url) : placeOf(final) !== placeOf(url);
-  if (redirected && redirect !== "follow") return withFields(new Response(), { url, type: "opaqueredirect", status: 0, ok: false });
+  const redirected = isFetchGiven
+    ? await isRedirected({ response, cut: (): void => {} }, url)
+    : placeOf(final) !== placeOf(url);
+  if (redirected && redirect !== "follow")
+    return withFields(new Response(), { url, type: "opaqueredirect", status: 0, ok: false });
   // A redirect back to the same URL does not show, so `redirected` is never set to false.
   return withFields(new Response(response.body, response), { url: final, ...(redirected && { redirected }) });
 }
@@ -71,9 +87,13 @@ export async function withRedirect(response: Response, call: Call, { isFetchGive
 /** iOS escapes more characters in a URL than browsers do. */
 function placeOf(url: string): string {
   const { origin, pathname, search } = new URL(url);
-  return `${origin}${pathname}${search}`.replace(/%([\da-f]{2})/gi, (_, hex: string): string => String.fromCharCode(Number.parseInt(hex, 16)));
+  return `${origin}${pathname}${search}`.replace(/%([\da-f]{2})/gi, (_, hex: string): string =>
+    String.fromCharCode(Number.parseInt(hex, 16)),
+  );
 }
 
 function refusal(why: string): UnrecoverableError {
-  return new UnrecoverableError(`The request was not sent through CapacitorHttp: ${why}. To send it through the web view, which needs CORS, pass the option \`fetch: window.CapacitorWebFetch\`.`);
+  return new UnrecoverableError(
+    `The request was not sent through CapacitorHttp: ${why}. To send it through the web view, which needs CORS, pass the option \`fetch: window.CapacitorWebFetch\`.`,
+  );
 }

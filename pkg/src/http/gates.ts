@@ -3,9 +3,15 @@
 /** Browsers have six connections to an origin. The fifth is for a small request beside four uploads, and the sixth for the page. */
 export const MOST_AT_ONCE = 4;
 
-export interface Ticket { readonly origin: string; readonly size: number }
+export interface Ticket {
+  readonly origin: string;
+  readonly size: number;
+}
 
-interface Gate { readonly running: Set<Ticket>; readonly waiting: Map<Ticket, () => void> }
+interface Gate {
+  readonly running: Set<Ticket>;
+  readonly waiting: Map<Ticket, () => void>;
+}
 
 /** A semaphore for each origin. Of the requests that `mayEnter` allows, the oldest goes first. */
 export class Gates {
@@ -17,7 +23,7 @@ export class Gates {
   }
 
   waitingFor(origin: string): Ticket[] {
-    return [...this.#gates.get(origin)?.waiting.keys() ?? []];
+    return [...(this.#gates.get(origin)?.waiting.keys() ?? [])];
   }
 
   /** Runs `work` when a place is free. Rejects with the signal's reason. */

@@ -11,7 +11,13 @@ const SIGNATURE = /digest|md5|sha-?\d|signature|hmac|checksum/;
  * The same form with `boundary`, which is also set in `headers`. The parts are slices of `body`, so nothing is copied.
  * Any other body stays as it is, and so does one that is signed or still has the boundary of `storedType`.
  */
-export async function withBoundary(body: Blob, headers: Headers, boundary: string, storedType: string, signal: AbortSignal): Promise<Blob> {
+export async function withBoundary(
+  body: Blob,
+  headers: Headers,
+  boundary: string,
+  storedType: string,
+  signal: AbortSignal,
+): Promise<Blob> {
   const type = headers.get("Content-Type") ?? "";
   if (!/^multipart\/form-data\b/i.test(type) || [...headers.keys()].some((name) => SIGNATURE.test(name))) return body;
   // jsdom's Blob can neither be streamed nor be made of Node's.
@@ -40,7 +46,7 @@ async function endsOf(boundary: string, body: Blob, signal: AbortSignal): Promis
   let offset = 0;
   // The first one has no line break before it.
   let matched = 2;
-  for (const reader = inOneBuffer(body.stream()).getReader(); ;) {
+  for (const reader = inOneBuffer(body.stream()).getReader(); ; ) {
     const { done, value: chunk } = await reader.read();
     if (done) return ends;
     signal.throwIfAborted();

@@ -7,14 +7,17 @@ export function inOneBuffer(stream: ReadableStream<Uint8Array<ArrayBuffer>>): Re
   try {
     const reader = stream.getReader({ mode: "byob" });
     let buffer = new ArrayBuffer(CHUNK_BYTES);
-    return new ReadableStream({
-      async pull(controller): Promise<void> {
-        const { done, value } = await reader.read(new Uint8Array(buffer));
-        if (done) return controller.close();
-        buffer = value.buffer;
-        controller.enqueue(value);
+    return new ReadableStream(
+      {
+        async pull(controller): Promise<void> {
+          const { done, value } = await reader.read(new Uint8Array(buffer));
+          if (done) return controller.close();
+          buffer = value.buffer;
+          controller.enqueue(value);
+        },
       },
-    }, { highWaterMark: 0 });
+      { highWaterMark: 0 },
+    );
   } catch {
     return stream;
   }

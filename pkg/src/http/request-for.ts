@@ -15,13 +15,14 @@ export function requestFor(url: string, init: RequestInit): Request {
     if (stream && body instanceof Blob) sources.set(stream, body);
     return stream;
   };
-  const withBody = (request: Request): Request => Object.defineProperties(request, {
-    body: { get: (): unknown => bodyOf(request) },
-    // Chrome 105 to 130 demands `duplex` beside a stream, but its Requests lack that property.
-    duplex: { value: "half" },
-    // Firefox reads a plain clone into memory, but a new Request into a temporary file.
-    clone: { value: (): Request => withBody(new Request(Request.prototype.clone.call(request))) },
-  });
+  const withBody = (request: Request): Request =>
+    Object.defineProperties(request, {
+      body: { get: (): unknown => bodyOf(request) },
+      // Chrome 105 to 130 demands `duplex` beside a stream, but its Requests lack that property.
+      duplex: { value: "half" },
+      // Firefox reads a plain clone into memory, but a new Request into a temporary file.
+      clone: { value: (): Request => withBody(new Request(Request.prototype.clone.call(request))) },
+    });
   const request = new Request(url, init);
   return body === undefined ? request : withBody(request);
 }

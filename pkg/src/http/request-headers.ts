@@ -9,7 +9,11 @@ const COMMON = ["accept", "content-type"];
  * Call it before the callback gets `original`. `given` is what the option `headers` has put there.
  * Returns the function that gives the headers to send with the callback's Request.
  */
-export function trackHeaders(original: Request, given: Headers, settings: RequestSettings): (returned: Request) => Promise<Headers> {
+export function trackHeaders(
+  original: Request,
+  given: Headers,
+  settings: RequestSettings,
+): (returned: Request) => Promise<Headers> {
   const before = new Headers(original.headers);
   const wereListed = watchListing(original.headers);
   return async (returned): Promise<Headers> => {
@@ -18,7 +22,8 @@ export function trackHeaders(original: Request, given: Headers, settings: Reques
     const isElsewhere = new URL(url).origin !== new URL(original.url).origin;
     const kept = [...before].filter(([name, value]) => headers.get(name) === value).map(([name]) => name);
     // A delete from a copy of the headers can't be observed, so whatever a copy lacks counts as removed.
-    const isCopy = kept.includes(KEY_HEADER) || (wereListed() && (isElsewhere || kept.some((name) => !COMMON.includes(name))));
+    const isCopy =
+      kept.includes(KEY_HEADER) || (wereListed() && (isElsewhere || kept.some((name) => !COMMON.includes(name))));
     const removed = [...before.keys()].filter((name) => !headers.has(name) && (isCopy || !original.headers.has(name)));
 
     let added = given;

@@ -7,24 +7,50 @@ import type { Call } from "./target.js";
 import { blobOf, fetchSettingsOf, LARGE } from "./to-stored-request.js";
 
 /** Reads the body first: it may be a stream, which browsers can't upload to every server, and whose size the time limit needs. */
-export async function callInstead(request: Request, stored: RequestInit, headers: Headers, messageId: string, signal: AbortSignal): Promise<Call> {
+export async function callInstead(
+  request: Request,
+  stored: RequestInit,
+  headers: Headers,
+  messageId: string,
+  signal: AbortSignal,
+): Promise<Call> {
   const { url, method, mode } = request;
-  const unread = request.headers.get("Content-Type")?.startsWith("multipart/") && !await readsForms() ? request.clone() : undefined;
+  const unread =
+    request.headers.get("Content-Type")?.startsWith("multipart/") && !(await readsForms())
+      ? request.clone()
+      : undefined;
   let given: Blob;
   try {
-    given = sourceOf(request) ?? await blobOf(request);
+    given = sourceOf(request) ?? (await blobOf(request));
   } catch (error) {
     if (unread === undefined) throw error;
     // Its boundary then differs at each attempt, but it arrives.
     return { input: unread, init: { headers }, size: new Blob([stored.body as BlobPart]).size };
   }
   if (hasLostBody(request, stored)) {
-    throw new TypeError("The Request from `request` has no body, so it was not sent. This browser drops the body of a Request that is the second argument of "
-      + "`new Request`. Pass `{ method, headers, body }` instead, with `body: \"\"` to send none.");
+    throw new TypeError(
+      "The Request from `request` has no body, so it was not sent. This browser drops the body of a Request that is the second argument of " +
+        '`new Request`. Pass `{ method, headers, body }` instead, with `body: ""` to send none.',
+    );
   }
-  const blob = await withBoundary(given, headers, `pocket-broker-${messageId}`, new Headers(stored.headers).get("Content-Type") ?? "", signal);
+  const blob = await withBoundary(
+    given,
+    headers,
+    `pocket-broker-${messageId}`,
+    new Headers(stored.headers).get("Content-Type") ?? "",
+    signal,
+  );
   const body = blob.size >= LARGE ? await sendable(blob) : await bytesOf(blob);
-  return { input: url, init: { method, headers, ...fetchSettingsOf(request), ...(mode !== "cors" && mode !== "navigate" && { mode }), ...(blob.size > 0 && { body }) } };
+  return {
+    input: url,
+    init: {
+      method,
+      headers,
+      ...fetchSettingsOf(request),
+      ...(mode !== "cors" && mode !== "navigate" && { mode }),
+      ...(blob.size > 0 && { body }),
+    },
+  };
 }
 
 let formsAreRead: Promise<boolean> | undefined;
@@ -36,7 +62,10 @@ function readsForms(): Promise<boolean> {
     form.set("probe", new Blob(["probe"]));
     return new Response(form).blob();
   };
-  formsAreRead ??= read().then(() => true, () => false);
+  formsAreRead ??= read().then(
+    () => true,
+    () => false,
+  );
   return formsAreRead;
 }
 

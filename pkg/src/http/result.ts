@@ -18,7 +18,10 @@ export async function readResult(arrived: Arrived): Promise<ReplayResult> {
   try {
     const value = parseJson(body);
     // Plain text such as the id 12e3 only looks like a number.
-    const isText = typeof value === "number" && String(value) !== body.trim() && !/json/i.test(arrived.response.headers.get("content-type") ?? "");
+    const isText =
+      typeof value === "number" &&
+      String(value) !== body.trim() &&
+      !/json/i.test(arrived.response.headers.get("content-type") ?? "");
     return { ...result, body: isText ? body : value };
   } catch {
     return { ...result, body };

@@ -39,13 +39,21 @@ export interface ReplaySettings extends RequestSettings {
 }
 
 export function replaySettings(read: ReplayOptions): ReplaySettings {
-  return { request: read.request, onResponse: read.onResponse, maxServerFailures: read.maxServerFailures, progress: read.progress ?? false, ...requestSettings(read) };
+  return {
+    request: read.request,
+    onResponse: read.onResponse,
+    maxServerFailures: read.maxServerFailures,
+    progress: read.progress ?? false,
+    ...requestSettings(read),
+  };
 }
 
 export function requestSettings({ headers, timeout, fetch: own, idempotencyKey }: HttpOptions): RequestSettings {
   return {
     headers: async (url, { method = "GET", headers: soFar = [] }) =>
-      (typeof headers === "function" ? returnedHeaders(await headers(new Request(url, { method, headers: soFar }))) : toHeaders(headers)),
+      typeof headers === "function"
+        ? returnedHeaders(await headers(new Request(url, { method, headers: soFar })))
+        : toHeaders(headers),
     fixedHeaders: typeof headers === "function" ? undefined : [...toHeaders(headers)],
     headersTakeRequest: typeof headers === "function" && headers.length > 0,
     timeout: timeout ?? TIMEOUT,
@@ -61,12 +69,17 @@ function returnedHeaders(given: GivenHeaders): Headers {
   try {
     return toHeaders(given);
   } catch (cause) {
-    throw new TypeError(`\`headers\` must return an object of header names and values, an array of pairs or a Headers (${shown(cause).message})`, { cause });
+    throw new TypeError(
+      `\`headers\` must return an object of header names and values, an array of pairs or a Headers (${shown(cause).message})`,
+      { cause },
+    );
   }
 }
 
 /** A copy without the headers that have no value, which Headers would send as the text "undefined" or "null". */
 export function toHeaders(given: GivenHeaders = []): Headers {
   if (tagOf(given) !== "Object" || Symbol.iterator in given) return new Headers(given as HeadersInit);
-  return new Headers(Object.entries(given).filter((entry): entry is [string, string] => entry[1] !== undefined && entry[1] !== null));
+  return new Headers(
+    Object.entries(given).filter((entry): entry is [string, string] => entry[1] !== undefined && entry[1] !== null),
+  );
 }

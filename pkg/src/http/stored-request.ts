@@ -18,7 +18,10 @@ const isBlob = (body: unknown): body is Blob => body instanceof Blob || tagOf(bo
 export async function sendable(body: BodyInit): Promise<BodyInit> {
   if (!isBlob(body)) return body;
   await bytesOf(body.slice(-1)).catch((cause: unknown): never => {
-    throw new UnrecoverableError(`The stored body can't be read, so it was not sent: its file has changed or is gone (${textOf(cause)}).`, { cause });
+    throw new UnrecoverableError(
+      `The stored body can't be read, so it was not sent: its file has changed or is gone (${textOf(cause)}).`,
+      { cause },
+    );
   });
   // Node's `fetch` would send the text "[object Blob]" for a Blob of jsdom.
   return typeof body.stream === "function" ? body : bytesOf(body);
@@ -26,7 +29,8 @@ export async function sendable(body: BodyInit): Promise<BodyInit> {
 
 /** The arguments of `fetch` for a message's body. Throws UnrecoverableError if the body is no stored request. */
 export function fromStoredRequest(stored: StoredRequest): { url: string; init: RequestInit & { headers: Headers } } {
-  const wrong = (what: string, cause?: unknown): UnrecoverableError => new UnrecoverableError(`The message's body is no stored request: ${what}. toStoredRequest makes one.`, { cause });
+  const wrong = (what: string, cause?: unknown): UnrecoverableError =>
+    new UnrecoverableError(`The message's body is no stored request: ${what}. toStoredRequest makes one.`, { cause });
   if (typeof stored !== "object" || stored === null) throw wrong(`it is ${describe(stored)}`);
   const { url, method, headers, body } = stored;
   if (typeof url !== "string" || typeof method !== "string") throw wrong("url and method must be strings");
@@ -34,7 +38,12 @@ export function fromStoredRequest(stored: StoredRequest): { url: string; init: R
   const isBody = body === undefined || typeof body === "string" || tagOf(body) === "ArrayBuffer" || isBlob(body);
   if (!isBody) throw wrong(`its body must be a string, an ArrayBuffer or a Blob, not ${describe(body)}`);
   try {
-    const init = { method, headers: toHeaders(headers), ...fetchSettingsOf(stored), ...(stored.cache === "only-if-cached" && { mode: "same-origin" as const }) };
+    const init = {
+      method,
+      headers: toHeaders(headers),
+      ...fetchSettingsOf(stored),
+      ...(stored.cache === "only-if-cached" && { mode: "same-origin" as const }),
+    };
     // fetch would refuse these, with an error that looks like a network's.
     new Request(url, init);
     if (body !== undefined && /^(get|head)$/i.test(method)) throw new TypeError(`${method} has no body`);

@@ -13,7 +13,8 @@ export interface Call {
 
 /** The settings that `fetch` would use. The method is in upper case. */
 export function targetOf({ input, init }: Call): Pick<Request, "url" | "method" | "redirect"> {
-  const { url, method, redirect } = typeof input === "string" ? { url: input, method: "GET", redirect: "follow" as const } : input;
+  const { url, method, redirect } =
+    typeof input === "string" ? { url: input, method: "GET", redirect: "follow" as const } : input;
   return { url, method: (init.method ?? method).toUpperCase(), redirect: init.redirect ?? redirect };
 }
 

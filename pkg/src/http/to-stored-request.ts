@@ -38,7 +38,9 @@ export async function toStoredRequest(request: Request): Promise<StoredRequest> 
       return { ...stored, body: blob };
     }
     const bytes = await small.arrayBuffer();
-    return bytes.byteLength ? { ...stored, body: TEXT.test(headers["content-type"] ?? "") ? asText(bytes) : bytes } : stored;
+    return bytes.byteLength
+      ? { ...stored, body: TEXT.test(headers["content-type"] ?? "") ? asText(bytes) : bytes }
+      : stored;
   } catch (cause) {
     throw invalid("request", `can't be read (${cause}). If its body holds a File, that may have changed or gone`);
   }
@@ -56,7 +58,9 @@ export async function blobOf(request: Request): Promise<Blob> {
 
 /** In Chromium, a Blob only refers to the files that it was made of, and so does the database of a private window. The user may delete them. */
 async function copyOfBody(request: Request): Promise<Blob> {
-  return request.body && /Chrome\//.test(globalThis.navigator?.userAgent) ? new Response(inOneBuffer(request.body)).blob() : blobOf(request);
+  return request.body && /Chrome\//.test(globalThis.navigator?.userAgent)
+    ? new Response(inOneBuffer(request.body)).blob()
+    : blobOf(request);
 }
 
 /** Returns the bytes as they are if encoding the text would give other ones. */
@@ -72,6 +76,10 @@ export function asText(bytes: ArrayBuffer): string | ArrayBuffer {
 export function fetchSettingsOf(request: Request | StoredRequest): FetchSettings {
   const names = Object.keys(DEFAULTS) as (keyof typeof DEFAULTS)[];
   // A navigation says "manual", because the browser follows its redirects outside of fetch.
-  const kept = names.filter((name) => (request[name] ?? DEFAULTS[name]) !== DEFAULTS[name] && !(name === "redirect" && (request as Request).mode === "navigate"));
+  const kept = names.filter(
+    (name) =>
+      (request[name] ?? DEFAULTS[name]) !== DEFAULTS[name] &&
+      !(name === "redirect" && (request as Request).mode === "navigate"),
+  );
   return Object.fromEntries(kept.map((name) => [name, request[name]]));
 }

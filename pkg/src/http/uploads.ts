@@ -31,7 +31,8 @@ const goesAlone = (ticket: Ticket): boolean => isUpload(ticket) && congested.has
 
 function mayEnter(next: Ticket, running: Ticket[]): boolean {
   if (goesAlone(next) && running.some(isUpload)) return false;
-  const isSmallBeside = (other: Ticket): boolean => (isUpload(next) ? next.size <= Math.min(MEDIUM, other.size / 10) : isUpload(other));
+  const isSmallBeside = (other: Ticket): boolean =>
+    isUpload(next) ? next.size <= Math.min(MEDIUM, other.size / 10) : isUpload(other);
   return running.length < MOST_AT_ONCE || (running.length === MOST_AT_ONCE && running.every(isSmallBeside));
 }
 
@@ -48,7 +49,8 @@ export function uploadTimedOut({ origin, size, limit }: Upload, count = 1): void
 }
 
 /** Whether an upload that has timed out began before uploads went one at a time. It may then have been slowed by others. */
-export const mayHaveSharedLink = ({ origin, size }: Upload, began: number): boolean => size >= SMALLEST && began < (congested.get(origin)?.since ?? began);
+export const mayHaveSharedLink = ({ origin, size }: Upload, began: number): boolean =>
+  size >= SMALLEST && began < (congested.get(origin)?.since ?? began);
 
 /** Its last attempt timed out. If that was in another tab or before a reload, this context need not find it out again. */
 export function uploadTimedOutBefore(upload: Upload): void {
@@ -62,7 +64,8 @@ export function uploadSucceeded({ origin, size }: Upload, began: number): void {
   // An upload that was already under way is no retry.
   if (began >= congestion.since) congestion.retries = Math.max(0, congestion.retries - 1);
   if (size / (performance.now() - began) > congestion.rate * MOST_AT_ONCE) congested.delete(origin);
-  else if (congestion.retries === 0 && !gates.waitingFor(origin).some(isUpload)) void isWantedElsewhere(origin).then((isWanted) => isWanted || congested.delete(origin));
+  else if (congestion.retries === 0 && !gates.waitingFor(origin).some(isUpload))
+    void isWantedElsewhere(origin).then((isWanted) => isWanted || congested.delete(origin));
 }
 
 async function isWantedElsewhere(origin: string): Promise<boolean> {
@@ -74,14 +77,20 @@ async function isWantedElsewhere(origin: string): Promise<boolean> {
 async function acrossTabs<T>({ origin, limit }: Upload, signal: AbortSignal, send: () => Promise<T>): Promise<T> {
   const over = new AbortController();
   try {
-    await Promise.race([sleep(Math.min(limit * MOST_AT_ONCE, LONGEST_TIMER), over.signal), new Promise<unknown>((go) => {
-      signal.addEventListener("abort", go, { signal: over.signal });
-      const hold = (): Promise<void> => {
-        go(undefined);
-        return sleep(Infinity, over.signal);
-      };
-      Promise.resolve(globalThis.navigator?.locks?.request(lockName(origin), { signal: over.signal }, hold)).then(go, go);
-    })]);
+    await Promise.race([
+      sleep(Math.min(limit * MOST_AT_ONCE, LONGEST_TIMER), over.signal),
+      new Promise<unknown>((go) => {
+        signal.addEventListener("abort", go, { signal: over.signal });
+        const hold = (): Promise<void> => {
+          go(undefined);
+          return sleep(Infinity, over.signal);
+        };
+        Promise.resolve(globalThis.navigator?.locks?.request(lockName(origin), { signal: over.signal }, hold)).then(
+          go,
+          go,
+        );
+      }),
+    ]);
     return await send();
   } finally {
     over.abort();

@@ -36,8 +36,9 @@ export interface Asked {
 }
 
 const DONE: Decision = { verdict: "done" };
-const MAY_BE_SIGN_IN = "That may be a confirmation or a sign-in page, so the request may or may not have been applied. Decide in `onResponse`.";
-const IF_APPLIED = "If this means that an earlier attempt was applied, return \"done\" from `onResponse`.";
+const MAY_BE_SIGN_IN =
+  "That may be a confirmation or a sign-in page, so the request may or may not have been applied. Decide in `onResponse`.";
+const IF_APPLIED = 'If this means that an earlier attempt was applied, return "done" from `onResponse`.';
 
 /** Leaves the response's body unread. */
 export async function decide(arrived: Arrived, asked: Asked): Promise<Decision> {
@@ -45,17 +46,42 @@ export async function decide(arrived: Arrived, asked: Asked): Promise<Decision> 
   const { status, type } = response;
   const answered = `The server answered ${named(response)}`;
   if (response.ok) return decideSuccess(arrived, asked);
-  if (type === "opaque") return ambiguous("The answer can't be read, because the request has the mode \"no-cors\". Let the server allow this origin (CORS), or decide in `onResponse`.");
-  if (type === "opaqueredirect") return ambiguous("The server redirected the request, and the request's `redirect` setting forbids following it. Set `redirect` to \"follow\", or decide in `onResponse`.");
-  if (status < 400) return ambiguous(`${answered}${asked.isRedirected ? ` from ${response.url}` : ""}, which does not say whether it applied the request. Decide in \`onResponse\`.`);
+  if (type === "opaque")
+    return ambiguous(
+      'The answer can\'t be read, because the request has the mode "no-cors". Let the server allow this origin (CORS), or decide in `onResponse`.',
+    );
+  if (type === "opaqueredirect")
+    return ambiguous(
+      'The server redirected the request, and the request\'s `redirect` setting forbids following it. Set `redirect` to "follow", or decide in `onResponse`.',
+    );
+  if (status < 400)
+    return ambiguous(
+      `${answered}${asked.isRedirected ? ` from ${response.url}` : ""}, which does not say whether it applied the request. Decide in \`onResponse\`.`,
+    );
   if (status >= 500 || [408, 425, 429].includes(status)) return { verdict: "retry", reason: `${answered}.` };
-  if (status === 401) return { verdict: "retry", reason: `${answered}. The request is retried with the credentials that are current then.` };
+  if (status === 401)
+    return {
+      verdict: "retry",
+      reason: `${answered}. The request is retried with the credentials that are current then.`,
+    };
   if (isForbidden(status) || status === 423 || (status === 409 && (asked.isRepeated || asked.isKeyInUse))) {
-    if (asked.refusedFor >= PATIENCE) return { verdict: "fail", isRefusal: true, note: isForbidden(status) ? "It has refused the request for an hour." : `It has answered so for an hour. ${IF_APPLIED}` };
+    if (asked.refusedFor >= PATIENCE)
+      return {
+        verdict: "fail",
+        isRefusal: true,
+        note: isForbidden(status)
+          ? "It has refused the request for an hour."
+          : `It has answered so for an hour. ${IF_APPLIED}`,
+      };
     const why = isForbidden(status) ? "credentials may change" : "an earlier attempt may still be running";
-    return { verdict: "retry", isRefusal: true, reason: `${answered}. The request is retried for an hour, because ${why}.` };
+    return {
+      verdict: "retry",
+      isRefusal: true,
+      reason: `${answered}. The request is retried for an hour, because ${why}.`,
+    };
   }
-  if (asked.isRepeated && !asked.isRedirected && asked.method === "DELETE" && (status === 404 || status === 410)) return doneIfDirect(response, asked);
+  if (asked.isRepeated && !asked.isRedirected && asked.method === "DELETE" && (status === 404 || status === 410))
+    return doneIfDirect(response, asked);
   return { verdict: "fail", ...(asked.isRepeated && status === 412 && { note: IF_APPLIED }) };
 }
 
@@ -63,41 +89,63 @@ async function decideSuccess(arrived: Arrived, asked: Asked): Promise<Decision> 
   const { response } = arrived;
   const isProof = [201, 202, 204].includes(response.status);
   if (asked.isRedirected && !isProof) {
-    return ambiguous(`The server redirected the request to ${response.url}, which answered ${named(response)}. ${MAY_BE_SIGN_IN}`);
+    return ambiguous(
+      `The server redirected the request to ${response.url}, which answered ${named(response)}. ${MAY_BE_SIGN_IN}`,
+    );
   }
-  if (names(asked.accept, "json") && !names(asked.accept, "html") && await isWebPage(arrived)) {
-    return { verdict: "retry", reason: `The request asked for JSON and got an HTML page with ${named(response)}: a captive portal or a proxy may have answered. If the server did, decide in \`onResponse\`.` };
+  if (names(asked.accept, "json") && !names(asked.accept, "html") && (await isWebPage(arrived))) {
+    return {
+      verdict: "retry",
+      reason: `The request asked for JSON and got an HTML page with ${named(response)}: a captive portal or a proxy may have answered. If the server did, decide in \`onResponse\`.`,
+    };
   }
   if (isProof) return DONE;
   const action = await actionResultOf(arrived, asked);
-  if (action === "failure") return { verdict: "fail", note: "That is how SvelteKit reports that a form action has failed." };
-  if (action === "redirect") return { verdict: "fail", note: `A SvelteKit form action has redirected the request to that location. ${MAY_BE_SIGN_IN}` };
+  if (action === "failure")
+    return { verdict: "fail", note: "That is how SvelteKit reports that a form action has failed." };
+  if (action === "redirect")
+    return {
+      verdict: "fail",
+      note: `A SvelteKit form action has redirected the request to that location. ${MAY_BE_SIGN_IN}`,
+    };
   return doneIfDirect(response, asked);
 }
 
 async function actionResultOf({ response }: Arrived, { method, contentType }: Asked): Promise<string | undefined> {
   const isForm = method === "POST" && /^(application\/x-www-form-urlencoded|multipart\/form-data)/i.test(contentType);
   if (!isForm || !response.headers.get("content-type")?.includes("json")) return undefined;
-  return ACTION_RESULT.exec(text(await readUpTo({ response: response.clone(), cut: () => {} }, ACTION_RESULT_BYTES)))?.[1];
+  return ACTION_RESULT.exec(
+    text(await readUpTo({ response: response.clone(), cut: () => {} }, ACTION_RESULT_BYTES)),
+  )?.[1];
 }
 
 function doneIfDirect(response: Response, { mayHideRedirect }: Asked): Decision {
   if (!mayHideRedirect) return DONE;
-  return ambiguous(`The server answered ${named(response)} with an HTML page from ${response.url}. \`progress\` or a replacement for \`fetch\` hides whether a redirect led there, `
-    + "as to a sign-in page, so the request may or may not have been applied. Decide in `onResponse`.");
+  return ambiguous(
+    `The server answered ${named(response)} with an HTML page from ${response.url}. \`progress\` or a replacement for \`fetch\` hides whether a redirect led there, ` +
+      "as to a sign-in page, so the request may or may not have been applied. Decide in `onResponse`.",
+  );
 }
 
 /** Only the browser can give a Response its real `url`. Other code has to cover that property. */
-const isFromBrowser = (response: Response): boolean => safely(() => Reflect.get(Response.prototype, "url", response)) === response.url;
+const isFromBrowser = (response: Response): boolean =>
+  safely(() => Reflect.get(Response.prototype, "url", response)) === response.url;
 
 /** What a response shows of redirects. */
-export async function redirectsOf(arrived: Arrived, sentTo: string, isFetchGiven: boolean): Promise<Pick<Asked, "isRedirected" | "mayHideRedirect">> {
+export async function redirectsOf(
+  arrived: Arrived,
+  sentTo: string,
+  isFetchGiven: boolean,
+): Promise<Pick<Asked, "isRedirected" | "mayHideRedirect">> {
   const { response } = arrived;
   // The application's own `fetch` may send the request to another URL on purpose.
   const isSeen = isFetchGiven && isFromBrowser(response) ? response.redirected : await isRedirected(arrived, sentTo);
   // A constructed Response says false unless its maker has set `redirected`.
-  const isStated = response instanceof Response ? isFromBrowser(response) || Object.hasOwn(response, "redirected") : "redirected" in response;
-  return { isRedirected: isSeen, mayHideRedirect: !isSeen && !isStated && await isWebPage(arrived) };
+  const isStated =
+    response instanceof Response
+      ? isFromBrowser(response) || Object.hasOwn(response, "redirected")
+      : "redirected" in response;
+  return { isRedirected: isSeen, mayHideRedirect: !isSeen && !isStated && (await isWebPage(arrived)) };
 }
 
 /** A patched `fetch` may follow a redirect without saying so. A web page from another address than `sentTo` shows it. */
@@ -110,11 +158,17 @@ export async function isRedirected(arrived: Arrived, sentTo: string): Promise<bo
 
 /** A browser resends a request by itself if a reused connection drops, so even a first attempt can find its key in use. */
 export async function isKeyInUse({ response }: Arrived): Promise<boolean> {
-  return response.status === 409 && (response.headers.has("retry-after") || KEY_IN_USE.test(text(await readUpTo({ response: response.clone(), cut: () => {} }, SNIFFED, true))));
+  return (
+    response.status === 409 &&
+    (response.headers.has("retry-after") ||
+      KEY_IN_USE.test(text(await readUpTo({ response: response.clone(), cut: () => {} }, SNIFFED, true))))
+  );
 }
 
 export function redirectNote({ response }: Arrived, asked: Asked): string | undefined {
-  return asked.isRedirected ? `That answer came after a redirect to ${response.url}, so the request may have been applied.` : undefined;
+  return asked.isRedirected
+    ? `That answer came after a redirect to ${response.url}, so the request may have been applied.`
+    : undefined;
 }
 
 function ambiguous(description: string): Decision {
@@ -123,7 +177,10 @@ function ambiguous(description: string): Decision {
 
 /** Whether an Accept header names a format, and not merely through a wildcard. */
 function names(accept: string, format: string): boolean {
-  return accept.toLowerCase().split(",").some((range) => range.split(";")[0]?.includes(format) && !/;\s*q=0(\.0*)?\s*(;|$)/.test(range));
+  return accept
+    .toLowerCase()
+    .split(",")
+    .some((range) => range.split(";")[0]?.includes(format) && !/;\s*q=0(\.0*)?\s*(;|$)/.test(range));
 }
 
 /** Looks at the body, because PHP and Express label everything as text/html by default, JSON and "OK" too. */

@@ -20,7 +20,13 @@ const WAIT_FOR_END = 2_000;
 
 /** Whether there is a body to report on, and XMLHttpRequest can send the request as `fetch` would. `init` has no setting that is the default. */
 export function fitsXhr({ body, credentials, redirect, cache, referrerPolicy, mode }: RequestInit): boolean {
-  return typeof XMLHttpRequest === "function" && !hasCapacitorHttp() && body !== undefined && credentials !== "omit" && (redirect ?? cache ?? referrerPolicy ?? mode) === undefined;
+  return (
+    typeof XMLHttpRequest === "function" &&
+    !hasCapacitorHttp() &&
+    body !== undefined &&
+    credentials !== "omit" &&
+    (redirect ?? cache ?? referrerPolicy ?? mode) === undefined
+  );
 }
 
 /** Whether a service worker may send the request in our place, which hides its progress and its redirects. Some workers can't ask. */
@@ -30,7 +36,11 @@ export function mayBeIntercepted(): boolean {
 }
 
 /** The body of the Response may still be arriving. */
-export function sendByXhr(url: string, { method = "GET", headers = {}, body, credentials, signal }: RequestInit, { onProgress, onMove, limit }: Observer): Promise<Response> {
+export function sendByXhr(
+  url: string,
+  { method = "GET", headers = {}, body, credentials, signal }: RequestInit,
+  { onProgress, onMove, limit }: Observer,
+): Promise<Response> {
   return new Promise((resolve, reject): void => {
     // A Request drops the headers that a page may not set. XMLHttpRequest would log an error for each.
     const request = new Request(url, { method, headers });
@@ -66,13 +76,18 @@ export function sendByXhr(url: string, { method = "GET", headers = {}, body, cre
       head = headOf(xhr);
       onMove();
       // A redirect back to the same URL shows only at the end of the response. A web page is not done without that.
-      const patience = xhr.status === 200 && /html/i.test(head.headers.get("content-type") ?? "") ? LONGEST_TIMER : WAIT_FOR_END;
+      const patience =
+        xhr.status === 200 && /html/i.test(head.headers.get("content-type") ?? "") ? LONGEST_TIMER : WAIT_FOR_END;
       if (isElsewhere(head, request)) settle();
       else timer = setTimeout(settle, Math.min(patience, limit / 2));
     };
     signal?.addEventListener("abort", (): void => xhr.abort(), { once: true });
     // XMLHttpRequest changes the charset in the Content-Type of a string.
-    xhr.send(typeof body === "string" && request.headers.has("Content-Type") ? new Blob([body]) : body as XMLHttpRequestBodyInit);
+    xhr.send(
+      typeof body === "string" && request.headers.has("Content-Type")
+        ? new Blob([body])
+        : (body as XMLHttpRequestBodyInit),
+    );
   });
 }
 
@@ -89,11 +104,15 @@ function bodyOf(xhr: XMLHttpRequest, onMove: () => void): ReadableStream<Uint8Ar
         controller.enqueue(bytesOf(text));
       };
       xhr.addEventListener("progress", take, { signal: listening.signal });
-      xhr.addEventListener("loadend", (): void => {
-        take();
-        if (xhr.status === 0) controller.error(new TypeError("The response broke off"));
-        else controller.close();
-      }, { signal: listening.signal });
+      xhr.addEventListener(
+        "loadend",
+        (): void => {
+          take();
+          if (xhr.status === 0) controller.error(new TypeError("The response broke off"));
+          else controller.close();
+        },
+        { signal: listening.signal },
+      );
     },
     cancel(): void {
       listening.abort();
@@ -104,20 +123,31 @@ function bodyOf(xhr: XMLHttpRequest, onMove: () => void): ReadableStream<Uint8Ar
 
 /** x-user-defined maps the bytes from 0x80 to U+F780 and above. A byte order mark overrides it, and the text is then decoded already. */
 function bytesOf(text: string): Uint8Array {
-  return /[\x80-\uf77f\uf800-\uffff]/.test(text) ? new TextEncoder().encode(text) : Uint8Array.from(text, (character) => character.charCodeAt(0));
+  return /[\x80-\uf77f\uf800-\uffff]/.test(text)
+    ? new TextEncoder().encode(text)
+    : Uint8Array.from(text, (character) => character.charCodeAt(0));
 }
 
 function headOf(xhr: XMLHttpRequest): Head {
   const headers = new Headers();
-  for (const [, name = "", value = ""] of xhr.getAllResponseHeaders().matchAll(/^(.+?): (.*)$/gm)) safely(() => headers.append(name, value));
+  for (const [, name = "", value = ""] of xhr.getAllResponseHeaders().matchAll(/^(.+?): (.*)$/gm))
+    safely(() => headers.append(name, value));
   return { status: xhr.status, statusText: xhr.statusText, url: xhr.responseURL, headers };
 }
 
 const isElsewhere = ({ url }: Head, sent: Request): boolean => url !== "" && url !== sent.url.split("#")[0];
 
 /** The constructor refuses some statuses that servers send. */
-function responseOf({ headers, ...head }: Head, body: ReadableStream<Uint8Array>, redirected: boolean | undefined): Response {
-  return withFields(new Response(body, { headers }), { ...head, ...(redirected !== undefined && { redirected }), ok: head.status >= 200 && head.status < 300 });
+function responseOf(
+  { headers, ...head }: Head,
+  body: ReadableStream<Uint8Array>,
+  redirected: boolean | undefined,
+): Response {
+  return withFields(new Response(body, { headers }), {
+    ...head,
+    ...(redirected !== undefined && { redirected }),
+    ok: head.status >= 200 && head.status < 300,
+  });
 }
 
 /** XMLHttpRequest shows only the final URL. Resource Timing also shows a redirect back to the same one, unless another origin withholds that. */
@@ -141,13 +171,17 @@ class Timing {
    * `isObserved`: it has ended, and no service worker has sent it.
    */
   end(isObserved: boolean): boolean | undefined {
-    const entries = [...this.#entries, ...this.#observer?.takeRecords() ?? []] as PerformanceResourceTiming[];
+    const entries = [...this.#entries, ...(this.#observer?.takeRecords() ?? [])] as PerformanceResourceTiming[];
     this.#observer?.disconnect();
     const distance = ({ startTime }: PerformanceEntry): number => Math.abs(startTime - this.#began);
-    const candidates = entries.filter(({ name, initiatorType }) => name === this.#url && initiatorType === "xmlhttprequest").sort((a, b) => distance(a) - distance(b));
+    const candidates = entries
+      .filter(({ name, initiatorType }) => name === this.#url && initiatorType === "xmlhttprequest")
+      .sort((a, b) => distance(a) - distance(b));
     if (candidates[0] === undefined) return undefined;
     if (candidates[0].redirectEnd > 0) return true;
     // Times that are withheld read as 0. Requests that began together can't be told apart.
-    return isObserved && candidates.every(({ responseStart, redirectEnd }) => responseStart > 0 && redirectEnd === 0) ? false : undefined;
+    return isObserved && candidates.every(({ responseStart, redirectEnd }) => responseStart > 0 && redirectEnd === 0)
+      ? false
+      : undefined;
   }
 }

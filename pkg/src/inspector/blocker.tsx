@@ -23,19 +23,25 @@ export function BlockerButton({ queue, ownKey, blockedBy: messageId }: BlockerPr
     setNote("Searching…");
     const searches: [queue: string, filter: PendingFilter][] = ownKey === null ? [] : [[queue, { key: ownKey }]];
     // A failed message is also pending in its own queue, where it can be retried.
-    for (const name of new Set([queue, ...queues.map((each) => each.name)])) if (name !== "error" || name === queue) searches.push([name, {}]);
+    for (const name of new Set([queue, ...queues.map((each) => each.name)]))
+      if (name !== "error" || name === queue) searches.push([name, {}]);
     for (const [name, filter] of searches) {
       const found = await broker.pending(name, { ...filter, messageId }).first();
       if (shown.signal.aborted) return;
-      if (found) return go({ view: "Pending", queue: name, key: found.key ?? "", search: messageId, selected: messageId });
+      if (found)
+        return go({ view: "Pending", queue: name, key: found.key ?? "", search: messageId, selected: messageId });
     }
     setNote("That message is no longer pending.");
   }
 
   return (
     <>
-      <button type="button" class="link" onClick={() => show().catch((error) => setNote(errorText(error)))}>Show what it waits for</button>
-      <span class="note" aria-live="polite">{note}</span>
+      <button type="button" class="link" onClick={() => show().catch((error) => setNote(errorText(error)))}>
+        Show what it waits for
+      </button>
+      <span class="note" aria-live="polite">
+        {note}
+      </span>
     </>
   );
 }

@@ -22,18 +22,28 @@ export class Holds {
     this.#broker = broker;
     this.#signal = signal;
     let done = (): void => {};
-    this.searched = new Promise((resolve) => { done = resolve; });
+    this.searched = new Promise((resolve) => {
+      done = resolve;
+    });
     // The monitor reads the list of queues too, and shows that error.
     this.#pacer = new Pacer(() => this.#update(notify).then(done, done), signal);
-    broker.addEventListener("message-failed", ({ detail }) => {
-      if (detail.next !== "hold") return;
-      this.#suspected.add(detail.queue);
-      this.#pacer.request();
-    }, { signal });
-    broker.addEventListener("changed", ({ detail }) => {
-      for (const queue of detail.queues) this.#changed.add(queue);
-      this.#pacer.request();
-    }, { signal });
+    broker.addEventListener(
+      "message-failed",
+      ({ detail }) => {
+        if (detail.next !== "hold") return;
+        this.#suspected.add(detail.queue);
+        this.#pacer.request();
+      },
+      { signal },
+    );
+    broker.addEventListener(
+      "changed",
+      ({ detail }) => {
+        for (const queue of detail.queues) this.#changed.add(queue);
+        this.#pacer.request();
+      },
+      { signal },
+    );
     this.#pacer.request();
   }
 
@@ -57,7 +67,7 @@ export class Holds {
   }
 
   async #search(queue: string): Promise<ReadonlySet<string>> {
-    if (this.#signal.aborted || await this.#broker.count(queue, { status: 1 }) === 0) return NONE;
+    if (this.#signal.aborted || (await this.#broker.count(queue, { status: 1 })) === 0) return NONE;
     // Read first: a message that moves to the error queue in between changes its own queue, which corrects the result.
     const inErrorQueue = new Set<string>();
     for await (const { messageId } of this.#broker.failed({ failedQueue: queue })) inErrorQueue.add(messageId);

@@ -13,9 +13,13 @@ function useProgress(row: PendingMessage): Progress | null {
   const [heard, setHeard] = useState<{ progress: Progress; row: PendingMessage }>();
   useLayoutEffect(() => {
     const stop = new AbortController();
-    broker.addEventListener("progress", ({ detail }): void => {
-      if (detail.messageId === row.messageId) setHeard({ progress: detail, row });
-    }, { signal: stop.signal });
+    broker.addEventListener(
+      "progress",
+      ({ detail }): void => {
+        if (detail.messageId === row.messageId) setHeard({ progress: detail, row });
+      },
+      { signal: stop.signal },
+    );
     return (): void => stop.abort();
   }, [broker, row]);
   // A row may be older than the last report. But one that was read since and has no progress is of a new attempt.
@@ -28,12 +32,18 @@ export function Running({ row, name }: { row: PendingMessage; name: string }): V
   if (progress === null) return <Badge tone="good">Running</Badge>;
   const { loaded, total } = progress;
   // As in a ProgressEvent, a total of 0 is unknown.
-  const percent = total ? Math.min(100, Math.floor(100 * loaded / total)) : undefined;
+  const percent = total ? Math.min(100, Math.floor((100 * loaded) / total)) : undefined;
   const amounts = total ? `${number(loaded)} of ${number(total)}` : `${number(loaded)} so far`;
   return (
     <div class="progress" title={amounts}>
-      <Badge tone="good">Running</Badge> <span class="quiet">{percent === undefined ? COMPACT.format(loaded) : `${percent}%`}</span>
-      <progress aria-label={`Progress of ${name}`} aria-valuetext={percent === undefined ? amounts : `${percent}%, ${amounts}`} max={100} value={percent} />
+      <Badge tone="good">Running</Badge>{" "}
+      <span class="quiet">{percent === undefined ? COMPACT.format(loaded) : `${percent}%`}</span>
+      <progress
+        aria-label={`Progress of ${name}`}
+        aria-valuetext={percent === undefined ? amounts : `${percent}%, ${amounts}`}
+        max={100}
+        value={percent}
+      />
     </div>
   );
 }

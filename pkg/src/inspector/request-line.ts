@@ -18,9 +18,18 @@ interface Row {
 /** Undefined if the row's body is no stored request. */
 export function requestLine({ body, headers, lastError }: Row): RequestLine | undefined {
   const { url, method } = (body ?? {}) as Record<string, unknown>;
-  if (typeof url !== "string" || typeof method !== "string" || !/^https?:/i.test(url) || !/^[a-z-]{1,20}$/i.test(method)) return undefined;
+  if (
+    typeof url !== "string" ||
+    typeof method !== "string" ||
+    !/^https?:/i.test(url) ||
+    !/^[a-z-]{1,20}$/i.test(method)
+  )
+    return undefined;
   const parsed = safely(() => new URL(url));
   if (parsed === undefined) return undefined;
   const status = ANSWERED.exec(lastError ?? "")?.[1] ?? headers?.["HttpStatus"] ?? "";
-  return [`${method.toUpperCase()} ${clipped(parsed.pathname + parsed.search, PATH_LENGTH)}`, /^\d{3}$/.test(status) ? ` · ${status}` : ""];
+  return [
+    `${method.toUpperCase()} ${clipped(parsed.pathname + parsed.search, PATH_LENGTH)}`,
+    /^\d{3}$/.test(status) ? ` · ${status}` : "",
+  ];
 }

@@ -5,7 +5,11 @@ import type { Queue } from "./names.js";
 const QUIET = 30_000;
 
 /** Returns a function that takes the connection's errors and reports the denials that concern these queues. The application may cause others. */
-export function denialReporter(stream: string, queues: readonly Queue[], report: (error: Error) => void): (error: Error) => void {
+export function denialReporter(
+  stream: string,
+  queues: readonly Queue[],
+  report: (error: Error) => void,
+): (error: Error) => void {
   const reportedAt = new Map<string, number>();
   return (error) => {
     const { name, subject } = error as Error & { subject?: string };
@@ -22,8 +26,10 @@ export function denialReporter(stream: string, queues: readonly Queue[], report:
 function problemWith(subject: string, stream: string, queues: readonly Queue[]): string | undefined {
   for (const { durable } of queues) {
     // With js_ack_fc_v2, the domain and a hash of the account come before the stream.
-    if (subject.startsWith("$JS.ACK.") && subject.includes(`.${stream}.${durable}.`)) return `The NATS server denied an ack for the queue ${durable}, so messages stay in the stream and are delivered again`;
-    if (subject.endsWith(`.CONSUMER.MSG.NEXT.${stream}.${durable}`)) return `The NATS server denied a pull request for the queue ${durable}, so no messages arrive`;
+    if (subject.startsWith("$JS.ACK.") && subject.includes(`.${stream}.${durable}.`))
+      return `The NATS server denied an ack for the queue ${durable}, so messages stay in the stream and are delivered again`;
+    if (subject.endsWith(`.CONSUMER.MSG.NEXT.${stream}.${durable}`))
+      return `The NATS server denied a pull request for the queue ${durable}, so no messages arrive`;
   }
   return undefined;
 }

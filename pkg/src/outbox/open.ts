@@ -8,7 +8,11 @@ import { OUTBOX_STORE, outboxDatabase, type StagedValue } from "../util/staged.j
 import { notify } from "./notify.js";
 import { recordOf } from "./record.js";
 
-const CODES: Record<string, BrokerErrorCode> = { QuotaExceededError: "QuotaExceeded", DataCloneError: "NotCloneable", VersionError: "VersionTooNew" };
+const CODES: Record<string, BrokerErrorCode> = {
+  QuotaExceededError: "QuotaExceeded",
+  DataCloneError: "NotCloneable",
+  VersionError: "VersionTooNew",
+};
 
 function refuse(cause: unknown): never {
   const code = CODES[(cause as Error | null)?.name as string] ?? "StorageUnavailable";
@@ -26,7 +30,9 @@ function refuse(cause: unknown): never {
 export function openOutbox<D extends Definitions = any>(name: string, options?: OutboxOptions): Promise<Outbox<D>>;
 export async function openOutbox(name: string, options?: OutboxOptions): Promise<Outbox> {
   check(name, "name", NAME);
-  const { durability = "strict" }: OutboxOptions = checkOptions(options, { durability: [(value) => value === "relaxed" || value === "strict", '"strict" or "relaxed"'] });
+  const { durability = "strict" }: OutboxOptions = checkOptions(options, {
+    durability: [(value) => value === "relaxed" || value === "strict", '"strict" or "relaxed"'],
+  });
   let database: IDBDatabase;
   let isClosed = false;
   let opening: Promise<void> | undefined;
@@ -34,17 +40,18 @@ export async function openOutbox(name: string, options?: OutboxOptions): Promise
     isClosed = true;
     database.close();
   };
-  const open = (): Promise<void> => new Promise<void>((resolve, reject): void => {
-    const request = indexedDB.open(outboxDatabase(name), 1);
-    request.onupgradeneeded = (): unknown => request.result.createObjectStore(OUTBOX_STORE, { autoIncrement: true });
-    request.onsuccess = (): void => {
-      database = request.result;
-      database.onversionchange = close;
-      if (isClosed) close();
-      resolve();
-    };
-    request.onerror = (): void => reject(request.error);
-  }).finally((): undefined => opening = undefined);
+  const open = (): Promise<void> =>
+    new Promise<void>((resolve, reject): void => {
+      const request = indexedDB.open(outboxDatabase(name), 1);
+      request.onupgradeneeded = (): unknown => request.result.createObjectStore(OUTBOX_STORE, { autoIncrement: true });
+      request.onsuccess = (): void => {
+        database = request.result;
+        database.onversionchange = close;
+        if (isClosed) close();
+        resolve();
+      };
+      request.onerror = (): void => reject(request.error);
+    }).finally((): undefined => (opening = undefined));
   await open().catch(refuse);
 
   /** Issues one request and its commit at once: `add` if there is a record, else `count`. */

@@ -9,8 +9,17 @@ import { tagOf } from "../util/tag.js";
 
 const FLAG: Rule = [(value) => typeof value === "boolean", "true or false"];
 const HEADER: Rule = [isText, "a string or a finite number", asText];
-const QUEUE_AND_KEY: Rule = [(value) => isObject(value) && "queue" in (value as object) && Object.keys(value as object).every((name) => name === "queue" || name === "key"), "a key or { queue, key }"];
-const DURATION: Rule = [(value) => Number.isFinite(value) && (value as number) >= 0, "a finite number of milliseconds from 0 on"];
+const QUEUE_AND_KEY: Rule = [
+  (value) =>
+    isObject(value) &&
+    "queue" in (value as object) &&
+    Object.keys(value as object).every((name) => name === "queue" || name === "key"),
+  "a key or { queue, key }",
+];
+const DURATION: Rule = [
+  (value) => Number.isFinite(value) && (value as number) >= 0,
+  "a finite number of milliseconds from 0 on",
+];
 const ENQUEUE: Record<string, Rule> = {
   key: KEY,
   replace: FLAG,
@@ -20,11 +29,21 @@ const ENQUEUE: Record<string, Rule> = {
   timeToLive: MILLISECONDS,
   dedupeId: KEY,
   dedupeWindow: DURATION,
-  priority: [(value) => Number.isInteger(value) && (value as number) > 0 && (value as number) <= 10, "a whole number from 1 to 10"],
+  priority: [
+    (value) => Number.isInteger(value) && (value as number) > 0 && (value as number) <= 10,
+    "a whole number from 1 to 10",
+  ],
   headers: [
     isObject,
     "an object of strings or finite numbers",
-    (value) => isObject(value) && Object.fromEntries(Object.entries(value as object).map(([name, text]) => [name, check(text, `headers[${JSON.stringify(name)}]`, HEADER)])),
+    (value) =>
+      isObject(value) &&
+      Object.fromEntries(
+        Object.entries(value as object).map(([name, text]) => [
+          name,
+          check(text, `headers[${JSON.stringify(name)}]`, HEADER),
+        ]),
+      ),
   ],
   after: [(value) => !Array.isArray(value) || value.length <= MOST_DEPENDENCIES, `at most ${MOST_DEPENDENCIES} keys`],
   signal: [(value) => tagOf(value) === "AbortSignal", "an AbortSignal"],
@@ -38,7 +57,9 @@ function dependency(given: unknown, argument: string, own: unknown): object {
 
 /** The option `after` of a message for the queue `own`. */
 function dependencies(after: unknown, own: unknown): object[] {
-  return Array.isArray(after) ? Array.from(after, (each, index) => dependency(each, `after[${index}]`, own)) : [dependency(after, "after", own)];
+  return Array.isArray(after)
+    ? Array.from(after, (each, index) => dependency(each, `after[${index}]`, own))
+    : [dependency(after, "after", own)];
 }
 
 export function cancelRecordOf(queue: unknown, filter: unknown): StagedValue {
@@ -55,13 +76,21 @@ export function recordOf(queue: unknown, body: unknown, given: unknown): StagedV
   if (awaited.length > 0) options["after"] = awaited;
   (signal as AbortSignal | undefined)?.throwIfAborted();
   if (options["replace"] && options["key"] === undefined) throw invalid("replace", "needs `key`");
-  if (options["ordered"] === false && options["key"] !== undefined) throw invalid("key", "and `ordered: false` exclude each other");
-  if (options["delay"] !== undefined && options["deliverAt"] !== undefined) throw invalid("deliverAt", "and `delay` exclude each other");
+  if (options["ordered"] === false && options["key"] !== undefined)
+    throw invalid("key", "and `ordered: false` exclude each other");
+  if (options["delay"] !== undefined && options["deliverAt"] !== undefined)
+    throw invalid("deliverAt", "and `delay` exclude each other");
   try {
     // Dexie, or an outbox that reconnects, writes the record after the caller may have changed the body.
     // The array makes it throw where Chromium gives null for a clone that it could not build.
     return stagedValue(queue as string, structuredClone([snapshot(body, "body")])[0], given ? options : undefined);
   } catch (cause) {
-    throw cause instanceof BrokerError ? cause : new BrokerError("NotCloneable", `\`body\` can't be stored: ${cause} For a Request, pass \`await toStoredRequest(request)\`.`, { cause });
+    throw cause instanceof BrokerError
+      ? cause
+      : new BrokerError(
+          "NotCloneable",
+          `\`body\` can't be stored: ${cause} For a Request, pass \`await toStoredRequest(request)\`.`,
+          { cause },
+        );
   }
 }

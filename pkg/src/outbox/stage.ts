@@ -30,9 +30,16 @@ interface StoreFields extends Partial<Pick<IDBObjectStore, "name" | "autoIncreme
  * @returns The id that the message will have.
  */
 // biome-ignore lint/suspicious/noExplicitAny: `any` stands for no definitions, as in Broker
-export function stage<D extends Definitions = any>(store: StagingStore, ...message: StageArguments<D>): Promise<MessageId>;
+export function stage<D extends Definitions = any>(
+  store: StagingStore,
+  ...message: StageArguments<D>
+): Promise<MessageId>;
 export function stage(store: StagingStore, queue: unknown, body?: unknown, options?: unknown): Promise<MessageId> {
-  return add(store, () => recordOf(queue, body, options), (id) => id);
+  return add(
+    store,
+    () => recordOf(queue, body, options),
+    (id) => id,
+  );
 }
 
 /**
@@ -46,14 +53,26 @@ export function stage(store: StagingStore, queue: unknown, body?: unknown, optio
  * @param store The store that `stage` writes to.
  */
 // biome-ignore lint/suspicious/noExplicitAny: `any` stands for no definitions, as in Broker
-export function stageCancel<D extends Definitions = any>(store: StagingStore, queue: StageArguments<D>[0], filter: {
-  /** The key that the messages were staged or enqueued with. */
-  key: string | number;
-}): Promise<void> {
-  return add(store, () => cancelRecordOf(queue, filter), (): void => {});
+export function stageCancel<D extends Definitions = any>(
+  store: StagingStore,
+  queue: StageArguments<D>[0],
+  filter: {
+    /** The key that the messages were staged or enqueued with. */
+    key: string | number;
+  },
+): Promise<void> {
+  return add(
+    store,
+    () => cancelRecordOf(queue, filter),
+    (): void => {},
+  );
 }
 
-function add<T>(store: StagingStore & StoreFields, make: () => StagedValue, resultOf: (id: MessageId) => T): Promise<T> {
+function add<T>(
+  store: StagingStore & StoreFields,
+  make: () => StagedValue,
+  resultOf: (id: MessageId) => T,
+): Promise<T> {
   const transaction = store?.transaction ?? store?._tx ?? store?.db?.constructor.currentTransaction ?? store;
   const fail = (error: unknown): Promise<never> => {
     // It throws if there is no transaction, or if that has ended.
@@ -62,7 +81,8 @@ function add<T>(store: StagingStore & StoreFields, make: () => StagedValue, resu
   };
   try {
     if (!store?.add || store.objectStoreNames) throw invalid("store", "must be an object store or table");
-    if ((store.autoIncrement ?? store.schema?.primKey?.auto) === false) throw invalid("store", `must have auto-increment keys, and "${store.name}" has none`);
+    if ((store.autoIncrement ?? store.schema?.primKey?.auto) === false)
+      throw invalid("store", `must have auto-increment keys, and "${store.name}" has none`);
     const record = make();
     const result = resultOf(record.pocketBroker.messageId);
     const added = store.add(record) as Partial<Promise<unknown> & IDBRequest> | undefined;

@@ -15,12 +15,15 @@ export interface Activity {
   readonly heldGroup: string | undefined;
 }
 
-export const isSame = (one: Activity, other: Activity): boolean => one.counts === other.counts && one.heldGroup === other.heldGroup;
+export const isSame = (one: Activity, other: Activity): boolean =>
+  one.counts === other.counts && one.heldGroup === other.heldGroup;
 
 /** Those of the named queues that have messages, and are neither off nor paused. */
 export async function waitingQueues(broker: Broker, names: readonly string[]): Promise<QueueInfo[]> {
   if (names.length === 0) return [];
-  return (await broker.queues()).filter((queue) => names.includes(queue.name) && queue.isReceiveEnabled && queue.isActivationEnabled && queue.ready > 0);
+  return (await broker.queues()).filter(
+    (queue) => names.includes(queue.name) && queue.isReceiveEnabled && queue.isActivationEnabled && queue.ready > 0,
+  );
 }
 
 export async function activityIn(broker: Broker, names: readonly string[]): Promise<Activity> {
@@ -28,7 +31,8 @@ export async function activityIn(broker: Broker, names: readonly string[]): Prom
     const queues = await waitingQueues(broker, names);
     const counts = JSON.stringify(queues.map(({ name, ready }) => [name, ready]));
     for await (const { conversationGroupId, queue, ready, heldBy } of queues.length > 0 ? broker.groups() : []) {
-      if (heldBy !== null && ready > 0 && queues.some(({ name }) => name === queue)) return { counts, heldGroup: conversationGroupId };
+      if (heldBy !== null && ready > 0 && queues.some(({ name }) => name === queue))
+        return { counts, heldGroup: conversationGroupId };
     }
     return { counts, heldGroup: undefined };
   } catch {
@@ -38,7 +42,12 @@ export async function activityIn(broker: Broker, names: readonly string[]): Prom
 }
 
 /** Waits until another `drain` may find something, or `isOver` returns true. */
-export async function untilChanged(broker: Broker, names: readonly string[], from: Activity, isOver: () => boolean): Promise<void> {
+export async function untilChanged(
+  broker: Broker,
+  names: readonly string[],
+  from: Activity,
+  isOver: () => boolean,
+): Promise<void> {
   for (let polls = 0; polls < POLLS; polls += 1) {
     await new Promise((resolve) => setTimeout(resolve, POLL));
     if (isOver() || !isSame(from, await activityIn(broker, names))) return;

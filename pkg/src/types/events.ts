@@ -7,7 +7,7 @@ import type { Handle, MessageId } from "./verbs.js";
  */
 export interface BrokerEvents {
   /** What a commit touched; everything, when a page is back that was put away or frozen. */
-  "changed": {
+  changed: {
     /** The queues whose rows or options changed, by name. */
     queues: readonly string[];
     /** Some conversation began, changed or went. */
@@ -25,7 +25,7 @@ export interface BrokerEvents {
     queue: string;
   };
   /** A handler has called `tx.progress`. It fires at most ten times a second for an attempt at a message, and always for its last report. */
-  "progress": {
+  progress: {
     /** The message's queue. */
     queue: string;
     /** The message. */
@@ -112,7 +112,7 @@ export interface BrokerEvents {
     instanceId: string;
   };
   /** This broker is closed: every later call rejects with Closed. */
-  "close": {
+  close: {
     /** By whom: `close`, `deleteBroker`, a newer version of the package in another tab, the browser. */
     reason: "closed" | "deleted" | "upgraded-elsewhere" | "storage-lost";
   };

@@ -5,7 +5,10 @@ import type { Key, PendingFilter, PendingMessage } from "./pending.js";
 
 /** Options of `createOfflineFetch`. `request`, `onResponse` and `maxServerFailures` apply only to queued requests. */
 export interface OfflineFetchOptions
-  extends Pick<ReplayOptions, "headers" | "request" | "onResponse" | "idempotencyKey" | "timeout" | "maxServerFailures" | "fetch"> {
+  extends Pick<
+    ReplayOptions,
+    "headers" | "request" | "onResponse" | "idempotencyKey" | "timeout" | "maxServerFailures" | "fetch"
+  > {
   /**
    * The writes that may be queued: the start of their URL, such as "/api/notes", or a function that tests a request.
    * Leave out sign-ins, searches and any request that `headers` makes.

@@ -18,24 +18,29 @@ export type Outcome<R = unknown> = {
   key: string | null;
   /** When it ended. */
   at: Date;
-} & ({
-  /** It was handled or received. */
-  state: "done";
-  /** What the handler resolved with. undefined after `receive`, and for a value that can't be cloned or exceeds 1 MiB. */
-  result: R;
-} | {
-  /** It is on hold or in the error queue. A retry withdraws this outcome. */
-  state: "failed";
-  /** The text of the failure. */
-  error: string;
-} | {
-  /** It was cancelled or discarded. */
-  state: "cancelled";
-  /** An attempt may have taken effect. */
-  mayBeApplied: boolean;
-} | {
-  /** `replace` removed it, or it was dropped as a duplicate after its id had been returned. */
-  state: "replaced";
-  /** The message that took its place. */
-  by: MessageId;
-});
+} & (
+  | {
+      /** It was handled or received. */
+      state: "done";
+      /** What the handler resolved with. undefined after `receive`, and for a value that can't be cloned or exceeds 1 MiB. */
+      result: R;
+    }
+  | {
+      /** It is on hold or in the error queue. A retry withdraws this outcome. */
+      state: "failed";
+      /** The text of the failure. */
+      error: string;
+    }
+  | {
+      /** It was cancelled or discarded. */
+      state: "cancelled";
+      /** An attempt may have taken effect. */
+      mayBeApplied: boolean;
+    }
+  | {
+      /** `replace` removed it, or it was dropped as a duplicate after its id had been returned. */
+      state: "replaced";
+      /** The message that took its place. */
+      by: MessageId;
+    }
+);

@@ -7,12 +7,14 @@ import type { MessageId } from "./verbs.js";
 export type Key = string | number;
 
 /** A key whose pending messages another message waits for. A bare key is of that message's own queue. */
-export type Dependency = Key | {
-  /** The queue of the key. */
-  queue: string;
-  /** The key. */
-  key: Key;
-};
+export type Dependency =
+  | Key
+  | {
+      /** The queue of the key. */
+      queue: string;
+      /** The key. */
+      key: Key;
+    };
 
 /** Selects pending messages. An absent field matches every message. */
 export interface PendingFilter {

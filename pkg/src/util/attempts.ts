@@ -4,7 +4,11 @@ import type { Message } from "../types/messages.js";
 
 /** How a call of a handler has ended. `after` is in milliseconds. */
 export type HandlerResult = { readonly kind: "done" } | HandlerFailure;
-export interface HandlerFailure { readonly kind: "ordinary" | "unrecoverable" | "later"; readonly error: unknown; readonly after?: number | undefined }
+export interface HandlerFailure {
+  readonly kind: "ordinary" | "unrecoverable" | "later";
+  readonly error: unknown;
+  readonly after?: number | undefined;
+}
 
 /** What is known about the earlier attempts to send one message. */
 export interface Past {
@@ -79,7 +83,11 @@ export interface AttemptContext {
   /** The request waits for a connection, until `run` is called. */
   awaitTurn?(messageId: string): void;
   /** Returns the result of `send`, which is not called while the destination must not be contacted. */
-  run<T>(messageId: string, destination: string, send: (past: Past) => AttemptResult<T> | Promise<AttemptResult<T>>): Promise<AttemptResult<T>>;
+  run<T>(
+    messageId: string,
+    destination: string,
+    send: (past: Past) => AttemptResult<T> | Promise<AttemptResult<T>>,
+  ): Promise<AttemptResult<T>>;
   /** Whether the last request that was sent for a message ran out of time, in any tab. */
   hasTimedOut(messageId: string): boolean;
   /** The result of an earlier attempt that was not stored. If there is one, the request must not be sent again. */

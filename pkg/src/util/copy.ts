@@ -42,7 +42,10 @@ function copy(value: unknown, copies: Copies | undefined): unknown {
   const prototype: unknown = Object.getPrototypeOf(value);
   const isPlain = prototype !== null && Object.getPrototypeOf(prototype) === null;
   if (!isPlain && !Array.isArray(value)) return copyOther(value, copies ?? new Map());
-  const own = (Array.isArray(value) ? Object.assign(Array(value.length), value) : { ...value }) as Record<string, unknown>;
+  const own = (Array.isArray(value) ? Object.assign(Array(value.length), value) : { ...value }) as Record<
+    string,
+    unknown
+  >;
   let known = copies?.set(value, own);
   for (const key of Object.keys(own)) {
     if (typeof own[key] !== "object" || own[key] === null) continue;
@@ -58,8 +61,10 @@ function copyOther(value: object, copies: Copies): unknown {
     return own;
   };
   switch (tagOf(value)) {
-    case "Date": return noted(new Date(value as Date));
-    case "ArrayBuffer": return noted((value as ArrayBuffer).slice(0));
+    case "Date":
+      return noted(new Date(value as Date));
+    case "ArrayBuffer":
+      return noted((value as ArrayBuffer).slice(0));
     case "Map": {
       const map = noted(new Map<unknown, unknown>());
       for (const [key, item] of value as Map<unknown, unknown>) map.set(copy(key, copies), copy(item, copies));
@@ -70,7 +75,10 @@ function copyOther(value: object, copies: Copies): unknown {
       for (const item of value as Set<unknown>) set.add(copy(item, copies));
       return set;
     }
-    case "Blob": case "File": case "Object": return value;
+    case "Blob":
+    case "File":
+    case "Object":
+      return value;
     default: {
       const clone = safely(() => structuredClone(value));
       return noted(clone?.constructor.name === value.constructor.name ? clone : value);

@@ -9,7 +9,10 @@ export const fetchDatabase = (broker: string): string => `pocket-broker:fetch:${
 export const SYNC_TAG = "pocket-broker";
 
 /** The last batch that a broker has taken from the entry's database. */
-export interface LastBatch { readonly revision: number; readonly ids: readonly string[] }
+export interface LastBatch {
+  readonly revision: number;
+  readonly ids: readonly string[];
+}
 
 /** What the entry needs of a broker beyond its public API. */
 export interface FetchHook {

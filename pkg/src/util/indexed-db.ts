@@ -13,6 +13,7 @@ export function resultOf<T>(request: IDBRequest<T>): Promise<T> {
 export function completion(transaction: IDBTransaction): Promise<unknown> {
   return new Promise((resolve, reject): void => {
     transaction.oncomplete = resolve;
-    transaction.onabort = (): void => reject(transaction.error ?? new DOMException("the transaction was aborted", "AbortError"));
+    transaction.onabort = (): void =>
+      reject(transaction.error ?? new DOMException("the transaction was aborted", "AbortError"));
   });
 }

@@ -14,6 +14,9 @@ export function epochOf(value: unknown): number {
     // Date.parse turns 30 February into 2 March.
     return new Date(date).getUTCDate() === Number(day) ? Date.parse(`${date}T${time}${hours}:${minutes}`) : NaN;
   }
-  const time = tagOf(value) === "Date" ? Number(value) : (value as { epochMilliseconds?: unknown } | undefined)?.epochMilliseconds ?? value;
+  const time =
+    tagOf(value) === "Date"
+      ? Number(value)
+      : ((value as { epochMilliseconds?: unknown } | undefined)?.epochMilliseconds ?? value);
   return typeof time === "number" ? time : NaN;
 }

@@ -6,7 +6,8 @@ const MAY_BE_LARGE = /\d{16}|\de\+?\d{3}/i;
 const TOKEN = /\\.|"|-?\d[\d.e+-]*/gi;
 
 /** Whether a literal is beyond the safe integers. One with an exponent is a measurement, and only has to be finite. */
-const isTooLarge = (literal: string): boolean => Math.abs(Number(literal)) > (/e/i.test(literal) ? Number.MAX_VALUE : Number.MAX_SAFE_INTEGER);
+const isTooLarge = (literal: string): boolean =>
+  Math.abs(Number(literal)) > (/e/i.test(literal) ? Number.MAX_VALUE : Number.MAX_SAFE_INTEGER);
 
 /** As JSON.parse, but a number that is too large stays text. */
 export function parseJson(json: string, staysText: (literal: string) => boolean = isTooLarge): unknown {
@@ -23,4 +24,5 @@ export function parseJson(json: string, staysText: (literal: string) => boolean 
 }
 
 /** The same for envelopes. A number that another broker has written, such as 1e20, has to arrive as a number. */
-export const parseEnvelopes = (json: string): unknown => parseJson(json, (literal) => isTooLarge(literal) && String(Number(literal)) !== literal);
+export const parseEnvelopes = (json: string): unknown =>
+  parseJson(json, (literal) => isTooLarge(literal) && String(Number(literal)) !== literal);

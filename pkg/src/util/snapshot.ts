@@ -26,15 +26,19 @@ export function snapshot(value: any, name: string, copies = new Map<unknown, unk
     snapshot(value.cause, name, copies, depth + 1);
   }
   // The clone of jsdom's or happy-dom's Blob has no bytes.
-  if (value instanceof Blob && !(structuredClone(value) instanceof Blob)) throw invalid(name, "has a mock Blob: pass its `.arrayBuffer()`");
+  if (value instanceof Blob && !(structuredClone(value) instanceof Blob))
+    throw invalid(name, "has a mock Blob: pass its `.arrayBuffer()`");
   // A proxy of a Date has the tag Object, and its copy would be empty.
   if (!/^(Object|Array|Map|Set)$/.test(tag) || value instanceof Date) return value;
   if (value[VUE_REF] && "value" in value) throw invalid(name, "has a Vue ref: pass its `.value`");
   // Without a prototype, `__proto__` is a key like any other.
   // biome-ignore lint/suspicious/noExplicitAny: the same
-  const copy: any = tag === "Map" ? new Map() : tag === "Set" ? new Set() : tag === "Array" ? Array(value.length) : { __proto__: null };
+  const copy: any =
+    tag === "Map" ? new Map() : tag === "Set" ? new Set() : tag === "Array" ? Array(value.length) : { __proto__: null };
   copies.set(value, copy);
-  if (tag === "Map") for (const [key, item] of value) copy.set(snapshot(key, name, copies, depth + 1), snapshot(item, name, copies, depth + 1));
+  if (tag === "Map")
+    for (const [key, item] of value)
+      copy.set(snapshot(key, name, copies, depth + 1), snapshot(item, name, copies, depth + 1));
   else if (tag === "Set") for (const item of value) copy.add(snapshot(item, name, copies, depth + 1));
   else for (const [key, item] of Object.entries(value)) copy[key] = snapshot(item, name, copies, depth + 1);
   return copy;

@@ -32,7 +32,9 @@ export interface Staged {
 }
 
 /** A value of a staging store. It has one field, so that none can be mistaken for the store's in-line key. */
-export interface StagedValue { pocketBroker: Staged }
+export interface StagedValue {
+  pocketBroker: Staged;
+}
 
 /** Epoch milliseconds. The fraction orders the records and cancels of one millisecond in this context. It is kept in a global, because the entries are bundled apart. */
 function stagingTime(step = 0): number {
@@ -46,5 +48,7 @@ function stagingTime(step = 0): number {
 export const cancelTime = (): number => stagingTime(1 / 2_048);
 
 export function stagedValue(queue: string, body: unknown, options: { after?: unknown } | undefined): StagedValue {
-  return { pocketBroker: { format: options?.after ? 2 : 1, messageId: uuid(), stagedAt: stagingTime(), queue, body, options } };
+  return {
+    pocketBroker: { format: options?.after ? 2 : 1, messageId: uuid(), stagedAt: stagingTime(), queue, body, options },
+  };
 }

@@ -10,15 +10,26 @@ const reported: [place: string, text: string][] = [];
 
 /** Logs `error` as it is, so that the console links its stack. `advice` says how to handle the failure. */
 export function report(subject: string, error: unknown, advice: string): void {
-  const { message = error, stack } = safely(() => ({ message: (error as Error).message, stack: (error as Error).stack })) ?? {};
+  const { message = error, stack } =
+    safely(() => ({ message: (error as Error).message, stack: (error as Error).stack })) ?? {};
   const place = subject + safely(() => /:\d+:\d+/.exec(`${stack}`.replace(`${message}`, "")));
   // Words with a digit are ids, counts and times.
-  const text = safely(() => String(message).slice(0, 200).replace(/\S*\d\S*/g, "")) ?? "";
+  const text =
+    safely(() =>
+      String(message)
+        .slice(0, 200)
+        .replace(/\S*\d\S*/g, ""),
+    ) ?? "";
   const here = reported.filter(([known]) => known === place);
   if (reported.length >= IN_ALL || here.length >= PER_PLACE || here.some(([, known]) => known === text)) return;
   reported.push([place, text]);
   // A "%" in a name would be read as a format. A console that throws must not stop the broker.
-  safely(() => console.error(`pocket-broker: ${subject.replaceAll("%", "%%")}. ${advice} Similar failures are not logged.\n`, error));
+  safely(() =>
+    console.error(
+      `pocket-broker: ${subject.replaceAll("%", "%%")}. ${advice} Similar failures are not logged.\n`,
+      error,
+    ),
+  );
 }
 
 /** A promise that notices its handlers. A subclass, because `await` does not call the `then` of a plain one. */

@@ -21,7 +21,8 @@ export const doubled = (first: number, times: number, longest: number): number =
 /** The promise, or an error if it has not settled after `ms` milliseconds. */
 export function within<T>(ms: number, promise: Promise<T>): Promise<T> {
   return new Promise((resolve, reject): void => {
-    const timer = ms > LONGEST_TIMER ? undefined : setTimeout(() => reject(new Error(`no answer within ${Math.round(ms)} ms`)), ms);
+    const timer =
+      ms > LONGEST_TIMER ? undefined : setTimeout(() => reject(new Error(`no answer within ${Math.round(ms)} ms`)), ms);
     promise.then(resolve, reject).finally(() => clearTimeout(timer));
   });
 }

@@ -40,26 +40,43 @@ export class Download {
     this.#resumable = absolute?.startsWith(`${globalThis.location?.origin}/`) ? absolute : undefined;
     if (partial?.url !== absolute) partial = undefined;
     // A range comes uncompressed, so after a single cut it is usually quicker to start again.
-    const range = partial?.resumes && { headers: { Range: `bytes=${partial.bytes.length - OVERLAP}-` }, cache: "no-store" as const };
+    const range = partial?.resumes && {
+      headers: { Range: `bytes=${partial.bytes.length - OVERLAP}-` },
+      cache: "no-store" as const,
+    };
     // Tries without progress take turns, because a server may fail every request for a range.
     if (partial !== undefined) partial.resumes = !range;
-    const response = await this.response(fetch(url, absolute === undefined ? init : { ...init, ...range, signal }), () => isHttp, absolute);
+    const response = await this.response(
+      fetch(url, absolute === undefined ? init : { ...init, ...range, signal }),
+      () => isHttp,
+      absolute,
+    );
     if (!response.ok) partial = undefined;
     return response;
   }
 
   /** Waits for the headers. The application's promise may also reject for reasons of its own. */
-  async response<T>(promise: PromiseLike<T>, isNetwork = (cause: unknown): boolean => FETCH_FAILED.test(withName(cause)), url?: string): Promise<T> {
+  async response<T>(
+    promise: PromiseLike<T>,
+    isNetwork = (cause: unknown): boolean => FETCH_FAILED.test(withName(cause)),
+    url?: string,
+  ): Promise<T> {
     // `fetch` rejects alike for a policy and for a lost network. Only this event tells them apart.
     let isBlocked = false;
     const onViolation = ({ disposition, effectiveDirective, blockedURI }: SecurityPolicyViolationEvent): void => {
-      isBlocked ||= disposition === "enforce" && effectiveDirective === "connect-src" && (url?.startsWith(blockedURI) ?? blockedURI.includes(".wasm"));
+      isBlocked ||=
+        disposition === "enforce" &&
+        effectiveDirective === "connect-src" &&
+        (url?.startsWith(blockedURI) ?? blockedURI.includes(".wasm"));
     };
     globalThis.addEventListener?.("securitypolicyviolation", onViolation);
     awaited = promise;
     try {
       // A late response is cancelled, unless a later call is waiting for the same promise.
-      return await this.#unlessStalled(promise, (late) => awaited === promise || safely(() => cancel((late as Response).body)));
+      return await this.#unlessStalled(
+        promise,
+        (late) => awaited === promise || safely(() => cancel((late as Response).body)),
+      );
     } catch (cause) {
       if (this.failure === undefined && isNetwork(cause)) {
         // The event may follow the rejection.
@@ -113,7 +130,9 @@ export class Download {
       this.failure = "stalled";
       this.abort();
     };
-    let timer = setTimeout(() => { timer = setTimeout(giveUp, LAST_CHANCE); }, STALL - LAST_CHANCE);
+    let timer = setTimeout(() => {
+      timer = setTimeout(giveUp, LAST_CHANCE);
+    }, STALL - LAST_CHANCE);
     return unlessAborted(Promise.resolve(promise), this.#stop.signal, undo).finally(() => clearTimeout(timer));
   }
 }

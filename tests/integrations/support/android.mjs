@@ -2,7 +2,10 @@
 // The stand-in follows HttpRequestHandler.java and CapacitorHttpUrlConnection.java of @capacitor/android.
 import { readFileSync } from "node:fs";
 
-const BRIDGE = readFileSync(new URL("../node_modules/@capacitor/android/capacitor/src/main/assets/native-bridge.js", import.meta.url), "utf8");
+const BRIDGE = readFileSync(
+  new URL("../node_modules/@capacitor/android/capacitor/src/main/assets/native-bridge.js", import.meta.url),
+  "utf8",
+);
 
 /** What `setRequestBody` writes. */
 function bodyOf({ method, data, dataType }, type) {
@@ -16,25 +19,39 @@ function bodyOf({ method, data, dataType }, type) {
 async function request(options) {
   const headers = new Headers();
   for (const [name, value] of Object.entries(options.headers)) headers.set(name, value);
-  const response = await fetch(options.url, { method: options.method, headers, body: bodyOf(options, headers.get("content-type")) });
-  const data = await (response.headers.get("content-type")?.includes("application/json") ? response.json() : response.text());
+  const response = await fetch(options.url, {
+    method: options.method,
+    headers,
+    body: bodyOf(options, headers.get("content-type")),
+  });
+  const data = await (response.headers.get("content-type")?.includes("application/json")
+    ? response.json()
+    : response.text());
   return { status: response.status, headers: Object.fromEntries(response.headers), url: response.url, data };
 }
 
 /** For `before` of `openPage`. `calls` gets the options of each native request. */
-export const onAndroid = ({ isHttpEnabled, calls }) => async (page) => {
-  await page.exposeFunction("toNative", async (text) => {
-    const { options, ...call } = JSON.parse(text);
-    if (call.pluginId !== "CapacitorHttp") return null;
-    calls.push(options);
-    const result = await request(options).then((data) => ({ success: true, data }), () => ({ success: false, error: { message: "Failed to connect" } }));
-    return JSON.stringify({ ...call, ...result });
-  });
-  await page.evaluateOnNewDocument((isEnabled) => {
-    globalThis.WEBVIEW_SERVER_URL = location.origin;
-    globalThis.Capacitor = { Plugins: {} };
-    globalThis.CapacitorHttpAndroidInterface = { isEnabled: () => isEnabled };
-    globalThis.androidBridge = { postMessage: (text) => globalThis.toNative(text).then((data) => data && globalThis.androidBridge.onmessage({ data })) };
-  }, isHttpEnabled);
-  await page.evaluateOnNewDocument(BRIDGE);
-};
+export const onAndroid =
+  ({ isHttpEnabled, calls }) =>
+  async (page) => {
+    await page.exposeFunction("toNative", async (text) => {
+      const { options, ...call } = JSON.parse(text);
+      if (call.pluginId !== "CapacitorHttp") return null;
+      calls.push(options);
+      const result = await request(options).then(
+        (data) => ({ success: true, data }),
+        () => ({ success: false, error: { message: "Failed to connect" } }),
+      );
+      return JSON.stringify({ ...call, ...result });
+    });
+    await page.evaluateOnNewDocument((isEnabled) => {
+      globalThis.WEBVIEW_SERVER_URL = location.origin;
+      globalThis.Capacitor = { Plugins: {} };
+      globalThis.CapacitorHttpAndroidInterface = { isEnabled: () => isEnabled };
+      globalThis.androidBridge = {
+        postMessage: (text) =>
+          globalThis.toNative(text).then((data) => data && globalThis.androidBridge.onmessage({ data })),
+      };
+    }, isHttpEnabled);
+    await page.evaluateOnNewDocument(BRIDGE);
+  };

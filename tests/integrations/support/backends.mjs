@@ -10,7 +10,13 @@ import { project, run } from "./project.mjs";
 export const ENTRIES = ["fetch", "replay"];
 export const LIMIT = { timeout: 120_000 };
 /** The pages get refusals and network errors on purpose. */
-export const EXPECTED = [/net::ERR_/, /^response: /, /Failed to load resource/, /A request to another origin was queued/, /A callback of replay threw.+ClientResponseError/s];
+export const EXPECTED = [
+  /net::ERR_/,
+  /^response: /,
+  /Failed to load resource/,
+  /A request to another origin was queued/,
+  /A callback of replay threw.+ClientResponseError/s,
+];
 
 /** Listens until the test ends. `answer(request, body)` gives `{ status, headers, body }`, or nothing to break the connection. */
 export async function listen(t, answer) {
@@ -28,7 +34,10 @@ export async function listen(t, answer) {
 }
 
 async function forward(target, { url, method, headers }, body) {
-  const [response] = await once(httpRequest(new URL(url, target), { method, headers, agent: false }).end(body), "response");
+  const [response] = await once(
+    httpRequest(new URL(url, target), { method, headers, agent: false }).end(body),
+    "response",
+  );
   return { status: response.statusCode, headers: response.headers, body: await buffer(response) };
 }
 
@@ -50,7 +59,9 @@ export async function gatewayTo(t, backend, files) {
     const step = link.steps.shift();
     if (typeof step === "object") return step;
     if (step) await forward(backend, request, body);
-    return step === "lose" ? { status: 502, headers: { "Access-Control-Allow-Origin": "*" } } : forward(backend, request, body);
+    return step === "lose"
+      ? { status: 502, headers: { "Access-Control-Allow-Origin": "*" } }
+      : forward(backend, request, body);
   });
   return link;
 }
@@ -77,12 +88,19 @@ export async function openClient(t, backend, entry, server, match) {
   await page.evaluate((...given) => globalThis.use(...given), entry, server, match);
   await page.evaluate("offline.unsent.subscribe(() => {})");
   const until = (holds) => untilUnsent(page, holds).finally(page.check);
-  const rows = () => page.evaluate(async () => {
-    for await (const all of globalThis.offline.unsent) return all.map(({ lastError, headers }) => ({ lastError, status: headers.HttpStatus }));
-  });
-  const send = (url, init) => page.evaluate(async (...call) => (await globalThis.offline.send(...call)).status, url, init);
+  const rows = () =>
+    page.evaluate(async () => {
+      for await (const all of globalThis.offline.unsent)
+        return all.map(({ lastError, headers }) => ({ lastError, status: headers.HttpStatus }));
+    });
+  const send = (url, init) =>
+    page.evaluate(async (...call) => (await globalThis.offline.send(...call)).status, url, init);
   return {
-    link, page, send, until, rows,
+    link,
+    page,
+    send,
+    until,
+    rows,
     /** Stores the writes, each `[url, init]`, while the link is down. `meanwhile` runs before it is up again. */
     async queue(writes, meanwhile) {
       link.isDown = true;
@@ -98,6 +116,7 @@ export async function openClient(t, backend, entry, server, match) {
       return rows();
     },
     /** Waits until a request is to be retried for that reason. */
-    retrying: (reason) => until(`(rows) => rows.some(({ state, lastError }) => state === "retrying" && ${reason}.test(lastError))`),
+    retrying: (reason) =>
+      until(`(rows) => rows.some(({ state, lastError }) => state === "retrying" && ${reason}.test(lastError))`),
   };
 }

@@ -19,7 +19,11 @@ export function newDatabase(folder) {
   const file = join(folder, `${randomUUID()}.sqlite3`);
   /** @type {(statement: string) => Promise<unknown[][]>} */
   async function sql(statement) {
-    const { stdout } = await promisify(execFile)(join(ROOT, "target/python/bin/python"), ["-c", QUERY, file, statement], { maxBuffer: 2 ** 26 });
+    const { stdout } = await promisify(execFile)(
+      join(ROOT, "target/python/bin/python"),
+      ["-c", QUERY, file, statement],
+      { maxBuffer: 2 ** 26 },
+    );
     return JSON.parse(stdout);
   }
   return {

@@ -41,11 +41,23 @@ export function upload(size) {
  */
 async function openGateway(t, link, user) {
   async function forward(request, body, step = "") {
-    const headers = { ...request.headers, connection: "close", "x-user": user, "x-fault": step === "leave" ? "hold" : step };
-    const upstream = httpRequest(new URL(request.url, link.server.url), { method: request.method, headers, agent: false });
+    const headers = {
+      ...request.headers,
+      connection: "close",
+      "x-user": user,
+      "x-fault": step === "leave" ? "hold" : step,
+    };
+    const upstream = httpRequest(new URL(request.url, link.server.url), {
+      method: request.method,
+      headers,
+      agent: false,
+    });
     // The test breaks connections on purpose, and a server may answer before it has read the body.
     upstream.on("error", () => {});
-    const answered = once(upstream, "response").then(async ([response]) => ({ status: response.statusCode, headers: response.headers, body: await buffer(response) }), () => undefined);
+    const answered = once(upstream, "response").then(
+      async ([response]) => ({ status: response.statusCode, headers: response.headers, body: await buffer(response) }),
+      () => undefined,
+    );
     if (step === "cut") upstream.write(body.subarray(0, body.length >> 1), () => upstream.socket.end());
     else upstream.end(body);
     if (step === "leave") {
@@ -77,14 +89,20 @@ async function openGateway(t, link, user) {
 export async function openClient(t, server, { path = "/notes", credentials = "token", ...options } = {}) {
   const user = randomUUID();
   const link = { server, steps: [], keys: [], statuses: [] };
-  const url = await openGateway(t, link, user) + path;
+  const url = (await openGateway(t, link, user)) + path;
   const control = async (action) => (await fetch(`${server.url}test/${action}?user=${user}`)).json();
   let headers;
-  const signIn = async () => { headers = (await control("sign-in"))[credentials]; };
+  const signIn = async () => {
+    headers = (await control("sign-in"))[credentials];
+  };
   await signIn();
 
   const clock = testClock();
-  const broker = await openBroker(user, { clock, storage: "memory", definitions: { queues: { changes: { keepOutcomes: 86_400_000 } } } });
+  const broker = await openBroker(user, {
+    clock,
+    storage: "memory",
+    definitions: { queues: { changes: { keepOutcomes: 86_400_000 } } },
+  });
   t.after(() => broker.close());
   broker.addEventListener("message-failed", () => {});
   broker.activate("changes", replay({ headers: () => headers, ...options }));
@@ -92,12 +110,20 @@ export async function openClient(t, server, { path = "/notes", credentials = "to
   const result = async () => (await broker.outcomes("changes").toArray()).at(-1).result;
 
   return Object.assign(link, {
-    user, control, signIn, pending, result,
+    user,
+    control,
+    signIn,
+    pending,
+    result,
     advance: (ms) => clock.advance(ms),
     /** Enqueues a request in place of any earlier one, and makes the first attempt. */
     async send({ steps = [], text = "milk", json = JSON.stringify({ text }), form, key } = {}) {
       link.steps.push(...steps);
-      const init = { method: "POST", body: form ?? json, headers: { ...(!form && { "Content-Type": "application/json" }), ...(key && { "Idempotency-Key": key }) } };
+      const init = {
+        method: "POST",
+        body: form ?? json,
+        headers: { ...(!form && { "Content-Type": "application/json" }), ...(key && { "Idempotency-Key": key }) },
+      };
       await broker.enqueue("changes", await toStoredRequest(new Request(url, init)), { key: "note", replace: true });
       await clock.advance(0);
     },

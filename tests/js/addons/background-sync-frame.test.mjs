@@ -6,12 +6,19 @@ import { address, browserName, inFreshPage, newPage, scripts } from "../fixtures
 const skip = browserName !== "chromium" && "needs Background Sync";
 scripts.set("/empty-worker.js", "");
 
-test("in a cross-site iframe the browser refuses Background Sync, and no critical-error fires", { timeout: 90_000, skip }, async () => {
+test("in a cross-site iframe the browser refuses Background Sync, and no critical-error fires", {
+  timeout: 90_000,
+  skip,
+}, async () => {
   const url = address().replace("127.0.0.1", "localhost");
   const page = await newPage();
-  await page.step((_h, _pb, src) => new Promise((onload) => {
-    document.body.append(Object.assign(document.createElement("iframe"), { src, onload }));
-  }).then(() => {}), url);
+  await page.step(
+    (_h, _pb, src) =>
+      new Promise((onload) => {
+        document.body.append(Object.assign(document.createElement("iframe"), { src, onload }));
+      }).then(() => {}),
+    url,
+  );
   const frame = await page.page.waitForFrame(url);
   await frame.waitForFunction("Boolean(globalThis.harness)");
 
@@ -21,10 +28,15 @@ test("in a cross-site iframe the browser refuses Background Sync, and no critica
     await navigator.serviceWorker.register("/empty-worker.js");
     const registration = await navigator.serviceWorker.ready;
     const refusals = [];
-    h.patch(registration.sync, "register", (register) => (tag) => register.call(registration.sync, tag).catch((error) => {
-      refusals.push(error.name);
-      throw error;
-    }));
+    h.patch(
+      registration.sync,
+      "register",
+      (register) => (tag) =>
+        register.call(registration.sync, tag).catch((error) => {
+          refusals.push(error.name);
+          throw error;
+        }),
+    );
     const broker = await h.open({ definitions: { queues: { requests: {} } } });
     const errors = h.collect(broker, "critical-error");
     const timers = h.stopTimers();
@@ -41,17 +53,21 @@ test("in a cross-site iframe the browser refuses Background Sync, and no critica
   await page.close();
 });
 
-inFreshPage("a tag that is too long gets the same refusal, and critical-error reports it", async (h) => {
-  const { registerBackgroundSync } = await import("pocket-broker/service-worker");
-  await navigator.serviceWorker.register("/empty-worker.js");
-  const registration = await navigator.serviceWorker.ready;
-  h.afterwards(() => registration.unregister());
-  const longest = "x".repeat(10_240);
-  await registration.sync.register(longest);
-  const broker = await h.open({ definitions: { queues: { requests: {} } } });
-  const errors = h.collect(broker, "critical-error");
-  registerBackgroundSync(registration, broker, { tag: `${longest}x`, queues: ["requests"] });
-  await broker.enqueue("requests", 1);
-  await h.until(() => errors.length > 0, "a critical-error");
-  h.equal(errors[0].error.name, "InvalidAccessError");
-}, { skip });
+inFreshPage(
+  "a tag that is too long gets the same refusal, and critical-error reports it",
+  async (h) => {
+    const { registerBackgroundSync } = await import("pocket-broker/service-worker");
+    await navigator.serviceWorker.register("/empty-worker.js");
+    const registration = await navigator.serviceWorker.ready;
+    h.afterwards(() => registration.unregister());
+    const longest = "x".repeat(10_240);
+    await registration.sync.register(longest);
+    const broker = await h.open({ definitions: { queues: { requests: {} } } });
+    const errors = h.collect(broker, "critical-error");
+    registerBackgroundSync(registration, broker, { tag: `${longest}x`, queues: ["requests"] });
+    await broker.enqueue("requests", 1);
+    await h.until(() => errors.length > 0, "a critical-error");
+    h.equal(errors[0].error.name, "InvalidAccessError");
+  },
+  { skip },
+);

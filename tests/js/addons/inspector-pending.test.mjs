@@ -21,16 +21,33 @@ const onFilled = (fill, count) => (title, body) => {
 const onNotes = onFilled("editNotes", 6);
 const onRelated = onFilled("relate", 3);
 
-const states = (app) => app.evaluate(async () => (await globalThis.broker.pending("jobs").toArray()).map(({ key, state }) => `${key} ${state}`).sort());
+const states = (app) =>
+  app.evaluate(async () =>
+    (await globalThis.broker.pending("jobs").toArray()).map(({ key, state }) => `${key} ${state}`).sort(),
+  );
 
 onNotes("messages in every state are listed, found by key and kept up to date", async (ui, app) => {
-  const held = await app.evaluate(async () => (await globalThis.broker.pending("jobs", { key: "note-2" }).first()).messageId);
-  await ui.hasRows(["Key", "State", "Attempts", "Reason", "Body"], [
-    'note-1|Failed|1|409 Conflict|"refused"', 'note-2|Failed|1|403 Forbidden|"held"', 'note-3|Retrying|1|503 Service Unavailable|"unlucky"',
-    `note-2|Blocked|0|Waits for ${held.slice(0, 2)}…${held.slice(-6)}|"behind"`, '–|Ready|0|–|"keyless"', 'note-10|Delayed|0|–|"later"',
-  ]);
+  const held = await app.evaluate(
+    async () => (await globalThis.broker.pending("jobs", { key: "note-2" }).first()).messageId,
+  );
+  await ui.hasRows(
+    ["Key", "State", "Attempts", "Reason", "Body"],
+    [
+      'note-1|Failed|1|409 Conflict|"refused"',
+      'note-2|Failed|1|403 Forbidden|"held"',
+      'note-3|Retrying|1|503 Service Unavailable|"unlucky"',
+      `note-2|Blocked|0|Waits for ${held.slice(0, 2)}…${held.slice(-6)}|"behind"`,
+      '–|Ready|0|–|"keyless"',
+      'note-10|Delayed|0|–|"later"',
+    ],
+  );
   await ui.says("[role=rowgroup] > * > :nth-child(5)", /^–\|–\|in [^|]+\|–\|–\|in [^|]+$/);
-  for (const [key, bodies] of [["note-2", ['"held"', '"behind"']], ["note-10", ['"later"']], ["note", []], ["note-1", ['"refused"']]]) {
+  for (const [key, bodies] of [
+    ["note-2", ['"held"', '"behind"']],
+    ["note-10", ['"later"']],
+    ["note", []],
+    ["note-1", ['"refused"']],
+  ]) {
     await ui.set(KEY, key);
     await ui.hasRows(["Body"], bodies);
   }
@@ -53,25 +70,38 @@ onNotes("a message on hold counts as failed and not as ready, until it is retrie
   await ui.says(".figures", /^Ready3.*Failed2$/);
   await app.evaluate(() => globalThis.broker.retryNow("jobs", { key: "note-2" }));
   await ui.says(".figures", /^Ready4.*Failed1$/);
-  await app.evaluate(() => globalThis.broker.drain("jobs", () => { throw new Error("no"); }, { recoverability: { immediateRetries: 0, delayedRetries: 0, finally: "hold" } }));
+  await app.evaluate(() =>
+    globalThis.broker.drain(
+      "jobs",
+      () => {
+        throw new Error("no");
+      },
+      { recoverability: { immediateRetries: 0, delayedRetries: 0, finally: "hold" } },
+    ),
+  );
   await ui.says(".figures", /^Ready2.*Failed3$/);
 });
 
-onNotes("a message waits with a reason while its queue is paused, and is running until its handler's broker closes", async (ui, app) => {
-  await app.evaluate(async () => {
-    await globalThis.broker.alterQueue("emails", { activation: "off" });
-    await globalThis.broker.enqueueMany("emails", [1, 2], { key: "ada" });
-  });
-  await ui.set("[aria-label=Queue]", "emails");
-  await ui.hasRows(["State"], ["Waiting", "Blocked"]);
-  await ui.says("[role=rowgroup]", /activation/i);
-  await app.evaluate(() => globalThis.broker.alterQueue("emails", { activation: "on" }));
-  await ui.hasRows(["State"], ["Ready", "Blocked"]);
-  await app.evaluate(() => { globalThis.broker.activate("emails", () => new Promise(() => {})); });
-  await ui.hasRows(["State"], ["Running", "Blocked"]);
-  await app.evaluate(() => globalThis.broker.close());
-  await ui.hasRows(["State"], ["Ready", "Blocked"]);
-});
+onNotes(
+  "a message waits with a reason while its queue is paused, and is running until its handler's broker closes",
+  async (ui, app) => {
+    await app.evaluate(async () => {
+      await globalThis.broker.alterQueue("emails", { activation: "off" });
+      await globalThis.broker.enqueueMany("emails", [1, 2], { key: "ada" });
+    });
+    await ui.set("[aria-label=Queue]", "emails");
+    await ui.hasRows(["State"], ["Waiting", "Blocked"]);
+    await ui.says("[role=rowgroup]", /activation/i);
+    await app.evaluate(() => globalThis.broker.alterQueue("emails", { activation: "on" }));
+    await ui.hasRows(["State"], ["Ready", "Blocked"]);
+    await app.evaluate(() => {
+      globalThis.broker.activate("emails", () => new Promise(() => {}));
+    });
+    await ui.hasRows(["State"], ["Running", "Blocked"]);
+    await app.evaluate(() => globalThis.broker.close());
+    await ui.hasRows(["State"], ["Ready", "Blocked"]);
+  },
+);
 
 onNotes("the error queue shows keys, and a queue leads to its pending messages", async (ui) => {
   await ui.view("Errors");
@@ -95,7 +125,14 @@ onNotes("Retry now is offered for retrying and failed messages only", async (ui,
     await ui.says(".details [aria-haspopup]", /^Cancel message$/);
     await until(page, () => globalThis.root.activeElement?.role === "grid");
   }
-  assert.deepEqual(await states(app), ["note-1 ready", "note-10 delayed", "note-2 ready", "note-2 ready", "note-3 retrying", "null ready"]);
+  assert.deepEqual(await states(app), [
+    "note-1 ready",
+    "note-10 delayed",
+    "note-2 ready",
+    "note-2 ready",
+    "note-3 retrying",
+    "null ready",
+  ]);
   await ui.select("unlucky");
   await ui.act("Retry now", /^The message was already ready\.$/, async () => {
     await app.evaluate(() => globalThis.broker.retryNow("jobs"));
@@ -111,7 +148,10 @@ onNotes("Cancel removes the selected message and no other of its key", async (ui
     await ui.says(".body", new RegExp(body));
     await ui.act("Cancel message", /^Cancelled the message\.$/);
     left.splice(left.indexOf(body), 1);
-    await ui.hasRows(["Body"], left.map((each) => `"${each}"`));
+    await ui.hasRows(
+      ["Body"],
+      left.map((each) => `"${each}"`),
+    );
   }
   assert.deepEqual(await states(app), []);
 });
@@ -121,15 +161,21 @@ onNotes("Cancel says why it removed nothing", async (ui, app) => {
     await globalThis.shop.order(globalThis.broker, "soup");
     await globalThis.broker.enqueue("emails", "slow", { key: "ada" });
     await new Promise((started) => {
-      globalThis.mailer = globalThis.broker.activate("emails", () => new Promise((resolve) => {
-        globalThis.release = resolve;
-        started();
-      }));
+      globalThis.mailer = globalThis.broker.activate(
+        "emails",
+        () =>
+          new Promise((resolve) => {
+            globalThis.release = resolve;
+            started();
+          }),
+      );
     });
   });
   await ui.set("[aria-label=Queue]", "emails");
   await ui.select("slow");
-  await ui.act("Cancel message", /already done/, () => app.evaluate(() => Promise.all([globalThis.mailer.stop(), globalThis.release()])));
+  await ui.act("Cancel message", /already done/, () =>
+    app.evaluate(() => Promise.all([globalThis.mailer.stop(), globalThis.release()])),
+  );
   await ui.set("[aria-label=Queue]", "kitchen");
   await ui.select("soup");
   await ui.act("Cancel message", /^Not cancelled: .*belongs to a dialog\.$/);
@@ -141,42 +187,62 @@ async function run(ui, app, keys) {
   await app.evaluate(async (keys) => {
     globalThis.running = {};
     for (const key of keys) await globalThis.broker.enqueue("emails", key, { key });
-    globalThis.broker.activate("emails", ([{ body }], tx) => new Promise((resolve) => {
-      globalThis.running[body] = tx;
-      tx.signal.addEventListener("abort", () => resolve());
-    }), { maxReaders: keys.length });
+    globalThis.broker.activate(
+      "emails",
+      ([{ body }], tx) =>
+        new Promise((resolve) => {
+          globalThis.running[body] = tx;
+          tx.signal.addEventListener("abort", () => resolve());
+        }),
+      { maxReaders: keys.length },
+    );
   }, keys);
   await until(app, (count) => Object.keys(globalThis.running).length === count, keys.length);
   await ui.set("[aria-label=Queue]", "emails");
-  await ui.hasRows(["State"], keys.map(() => "Running"));
+  await ui.hasRows(
+    ["State"],
+    keys.map(() => "Running"),
+  );
 }
 
-const report = (app, key, progress) => app.evaluate((key, progress) => globalThis.running[key].progress(progress), key, progress);
+const report = (app, key, progress) =>
+  app.evaluate((key, progress) => globalThis.running[key].progress(progress), key, progress);
 
-onNotes("a running message shows its progress, with or without a total, and needs no read for it", async (ui, app, page) => {
-  await run(ui, app, ["ada", "bob"]);
-  await report(app, "ada", { loaded: 1, total: 4 });
-  await ui.hasRows(["State"], ["Running 25%", "Running"]);
-  await ui.view("Queues");
-  await ui.select("emails");
-  await ui.click("button", "Show pending");
-  await ui.hasRows(["State"], ["Running 25%", "Running"]);
+onNotes(
+  "a running message shows its progress, with or without a total, and needs no read for it",
+  async (ui, app, page) => {
+    await run(ui, app, ["ada", "bob"]);
+    await report(app, "ada", { loaded: 1, total: 4 });
+    await ui.hasRows(["State"], ["Running 25%", "Running"]);
+    await ui.view("Queues");
+    await ui.select("emails");
+    await ui.click("button", "Show pending");
+    await ui.hasRows(["State"], ["Running 25%", "Running"]);
 
-  // A page that counts as hidden reads no list, so only the event can move the bar.
-  await page.evaluate(() => { Object.defineProperty(document, "hidden", { value: true }); });
-  for (const [progress, text, position, spoken] of [
-    [{ loaded: 1500, total: 2000 }, "75%", 0.75, "75%, 1,500 of 2,000"],
-    [{ loaded: 1_200_000, total: null }, "1.2M", -1, "1,200,000 so far"],
-    [{ loaded: 9, total: 8 }, "100%", 1, "100%, 9 of 8"],
-    [{ loaded: 3, total: 0 }, "3", -1, "3 so far"],
-    [{ loaded: 0, total: 8 }, "0%", 0, "0%, 0 of 8"],
-  ]) {
-    await report(app, "ada", progress);
-    await ui.hasRows(["State"], [`Running ${text}`, "Running"]);
-    const bars = await page.evaluate(() => [...globalThis.root.querySelectorAll("progress")].map((bar) => [bar.ariaLabel, bar.position, bar.ariaValueText]));
-    assert.deepEqual(bars, [["Progress of “ada”", position, spoken]]);
-  }
-});
+    // A page that counts as hidden reads no list, so only the event can move the bar.
+    await page.evaluate(() => {
+      Object.defineProperty(document, "hidden", { value: true });
+    });
+    for (const [progress, text, position, spoken] of [
+      [{ loaded: 1500, total: 2000 }, "75%", 0.75, "75%, 1,500 of 2,000"],
+      [{ loaded: 1_200_000, total: null }, "1.2M", -1, "1,200,000 so far"],
+      [{ loaded: 9, total: 8 }, "100%", 1, "100%, 9 of 8"],
+      [{ loaded: 3, total: 0 }, "3", -1, "3 so far"],
+      [{ loaded: 0, total: 8 }, "0%", 0, "0%, 0 of 8"],
+    ]) {
+      await report(app, "ada", progress);
+      await ui.hasRows(["State"], [`Running ${text}`, "Running"]);
+      const bars = await page.evaluate(() =>
+        [...globalThis.root.querySelectorAll("progress")].map((bar) => [
+          bar.ariaLabel,
+          bar.position,
+          bar.ariaValueText,
+        ]),
+      );
+      assert.deepEqual(bars, [["Progress of “ada”", position, spoken]]);
+    }
+  },
+);
 
 onNotes("Cancel message and Cancel all stop running handlers, and say so first", async (ui, app) => {
   const warns = () => ui.says("dialog", /A running handler is stopped.*A server may still apply its request/);
@@ -197,7 +263,13 @@ onNotes("Retry all and Cancel all apply to the chosen key, or to the queue", asy
   await ui.act("Cancel all", /^Cancelled 1 message\.$/, () => ui.says("dialog h2", /“jobs” with the key “note-3”/));
   await ui.set(KEY, "");
   await ui.act("Retry all", /^Made 2 messages ready\.$/);
-  assert.deepEqual(await states(app), ["note-1 ready", "note-10 delayed", "note-2 ready", "note-2 ready", "null ready"]);
+  assert.deepEqual(await states(app), [
+    "note-1 ready",
+    "note-10 delayed",
+    "note-2 ready",
+    "note-2 ready",
+    "null ready",
+  ]);
   await ui.act("Cancel all", /^Cancelled 5 messages\.$/);
   await ui.says(".empty", /no pending messages/);
   assert.equal(await app.evaluate(async () => (await globalThis.broker.stats()).failed), 1);
@@ -216,19 +288,27 @@ onPage("a row's body and actions are found by its key and id", async (page) => {
       return globalThis.broker[name](queue, filter);
     };
     const spies = { pending: spied("pending"), cancel: spied("cancel") };
-    globalThis.root.host.broker = new Proxy(globalThis.broker, { get: (real, name) => spies[name] ?? real[name]?.bind?.(real) ?? real[name] });
+    globalThis.root.host.broker = new Proxy(globalThis.broker, {
+      get: (real, name) => spies[name] ?? real[name]?.bind?.(real) ?? real[name],
+    });
   });
   await ui.view("Pending");
   await ui.select("xxx");
   await ui.says(".body", /end"$/);
   await ui.act("Cancel message", /^Cancelled/);
-  assert.deepEqual(await page.evaluate(() => globalThis.calls), [["pending", { key: "7", messageId }], ["cancel", { key: "7", messageId }]]);
+  assert.deepEqual(await page.evaluate(() => globalThis.calls), [
+    ["pending", { key: "7", messageId }],
+    ["cancel", { key: "7", messageId }],
+  ]);
 });
 
 onRelated("a blocked message leads to what it waits for, in its own queue and in another", async (ui) => {
   await ui.says("[role=rowgroup] > * > :nth-child(4)", /^Waits for \w\w…\w+\|Waits for “photo-1”\|DependencyCancelled/);
   await ui.select("caption");
-  for (const [blocker, body] of [["photo-1|Blocked", /roof/], ["<b>visit-2|Failed", /refused/]]) {
+  for (const [blocker, body] of [
+    ["photo-1|Blocked", /roof/],
+    ["<b>visit-2|Failed", /refused/],
+  ]) {
     await ui.click("button", "Show what it waits for");
     await ui.hasRows(["Key", "State"], [blocker]);
     await ui.says(".details .body", body);
@@ -240,16 +320,23 @@ onRelated("a blocked message leads to what it waits for, in its own queue and in
 onRelated("a dependent is ready once its parent is done, or once it is retried after a cancel", async (ui, app) => {
   await ui.select("orphan");
   await ui.says(".details [aria-label='Last error']", /^DependencyCancelled/);
-  await ui.act("Retry now", /^The message is ready again\.$/, () => ui.says("dialog", /although a message that it waited for was cancelled/));
+  await ui.act("Retry now", /^The message is ready again\.$/, () =>
+    ui.says("dialog", /although a message that it waited for was cancelled/),
+  );
   await ui.view("Messages");
   await ui.hasRows(["Status"], ["Blocked", "Blocked", "Ready"]);
-  await app.evaluate(() => globalThis.broker.retryNow("visits").then(() => globalThis.broker.drain("visits", () => {})));
+  await app.evaluate(() =>
+    globalThis.broker.retryNow("visits").then(() => globalThis.broker.drain("visits", () => {})),
+  );
   await ui.hasRows(["Status"], ["Ready", "Blocked", "Ready"]);
 });
 
 onRelated("outcomes of every kind are listed as text, found by key and kept up to date", async (ui, app) => {
   await ui.view("Outcomes");
-  await ui.hasRows(["Queue", "Key", "State"], ["visits|visit-1|Replaced", "visits|visit-1|Done", "visits|<b>visit-2|Failed", "visits|visit-3|Cancelled"]);
+  await ui.hasRows(
+    ["Queue", "Key", "State"],
+    ["visits|visit-1|Replaced", "visits|visit-1|Done", "visits|<b>visit-2|Failed", "visits|visit-3|Cancelled"],
+  );
   await ui.says("[role=rowgroup] > * > :nth-child(4)", /^By [^|]+\|{ ?id: 41[^|]+\|<b>422<\/b>\|Not applied$/);
   await ui.select("Done");
   await ui.says(".details [aria-label=Result]", /long end"/);

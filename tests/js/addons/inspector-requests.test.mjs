@@ -13,10 +13,19 @@ async function inspectRequests(page) {
   await page.evaluate(async (long) => {
     const { broker } = globalThis;
     const { replay } = await import("/pkg/dist/http.js");
-    const enqueue = (method, path, options) => broker.enqueue("jobs", { url: location.origin + path, method, body: "milk ".repeat(500) }, options);
-    for (const [method, path, status] of [["PATCH", long, 422], ["POST", "/notes", 403]]) {
+    const enqueue = (method, path, options) =>
+      broker.enqueue("jobs", { url: location.origin + path, method, body: "milk ".repeat(500) }, options);
+    for (const [method, path, status] of [
+      ["PATCH", long, 422],
+      ["POST", "/notes", 403],
+    ]) {
       await enqueue(method, path);
-      await broker.drain("jobs", replay({ fetch: async () => new Response("No", { status, headers: { "Retry-After": status === 403 ? "3600" : "0" } }) }));
+      await broker.drain(
+        "jobs",
+        replay({
+          fetch: async () => new Response("No", { status, headers: { "Retry-After": status === 403 ? "3600" : "0" } }),
+        }),
+      );
     }
     await enqueue("PUT", "/notes/7", { delay: 3_600_000 });
   }, LONG);
@@ -34,13 +43,22 @@ onPage("a stored request is listed and found by its method, path and status", as
   await ui.hasRows(["Body"], ["POST /notes · 403"]);
   await ui.select("POST");
   await ui.says(".body", /url: "http.*milk/s);
-  for (const [view, line] of [["Errors", `PATCH ${LONG} · 422`], ["Delayed", "PUT /notes/7"], ["Messages", "POST /notes · 403"]]) {
+  for (const [view, line] of [
+    ["Errors", `PATCH ${LONG} · 422`],
+    ["Delayed", "PUT /notes/7"],
+    ["Messages", "POST /notes · 403"],
+  ]) {
     await ui.view(view);
     if (view === "Messages") await ui.set("[aria-label=Queue]", "jobs");
     await ui.hasRows(["Body"], [line]);
   }
-  await page.evaluate(() => globalThis.broker.enqueueMany("jobs", [{ url: "http://", method: "GET" }, { url: "/a", method: "card" }, null]));
-  await ui.hasRows(["Body"], ["POST /notes · 403", '{ url: "http://", method: "GET" }', '{ url: "/a", method: "card" }', "null"]);
+  await page.evaluate(() =>
+    globalThis.broker.enqueueMany("jobs", [{ url: "http://", method: "GET" }, { url: "/a", method: "card" }, null]),
+  );
+  await ui.hasRows(
+    ["Body"],
+    ["POST /notes · 403", '{ url: "http://", method: "GET" }', '{ url: "/a", method: "card" }', "null"],
+  );
 });
 
 onPage("the Key column appears with the first key, and a phone shows the status after a long path", async (page) => {
@@ -52,9 +70,14 @@ onPage("the Key column appears with the first key, and a phone shows the status 
   await resize(page, 360, 700);
   for (const view of ["Pending", "Errors"]) {
     await ui.view(view);
-    await shows(() => page.evaluate(() => {
-      const box = globalThis.root.querySelector(".request > :last-child")?.getBoundingClientRect();
-      return box && globalThis.root.elementFromPoint(box.right - 2, box.top + box.height / 2)?.textContent;
-    }), " · 422", view);
+    await shows(
+      () =>
+        page.evaluate(() => {
+          const box = globalThis.root.querySelector(".request > :last-child")?.getBoundingClientRect();
+          return box && globalThis.root.elementFromPoint(box.right - 2, box.top + box.height / 2)?.textContent;
+        }),
+      " · 422",
+      view,
+    );
   }
 });

@@ -14,48 +14,67 @@ for (const name of ["zone", "zone-patch-fetch", "fake-async-test"]) {
 }
 
 // Like Angular's build, this turns `await` into `then`, which zone.js can follow. It is served beside the package, to find the wasm.
-scripts.set("/pkg/dist/lowered.js", await bundle(`
+scripts.set(
+  "/pkg/dist/lowered.js",
+  await bundle(
+    `
   export * from "pocket-broker";
   export * from "pocket-broker/http";
   export * from "pocket-broker/inspector";
   export * from "pocket-broker/nats";
   export * from "pocket-broker/outbox";
   export { wsconnect } from "@nats-io/nats-core";
-`, { supported: { "async-await": false } }));
+`,
+    { supported: { "async-await": false } },
+  ),
+);
 
 let nats;
 allowErrors(...WEBSOCKET_ERRORS);
-before(async () => {
-  nats = await startNats();
-  scripts.set("/nats-url.js", `export default ${JSON.stringify(nats.url)};`);
-}, { timeout: 120_000 });
+before(
+  async () => {
+    nats = await startNats();
+    scripts.set("/nats-url.js", `export default ${JSON.stringify(nats.url)};`);
+  },
+  { timeout: 120_000 },
+);
 after(() => nats?.close());
 
 /** Like `inPage`. The body gets the lowered package, and an `App` of fixtures/zones.mjs. */
 function withZone(title, body) {
-  inPage(title, `async (h) => {
+  inPage(
+    title,
+    `async (h) => {
     const { App, loadZone } = await import("/fixtures/zones.mjs");
     await loadZone();
     const pb = await import("/pkg/dist/lowered.js");
     await pb.init();
     await (${body})(h, pb, new App(pb));
-  }`);
+  }`,
+  );
 }
 
-withZone("a delayed message, a retry, a relay, a waiting receive and a watch of a running message leave no macrotask", async (h, pb, app) => {
-  const broker = await app.open();
-  await app.run(() => broker.enqueue("later", 1, { delay: 86_400_000 }));
-  for (const key of [1, 2]) await app.run(() => broker.enqueue("jobs", key, { key }));
-  const shown = [];
-  app.run(() => {
-    broker.relay();
-    broker.receive("later", { timeout: 86_400_000 }).catch(() => {});
-    broker.activate("jobs", ([{ body }]) => (body === 1 ? Promise.reject(new pb.RetryLater(86_400_000)) : new Promise(() => {})), { handlerTimeout: 86_400_000 });
-    pb.watch(broker, (views) => views.pending("jobs").toArray()).subscribe((rows) => shown.push(rows));
-  });
-  await h.until(() => shown.at(-1)?.some(({ body, running }) => body === 2 && running), "the running message");
-  h.equal(app.macrotasks, []);
-});
+withZone(
+  "a delayed message, a retry, a relay, a waiting receive and a watch of a running message leave no macrotask",
+  async (h, pb, app) => {
+    const broker = await app.open();
+    await app.run(() => broker.enqueue("later", 1, { delay: 86_400_000 }));
+    for (const key of [1, 2]) await app.run(() => broker.enqueue("jobs", key, { key }));
+    const shown = [];
+    app.run(() => {
+      broker.relay();
+      broker.receive("later", { timeout: 86_400_000 }).catch(() => {});
+      broker.activate(
+        "jobs",
+        ([{ body }]) => (body === 1 ? Promise.reject(new pb.RetryLater(86_400_000)) : new Promise(() => {})),
+        { handlerTimeout: 86_400_000 },
+      );
+      pb.watch(broker, (views) => views.pending("jobs").toArray()).subscribe((rows) => shown.push(rows));
+    });
+    await h.until(() => shown.at(-1)?.some(({ body, running }) => body === 2 && running), "the running message");
+    h.equal(app.macrotasks, []);
+  },
+);
 
 withZone("the outbox entry's timer is no macrotask", async (h, pb, app) => {
   const { name } = await app.open();
@@ -76,7 +95,10 @@ withZone("a relay's poll, and commits that a watch has not read, run nothing in 
   const { entries } = app;
   let polls = 0;
   // Nothing was ever staged, so a poll only asks whether the outbox exists.
-  const restore = h.patch(indexedDB, "databases", (original) => () => { polls += 1; return original.call(indexedDB); });
+  const restore = h.patch(indexedDB, "databases", (original) => () => {
+    polls += 1;
+    return original.call(indexedDB);
+  });
   await timers.advanceUntil(() => polls > 0, "the relay's poll");
   restore();
   timers.restore();
@@ -111,9 +133,13 @@ withZone("the NATS transport runs outside the zone, except for onError", async (
   const connection = await pb.wsconnect({ servers: (await import("/nats-url.js")).default });
   h.afterwards(() => connection.close());
   const subjectPrefix = h.name();
-  const [customer, kitchen] = [await app.open({ definitions: { ...h.shop(), services: { Counter: { queue: "counter" } } } }), await app.open({ definitions: h.shop() })];
+  const [customer, kitchen] = [
+    await app.open({ definitions: { ...h.shop(), services: { Counter: { queue: "counter" } } } }),
+    await app.open({ definitions: h.shop() }),
+  ];
   const onError = app.noting("onError");
-  const route = (broker, stream = subjectPrefix) => broker.route({ service: "*", transport: pb.natsTransport({ connection, stream, subjectPrefix, onError }) });
+  const route = (broker, stream = subjectPrefix) =>
+    broker.route({ service: "*", transport: pb.natsTransport({ connection, stream, subjectPrefix, onError }) });
   for (const broker of [customer, kitchen]) await app.run(() => route(broker));
   await h.order(customer);
   h.equal((await kitchen.receive("kitchen", { timeout: 30_000 })).length, 1);
@@ -127,14 +153,29 @@ withZone("the NATS transport runs outside the zone, except for onError", async (
 withZone("callbacks run in the zone in which they were passed, whoever has caused the call", async (h, pb, app) => {
   const encode = app.noting("encode", (body) => new TextEncoder().encode(JSON.stringify(body)));
   const decode = app.noting("decode", (bytes) => JSON.parse(new TextDecoder().decode(bytes)));
-  const broker = await app.open({ definitions: h.shop({ queues: { jobs: {}, later: {} } }), codec: { id: "json", encode, decode } });
-  const live = app.run(() => pb.watch(broker, app.noting("read", (views) => views.count("later"))));
+  const broker = await app.open({
+    definitions: h.shop({ queues: { jobs: {}, later: {} } }),
+    codec: { id: "json", encode, decode },
+  });
+  const live = app.run(() =>
+    pb.watch(
+      broker,
+      app.noting("read", (views) => views.count("later")),
+    ),
+  );
   live.subscribe(app.noting("subscriber outside", () => {}));
   await app.run(() => {
     live.subscribe((count) => count === 1 && app.noting("subscriber")());
     broker.addEventListener("message-enqueued", app.noting("listener"));
     broker.activate("kitchen", { Order: app.noting("handler") });
-    broker.activate("jobs", pb.replay({ headers: app.noting("headers", () => ({})), fetch: app.noting("fetch", () => new Response()), onResponse: app.noting("onResponse") }));
+    broker.activate(
+      "jobs",
+      pb.replay({
+        headers: app.noting("headers", () => ({})),
+        fetch: app.noting("fetch", () => new Response()),
+        onResponse: app.noting("onResponse"),
+      }),
+    );
     const send = app.noting("send", (envelopes) => envelopes.map(() => ({ status: "acknowledged" })));
     return broker.route({ service: "Far", transport: { send, listen: app.noting("listen") } });
   });
@@ -144,14 +185,30 @@ withZone("callbacks run in the zone in which they were passed, whoever has cause
   await h.order(broker, 1, { to: "Far" });
   // The transport is told to listen again.
   await broker.define({ services: { Bar: { queue: "later", contracts: ["Ordering"] } } });
-  const inside = ["encode", "decode", "read", "subscriber", "listener", "handler", "headers", "fetch", "onResponse", "send", "listen"];
+  const inside = [
+    "encode",
+    "decode",
+    "read",
+    "subscriber",
+    "listener",
+    "handler",
+    "headers",
+    "fetch",
+    "onResponse",
+    "send",
+    "listen",
+  ];
   h.equal(await app.zonesOf(...inside), Object.fromEntries(inside.map((name) => [name, ["app"]])));
   h.equal(await app.zonesOf("subscriber outside"), { "subscriber outside": ["<root>"] });
 });
 
 withZone("a request that the HTTP transport's own timer starts calls `fetch` in the zone", async (h, pb, app) => {
   const answers = [[{ kind: "message" }], []];
-  const transport = pb.httpTransport({ url: "/wire", protocol: "envelope", fetch: app.noting("fetch", () => Response.json(answers.shift())) });
+  const transport = pb.httpTransport({
+    url: "/wire",
+    protocol: "envelope",
+    fetch: app.noting("fetch", () => Response.json(answers.shift())),
+  });
   const { signal } = new AbortController();
   await app.run(() => {
     // The acknowledgement of a duplicate goes back after a pause.
@@ -164,7 +221,13 @@ withZone("a request that the HTTP transport's own timer starts calls `fetch` in 
 
 withZone("what a subscriber throws goes to the zone's error handler", async (h, pb, app) => {
   const broker = await app.open();
-  app.run(() => pb.watch(broker, (views) => views.count("jobs")).subscribe(() => { throw new Error("on purpose"); }));
+  app.run(() =>
+    pb
+      .watch(broker, (views) => views.count("jobs"))
+      .subscribe(() => {
+        throw new Error("on purpose");
+      }),
+  );
   await h.until(() => app.errors.length > 0, "the error");
   h.equal(app.errors, ["on purpose"]);
 });
@@ -195,7 +258,10 @@ inFreshPage("zone.js may load after the package, whose async functions may be na
     broker.activate("kitchen", app.noting("handler"));
     return broker.enqueue("counter", 1, { delay: 86_400_000 });
   });
-  await broker.route({ service: "Far", transport: { send: (envelopes) => envelopes.map(() => ({ status: "acknowledged" })) } });
+  await broker.route({
+    service: "Far",
+    transport: { send: (envelopes) => envelopes.map(() => ({ status: "acknowledged" })) },
+  });
   await Promise.all([h.next(broker, "message-transmitted"), h.order(broker, 1, { to: "Far" }), h.order(broker)]);
   h.equal([await app.zonesOf("handler"), app.macrotasks], [{ handler: ["app"] }, []]);
 });

@@ -11,55 +11,75 @@ inPage("acrossKeys gives 300 keys to three calls, and each message the result of
   h.equal((await broker.outcome("jobs", ids[250])).result, 3);
 });
 
-inPage("one bad message of 100 fails alone within 20 calls, although other readers and another broker wait", async (h) => {
-  const broker = await h.open({ definitions: { queues: { jobs: {} } } });
-  const other = await h.open({}, broker.name);
-  for (const bad of [0, 37, 99]) {
-    await Promise.all(Array.from({ length: 100 }, (_, n) => broker.enqueue("jobs", n, { key: n })));
-    const [sizes, applied] = [[], []];
-    const send = (messages) => {
-      sizes.push(messages.length);
-      if (messages.some(({ body }) => body === bad)) throw new Error("422");
-      applied.push(...messages);
-    };
-    const options = { acrossKeys: true, maxReaders: 4, recoverability: { delayedRetries: 0 } };
-    const activations = [broker, other].map((each) => each.activate("jobs", send, options));
-    await Promise.all(activations.map((activation) => activation.idle()));
-    await Promise.all(activations.map((activation) => activation.stop()));
-    h.ok(sizes.length <= 20, `batches of ${sizes}`);
-    const left = await broker.pending("jobs").toArray();
-    h.equal([applied.length, left.map(({ body, state, attempts }) => [body, state, attempts])], [99, [[bad, "failed", 6]]]);
-    await broker.cancel("jobs", {});
-  }
-});
+inPage(
+  "one bad message of 100 fails alone within 20 calls, although other readers and another broker wait",
+  async (h) => {
+    const broker = await h.open({ definitions: { queues: { jobs: {} } } });
+    const other = await h.open({}, broker.name);
+    for (const bad of [0, 37, 99]) {
+      await Promise.all(Array.from({ length: 100 }, (_, n) => broker.enqueue("jobs", n, { key: n })));
+      const [sizes, applied] = [[], []];
+      const send = (messages) => {
+        sizes.push(messages.length);
+        if (messages.some(({ body }) => body === bad)) throw new Error("422");
+        applied.push(...messages);
+      };
+      const options = { acrossKeys: true, maxReaders: 4, recoverability: { delayedRetries: 0 } };
+      const activations = [broker, other].map((each) => each.activate("jobs", send, options));
+      await Promise.all(activations.map((activation) => activation.idle()));
+      await Promise.all(activations.map((activation) => activation.stop()));
+      h.ok(sizes.length <= 20, `batches of ${sizes}`);
+      const left = await broker.pending("jobs").toArray();
+      h.equal(
+        [applied.length, left.map(({ body, state, attempts }) => [body, state, attempts])],
+        [99, [[bad, "failed", 6]]],
+      );
+      await broker.cancel("jobs", {});
+    }
+  },
+);
 
 inPage("a server that refuses more than 60 items still gets batches", async (h) => {
   const broker = await h.open({ definitions: { queues: { jobs: {} } } });
   await Promise.all(Array.from({ length: 200 }, (_, n) => broker.enqueue("jobs", n, { key: n % 150 })));
   const { UnrecoverableError } = await import("pocket-broker");
   const sizes = [];
-  const { handled } = await broker.drain("jobs", (messages) => {
-    sizes.push(messages.length);
-    if (messages.length > 60) throw new UnrecoverableError("413");
-  }, { acrossKeys: true, top: 100 });
+  const { handled } = await broker.drain(
+    "jobs",
+    (messages) => {
+      sizes.push(messages.length);
+      if (messages.length > 60) throw new UnrecoverableError("413");
+    },
+    { acrossKeys: true, top: 100 },
+  );
   h.equal([handled, sizes], [200, [100, 50, 50, 100, 50, 50]]);
 });
 
-inPage("RetryLater postpones a batch whole, and after an outage one probe brings the backlog back in batches", async (h) => {
-  const { RetryLater } = await import("pocket-broker");
-  const broker = await h.open({ definitions: { queues: { jobs: {} } }, clock: { now: () => 1e12 } });
-  await Promise.all(Array.from({ length: 80 }, (_, n) => broker.enqueue("jobs", n, { key: n })));
-  const sizes = [];
-  const activation = broker.activate("jobs", (messages) => {
-    if (sizes.push(messages.length) <= 5) throw new RetryLater("offline");
-  }, { acrossKeys: true, top: 10 });
-  await activation.idle();
-  await activation.stop();
-  h.equal([sizes.slice(0, 6), sizes.length, await broker.count("jobs")], [[10, 10, 10, 10, 10, 1], 14, 0]);
-});
+inPage(
+  "RetryLater postpones a batch whole, and after an outage one probe brings the backlog back in batches",
+  async (h) => {
+    const { RetryLater } = await import("pocket-broker");
+    const broker = await h.open({ definitions: { queues: { jobs: {} } }, clock: { now: () => 1e12 } });
+    await Promise.all(Array.from({ length: 80 }, (_, n) => broker.enqueue("jobs", n, { key: n })));
+    const sizes = [];
+    const activation = broker.activate(
+      "jobs",
+      (messages) => {
+        if (sizes.push(messages.length) <= 5) throw new RetryLater("offline");
+      },
+      { acrossKeys: true, top: 10 },
+    );
+    await activation.idle();
+    await activation.stop();
+    h.equal([sizes.slice(0, 6), sizes.length, await broker.count("jobs")], [[10, 10, 10, 10, 10, 1], 14, 0]);
+  },
+);
 
 inPage("replay refuses acrossKeys, in activate, drain and handleSync", async (h) => {
-  const [{ replay }, { handleSync }] = await Promise.all([import("pocket-broker/http"), import("pocket-broker/service-worker")]);
+  const [{ replay }, { handleSync }] = await Promise.all([
+    import("pocket-broker/http"),
+    import("pocket-broker/service-worker"),
+  ]);
   const broker = await h.open({ definitions: { queues: { jobs: {} } } });
   const calls = [
     () => broker.activate("jobs", replay(), { acrossKeys: true }),
@@ -67,7 +87,9 @@ inPage("replay refuses acrossKeys, in activate, drain and handleSync", async (h)
     () => handleSync(async () => broker, { queues: { jobs: replay() }, acrossKeys: true }),
   ];
   for (const call of calls) {
-    const error = await Promise.resolve().then(call).catch((thrown) => thrown);
+    const error = await Promise.resolve()
+      .then(call)
+      .catch((thrown) => thrown);
     h.equal([error.code, error.details.argument], ["InvalidArgument", "acrossKeys"]);
   }
 });

@@ -23,7 +23,10 @@ async function tour({ openBroker }) {
     const { held } = await navigator.locks.query();
     await tx.send(order, "DEFAULT", "ready");
     await tx.endConversation(order);
-    return { order: [order.body.type, await order.body.text()], isLocked: held.some((lock) => lock.name.endsWith(order.conversationGroupId)) };
+    return {
+      order: [order.body.type, await order.body.text()],
+      isLocked: held.some((lock) => lock.name.endsWith(order.conversationGroupId)),
+    };
   });
   const answers = await broker.receive("counter");
   await broker.endConversation(answers[0]);
@@ -45,7 +48,9 @@ async function tour({ openBroker }) {
 }
 
 // A classic script, which every kind of worker can load in every browser. It answers on the port that comes with a message.
-scripts.set("/fixtures/tour.js", `
+scripts.set(
+  "/fixtures/tour.js",
+  `
   importScripts("/pkg/dist/classic.js");
   const answer = (event) => {
     const done = (${tour})(PocketBroker).catch((error) => String(error)).then((seen) => event.ports[0].postMessage(seen));
@@ -53,7 +58,8 @@ scripts.set("/fixtures/tour.js", `
   };
   addEventListener("message", answer);
   addEventListener("connect", ({ ports: [port] }) => { port.onmessage = answer; });
-`);
+`,
+);
 
 async function tourInWorker(h, _, scope) {
   const url = "/fixtures/tour.js";
@@ -69,20 +75,26 @@ async function tourInWorker(h, _, scope) {
   const worker = await start[scope]();
   const { port1, port2 } = new MessageChannel();
   worker.postMessage("begin", [port2]);
-  return new Promise((resolve) => { port1.onmessage = ({ data }) => resolve(data); });
+  return new Promise((resolve) => {
+    port1.onmessage = ({ data }) => resolve(data);
+  });
 }
 
 for (const scope of ["Window", "DedicatedWorkerGlobalScope", "SharedWorkerGlobalScope", "ServiceWorkerGlobalScope"]) {
-  withPages(`a whole conversation with a Blob, across a reopening, and a delayed message (${scope})`, 1, async ([page]) => {
-    const seen = await page.step(scope === "Window" ? `(_, pb) => (${tour})(pb)` : tourInWorker, scope);
-    assert.deepEqual(seen, {
-      scope,
-      order: ["text/plain", "soup"],
-      isLocked: true,
-      answers: ["ready", "EndDialog"],
-      conversations: [],
-      reminder: "later",
-      isEarly: false,
-    });
-  });
+  withPages(
+    `a whole conversation with a Blob, across a reopening, and a delayed message (${scope})`,
+    1,
+    async ([page]) => {
+      const seen = await page.step(scope === "Window" ? `(_, pb) => (${tour})(pb)` : tourInWorker, scope);
+      assert.deepEqual(seen, {
+        scope,
+        order: ["text/plain", "soup"],
+        isLocked: true,
+        answers: ["ready", "EndDialog"],
+        conversations: [],
+        reminder: "later",
+        isEarly: false,
+      });
+    },
+  );
 }

@@ -2,33 +2,52 @@
 import { inFreshPage } from "../fixtures/harness.mjs";
 
 for (const hasChanged of [false, true]) {
-  inFreshPage(`a download that keeps being cut resumes${hasChanged ? ", but starts again if the file has changed" : ""}`, async (h, pb, hasChanged) => {
-    const file = new Uint8Array(await (await fetch("/pkg/wasm/pocket_broker_bg.wasm")).arrayBuffer());
-    const isResumed = [];
-    h.watchFetch(async (_, _url, { headers }) => {
-      const from = Number(/\d+/.exec(headers?.Range ?? "0"));
-      const to = from + Math.ceil(0.4 * file.length);
-      const isOld = isResumed.push(from > 0) <= 2 && hasChanged;
-      return new Response(new ReadableStream({
-        start: (stream) => stream.enqueue(isOld ? new Uint8Array(to) : file.slice(from, to)),
-        pull: (stream) => (to < file.length ? stream.error(new TypeError("cut")) : stream.close()),
-      }, { highWaterMark: 0 }), { status: from > 0 ? 206 : 200 });
-    });
-    const expected = [...(hasChanged ? [false, false, true] : []), false, false, true, true];
-    for (const _ of expected.slice(1)) await h.rejects(pb.init(), { code: "LoadFailed", details: { reason: "interrupted" } });
-    await pb.init();
-    h.equal(isResumed, expected);
-  }, { argument: hasChanged });
+  inFreshPage(
+    `a download that keeps being cut resumes${hasChanged ? ", but starts again if the file has changed" : ""}`,
+    async (h, pb, hasChanged) => {
+      const file = new Uint8Array(await (await fetch("/pkg/wasm/pocket_broker_bg.wasm")).arrayBuffer());
+      const isResumed = [];
+      h.watchFetch(async (_, _url, { headers }) => {
+        const from = Number(/\d+/.exec(headers?.Range ?? "0"));
+        const to = from + Math.ceil(0.4 * file.length);
+        const isOld = isResumed.push(from > 0) <= 2 && hasChanged;
+        return new Response(
+          new ReadableStream(
+            {
+              start: (stream) => stream.enqueue(isOld ? new Uint8Array(to) : file.slice(from, to)),
+              pull: (stream) => (to < file.length ? stream.error(new TypeError("cut")) : stream.close()),
+            },
+            { highWaterMark: 0 },
+          ),
+          { status: from > 0 ? 206 : 200 },
+        );
+      });
+      const expected = [...(hasChanged ? [false, false, true] : []), false, false, true, true];
+      for (const _ of expected.slice(1))
+        await h.rejects(pb.init(), { code: "LoadFailed", details: { reason: "interrupted" } });
+      await pb.init();
+      h.equal(isResumed, expected);
+    },
+    { argument: hasChanged },
+  );
 }
 
 inFreshPage("if the request for a range fails, the next download starts again", async (h, pb) => {
   const urls = h.watchFetch(async (real, url, init) => {
     if (init.headers?.Range) throw new TypeError("Failed to fetch");
-    return urls.length > 2 ? real(url, init) : new Response(new ReadableStream({
-      start: (stream) => stream.enqueue(new Uint8Array(10_000)),
-      pull: (stream) => stream.error(new TypeError("cut")),
-    }, { highWaterMark: 0 }));
+    return urls.length > 2
+      ? real(url, init)
+      : new Response(
+          new ReadableStream(
+            {
+              start: (stream) => stream.enqueue(new Uint8Array(10_000)),
+              pull: (stream) => stream.error(new TypeError("cut")),
+            },
+            { highWaterMark: 0 },
+          ),
+        );
   });
-  for (const reason of ["interrupted", "interrupted", "unreachable"]) await h.rejects(pb.init(), { code: "LoadFailed", details: { reason } });
+  for (const reason of ["interrupted", "interrupted", "unreachable"])
+    await h.rejects(pb.init(), { code: "LoadFailed", details: { reason } });
   await pb.init();
 });

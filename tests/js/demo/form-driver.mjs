@@ -12,7 +12,14 @@ export async function flip(page, ...ids) {
 }
 
 /** @param {Page} page @param {string} dish @returns {Promise<void>} */
-export const fill = (page, dish) => page.$eval("#dish", (input, value) => { input.value = value; }, dish);
+export const fill = (page, dish) =>
+  page.$eval(
+    "#dish",
+    (input, value) => {
+      input.value = value;
+    },
+    dish,
+  );
 
 /** Places an order, and waits for a message that starts with `outcome`. @param {Page} page @param {string} dish @param {string} outcome @returns {Promise<void>} */
 export async function order(page, dish, outcome) {
@@ -24,4 +31,5 @@ export async function order(page, dish, outcome) {
 }
 
 /** Waits until these elements have these texts. @param {Page} page @param {string} selector @param {string[]} texts @returns {Promise<void>} */
-export const lists = (page, selector, texts) => shows(() => page.$$eval(selector, (all) => all.map((each) => each.textContent)), texts);
+export const lists = (page, selector, texts) =>
+  shows(() => page.$$eval(selector, (all) => all.map((each) => each.textContent)), texts);

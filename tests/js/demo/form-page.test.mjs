@@ -6,9 +6,16 @@ import { fill, flip, lists, order } from "./form-driver.mjs";
 import { formServer } from "./form-server.mjs";
 
 let handle = formServer();
-beforeEach(() => { handle = formServer(); });
+beforeEach(() => {
+  handle = formServer();
+});
 const allow = ["/form/orders", "could not be stored"];
-const { onPage, opened } = pageTests({ path: "", outcome: "form", handle: (...exchange) => handle(...exchange), allow });
+const { onPage, opened } = pageTests({
+  path: "",
+  outcome: "form",
+  handle: (...exchange) => handle(...exchange),
+  allow,
+});
 
 onPage("orders placed offline survive a reload, stay text and arrive in order", async (page) => {
   await flip(page, "online");
@@ -23,18 +30,28 @@ onPage("orders placed offline survive a reload, stay text and arrive in order", 
   await lists(page, "#unsent li", []);
 });
 
-onPage("a double click or a repeated submit makes one order, without the engine", async (page) => {
-  await fill(page, "Soup");
-  await page.click("#place", { count: 2 });
-  await lists(page, "#outcome", ["Sent: Soup"]);
-  await fill(page, "Tea");
-  await page.$eval("#order-form", (form) => { form.requestSubmit(); form.requestSubmit(); });
-  await lists(page, "#outcome", ["Sent: Tea"]);
-  // A duplicate would arrive before this one.
-  await order(page, "Cake", "Sent");
-  await lists(page, "#received strong", ["Cake", "Tea", "Soup"]);
-  assert.equal(await page.evaluate(() => performance.getEntriesByType("resource").some(({ name }) => name.endsWith(".wasm"))), false);
-}, { skip: isWebKit && "webkit.mjs has no double click" });
+onPage(
+  "a double click or a repeated submit makes one order, without the engine",
+  async (page) => {
+    await fill(page, "Soup");
+    await page.click("#place", { count: 2 });
+    await lists(page, "#outcome", ["Sent: Soup"]);
+    await fill(page, "Tea");
+    await page.$eval("#order-form", (form) => {
+      form.requestSubmit();
+      form.requestSubmit();
+    });
+    await lists(page, "#outcome", ["Sent: Tea"]);
+    // A duplicate would arrive before this one.
+    await order(page, "Cake", "Sent");
+    await lists(page, "#received strong", ["Cake", "Tea", "Soup"]);
+    assert.equal(
+      await page.evaluate(() => performance.getEntriesByType("resource").some(({ name }) => name.endsWith(".wasm"))),
+      false,
+    );
+  },
+  { skip: isWebKit && "webkit.mjs has no double click" },
+);
 
 onPage("a direct refusal gives the reason and leaves the dish in the form", async (page) => {
   await flip(page, "open");
@@ -61,7 +78,11 @@ onPage("a queued order that is refused stays until Retry or Discard", async (pag
 
 onPage("an order that can be neither sent nor stored stays in the form, with a plain message", async (page) => {
   await flip(page, "online");
-  await page.evaluate(() => { IDBDatabase.prototype.transaction = () => { throw new DOMException("Full", "QuotaExceededError"); }; });
+  await page.evaluate(() => {
+    IDBDatabase.prototype.transaction = () => {
+      throw new DOMException("Full", "QuotaExceededError");
+    };
+  });
   await order(page, "Soup", "The order could not be sent or saved.");
   assert.equal(await page.$eval("#dish", (input) => input.value), "Soup");
 });

@@ -18,8 +18,10 @@ export function formServer() {
   async function answer(request) {
     const { method, url, headers } = request;
     // Any page of the web may send something to this machine.
-    if (headers.origin !== undefined && headers.origin !== `http://${headers.host}`) return [403, "This is for the demo's own pages."];
-    if (method !== "GET" && !(Number(headers["content-length"]) <= MOST_BYTES)) return [413, `Send a Content-Length of at most ${MOST_BYTES}.`];
+    if (headers.origin !== undefined && headers.origin !== `http://${headers.host}`)
+      return [403, "This is for the demo's own pages."];
+    if (method !== "GET" && !(Number(headers["content-length"]) <= MOST_BYTES))
+      return [413, `Send a Content-Length of at most ${MOST_BYTES}.`];
     const route = `${method} ${url}`;
     if (route === "POST /form/orders") return take(headers["idempotency-key"], (await json(request)).dish);
     if (route === "PATCH /form/board") {
@@ -46,10 +48,13 @@ export function formServer() {
       request.socket.destroy();
       return true;
     }
-    void answer(request).catch(() => [400, "The body must be a JSON object."]).then(([status, body]) => {
-      const [type, text] = typeof body === "string" ? ["text/plain; charset=utf-8", body] : ["application/json", JSON.stringify(body)];
-      response.writeHead(status, { "Content-Type": type, "Cache-Control": "no-store" }).end(text);
-    });
+    void answer(request)
+      .catch(() => [400, "The body must be a JSON object."])
+      .then(([status, body]) => {
+        const [type, text] =
+          typeof body === "string" ? ["text/plain; charset=utf-8", body] : ["application/json", JSON.stringify(body)];
+        response.writeHead(status, { "Content-Type": type, "Cache-Control": "no-store" }).end(text);
+      });
     return true;
   };
 }

@@ -9,11 +9,16 @@ async function openApp(h, start, hour = 8, minute = 0) {
   const recipe = await import("/reminders.js");
   let now = new Date(start).getTime();
   const local = (date) => date.toLocaleString("sv").slice(5, 16);
-  h.patch(globalThis, "Date", (Real) => new Proxy(Real, {
-    construct: (_, given) => new Real(...(given.length > 0 ? given : [now])),
-    get: (_, name) => (name === "now" ? () => now : Real[name]),
-  }));
-  const isEmpty = async (queue) => await app.broker.count(queue) === 0;
+  h.patch(
+    globalThis,
+    "Date",
+    (Real) =>
+      new Proxy(Real, {
+        construct: (_, given) => new Real(...(given.length > 0 ? given : [now])),
+        get: (_, name) => (name === "now" ? () => now : Real[name]),
+      }),
+  );
+  const isEmpty = async (queue) => (await app.broker.count(queue)) === 0;
   const app = {
     ...recipe,
     shown: [],
@@ -21,15 +26,17 @@ async function openApp(h, start, hour = 8, minute = 0) {
     async openAt(time) {
       await app.broker?.close();
       now = new Date(time).getTime();
-      app.broker = h.subscribe(await recipe.openReminders((text, { signal }) => {
-        app.shown.push(`${local(new Date())} ${text}`);
-        app.signal = signal;
-        return app.answer;
-      }));
+      app.broker = h.subscribe(
+        await recipe.openReminders((text, { signal }) => {
+          app.shown.push(`${local(new Date())} ${text}`);
+          app.signal = signal;
+          return app.answer;
+        }),
+      );
       await app.broker.poll();
     },
     async scheduled() {
-      await h.until(async () => await isEmpty("changes") && await isEmpty("reminders"), "the handlers");
+      await h.until(async () => (await isEmpty("changes")) && (await isEmpty("reminders")), "the handlers");
       return (await app.broker.pending("reminders").toArray()).map(({ dueAt, body }) => `${local(dueAt)} ${body.text}`);
     },
   };
@@ -42,55 +49,79 @@ async function openApp(h, start, hour = 8, minute = 0) {
 }
 scripts.set("/app.js", `export ${openApp}`);
 
-inPage("a series keeps its time when the app opens 14 hours late, after missed days, and after a postponed occurrence", async (h) => {
-  const app = await (await import("/app.js")).openApp(h, "2027-03-01T07:00");
-  await app.openAt("2027-03-01T22:00");
-  h.equal(await app.scheduled(), ["03-02 08:00 old"]);
-  await app.openAt("2027-03-06T07:00");
-  h.equal(await app.scheduled(), ["03-06 08:00 old"]);
-  const { messageId } = await app.broker.pending("reminders", { key: "pills" }).first();
-  await app.broker.delayed.reschedule(messageId, new Date("2027-03-06T10:00"));
-  await app.openAt("2027-03-06T10:00");
-  h.equal(await app.scheduled(), ["03-07 08:00 old"]);
-  h.equal(app.shown, ["03-01 22:00 old", "03-06 07:00 old", "03-06 10:00 old"]);
-});
-
-for (const [verb, expected] of [["setReminder", ["03-01 09:00 new"]], ["stopReminder", []]]) {
-  inPage(`${verb} ends the old series, also while its reminder is shown`, async (h, _, { verb, expected }) => {
+inPage(
+  "a series keeps its time when the app opens 14 hours late, after missed days, and after a postponed occurrence",
+  async (h) => {
     const app = await (await import("/app.js")).openApp(h, "2027-03-01T07:00");
-    const dismissed = Promise.withResolvers();
-    app.answer = dismissed.promise;
-    await app.openAt("2027-03-01T08:00");
-    await h.until(() => app.signal, "the reminder");
-    await app[verb](app.broker, "pills", { text: "new", hour: 9, minute: 0 });
-    await h.until(async () => await app.broker.count("changes") === 0, "the change");
-    dismissed.resolve();
-    h.equal(await app.scheduled(), expected);
-    h.ok(app.signal.aborted);
-    await app.openAt("2027-03-02T08:30");
-    await app.scheduled();
-    h.equal(app.shown.filter((line) => line.endsWith("old")), ["03-01 08:00 old"]);
-  }, { argument: { verb, expected } });
+    await app.openAt("2027-03-01T22:00");
+    h.equal(await app.scheduled(), ["03-02 08:00 old"]);
+    await app.openAt("2027-03-06T07:00");
+    h.equal(await app.scheduled(), ["03-06 08:00 old"]);
+    const { messageId } = await app.broker.pending("reminders", { key: "pills" }).first();
+    await app.broker.delayed.reschedule(messageId, new Date("2027-03-06T10:00"));
+    await app.openAt("2027-03-06T10:00");
+    h.equal(await app.scheduled(), ["03-07 08:00 old"]);
+    h.equal(app.shown, ["03-01 22:00 old", "03-06 07:00 old", "03-06 10:00 old"]);
+  },
+);
+
+for (const [verb, expected] of [
+  ["setReminder", ["03-01 09:00 new"]],
+  ["stopReminder", []],
+]) {
+  inPage(
+    `${verb} ends the old series, also while its reminder is shown`,
+    async (h, _, { verb, expected }) => {
+      const app = await (await import("/app.js")).openApp(h, "2027-03-01T07:00");
+      const dismissed = Promise.withResolvers();
+      app.answer = dismissed.promise;
+      await app.openAt("2027-03-01T08:00");
+      await h.until(() => app.signal, "the reminder");
+      await app[verb](app.broker, "pills", { text: "new", hour: 9, minute: 0 });
+      await h.until(async () => (await app.broker.count("changes")) === 0, "the change");
+      dismissed.resolve();
+      h.equal(await app.scheduled(), expected);
+      h.ok(app.signal.aborted);
+      await app.openAt("2027-03-02T08:30");
+      await app.scheduled();
+      h.equal(
+        app.shown.filter((line) => line.endsWith("old")),
+        ["03-01 08:00 old"],
+      );
+    },
+    { argument: { verb, expected } },
+  );
 }
 
 inPage("a change is not lost if the app closes between its cancel and its commit", async (h) => {
   const app = await (await import("/app.js")).openApp(h, "2027-03-01T07:00");
   const closed = Promise.withResolvers();
-  h.patch(app.broker, "cancel", (cancel) => (...given) => cancel(...given).then(() => closed.resolve(app.broker.close())));
+  h.patch(
+    app.broker,
+    "cancel",
+    (cancel) =>
+      (...given) =>
+        cancel(...given).then(() => closed.resolve(app.broker.close())),
+  );
   await app.setReminder(app.broker, "pills", { text: "new", hour: 9, minute: 0 });
   await closed.promise;
   await app.openAt("2027-03-01T07:30");
   h.equal(await app.scheduled(), ["03-01 09:00 new"]);
 });
 
-withPages("a series at 02:30 appears once a day when the clock skips or repeats that time", 1, async ([tab]) => {
-  await tab.page.emulateTimezone("Europe/Berlin");
-  await tab.run(async (h) => {
-    const app = await (await import("/app.js")).openApp(h, "2027-03-27T12:00", 2, 30);
-    h.equal(await app.scheduled(), ["03-28 03:30 old"]);
-    await app.openAt("2027-03-28T03:30");
-    h.equal(await app.scheduled(), ["03-29 02:30 old"]);
-    await app.openAt("2027-10-31T02:30+02:00");
-    h.equal(await app.scheduled(), ["11-01 02:30 old"]);
-  });
-}, { only: "chromium" });
+withPages(
+  "a series at 02:30 appears once a day when the clock skips or repeats that time",
+  1,
+  async ([tab]) => {
+    await tab.page.emulateTimezone("Europe/Berlin");
+    await tab.run(async (h) => {
+      const app = await (await import("/app.js")).openApp(h, "2027-03-27T12:00", 2, 30);
+      h.equal(await app.scheduled(), ["03-28 03:30 old"]);
+      await app.openAt("2027-03-28T03:30");
+      h.equal(await app.scheduled(), ["03-29 02:30 old"]);
+      await app.openAt("2027-10-31T02:30+02:00");
+      h.equal(await app.scheduled(), ["11-01 02:30 old"]);
+    });
+  },
+  { only: "chromium" },
+);

@@ -61,7 +61,12 @@ function tusServer(directory) {
   const store = new StallingStore({ directory });
   const tus = new Server({ path: "/files", datastore: store, maxSize: LARGE });
   return {
-    store, tus, faults: {}, isDown: false, requests: [], offsets: [],
+    store,
+    tus,
+    faults: {},
+    isDown: false,
+    requests: [],
+    offsets: [],
     handle(request, response) {
       const { method, headers } = request;
       if (this.isDown) return request.socket.destroy();
@@ -76,35 +81,56 @@ function tusServer(directory) {
     ids: async () => (await readdir(directory)).filter((name) => !name.endsWith(".json")),
     async holds(...sizes) {
       const hashes = await Promise.all((await this.ids()).map(async (id) => hash(await readFile(join(directory, id)))));
-      assert.deepEqual(hashes, sizes.map((size) => hash(BYTES.subarray(0, size))));
+      assert.deepEqual(
+        hashes,
+        sizes.map((size) => hash(BYTES.subarray(0, size))),
+      );
     },
   };
 }
 
 async function openTab(url) {
   const page = await openPage(browser, `${url}fixtures/empty.html`, { allow: ["/files"] });
-  const load = () => page.evaluate(async (address) => {
-    globalThis.app = await import(address);
-    globalThis.app.broker.addEventListener("message-failed", () => {});
-  }, MODULE);
+  const load = () =>
+    page.evaluate(async (address) => {
+      globalThis.app = await import(address);
+      globalThis.app.broker.addEventListener("message-failed", () => {});
+    }, MODULE);
   await load();
-  const call = (method, ...rest) => page.evaluate((name, values) => globalThis.app.broker[name]("uploads", ...values), method, rest);
+  const call = (method, ...rest) =>
+    page.evaluate((name, values) => globalThis.app.broker[name]("uploads", ...values), method, rest);
   return {
-    page, call,
+    page,
+    call,
     outcome: (messageId) => call("outcome", messageId),
     reload: () => page.reload().then(load),
     /** A File if it has a name, otherwise a Blob. */
-    enqueue: (size, name = "") => page.evaluate(async (length, filename) => {
-      const bytes = await (await fetch(`/bytes/${length}`)).arrayBuffer();
-      return globalThis.app.broker.enqueue("uploads", filename ? new File([bytes], filename, { lastModified: 1 }) : new Blob([bytes]));
-    }, size, name),
+    enqueue: (size, name = "") =>
+      page.evaluate(
+        async (length, filename) => {
+          const bytes = await (await fetch(`/bytes/${length}`)).arrayBuffer();
+          return globalThis.app.broker.enqueue(
+            "uploads",
+            filename ? new File([bytes], filename, { lastModified: 1 }) : new Blob([bytes]),
+          );
+        },
+        size,
+        name,
+      ),
     storedUrls: () => page.evaluate(() => Object.keys(localStorage).filter((item) => item.includes("upload")).length),
     forgetsUrls: () => until(page, () => !Object.keys(localStorage).some((item) => item.includes("upload"))),
     /** Until the message waits after a request with this method, and that was not counted as a failure. */
-    waitsAfter: (method) => until(page, async (name) => {
-      const row = await globalThis.app.broker.pending("uploads").first();
-      return row?.state === "retrying" && row.attempts === 0 && JSON.stringify(row.lastError).includes(`method: ${name}`);
-    }, method),
+    waitsAfter: (method) =>
+      until(
+        page,
+        async (name) => {
+          const row = await globalThis.app.broker.pending("uploads").first();
+          return (
+            row?.state === "retrying" && row.attempts === 0 && JSON.stringify(row.lastError).includes(`method: ${name}`)
+          );
+        },
+        method,
+      ),
   };
 }
 
@@ -118,7 +144,10 @@ function withApp(title, body) {
       if (request.url.startsWith("/bytes/")) return response.end(BYTES.subarray(0, Number(request.url.split("/")[2])));
       return request.url.startsWith("/files") && server.handle(request, response);
     };
-    const site = await serve({ mounts: { "/pkg/": await packedPackage(), "/fixtures/": join(ROOT, "tests/js/fixtures") }, handle });
+    const site = await serve({
+      mounts: { "/pkg/": await packedPackage(), "/fixtures/": join(ROOT, "tests/js/fixtures") },
+      handle,
+    });
     const tabs = [];
     const newTab = async () => tabs[tabs.push(await openTab(site.url)) - 1];
     try {
@@ -184,41 +213,61 @@ withApp("twenty reloads in a row do not fail an upload", async (tab, server) => 
   assert.equal((await tab.outcome(messageId)).state, "done");
 });
 
-withApp("another tab hears the progress, and its cancel stops the upload and removes it from the server", async (tab, server, newTab) => {
-  const other = await newTab();
-  for (const { page } of [tab, other]) {
-    await page.evaluate(() => globalThis.app.broker.addEventListener("progress", ({ detail }) => { globalThis.heard = detail; }));
-  }
-  const messageId = await beginLarge(tab, server);
-  // Either tab may have taken the message, so both must hear of it.
-  for (const { page } of [tab, other]) {
-    await until(page, (id, size) => {
-      const { messageId: heardId, loaded, total } = globalThis.heard ?? {};
-      return heardId === id && total === size && loaded > 0 && loaded < size;
-    }, messageId, LARGE);
-  }
+withApp(
+  "another tab hears the progress, and its cancel stops the upload and removes it from the server",
+  async (tab, server, newTab) => {
+    const other = await newTab();
+    for (const { page } of [tab, other]) {
+      await page.evaluate(() =>
+        globalThis.app.broker.addEventListener("progress", ({ detail }) => {
+          globalThis.heard = detail;
+        }),
+      );
+    }
+    const messageId = await beginLarge(tab, server);
+    // Either tab may have taken the message, so both must hear of it.
+    for (const { page } of [tab, other]) {
+      await until(
+        page,
+        (id, size) => {
+          const { messageId: heardId, loaded, total } = globalThis.heard ?? {};
+          return heardId === id && total === size && loaded > 0 && loaded < size;
+        },
+        messageId,
+        LARGE,
+      );
+    }
 
-  let isFinished = false;
-  server.tus.on(EVENTS.POST_FINISH, () => { isFinished = true; });
-  const third = await newTab();
-  const [count] = await Promise.all([third.call("cancel", { messageId }, { running: true }), once(server.tus, EVENTS.POST_TERMINATE)]);
-  assert.equal(count, 1);
-  assert.equal(isFinished, false);
-  assert.deepEqual(server.requests, ["POST", "PATCH", "DELETE"]);
-  await server.holds();
-  await tab.forgetsUrls();
-});
+    let isFinished = false;
+    server.tus.on(EVENTS.POST_FINISH, () => {
+      isFinished = true;
+    });
+    const third = await newTab();
+    const [count] = await Promise.all([
+      third.call("cancel", { messageId }, { running: true }),
+      once(server.tus, EVENTS.POST_TERMINATE),
+    ]);
+    assert.equal(count, 1);
+    assert.equal(isFinished, false);
+    assert.deepEqual(server.requests, ["POST", "PATCH", "DELETE"]);
+    await server.holds();
+    await tab.forgetsUrls();
+  },
+);
 
-withApp("an upload that is cancelled while it waits is removed from the server at the next page load", async (tab, server) => {
-  server.faults = { PATCH: 503, HEAD: 503 };
-  const messageId = await tab.enqueue(SMALL);
-  await tab.waitsAfter("HEAD");
-  await until(tab.page, (id) => globalThis.app.broker.cancel("uploads", { messageId: id }), messageId);
-  await server.holds(0);
-  await Promise.all([tab.reload(), once(server.tus, EVENTS.POST_TERMINATE)]);
-  await server.holds();
-  assert.equal(await tab.storedUrls(), 0);
-});
+withApp(
+  "an upload that is cancelled while it waits is removed from the server at the next page load",
+  async (tab, server) => {
+    server.faults = { PATCH: 503, HEAD: 503 };
+    const messageId = await tab.enqueue(SMALL);
+    await tab.waitsAfter("HEAD");
+    await until(tab.page, (id) => globalThis.app.broker.cancel("uploads", { messageId: id }), messageId);
+    await server.holds(0);
+    await Promise.all([tab.reload(), once(server.tus, EVENTS.POST_TERMINATE)]);
+    await server.holds();
+    assert.equal(await tab.storedUrls(), 0);
+  },
+);
 
 withApp("a tab that dies between the last byte and the commit causes no second upload", async (tab, server) => {
   await tab.page.evaluate(async (address) => {
@@ -239,25 +288,36 @@ withApp("a tab that dies between the last byte and the commit causes no second u
   await server.holds(SMALL);
 });
 
-withApp("equal files, equal Blobs and an empty file each get an upload, which stays when a page load removes its URL", async (tab, server) => {
-  for (const name of ["a.txt", "a.txt", "", ""]) assert.equal((await tab.outcome(await tab.enqueue(SMALL, name))).state, "done");
-  assert.equal(await tab.storedUrls(), 4);
-  await tab.reload();
-  await tab.forgetsUrls();
-  await server.holds(SMALL, SMALL, SMALL, SMALL);
-  assert.equal((await tab.outcome(await tab.enqueue(0))).state, "done");
-  assert.equal((await server.ids()).length, 5);
-  assert.ok(!server.requests.includes("DELETE"));
-});
+withApp(
+  "equal files, equal Blobs and an empty file each get an upload, which stays when a page load removes its URL",
+  async (tab, server) => {
+    for (const name of ["a.txt", "a.txt", "", ""])
+      assert.equal((await tab.outcome(await tab.enqueue(SMALL, name))).state, "done");
+    assert.equal(await tab.storedUrls(), 4);
+    await tab.reload();
+    await tab.forgetsUrls();
+    await server.holds(SMALL, SMALL, SMALL, SMALL);
+    assert.equal((await tab.outcome(await tab.enqueue(0))).state, "done");
+    assert.equal((await server.ids()).length, 5);
+    assert.ok(!server.requests.includes("DELETE"));
+  },
+);
 
 withApp("a signal that aborts before the first request sends nothing", async (tab, server) => {
-  const reasons = await tab.page.evaluate(() => Promise.all(["before", "after"].map((when) => {
-    const controller = new AbortController();
-    if (when === "before") controller.abort(new Error(when));
-    const ended = globalThis.app.upload([{ messageId: when, body: new Blob(["x"]) }], { signal: controller.signal, progress() {} });
-    controller.abort(new Error(when));
-    return ended.catch(({ message }) => message);
-  })));
+  const reasons = await tab.page.evaluate(() =>
+    Promise.all(
+      ["before", "after"].map((when) => {
+        const controller = new AbortController();
+        if (when === "before") controller.abort(new Error(when));
+        const ended = globalThis.app.upload([{ messageId: when, body: new Blob(["x"]) }], {
+          signal: controller.signal,
+          progress() {},
+        });
+        controller.abort(new Error(when));
+        return ended.catch(({ message }) => message);
+      }),
+    ),
+  );
   assert.deepEqual(reasons, ["before", "after"]);
   await tab.outcome(await tab.enqueue(SMALL));
   assert.deepEqual(server.requests, ["POST", "PATCH"]);
@@ -291,7 +351,10 @@ for (const status of [401, 503]) {
     await tab.waitsAfter("HEAD");
     server.faults = {};
     assert.equal((await tab.outcome(messageId)).state, "done");
-    assert.deepEqual(server.requests.filter((method) => method !== "HEAD"), ["POST", "PATCH", "PATCH"]);
+    assert.deepEqual(
+      server.requests.filter((method) => method !== "HEAD"),
+      ["POST", "PATCH", "PATCH"],
+    );
     await server.holds(SMALL);
   });
 }
@@ -304,7 +367,10 @@ withApp("a file that is too large, or a wrong endpoint, fails at once", async (t
   assert.deepEqual(server.requests, ["POST", "POST"]);
 });
 
-for (const [state, isDeleted] of [["has expired (410)", false], ["was deleted (404)", true]]) {
+for (const [state, isDeleted] of [
+  ["has expired (410)", false],
+  ["was deleted (404)", true],
+]) {
   withApp(`an upload that ${state} starts again`, async (tab, server) => {
     server.faults = { PATCH: 503, HEAD: 503 };
     const messageId = await tab.enqueue(SMALL);
@@ -312,7 +378,10 @@ for (const [state, isDeleted] of [["has expired (410)", false], ["was deleted (4
     const [old] = await server.ids();
     const { store } = server;
     store.expirationPeriodInMilliseconds = 3_600_000;
-    await store.configstore.set(old, { ...await store.configstore.get(old), creation_date: new Date(0).toISOString() });
+    await store.configstore.set(old, {
+      ...(await store.configstore.get(old)),
+      creation_date: new Date(0).toISOString(),
+    });
     if (isDeleted) await server.tus.cleanUpExpiredUploads();
     server.faults = {};
     assert.equal((await tab.outcome(messageId)).state, "done");

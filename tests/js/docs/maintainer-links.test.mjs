@@ -7,7 +7,13 @@ import { read } from "../support/code-blocks.mjs";
 import { ROOT } from "../support/paths.mjs";
 
 /** @type {(page: string) => string[]} */
-const anchorsOf = (page) => [...read(page).matchAll(/^#+ (.+)$/gm)].map(([, heading]) => heading.toLowerCase().replace(/[^\w -]/g, "").replaceAll(" ", "-"));
+const anchorsOf = (page) =>
+  [...read(page).matchAll(/^#+ (.+)$/gm)].map(([, heading]) =>
+    heading
+      .toLowerCase()
+      .replace(/[^\w -]/g, "")
+      .replaceAll(" ", "-"),
+  );
 
 /** @type {(page: string, link: string) => boolean} */
 function isDead(page, link) {
@@ -20,6 +26,9 @@ for (const page of ["bench/README.md", "tests/README.md", "tests/bug-reports.md"
   test(`every link of ${page} leads to a file and a heading that exist`, () => {
     const links = [...read(page).matchAll(/\]\((?![a-z]+:)([^\s)]+)\)/g)].map(([, link]) => link);
     assert.ok(links.length > 0);
-    assert.deepEqual(links.filter((link) => isDead(page, link)), []);
+    assert.deepEqual(
+      links.filter((link) => isDead(page, link)),
+      [],
+    );
   });
 }

@@ -18,7 +18,10 @@ check("the caller gets the server's own answer, after one commit before the requ
     h.equal(commits(), [["strict", true]]);
     request.answer(status);
     const response = await call;
-    h.equal(commits(), [["strict", true], [status === 201 ? "relaxed" : "strict", true]]);
+    h.equal(commits(), [
+      ["strict", true],
+      [status === 201 ? "relaxed" : "strict", true],
+    ]);
     h.equal([f.isQueued(response), await response.text()], [false, `${status} to milk`]);
   }
   h.equal([await offline.flush(), offline.unsent.getSnapshot(), downloads], [0, [], []]);
@@ -28,7 +31,13 @@ check("reads and writes that do not match reach fetch with their own arguments, 
   for (const match of ["/api/", new URL("/api/", location), ({ url }) => url.includes("/api/")]) {
     const { offline } = f.open({ match, fetch: async (...call) => call });
     const signIn = new Request("/login", { method: "POST", body: "secret" });
-    for (const call of [["/api/a"], ["/api/a", { method: "head" }], ["/api/a", { method: "OPTIONS" }], [signIn], ["/login", { method: "PUT" }]]) {
+    for (const call of [
+      ["/api/a"],
+      ["/api/a", { method: "head" }],
+      ["/api/a", { method: "OPTIONS" }],
+      [signIn],
+      ["/login", { method: "PUT" }],
+    ]) {
       const passed = await offline.fetch(...call);
       h.ok(passed.length === call.length && passed.every((value, index) => value === call[index]));
     }
@@ -36,25 +45,59 @@ check("reads and writes that do not match reach fetch with their own arguments, 
   }
 });
 
-check("no answer, 408, 429, 502, 503 and 504 queue the request, and unsent has it when the call resolves", async (h, f) => {
-  for (const [status, mayBeApplied] of [[0, true], [408, false], [429, false], [502, true], [503, true], [504, true]]) {
-    const { offline, direct, requests, shows } = f.open(f.NO_ENGINE);
-    const response = await direct("milk", status);
-    const [row] = offline.unsent.getSnapshot();
-    h.equal([response.status, f.idOf(response), await response.json()], [202, requests[0].key, { queued: true, messageId: row.messageId }]);
-    h.equal([row.body.body, row.mayBeApplied], ["milk", mayBeApplied]);
-    const [{ lastError }] = await shows(([first]) => /engine can't load/.test(first.lastError));
-    h.ok(lastError.startsWith(status ? `The server answered ${status}.` : "The request got no answer: the server can't be reached."), lastError);
-    h.equal([await offline.flush(), await offline.cancel({ state: "failed" }), await offline.cancel({}), await offline.flush()], [1, 0, 1, 0]);
-  }
-});
+check(
+  "no answer, 408, 429, 502, 503 and 504 queue the request, and unsent has it when the call resolves",
+  async (h, f) => {
+    for (const [status, mayBeApplied] of [
+      [0, true],
+      [408, false],
+      [429, false],
+      [502, true],
+      [503, true],
+      [504, true],
+    ]) {
+      const { offline, direct, requests, shows } = f.open(f.NO_ENGINE);
+      const response = await direct("milk", status);
+      const [row] = offline.unsent.getSnapshot();
+      h.equal(
+        [response.status, f.idOf(response), await response.json()],
+        [202, requests[0].key, { queued: true, messageId: row.messageId }],
+      );
+      h.equal([row.body.body, row.mayBeApplied], ["milk", mayBeApplied]);
+      const [{ lastError }] = await shows(([first]) => /engine can't load/.test(first.lastError));
+      h.ok(
+        lastError.startsWith(
+          status ? `The server answered ${status}.` : "The request got no answer: the server can't be reached.",
+        ),
+        lastError,
+      );
+      h.equal(
+        [
+          await offline.flush(),
+          await offline.cancel({ state: "failed" }),
+          await offline.cancel({}),
+          await offline.flush(),
+        ],
+        [1, 0, 1, 0],
+      );
+    }
+  },
+);
 
 check("a request that never left the device is not mayBeApplied", async (h, f) => {
-  const noToken = f.open({ ...f.NO_ENGINE, headers: () => { throw new Error("no token"); } });
+  const noToken = f.open({
+    ...f.NO_ENGINE,
+    headers: () => {
+      throw new Error("no token");
+    },
+  });
   h.ok(f.isQueued(await noToken.post("milk")) && f.isQueued(await noToken.post("eggs")));
   const [first, second] = await noToken.shows((rows) => rows.length === 2);
   h.match(first.lastError, /no token/);
-  h.equal([first.mayBeApplied, second.mayBeApplied, second.blockedBy, noToken.requests], [false, false, first.messageId, []]);
+  h.equal(
+    [first.mayBeApplied, second.mayBeApplied, second.blockedBy, noToken.requests],
+    [false, false, first.messageId, []],
+  );
   h.patch(navigator, "onLine", () => false);
   const { offline, direct } = f.open(f.NO_ENGINE);
   await direct("milk");
@@ -69,7 +112,13 @@ check("calls of one key go one at a time in call order, and another key goes bes
   (await next()).answer(200);
   a.answer(422);
   (await next()).drop();
-  h.equal([(await Promise.all(calls)).map(({ status }) => status), requests.map(({ body }) => body[0])], [[422, 202, 202, 200], ["a", "d", "b"]]);
+  h.equal(
+    [(await Promise.all(calls)).map(({ status }) => status), requests.map(({ body }) => body[0])],
+    [
+      [422, 202, 202, 200],
+      ["a", "d", "b"],
+    ],
+  );
 });
 
 check("the calls of a burst share commits, and keep their order", async (h, f) => {
@@ -82,7 +131,10 @@ check("the calls of a burst share commits, and keep their order", async (h, f) =
   await Promise.all(bodies.slice(1).map((body) => post(body)));
   const commits = seen.transactions.filter(({ mode }) => mode === "readwrite").length;
   h.ok(commits <= 2, `${commits} commits`);
-  h.equal((await shows((rows) => rows.length === 100)).map(({ body }) => body.body), bodies);
+  h.equal(
+    (await shows((rows) => rows.length === 100)).map(({ body }) => body.body),
+    bodies,
+  );
 });
 
 check("the option fetch may call the global fetch that this one has replaced", async (h, f) => {
@@ -102,7 +154,10 @@ check("an abort removes a request that is being stored, waiting or being sent, b
   const { offline, post, next, requests } = f.open(f.NO_ENGINE);
   const start = (body) => {
     const controller = new AbortController();
-    return { call: post(body, { signal: controller.signal }).catch((reason) => reason), abort: () => controller.abort(body) };
+    return {
+      call: post(body, { signal: controller.signal }).catch((reason) => reason),
+      abort: () => controller.abort(body),
+    };
   };
   const [sent, waiting] = [start("sent"), start("waiting")];
   const { request } = await next();
@@ -124,10 +179,15 @@ check("the direct attempt keeps the caller's Authorization and key, and only the
   const { name, post, next } = f.open({ ...f.NO_ENGINE, headers: { Authorization: "current", "X-Token": "t" } });
   const call = post("milk", { headers, credentials: "include" });
   const { request, key, drop } = await next();
-  h.equal([request.headers.get("Authorization"), request.headers.get("X-Token"), key, request.credentials], ["mine", "t", "own", "include"]);
+  h.equal(
+    [request.headers.get("Authorization"), request.headers.get("X-Token"), key, request.credentials],
+    ["mine", "t", "own", "include"],
+  );
   drop();
   await call;
-  const [record] = await h.done((await h.raw(`pocket-broker:fetch:${name}`)).transaction("requests").objectStore("requests").getAll());
+  const [record] = await h.done(
+    (await h.raw(`pocket-broker:fetch:${name}`)).transaction("requests").objectStore("requests").getAll(),
+  );
   h.equal(Object.keys(record.request.headers), ["content-type", "idempotency-key"]);
 });
 
@@ -137,14 +197,18 @@ check("when another origin does not answer, lastError and the console name Idemp
   const call = offline.fetch("https://api.test/notes", { method: "DELETE" });
   (await next()).drop();
   await call;
-  for (const text of [offline.unsent.getSnapshot()[0].lastError, logs[0]]) h.match(text, /Access-Control-Allow-Headers must include Idempotency-Key/);
+  for (const text of [offline.unsent.getSnapshot()[0].lastError, logs[0]])
+    h.match(text, /Access-Control-Allow-Headers must include Idempotency-Key/);
 });
 
 check("with full storage a call is a plain fetch, which is logged once, unless its key has a backlog", async (h, f) => {
   const logs = f.logs();
   const { direct, post } = f.open(f.NO_ENGINE);
   const makeRoom = f.fillStorage();
-  h.equal([(await direct("a", 503)).status, (await f.failure(() => direct("b"))).name, logs.length], [503, "TypeError", 1]);
+  h.equal(
+    [(await direct("a", 503)).status, (await f.failure(() => direct("b"))).name, logs.length],
+    [503, "TypeError", 1],
+  );
   makeRoom();
   await direct("c");
   f.fillStorage();
@@ -167,7 +231,11 @@ check("a body that can't be read, or whose record is deleted during the attempt,
   await h.done(indexedDB.deleteDatabase(`pocket-broker:fetch:${name}`));
   request.drop();
   h.equal((await call).code, "StorageLost");
-  h.patch(Request.prototype, "arrayBuffer", () => () => Promise.reject(new DOMException("The file is gone.", "NotFoundError")));
+  h.patch(
+    Request.prototype,
+    "arrayBuffer",
+    () => () => Promise.reject(new DOMException("The file is gone.", "NotFoundError")),
+  );
   h.equal([(await f.failure(() => direct(new Blob(["photo"])))).name, await offline.flush()], ["TypeError", 0]);
 });
 
@@ -185,10 +253,21 @@ check("bad arguments give InvalidArgument with their name", async (h, f) => {
     h.equal([code, details.argument], ["InvalidArgument", argument]);
   };
   const bad = {
-    match: [undefined, "", "/api/*", /api/], key: ["id"], wait: [-1, "5s"], timeout: [0], wasm: [1], headers: ["token"], fetch: [{}],
-    request: [1], onResponse: [1], idempotencyKey: ["k"], maxServerFailures: [0], progress: [true],
+    match: [undefined, "", "/api/*", /api/],
+    key: ["id"],
+    wait: [-1, "5s"],
+    timeout: [0],
+    wasm: [1],
+    headers: ["token"],
+    fetch: [{}],
+    request: [1],
+    onResponse: [1],
+    idempotencyKey: ["k"],
+    maxServerFailures: [0],
+    progress: [true],
   };
-  for (const [option, values] of Object.entries(bad)) for (const value of values) await refuses(option, () => f.open({ [option]: value }));
+  for (const [option, values] of Object.entries(bad))
+    for (const value of values) await refuses(option, () => f.open({ [option]: value }));
   await refuses("name", () => f.open({ name: "" }));
   await refuses("match", () => f.open({ match: async () => false }).post("milk"));
   for (const key of [{}, "k".repeat(1_025)]) await refuses("key", () => f.open({ key: () => key }).post("milk"));
@@ -204,14 +283,19 @@ check("after close, a waiting call is queued unsent and a new one is refused", a
   const a = await next();
   await offline.close();
   a.answer(201);
-  h.equal([(await Promise.all(calls)).map(({ status }) => status), requests.length, (await f.failure(() => post("c"))).code], [[201, 202], 1, "Closed"]);
+  h.equal(
+    [(await Promise.all(calls)).map(({ status }) => status), requests.length, (await f.failure(() => post("c"))).code],
+    [[201, 202], 1, "Closed"],
+  );
 });
 
 check("isQueued takes a Response, axios's response or the body, and nothing else", async (h, f) => {
   const response = await f.open(f.NO_ENGINE).direct("milk");
   const data = await response.clone().json();
-  for (const value of [response, data, { status: 202, headers: Object.fromEntries(response.headers), data }]) h.ok(f.isQueued(value));
-  for (const value of [undefined, null, "queued", { queued: true }, { status: 202 }, new Response("", { status: 202 })]) h.equal(f.isQueued(value), false);
+  for (const value of [response, data, { status: 202, headers: Object.fromEntries(response.headers), data }])
+    h.ok(f.isQueued(value));
+  for (const value of [undefined, null, "queued", { queued: true }, { status: 202 }, new Response("", { status: 202 })])
+    h.equal(f.isQueued(value), false);
 });
 
 test("on a server, fetch passes through and nothing is kept", async () => {

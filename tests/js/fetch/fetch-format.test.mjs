@@ -35,18 +35,30 @@ withPages("requests of format 1 in every phase are sent once, with their keys an
     await page.cleanUp();
     await page.reload();
   }
-  await page.run(withFetch(async (h, f, pb, saved) => {
-    const { restore } = await import("/fixtures/database.mjs");
-    const [broker, entry] = await pb.decodeBody(JSON.parse(saved));
-    await restore(broker, "saved");
-    await restore(entry, "pocket-broker:fetch:saved");
-    const sent = [];
-    const fetch = async (_, { body, headers }) => new Response(sent.push([headers.get("Idempotency-Key"), body]));
-    const { offline } = f.open({ name: "saved", fetch });
-    h.equal([await offline.flush({ timeout: Infinity }), await offline.retry(), await offline.flush({ timeout: Infinity })], [1, 1, 0]);
-    const ids = entry.stores.requests.records.map(([, { id }]) => id);
-    const numbered = sent.map(([key, body]) => [ids.indexOf(key), body]);
-    h.equal(numbered.map(([number]) => number).filter((number) => number < 3), [1, 2, 0]);
-    h.equal(numbered.sort().map(([, body]) => body), ["failed", "relayed", "large".padEnd(10_000), "paused", "direct"]);
-  }), gunzipSync(readFileSync(FIXTURE)).toString());
+  await page.run(
+    withFetch(async (h, f, pb, saved) => {
+      const { restore } = await import("/fixtures/database.mjs");
+      const [broker, entry] = await pb.decodeBody(JSON.parse(saved));
+      await restore(broker, "saved");
+      await restore(entry, "pocket-broker:fetch:saved");
+      const sent = [];
+      const fetch = async (_, { body, headers }) => new Response(sent.push([headers.get("Idempotency-Key"), body]));
+      const { offline } = f.open({ name: "saved", fetch });
+      h.equal(
+        [await offline.flush({ timeout: Infinity }), await offline.retry(), await offline.flush({ timeout: Infinity })],
+        [1, 1, 0],
+      );
+      const ids = entry.stores.requests.records.map(([, { id }]) => id);
+      const numbered = sent.map(([key, body]) => [ids.indexOf(key), body]);
+      h.equal(
+        numbered.map(([number]) => number).filter((number) => number < 3),
+        [1, 2, 0],
+      );
+      h.equal(
+        numbered.sort().map(([, body]) => body),
+        ["failed", "relayed", "large".padEnd(10_000), "paused", "direct"],
+      );
+    }),
+    gunzipSync(readFileSync(FIXTURE)).toString(),
+  );
 });

@@ -7,11 +7,20 @@ const check = (title, body) => inPage(title, withFetch(body));
 
 check("queued requests go in order with the same key, and only they reach request and onResponse", async (h, f) => {
   const calls = [];
-  const { offline, direct, post, next, requests, shows } = f.open({ request: () => void calls.push("request"), onResponse: ({ status }) => void calls.push(status) });
+  const { offline, direct, post, next, requests, shows } = f.open({
+    request: () => void calls.push("request"),
+    onResponse: ({ status }) => void calls.push(status),
+  });
   const ids = [f.idOf(await direct("a", 503)), f.idOf(await post("b"))];
   for (const status of [200, 201]) (await next()).answer(status);
   for await (const rows of offline.unsent) if (rows.length === 0) break;
-  h.equal([requests.map(({ key }) => ids.indexOf(key)), calls], [[0, 0, 1], ["request", 200, "request", 201]]);
+  h.equal(
+    [requests.map(({ key }) => ids.indexOf(key)), calls],
+    [
+      [0, 0, 1],
+      ["request", 200, "request", 201],
+    ],
+  );
   h.equal((await direct("c", 200)).status, 200);
   h.equal((await (await offline.broker()).outcome("requests", ids[1])).result.body, "201 to b");
   await direct("d");
@@ -20,28 +29,45 @@ check("queued requests go in order with the same key, and only they reach reques
   await shows(([row]) => /^The request got no answer: .*redirects/.test(row.lastError));
 });
 
-check("a request that the application enqueues on the broker is sent by the next page, and a later call waits for it", async (h, f) => {
-  const first = f.open();
-  await (await first.offline.broker()).enqueue("requests", { url: `${location.origin}/api/notes`, method: "POST", headers: {}, body: "imported" });
-  (await first.next()).drop();
-  await first.shows(([row]) => row?.state === "retrying");
-  await first.offline.close();
+check(
+  "a request that the application enqueues on the broker is sent by the next page, and a later call waits for it",
+  async (h, f) => {
+    const first = f.open();
+    await (await first.offline.broker()).enqueue("requests", {
+      url: `${location.origin}/api/notes`,
+      method: "POST",
+      headers: {},
+      body: "imported",
+    });
+    (await first.next()).drop();
+    await first.shows(([row]) => row?.state === "retrying");
+    await first.offline.close();
 
-  const { offline, post, next, requests } = f.open({ name: first.name });
-  h.equal([await offline.flush({ timeout: 0 }), f.isQueued(await post("later"))], [1, true]);
-  for (const status of [201, 201]) (await next()).answer(status);
-  h.equal([await offline.flush(), requests.map(({ body }) => body)], [0, ["imported", "later"]]);
-});
+    const { offline, post, next, requests } = f.open({ name: first.name });
+    h.equal([await offline.flush({ timeout: 0 }), f.isQueued(await post("later"))], [1, true]);
+    for (const status of [201, 201]) (await next()).answer(status);
+    h.equal([await offline.flush(), requests.map(({ body }) => body)], [0, ["imported", "later"]]);
+  },
+);
 
 check("an answer after `wait` goes to replay, and the request is not sent again", async (h, f) => {
   const { offline, post, next, requests, shows } = f.open({ wait: 0 });
   const ids = [f.idOf(await post("a")), f.idOf(await post("b"))];
   await offline.broker();
   h.equal([await offline.cancel({ messageId: ids[0] }), await offline.flush({ timeout: 0 })], [0, 2]);
-  h.equal(offline.unsent.getSnapshot().map(({ running, blockedBy }) => [running, blockedBy]), [[true, null], [false, ids[0]]]);
+  h.equal(
+    offline.unsent.getSnapshot().map(({ running, blockedBy }) => [running, blockedBy]),
+    [
+      [true, null],
+      [false, ids[0]],
+    ],
+  );
   for (const status of [422, 201]) (await next()).answer(status);
   const [row] = await shows((rows) => rows.length === 1);
-  h.equal([row.state, row.headers.HttpBody, row.mayBeApplied, requests.map(({ body }) => body)], ["failed", "422 to a", false, ["a", "b"]]);
+  h.equal(
+    [row.state, row.headers.HttpBody, row.mayBeApplied, requests.map(({ body }) => body)],
+    ["failed", "422 to a", false, ["a", "b"]],
+  );
 });
 
 check("Retry-After holds the request and its key until flush", async (h, f) => {
@@ -55,21 +81,27 @@ check("Retry-After holds the request and its key until flush", async (h, f) => {
   h.equal([await left, requests.map(({ body }) => body)], [0, ["a", "a", "b"]]);
 });
 
-check("a failed request holds up nothing, flush leaves it, and retry sends it after a running call of its key", async (h, f) => {
-  const { offline, direct, post, next, requests, shows } = f.open();
-  await direct("a");
-  (await next()).answer(422);
-  await shows(([row]) => row.state === "failed");
-  h.equal(await offline.flush({ timeout: Infinity }), 1);
-  const call = post("b");
-  const b = await next();
-  h.equal(await offline.retry(), 1);
-  await shows(([row]) => /another request of its key/.test(row.lastError));
-  b.answer(201);
-  h.equal((await call).status, 201);
-  (await next()).answer(201);
-  h.equal([await offline.flush(), requests.map(({ key }) => key === requests[0].key)], [0, [true, true, false, true]]);
-});
+check(
+  "a failed request holds up nothing, flush leaves it, and retry sends it after a running call of its key",
+  async (h, f) => {
+    const { offline, direct, post, next, requests, shows } = f.open();
+    await direct("a");
+    (await next()).answer(422);
+    await shows(([row]) => row.state === "failed");
+    h.equal(await offline.flush({ timeout: Infinity }), 1);
+    const call = post("b");
+    const b = await next();
+    h.equal(await offline.retry(), 1);
+    await shows(([row]) => /another request of its key/.test(row.lastError));
+    b.answer(201);
+    h.equal((await call).status, 201);
+    (await next()).answer(201);
+    h.equal(
+      [await offline.flush(), requests.map(({ key }) => key === requests[0].key)],
+      [0, [true, true, false, true]],
+    );
+  },
+);
 
 check("a failed request is logged if the application does not read unsent", async (h, f) => {
   const logs = f.logs();
@@ -119,24 +151,30 @@ check("a small request that the broker refuses does not hold up the others of it
   h.equal([sent.body, await flushed], ["note", 1]);
 });
 
-check("as the global fetch it sends through the earlier one, and creating it again replaces its options", async (h, f) => {
-  const server = f.open();
-  await server.offline.broker();
-  h.patch(globalThis, "fetch", () => server.settings.fetch);
-  const { name, offline } = f.open({ fetch: undefined, headers: { Version: "1" } });
-  globalThis.fetch = offline.fetch;
-  const call = fetch("/api/notes", { method: "DELETE" });
-  const first = await server.next();
-  h.ok(f.createOfflineFetch(name, { match: "/api/", headers: { Version: "2" } }) === offline);
-  first.drop();
-  await call;
-  (await server.next()).answer(200);
-  h.equal([await offline.flush(), server.requests.map(({ request }) => request.headers.get("Version"))], [0, ["1", "2"]]);
-  await offline.close();
-  const nextUser = f.open({ fetch: undefined }).post("milk");
-  (await server.next()).answer(201);
-  h.equal((await nextUser).status, 201);
-});
+check(
+  "as the global fetch it sends through the earlier one, and creating it again replaces its options",
+  async (h, f) => {
+    const server = f.open();
+    await server.offline.broker();
+    h.patch(globalThis, "fetch", () => server.settings.fetch);
+    const { name, offline } = f.open({ fetch: undefined, headers: { Version: "1" } });
+    globalThis.fetch = offline.fetch;
+    const call = fetch("/api/notes", { method: "DELETE" });
+    const first = await server.next();
+    h.ok(f.createOfflineFetch(name, { match: "/api/", headers: { Version: "2" } }) === offline);
+    first.drop();
+    await call;
+    (await server.next()).answer(200);
+    h.equal(
+      [await offline.flush(), server.requests.map(({ request }) => request.headers.get("Version"))],
+      [0, ["1", "2"]],
+    );
+    await offline.close();
+    const nextUser = f.open({ fetch: undefined }).post("milk");
+    (await server.next()).answer(201);
+    h.equal((await nextUser).status, 201);
+  },
+);
 
 check("deleteBroker deletes the stored requests, and a later call starts afresh", async (h, f, pb) => {
   const { name, offline, direct, next, shows } = f.open();
@@ -144,45 +182,77 @@ check("deleteBroker deletes the stored requests, and a later call starts afresh"
   await next();
   await pb.deleteBroker(name);
   await shows((rows) => rows.length === 0);
-  h.equal([await offline.flush(), (await indexedDB.databases()).filter((database) => database.name.includes(name))], [0, []]);
+  h.equal(
+    [await offline.flush(), (await indexedDB.databases()).filter((database) => database.name.includes(name))],
+    [0, []],
+  );
   await direct("b");
   h.equal((await next()).body, "b");
 });
 
-withPages("another tab leaves a direct attempt alone, and repeats it with the same key when its tab has gone", 2, async ([caller, other]) => {
-  const name = await other.step(withFetch(async (h, f) => {
-    h.state.app = f.open();
-    return (await h.state.app.offline.broker()).name;
-  }));
-  const key = await caller.step(withFetch(async (_, f, _pb, name) => {
-    const { post, next } = f.open({ name });
-    post("a");
-    return (await next()).key;
-  }), name);
-  assert.deepEqual(await other.step(async ({ state: { app } }) => [await app.offline.flush({ timeout: 100 }), app.requests, app.offline.unsent.getSnapshot()]), [1, [], []]);
-  await caller.reload();
-  assert.equal(await other.step(async (h) => (await h.state.app.next()).key), key);
-}, { locks: true });
+withPages(
+  "another tab leaves a direct attempt alone, and repeats it with the same key when its tab has gone",
+  2,
+  async ([caller, other]) => {
+    const name = await other.step(
+      withFetch(async (h, f) => {
+        h.state.app = f.open();
+        return (await h.state.app.offline.broker()).name;
+      }),
+    );
+    const key = await caller.step(
+      withFetch(async (_, f, _pb, name) => {
+        const { post, next } = f.open({ name });
+        post("a");
+        return (await next()).key;
+      }),
+      name,
+    );
+    assert.deepEqual(
+      await other.step(async ({ state: { app } }) => [
+        await app.offline.flush({ timeout: 100 }),
+        app.requests,
+        app.offline.unsent.getSnapshot(),
+      ]),
+      [1, [], []],
+    );
+    await caller.reload();
+    assert.equal(await other.step(async (h) => (await h.state.app.next()).key), key);
+  },
+  { locks: true },
+);
 
-withPages("after a reload without the engine, unsent lists what it can, and a failed request holds up nothing", 1, async ([page]) => {
-  const names = await page.step(withFetch(async (_, f) => {
-    const apps = [f.open(), f.open()];
-    for (const [index, { direct, next, shows }] of apps.entries()) {
-      await direct("a".repeat(1 + 10_000 * index));
-      (await next()).answer(422);
-      await shows(([row]) => row.state === "failed");
-    }
-    return apps.map(({ name }) => name);
-  }));
-  await page.reload();
-  await page.run(withFetch(async (h, f, _, names) => {
-    const [small, large] = names.map((name) => f.open({ name, ...f.NO_ENGINE }));
-    const [{ state, body, headers }] = await small.shows(() => true);
-    h.equal([state, body.body, headers.HttpStatus, (await small.direct("b", 201)).status], ["failed", "a", "422", 201]);
-    h.equal([await large.offline.flush(), large.offline.unsent.getSnapshot()], [1, undefined]);
-    h.equal((await f.failure(() => small.offline.cancel({}))).code, "LoadFailed");
-  }), names);
-});
+withPages(
+  "after a reload without the engine, unsent lists what it can, and a failed request holds up nothing",
+  1,
+  async ([page]) => {
+    const names = await page.step(
+      withFetch(async (_, f) => {
+        const apps = [f.open(), f.open()];
+        for (const [index, { direct, next, shows }] of apps.entries()) {
+          await direct("a".repeat(1 + 10_000 * index));
+          (await next()).answer(422);
+          await shows(([row]) => row.state === "failed");
+        }
+        return apps.map(({ name }) => name);
+      }),
+    );
+    await page.reload();
+    await page.run(
+      withFetch(async (h, f, _, names) => {
+        const [small, large] = names.map((name) => f.open({ name, ...f.NO_ENGINE }));
+        const [{ state, body, headers }] = await small.shows(() => true);
+        h.equal(
+          [state, body.body, headers.HttpStatus, (await small.direct("b", 201)).status],
+          ["failed", "a", "422", 201],
+        );
+        h.equal([await large.offline.flush(), large.offline.unsent.getSnapshot()], [1, undefined]);
+        h.equal((await f.failure(() => small.offline.cancel({}))).code, "LoadFailed");
+      }),
+      names,
+    );
+  },
+);
 
 check("one more request rereads no record of those that the engine has", async (h, f) => {
   // The poll reads them all.
@@ -195,12 +265,23 @@ check("one more request rereads no record of those that the engine has", async (
     await offline.retry({ key: "none" });
   };
   let most;
-  h.patch(IDBObjectStore.prototype, "getAll", (original) => function (...call) {
-    const request = original.apply(this, call);
-    if (this.name === "requests") request.addEventListener("success", () => { most = Math.max(most, request.result.length); });
-    return request;
-  });
-  for (const [more, total] of [[7, 9], [80, 90]]) {
+  h.patch(
+    IDBObjectStore.prototype,
+    "getAll",
+    (original) =>
+      function (...call) {
+        const request = original.apply(this, call);
+        if (this.name === "requests")
+          request.addEventListener("success", () => {
+            most = Math.max(most, request.result.length);
+          });
+        return request;
+      },
+  );
+  for (const [more, total] of [
+    [7, 9],
+    [80, 90],
+  ]) {
     await queue(more);
     most = 0;
     await queue(1);

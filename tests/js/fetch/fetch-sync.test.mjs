@@ -13,17 +13,26 @@ function reportEvents() {
   const { prototype } = globalThis.SyncEvent;
   const { waitUntil } = prototype;
   prototype.waitUntil = function (work) {
-    const ended = work.then(() => "done", ({ message }) => message);
-    waitUntil.call(this, ended.then((how) => fetch(`/event?${encodeURIComponent(how)}`)).then(() => work));
+    const ended = work.then(
+      () => "done",
+      ({ message }) => message,
+    );
+    waitUntil.call(
+      this,
+      ended.then((how) => fetch(`/event?${encodeURIComponent(how)}`)).then(() => work),
+    );
   };
 }
 
-const eventsAt = ({ downloads }) => downloads.filter(({ path }) => path.startsWith("/event?")).map(({ path }) => decodeURIComponent(path.split("?")[1]));
+const eventsAt = ({ downloads }) =>
+  downloads.filter(({ path }) => path.startsWith("/event?")).map(({ path }) => decodeURIComponent(path.split("?")[1]));
 
 function handle({ url }, response) {
   if (url === "/") return response.writeHead(200, { "Content-Type": "text/html" }).end("<title>Notes</title>");
   if (url !== "/module.js" && url !== "/classic.js") return false;
-  return response.writeHead(200, { "Content-Type": "text/javascript" }).end(`${read(`tests/js/fixtures/fetch-sync${url}`)}(${reportEvents})();`);
+  return response
+    .writeHead(200, { "Content-Type": "text/javascript" })
+    .end(`${read(`tests/js/fixtures/fetch-sync${url}`)}(${reportEvents})();`);
 }
 
 const files = await serve({ mounts: { "/pkg/": await packedPackage() }, handle });
@@ -36,29 +45,46 @@ async function visit(t, type, options) {
   t.after(() => context.close());
   const site = await siteOf(t, files.url);
   const page = await openPage(context, site.url, { allow: ["/api/notes"] });
-  await page.evaluate(async (type, options) => {
-    const { createOfflineFetch } = await import("/pkg/dist/fetch.js");
-    globalThis.offline = createOfflineFetch("notes", { match: "/api/notes", wait: Infinity, ...options });
-    globalThis.save = async (body) => (await globalThis.offline.fetch("/api/notes", { method: "POST", body })).status;
-    await navigator.serviceWorker.register(`/${type}.js`, { type });
-    await navigator.serviceWorker.ready;
-  }, type, options);
+  await page.evaluate(
+    async (type, options) => {
+      const { createOfflineFetch } = await import("/pkg/dist/fetch.js");
+      globalThis.offline = createOfflineFetch("notes", { match: "/api/notes", wait: Infinity, ...options });
+      globalThis.save = async (body) => (await globalThis.offline.fetch("/api/notes", { method: "POST", body })).status;
+      await navigator.serviceWorker.register(`/${type}.js`, { type });
+      await navigator.serviceWorker.ready;
+    },
+    type,
+    options,
+  );
   return { context, site, page };
 }
 
 async function assertSent(site, bodies) {
   await site.until(() => eventsAt(site).includes("done"));
-  assert.deepEqual(site.accepted.map(({ body }) => body), bodies);
-  assert.equal(new Set(site.writes.map(({ key }) => key)).size, new Set(site.writes.map(({ body }) => body)).size, "each request keeps its key");
+  assert.deepEqual(
+    site.accepted.map(({ body }) => body),
+    bodies,
+  );
+  assert.equal(
+    new Set(site.writes.map(({ key }) => key)).size,
+    new Set(site.writes.map(({ body }) => body)).size,
+    "each request keeps its key",
+  );
 }
 
 for (const type of ["module", "classic"]) {
-  for (const [engine, options] of [["has loaded", {}], ["can't load", { wasm: "/" }]]) {
+  for (const [engine, options] of [
+    ["has loaded", {}],
+    ["can't load", { wasm: "/" }],
+  ]) {
     test(`${type} worker, a tab whose engine ${engine}: the event fails while requests remain, and a later one sends them with no tab open`, async (t) => {
       const { context, site, page } = await visit(t, type, options);
       site.answer = () => [503];
       assert.deepEqual(await page.evaluate('Promise.all(["a", "b"].map(save))'), [202, 202]);
-      assert.equal(await page.evaluate("offline.broker().then(({ name }) => name, ({ code }) => code)"), options.wasm ? "LoadFailed" : "notes");
+      assert.equal(
+        await page.evaluate("offline.broker().then(({ name }) => name, ({ code }) => code)"),
+        options.wasm ? "LoadFailed" : "notes",
+      );
       assert.match(await site.until(() => eventsAt(site)[0]), /2 queued by createOfflineFetch/);
       await page.close();
       const sync = await stopWorker(context, site.url);

@@ -5,32 +5,55 @@ import { withStaging } from "../fixtures/staging-tests.mjs";
 // It does so only if the tab is the last of its process, as in a fresh browser.
 if (browserName === "firefox") launchWith({});
 
-withPages("a tab that closes between two writes of a relay's commit loses no message", 1, async ([staying]) => {
-  const closing = await newPage();
-  const names = await staying.step(withStaging(async (h, _, t) => {
-    const [broker, app, channel] = [await t.openWith(), new t.App(), new BroadcastChannel("writing")];
-    await app.stage([1, 2, 3]);
-    h.afterwards(() => channel.close());
-    Object.assign(h.state, { broker, app, writing: new Promise((resolve) => { channel.onmessage = () => resolve(); }) });
-    return [broker.name, app.source];
-  }));
-  await closing.step(withStaging(async (h, _, t, [name, source]) => {
-    const broker = await t.openWith(undefined, {}, name);
-    h.patch(IDBObjectStore.prototype, "put", (original) => function (...given) {
-      if (this.name !== "messages") return original.apply(this, given);
-      new BroadcastChannel("writing").postMessage(0);
-      // The checkpoint is written. Firefox ends this loop when the tab closes.
-      for (;;);
+withPages(
+  "a tab that closes between two writes of a relay's commit loses no message",
+  1,
+  async ([staying]) => {
+    const closing = await newPage();
+    const names = await staying.step(
+      withStaging(async (h, _, t) => {
+        const [broker, app, channel] = [await t.openWith(), new t.App(), new BroadcastChannel("writing")];
+        await app.stage([1, 2, 3]);
+        h.afterwards(() => channel.close());
+        Object.assign(h.state, {
+          broker,
+          app,
+          writing: new Promise((resolve) => {
+            channel.onmessage = () => resolve();
+          }),
+        });
+        return [broker.name, app.source];
+      }),
+    );
+    await closing.step(
+      withStaging(async (h, _, t, [name, source]) => {
+        const broker = await t.openWith(undefined, {}, name);
+        h.patch(
+          IDBObjectStore.prototype,
+          "put",
+          (original) =>
+            function (...given) {
+              if (this.name !== "messages") return original.apply(this, given);
+              new BroadcastChannel("writing").postMessage(0);
+              // The checkpoint is written. Firefox ends this loop when the tab closes.
+              for (;;);
+            },
+        );
+        h.state.start = Object.assign(new BroadcastChannel("start"), { onmessage: () => broker.relay(source) });
+      }),
+      names,
+    );
+    await staying.step((h) => {
+      new BroadcastChannel("start").postMessage(0);
+      return h.state.writing;
     });
-    h.state.start = Object.assign(new BroadcastChannel("start"), { onmessage: () => broker.relay(source) });
-  }), names);
-  await staying.step((h) => {
-    new BroadcastChannel("start").postMessage(0);
-    return h.state.writing;
-  });
-  await closing.close();
-  await staying.run(withStaging(async (h, _, t) => {
-    await t.relayOnce(h.state.broker, h.state.app.source);
-    h.equal([await t.bodiesIn(h.state.broker), await h.state.app.keys()], [[1, 2, 3], []]);
-  }));
-}, { only: "firefox" });
+    await closing.close();
+    await staying.run(
+      withStaging(async (h, _, t) => {
+        await t.relayOnce(h.state.broker, h.state.app.source);
+        h.equal([await t.bodiesIn(h.state.broker), await h.state.app.keys()], [[1, 2, 3], []]);
+      }),
+    );
+  },
+  { only: "firefox" },
+);

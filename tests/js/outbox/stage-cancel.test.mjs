@@ -9,34 +9,50 @@ import { inStagingPage, withStaging } from "../fixtures/staging-tests.mjs";
 import { bundle } from "../support/example.mjs";
 import { ROOT } from "../support/paths.mjs";
 
-inStagingPage("a child is held if it was staged before its parent was cancelled, even within one millisecond or with a test clock", async (h, pb, t) => {
-  h.stopClock();
-  const { testClock } = await import("pocket-broker/testing");
-  const fail = (broker) => broker.drain("parents", () => { throw new pb.UnrecoverableError("refused"); });
-  const cases = [
-    ["failed", (broker) => broker.cancel("parents", { key: 1 })],
-    ["failed", (broker) => broker.cancel("parents", {}), { delay: 1_000 }],
-    ["failed", (broker, messageId) => broker.cancel("parents", { messageId })],
-    ["failed", (broker, messageId) => fail(broker).then(() => broker.discardFailed({ messageId }))],
-    ["failed", (broker) => fail(broker).then(() => broker.receive("error"))],
-    ["ready", (broker) => broker.enqueue("parents", "new", { key: 1, replace: true })],
-    ["ready", (broker) => broker.receive("parents").then(() => broker.cancel("parents", { key: 1 }))],
-  ];
-  for (const [index, [state, end, options]] of cases.entries()) {
-    const [broker, app] = [await t.openWith({ mail: {}, parents: {} }, index % 2 ? { clock: testClock(5_000) } : {}), new t.App()];
-    h.collect(broker, "message-failed");
-    const [parent, after] = [await broker.enqueue("parents", "parent", { key: 1, ...options }), { queue: "parents", key: 1 }];
-    await broker.enqueue("mail", "replaced", { key: "heir", after });
-    await app.stage(["before"], "mail", { key: "before", after });
-    await app.stage(["heir"], "mail", { key: "heir", replace: true });
-    await end(broker, parent);
-    await app.stage(["after"], "mail", { key: "after", after });
-    await t.relayOnce(broker, app.source);
-    const rows = await broker.pending("mail").toArray();
-    h.equal(rows.map((row) => row.state), [state, state, "ready"], String(end));
-    if (state === "failed") h.match(rows[0].lastError, /^DependencyCancelled/);
-  }
-});
+inStagingPage(
+  "a child is held if it was staged before its parent was cancelled, even within one millisecond or with a test clock",
+  async (h, pb, t) => {
+    h.stopClock();
+    const { testClock } = await import("pocket-broker/testing");
+    const fail = (broker) =>
+      broker.drain("parents", () => {
+        throw new pb.UnrecoverableError("refused");
+      });
+    const cases = [
+      ["failed", (broker) => broker.cancel("parents", { key: 1 })],
+      ["failed", (broker) => broker.cancel("parents", {}), { delay: 1_000 }],
+      ["failed", (broker, messageId) => broker.cancel("parents", { messageId })],
+      ["failed", (broker, messageId) => fail(broker).then(() => broker.discardFailed({ messageId }))],
+      ["failed", (broker) => fail(broker).then(() => broker.receive("error"))],
+      ["ready", (broker) => broker.enqueue("parents", "new", { key: 1, replace: true })],
+      ["ready", (broker) => broker.receive("parents").then(() => broker.cancel("parents", { key: 1 }))],
+    ];
+    for (const [index, [state, end, options]] of cases.entries()) {
+      const [broker, app] = [
+        await t.openWith({ mail: {}, parents: {} }, index % 2 ? { clock: testClock(5_000) } : {}),
+        new t.App(),
+      ];
+      h.collect(broker, "message-failed");
+      const [parent, after] = [
+        await broker.enqueue("parents", "parent", { key: 1, ...options }),
+        { queue: "parents", key: 1 },
+      ];
+      await broker.enqueue("mail", "replaced", { key: "heir", after });
+      await app.stage(["before"], "mail", { key: "before", after });
+      await app.stage(["heir"], "mail", { key: "heir", replace: true });
+      await end(broker, parent);
+      await app.stage(["after"], "mail", { key: "after", after });
+      await t.relayOnce(broker, app.source);
+      const rows = await broker.pending("mail").toArray();
+      h.equal(
+        rows.map((row) => row.state),
+        [state, state, "ready"],
+        String(end),
+      );
+      if (state === "failed") h.match(rows[0].lastError, /^DependencyCancelled/);
+    }
+  },
+);
 
 inStagingPage("a staged cancel runs once, although the relay dies before its delete", async (h, _, t) => {
   const [broker, app] = [await t.openWith(), new t.App()];
@@ -48,76 +64,132 @@ inStagingPage("a staged cancel runs once, although the relay dies before its del
   restore();
   await broker.enqueue("mail", "new", { key: 1 });
   await t.relayOnce(broker, app.source);
-  h.equal([h.bodies(await broker.pending("mail").toArray()), await broker.count("error"), await app.keys()], [["new"], 1, []]);
+  h.equal(
+    [h.bodies(await broker.pending("mail").toArray()), await broker.count("error"), await app.keys()],
+    [["new"], 1, []],
+  );
 });
 
-inStagingPage("a staged cancel passes the records that wait for a full queue, and removes those of its key", async (h, _, t) => {
-  const [broker, app] = [await t.openWith({ mail: { maxLength: 1, keepOutcomes: 60_000 } }), new t.App()];
-  h.collect(broker, "message-failed");
-  await app.stage(["in the queue"], "mail", { key: 1 });
-  await app.stage(["child"], "mail", { key: 2, after: 1 });
-  const ids = await app.stage(Array(40).fill("staged"), "mail", { key: 1 });
-  const relay = broker.relay(app.source);
-  await h.until(async () => (await app.keys()).length === 41);
-  await app.cancel(1);
-  await app.stage(["later"], "mail", { key: 1 });
-  await h.until(async () => (await app.keys()).length === 1);
-  h.equal([(await broker.pending("mail").first()).state, (await broker.outcome("mail", ids[39])).state], ["failed", "cancelled"]);
-  await app.cancel(2);
-  await relay.idle();
-  h.equal(await t.bodiesIn(broker), ["later"]);
-});
+inStagingPage(
+  "a staged cancel passes the records that wait for a full queue, and removes those of its key",
+  async (h, _, t) => {
+    const [broker, app] = [await t.openWith({ mail: { maxLength: 1, keepOutcomes: 60_000 } }), new t.App()];
+    h.collect(broker, "message-failed");
+    await app.stage(["in the queue"], "mail", { key: 1 });
+    await app.stage(["child"], "mail", { key: 2, after: 1 });
+    const ids = await app.stage(Array(40).fill("staged"), "mail", { key: 1 });
+    const relay = broker.relay(app.source);
+    await h.until(async () => (await app.keys()).length === 41);
+    await app.cancel(1);
+    await app.stage(["later"], "mail", { key: 1 });
+    await h.until(async () => (await app.keys()).length === 1);
+    h.equal(
+      [(await broker.pending("mail").first()).state, (await broker.outcome("mail", ids[39])).state],
+      ["failed", "cancelled"],
+    );
+    await app.cancel(2);
+    await relay.idle();
+    h.equal(await t.bodiesIn(broker), ["later"]);
+  },
+);
 
-inStagingPage("the staged replacement of a failed parent passes its children that wait for a full queue", async (h, pb, t) => {
-  const [broker, app] = [await t.openWith({ mail: { maxLength: 2 } }), new t.App()];
-  h.collect(broker, "message-failed");
-  await app.stage(["wrong"], "mail", { key: "parent" });
-  await app.stage(Array(20).fill("child"), "mail", { key: "child", after: "parent" });
-  const handled = [];
-  const activation = broker.activate("mail", ([{ body }]) => {
-    if (body === "wrong") throw new pb.UnrecoverableError(body);
-    handled.push(body);
-  });
-  const relay = broker.relay(app.source);
-  await h.until(async () => (await app.keys()).length === 18);
-  await app.stage(["right"], "mail", { key: "parent", replace: true });
-  await relay.idle();
-  await activation.idle();
-  h.equal([handled, await broker.failed().toArray()], [["right", ...Array(20).fill("child")], []]);
-});
+inStagingPage(
+  "the staged replacement of a failed parent passes its children that wait for a full queue",
+  async (h, pb, t) => {
+    const [broker, app] = [await t.openWith({ mail: { maxLength: 2 } }), new t.App()];
+    h.collect(broker, "message-failed");
+    await app.stage(["wrong"], "mail", { key: "parent" });
+    await app.stage(Array(20).fill("child"), "mail", { key: "child", after: "parent" });
+    const handled = [];
+    const activation = broker.activate("mail", ([{ body }]) => {
+      if (body === "wrong") throw new pb.UnrecoverableError(body);
+      handled.push(body);
+    });
+    const relay = broker.relay(app.source);
+    await h.until(async () => (await app.keys()).length === 18);
+    await app.stage(["right"], "mail", { key: "parent", replace: true });
+    await relay.idle();
+    await activation.idle();
+    h.equal([handled, await broker.failed().toArray()], [["right", ...Array(20).fill("child")], []]);
+  },
+);
 
 inStagingPage("stageCancel refuses anything but a store, a queue and a key", async (h, _, t) => {
-  const store = { add() { throw new Error("Nothing may be written."); } };
-  const filters = [undefined, null, "a", {}, { key: null }, { key: NaN }, { key: "x".repeat(1_025) }, { key: 1, messageId: undefined }, { key: 1, state: "failed" }];
-  for (const given of [[null, "mail", { key: 1 }], [store, "", { key: 1 }], ...filters.map((filter) => [store, "mail", filter])]) {
+  const store = {
+    add() {
+      throw new Error("Nothing may be written.");
+    },
+  };
+  const filters = [
+    undefined,
+    null,
+    "a",
+    {},
+    { key: null },
+    { key: NaN },
+    { key: "x".repeat(1_025) },
+    { key: 1, messageId: undefined },
+    { key: 1, state: "failed" },
+  ];
+  for (const given of [
+    [null, "mail", { key: 1 }],
+    [store, "", { key: 1 }],
+    ...filters.map((filter) => [store, "mail", filter]),
+  ]) {
     h.equal(await t.stageCancel(...given).catch(({ code }) => code), "InvalidArgument");
   }
 });
 
-inStagingPage("a saved cancel of format 3 acts at its place", async (h, pb, t, saved) => {
-  const [broker, app] = [await t.openWith(), new t.App(await (await import("/fixtures/database.mjs")).restore(pb.decodeBody(saved).database))];
-  h.collect(broker, "message-failed");
-  await t.relayOnce(broker, app.source);
-  h.equal((await broker.pending("mail").toArray()).map(({ body, state }) => [body, state]), [["child", "failed"], ["later", "ready"]]);
-}, { argument: JSON.parse(gunzipSync(readFileSync(new URL("../fixtures/schemas/staged-3.json.gz", import.meta.url)))) });
+inStagingPage(
+  "a saved cancel of format 3 acts at its place",
+  async (h, pb, t, saved) => {
+    const [broker, app] = [
+      await t.openWith(),
+      new t.App(await (await import("/fixtures/database.mjs")).restore(pb.decodeBody(saved).database)),
+    ];
+    h.collect(broker, "message-failed");
+    await t.relayOnce(broker, app.source);
+    h.equal(
+      (await broker.pending("mail").toArray()).map(({ body, state }) => [body, state]),
+      [
+        ["child", "failed"],
+        ["later", "ready"],
+      ],
+    );
+  },
+  { argument: JSON.parse(gunzipSync(readFileSync(new URL("../fixtures/schemas/staged-3.json.gz", import.meta.url)))) },
+);
 
 /** A release from before staged format 3. */
 const RELEASE = "60f9f05d08bd8b2990428ee86dab044cdfd94a72";
 const sources = spawnSync("git", ["archive", RELEASE, "pkg/src"], { cwd: ROOT, maxBuffer: 1 << 26 });
 
-withPages("the released relay leaves a cancel staged, with the records behind it", 1, async ([page]) => {
-  const folder = mkdtempSync(join(tmpdir(), "released-relay-"));
-  try {
-    execFileSync("tar", ["-x", "-C", folder], { input: sources.stdout });
-    scripts.set("/released-relay.js", await bundle(`export { Passes } from ${JSON.stringify(join(folder, "pkg/src/features/relay/pass.ts"))};`));
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
-  await page.run(withStaging(async (h, _, t) => {
-    const [{ Passes }, app] = [await import("/released-relay.js"), new t.App()];
-    await app.cancel(1);
-    await app.stage(["later"]);
-    // It has no broker, so any attempt to commit would fail with another error.
-    h.equal([await new Passes({}, app.source).run().catch(({ code }) => code), await app.keys()], ["VersionTooNew", [1, 2]]);
-  }));
-}, { skip: sources.status !== 0 && "needs the git history" });
+withPages(
+  "the released relay leaves a cancel staged, with the records behind it",
+  1,
+  async ([page]) => {
+    const folder = mkdtempSync(join(tmpdir(), "released-relay-"));
+    try {
+      execFileSync("tar", ["-x", "-C", folder], { input: sources.stdout });
+      scripts.set(
+        "/released-relay.js",
+        await bundle(`export { Passes } from ${JSON.stringify(join(folder, "pkg/src/features/relay/pass.ts"))};`),
+      );
+    } finally {
+      rmSync(folder, { recursive: true });
+    }
+    await page.run(
+      withStaging(async (h, _, t) => {
+        const [{ Passes }, app] = [await import("/released-relay.js"), new t.App()];
+        await app.cancel(1);
+        await app.stage(["later"]);
+        // It has no broker, so any attempt to commit would fail with another error.
+        h.equal(
+          [await new Passes({}, app.source).run().catch(({ code }) => code), await app.keys()],
+          ["VersionTooNew", [1, 2]],
+        );
+      }),
+    );
+  },
+  { skip: sources.status !== 0 && "needs the git history" },
+);

@@ -16,29 +16,39 @@ inStagingPage("a broker replaces a connection whose transactions abort because i
   const seen = h.spy();
   const broker = await t.openWith();
   const dead = [...seen.databases];
-  h.patch(IDBDatabase.prototype, "transaction", (original) => function (...given) {
-    const transaction = original.apply(this, given);
-    if (!dead.includes(this)) return transaction;
-    queueMicrotask(() => transaction.abort());
-    return Object.defineProperty(transaction, "error", { value: new DOMException("Connection to Indexed Database server lost.", "UnknownError") });
-  });
+  h.patch(
+    IDBDatabase.prototype,
+    "transaction",
+    (original) =>
+      function (...given) {
+        const transaction = original.apply(this, given);
+        if (!dead.includes(this)) return transaction;
+        queueMicrotask(() => transaction.abort());
+        return Object.defineProperty(transaction, "error", {
+          value: new DOMException("Connection to Indexed Database server lost.", "UnknownError"),
+        });
+      },
+  );
   await broker.enqueue("mail", "after");
   h.equal(await t.bodiesIn(broker), ["after"]);
 });
 
-inStagingPage("an outbox replaces such a connection once, and keeps the order and the bodies of its calls", async (h, pb, t) => {
-  const broker = await t.openWith();
-  h.afterwards(() => pb.deleteBroker(broker.name));
-  const seen = h.spy();
-  const outbox = await t.openOutbox(broker.name);
-  const dead = (await import("/fixtures/dead-connections.mjs")).kill(seen);
-  const body = { n: 1 };
-  const calls = [outbox.enqueue("mail", body), outbox.enqueue("mail", { n: 2 }), outbox.count()];
-  body.n = 0;
-  h.equal([(await Promise.all(calls))[2], seen.databases.length], [2, dead + 1]);
-  await t.relayOnce(broker);
-  h.equal(await t.bodiesIn(broker), [{ n: 1 }, { n: 2 }]);
-});
+inStagingPage(
+  "an outbox replaces such a connection once, and keeps the order and the bodies of its calls",
+  async (h, pb, t) => {
+    const broker = await t.openWith();
+    h.afterwards(() => pb.deleteBroker(broker.name));
+    const seen = h.spy();
+    const outbox = await t.openOutbox(broker.name);
+    const dead = (await import("/fixtures/dead-connections.mjs")).kill(seen);
+    const body = { n: 1 };
+    const calls = [outbox.enqueue("mail", body), outbox.enqueue("mail", { n: 2 }), outbox.count()];
+    body.n = 0;
+    h.equal([(await Promise.all(calls))[2], seen.databases.length], [2, dead + 1]);
+    await t.relayOnce(broker);
+    h.equal(await t.bodiesIn(broker), [{ n: 1 }, { n: 2 }]);
+  },
+);
 
 inStagingPage("a relay whose connection is lost during a pass has another in the next", async (h, _, t) => {
   const { codec, frozen, wake } = t.freezingCodec("one");

@@ -2,46 +2,70 @@
 import { open, whileFull, withQuota } from "../fixtures/quota-tests.mjs";
 import { onlyInTestAll } from "../support/quick.mjs";
 
-const enqueue = (page, count, bytes, options = {}) => page.step(async (h, _, [count, bytes, options]) => {
-  const { noise } = await import("/fixtures/database.mjs");
-  const { toStoredRequest } = await import("/pkg/dist/http.js");
-  const request = await toStoredRequest(new Request("/api/x", { method: "PUT", body: new Blob([noise(bytes)]) }));
-  await Promise.all(Array.from({ length: count }, (_, n) => h.state.broker.enqueue("requests", request, { key: `k${n}`, ...options })));
-}, [count, bytes, options]);
+const enqueue = (page, count, bytes, options = {}) =>
+  page.step(
+    async (h, _, [count, bytes, options]) => {
+      const { noise } = await import("/fixtures/database.mjs");
+      const { toStoredRequest } = await import("/pkg/dist/http.js");
+      const request = await toStoredRequest(new Request("/api/x", { method: "PUT", body: new Blob([noise(bytes)]) }));
+      await Promise.all(
+        Array.from({ length: count }, (_, n) =>
+          h.state.broker.enqueue("requests", request, { key: `k${n}`, ...options }),
+        ),
+      );
+    },
+    [count, bytes, options],
+  );
 
-const send = (page, count) => page.step(async (h, _, count) => {
-  const { replay } = await import("/pkg/dist/http.js");
-  let sent = 0;
-  const fetch = async () => Response.json(++sent);
-  h.equal([await h.state.broker.drain("requests", replay({ fetch })), sent], [{ handled: count, failed: 0, remaining: 0 }, count]);
-}, count);
+const send = (page, count) =>
+  page.step(async (h, _, count) => {
+    const { replay } = await import("/pkg/dist/http.js");
+    let sent = 0;
+    const fetch = async () => Response.json(++sent);
+    h.equal(
+      [await h.state.broker.drain("requests", replay({ fetch })), sent],
+      [{ handled: count, failed: 0, remaining: 0 }, count],
+    );
+  }, count);
 
-const cancel = (page, count) => page.step(async (h, _, count) => {
-  for (let n = 0; n < count; n += 1) h.equal(await h.state.broker.cancel("requests", { key: `k${n}` }), 1);
-}, count);
+const cancel = (page, count) =>
+  page.step(async (h, _, count) => {
+    for (let n = 0; n < count; n += 1) h.equal(await h.state.broker.cancel("requests", { key: `k${n}` }), 1);
+  }, count);
 
-for (const [verb, finish] of [["sent", send], ["cancelled", cancel]]) {
+for (const [verb, finish] of [
+  ["sent", send],
+  ["cancelled", cancel],
+]) {
   for (const bytes of [300_000, 100]) {
-    withQuota(`with the quota full, eight requests of ${bytes} bytes can be ${verb}, each time and after a reload`, async (page, name) => {
-      for (const reloads of [false, false, true]) {
-        await enqueue(page, 8, bytes);
-        await whileFull(page, async () => {
-          if (reloads) await page.reload().then(() => open(page, name));
-          await finish(page, 8);
-        });
-      }
-    }, { skip: (finish !== send || bytes === 100) && onlyInTestAll });
+    withQuota(
+      `with the quota full, eight requests of ${bytes} bytes can be ${verb}, each time and after a reload`,
+      async (page, name) => {
+        for (const reloads of [false, false, true]) {
+          await enqueue(page, 8, bytes);
+          await whileFull(page, async () => {
+            if (reloads) await page.reload().then(() => open(page, name));
+            await finish(page, 8);
+          });
+        }
+      },
+      { skip: (finish !== send || bytes === 100) && onlyInTestAll },
+    );
   }
 }
 
-withQuota("with the quota full, a backlog is sent whose commits write more than the reserve holds", async (page, name) => {
-  await enqueue(page, 600, 100);
-  await whileFull(page, () => send(page, 600));
-  await page.run(async (h, pb, name) => {
-    await pb.deleteBroker(name);
-    h.equal(await indexedDB.databases(), []);
-  }, name);
-}, { skip: onlyInTestAll, timeout: 200_000 });
+withQuota(
+  "with the quota full, a backlog is sent whose commits write more than the reserve holds",
+  async (page, name) => {
+    await enqueue(page, 600, 100);
+    await whileFull(page, () => send(page, 600));
+    await page.run(async (h, pb, name) => {
+      await pb.deleteBroker(name);
+      h.equal(await indexedDB.databases(), []);
+    }, name);
+  },
+  { skip: onlyInTestAll, timeout: 200_000 },
+);
 
 withQuota("new messages do not get the space that a cancel has released from the reserve", async (page) => {
   await enqueue(page, 1, 100);
@@ -50,30 +74,46 @@ withQuota("new messages do not get the space that a cancel has released from the
     await page.run(async (h) => {
       const { noise } = await import("/fixtures/database.mjs");
       const { broker } = h.state;
-      const isStored = await broker.enqueue("requests", noise(70_000)).then(() => true, ({ code }) => h.equal(code, "QuotaExceeded"));
+      const isStored = await broker.enqueue("requests", noise(70_000)).then(
+        () => true,
+        ({ code }) => h.equal(code, "QuotaExceeded"),
+      );
       // A compaction may have made room for both.
-      if (isStored) h.equal(await h.done((await h.raw(broker.name)).transaction("journal").objectStore("journal").count()), 4);
+      if (isStored)
+        h.equal(await h.done((await h.raw(broker.name)).transaction("journal").objectStore("journal").count()), 4);
     });
   });
 });
 
-withQuota("a video that takes most of the quota is rescheduled, dispatched, refused, retried and sent", async (page) => {
-  await enqueue(page, 1, 6_000_000, { delay: 3_600_000 });
-  await page.run(async (h) => {
-    const { replay } = await import("/pkg/dist/http.js");
-    const { broker } = h.state;
-    h.collect(broker, "message-failed");
-    await broker.delayed.reschedule((await broker.pending("requests").first()).messageId, Date.now() - 1);
-    await broker.poll();
-    const sizes = [];
-    const answer = (status) => broker.drain("requests", replay({ fetch: async (...request) => {
-      sizes.push((await new Request(...request).arrayBuffer()).byteLength);
-      return new Response(null, { status });
-    } }));
-    await answer(413);
-    h.equal([(await broker.failed().toArray()).length, await broker.retryNow("requests", { state: "failed" })], [1, 1]);
-    await answer(204);
-    const { stores } = await (await import("/fixtures/database.mjs")).dump(broker.name);
-    h.equal([sizes, stores.bodies.records], [[6_000_000, 6_000_000], []]);
-  });
-});
+withQuota(
+  "a video that takes most of the quota is rescheduled, dispatched, refused, retried and sent",
+  async (page) => {
+    await enqueue(page, 1, 6_000_000, { delay: 3_600_000 });
+    await page.run(async (h) => {
+      const { replay } = await import("/pkg/dist/http.js");
+      const { broker } = h.state;
+      h.collect(broker, "message-failed");
+      await broker.delayed.reschedule((await broker.pending("requests").first()).messageId, Date.now() - 1);
+      await broker.poll();
+      const sizes = [];
+      const answer = (status) =>
+        broker.drain(
+          "requests",
+          replay({
+            fetch: async (...request) => {
+              sizes.push((await new Request(...request).arrayBuffer()).byteLength);
+              return new Response(null, { status });
+            },
+          }),
+        );
+      await answer(413);
+      h.equal(
+        [(await broker.failed().toArray()).length, await broker.retryNow("requests", { state: "failed" })],
+        [1, 1],
+      );
+      await answer(204);
+      const { stores } = await (await import("/fixtures/database.mjs")).dump(broker.name);
+      h.equal([sizes, stores.bodies.records], [[6_000_000, 6_000_000], []]);
+    });
+  },
+);

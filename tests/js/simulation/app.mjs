@@ -32,8 +32,13 @@ export class App {
 
   async #start() {
     const { api, window } = this.tab;
-    const { settings: { queues, maxLength, keepOutcomes }, log } = this.#world;
-    const definitions = { queues: Object.fromEntries(queues.map((queue) => [queue, { maxLength, ...(keepOutcomes && { keepOutcomes }) }])) };
+    const {
+      settings: { queues, maxLength, keepOutcomes },
+      log,
+    } = this.#world;
+    const definitions = {
+      queues: Object.fromEntries(queues.map((queue) => [queue, { maxLength, ...(keepOutcomes && { keepOutcomes }) }])),
+    };
     const { error } = await this.call("opening", async () => {
       this.database ??= await resultOf(window.indexedDB.open(SOURCE.database));
       this.broker = await api.openBroker("field", { wasm: WASM, definitions });
@@ -45,13 +50,31 @@ export class App {
   }
 
   activate() {
-    const { settings: { queues, faults, readsParents, reportsProgress, maxReaders, top, policy, maxServerFailures, hasQuirks }, violate } = this.#world;
-    const request = readsParents || reportsProgress || faults.includes("a callback that asks for waits") ? ({ url }, _, tx) => this.#prepare(url, tx) : undefined;
-    const options = !hasQuirks ? { request } : {
-      ...quirkyOptions(this.#world, this.tab),
-      headers: { authorization: "token", accept: "*/*" },
-      request: (given, { body }, tx) => this.#prepare(given.url, tx).then(() => withoutToken(given, body.body)),
-    };
+    const {
+      settings: {
+        queues,
+        faults,
+        readsParents,
+        reportsProgress,
+        maxReaders,
+        top,
+        policy,
+        maxServerFailures,
+        hasQuirks,
+      },
+      violate,
+    } = this.#world;
+    const request =
+      readsParents || reportsProgress || faults.includes("a callback that asks for waits")
+        ? ({ url }, _, tx) => this.#prepare(url, tx)
+        : undefined;
+    const options = !hasQuirks
+      ? { request }
+      : {
+          ...quirkyOptions(this.#world, this.tab),
+          headers: { authorization: "token", accept: "*/*" },
+          request: (given, { body }, tx) => this.#prepare(given.url, tx).then(() => withoutToken(given, body.body)),
+        };
     let handler = this.tab.api.replay(options);
     try {
       if (maxServerFailures) handler = this.tab.api.replay({ ...options, maxServerFailures });
@@ -59,7 +82,9 @@ export class App {
       // The run goes on, to show what a build without the option does.
       violate("error: option refused", error.message);
     }
-    this.activations = queues.map((queue) => this.broker.activate(queue, handler, { maxReaders, top, recoverability: { finally: policy } }));
+    this.activations = queues.map((queue) =>
+      this.broker.activate(queue, handler, { maxReaders, top, recoverability: { finally: policy } }),
+    );
     for (const activation of this.activations) this.#mustLast("an activation", activation);
     this.isActive = true;
   }
@@ -87,27 +112,35 @@ export class App {
 
   /** @type {(what: string, task: {done: Promise<void>}) => void} */
   #mustLast = (what, { done }) => {
-    done.catch((error) => this.tab.isClosed || this.#world.violate("error: stopped", `${what} of ${this.tab.name}: ${error}`));
+    done.catch(
+      (error) => this.tab.isClosed || this.#world.violate("error: stopped", `${what} of ${this.tab.name}: ${error}`),
+    );
   };
 
   /**
    * Makes a call that must settle, and may fail only for lack of room. The result is empty if the tab closes first.
    * @type {<T>(what: string, work: () => Promise<T>) => Promise<{value?: T, error?: Error}>}
    */
-  call = (what, work) => new Promise((resolve) => {
-    const { clock, log, violate } = this.#world;
-    const limit = this.tab.after(HUNG, () => {
-      violate("error: hung", `${what} in ${this.tab.name}`);
-      resolve({});
+  call = (what, work) =>
+    new Promise((resolve) => {
+      const { clock, log, violate } = this.#world;
+      const limit = this.tab.after(HUNG, () => {
+        violate("error: hung", `${what} in ${this.tab.name}`);
+        resolve({});
+      });
+      this.tab.onClose(() => resolve({}));
+      work()
+        .then(
+          (value) => resolve({ value }),
+          (error) => {
+            if (this.tab.isClosed) return;
+            log(`${this.tab.name}: ${what} fails with ${error}`);
+            if (!["QuotaExceeded", "QueueFull"].includes(error.code)) violate("error: rejected", `${what}: ${error}`);
+            resolve({ error });
+          },
+        )
+        .finally(() => clock.cancel(limit));
     });
-    this.tab.onClose(() => resolve({}));
-    work().then((value) => resolve({ value }), (error) => {
-      if (this.tab.isClosed) return;
-      log(`${this.tab.name}: ${what} fails with ${error}`);
-      if (!["QuotaExceeded", "QueueFull"].includes(error.code)) violate("error: rejected", `${what}: ${error}`);
-      resolve({ error });
-    }).finally(() => clock.cancel(limit));
-  });
 
   /** @param {number} pause milliseconds until another tab opens in its place */
   reload(pause) {

@@ -38,7 +38,9 @@ export class BaseWorld {
   #unfinished = 0;
 
   /** @returns {boolean} Whether any work of `later` is left. */
-  get isBusy() { return this.#unfinished > 0; }
+  get isBusy() {
+    return this.#unfinished > 0;
+  }
 
   /** @type {(text: string) => void} */
   log = (text) => void this.trace.push(`${(this.clock.now / 1_000).toFixed(3).padStart(8)}  ${text}`);
@@ -68,7 +70,12 @@ export class BaseWorld {
   /** @type {(ms: number, work: () => unknown) => void} Plans work that must finish before the faults count as ended. */
   later = (ms, work) => {
     this.#unfinished += 1;
-    this.clock.sleep(ms).then(work).finally(() => { this.#unfinished -= 1; });
+    this.clock
+      .sleep(ms)
+      .then(work)
+      .finally(() => {
+        this.#unfinished -= 1;
+      });
   };
 
   /** @returns {Promise<this>} Only one world may run at a time. */

@@ -37,8 +37,14 @@ export class BatchesWorld extends BaseWorld {
     this.chance = new Chance(seed);
     const { pick, odds } = this.chance;
     this.settings = {
-      hasLocks: odds(0.75), userAgent: "Firefox", storageStep: pick([0.05, 2]), keys: pick([3, 12, 40]),
-      top: pick([4, 16, 100]), maxReaders: pick([1, 3]), limit: pick([3, 10, Infinity]), finally: pick(["error-queue", "hold"]),
+      hasLocks: odds(0.75),
+      userAgent: "Firefox",
+      storageStep: pick([0.05, 2]),
+      keys: pick([3, 12, 40]),
+      top: pick([4, 16, 100]),
+      maxReaders: pick([1, 3]),
+      limit: pick([3, 10, Infinity]),
+      finally: pick(["error-queue", "hold"]),
     };
   }
 
@@ -47,13 +53,21 @@ export class BatchesWorld extends BaseWorld {
     const user = await this.#open();
     for (let count = chance.between(10, 40); count > 0; count -= 1) await this.#save(user);
     for (let tabs = chance.between(1, 3); tabs > 0; tabs -= 1) await this.#activate();
-    const events = [() => this.#save(user), () => this.#save(user), () => this.#cancel(user), () => this.#outage(), () => this.#reload(), () => this.#freeze()];
+    const events = [
+      () => this.#save(user),
+      () => this.#save(user),
+      () => this.#cancel(user),
+      () => this.#outage(),
+      () => this.#reload(),
+      () => this.#freeze(),
+    ];
     for (let count = chance.between(0, 20); count > 0; count -= 1) {
       await clock.sleep(chance.pick([5, 100, 1_000]));
       await chance.pick(events)();
     }
     while (this.isBusy) await clock.sleep(1_000);
-    for (const end = clock.now + SETTLING; clock.now < end && await this.#unexplained(user);) await clock.sleep(20_000);
+    for (const end = clock.now + SETTLING; clock.now < end && (await this.#unexplained(user)); )
+      await clock.sleep(20_000);
     const problem = await this.#unexplained(user);
     if (problem) this.violate("soon", problem);
   }
@@ -61,14 +75,25 @@ export class BatchesWorld extends BaseWorld {
   async #open() {
     const tab = new Tab(this, `tab ${this.#tabs.length}`);
     this.#tabs.push(tab);
-    return { tab, broker: await tab.api.openBroker("field", { wasm: WASM, definitions: { queues: { [QUEUE]: { keepOutcomes: Infinity } } } }) };
+    return {
+      tab,
+      broker: await tab.api.openBroker("field", {
+        wasm: WASM,
+        definitions: { queues: { [QUEUE]: { keepOutcomes: Infinity } } },
+      }),
+    };
   }
 
   async #activate() {
     const { top, maxReaders, finally: last } = this.settings;
     const { tab, broker } = await this.#open();
     const recoverability = { immediateRetries: 1, delayedRetries: 1, timeIncrease: 2_000, finally: last };
-    broker.activate(QUEUE, (messages, tx) => this.#send({ tab, signal: tx.signal }, messages), { acrossKeys: true, top, maxReaders, recoverability });
+    broker.activate(QUEUE, (messages, tx) => this.#send({ tab, signal: tx.signal }, messages), {
+      acrossKeys: true,
+      top,
+      maxReaders,
+      recoverability,
+    });
   }
 
   /** @param {{broker: object}} user */
@@ -77,7 +102,13 @@ export class BatchesWorld extends BaseWorld {
     const someKey = () => `k${chance.between(1, settings.keys)}`;
     const [key, after] = [chance.odds(0.85) ? someKey() : undefined, chance.odds(0.15) ? someKey() : undefined];
     const before = this.#items.filter((other) => other.key !== undefined && [key, after].includes(other.key));
-    const item = { name: `m${this.#items.length}`, key, bytes: chance.odds(0.1) ? 300_000 : 0, isBad: chance.odds(0.05), before };
+    const item = {
+      name: `m${this.#items.length}`,
+      key,
+      bytes: chance.odds(0.1) ? 300_000 : 0,
+      isBad: chance.odds(0.05),
+      before,
+    };
     this.#items.push(item);
     const body = { name: item.name, file: new Uint8Array(item.bytes) };
     item.id = await broker.enqueue(QUEUE, body, { ...(key ? { key } : { ordered: false }), after });
@@ -88,12 +119,16 @@ export class BatchesWorld extends BaseWorld {
   async #cancel({ broker }) {
     const item = this.chance.pick(this.#items);
     item.mayBeCancelled = true;
-    this.log(`cancel of ${item.name}: ${await broker.cancel(QUEUE, { messageId: item.id }, { running: this.chance.odds(0.5) })}`);
+    this.log(
+      `cancel of ${item.name}: ${await broker.cancel(QUEUE, { messageId: item.id }, { running: this.chance.odds(0.5) })}`,
+    );
   }
 
   #outage() {
     this.#isDown = true;
-    this.later(this.chance.pick([500, 20_000]), () => { this.#isDown = false; });
+    this.later(this.chance.pick([500, 20_000]), () => {
+      this.#isDown = false;
+    });
   }
 
   /** @returns {Tab} */
@@ -123,10 +158,15 @@ export class BatchesWorld extends BaseWorld {
     const batch = messages.map(({ body }) => this.#items.find(({ name }) => name === body.name));
     const names = batch.map(({ name }) => name).join(" ");
     this.log(`${tab.name} sends ${names}`);
-    if (batch.length > settings.top || (batch.length > 1 && batch.reduce((sum, { bytes }) => sum + bytes, 0) > MOST_BYTES)) violate("too large", names);
+    if (
+      batch.length > settings.top ||
+      (batch.length > 1 && batch.reduce((sum, { bytes }) => sum + bytes, 0) > MOST_BYTES)
+    )
+      violate("too large", names);
     for (const item of batch) {
       const other = item.sender;
-      if (other && !other.tab.isClosed && !other.tab.isFrozen && !other.signal.aborted) violate("sent twice at once", `${item.name} by ${tab.name} and ${other.tab.name}`);
+      if (other && !other.tab.isClosed && !other.tab.isFrozen && !other.signal.aborted)
+        violate("sent twice at once", `${item.name} by ${tab.name} and ${other.tab.name}`);
       item.sender = sender;
     }
     const error = this.#answer(tab, batch);
@@ -142,7 +182,8 @@ export class BatchesWorld extends BaseWorld {
     if (batch.length > this.settings.limit) return new tab.api.UnrecoverableError("413");
     if (batch.some(({ isBad }) => isBad)) return new Error("422");
     for (const item of batch.filter(({ isApplied }) => !isApplied)) {
-      const mayBeSkipped = (other) => other.mayBeCancelled || (other.isBad && other.key === item.key && this.settings.finally === "error-queue");
+      const mayBeSkipped = (other) =>
+        other.mayBeCancelled || (other.isBad && other.key === item.key && this.settings.finally === "error-queue");
       const missing = item.before.find((other) => !other.isApplied && !mayBeSkipped(other));
       if (missing) this.violate("order", `${item.name} came before ${missing.name}`);
       item.isApplied = true;
@@ -154,12 +195,14 @@ export class BatchesWorld extends BaseWorld {
     const [pending, outcomes] = [await broker.pending(QUEUE).toArray(), await broker.outcomes(QUEUE).toArray()];
     for (const { name, id, isBad, isApplied, mayBeCancelled } of this.#items) {
       const [row, outcome] = [pending, outcomes].map((rows) => rows.find(({ messageId }) => messageId === id));
-      const isFine = {
-        done: () => isApplied && outcome.result.split(" ").includes(name),
-        cancelled: () => mayBeCancelled && (!isApplied || outcome.mayBeApplied),
-        failed: () => isBad || row.lastError.startsWith("DependencyCancelled"),
-      }[outcome?.state]?.() ?? Boolean(row?.blockedBy);
-      if (!isFine) return `${name}: ${JSON.stringify({ isApplied, state: row?.state, lastError: row?.lastError, outcome })}`;
+      const isFine =
+        {
+          done: () => isApplied && outcome.result.split(" ").includes(name),
+          cancelled: () => mayBeCancelled && (!isApplied || outcome.mayBeApplied),
+          failed: () => isBad || row.lastError.startsWith("DependencyCancelled"),
+        }[outcome?.state]?.() ?? Boolean(row?.blockedBy);
+      if (!isFine)
+        return `${name}: ${JSON.stringify({ isApplied, state: row?.state, lastError: row?.lastError, outcome })}`;
     }
   };
 }

@@ -39,7 +39,9 @@ export class Clock {
    */
   async run(story) {
     let isOver = false;
-    const end = () => { isOver = true; };
+    const end = () => {
+      isOver = true;
+    };
     story.then(end, end);
     for (let count = 0; count < MOST_TASKS; count += 1) {
       // A tick that a microtask asks for comes after all other microtasks.

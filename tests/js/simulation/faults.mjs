@@ -44,8 +44,12 @@ const restart = async (world, app) => {
   app.isActive = false;
   await app.call("stop", () => Promise.all(app.activations.map((activation) => activation.stop())));
   if (app.tab.isClosed) return;
-  const busyUntil = Math.max(began, ...changes.flatMap(({ attempts }) => attempts.map(({ endedAt }) => endedAt ?? Infinity)));
-  if (clock.now > busyUntil + PROMPT && world.fullUntil < began) violate("soon: slow stop", `stop() took ${Math.round(clock.now - began)} ms with no request under way`);
+  const busyUntil = Math.max(
+    began,
+    ...changes.flatMap(({ attempts }) => attempts.map(({ endedAt }) => endedAt ?? Infinity)),
+  );
+  if (clock.now > busyUntil + PROMPT && world.fullUntil < began)
+    violate("soon: slow stop", `stop() took ${Math.round(clock.now - began)} ms with no request under way`);
   app.activate();
 };
 
@@ -72,7 +76,8 @@ export const FAULTS = {
     world.storage.isFull = false;
     world.fullUntil = world.clock.now;
     // A batch is split before a block is released, and a tab may close in between.
-    if (world.storage.needlessRefusals > 5) world.violate("soon: unused reserve", "a message could not be finished, although the reserve had a block");
+    if (world.storage.needlessRefusals > 5)
+      world.violate("soon: unused reserve", "a message could not be finished, although the reserve had a block");
   },
 
   /** Tabs close just after a save, a request or an answer, when their commits are under way. */
@@ -80,7 +85,8 @@ export const FAULTS = {
     const { chance, network, apps, settings } = world;
     const close = ({ tab }) => {
       const app = apps.find((each) => each.tab === tab);
-      if (chance.odds(0.3)) world.later(chance.next() * 60 * settings.storageStep, () => app.reload(chance.pick([100, 10_000])));
+      if (chance.odds(0.3))
+        world.later(chance.next() * 60 * settings.storageStep, () => app.reload(chance.pick([100, 10_000])));
     };
     network.on("send", close).on("end", close);
     for (let left = 3; left > 0; left -= 1) {

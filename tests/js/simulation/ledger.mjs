@@ -69,7 +69,9 @@ export class Change {
 
 /** @type {(world: World, change: Change) => void} A staged change enters its queue after those that were staged for that queue before it. */
 export const noteEntry = ({ changes, clock }, change) => {
-  const earlier = changes.slice(0, changes.indexOf(change)).filter(({ isStaged, queue }) => isStaged && change.isStaged && queue === change.queue);
+  const earlier = changes
+    .slice(0, changes.indexOf(change))
+    .filter(({ isStaged, queue }) => isStaged && change.isStaged && queue === change.queue);
   for (const each of [...earlier, change]) each.enteredAt = Math.min(each.enteredAt, clock.now);
 };
 
@@ -77,15 +79,24 @@ export const noteEntry = ({ changes, clock }, change) => {
 export const precedes = (one, other) => one.options.key === other.options.key && one.storedAt < other.madeAt;
 
 /** @type {(one: Change, other: Change) => boolean} */
-export const mayReplace = (one, other) => one !== other && Boolean(one.options.replace) && one.options.key === other.options.key && !precedes(one, other);
+export const mayReplace = (one, other) =>
+  one !== other && Boolean(one.options.replace) && one.options.key === other.options.key && !precedes(one, other);
 
 /** @type {(child: Change, parent: Change) => boolean} Whether it must wait while the parent is pending. `enqueue` does not see staged messages. */
-export const awaits = (child, parent) => child.after.includes(parent.options.key)
-  && parent.storedAt < child.madeAt && (child.isStaged || parent.enteredAt < child.madeAt);
+export const awaits = (child, parent) =>
+  child.after.includes(parent.options.key) &&
+  parent.storedAt < child.madeAt &&
+  (child.isStaged || parent.enteredAt < child.madeAt);
 
 /** @type {(world: World, child: Change, parent: Change) => boolean} Either may have taken the place of another change. */
-export const mayAwait = ({ changes }, child, parent) => child !== parent && changes.some((named) => (named === child || mayReplace(child, named))
-  && named.after.includes(parent.options.key) && (parent.madeAt <= named.enteredAt || parent.options.replace));
+export const mayAwait = ({ changes }, child, parent) =>
+  child !== parent &&
+  changes.some(
+    (named) =>
+      (named === child || mayReplace(child, named)) &&
+      named.after.includes(parent.options.key) &&
+      (parent.madeAt <= named.enteredAt || parent.options.replace),
+  );
 
 /** @type {(attempt: Attempt) => boolean} */
 export const isSuccess = ({ answer }) => answer?.status < 300 && !answer.isPage && !answer.isCut;
@@ -103,22 +114,32 @@ export const isConflict = ({ answer }) => answer?.status === 409 && !answer.retr
 export const isAmbiguous = (attempt) => {
   const { end, answer } = attempt;
   if (isConflict(attempt)) return false;
-  return answer ? answer.status >= 500 || Boolean(answer.redirect || answer.isCut) || [409, 423].includes(answer.status) : end !== undefined && !seemsUnsent(attempt);
+  return answer
+    ? answer.status >= 500 || Boolean(answer.redirect || answer.isCut) || [409, 423].includes(answer.status)
+    : end !== undefined && !seemsUnsent(attempt);
 };
 
 /** @type {(attempt: Attempt) => boolean} Whether it may count for `maxServerFailures`. */
-export const isServerFailure = ({ end, answer, onLine }) => onLine.includes(true) && (answer ? answer.status >= 500 && !answer.retryAfter : end !== undefined);
+export const isServerFailure = ({ end, answer, onLine }) =>
+  onLine.includes(true) && (answer ? answer.status >= 500 && !answer.retryAfter : end !== undefined);
 
 /** @type {(world: World, change: Change) => boolean} */
-export const mayHaveFailed = ({ settings, jumps }, { attempts }) => attempts.some(({ answer }) => answer?.redirect || [400, 422].includes(answer?.status))
-  || attempts.some(isConflict)
-  || attempts.filter(isServerFailure).length >= settings.maxServerFailures
+export const mayHaveFailed = ({ settings, jumps }, { attempts }) =>
+  attempts.some(({ answer }) => answer?.redirect || [400, 422].includes(answer?.status)) ||
+  attempts.some(isConflict) ||
+  attempts.filter(isServerFailure).length >= settings.maxServerFailures ||
   // These are retried for an hour by the device's clock.
-  || attempts.some(({ answer, beganAt }) => [403, 409, 419, 423].includes(answer?.status) && jumps.some((at) => at > beganAt));
+  attempts.some(
+    ({ answer, beganAt }) => [403, 409, 419, 423].includes(answer?.status) && jumps.some((at) => at > beganAt),
+  );
 
 /** @type {(world: World, change: Change) => boolean} Whether so many requests have failed that its origin may back off as a whole. */
 export const mayBeDown = ({ changes }, { url }) =>
-  changes.filter((other) => new URL(other.url).origin === new URL(url).origin && !other.attempts.every((one) => isSuccess(one) || one.end === "cancel")).length >= 5;
+  changes.filter(
+    (other) =>
+      new URL(other.url).origin === new URL(url).origin &&
+      !other.attempts.every((one) => isSuccess(one) || one.end === "cancel"),
+  ).length >= 5;
 
 /** @type {(change: Change) => boolean} */
 export const mayBeCancelled = ({ cancels }) => cancels.some(({ count }) => count !== 0);
@@ -131,34 +152,46 @@ const hasReached = ({ beganAt, isById, count }, { enteredAt }) => enteredAt < be
 
 /** @type {(change: Change, isMeant?: (call: Call) => boolean) => number} Since when it is done or cancelled, because `running: true` leaves nothing. */
 export const stoppedAt = (change, isMeant = () => true) =>
-  Math.min(...change.cancels.filter((call) => call.running && call.hasResolved && hasReached(call, change) && isMeant(call)).map(({ endedAt }) => endedAt));
+  Math.min(
+    ...change.cancels
+      .filter((call) => call.running && call.hasResolved && hasReached(call, change) && isMeant(call))
+      .map(({ endedAt }) => endedAt),
+  );
 
 /** @type {(world: World, attempt: Attempt) => boolean} Full storage can take no mark, and a jump of the clock can end a lease. */
-export const mustBeHeld = ({ fullUntil, settings, jumps }, { beganAt }) => beganAt > 1_000 + Math.max(fullUntil, ...(settings.hasLocks ? [] : jumps));
+export const mustBeHeld = ({ fullUntil, settings, jumps }, { beganAt }) =>
+  beganAt > 1_000 + Math.max(fullUntil, ...(settings.hasLocks ? [] : jumps));
 
 /** @type {(world: World, change: Change) => boolean} Whether the later changes of its key wait for it. */
-export const keepsItsPlace = (world, change) => !change.options.delay && (world.settings.policy === "hold" || !mayHaveFailed(world, change));
+export const keepsItsPlace = (world, change) =>
+  !change.options.delay && (world.settings.policy === "hold" || !mayHaveFailed(world, change));
 
 /** @type {(error: string | null) => boolean} */
 export const isDependencyCancelled = (error) => /(^|The last failure: )DependencyCancelled/.test(error);
 
 /** @type {(world: World, change: Change, error: string | null) => boolean} */
-export const mayHaveFailedWith = (world, change, error) => (isDependencyCancelled(error)
-  ? world.changes.some((parent) => mayAwait(world, change, parent) && mayBeCancelled(parent))
-  : mayHaveFailed(world, change));
+export const mayHaveFailedWith = (world, change, error) =>
+  isDependencyCancelled(error)
+    ? world.changes.some((parent) => mayAwait(world, change, parent) && mayBeCancelled(parent))
+    : mayHaveFailed(world, change);
 
 /** @type {(change: Change) => boolean} */
-const mayHaveEntered = (change) => !change.isRefused && (!change.isStaged || change.enteredAt < Infinity || mayBeCancelled(change));
+const mayHaveEntered = (change) =>
+  !change.isRefused && (!change.isStaged || change.enteredAt < Infinity || mayBeCancelled(change));
 
 /** @type {(world: World, change: Change) => boolean} Whether it has a reason to leave `pending`. */
-export const mayBeGone = ({ changes }, change) => change.applied > 0 || mayBeCancelled(change)
-  || changes.some((other) => mayReplace(other, change) && mayHaveEntered(other));
+export const mayBeGone = ({ changes }, change) =>
+  change.applied > 0 ||
+  mayBeCancelled(change) ||
+  changes.some((other) => mayReplace(other, change) && mayHaveEntered(other));
 
 /** @type {(attempt: Attempt) => string} */
-export const endOf = ({ end = "running", answer }) => (answer
-  ? `${answer.redirect ? `redirect to ${answer.redirect} ` : ""}${answer.status}${answer.isPage ? " page" : ""}${answer.isCut ? " cut off" : ""}`
-    + `${answer.retryAfter ? ` Retry-After ${answer.retryAfter}` : ""}`
-  : end);
+export const endOf = ({ end = "running", answer }) =>
+  answer
+    ? `${answer.redirect ? `redirect to ${answer.redirect} ` : ""}${answer.status}${answer.isPage ? " page" : ""}${answer.isCut ? " cut off" : ""}` +
+      `${answer.retryAfter ? ` Retry-After ${answer.retryAfter}` : ""}`
+    : end;
 
 /** @type {(change: Change) => string} */
-export const describe = ({ name, method, attempts }) => `${method} ${name} [${attempts.length > 5 ? `${attempts.length - 5} more, ` : ""}${attempts.slice(-5).map(endOf).join(", ")}]`;
+export const describe = ({ name, method, attempts }) =>
+  `${method} ${name} [${attempts.length > 5 ? `${attempts.length - 5} more, ` : ""}${attempts.slice(-5).map(endOf).join(", ")}]`;

@@ -25,18 +25,27 @@ const SPELLINGS = {
 };
 
 /** @type {(seconds: number, spelling?: string) => Record<string, string>} */
-export const retryHeaders = (seconds, spelling) => ({ date: SERVER_DATE, "retry-after": (SPELLINGS[spelling] ?? String)(seconds) });
+export const retryHeaders = (seconds, spelling) => ({
+  date: SERVER_DATE,
+  "retry-after": (SPELLINGS[spelling] ?? String)(seconds),
+});
 
 /** @type {<S extends {mishaps: string[]}>(settings: S, seed: number, chance: Chance) => S} */
-export const withQuirks = (settings, seed, { pick, odds }) => (seed % SHARE !== 1 ? settings : {
-  ...settings,
-  hasQuirks: true,
-  // These requests accept HTML, so no client could tell a captive portal from the server.
-  mishaps: [...settings.mishaps.filter((name) => name !== "captive portal"), ...Object.keys(QUIRKY_MISHAPS).filter(() => odds(0.6))],
-  spelling: pick(Object.keys(SPELLINGS)),
-  hidesRedirects: odds(0.5),
-  throwsOnFailure: odds(0.5),
-});
+export const withQuirks = (settings, seed, { pick, odds }) =>
+  seed % SHARE !== 1
+    ? settings
+    : {
+        ...settings,
+        hasQuirks: true,
+        // These requests accept HTML, so no client could tell a captive portal from the server.
+        mishaps: [
+          ...settings.mishaps.filter((name) => name !== "captive portal"),
+          ...Object.keys(QUIRKY_MISHAPS).filter(() => odds(0.6)),
+        ],
+        spelling: pick(Object.keys(SPELLINGS)),
+        hidesRedirects: odds(0.5),
+        throwsOnFailure: odds(0.5),
+      };
 
 /** @type {(world: World, tab: Tab) => object} The options of `replay` or `createOfflineFetch` in such a run. */
 export const quirkyOptions = ({ settings, network }, tab) => ({

@@ -36,7 +36,8 @@ const PER_THREAD = 200;
 /** @type {(name: string, fallback: number) => number} */
 const setting = (name, fallback) => {
   const value = Number(process.env[name] || fallback);
-  if (!Number.isSafeInteger(value) || value < 1) throw new Error(`${name} must be a whole number from 1 on, not "${process.env[name]}".`);
+  if (!Number.isSafeInteger(value) || value < 1)
+    throw new Error(`${name} must be a whole number from 1 on, not "${process.env[name]}".`);
   return value;
 };
 
@@ -46,7 +47,13 @@ const runsOf = (seed) => {
   if (seed % PLAIN === 0 || RARE.includes(seed)) broker.push(() => new World(seed, true));
   const independence = seed % PLAIN === 1 ? [() => new IndependenceWorld(seed)] : [];
   const batches = seed % STAGING === 2 ? [() => new BatchesWorld(seed)] : [];
-  const kinds = { broker, independence, batches, fetch: [() => new FetchWorld(seed)], staging: seed % STAGING === 1 ? [() => new StagingWorld(seed)] : [] };
+  const kinds = {
+    broker,
+    independence,
+    batches,
+    fetch: [() => new FetchWorld(seed)],
+    staging: seed % STAGING === 1 ? [() => new StagingWorld(seed)] : [],
+  };
   return (kinds[process.env.ONLY] ?? Object.values(kinds).flat()).map((create) => [seed, create]);
 };
 
@@ -57,7 +64,11 @@ const runSeeds = async (seeds) => {
     const { label = "", trace, violations, violate } = await create().run();
     if (seed % REPEATED === 1) {
       const again = await create().run();
-      if (again.trace.join() !== trace.join()) violate("error: not repeatable", `a second run has: ${again.trace.find((line, index) => line !== trace[index])}`);
+      if (again.trace.join() !== trace.join())
+        violate(
+          "error: not repeatable",
+          `a second run has: ${again.trace.find((line, index) => line !== trace[index])}`,
+        );
     }
     if (process.env.SEED) console.log(trace.join("\n"));
     for (const [rule, text] of violations) found.push({ seed, rule: label + rule, text });
@@ -69,18 +80,25 @@ const runSeeds = async (seeds) => {
 const runInThreads = async (seeds, jobs) => {
   const size = Math.min(PER_THREAD, Math.ceil(seeds.length / jobs));
   const [left, found] = [[...seeds], []];
-  await Promise.all(Array.from({ length: jobs }, async () => {
-    while (left.length > 0) {
-      const [violations] = await once(new Worker(new URL(import.meta.url), { workerData: left.splice(0, size) }), "message");
-      found.push(...violations);
-    }
-  }));
+  await Promise.all(
+    Array.from({ length: jobs }, async () => {
+      while (left.length > 0) {
+        const [violations] = await once(
+          new Worker(new URL(import.meta.url), { workerData: left.splice(0, size) }),
+          "message",
+        );
+        found.push(...violations);
+      }
+    }),
+  );
   return found.sort((one, other) => one.seed - other.seed);
 };
 
 if (isMainThread) {
   const from = setting("FROM", 1);
-  const seeds = process.env.SEED ? [setting("SEED", 1)] : Array.from({ length: setting("SEEDS", 200) }, (_, index) => from + index);
+  const seeds = process.env.SEED
+    ? [setting("SEED", 1)]
+    : Array.from({ length: setting("SEEDS", 200) }, (_, index) => from + index);
   if (from === 1 && !process.env.SEED) seeds.push(...[...RARE_FETCH, ...RARE].filter((seed) => seed > seeds.length));
   const jobs = Math.min(setting("JOBS", availableParallelism()), seeds.length);
   const found = await (seeds.length > 1 ? runInThreads(seeds, jobs) : runSeeds(seeds));

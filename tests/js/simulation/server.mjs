@@ -17,10 +17,12 @@ export const MISHAPS = {
   "401 or 423": ({ pick }) => ({ status: pick([401, 423]) }),
   "captive portal": () => ({ status: 200, isPage: true }),
   "redirect to sign-in": ({ pick }) => ({ status: pick([200, 404]), redirect: "/sign-in", isPage: true }),
-  "redirect after applying": ({ serve, pick }) => serve() && { status: pick([200, 404, 500]), redirect: "/thanks", isPage: true },
+  "redirect after applying": ({ serve, pick }) =>
+    serve() && { status: pick([200, 404, 500]), redirect: "/thanks", isPage: true },
   refusal: ({ serve }) => serve({ status: 422 }),
   // A gateway knows no keys. It spares a request that was applied while the browser claimed to be offline: no client could know to keep that key.
-  "refusal by a gateway": ({ serve, attempt: { change } }) => (change.applied > 0 && change.attempts.some(seemsUnsent) ? serve() : { status: 400 }),
+  "refusal by a gateway": ({ serve, attempt: { change } }) =>
+    change.applied > 0 && change.attempts.some(seemsUnsent) ? serve() : { status: 400 },
 };
 
 /** The server writes it as a number, and an outcome must have all of its digits. */
@@ -29,7 +31,12 @@ export const SERIAL = "1234567890123456789";
 /** @type {(url: string, answer: Answer) => {status: number, location: string | null, etag: string, body: unknown}} What an answer in JSON says. */
 export const contentOf = (url, { status }) => {
   const id = new URL(url).pathname.slice(1);
-  return { status, location: status === 201 ? `${url}/saved` : null, etag: `"${id}"`, body: status === 204 ? "" : { id, serial: SERIAL } };
+  return {
+    status,
+    location: status === 201 ? `${url}/saved` : null,
+    etag: `"${id}"`,
+    body: status === 204 ? "" : { id, serial: SERIAL },
+  };
 };
 
 export class Server {
@@ -44,14 +51,21 @@ export class Server {
 
   /** @type {(attempt: Attempt) => Reply} */
   reply = (attempt) => {
-    const { chance: { odds, pick }, settings, isCalm, broken } = this.#world;
+    const {
+      chance: { odds, pick },
+      settings,
+      isCalm,
+      broken,
+    } = this.#world;
     const serve = (refusal) => this.#serve(attempt, refusal);
     if (isCalm) return serve();
     if (broken.has(attempt.change.name)) return { status: 500 };
     const mishap = odds(settings.mishapRate) && pick(settings.mishaps);
     if (mishap) return (MISHAPS[mishap] ?? QUIRKY_MISHAPS[mishap])({ serve, attempt, pick });
     const answer = serve();
-    return settings.cutsBodies && answer.status === 201 && odds(settings.mishapRate) ? { ...answer, isCut: true } : answer;
+    return settings.cutsBodies && answer.status === 201 && odds(settings.mishapRate)
+      ? { ...answer, isCut: true }
+      : answer;
   };
 
   /** @type {(attempt: Attempt, refusal?: Answer) => Answer} */

@@ -34,7 +34,9 @@ export class StagingWorld extends BaseWorld {
       if (this.name === "bodies" && !hasRoom()) throw new DOMException("Full.", "QuotaExceededError");
       return put.apply(this, values);
     };
-    return super.run().finally(() => { prototype.put = put; });
+    return super.run().finally(() => {
+      prototype.put = put;
+    });
   }
 
   async story() {
@@ -80,9 +82,20 @@ export class StagingWorld extends BaseWorld {
       for (const child of this.#remove(key)) child.isHeld = true;
       return isStaged ? api.stageCancel(this.#store("readwrite"), QUEUE, { key }) : broker.cancel(QUEUE, { key });
     }
-    const [name, isLarge, replace, after] = [`${key}${++this.#count}`, chance.odds(0.35), chance.odds(0.2), PARENTS[key]];
+    const [name, isLarge, replace, after] = [
+      `${key}${++this.#count}`,
+      chance.odds(0.35),
+      chance.odds(0.2),
+      PARENTS[key],
+    ];
     log(`stage of ${JSON.stringify({ name, isLarge, replace })}`);
-    const message = { name, key, lacksBody: isLarge, parents: this.#model.filter((other) => other.key === after), isHeld: false };
+    const message = {
+      name,
+      key,
+      lacksBody: isLarge,
+      parents: this.#model.filter((other) => other.key === after),
+      isHeld: false,
+    };
     if (replace) for (const child of this.#remove(key)) child.parents = [message];
     this.#model.push(message);
     stagedKeys.add(key);
@@ -98,30 +111,51 @@ export class StagingWorld extends BaseWorld {
 
   /** @type {(rule: string, found: string[], expected: string[]) => void} Each text begins with its key. Only the order within a key counts. */
   #compare = (rule, ...lists) => {
-    const [found, expected] = lists.map((list) => list.sort((one, other) => one.charCodeAt(0) - other.charCodeAt(0)).join(", "));
+    const [found, expected] = lists.map((list) =>
+      list.sort((one, other) => one.charCodeAt(0) - other.charCodeAt(0)).join(", "),
+    );
     if (found !== expected) this.violate(rule, `${found} instead of ${expected}`);
   };
 
   /** @param {object} broker */
   async #check(broker) {
     const relay = broker.relay(SOURCE);
-    const result = await relay.idle().then(() => "idle", ({ code }) => code);
+    const result = await relay.idle().then(
+      () => "idle",
+      ({ code }) => code,
+    );
     await relay.stop();
     for (const message of this.#model) message.lacksBody &&= !this.#hasRoom;
     const waiting = this.#model.filter(({ lacksBody }) => lacksBody).map(({ name }) => name);
     this.#compare("idle", [result], [waiting.length > 0 ? "QuotaExceeded" : "idle"]);
-    this.#compare("still staged", (await resultOf(this.#store("readonly").getAll())).map(({ pocketBroker }) => String(pocketBroker.body).trim()), waiting);
-    const reasonOf = ({ isHeld, lacksBody }) => (isHeld && "DependencyCancelled") || (lacksBody && "QuotaExceeded") || "ready";
-    const rows = (await broker.pending(QUEUE).toArray()).map(({ body, lastError }) => `${body.trim()} ${lastError?.split(":")[0] ?? "ready"}`);
-    this.#compare("pending", rows, this.#model.map((message) => `${message.name} ${reasonOf(message)}`));
+    this.#compare(
+      "still staged",
+      (await resultOf(this.#store("readonly").getAll())).map(({ pocketBroker }) => String(pocketBroker.body).trim()),
+      waiting,
+    );
+    const reasonOf = ({ isHeld, lacksBody }) =>
+      (isHeld && "DependencyCancelled") || (lacksBody && "QuotaExceeded") || "ready";
+    const rows = (await broker.pending(QUEUE).toArray()).map(
+      ({ body, lastError }) => `${body.trim()} ${lastError?.split(":")[0] ?? "ready"}`,
+    );
+    this.#compare(
+      "pending",
+      rows,
+      this.#model.map((message) => `${message.name} ${reasonOf(message)}`),
+    );
   }
 
   /** @param {object} broker */
   async #drain(broker) {
     const [handled, expected] = [[], []];
-    await broker.drain(QUEUE, ([{ body }]) => { handled.push(body.trim()); });
-    const canRun = (message, index, all) => !message.isHeld && !message.lacksBody
-      && !message.parents.some((parent) => all.includes(parent)) && all.findIndex(({ key }) => key === message.key) === index;
+    await broker.drain(QUEUE, ([{ body }]) => {
+      handled.push(body.trim());
+    });
+    const canRun = (message, index, all) =>
+      !message.isHeld &&
+      !message.lacksBody &&
+      !message.parents.some((parent) => all.includes(parent)) &&
+      all.findIndex(({ key }) => key === message.key) === index;
     while (this.#model.some(canRun)) expected.push(this.#model.splice(this.#model.findIndex(canRun), 1)[0].name);
     this.#compare("handled", handled, expected);
   }

@@ -78,7 +78,11 @@ export class World extends BaseWorld {
   constructor(seed, isPlain) {
     super();
     this.chance = new Chance(seed);
-    this.settings = withQuirks({ ...settingsOf(this.chance), ...(isPlain ? { queues: [QUEUE] } : relationsOf(this.chance)) }, seed, this.chance);
+    this.settings = withQuirks(
+      { ...settingsOf(this.chance), ...(isPlain ? { queues: [QUEUE] } : relationsOf(this.chance)) },
+      seed,
+      this.chance,
+    );
     this.network.on("send", (attempt) => {
       attempt.change.messageId ??= attempt.key;
       noteEntry(this, attempt.change);
@@ -133,7 +137,7 @@ export class World extends BaseWorld {
   /** The user retries each failed request once, and cancels it if it fails again. */
   async #clearUp() {
     const verbsLeft = new Map(this.changes.map((change) => [change, ["retryNow", "cancel"]]));
-    while (await settle(this) && this.observer.rows.length > 0) {
+    while ((await settle(this)) && this.observer.rows.length > 0) {
       for (const { change, messageId } of this.observer.rows.filter(({ state }) => state === "failed")) {
         const verb = verbsLeft.get(change).shift();
         if (verb === undefined) return this.violate("soon: not cancelled", `${change.name} is still failed`);

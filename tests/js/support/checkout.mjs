@@ -13,13 +13,18 @@ import { ROOT } from "./paths.mjs";
 export function cleanCheckout(t) {
   const folder = mkdtempSync(join(tmpdir(), "pocket-broker-checkout-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
-  const files = execFileSync("git", ["ls-files", "-z", "--cached", "--others", "--exclude-standard"], { cwd: ROOT, encoding: "utf8" }).split("\0");
-  for (const file of files) if (file !== "" && existsSync(join(ROOT, file))) cpSync(join(ROOT, file), join(folder, file));
+  const files = execFileSync("git", ["ls-files", "-z", "--cached", "--others", "--exclude-standard"], {
+    cwd: ROOT,
+    encoding: "utf8",
+  }).split("\0");
+  for (const file of files)
+    if (file !== "" && existsSync(join(ROOT, file))) cpSync(join(ROOT, file), join(folder, file));
 
   // In a git hook, GIT_DIR and GIT_INDEX_FILE name the real repository. MAKEFLAGS has the options of the make that runs the test.
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(GIT_|MAKEFLAGS$)/.test(name)));
   /** @type {(command: string) => string} */
-  const run = (command) => execFileSync("bash", ["-ec", command], { cwd: folder, env, encoding: "utf8", stdio: "pipe" });
+  const run = (command) =>
+    execFileSync("bash", ["-ec", command], { cwd: folder, env, encoding: "utf8", stdio: "pipe" });
   // --force keeps a file tracked that the real repository tracks in spite of .gitignore.
   run(`
     git init --quiet

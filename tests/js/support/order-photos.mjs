@@ -31,7 +31,8 @@ export async function takePhoto(book, request, response, pace = steadily) {
   needNetwork();
   const key = request.headers["idempotency-key"];
   const bytes = Number(request.headers["content-length"]);
-  if (!key || Number.isNaN(bytes)) throw new Refused(400, "A photo needs the headers Idempotency-Key and Content-Length.");
+  if (!key || Number.isNaN(bytes))
+    throw new Refused(400, "A photo needs the headers Idempotency-Key and Content-Length.");
   if (bytes > MOST_BYTES) throw new Refused(413, `More than ${MOST_BYTES} bytes.`);
   const name = (new URLSearchParams(request.url.split("?")[1]).get("name") ?? "").slice(0, 255);
 

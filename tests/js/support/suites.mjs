@@ -10,37 +10,121 @@ const NOT_IN_WEBKIT = [
   // A few cases are not repeatable there yet: see "The fault matrix" in CONTRIBUTING.md.
   "fault-matrix",
   // Its MiniBrowser can't be given a small quota.
-  "quota-entries", "quota-recovery", "quota-staging", "quota-steps",
+  "quota-entries",
+  "quota-recovery",
+  "quota-staging",
+  "quota-steps",
   // These need viewports and keys that webkit.mjs does not have. The first two demos (form-page, page) run.
-  "inspector", "inspector-pending", "inspector-requests", "inspector-stress", "later-page", "orders-page", "tabs-page",
+  "inspector",
+  "inspector-pending",
+  "inspector-requests",
+  "inspector-stress",
+  "later-page",
+  "orders-page",
+  "tabs-page",
 ];
 
 /** Only there can a driver hide or freeze a page, send a `sync` event, or switch the colour scheme. Other libraries are compared there, too, and what needs no browser runs once. */
-const IN_CHROMIUM_ALONE = ["accessibility", "bench-page", "comparison", "fetch-sync", "live-list-requests", "maintainer-links", "repository", "shipped", "test-all", "throttling"];
+const IN_CHROMIUM_ALONE = [
+  "accessibility",
+  "bench-page",
+  "comparison",
+  "fetch-sync",
+  "live-list-requests",
+  "maintainer-links",
+  "repository",
+  "shipped",
+  "test-all",
+  "throttling",
+];
 
 /**
  * Files about groups and who holds them: they run again, in every browser, in pages without Web Locks, as on plain http. (The others hold no
  * group, or have Web Locks for their subject.)
  */
 const WITHOUT_LOCKS = [
-  "activation", "batches", "conversation", "custom-store", "delayed", "enqueue", "events", "failures", "live-list-property", "move", "pages", "pending-tabs",
-  "poison", "receive", "retries", "services", "stats", "stopping", "timers", "transaction", "transmitters", "waiting",
+  "activation",
+  "batches",
+  "conversation",
+  "custom-store",
+  "delayed",
+  "enqueue",
+  "events",
+  "failures",
+  "live-list-property",
+  "move",
+  "pages",
+  "pending-tabs",
+  "poison",
+  "receive",
+  "retries",
+  "services",
+  "stats",
+  "stopping",
+  "timers",
+  "transaction",
+  "transmitters",
+  "waiting",
 ];
 
 /** What the quick suite leaves out in Chromium. */
 export const SLOW = [
   // Long runs over features that other files test.
-  "backlog", "delayed-crash", "delayed-elsewhere", "fault-matrix", "fuzz", "leaks", "live-list-property", "live-list-requests", "pages", "pending-tabs",
-  "quota-entries", "quota-staging", "quota-steps", "readers", "released-data", "replay-pending", "replay-progress", "replay-unseen", "two-brokers", "unheard",
+  "backlog",
+  "delayed-crash",
+  "delayed-elsewhere",
+  "fault-matrix",
+  "fuzz",
+  "leaks",
+  "live-list-property",
+  "live-list-requests",
+  "pages",
+  "pending-tabs",
+  "quota-entries",
+  "quota-staging",
+  "quota-steps",
+  "readers",
+  "released-data",
+  "replay-pending",
+  "replay-progress",
+  "replay-unseen",
+  "two-brokers",
+  "unheard",
   // Rare damage, and faults that other projects have reported.
-  "bug-reports", "corrupt", "eviction", "kill-findings", "lost-files",
+  "bug-reports",
+  "corrupt",
+  "eviction",
+  "kill-findings",
+  "lost-files",
   // Further cases of an add-on that has another file in the quick suite.
-  "delayed-stores", "docs-move", "docs-nats", "docs-offline-sync", "docs-reminder", "http-answers", "inspector", "inspector-pending", "inspector-requests", "nats-conversations", "nats-full", "nats-limits",
-  "nats-server", "outbox", "docs-tus", "zones", "service-worker",
+  "delayed-stores",
+  "docs-move",
+  "docs-nats",
+  "docs-offline-sync",
+  "docs-reminder",
+  "http-answers",
+  "inspector",
+  "inspector-pending",
+  "inspector-requests",
+  "nats-conversations",
+  "nats-full",
+  "nats-limits",
+  "nats-server",
+  "outbox",
+  "docs-tus",
+  "zones",
+  "service-worker",
   // These measure real time.
-  "bench-page", "throttling",
+  "bench-page",
+  "throttling",
   // The demo pages, of which `make demo` checks the first two, and other libraries.
-  "accessibility", "comparison", "form-page", "later-page", "orders-page", "page", "tabs-page",
+  "accessibility",
+  "comparison",
+  "form-page",
+  "later-page",
+  "orders-page",
+  "page",
+  "tabs-page",
 ];
 
 /** What the quick suite runs in Firefox and WebKit: storage, locks, Blobs and the page lifecycle differ between engines. */
@@ -66,7 +150,8 @@ export const TEST_FILES = testFilesIn("");
 const pathByName = new Map();
 for (const path of TEST_FILES) {
   const name = basename(path, SUFFIX);
-  if (pathByName.has(name)) throw new Error(`Two test files in tests/js have the same name: ${pathByName.get(name)} and ${path}. Rename one.`);
+  if (pathByName.has(name))
+    throw new Error(`Two test files in tests/js have the same name: ${pathByName.get(name)} and ${path}. Rename one.`);
   pathByName.set(name, path);
 }
 const all = [...pathByName.keys()].sort();
@@ -77,7 +162,8 @@ function runsIn(browser, name) {
   return !IN_CHROMIUM_ALONE.includes(name) && !(browser === "webkit" && NOT_IN_WEBKIT.includes(name));
 }
 
-const runsWithoutLocks = (browser, name) => (isQuick ? browser === "chromium" && QUICK_WITHOUT_LOCKS.includes(name) : WITHOUT_LOCKS.includes(name));
+const runsWithoutLocks = (browser, name) =>
+  isQuick ? browser === "chromium" && QUICK_WITHOUT_LOCKS.includes(name) : WITHOUT_LOCKS.includes(name);
 
 /**
  * The suites to run, without empty ones. Throws if there is none, or if a list above names a file that does not exist.
@@ -86,19 +172,34 @@ const runsWithoutLocks = (browser, name) => (isQuick ? browser === "chromium" &&
  * @returns {{name: string, browser: string, locks: "" | "none", files: string[]}[]} `files` are paths from tests/js
  */
 export function suitesFor(browsers, filter) {
-  const lost = [NOT_IN_WEBKIT, IN_CHROMIUM_ALONE, WITHOUT_LOCKS, SLOW, ENGINE_SPECIFIC, QUICK_WITHOUT_LOCKS].flat().filter((name) => !all.includes(name));
-  if (lost.length > 0) throw new Error(`${LISTS} names test files that do not exist: ${lost.join(", ")}. Change or remove them there.`);
+  const lost = [NOT_IN_WEBKIT, IN_CHROMIUM_ALONE, WITHOUT_LOCKS, SLOW, ENGINE_SPECIFIC, QUICK_WITHOUT_LOCKS]
+    .flat()
+    .filter((name) => !all.includes(name));
+  if (lost.length > 0)
+    throw new Error(`${LISTS} names test files that do not exist: ${lost.join(", ")}. Change or remove them there.`);
   const chosen = all.filter((name) => (name + SUFFIX).includes(basename(filter)));
-  if (chosen.length === 0) throw new Error(`No test file in tests/js has "${filter}" in its name. FILES takes a part of one name.`);
+  if (chosen.length === 0)
+    throw new Error(`No test file in tests/js has "${filter}" in its name. FILES takes a part of one name.`);
 
-  const suites = browsers.flatMap((browser) => {
-    const names = chosen.filter((name) => runsIn(browser, name));
-    const suite = (name, locks, some) => ({ name, browser, locks, files: some.map((each) => pathByName.get(each)) });
-    return [suite(browser, "", names), suite(`${browser}_without_locks`, "none", names.filter((name) => runsWithoutLocks(browser, name)))];
-  }).filter(({ files }) => files.length > 0);
+  const suites = browsers
+    .flatMap((browser) => {
+      const names = chosen.filter((name) => runsIn(browser, name));
+      const suite = (name, locks, some) => ({ name, browser, locks, files: some.map((each) => pathByName.get(each)) });
+      return [
+        suite(browser, "", names),
+        suite(
+          `${browser}_without_locks`,
+          "none",
+          names.filter((name) => runsWithoutLocks(browser, name)),
+        ),
+      ];
+    })
+    .filter(({ files }) => files.length > 0);
   if (suites.length > 0) return suites;
   const reason = isQuick ? "The quick suite leaves out" : `${LISTS} leaves out`;
-  throw new Error(`${reason} ${chosen.join(", ")} in ${browsers.join(", ")}.${isQuick ? " Run it without QUICK." : ""}`);
+  throw new Error(
+    `${reason} ${chosen.join(", ")} in ${browsers.join(", ")}.${isQuick ? " Run it without QUICK." : ""}`,
+  );
 }
 
 /**
@@ -107,10 +208,14 @@ export function suitesFor(browsers, filter) {
  */
 export function shardOf(suites, shard) {
   const [, number, count] = /^(\d+)\/(\d+)$/.exec(shard)?.map(Number) ?? [];
-  if (!(number >= 1 && number <= count)) throw new Error(`SHARD must name one share of several, such as 2/3, not "${shard}".`);
+  if (!(number >= 1 && number <= count))
+    throw new Error(`SHARD must name one share of several, such as 2/3, not "${shard}".`);
   const isSlow = (path) => Number(SLOW.includes(basename(path, SUFFIX)));
-  const share = (files) => files.toSorted((one, other) => isSlow(other) - isSlow(one)).filter((_, index) => index % count === number - 1);
-  const shares = suites.map((suite) => ({ ...suite, files: share(suite.files) })).filter(({ files }) => files.length > 0);
+  const share = (files) =>
+    files.toSorted((one, other) => isSlow(other) - isSlow(one)).filter((_, index) => index % count === number - 1);
+  const shares = suites
+    .map((suite) => ({ ...suite, files: share(suite.files) }))
+    .filter(({ files }) => files.length > 0);
   if (shares.length === 0) throw new Error(`No test file is in the share ${shard}.`);
   return shares;
 }

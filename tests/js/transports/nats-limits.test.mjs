@@ -14,11 +14,14 @@ let server;
 
 allowErrors(...WEBSOCKET_ERRORS);
 
-before(async () => {
-  scripts.set("/nats-client.js", await natsClient());
-  server = await startNats(ACCOUNTS);
-  scripts.set("/nats-url.js", `export default ${JSON.stringify(server.url)};`);
-}, { timeout: 120_000 });
+before(
+  async () => {
+    scripts.set("/nats-client.js", await natsClient());
+    server = await startNats(ACCOUNTS);
+    scripts.set("/nats-url.js", `export default ${JSON.stringify(server.url)};`);
+  },
+  { timeout: 120_000 },
+);
 
 after(() => server?.close());
 
@@ -26,13 +29,23 @@ inPage("a message over the stream's max_msg_size ends its conversation on both s
   const n = await import("/fixtures/nats.mjs");
   const { names, connection } = await n.server();
   await n.limitedStream(connection, names, { max_msg_size: 2_000 });
-  const brokers = [await h.open({ definitions: n.serving("Counter") }), await h.open({ definitions: n.serving("Kitchen") })];
-  for (const broker of brokers) await broker.route({ service: "*", transport: n.natsTransport({ connection, ...names }) });
+  const brokers = [
+    await h.open({ definitions: n.serving("Counter") }),
+    await h.open({ definitions: n.serving("Kitchen") }),
+  ];
+  for (const broker of brokers)
+    await broker.route({ service: "*", transport: n.natsTransport({ connection, ...names }) });
   const dialog = await brokers[0].beginDialog({ from: "Counter", to: "Kitchen" });
   await dialog.send("DEFAULT", "small");
   await dialog.send("DEFAULT", "x".repeat(2_000));
   for (const broker of brokers) {
-    const { body } = await h.until(async () => (await broker.select("inbox").toArray()).find(({ messageTypeName }) => messageTypeName === pb.SystemMessage.Error), "the Error");
+    const { body } = await h.until(
+      async () =>
+        (await broker.select("inbox").toArray()).find(
+          ({ messageTypeName }) => messageTypeName === pb.SystemMessage.Error,
+        ),
+      "the Error",
+    );
     h.equal(body.code, 413);
     h.match(body.description, /max_msg_size/);
   }
@@ -59,7 +72,11 @@ inPage("an Error reply over max_msg_size is reported and not retried", async (h)
   const customer = new n.Peer(connection, names);
   await customer.send(customer.first("Kitchen"));
   const shop = new n.Peer(connection, names, {
-    answer: (order) => ({ status: "refused", reason: "contract", reply: { ...order, fromInitiator: false, body: "x".repeat(2_000) } }),
+    answer: (order) => ({
+      status: "refused",
+      reason: "contract",
+      reply: { ...order, fromInitiator: false, body: "x".repeat(2_000) },
+    }),
   }).listen("Kitchen");
   await n.empty(connection, names.stream);
   h.equal(shop.errors.length, 1);
@@ -71,7 +88,11 @@ inPage("a broker that gets no consumer reports max_consumers, and listens as soo
   const { names, connection } = await n.server();
   await n.limitedStream(connection, names, { max_consumers: 1 });
   const { consumers } = await n.manager(connection);
-  await consumers.add(names.stream, { durable_name: "other", filter_subject: `${names.subjectPrefix}.to.other.>`, ack_policy: "explicit" });
+  await consumers.add(names.stream, {
+    durable_name: "other",
+    filter_subject: `${names.subjectPrefix}.to.other.>`,
+    ack_policy: "explicit",
+  });
   const [customer, shop] = [new n.Peer(connection, names), new n.Peer(connection, names).listen()];
   await customer.send(customer.first("Kitchen", { toBroker: shop.id }));
   await h.until(() => shop.errors.length > 0, "a report");
@@ -82,7 +103,10 @@ inPage("a broker that gets no consumer reports max_consumers, and listens as soo
 
 inPage("the transport sets max_consumers on its stream, unless the account has a lower limit", async (h) => {
   const n = await import("/fixtures/nats.mjs");
-  for (const [user, expected] of [["ample", 1_000_000], ["small", -1]]) {
+  for (const [user, expected] of [
+    ["ample", 1_000_000],
+    ["small", -1],
+  ]) {
     const { url, names } = await n.server();
     const connection = await n.connect(url, { user, pass: "secret" });
     const customer = new n.Peer(connection, names);

@@ -9,19 +9,26 @@ after(endpoint.close);
 allowErrors(endpoint.url);
 
 /** `t.at(path, parameters)` is an address of the endpoint, and `t.seen(mark)` the requests that it got with that text in the address. */
-const test = (title, body) => forReplay(title, `async (h, pb, t) => {
+const test = (title, body) =>
+  forReplay(
+    title,
+    `async (h, pb, t) => {
   const { scripted, seenBy } = await import("/fixtures/envelopes.mjs");
   t.at = (path, parameters) => scripted("${endpoint.url}", path, parameters).url;
   t.seen = async (mark) => (await seenBy("${endpoint.url}", mark)).requests;
   await (${body})(h, pb, t);
-}`);
+}`,
+  );
 
 test("redirects and unusual responses mean the same with fetch and with XMLHttpRequest", async (h, _, t) => {
   const answer = (status, more) => t.at("/answer", { status, ...more });
   const redirect = (status, to) => answer(status, { headers: { Location: to } });
   const bytes = (...values) => ({ base64: btoa(String.fromCharCode(...values)) });
   const cases = [
-    [answer(201, { body: '{"name":"søup"}', headers: { ETag: '"1"', Location: "/7" } }), { status: 201, location: "/7", etag: '"1"', body: { name: "søup" } }],
+    [
+      answer(201, { body: '{"name":"søup"}', headers: { ETag: '"1"', Location: "/7" } }),
+      { status: 201, location: "/7", etag: '"1"', body: { name: "søup" } },
+    ],
     [answer(200, bytes(0xef, 0xbb, 0xbf, 0x22, 0xc3, 0xb8, 0x22)), { body: "ø" }],
     [answer(204), { status: 204, body: "" }],
     [`${answer(200)}#part`, { status: 200 }],
@@ -40,7 +47,10 @@ test("redirects and unusual responses mean the same with fetch and with XMLHttpR
   for (const progress of [false, true]) {
     const broker = await h.open({ definitions: { queues: { q: { keepOutcomes: t.MINUTE } } } });
     for (const [url, expected] of cases) {
-      const messageId = await broker.enqueue("q", await t.toStoredRequest(new Request(url, { method: "POST", body: "x" })));
+      const messageId = await broker.enqueue(
+        "q",
+        await t.toStoredRequest(new Request(url, { method: "POST", body: "x" })),
+      );
       await broker.drain("q", t.replay({ progress }));
       const [row, outcome] = [await broker.pending("q").first(), await broker.outcomes("q", { messageId }).first()];
       const what = `progress: ${progress}, ${url}, ${row?.lastError}`;
@@ -54,16 +64,27 @@ test("redirects and unusual responses mean the same with fetch and with XMLHttpR
 
 test("both send the same method, headers and bytes, and onResponse gets the same bytes", async (h, _, t) => {
   const all = Uint8Array.from({ length: 256 }, (_value, index) => index);
-  const bodies = [["søup", { "Content-Type": "text/plain; charset=iso-8859-1" }], ["søup", {}], [all.buffer, {}], [new Blob([all], { type: "image/png" }), { Cookie: "no", "X-Own": "1" }]];
+  const bodies = [
+    ["søup", { "Content-Type": "text/plain; charset=iso-8859-1" }],
+    ["søup", {}],
+    [all.buffer, {}],
+    [new Blob([all], { type: "image/png" }), { Cookie: "no", "X-Own": "1" }],
+  ];
   for (const [body, headers] of bodies) {
     const [mark, echoes] = [crypto.randomUUID(), []];
     const broker = await h.open({ definitions: { queues: { q: {} } } });
-    const onResponse = async (response) => { echoes.push([...new Uint8Array(await response.arrayBuffer())], response.headers.get("Content-Type")); };
+    const onResponse = async (response) => {
+      echoes.push([...new Uint8Array(await response.arrayBuffer())], response.headers.get("Content-Type"));
+    };
     for (const progress of [false, true]) {
       await broker.enqueue("q", { url: t.at("/echo", { id: mark }), method: "PATCH", headers, body });
       await broker.drain("q", t.replay({ progress, onResponse, idempotencyKey: () => "k" }));
     }
-    const [one, other] = (await t.seen(mark)).map(({ method, headers: sent, body: bytes }) => [method, bytes, ...["content-type", "accept", "cookie", "x-own", "idempotency-key"].map((name) => sent[name])]);
+    const [one, other] = (await t.seen(mark)).map(({ method, headers: sent, body: bytes }) => [
+      method,
+      bytes,
+      ...["content-type", "accept", "cookie", "x-own", "idempotency-key"].map((name) => sent[name]),
+    ]);
     h.equal([other, echoes.slice(2)], [one, echoes.slice(0, 2)]);
   }
 });
@@ -71,15 +92,32 @@ test("both send the same method, headers and bytes, and onResponse gets the same
 test("progress ends at the body's size, for the request that is being sent; a request that XMLHttpRequest can't send goes by fetch", async (h, _, t) => {
   const broker = await h.open({ definitions: { queues: { q: {} } } });
   const [events, fetched] = [h.collect(broker, "progress"), h.watchFetch()];
-  const add = async (size, init) => broker.enqueue("q", await t.toStoredRequest(new Request(t.at("/answer"), { method: "PUT", body: new Uint8Array(size), ...init })));
+  const add = async (size, init) =>
+    broker.enqueue(
+      "q",
+      await t.toStoredRequest(new Request(t.at("/answer"), { method: "PUT", body: new Uint8Array(size), ...init })),
+    );
   const ids = [await add(2_000_000), await add(10)];
   const send = t.replay({ progress: true });
   await broker.drain("q", (messages, tx) => send(messages, tx), { top: 2 });
-  h.equal(ids.map((id) => events.findLast(({ messageId }) => messageId === id)).map(({ loaded, total }) => [loaded, total]), [[2_000_000, 2_000_000], [10, 10]]);
+  h.equal(
+    ids.map((id) => events.findLast(({ messageId }) => messageId === id)).map(({ loaded, total }) => [loaded, total]),
+    [
+      [2_000_000, 2_000_000],
+      [10, 10],
+    ],
+  );
   h.equal(fetched.splice(0), []);
 
   events.length = 0;
-  for (const init of [{ credentials: "omit" }, { redirect: "manual" }, { cache: "no-store" }, { referrerPolicy: "no-referrer" }, { body: null }]) await add(10, init);
+  for (const init of [
+    { credentials: "omit" },
+    { redirect: "manual" },
+    { cache: "no-store" },
+    { referrerPolicy: "no-referrer" },
+    { body: null },
+  ])
+    await add(10, init);
   await broker.drain("q", send);
   await add(10);
   await broker.drain("q", t.replay({ progress: true, fetch: (...call) => fetch(...call) }));
@@ -92,12 +130,21 @@ test("progress ends at the body's size, for the request that is being sent; a re
 test("the time limit ignores the size and starts again when bytes move; after a stall it allows for full buffers", async (h, _, t) => {
   const timers = h.stopTimers();
   let upload;
-  h.patch(XMLHttpRequest.prototype, "send", (send) => function (body) {
-    this.upload.addEventListener("progress", ({ loaded }) => { upload.loaded = loaded; });
-    this.addEventListener("abort", () => { upload.isCut = true; });
-    // Some of the time has passed when the first byte moves.
-    timers.advance(10_000).then(() => send.call(this, body));
-  });
+  h.patch(
+    XMLHttpRequest.prototype,
+    "send",
+    (send) =>
+      function (body) {
+        this.upload.addEventListener("progress", ({ loaded }) => {
+          upload.loaded = loaded;
+        });
+        this.addEventListener("abort", () => {
+          upload.isCut = true;
+        });
+        // Some of the time has passed when the first byte moves.
+        timers.advance(10_000).then(() => send.call(this, body));
+      },
+  );
   const mark = crypto.randomUUID();
   const { broker, add, clock } = await t.open({ url: t.at("/hold", { id: mark }) });
   await add("a", new Uint8Array(1_000_000));
@@ -107,7 +154,10 @@ test("the time limit ignores the size and starts again when bytes move; after a 
     await h.until(() => upload.loaded === 1_000_000, "the whole body");
     h.equal(await timers.advanceUntil(() => upload.isCut), limit, "the time since the last byte");
     await drained;
-    h.equal((await broker.pending("requests").first()).lastError, `No byte has moved for longer than \`timeout\`, ${limit} ms.`);
+    h.equal(
+      (await broker.pending("requests").first()).lastError,
+      `No byte has moved for longer than \`timeout\`, ${limit} ms.`,
+    );
     await clock.advance(t.MINUTE);
   }
 });
@@ -140,7 +190,10 @@ test("cancel with running cuts the connection, with fetch and with XMLHttpReques
     await add("a");
     const drained = broker.drain("requests", t.replay({ progress }));
     await h.until(async () => (await t.seen(mark)).length === 1, "the request");
-    h.equal([await broker.cancel("requests", { key: "a" }, { running: true }), await drained], [1, { handled: 0, failed: 0, remaining: 0 }]);
+    h.equal(
+      [await broker.cancel("requests", { key: "a" }, { running: true }), await drained],
+      [1, { handled: 0, failed: 0, remaining: 0 }],
+    );
     await h.until(async () => (await t.seen(mark))[0].isCut, "the cut");
   }
 });

@@ -5,25 +5,31 @@ import { forReplay } from "../fixtures/http-tests.mjs";
 
 allowErrors("A callback of replay");
 
-forReplay("an untouched request says that its origin is down or paused, also after reopening, until the origin answers", async (h, _, t) => {
-  for (const [answer, text] of [[503, /requests to https:\/\/down\.example are failing.*503/], [[429, { "Retry-After": "60" }], /down\.example has asked for a pause/]]) {
-    const server = t.fakeServer(() => answer);
-    const first = await t.open({ url: "https://down.example/" });
-    for (let key = 0; key < 10; key += 1) await first.add(`${key}`);
-    await first.broker.drain("requests", t.replay({ fetch: server.fetch }));
-    await first.broker.close();
-    const { broker, add, advance } = await t.open({ clock: first.clock, name: first.broker.name });
-    await add("elsewhere");
-    const reason = async (key) => (await broker.pending("requests", { key }).first()).lastError;
-    h.match(await reason(7), text);
-    h.equal(await reason("elsewhere"), null);
-    await advance(t.MINUTE);
-    const once = new AbortController();
-    server.answer = () => once.abort() ?? 200;
-    await broker.drain("requests", t.replay({ fetch: server.fetch }), { signal: once.signal });
-    await h.until(async () => await reason(7) === null, "the reason to go");
-  }
-});
+forReplay(
+  "an untouched request says that its origin is down or paused, also after reopening, until the origin answers",
+  async (h, _, t) => {
+    for (const [answer, text] of [
+      [503, /requests to https:\/\/down\.example are failing.*503/],
+      [[429, { "Retry-After": "60" }], /down\.example has asked for a pause/],
+    ]) {
+      const server = t.fakeServer(() => answer);
+      const first = await t.open({ url: "https://down.example/" });
+      for (let key = 0; key < 10; key += 1) await first.add(`${key}`);
+      await first.broker.drain("requests", t.replay({ fetch: server.fetch }));
+      await first.broker.close();
+      const { broker, add, advance } = await t.open({ clock: first.clock, name: first.broker.name });
+      await add("elsewhere");
+      const reason = async (key) => (await broker.pending("requests", { key }).first()).lastError;
+      h.match(await reason(7), text);
+      h.equal(await reason("elsewhere"), null);
+      await advance(t.MINUTE);
+      const once = new AbortController();
+      server.answer = () => once.abort() ?? 200;
+      await broker.drain("requests", t.replay({ fetch: server.fetch }), { signal: once.signal });
+      await h.until(async () => (await reason(7)) === null, "the reason to go");
+    }
+  },
+);
 
 forReplay("a message says that its queue or its activation is off", async (h, _, t) => {
   const { broker, add } = await t.open();
@@ -70,36 +76,60 @@ forReplay("a clock that is set back neither ends nor lengthens the pause of an o
   const { broker, add } = await t.open({ clock: time });
   for (const key of "abc") await add(key);
   const activation = broker.activate("requests", t.replay({ fetch: server.fetch }));
-  for (const [ms, isPaused] of [[0, true], [5_000, true], [-3_600_000, true], [14_999, true], [1, false]]) {
+  for (const [ms, isPaused] of [
+    [0, true],
+    [5_000, true],
+    [-3_600_000, true],
+    [14_999, true],
+    [1, false],
+  ]) {
     time.step(ms);
     await activation.idle();
-    h.equal(/asked for a pause/.test((await broker.pending("requests", { key: "c" }).first())?.lastError), isPaused, `after ${ms} ms`);
+    h.equal(
+      /asked for a pause/.test((await broker.pending("requests", { key: "c" }).first())?.lastError),
+      isPaused,
+      `after ${ms} ms`,
+    );
   }
   h.ok(server.requests.some(({ body }) => body === "c"));
 });
 
-forReplay("a pause is stored even if the request that got it is cancelled before its failure is stored", async (h, _, t) => {
-  const server = t.scriptedServer([429, { "Retry-After": "20" }], 200);
-  const { broker, add } = await t.open();
-  for (const key of "abc") await add(key);
-  const send = t.replay({ fetch: server.fetch });
-  const sendAndCancel = (messages, tx) => send(messages, tx).finally(() => broker.cancel("requests", { key: "a" }, { running: true }));
-  await broker.activate("requests", sendAndCancel).idle();
-  h.equal((await broker.pending("requests").toArray()).map(({ lastError }) => /asked for a pause/.test(lastError)), [true, true]);
-  h.equal(server.requests.length, 1);
-});
+forReplay(
+  "a pause is stored even if the request that got it is cancelled before its failure is stored",
+  async (h, _, t) => {
+    const server = t.scriptedServer([429, { "Retry-After": "20" }], 200);
+    const { broker, add } = await t.open();
+    for (const key of "abc") await add(key);
+    const send = t.replay({ fetch: server.fetch });
+    const sendAndCancel = (messages, tx) =>
+      send(messages, tx).finally(() => broker.cancel("requests", { key: "a" }, { running: true }));
+    await broker.activate("requests", sendAndCancel).idle();
+    h.equal(
+      (await broker.pending("requests").toArray()).map(({ lastError }) => /asked for a pause/.test(lastError)),
+      [true, true],
+    );
+    h.equal(server.requests.length, 1);
+  },
+);
 
 forReplay("a pause is stored while onResponse runs, and outlasts a cancel and a reload", async (h, _, t) => {
   const server = t.scriptedServer([429, { "Retry-After": "20" }], 200);
   const first = await t.open();
   for (const key of "ab") await first.add(key);
-  const onResponse = (_response, _message, tx) => new Promise((end) => tx.signal.addEventListener("abort", () => end()));
+  const onResponse = (_response, _message, tx) =>
+    new Promise((end) => tx.signal.addEventListener("abort", () => end()));
   first.broker.activate("requests", t.replay({ fetch: server.fetch, onResponse }));
-  await h.until(async () => /asked for a pause/.test((await first.broker.pending("requests", { key: "b" }).first()).lastError), "the pause");
+  await h.until(
+    async () => /asked for a pause/.test((await first.broker.pending("requests", { key: "b" }).first()).lastError),
+    "the pause",
+  );
   await first.broker.cancel("requests", { key: "a" }, { running: true });
   await first.broker.close();
   const { broker, advance } = await t.open({ clock: first.clock, name: first.broker.name });
-  for (const [ms, sent] of [[19_999, 1], [1, 2]]) {
+  for (const [ms, sent] of [
+    [19_999, 1],
+    [1, 2],
+  ]) {
     await advance(ms);
     await broker.drain("requests", t.replay({ fetch: server.fetch }));
     h.equal(server.requests.length, sent, `after ${ms} ms`);
@@ -131,29 +161,56 @@ forReplay("a request that was not sent does not show another one's final failure
   const sender = await t.open({ fetch: t.scriptedServer(500).fetch, maxServerFailures: 1 });
   for (let key = 0; key < 10; key += 1) await sender.add(`${key}`);
   await sender.start();
-  h.match((await sender.broker.pending("requests", { state: "ready" }).first()).lastError, /^Not sent yet: .* are failing\.$/);
+  h.match(
+    (await sender.broker.pending("requests", { state: "ready" }).first()).lastError,
+    /^Not sent yet: .* are failing\.$/,
+  );
 });
 
-forReplay("after the waits that a callback has asked for, the first failure waits a second at most", async (h, pb, t) => {
-  for (const [after, keys] of [[10_000, 1], [undefined, 1], [undefined, 6]]) {
-    let isReady = false;
-    const sender = await t.open({ fetch: t.scriptedServer(500).fetch, request() { if (!isReady) throw new pb.RetryLater(after); } });
-    const waits = [];
-    sender.broker.addEventListener("message-failed", ({ detail }) => isReady && waits.push(detail.retryAt - sender.clock.now()));
-    for (let key = 0; key < keys; key += 1) await sender.add(`${key}`);
-    await sender.start();
-    await sender.advance(t.MINUTE);
-    isReady = true;
-    while (waits.length === 0) await sender.advance(5_000);
-    h.ok(waits[0] <= 1_000, `${waits[0]} ms`);
-  }
-});
+forReplay(
+  "after the waits that a callback has asked for, the first failure waits a second at most",
+  async (h, pb, t) => {
+    for (const [after, keys] of [
+      [10_000, 1],
+      [undefined, 1],
+      [undefined, 6],
+    ]) {
+      let isReady = false;
+      const sender = await t.open({
+        fetch: t.scriptedServer(500).fetch,
+        request() {
+          if (!isReady) throw new pb.RetryLater(after);
+        },
+      });
+      const waits = [];
+      sender.broker.addEventListener(
+        "message-failed",
+        ({ detail }) => isReady && waits.push(detail.retryAt - sender.clock.now()),
+      );
+      for (let key = 0; key < keys; key += 1) await sender.add(`${key}`);
+      await sender.start();
+      await sender.advance(t.MINUTE);
+      isReady = true;
+      while (waits.length === 0) await sender.advance(5_000);
+      h.ok(waits[0] <= 1_000, `${waits[0]} ms`);
+    }
+  },
+);
 
 forReplay("when request outlasts the timeout, the signal of its argument aborts", async (h, _, t) => {
   const { broker, add } = await t.open();
   await add("a");
   let given;
-  await broker.drain("requests", t.replay({ timeout: 1, request: (request) => new Promise(() => { given = request; }) }));
+  await broker.drain(
+    "requests",
+    t.replay({
+      timeout: 1,
+      request: (request) =>
+        new Promise(() => {
+          given = request;
+        }),
+    }),
+  );
   h.match(given.signal.reason.message, /took longer than `timeout`/);
 });
 
@@ -164,63 +221,94 @@ forReplay("when headers returns no headers, lastError names the option", async (
   h.match((await sender.waiting())[0].reason, /`headers` must return an object/);
 });
 
-forReplay("after a timeout, uploads go one at a time until one succeeds, and small requests pass them", async (h, _, t) => {
-  const timeout = 777_000;
-  const timers = h.stopTimers();
-  const answers = [];
-  const server = t.fakeServer(({ body }) => (body === "small" ? 200 : new Promise((answer) => answers.push(answer))));
-  const { broker, add } = await t.open();
-  for (const key of "abc") await add(key, "x".repeat(200_000));
-  const activation = broker.activate("requests", t.replay({ fetch: server.fetch, timeout }), { maxReaders: 4 });
-  await h.until(() => answers.length === 3, "three uploads");
-  await timers.advance(timeout);
-  timers.restore();
-  await activation.idle();
-  await broker.retryNow("requests");
-  await add("small");
-  await h.until(async () => answers.length > 3 && await broker.count("requests") === 3, "the small request");
-  h.equal(answers.length, 4);
-  answers[3](200);
-  await h.until(() => answers.length === 6, "the other two together");
-});
+forReplay(
+  "after a timeout, uploads go one at a time until one succeeds, and small requests pass them",
+  async (h, _, t) => {
+    const timeout = 777_000;
+    const timers = h.stopTimers();
+    const answers = [];
+    const server = t.fakeServer(({ body }) => (body === "small" ? 200 : new Promise((answer) => answers.push(answer))));
+    const { broker, add } = await t.open();
+    for (const key of "abc") await add(key, "x".repeat(200_000));
+    const activation = broker.activate("requests", t.replay({ fetch: server.fetch, timeout }), { maxReaders: 4 });
+    await h.until(() => answers.length === 3, "three uploads");
+    await timers.advance(timeout);
+    timers.restore();
+    await activation.idle();
+    await broker.retryNow("requests");
+    await add("small");
+    await h.until(async () => answers.length > 3 && (await broker.count("requests")) === 3, "the small request");
+    h.equal(answers.length, 4);
+    answers[3](200);
+    await h.until(() => answers.length === 6, "the other two together");
+  },
+);
 
-withPages("a live list in another tab shows when a message begins and ceases to run", 2, async ([sending, showing]) => {
-  const name = await showing.step(async (h, pb) => {
-    const broker = await h.open({ definitions: { queues: { jobs: {} } } });
-    await broker.enqueue("jobs", 1);
-    h.state.live = pb.watch(broker, async (views) => (await views.pending("jobs").first()).running);
-    h.afterwards(h.state.live.subscribe(() => {}));
-    return broker.name;
-  });
-  const shows = (running) => showing.step((h, _, running) => h.until(() => h.state.live.getSnapshot() === running, `running: ${running}`), running);
-  await shows(false);
-  await sending.step(async (h, _, name) => { (await h.open({}, name)).activate("jobs", () => new Promise(() => {})); }, name);
-  await shows(true);
-  await sending.reload();
-  await shows(false);
-}, { locks: true });
+withPages(
+  "a live list in another tab shows when a message begins and ceases to run",
+  2,
+  async ([sending, showing]) => {
+    const name = await showing.step(async (h, pb) => {
+      const broker = await h.open({ definitions: { queues: { jobs: {} } } });
+      await broker.enqueue("jobs", 1);
+      h.state.live = pb.watch(broker, async (views) => (await views.pending("jobs").first()).running);
+      h.afterwards(h.state.live.subscribe(() => {}));
+      return broker.name;
+    });
+    const shows = (running) =>
+      showing.step(
+        (h, _, running) => h.until(() => h.state.live.getSnapshot() === running, `running: ${running}`),
+        running,
+      );
+    await shows(false);
+    await sending.step(async (h, _, name) => {
+      (await h.open({}, name)).activate("jobs", () => new Promise(() => {}));
+    }, name);
+    await shows(true);
+    await sending.reload();
+    await shows(false);
+  },
+  { locks: true },
+);
 
-withPages("twenty reloads fail the message of an own handler and no request, and switch a queue off only with rollback", 1, async ([page]) => {
-  const name = `reloads-${crypto.randomUUID()}`;
-  const load = async (h, _, { name, round }) => {
-    const { replay } = await import("pocket-broker/http");
-    const queues = { requests: {}, own: {}, rollback: {}, unguarded: { poisonMessageHandling: false } };
-    const broker = await h.open({ definitions: { queues } }, name);
-    return Promise.all(Object.keys(queues).map(async (queue) => {
-      if (round === 0) await broker.enqueue(queue, { url: location.href, method: "GET", headers: {} });
-      await new Promise((settled) => {
-        const hang = () => new Promise(() => settled());
-        const recoverability = { finally: queue === "rollback" ? queue : "hold" };
-        broker.activate(queue, queue === "requests" ? replay({ fetch: hang }) : hang, { recoverability }).idle().then(settled, settled);
-      });
-      const { running, state, lastError } = await broker.pending(queue).first();
-      return running ? "running" : `${state}: ${lastError.slice(0, 16)}`;
-    }));
-  };
-  for (let round = 0; round < 20; round += 1) {
-    assert.deepEqual(await page.step(load, { name, round }), Array(4).fill("running"));
-    await page.reload();
-    await page.step((h) => h.until(async () => (await navigator.locks.query()).held.length === 0, "the locks of the last page"));
-  }
-  assert.deepEqual(await page.step(load, { name, round: 20 }), ["running", "failed: Twenty attempts ", "ready: The queue is off", "running"]);
-}, { locks: true, timeout: 120_000 });
+withPages(
+  "twenty reloads fail the message of an own handler and no request, and switch a queue off only with rollback",
+  1,
+  async ([page]) => {
+    const name = `reloads-${crypto.randomUUID()}`;
+    const load = async (h, _, { name, round }) => {
+      const { replay } = await import("pocket-broker/http");
+      const queues = { requests: {}, own: {}, rollback: {}, unguarded: { poisonMessageHandling: false } };
+      const broker = await h.open({ definitions: { queues } }, name);
+      return Promise.all(
+        Object.keys(queues).map(async (queue) => {
+          if (round === 0) await broker.enqueue(queue, { url: location.href, method: "GET", headers: {} });
+          await new Promise((settled) => {
+            const hang = () => new Promise(() => settled());
+            const recoverability = { finally: queue === "rollback" ? queue : "hold" };
+            broker
+              .activate(queue, queue === "requests" ? replay({ fetch: hang }) : hang, { recoverability })
+              .idle()
+              .then(settled, settled);
+          });
+          const { running, state, lastError } = await broker.pending(queue).first();
+          return running ? "running" : `${state}: ${lastError.slice(0, 16)}`;
+        }),
+      );
+    };
+    for (let round = 0; round < 20; round += 1) {
+      assert.deepEqual(await page.step(load, { name, round }), Array(4).fill("running"));
+      await page.reload();
+      await page.step((h) =>
+        h.until(async () => (await navigator.locks.query()).held.length === 0, "the locks of the last page"),
+      );
+    }
+    assert.deepEqual(await page.step(load, { name, round: 20 }), [
+      "running",
+      "failed: Twenty attempts ",
+      "ready: The queue is off",
+      "running",
+    ]);
+  },
+  { locks: true, timeout: 120_000 },
+);

@@ -17,9 +17,14 @@ export async function openApp(t, url) {
 export async function assertSavesOnline(t, site, page, engine) {
   assert.equal(await page.evaluate('save("online")'), 201);
   assert.equal(await page.evaluate("offline.flush()"), 0);
-  t.diagnostic(`${site.downloads.reduce((sum, { bytes }) => sum + gzipSync(bytes).length, 0)} bytes with gzip before the first save`);
+  t.diagnostic(
+    `${site.downloads.reduce((sum, { bytes }) => sum + gzipSync(bytes).length, 0)} bytes with gzip before the first save`,
+  );
   assert.equal(site.downloads.some(isEngineScript), engine !== "lazy");
-  assert.deepEqual(site.downloads.map(({ path }) => path).filter((path) => path.endsWith(".wasm")), []);
+  assert.deepEqual(
+    site.downloads.map(({ path }) => path).filter((path) => path.endsWith(".wasm")),
+    [],
+  );
   await page.close();
 }
 
@@ -42,5 +47,8 @@ export async function assertSurvivesCut(site, page, engine) {
 export async function assertArrivesOnce(site, page) {
   // A reload would reject this.
   await untilUnsent(page, (rows) => rows.length === 0).finally(page.check);
-  assert.deepEqual(site.accepted.map(({ body, key }) => [body, key]), [["milk", site.writes[0].key]]);
+  assert.deepEqual(
+    site.accepted.map(({ body, key }) => [body, key]),
+    [["milk", site.writes[0].key]],
+  );
 }

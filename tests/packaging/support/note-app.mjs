@@ -5,9 +5,15 @@ import { text } from "node:stream/consumers";
 import { host, open } from "./browser.mjs";
 
 // Puppeteer's mutation polling misses a change of a text node.
-export const shows = (page, expected, selector = "output") => page
-  .waitForFunction((expected, selector) => document.querySelector(selector)?.textContent === expected, { timeout: 60_000, polling: 20 }, expected, selector)
-  .finally(page.check);
+export const shows = (page, expected, selector = "output") =>
+  page
+    .waitForFunction(
+      (expected, selector) => document.querySelector(selector)?.textContent === expected,
+      { timeout: 60_000, polling: 20 },
+      expected,
+      selector,
+    )
+    .finally(page.check);
 
 /** Replaces a text in a file, which must have it. */
 export async function edit(file, from, to) {
@@ -21,18 +27,21 @@ export async function edit(file, from, to) {
 export async function savesWithoutEngine(t, folder, path, mounts) {
   const received = [];
   let hang;
-  const download = new Promise((resolve) => { hang = resolve; });
+  const download = new Promise((resolve) => {
+    hang = resolve;
+  });
   let isDown = true;
   function handle(request, response) {
-    if (request.url === "/api/notes") return text(request).then((body) => {
-      received.push(body);
-      response.writeHead(204).end();
-    });
+    if (request.url === "/api/notes")
+      return text(request).then((body) => {
+        received.push(body);
+        response.writeHead(204).end();
+      });
     if (!isDown || !request.url.endsWith(".wasm")) return false;
     hang(response);
     return true;
   }
-  const page = await open(t, await host(t, folder, { mounts, handle }) + path, { allow: [".wasm"] });
+  const page = await open(t, (await host(t, folder, { mounts, handle })) + path, { allow: [".wasm"] });
   await shows(page, "Starting");
   await page.type("input", "milk");
   await page.click("button");
@@ -41,7 +50,9 @@ export async function savesWithoutEngine(t, folder, path, mounts) {
   await page.type("input", " and tea");
   await page.click("button");
   isDown = false;
-  await page.waitForResponse((response) => response.url().endsWith("/api/notes") && received.length === 2, { timeout: 60_000 });
+  await page.waitForResponse((response) => response.url().endsWith("/api/notes") && received.length === 2, {
+    timeout: 60_000,
+  });
   await shows(page, "0 unsent");
   assert.deepEqual(received, ["milk", "milk and tea"]);
 }

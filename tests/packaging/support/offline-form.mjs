@@ -3,9 +3,14 @@ import assert from "node:assert/strict";
 import { open } from "./browser.mjs";
 import { start, VITE } from "./project.mjs";
 
-export const shows = (page, count) => page
-  .waitForFunction((count) => Number.parseInt(document.querySelector("output").value, 10) === count, { polling: "mutation", timeout: 60_000 }, count)
-  .finally(page.check);
+export const shows = (page, count) =>
+  page
+    .waitForFunction(
+      (count) => Number.parseInt(document.querySelector("output").value, 10) === count,
+      { polling: "mutation", timeout: 60_000 },
+      count,
+    )
+    .finally(page.check);
 
 async function submit(page, message) {
   await page.type("input", `${message}\n`);
@@ -37,6 +42,9 @@ export async function submitOffline(t, folder, mode) {
   await shows(page, 0);
   const { input: log } = await server.printed(/: three\n/);
   const received = [...log.matchAll(/^received ([\da-f-]{36}): (.*)$/gm)];
-  assert.deepEqual(received.map(([, , message]) => message), ["one", "two", "three"]);
+  assert.deepEqual(
+    received.map(([, , message]) => message),
+    ["one", "two", "three"],
+  );
   assert.equal(new Set(received.map(([, key]) => key)).size, 3);
 }

@@ -26,11 +26,17 @@ export function packed() {
 
 /** The functions for the suite in the folder `suite`. Commands find its npm programs, and those in the folders `programs`. */
 export function workspace(suite, ...programs) {
-  const env = { ...inherited, PATH: [join(suite, "node_modules/.bin"), ...programs, process.env.PATH].join(":"), NEXT_TELEMETRY_DISABLED: "1" };
+  const env = {
+    ...inherited,
+    PATH: [join(suite, "node_modules/.bin"), ...programs, process.env.PATH].join(":"),
+    NEXT_TELEMETRY_DISABLED: "1",
+  };
 
   /** Runs a shell command and resolves with its `stdout` and `stderr`. A failure shows both. */
-  const run = (cwd, command) => promisify(execFile)("bash", ["--norc", "-c", command], { cwd, env, maxBuffer: 2 ** 26 })
-    .catch((error) => { throw new Error(`${error.message}\n${error.stdout}`); });
+  const run = (cwd, command) =>
+    promisify(execFile)("bash", ["--norc", "-c", command], { cwd, env, maxBuffer: 2 ** 26 }).catch((error) => {
+      throw new Error(`${error.message}\n${error.stdout}`);
+    });
 
   /** Copies folders (relative to the suite) into a new one, which is removed on exit. */
   async function copy(...sources) {
@@ -60,10 +66,17 @@ export function workspace(suite, ...programs) {
       return closed;
     });
     let output = "";
-    server.stdout.on("data", (chunk) => { output += stripVTControlCharacters(String(chunk)); });
+    server.stdout.on("data", (chunk) => {
+      output += stripVTControlCharacters(String(chunk));
+    });
     async function printed(pattern) {
       while (!pattern.test(output)) {
-        await Promise.race([once(server.stdout, "data"), closed.then(() => { throw new Error(`${command} ended:\n${output}`); })]);
+        await Promise.race([
+          once(server.stdout, "data"),
+          closed.then(() => {
+            throw new Error(`${command} ended:\n${output}`);
+          }),
+        ]);
       }
       return output.match(pattern);
     }

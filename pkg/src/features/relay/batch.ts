@@ -18,19 +18,32 @@ export interface Checkpoint extends Receipts, Pick<RawRelayed, "revision" | "pla
 export const NO_CHECKPOINT: Checkpoint = { revision: 0, keys: [], ids: new Uint8Array(), placeholders: [] };
 
 /** A record, and what to do with it other than the usual. `Step` in src/verbs/relay.rs explains that. */
-export interface Task extends Entry { step?: "fill" | "drop"; placeholder?: Placeholder; problem?: BrokerError }
+export interface Task extends Entry {
+  step?: "fill" | "drop";
+  placeholder?: Placeholder;
+  problem?: BrokerError;
+}
 
 /** `isStale`: another relay was first, and nothing was stored. `size`: the bytes of the bodies. */
-export interface Relayed { checkpoint: Checkpoint; isStale: boolean; size: number }
+export interface Relayed {
+  checkpoint: Checkpoint;
+  isStale: boolean;
+  size: number;
+}
 
 /** The queues whose records stay staged, each with its error unless it is only full or waits for another of them. */
 export type Blocked = Map<string, BrokerError | undefined>;
 
-interface Item extends Entry { target: RawTarget; headers?: Headers | undefined; body: Body }
+interface Item extends Entry {
+  target: RawTarget;
+  headers?: Headers | undefined;
+  body: Body;
+}
 
 /** A batch of so many bytes may be refused although the application's own writes still fit. */
 const LARGE = 1024 * 1024;
-const FOREIGN = "The staging store had a value that `stage` did not write. It is the body of this message. Keep other data in another store.";
+const FOREIGN =
+  "The staging store had a value that `stage` did not write. It is the body of this message. Keep other data in another store.";
 
 /** The dependencies of a record, even if its other options are invalid. */
 export function afterOf({ queue, options }: Staged): RawDependency[] {
@@ -38,15 +51,28 @@ export function afterOf({ queue, options }: Staged): RawDependency[] {
 }
 
 /** The key of a record, even if its other options are invalid. */
-export const keyOf = ({ options }: Staged): string | undefined => safely(() => keyText((options as { key: unknown }).key, "key"));
+export const keyOf = ({ options }: Staged): string | undefined =>
+  safely(() => keyText((options as { key: unknown }).key, "key"));
 
 /** Whether one body may be why a batch was not stored: there is no room for it, or the browser can't copy it. */
 export function isAboutBody(error: unknown): error is BrokerError {
-  return isBrokerError(error) && (["QuotaExceeded", "NotCloneable", "MessageTooLarge"].includes(error.code) || error.details["mayBeFile"] === true) && !isCodecError(error);
+  return (
+    isBrokerError(error) &&
+    (["QuotaExceeded", "NotCloneable", "MessageTooLarge"].includes(error.code) ||
+      error.details["mayBeFile"] === true) &&
+    !isCodecError(error)
+  );
 }
 
 /** Commits the entries whose queues are not blocked, and adds to `blocked`. undefined: the definitions have changed, so read again. */
-export async function relayBatch(core: Core, source: string, known: Checkpoint, entries: readonly Task[], blocked: Blocked, store?: Source): Promise<Relayed | undefined> {
+export async function relayBatch(
+  core: Core,
+  source: string,
+  known: Checkpoint,
+  entries: readonly Task[],
+  blocked: Blocked,
+  store?: Source,
+): Promise<Relayed | undefined> {
   const raw = openRaw(core);
   const validations = new Map<string, unknown>();
   const checks = new Map<string, (body: unknown) => void>();
@@ -58,7 +84,8 @@ export async function relayBatch(core: Core, source: string, known: Checkpoint, 
       checks.set(queue, queueCheck(core, queue));
     }
     // What it has to wait for may still be staged.
-    if (!blocked.has(queue) && afterOf(entry.staged).some((other) => blocked.has(other.queue))) blocked.set(queue, undefined);
+    if (!blocked.has(queue) && afterOf(entry.staged).some((other) => blocked.has(other.queue)))
+      blocked.set(queue, undefined);
     const item = blocked.has(queue) ? undefined : itemOf(core, entry, checks.get(queue));
     // This context lacks the queue's validator. That is not the record's fault, and another relay may have it.
     if (item?.target.problem?.details["missing"] === true) blocked.set(queue, item.target.problem);
@@ -68,7 +95,9 @@ export async function relayBatch(core: Core, source: string, known: Checkpoint, 
   for (const item of items) if (item.body.ready !== undefined) await encoded(core, item);
   const size = items.reduce((sum, { body }) => sum + body.size, 0);
   const write = async (): Promise<RawRelayed | undefined> =>
-    ([...validations].some(([queue, validation]) => openRaw(core).bodyOf(queue) !== validation) ? undefined : commit(core, source, known.revision, items));
+    [...validations].some(([queue, validation]) => openRaw(core).bodyOf(queue) !== validation)
+      ? undefined
+      : commit(core, source, known.revision, items);
 
   try {
     const written = await (store !== undefined && size >= LARGE ? store.withoutWriters(write) : write());
@@ -90,7 +119,16 @@ function itemOf(core: Core, task: Task, check: ((body: unknown) => void) | undef
   const { staged, step = staged.action, placeholder, problem } = task;
   const key = step === undefined ? undefined : keyOf(staged);
   if (step === "cancel" || step === "drop" || problem !== undefined) {
-    return { ...task, target: { queue: staged.queue, ...(step && { step }), ...(key !== undefined && { key }), ...(problem && { problem }) }, body: takeClone(core, undefined) };
+    return {
+      ...task,
+      target: {
+        queue: staged.queue,
+        ...(step && { step }),
+        ...(key !== undefined && { key }),
+        ...(problem && { problem }),
+      },
+      body: takeClone(core, undefined),
+    };
   }
   if (placeholder === undefined) {
     const item = messageOf(core, task, check);
@@ -99,14 +137,22 @@ function itemOf(core: Core, task: Task, check: ((body: unknown) => void) | undef
   }
   const item = messageOf({ ...core, codec: undefined, storesBlobs: true }, task, check);
   // An invalid message fails when its body is stored. Until then it only waits, and replaces nothing.
-  const { problem: _, ...target } = item.target.problem === undefined ? item.target : failedTarget(staged, item.target.problem);
-  return { ...item, target: { ...target, step: "placeholder" }, body: { value: placeholder, packing: STAGED, size: JSON.stringify(placeholder).length, blobSize: 0 } };
+  const { problem: _, ...target } =
+    item.target.problem === undefined ? item.target : failedTarget(staged, item.target.problem);
+  return {
+    ...item,
+    target: { ...target, step: "placeholder" },
+    body: { value: placeholder, packing: STAGED, size: JSON.stringify(placeholder).length, blobSize: 0 },
+  };
 }
 
 function messageOf(core: Core, { key, staged }: Entry, check: ((body: unknown) => void) | undefined): Item {
   let target: RawTarget | undefined;
   try {
-    if (staged.isForeign) throw staged.body === LOST ? new BrokerError("StorageCorrupt", LOST) : new BrokerError("InvalidArgument", FOREIGN);
+    if (staged.isForeign)
+      throw staged.body === LOST
+        ? new BrokerError("StorageCorrupt", LOST)
+        : new BrokerError("InvalidArgument", FOREIGN);
     const given = staged.options === undefined ? undefined : enqueueOptions(staged.queue, staged.options, false);
     check?.(staged.body);
     target = { queue: text(staged.queue, "queue"), ...given?.raw };
@@ -116,7 +162,13 @@ function messageOf(core: Core, { key, staged }: Entry, check: ((body: unknown) =
   } catch (error) {
     const headers = safely(() => enqueueOptions(staged.queue, staged.options, false).headers);
     // With valid options, it keeps them all: one that is only too large can be retried.
-    return { key, staged, target: { ...target, ...failedTarget(staged, error) }, headers, body: takeUnlimited(core, staged.body) };
+    return {
+      key,
+      staged,
+      target: { ...target, ...failedTarget(staged, error) },
+      headers,
+      body: takeUnlimited(core, staged.body),
+    };
   }
 }
 
@@ -144,7 +196,12 @@ async function encoded(core: Core, item: Item): Promise<void> {
   }
 }
 
-function commit(core: Core, source: string, revision: number, items: readonly Item[]): ReturnType<Core["raw"]["relay"]> {
+function commit(
+  core: Core,
+  source: string,
+  revision: number,
+  items: readonly Item[],
+): ReturnType<Core["raw"]["relay"]> {
   const raw = openRaw(core);
   const skew = core.hasOwnClock ? raw.now() - Date.now() : 0;
   const numbers = new Float64Array(3 * items.length);
@@ -153,8 +210,11 @@ function commit(core: Core, source: string, revision: number, items: readonly It
     numbers[2 * index + 1] = Math.floor(staged.stagedAt) + skew;
     numbers[2 * items.length + index] = staged.stagedAt;
   });
-  const isBare = (item: Item | undefined, queue: string): boolean => item?.staged.queue === queue && item.staged.options === undefined && item.target.problem === undefined;
-  const targets = items.map((item, index) => (isBare(item, item.staged.queue) && isBare(items[index - 1], item.staged.queue) ? undefined : item.target));
+  const isBare = (item: Item | undefined, queue: string): boolean =>
+    item?.staged.queue === queue && item.staged.options === undefined && item.target.problem === undefined;
+  const targets = items.map((item, index) =>
+    isBare(item, item.staged.queue) && isBare(items[index - 1], item.staged.queue) ? undefined : item.target,
+  );
   const headers = items.some((item) => item.headers !== undefined) ? items.map((item) => item.headers) : undefined;
   const ids = items.map(({ staged }) => staged.messageId).join("");
   return raw.relay(source, revision, ids, numbers, targets, ...columnsOf(items.map(({ body }) => body)), headers);

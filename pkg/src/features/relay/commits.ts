@@ -8,7 +8,10 @@ import { Source } from "./source.js";
 export const OUTDATED: unique symbol = /* @__PURE__ */ Symbol("outdated");
 
 /** The store keys of the records that got receipts, and the bytes of the bodies. */
-export interface Committed { taken: ReadonlySet<number>; size: number }
+export interface Committed {
+  taken: ReadonlySet<number>;
+  size: number;
+}
 
 export class Commits {
   readonly source: Source;
@@ -20,7 +23,9 @@ export class Commits {
   constructor(core: Core, names: RelaySource) {
     this.#core = core;
     this.#name = JSON.stringify([names.database, names.store]);
-    this.source = new Source(names, ({ name, message, code }): void => openRaw(core).warn("relay", name, message, code));
+    this.source = new Source(names, ({ name, message, code }): void =>
+      openRaw(core).warn("relay", name, message, code),
+    );
   }
 
   get placeholders(): Checkpoint["placeholders"] {
@@ -48,7 +53,10 @@ export class Commits {
   }
 
   async deleteRelayed(): Promise<void> {
-    await this.source.delete(this.#checkpoint, this.placeholders.map(([id]) => id));
+    await this.source.delete(
+      this.#checkpoint,
+      this.placeholders.map(([id]) => id),
+    );
     this.#checkpoint = { ...this.#checkpoint, keys: [] };
   }
 

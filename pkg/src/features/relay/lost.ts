@@ -2,7 +2,8 @@
 import { safely, shown } from "../../util/errors.js";
 
 /** The body of the record that is staged in place of a lost one. */
-export const LOST = "The browser has lost the file that held a staged message, and with it the queue and the body. Stage the message again if it has not arrived.";
+export const LOST =
+  "The browser has lost the file that held a staged message, and with it the queue and the body. Stage the message again if it has not arrived.";
 
 /** A doubtful record is given up after this many failures, each at least `PAUSE` milliseconds after the last: about a minute of polls. */
 const PATIENCE = 12;
@@ -41,7 +42,8 @@ function canReadLargeValues(): Promise<boolean> {
   return new Promise<boolean>((resolve) => {
     const opening = indexedDB.open(name);
     // Noise, because Chromium compresses a value first.
-    opening.onupgradeneeded = () => opening.result.createObjectStore(name).put(Float64Array.from({ length: 1 << 17 }, Math.random), 0);
+    opening.onupgradeneeded = () =>
+      opening.result.createObjectStore(name).put(Float64Array.from({ length: 1 << 17 }, Math.random), 0);
     opening.onerror = () => resolve(false);
     opening.onsuccess = () => {
       const read = safely(() => opening.result.transaction(name).objectStore(name).get(0));

@@ -26,14 +26,17 @@ export async function repairsIn(core: Core, waiting: readonly Entry[]): Promise<
   const replacements = waiting.filter(({ staged }): boolean => {
     const name = nameOf(staged.queue, keyOf(staged));
     const isReplacement = (staged.options as EnqueueOptions | undefined)?.replace === true;
-    const mayPass = isReplacement && !earlier.has(name) && !afterOf(staged).some(({ queue, key }) => earlier.has(nameOf(queue, key)));
+    const mayPass =
+      isReplacement && !earlier.has(name) && !afterOf(staged).some(({ queue, key }) => earlier.has(nameOf(queue, key)));
     earlier.add(name);
     return mayPass;
   });
   const failed = new Set<string>();
   for (const queue of new Set(replacements.map(({ staged }) => staged.queue))) {
     // If the queue can't be read, its records keep their order.
-    const page = await openRaw(core).pending(queue, { state: "failed" }, null, true).catch(() => undefined);
+    const page = await openRaw(core)
+      .pending(queue, { state: "failed" }, null, true)
+      .catch(() => undefined);
     for (const { key } of page?.rows ?? []) failed.add(nameOf(queue, key));
   }
   return replacements.filter(({ staged }) => failed.has(nameOf(staged.queue, keyOf(staged))));

@@ -52,15 +52,17 @@ export class Passes {
   /** Relays up to the end of the store. `retriesBodies`: it also offers the bodies that the broker could not store before. An abort of `signal` lets the running batch finish. */
   async run(retriesBodies: boolean, signal?: AbortSignal): Promise<Passed> {
     try {
-      for (let mayRepeat = true; ;) {
-        const passed = await this.#fromStart(retriesBodies, signal).catch(async (error: unknown): Promise<undefined> => {
-          if (error === OUTDATED) return;
-          if (readFailure(error) === undefined) throw error;
-          if (await this.#source.replaceLost()) return;
-          // Once more, because another relay may have replaced the record.
-          if (!mayRepeat) throw error;
-          mayRepeat = false;
-        });
+      for (let mayRepeat = true; ; ) {
+        const passed = await this.#fromStart(retriesBodies, signal).catch(
+          async (error: unknown): Promise<undefined> => {
+            if (error === OUTDATED) return;
+            if (readFailure(error) === undefined) throw error;
+            if (await this.#source.replaceLost()) return;
+            // Once more, because another relay may have replaced the record.
+            if (!mayRepeat) throw error;
+            mayRepeat = false;
+          },
+        );
         if (passed !== undefined) {
           this.#source.trust();
           return passed;
@@ -89,7 +91,10 @@ export class Passes {
     for (;;) {
       signal?.throwIfAborted();
       // The read may wait for the application's upgrade, and connect after the pass has ended.
-      const page = await unlessAborted(this.#source.read(position, limit, signal).finally(() => signal?.aborted && this.disconnect()), signal);
+      const page = await unlessAborted(
+        this.#source.read(position, limit, signal).finally(() => signal?.aborted && this.disconnect()),
+        signal,
+      );
       if (page === undefined) throw OUTDATED;
       const { entries, keys } = batchOf(page.entries);
       const batch = entries.filter((entry) => !this.#bodies.has(entry));
@@ -103,7 +108,8 @@ export class Passes {
 
       // Some records stay in the store, so the next page starts after this one.
       const left = entries.filter(({ key }) => !relayed.taken.has(key));
-      for (const { key, staged } of left) if (!this.#bodies.has({ key, staged })) waiting.push({ key, staged: { ...staged, body: undefined } });
+      for (const { key, staged } of left)
+        if (!this.#bodies.has({ key, staged })) waiting.push({ key, staged: { ...staged, body: undefined } });
       if (left.some(({ staged }) => staged.action === "cancel")) {
         if (!hasSkipped) await this.#commits.commit(cancelsIn(waiting), new Map());
         // There may be room for the others now.
@@ -116,7 +122,12 @@ export class Passes {
       if (page.isLast && entries.length === page.entries.length) break;
       // Skip the records that the last pass left, if all their queues are still blocked.
       const before = this.#left;
-      if (position !== undefined && before !== undefined && before.position.after > last && before.queues.every((queue) => blocked.has(queue))) {
+      if (
+        position !== undefined &&
+        before !== undefined &&
+        before.position.after > last &&
+        before.queues.every((queue) => blocked.has(queue))
+      ) {
         [position, hasSkipped] = [before.position, true];
         for (const entry of before.waiting) if (entry.key > last) waiting.push(entry);
       }
@@ -159,5 +170,9 @@ function batchOf(page: Entry[]): { entries: Entry[]; keys: number } {
   });
   if (end !== 0) return { entries: end < 0 ? page : page.slice(0, end), keys: Math.min(seen.size, MAX_KEYS) };
   const format = page[0]?.staged.format;
-  throw new BrokerError("VersionTooNew", `A staged record has format ${format}, which this build does not know. It stays staged for the newer build: reload the page.`, { details: { format } });
+  throw new BrokerError(
+    "VersionTooNew",
+    `A staged record has format ${format}, which this build does not know. It stays staged for the newer build: reload the page.`,
+    { details: { format } },
+  );
 }

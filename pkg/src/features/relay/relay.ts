@@ -15,15 +15,25 @@ import { type Passed, Passes } from "./pass.js";
 const POLL = 5_000;
 
 /** A call of `idle`. `last` is the highest key that it waits for, known after the first pass that began after the call. */
-interface Waiter { resolve: () => void; reject: (error: unknown) => void; last?: number }
+interface Waiter {
+  resolve: () => void;
+  reject: (error: unknown) => void;
+  last?: number;
+}
 
 /** Checks the argument of `relay`. */
 export function relaySource(value: unknown, broker: string): RelaySource {
   if (value === undefined || value === null) return { database: outboxDatabase(broker), store: OUTBOX_STORE };
   const { database, store } = options(value, "source", { database: text, store: text });
-  if (database === undefined) throw invalid("source.database", "is missing: the name of the application's IndexedDB database");
-  if (store === undefined) throw invalid("source.store", "is missing: the name of the object store that `stage` writes to");
-  if (database === broker) throw invalid("source.database", "is the broker's own database. Give the broker and the application's database different names");
+  if (database === undefined)
+    throw invalid("source.database", "is missing: the name of the application's IndexedDB database");
+  if (store === undefined)
+    throw invalid("source.store", "is missing: the name of the object store that `stage` writes to");
+  if (database === broker)
+    throw invalid(
+      "source.database",
+      "is the broker's own database. Give the broker and the application's database different names",
+    );
   return { database, store };
 }
 

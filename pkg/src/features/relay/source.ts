@@ -9,15 +9,27 @@ import { FORMAT, type Staged, type StagedValue, stagedValue } from "../../util/s
 import { Doubt, LOST, readFailure } from "./lost.js";
 
 /** Records by key and message id, 16 bytes of `ids` each. A key alone is not enough, because a recreated store uses its keys again. */
-export interface Receipts { keys: readonly number[]; ids: Uint8Array }
+export interface Receipts {
+  keys: readonly number[];
+  ids: Uint8Array;
+}
 
-export interface Entry { key: number; staged: Staged }
+export interface Entry {
+  key: number;
+  staged: Staged;
+}
 
 /** Staged records in key order. `isLast`: none comes after them. */
-export interface Page { entries: Entry[]; isLast: boolean }
+export interface Page {
+  entries: Entry[];
+  isLast: boolean;
+}
 
 /** A place in the store. It is valid while `anchor` is still there. */
-export interface Position { after: number; anchor: { key: number; id: string } }
+export interface Position {
+  after: number;
+  anchor: { key: number; id: string };
+}
 
 /** Milliseconds to wait for a transaction. It may be behind one of the application's, or the browser may have lost it. */
 const TIMEOUT = 30_000;
@@ -27,19 +39,32 @@ const QUOTA_CHECK = 500;
 const FOREIGN_PAGE = 128;
 const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/;
 
-const stagedIn = (value: unknown): Staged | undefined => (value as Partial<StagedValue> | null | undefined)?.pocketBroker;
+const stagedIn = (value: unknown): Staged | undefined =>
+  (value as Partial<StagedValue> | null | undefined)?.pocketBroker;
 
 /** Whether only a newer build knows what to do with it. */
-export const isTooNew = ({ format, action }: Staged): boolean => format > FORMAT || (format === FORMAT && action !== "cancel");
+export const isTooNew = ({ format, action }: Staged): boolean =>
+  format > FORMAT || (format === FORMAT && action !== "cancel");
 
 /** Whether it is a staged record, of a known format or a newer one. */
 function isStaged(key: IDBValidKey | undefined, value: unknown): boolean {
   const { format, messageId, stagedAt, queue }: Partial<Staged> = stagedIn(value) ?? {};
   if (typeof key !== "number" || typeof format !== "number") return false;
-  return isTooNew(stagedIn(value) as Staged) || ([1, 2, FORMAT].includes(format) && typeof messageId === "string" && UUID.test(messageId) && Number.isFinite(stagedAt) && typeof queue === "string");
+  return (
+    isTooNew(stagedIn(value) as Staged) ||
+    ([1, 2, FORMAT].includes(format) &&
+      typeof messageId === "string" &&
+      UUID.test(messageId) &&
+      Number.isFinite(stagedAt) &&
+      typeof queue === "string")
+  );
 }
 
-function readRange(store: IDBObjectStore, range: IDBKeyRange | null, limit?: number): Promise<[IDBValidKey[], unknown[]]> {
+function readRange(
+  store: IDBObjectStore,
+  range: IDBKeyRange | null,
+  limit?: number,
+): Promise<[IDBValidKey[], unknown[]]> {
   return Promise.all([resultOf(store.getAllKeys(range, limit)), resultOf(store.getAll(range, limit))]);
 }
 
@@ -79,10 +104,12 @@ export class Source {
   async read(position: Position | undefined, limit: number, signal?: AbortSignal): Promise<Page | undefined> {
     for (let count = limit; ; count = FOREIGN_PAGE) {
       signal?.throwIfAborted();
-      const [{ entries, isLast }, anchor] = await this.#transact("readonly", (store) =>
-        Promise.all([this.#readPage(store, position, count), position && resultOf(store.get(position.anchor.key))])) ?? [{ entries: [], isLast: true }];
+      const [{ entries, isLast }, anchor] = (await this.#transact("readonly", (store) =>
+        Promise.all([this.#readPage(store, position, count), position && resultOf(store.get(position.anchor.key))]),
+      )) ?? [{ entries: [], isLast: true }];
       if (stagedIn(anchor)?.messageId !== position?.anchor.id) return undefined;
-      if (entries.length > 0 || isLast) return { entries: entries.slice(0, limit), isLast: isLast && entries.length <= limit };
+      if (entries.length > 0 || isLast)
+        return { entries: entries.slice(0, limit), isLast: isLast && entries.length <= limit };
     }
   }
 
@@ -112,7 +139,11 @@ export class Source {
         const isAlone = size === keys.length && keys[0] === last - size + 1;
         const present = isAlone ? keys : await resultOf(store.getAllKeys(batch));
         const taken = new Set<IDBValidKey>(keys);
-        return deleteChosen(store, present, present.map((key) => taken.has(key)));
+        return deleteChosen(
+          store,
+          present,
+          present.map((key) => taken.has(key)),
+        );
       }
       const relayed = new Set<string | undefined>(idTexts(ids));
       const isRelayed = (value: unknown): boolean => relayed.has(stagedIn(value)?.messageId);
@@ -122,7 +153,14 @@ export class Source {
       for (let range: IDBKeyRange | null = null, count = 1; ; count = FOREIGN_PAGE) {
         const [next, records]: [IDBValidKey[], unknown[]] = await readRange(store, range, count);
         deleteChosen(store, next, records.map(isRelayed));
-        if (next.length < count || records.some((record, index) => isStaged(next[index], record) && !isRelayed(record) && !waiting.includes(stagedIn(record)?.messageId))) return;
+        if (
+          next.length < count ||
+          records.some(
+            (record, index) =>
+              isStaged(next[index], record) && !isRelayed(record) && !waiting.includes(stagedIn(record)?.messageId),
+          )
+        )
+          return;
         range = IDBKeyRange.lowerBound(next.at(-1), true);
       }
     });
@@ -132,9 +170,15 @@ export class Source {
   async replaceLost(): Promise<boolean> {
     const kinds = new Map<IDBValidKey, "staged" | "foreign" | ReturnType<typeof readFailure>>();
     // A failed read dooms its transaction, so each key gets its own.
-    for (const key of await this.#transact("readonly", (store) => resultOf(store.getAllKeys())) ?? []) {
+    for (const key of (await this.#transact("readonly", (store) => resultOf(store.getAllKeys()))) ?? []) {
       const read = this.#transact("readonly", (store) => resultOf(store.get(key)));
-      kinds.set(key, await read.then((value) => (value === undefined ? undefined : isStaged(key, value) ? "staged" : "foreign"), readFailure));
+      kinds.set(
+        key,
+        await read.then(
+          (value) => (value === undefined ? undefined : isStaged(key, value) ? "staged" : "foreign"),
+          readFailure,
+        ),
+      );
     }
     // Among foreign records only, an unreadable one is probably the application's too.
     const found = new Set(kinds.values());
@@ -144,13 +188,19 @@ export class Source {
       if (failure !== "lost" && failure !== "doubtful") continue;
       if (failure === "doubtful") {
         if (this.#doubt?.key !== key) this.#doubt = new Doubt(key);
-        if (!await this.#doubt.fail()) return isReplaced;
+        if (!(await this.#doubt.fail())) return isReplaced;
         // The cause may have passed just before the probe.
-        if (await this.#transact("readonly", (store) => resultOf(store.get(key))).then(() => true, () => false)) return isReplaced;
+        if (
+          await this.#transact("readonly", (store) => resultOf(store.get(key))).then(
+            () => true,
+            () => false,
+          )
+        )
+          return isReplaced;
       }
       await this.#transact("readwrite", async (store): Promise<void> => {
         // Another relay may have been first.
-        if (await resultOf(store.count(key)) > 0) stageNotice(store, key);
+        if ((await resultOf(store.count(key))) > 0) stageNotice(store, key);
       });
       isReplaced = true;
     }
@@ -168,7 +218,9 @@ export class Source {
     await this.#transact("readonly", async (store): Promise<void> => {
       await resultOf(store.count(0));
       let end = performance.now() + QUOTA_CHECK;
-      const stop = (): void => { end = 0; };
+      const stop = (): void => {
+        end = 0;
+      };
       written = write();
       written.then(stop, stop);
       while (performance.now() < end) await resultOf(store.count(0));
@@ -192,8 +244,13 @@ export class Source {
   /** The staged ones of the next `count` records. */
   async #readPage(store: IDBObjectStore, position: Position | undefined, count: number): Promise<Page> {
     const { db } = store.transaction;
-    const after = this.#skipped?.db === db && this.#skipped.position === position ? this.#skipped.upTo : position?.after;
-    const [keys, values] = await readRange(store, after === undefined ? null : IDBKeyRange.lowerBound(after, true), count);
+    const after =
+      this.#skipped?.db === db && this.#skipped.position === position ? this.#skipped.upTo : position?.after;
+    const [keys, values] = await readRange(
+      store,
+      after === undefined ? null : IDBKeyRange.lowerBound(after, true),
+      count,
+    );
     const entries: Entry[] = [];
     for (const [index, key] of keys.entries()) {
       if (isStaged(key, values[index])) {
@@ -212,7 +269,10 @@ export class Source {
   /** Resolves after the commit. undefined: the database or the store does not exist. */
   async #transact<T>(mode: IDBTransactionMode, work: (store: IDBObjectStore) => Promise<T>): Promise<T | undefined> {
     const late = new AbortController();
-    const timer = setTimeout((): void => late.abort(new Error(`it gave no answer for ${TIMEOUT / 1_000} seconds`)), TIMEOUT);
+    const timer = setTimeout(
+      (): void => late.abort(new Error(`it gave no answer for ${TIMEOUT / 1_000} seconds`)),
+      TIMEOUT,
+    );
     let transaction: IDBTransaction | undefined;
     try {
       this.#database ??= await unlessAborted(this.#open(), late.signal, (database) => database?.close());
@@ -220,7 +280,11 @@ export class Source {
       // The next batch replaces the receipts, so a delete that a power failure undid would repeat messages.
       transaction = this.#database.transaction(this.#names.store, mode, { durability: "strict" });
       const store = transaction.objectStore(this.#names.store);
-      if (!store.autoIncrement) throw invalid("source.store", `names ${JSON.stringify(store.name)}, which has no auto-increment keys. Name the store that \`stage\` writes to`);
+      if (!store.autoIncrement)
+        throw invalid(
+          "source.store",
+          `names ${JSON.stringify(store.name)}, which has no auto-increment keys. Name the store that \`stage\` writes to`,
+        );
       return (await unlessAborted(Promise.all([work(store), completion(transaction)]), late.signal))[0];
     } catch (cause) {
       // Work that was cut short must not commit in part, or block the application.
@@ -238,13 +302,21 @@ export class Source {
 }
 
 function foreignError({ database, store }: RelaySource): BrokerError {
-  return new BrokerError("InvalidArgument", `The store ${JSON.stringify(store)} of the database ${JSON.stringify(database)} has records that are not staged messages. `
-    + "The relay leaves them alone. Name the store that `stage` writes to, keep other data in another one, and let no add-on encrypt it.");
+  return new BrokerError(
+    "InvalidArgument",
+    `The store ${JSON.stringify(store)} of the database ${JSON.stringify(database)} has records that are not staged messages. ` +
+      "The relay leaves them alone. Name the store that `stage` writes to, keep other data in another one, and let no add-on encrypt it.",
+  );
 }
 
 function storageError({ database, store }: RelaySource, cause: unknown, hasBegun: boolean): BrokerError {
   const { name, message } = shown(cause);
-  const code = name === "QuotaExceededError" ? "QuotaExceeded" : name === "AbortError" && hasBegun ? "StorageLost" : "StorageUnavailable";
+  const code =
+    name === "QuotaExceededError"
+      ? "QuotaExceeded"
+      : name === "AbortError" && hasBegun
+        ? "StorageLost"
+        : "StorageUnavailable";
   const text = `The relay can't use the store ${JSON.stringify(store)} of the database ${JSON.stringify(database)} (${message}). Nothing is lost, and it tries again.`;
   return new BrokerError(code, text, { details: { database, store }, retryable: true, cause });
 }

@@ -7,10 +7,15 @@ import { type Blocked, isAboutBody, keyOf } from "./batch.js";
 import { type Commits, type Committed, OUTDATED } from "./commits.js";
 import type { Entry } from "./source.js";
 
-const GONE = "The body of this message was waiting in the staging store, and is no longer there. Stage the message again.";
+const GONE =
+  "The body of this message was waiting in the staging store, and is no longer there. Stage the message again.";
 
 /** `hasSkipped`: the pass has not read every record. */
-interface Pass { retriesBodies: boolean; hasSkipped: boolean; signal: AbortSignal | undefined }
+interface Pass {
+  retriesBodies: boolean;
+  hasSkipped: boolean;
+  signal: AbortSignal | undefined;
+}
 
 export class WaitingBodies {
   readonly #core: Core;
@@ -38,10 +43,12 @@ export class WaitingBodies {
     const cause = error.code === "QuotaExceeded" ? "storage has no room for a second copy" : "it can't be copied";
     const reason = `${error.code}: Its body is still staged, because ${cause}. The relay keeps trying. ${error.message}`;
     const placeholder = { ...this.#names, storeKey: entry.key, messageId, queue, key: keyOf(entry.staged), reason };
-    const committed = await this.#commits.commit([{ ...entry, placeholder }], blocked).catch((again: unknown): Committed => {
-      if (!isAboutBody(again)) throw again;
-      return { taken: new Set(), size: 0 };
-    });
+    const committed = await this.#commits
+      .commit([{ ...entry, placeholder }], blocked)
+      .catch((again: unknown): Committed => {
+        if (!isAboutBody(again)) throw again;
+        return { taken: new Set(), size: 0 };
+      });
     if (this.has(entry)) remember(this.#core, placeholder);
     else if (committed.taken.size === 0) blocked.set(queue, error);
     return committed;
@@ -54,11 +61,13 @@ export class WaitingBodies {
     const { placeholders } = this.#commits;
     for (const id of this.#found.keys()) if (!placeholders.some(([own]) => own === id)) this.#found.delete(id);
     let first = Infinity;
-    for (const [messageId, queue, isGone] of [...placeholders].sort((one, other) => Number(other[2]) - Number(one[2]))) {
+    for (const [messageId, queue, isGone] of [...placeholders].sort(
+      (one, other) => Number(other[2]) - Number(one[2]),
+    )) {
       signal?.throwIfAborted();
       const found = this.#found.get(messageId);
       if (found?.error === undefined || retriesBodies || isGone) {
-        const entry = found && await source.get(found.key, messageId);
+        const entry = found && (await source.get(found.key, messageId));
         // A migration may have given it another key.
         if (entry === undefined && (this.#found.delete(messageId) || hasSkipped)) throw OUTDATED;
         if (found === undefined || entry === undefined || isGone) {
@@ -92,7 +101,10 @@ export class WaitingBodies {
   /** Tells the broker that no body will come. If the placeholder is still there, it moves to the error queue. */
   async #end(messageId: string, queue: string): Promise<void> {
     const staged = { format: 1, messageId, stagedAt: Date.now(), queue, body: undefined, options: undefined };
-    const { taken } = await this.#commits.commit([{ key: 0, staged, step: "fill", problem: new BrokerError("StorageCorrupt", GONE) }], new Map());
+    const { taken } = await this.#commits.commit(
+      [{ key: 0, staged, step: "fill", problem: new BrokerError("StorageCorrupt", GONE) }],
+      new Map(),
+    );
     if (taken.size === 0) return;
     // There may be room for others now.
     for (const found of this.#found.values()) found.error = undefined;

@@ -12,9 +12,13 @@ export const isRequest = ({ body }: Row): boolean => typeof body?.url === "strin
 /** Each row must still have been pending after the last hand-over was confirmed, or it may be of a cancelled request. */
 export async function adopt(store: RequestStore, rows: Row[]): Promise<void> {
   if (rows.length === 0) return;
-  await store.write("strict", (stores) => Promise.all(rows.map(async (row): Promise<void> => {
-    if (await recordWith(stores, row.messageId) === undefined) stores.requests.add(recordOf(row));
-  })));
+  await store.write("strict", (stores) =>
+    Promise.all(
+      rows.map(async (row): Promise<void> => {
+        if ((await recordWith(stores, row.messageId)) === undefined) stores.requests.add(recordOf(row));
+      }),
+    ),
+  );
 }
 
 function recordOf(row: Row): Omit<RequestRecord, "order"> {
@@ -22,5 +26,14 @@ function recordOf(row: Row): Omit<RequestRecord, "order"> {
   const { body: _, ...head } = request;
   // A request that was made by hand may have any body.
   const isLarge = (safely(() => sizeOf(request)) ?? 0) >= LARGE_BODY;
-  return { id, key, lane: laneOf(key), request: isLarge ? head : request, isLarge, mayBeApplied, lastError: null, ...(row.state === "failed" && failed(row)) };
+  return {
+    id,
+    key,
+    lane: laneOf(key),
+    request: isLarge ? head : request,
+    isLarge,
+    mayBeApplied,
+    lastError: null,
+    ...(row.state === "failed" && failed(row)),
+  };
 }

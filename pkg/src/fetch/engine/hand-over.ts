@@ -46,7 +46,10 @@ export class HandOver {
           limit = 1;
           return;
         }
-        const problem = { text: `The engine can't take it yet. ${shown(error).message}`, until: performance.now() + RETRY };
+        const problem = {
+          text: `The engine can't take it yet. ${shown(error).message}`,
+          until: performance.now() + RETRY,
+        };
         for (const { id } of batch) {
           failed.add(id);
           this.problems.set(id, problem);
@@ -57,7 +60,9 @@ export class HandOver {
   });
 
   /** Confirms the last batch, whose own tab may have died first. */
-  readonly confirmLast: () => Promise<void> = coalesced(async (): Promise<void> => this.#confirm(await this.#hook.lastBatch()));
+  readonly confirmLast: () => Promise<void> = coalesced(
+    async (): Promise<void> => this.#confirm(await this.#hook.lastBatch()),
+  );
 
   async #relay(revision: number, batch: Listed[]): Promise<void> {
     const entries: { key: number; staged: Staged }[] = [];
@@ -93,14 +98,17 @@ export class HandOver {
 
   async #confirm({ revision, ids }: LastBatch): Promise<void> {
     if (revision === this.#revision) return;
-    const gone = new Set(await this.#host.store.write("strict", async ({ requests, unrelayed }): Promise<string[]> => {
-      for (const id of ids) unrelayed.delete(id);
-      const counts = await Promise.all(ids.map((id) => resultOf(requests.index("id").count(id))));
-      return ids.filter((_, index) => counts[index] === 0);
-    }));
+    const gone = new Set(
+      await this.#host.store.write("strict", async ({ requests, unrelayed }): Promise<string[]> => {
+        for (const id of ids) unrelayed.delete(id);
+        const counts = await Promise.all(ids.map((id) => resultOf(requests.index("id").count(id))));
+        return ids.filter((_, index) => counts[index] === 0);
+      }),
+    );
     // A message whose record is gone was cancelled or answered while its batch was being committed.
     for (const { messageId, key } of gone.size > 0 ? await this.#pending() : []) {
-      if (gone.has(messageId)) await this.#broker.cancel(QUEUE, { messageId, ...(key !== null && { key }) }, { running: true });
+      if (gone.has(messageId))
+        await this.#broker.cancel(QUEUE, { messageId, ...(key !== null && { key }) }, { running: true });
     }
     this.#revision = revision;
   }

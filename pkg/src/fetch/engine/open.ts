@@ -18,16 +18,27 @@ const DAY = 86_400_000;
 export async function openEngine(host: Host, wasm: string | URL | undefined = host.settings.wasm): Promise<Engine> {
   const { name, store, answers, closed } = host;
   await init(wasm);
-  const broker = await openBroker(name, { definitions: { queues: { [QUEUE]: { keepOutcomes: DAY } } }, signal: closed });
+  const broker = await openBroker(name, {
+    definitions: { queues: { [QUEUE]: { keepOutcomes: DAY } } },
+    signal: closed,
+  });
   const hook: FetchHook = Reflect.get(broker, FETCH);
   const pending = coalesced(hook.pendingReader<StoredRequest>(QUEUE));
   const handOver = new HandOver(host, broker, hook, pending);
-  const activation = broker.activate(QUEUE, sender(host, handOver, pending), { maxReaders: MOST_AT_ONCE, signal: closed });
+  const activation = broker.activate(QUEUE, sender(host, handOver, pending), {
+    maxReaders: MOST_AT_ONCE,
+    signal: closed,
+  });
   // The host opens another broker when this one has closed.
   activation.done.finally(() => broker.close()).catch(() => {});
   broker.addEventListener("changed", ({ detail }) => detail.queues.includes(QUEUE) && host.refresh());
   broker.addEventListener("message-failed", ({ detail: { next, error } }): void => {
-    if (next === "error-queue" && !host.unsent.isUsed) report(`A queued request of "${name}" has failed`, (error as Error).message, "To handle this, subscribe to `unsent`.");
+    if (next === "error-queue" && !host.unsent.isUsed)
+      report(
+        `A queued request of "${name}" has failed`,
+        (error as Error).message,
+        "To handle this, subscribe to `unsent`.",
+      );
   });
 
   const sendBacklog: SendBacklog = async (signal) =>
@@ -37,7 +48,10 @@ export async function openEngine(host: Host, wasm: string | URL | undefined = ho
   /** A message without a record was cancelled during its hand-over, or the application has enqueued it. */
   const cancelOrAdopt = async (ids: Set<string>): Promise<void> => {
     await handOver.confirmLast();
-    await adopt(store, (await pending()).filter((row) => ids.has(row.messageId) && isRequest(row)));
+    await adopt(
+      store,
+      (await pending()).filter((row) => ids.has(row.messageId) && isRequest(row)),
+    );
   };
 
   return {

@@ -19,20 +19,32 @@ export async function reconcile(store: RequestStore, records: Listed[], pending:
 }
 
 /** The changes to the record of a request that has failed. */
-export const failed = ({ headers, lastError, mayBeApplied }: Row): Partial<RequestRecord> => ({ lane: undefined, failure: headers, lastError, mayBeApplied });
+export const failed = ({ headers, lastError, mayBeApplied }: Row): Partial<RequestRecord> => ({
+  lane: undefined,
+  failure: headers,
+  lastError,
+  mayBeApplied,
+});
 
 /** The changes to the record of a failed request that is sent again. */
 export const retried = ({ key }: RequestRecord): Partial<RequestRecord> => ({ lane: laneOf(key), lastError: null });
 
 /** Changes records by id, and deletes those without a change. The broker has the truth, so a power failure may undo this. */
-export async function change(store: RequestStore, changes: Map<string, Partial<RequestRecord> | undefined>): Promise<void> {
+export async function change(
+  store: RequestStore,
+  changes: Map<string, Partial<RequestRecord> | undefined>,
+): Promise<void> {
   if (changes.size === 0) return;
-  await store.write("relaxed", (stores) => Promise.all([...changes].map(async ([id, fields]): Promise<void> => {
-    const record = await recordWith(stores, id);
-    if (record === undefined) return;
-    if (fields === undefined) stores.requests.delete(record.order);
-    else stores.requests.put({ ...record, ...fields });
-  })));
+  await store.write("relaxed", (stores) =>
+    Promise.all(
+      [...changes].map(async ([id, fields]): Promise<void> => {
+        const record = await recordWith(stores, id);
+        if (record === undefined) return;
+        if (fields === undefined) stores.requests.delete(record.order);
+        else stores.requests.put({ ...record, ...fields });
+      }),
+    ),
+  );
   store.known = store.known.flatMap((record) => {
     const fields = changes.get(record.id);
     return fields ? { ...record, ...fields } : changes.has(record.id) ? [] : record;

@@ -17,8 +17,10 @@ export function sender(host: Host, handOver: HandOver, pending: () => Promise<Ro
 
   /** Why a message must not be sent now, if so. */
   const obstacleTo = async (id: string): Promise<string | undefined> => {
-    const [record, unconfirmed] = await store.database.transact("readonly", (stores) =>
-      Promise.all([recordWith(stores, id), resultOf(stores.unrelayed.count(id))])) ?? [];
+    const [record, unconfirmed] =
+      (await store.database.transact("readonly", (stores) =>
+        Promise.all([recordWith(stores, id), resultOf(stores.unrelayed.count(id))]),
+      )) ?? [];
     // A message that the application has enqueued on the broker itself may have no record yet, and is sent.
     if (record === undefined || unconfirmed) {
       await handOver.confirmLast();
@@ -35,15 +37,18 @@ export function sender(host: Host, handOver: HandOver, pending: () => Promise<Ro
     // Another tab has repeated it, and it has failed. The user's retry has to reach the server.
     if ("HttpStatus" in headers) answers.delete(messageId);
     const answer = answers.get(messageId);
-    const settings: ReplaySettings = answer === undefined ? host.settings : {
-      ...host.settings,
-      request: undefined,
-      headers: async (): Promise<Headers> => answer.sent,
-      async fetch(): Promise<Response> {
-        answers.delete(messageId);
-        return answer.response;
-      },
-    };
+    const settings: ReplaySettings =
+      answer === undefined
+        ? host.settings
+        : {
+            ...host.settings,
+            request: undefined,
+            headers: async (): Promise<Headers> => answer.sent,
+            async fetch(): Promise<Response> {
+              answers.delete(messageId);
+              return answer.response;
+            },
+          };
     return {
       ...settings,
       // `replay` calls this first, and counts what it throws as "not sent".

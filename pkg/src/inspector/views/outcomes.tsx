@@ -10,7 +10,10 @@ import { Table, type LiveSource } from "../table.js";
 type Row = Outcome & { queue: string };
 
 const STATES: Record<Outcome["state"], [name: string, tone: Tone]> = {
-  done: ["Done", "good"], failed: ["Failed", "bad"], cancelled: ["Cancelled", "warn"], replaced: ["Replaced", "quiet"],
+  done: ["Done", "good"],
+  failed: ["Failed", "bad"],
+  cancelled: ["Cancelled", "warn"],
+  replaced: ["Replaced", "quiet"],
 };
 
 const COLUMNS: Column<Row>[] = [
@@ -24,15 +27,23 @@ const COLUMNS: Column<Row>[] = [
 
 function summary(row: Row, preview: string): string {
   switch (row.state) {
-    case "done": return preview || "–";
-    case "failed": return row.error;
-    case "cancelled": return row.mayBeApplied ? "May have been applied" : "Not applied";
-    case "replaced": return `By ${shortId(row.by)}`;
+    case "done":
+      return preview || "–";
+    case "failed":
+      return row.error;
+    case "cancelled":
+      return row.mayBeApplied ? "May have been applied" : "Not applied";
+    case "replaced":
+      return `By ${shortId(row.by)}`;
   }
 }
 
 /** Without `chosen`, those of every queue. */
-async function* outcomesOf(broker: Broker, chosen: string, filter: Pick<PendingFilter, "key" | "messageId">): AsyncIterable<Row> {
+async function* outcomesOf(
+  broker: Broker,
+  chosen: string,
+  filter: Pick<PendingFilter, "key" | "messageId">,
+): AsyncIterable<Row> {
   for (const queue of chosen === "" ? (await broker.queues()).map(({ name }) => name) : [chosen]) {
     try {
       for await (const outcome of broker.outcomes(queue, filter)) yield { queue, ...outcome };
@@ -48,17 +59,30 @@ export function Outcomes(): VNode {
   const [chosen, setQueue] = useState(place.queue);
   const [key, setKey] = useState("");
   const queue = queues.find(({ name }) => name === chosen)?.name ?? "";
-  const source = useMemo<LiveSource<Row>>(() => ({
-    rows: () => outcomesOf(broker, queue, key === "" ? {} : { key }),
-    near: (row) => outcomesOf(broker, row.queue, { messageId: row.messageId }),
-    key: (row) => `${row.queue}/${row.messageId}`,
-    isAffected: (change) => change.queues.some((name) => queue === "" || name === queue),
-  }), [queue, key]);
+  const source = useMemo<LiveSource<Row>>(
+    () => ({
+      rows: () => outcomesOf(broker, queue, key === "" ? {} : { key }),
+      near: (row) => outcomesOf(broker, row.queue, { messageId: row.messageId }),
+      key: (row) => `${row.queue}/${row.messageId}`,
+      isAffected: (change) => change.queues.some((name) => queue === "" || name === queue),
+    }),
+    [queue, key],
+  );
 
   return (
-    <Table noun="outcome" source={source} columns={COLUMNS} empty={`There are no outcomes${key === "" ? "" : " with this key"}. Only a queue with keepOutcomes stores them.`}>
+    <Table
+      noun="outcome"
+      source={source}
+      columns={COLUMNS}
+      empty={`There are no outcomes${key === "" ? "" : " with this key"}. Only a queue with keepOutcomes stores them.`}
+    >
       <KeyField value={key} onChange={setKey} />
-      <Select label="Queue" value={queue} options={[["", "All queues"], ...queues.map(({ name }) => [name, name] as const)]} onChange={setQueue} />
+      <Select
+        label="Queue"
+        value={queue}
+        options={[["", "All queues"], ...queues.map(({ name }) => [name, name] as const)]}
+        onChange={setQueue}
+      />
     </Table>
   );
 }

@@ -10,16 +10,24 @@ import { Running } from "../progress.js";
 import { Table, type LiveSource } from "../table.js";
 
 const STATES: Record<PendingMessage["state"], [name: string, tone: Tone]> = {
-  ready: ["Ready", "good"], delayed: ["Delayed", "quiet"], retrying: ["Retrying", "warn"], failed: ["Failed", "bad"],
+  ready: ["Ready", "good"],
+  delayed: ["Delayed", "quiet"],
+  retrying: ["Retrying", "warn"],
+  failed: ["Failed", "bad"],
 };
 const STATE_CHOICES: [PendingMessage["state"] | "", string][] = [
-  ["", "Any state"], ["ready", "Ready or blocked"], ["delayed", "Delayed"], ["retrying", "Retrying"], ["failed", "Failed"],
+  ["", "Any state"],
+  ["ready", "Ready or blocked"],
+  ["delayed", "Delayed"],
+  ["retrying", "Retrying"],
+  ["failed", "Failed"],
 ];
 /** How much of a key a sentence quotes. */
 const KEY_LENGTH = 80;
 const GONE = "Nothing changed: the message is already done, or was cancelled or replaced.";
 const HOLDS_DEPENDENTS = "Dependent messages go on hold.";
-const STOPS_HANDLER = "A running handler is stopped: its signal aborts and its commit is refused. A server may still apply its request.";
+const STOPS_HANDLER =
+  "A running handler is stopped: its signal aborts and its commit is refused. A server may still apply its request.";
 const ENDS_BACKOFF = "This also ends the queue’s back-off, and any pause that a server asked for.";
 
 const COLUMNS: Column<PendingMessage>[] = [
@@ -40,7 +48,11 @@ function badge(row: PendingMessage): VNode {
   return <Badge tone={STATES[state][1]}>{STATES[state][0]}</Badge>;
 }
 
-function reason({ key, blockedBy, lastError }: PendingMessage, _: string, other: (id: string) => PendingMessage | undefined): string {
+function reason(
+  { key, blockedBy, lastError }: PendingMessage,
+  _: string,
+  other: (id: string) => PendingMessage | undefined,
+): string {
   if (blockedBy === null) return lastError ?? "–";
   const itsKey = other(blockedBy)?.key ?? key;
   const name = itsKey === null || itsKey === key ? shortId(blockedBy) : `“${clipped(itsKey, KEY_LENGTH)}”`;
@@ -53,21 +65,25 @@ const canRetry = ({ state }: PendingMessage): boolean => state === "retrying" ||
 
 function effectOfRetry({ state, lastError }: PendingMessage): string {
   if (state !== "failed") return "It becomes ready at once.";
-  return lastError?.includes("DependencyCancelled") ? "It will run although a message that it waited for was cancelled." : "It becomes ready at once, with a new set of attempts.";
+  return lastError?.includes("DependencyCancelled")
+    ? "It will run although a message that it waited for was cancelled."
+    : "It becomes ready at once, with a new set of attempts.";
 }
 
 async function cancel(broker: Broker, queue: string, row: PendingMessage): Promise<string> {
-  if (await broker.cancel(queue, only(row), { running: true }) > 0) return "Cancelled the message.";
-  if (await broker.pending(queue, only(row)).first() === undefined) return GONE;
+  if ((await broker.cancel(queue, only(row), { running: true })) > 0) return "Cancelled the message.";
+  if ((await broker.pending(queue, only(row)).first()) === undefined) return GONE;
   // Only `enqueue` gives a message a key.
   return row.key === null ? "Not cancelled: it belongs to a dialog." : "Not cancelled: the message is still pending.";
 }
 
 async function retry(broker: Broker, queue: string, row: PendingMessage): Promise<string> {
-  if (await broker.retryNow(queue, only(row)) > 0) return "The message is ready again.";
+  if ((await broker.retryNow(queue, only(row))) > 0) return "The message is ready again.";
   const current = await broker.pending(queue, only(row)).first();
   if (current === undefined) return GONE;
-  return canRetry(current) ? "Not retried: its conversation is gone, it is unreadable, or a handler has it." : "The message was already ready.";
+  return canRetry(current)
+    ? "Not retried: its conversation is gone, it is unreadable, or a handler has it."
+    : "The message was already ready.";
 }
 
 export function Pending(): VNode {
@@ -76,46 +92,85 @@ export function Pending(): VNode {
   const [key, setKey] = useState(place.key ?? "");
   const [state, setState] = useState<PendingMessage["state"] | "">(place.state ?? "");
   const filter: PendingFilter = { ...(key !== "" && { key }), ...(state !== "" && { state }) };
-  const source = useMemo<LiveSource<PendingMessage>>(() => ({
-    rows: () => broker.pending(queue, filter),
-    near: (row) => broker.pending(queue, only(row)),
-    key: (row) => row.messageId,
-    isAffected: (change) => change.delayed || change.queues.includes(queue),
-    // `running` ends when a tab closes. A search for one state may read the whole queue, so it is not repeated.
-    isVolatile: state === "" || state === "ready",
-  }), [queue, key, state]);
+  const source = useMemo<LiveSource<PendingMessage>>(
+    () => ({
+      rows: () => broker.pending(queue, filter),
+      near: (row) => broker.pending(queue, only(row)),
+      key: (row) => row.messageId,
+      isAffected: (change) => change.delayed || change.queues.includes(queue),
+      // `running` ends when a tab closes. A search for one state may read the whole queue, so it is not repeated.
+      isVolatile: state === "" || state === "ready",
+    }),
+    [queue, key, state],
+  );
 
   const actions = (row: PendingMessage): VNode => (
     <>
       {canRetry(row) && (
-        <ActionButton key="retry" label="Retry now" question="Retry this message now?" run={() => retry(broker, queue, row)}
-          consequence={`${effectOfRetry(row)} ${ENDS_BACKOFF}`} />
+        <ActionButton
+          key="retry"
+          label="Retry now"
+          question="Retry this message now?"
+          run={() => retry(broker, queue, row)}
+          consequence={`${effectOfRetry(row)} ${ENDS_BACKOFF}`}
+        />
       )}
-      <ActionButton key="cancel" label="Cancel message" question="Cancel this message?" isDestructive run={() => cancel(broker, queue, row)}
-        consequence={`It is deleted, unless it belongs to a dialog. ${STOPS_HANDLER} ${HOLDS_DEPENDENTS} This can’t be undone.`} />
-      {row.blockedBy !== null && <BlockerButton key={row.blockedBy} queue={queue} ownKey={row.key} blockedBy={row.blockedBy} />}
+      <ActionButton
+        key="cancel"
+        label="Cancel message"
+        question="Cancel this message?"
+        isDestructive
+        run={() => cancel(broker, queue, row)}
+        consequence={`It is deleted, unless it belongs to a dialog. ${STOPS_HANDLER} ${HOLDS_DEPENDENTS} This can’t be undone.`}
+      />
+      {row.blockedBy !== null && (
+        <BlockerButton key={row.blockedBy} queue={queue} ownKey={row.key} blockedBy={row.blockedBy} />
+      )}
     </>
   );
 
   async function cancelAll(): Promise<string> {
     const count = await broker.cancel(queue, filter, { running: true });
-    const isEmpty = await broker.pending(queue, filter).first() === undefined;
+    const isEmpty = (await broker.pending(queue, filter).first()) === undefined;
     return `Cancelled ${counted(count, "message")}.${isEmpty ? "" : " The rest belong to a dialog or have just arrived."}`;
   }
-  const retryAll = async (): Promise<string> => `Made ${counted(await broker.retryNow(queue, filter), "message")} ready.`;
+  const retryAll = async (): Promise<string> =>
+    `Made ${counted(await broker.retryNow(queue, filter), "message")} ready.`;
 
   const withKey = key === "" ? "" : ` with the key “${clipped(key, KEY_LENGTH)}”`;
   const chosen = state === "" ? withKey : `${withKey} in the state “${state}”`;
   return (
-    <Table noun="pending message" source={source} columns={COLUMNS} actions={actions} empty={`“${queue}” has no pending messages${chosen}.`}>
+    <Table
+      noun="pending message"
+      source={source}
+      columns={COLUMNS}
+      actions={actions}
+      empty={`“${queue}” has no pending messages${chosen}.`}
+    >
       <KeyField value={key} onChange={setKey} />
       {queueSelect}
-      <Select label="State" value={state} options={STATE_CHOICES} onChange={(value) => setState(value as typeof state)} />
-      <ActionButton label="Retry all" question={`Retry all messages of “${queue}”${chosen}?`} run={retryAll}
-        consequence={`The retrying and failed ones become ready, including any that the text filter hides. Delayed ones stay. ${ENDS_BACKOFF}`} />
-      <ActionButton label="Cancel all" question={`Cancel all pending messages of “${queue}”${chosen}?`} isDestructive run={cancelAll}
-        consequence={"They are deleted, including any that the text filter hides or that arrive before you confirm. "
-          + `Those of dialogs stay. ${STOPS_HANDLER} ${HOLDS_DEPENDENTS} This can’t be undone.`} />
+      <Select
+        label="State"
+        value={state}
+        options={STATE_CHOICES}
+        onChange={(value) => setState(value as typeof state)}
+      />
+      <ActionButton
+        label="Retry all"
+        question={`Retry all messages of “${queue}”${chosen}?`}
+        run={retryAll}
+        consequence={`The retrying and failed ones become ready, including any that the text filter hides. Delayed ones stay. ${ENDS_BACKOFF}`}
+      />
+      <ActionButton
+        label="Cancel all"
+        question={`Cancel all pending messages of “${queue}”${chosen}?`}
+        isDestructive
+        run={cancelAll}
+        consequence={
+          "They are deleted, including any that the text filter hides or that arrive before you confirm. " +
+          `Those of dialogs stay. ${STOPS_HANDLER} ${HOLDS_DEPENDENTS} This can’t be undone.`
+        }
+      />
     </Table>
   );
 }

@@ -115,23 +115,25 @@ export class Storage {
   }
 
   /** @type {(tab: Tab) => IDBFactory} */
-  apiFor = (tab) => Object.assign(Object.create(this.factory), {
-    open: (...values) => {
-      if (tab.isClosed) return new fake.IDBOpenDBRequest();
-      const request = this.factory.open(...values);
-      tabOf.set(request, tab);
-      request.addEventListener("success", () => {
-        storageOf.set(request.result, this);
-        tabOf.set(request.result, tab);
-        tab.onClose(() => disconnect(request.result));
-      });
-      return request;
-    },
-  });
+  apiFor = (tab) =>
+    Object.assign(Object.create(this.factory), {
+      open: (...values) => {
+        if (tab.isClosed) return new fake.IDBOpenDBRequest();
+        const request = this.factory.open(...values);
+        tabOf.set(request, tab);
+        request.addEventListener("success", () => {
+          storageOf.set(request.result, this);
+          tabOf.set(request.result, tab);
+          tab.onClose(() => disconnect(request.result));
+        });
+        return request;
+      },
+    });
 }
 
 /** @type {<T>(request: IDBRequest<T>) => Promise<T>} */
-export const resultOf = (request) => new Promise((resolve, reject) => {
-  request.onsuccess = () => resolve(request.result);
-  request.onerror = () => reject(request.error);
-});
+export const resultOf = (request) =>
+  new Promise((resolve, reject) => {
+    request.onsuccess = () => resolve(request.result);
+    request.onerror = () => reject(request.error);
+  });

@@ -42,12 +42,16 @@ export class Tab {
     const globals = this.#globals();
     this.window = extend(globalThis, globals);
     for (const alias of ["globalThis", "self", "window", "global"]) globals[alias] = this.window;
-    evaluate ??= compileFunction(`${readFileSync(BUNDLE, "utf8")}\nreturn PocketBroker;`, Object.keys(globals), { filename: BUNDLE });
+    evaluate ??= compileFunction(`${readFileSync(BUNDLE, "utf8")}\nreturn PocketBroker;`, Object.keys(globals), {
+      filename: BUNDLE,
+    });
     this.api = evaluate(...Object.values(globals));
   }
 
   /** @returns {boolean} */
-  get isClosed() { return this.closedAt !== Infinity; }
+  get isClosed() {
+    return this.closedAt !== Infinity;
+  }
 
   /** @type {(ms: number, work: () => void) => Task} */
   after = (ms, work) => {
@@ -108,7 +112,9 @@ export class Tab {
       navigator: {
         userAgent: settings.userAgent,
         locks: settings.hasLocks ? locks.apiFor(this) : undefined,
-        get onLine() { return network.seemsOnline; },
+        get onLine() {
+          return network.seemsOnline;
+        },
       },
       location: new URL("https://app.test/"),
       document: Object.assign(new EventTarget(), { hidden: false, visibilityState: "visible" }),
@@ -131,14 +137,21 @@ export class Tab {
         },
       },
       // The real ones depend on Node's event loop, its garbage collector or its version.
-      WebAssembly: extend(WebAssembly, { compile: async () => WASM, instantiate: async (module, imports) => new WebAssembly.Instance(module, imports) }),
-      FinalizationRegistry: class { register() {} unregister() {} },
+      WebAssembly: extend(WebAssembly, {
+        compile: async () => WASM,
+        instantiate: async (module, imports) => new WebAssembly.Instance(module, imports),
+      }),
+      FinalizationRegistry: class {
+        register() {}
+        unregister() {}
+      },
       localStorage: new Proxy(localItems, {
-        get: (_, method) => ({
-          getItem: (key) => localItems[key] ?? null,
-          setItem: (key, value) => this.isClosed || Reflect.set(localItems, key, value),
-          removeItem: (key) => this.isClosed || delete localItems[key],
-        })[method],
+        get: (_, method) =>
+          ({
+            getItem: (key) => localItems[key] ?? null,
+            setItem: (key, value) => this.isClosed || Reflect.set(localItems, key, value),
+            removeItem: (key) => this.isClosed || delete localItems[key],
+          })[method],
       }),
       process: undefined,
     };

@@ -9,11 +9,15 @@ export const checkCancels = (world) => {
   for (const change of changes) {
     for (const attempt of change.attempts) {
       const { beganAt, endedAt = Infinity, end } = attempt;
-      const mayBeHit = mustBeHeld(world, attempt) ? mayBeStopped(change) && change.outcome?.state === "cancelled" : mayBeGone(world, change);
-      if (end === "cancel" && !mayBeHit) violate("cancel: wrongly aborted", `${describe(change)} is ${change.outcome?.state}`);
+      const mayBeHit = mustBeHeld(world, attempt)
+        ? mayBeStopped(change) && change.outcome?.state === "cancelled"
+        : mayBeGone(world, change);
+      if (end === "cancel" && !mayBeHit)
+        violate("cancel: wrongly aborted", `${describe(change)} is ${change.outcome?.state}`);
       // A call that counts nothing tells no other tab.
       const toldAt = stoppedAt(change, ({ count }) => count > 0);
-      if (endedAt > Math.max(beganAt, toldAt + NOTICE)) violate("cancel: not aborted", `${describe(change)} went on for ${Math.round(endedAt - toldAt)} ms`);
+      if (endedAt > Math.max(beganAt, toldAt + NOTICE))
+        violate("cancel: not aborted", `${describe(change)} went on for ${Math.round(endedAt - toldAt)} ms`);
     }
   }
   if (!world.settings.keepOutcomes) return;
@@ -21,5 +25,6 @@ export const checkCancels = (world) => {
   const cancelled = outcomes.countOf("cancelled");
   // A tab that closes takes the count of its call with it.
   const isExact = cancels.every(({ count }) => count !== undefined);
-  if (isExact ? counted !== cancelled : counted > cancelled) violate("cancel: wrong count", `the calls count ${counted}, and the outcomes ${cancelled}`);
+  if (isExact ? counted !== cancelled : counted > cancelled)
+    violate("cancel: wrong count", `the calls count ${counted}, and the outcomes ${cancelled}`);
 };

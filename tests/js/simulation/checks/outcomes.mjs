@@ -1,6 +1,14 @@
 // Each message gets one final outcome, which says what has happened to it, and is the same wherever it is read.
 import { isDeepStrictEqual } from "node:util";
-import { describe, isAmbiguous, isSuccess, mayBeCancelled, mayBeStopped, mayHaveFailedWith, mayReplace } from "../ledger.mjs";
+import {
+  describe,
+  isAmbiguous,
+  isSuccess,
+  mayBeCancelled,
+  mayBeStopped,
+  mayHaveFailedWith,
+  mayReplace,
+} from "../ledger.mjs";
 import { contentOf } from "../server.mjs";
 
 /** @import { Outcome } from "../../../../pkg/src/index.js" */
@@ -10,20 +18,29 @@ import { contentOf } from "../server.mjs";
 /** @import { Row } from "./observer.mjs" */
 
 /** @type {(world: World, id: string) => Change[]} The id of a change stays unknown if its tab closes during `enqueue`, and nobody sees it. */
-const candidatesFor = ({ changes, changeWith }, id) => (changeWith(id) ? [changeWith(id)] : changes.filter(({ messageId }) => messageId === undefined));
+const candidatesFor = ({ changes, changeWith }, id) =>
+  changeWith(id) ? [changeWith(id)] : changes.filter(({ messageId }) => messageId === undefined);
 
 /** @type {Record<Outcome["state"], (world: World, change: Change, outcome: Outcome) => boolean>} */
 const IS_POSSIBLE = {
   done: (_, { url, attempts, isCancelled }, { result }) =>
-    !isCancelled && attempts.some((attempt) => isSuccess(attempt) && isDeepStrictEqual(result, contentOf(url, attempt.answer))),
+    !isCancelled &&
+    attempts.some((attempt) => isSuccess(attempt) && isDeepStrictEqual(result, contentOf(url, attempt.answer))),
   failed: (world, change, { error }) => mayHaveFailedWith(world, change, error),
   cancelled({ apps, jumps, fullUntil }, change, { mayBeApplied }) {
     if (!mayBeCancelled(change)) return false;
     if (!mayBeApplied) return !change.attempts.some((attempt) => isAmbiguous(attempt) || isSuccess(attempt));
     // A handler that was cut off may have sent it, for all that the broker knows.
-    return change.attempts.length > 0 || mayBeStopped(change) || apps.some(({ tab }) => tab.isClosed) || jumps.length > 0 || fullUntil > 0;
+    return (
+      change.attempts.length > 0 ||
+      mayBeStopped(change) ||
+      apps.some(({ tab }) => tab.isClosed) ||
+      jumps.length > 0 ||
+      fullUntil > 0
+    );
   },
-  replaced: (world, change, { by }) => !change.isCancelled && candidatesFor(world, by).some((other) => mayReplace(other, change)),
+  replaced: (world, change, { by }) =>
+    !change.isCancelled && candidatesFor(world, by).some((other) => mayReplace(other, change)),
 };
 
 export class Outcomes {
@@ -45,12 +62,15 @@ export class Outcomes {
     const world = this.#world;
     const change = world.changeWith(outcome.messageId);
     const text = `${change ? describe(change) : "an unknown message"} has the outcome ${JSON.stringify(outcome)}`;
-    const fits = (one) => !one.isRefused && one.options.key === outcome.key && IS_POSSIBLE[outcome.state](world, one, outcome);
-    if (!candidatesFor(world, outcome.messageId).some(fits)) return world.violate(`outcome: wrongly ${outcome.state}`, text);
+    const fits = (one) =>
+      !one.isRefused && one.options.key === outcome.key && IS_POSSIBLE[outcome.state](world, one, outcome);
+    if (!candidatesFor(world, outcome.messageId).some(fits))
+      return world.violate(`outcome: wrongly ${outcome.state}`, text);
     if (change === undefined || outcome.state === "failed") return;
     if (change.outcome === undefined) world.log(text);
     change.outcome ??= outcome;
-    if (!isDeepStrictEqual(change.outcome, outcome)) world.violate("outcome: changed", `${text}, after ${JSON.stringify(change.outcome)}`);
+    if (!isDeepStrictEqual(change.outcome, outcome))
+      world.violate("outcome: changed", `${text}, after ${JSON.stringify(change.outcome)}`);
   }
 
   /** @param {Outcome[]} listed those of all queues */
@@ -66,10 +86,13 @@ export class Outcomes {
   waitFor = (app, change) => {
     const { violate } = this.#world;
     this.#waiting.set(change, app);
-    app.broker.outcome(change.queue, change.messageId).then((outcome) => {
-      if (outcome.messageId === change.messageId) this.#waiting.delete(change);
-      this.note(outcome);
-    }, (error) => app.tab.isClosed || violate("error: rejected", `outcome of ${change.name}: ${error}`));
+    app.broker.outcome(change.queue, change.messageId).then(
+      (outcome) => {
+        if (outcome.messageId === change.messageId) this.#waiting.delete(change);
+        this.note(outcome);
+      },
+      (error) => app.tab.isClosed || violate("error: rejected", `outcome of ${change.name}: ${error}`),
+    );
   };
 
   /**

@@ -41,32 +41,46 @@ export class App {
   }
 
   /** @returns {boolean} */
-  get isActive() { return !this.tab.isFrozen; }
+  get isActive() {
+    return !this.tab.isFrozen;
+  }
 
   /** @returns {object[] | undefined} */
-  get rows() { return this.offline.unsent.getSnapshot(); }
+  get rows() {
+    return this.offline.unsent.getSnapshot();
+  }
 
   /**
    * Makes a call that must settle, and may fail only for an injected cause. The result is empty if the tab closes first.
    * @type {<T>(what: string, work: () => Promise<T>) => Promise<{value?: T, error?: Error}>}
    */
-  call = (what, work) => new Promise((resolve) => {
-    const [world, { tab }] = [this.#world, this];
-    const began = world.clock.now;
-    const limit = tab.after(HUNG, () => resolve({}, world.violate("error: hung", `${what} in ${tab.name}`)));
-    world.log(`${tab.name} calls ${what}`);
-    tab.onClose(() => resolve({}));
-    work().then((value) => {
-      if (!tab.isClosed) world.log(`${tab.name}: ${what} gives ${value.status ?? value}`);
-      resolve({ value });
-    }, (error) => {
-      if (tab.isClosed) return;
-      world.log(`${tab.name}: ${what} fails with ${error}`);
-      const hasCause = error.name === "AbortError" || (error.code === "LoadFailed" && !this.hasEngine) || hadBadStorage(world, began) || was(world, "frozen", began, tab);
-      if (!hasCause) world.violate("error: rejected", `${what}: ${error}`);
-      resolve({ error });
-    }).finally(() => world.clock.cancel(limit));
-  });
+  call = (what, work) =>
+    new Promise((resolve) => {
+      const [world, { tab }] = [this.#world, this];
+      const began = world.clock.now;
+      const limit = tab.after(HUNG, () => resolve({}, world.violate("error: hung", `${what} in ${tab.name}`)));
+      world.log(`${tab.name} calls ${what}`);
+      tab.onClose(() => resolve({}));
+      work()
+        .then(
+          (value) => {
+            if (!tab.isClosed) world.log(`${tab.name}: ${what} gives ${value.status ?? value}`);
+            resolve({ value });
+          },
+          (error) => {
+            if (tab.isClosed) return;
+            world.log(`${tab.name}: ${what} fails with ${error}`);
+            const hasCause =
+              error.name === "AbortError" ||
+              (error.code === "LoadFailed" && !this.hasEngine) ||
+              hadBadStorage(world, began) ||
+              was(world, "frozen", began, tab);
+            if (!hasCause) world.violate("error: rejected", `${what}: ${error}`);
+            resolve({ error });
+          },
+        )
+        .finally(() => world.clock.cancel(limit));
+    });
 
   /** @param {number} pause milliseconds until another tab opens in its place */
   reload(pause) {

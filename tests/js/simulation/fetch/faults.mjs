@@ -17,7 +17,8 @@ const freeze = async (world, app) => {
   tab.freeze(isAnnounced);
   await during(world, "frozen", tab, clock.sleep(chance.pick([500, 7_000, 7_000, 40_000, 70_000])));
   const open = [...storage.blockers.keys()].filter((transaction) => storage.blockers.get(transaction) === tab);
-  if (isAnnounced && open.some(({ db }) => db.name === DATABASES.entry)) world.violate("soon: a frozen tab blocks", `${tab.name} has kept a transaction open`);
+  if (isAnnounced && open.some(({ db }) => db.name === DATABASES.entry))
+    world.violate("soon: a frozen tab blocks", `${tab.name} has kept a transaction open`);
   if (open.length > 0) spans.push({ kind: "blocking", tab, endedAt: clock.now });
   if (chance.odds(0.2)) return app.reload(100);
   log(`${tab.name} wakes`);
@@ -34,11 +35,15 @@ const duringSaves = (strike) => async (world) => {
 
 /** @type {Record<string, (world: FetchWorld) => Promise<void>>} */
 export const FAULTS = {
-  ...Object.fromEntries(["offline", "wrongly online", "wrongly offline", "clock forward", "clock back"].map((name) => [name, SHARED[name]])),
+  ...Object.fromEntries(
+    ["offline", "wrongly online", "wrongly offline", "clock forward", "clock back"].map((name) => [name, SHARED[name]]),
+  ),
   "a tab dies": duringSaves(({ chance }, app) => app.reload(chance.pick([100, 10_000]))),
   "a tab freezes": duringSaves(freeze),
   // Tabs then disagree on whether a lease has ended.
-  "a tab freezes, and the clock jumps": duringSaves((world, app) => Promise.all([freeze(world, app), SHARED[world.chance.pick(["clock back", "clock forward"])](world)])),
+  "a tab freezes, and the clock jumps": duringSaves((world, app) =>
+    Promise.all([freeze(world, app), SHARED[world.chance.pick(["clock back", "clock forward"])](world)]),
+  ),
   "full storage": duringSaves(SHARED["full storage"]),
 
   async "no engine"(world) {

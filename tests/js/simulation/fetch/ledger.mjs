@@ -33,11 +33,14 @@ export class Write extends Change {
 export const during = ({ spans, clock }, kind, tab, work) => {
   const span = { kind, tab, beganAt: clock.now, endedAt: Infinity };
   spans.push(span);
-  return work.finally(() => { span.endedAt = clock.now; });
+  return work.finally(() => {
+    span.endedAt = clock.now;
+  });
 };
 
 /** @type {(world: FetchWorld, kind: Span["kind"], since: number, tab?: Tab) => boolean} */
-export const was = ({ spans }, kind, since, tab) => spans.some((span) => span.kind === kind && span.endedAt >= since && span.tab === (tab ?? span.tab));
+export const was = ({ spans }, kind, since, tab) =>
+  spans.some((span) => span.kind === kind && span.endedAt >= since && span.tab === (tab ?? span.tab));
 
 /** @type {(world: FetchWorld, since: number) => boolean} */
 export const wasBlocked = (world, since) => world.storage.blockers.size > 0 || was(world, "blocking", since);
@@ -55,15 +58,19 @@ export const hasJumped = ({ jumps }, since) => jumps.some((at) => at >= since);
 export const isDirect = ({ init }) => new Headers(init.headers).get("authorization") === "caller";
 
 /** @type {(attempt: Attempt) => boolean} Whether its answer is one for the caller. */
-export const isFinal = (attempt) => isDirect(attempt) && attempt.answer !== undefined && ![408, 429, 502, 503, 504].includes(attempt.answer.status);
+export const isFinal = (attempt) =>
+  isDirect(attempt) && attempt.answer !== undefined && ![408, 429, 502, 503, 504].includes(attempt.answer.status);
 
 /** @type {(write: Write) => boolean} Whether it must still be stored. */
-export const isOwed = (write) => write.storedAt < Infinity && !mayBeCancelled(write)
-  && !write.attempts.some((attempt) => isSuccess(attempt) || (isFinal(attempt) && write.result !== "queued"));
+export const isOwed = (write) =>
+  write.storedAt < Infinity &&
+  !mayBeCancelled(write) &&
+  !write.attempts.some((attempt) => isSuccess(attempt) || (isFinal(attempt) && write.result !== "queued"));
 
 /** @type {(world: FetchWorld, one: Write, other: Write) => boolean} Calls of different tabs have an order only once the first is stored. */
-export const isBefore = ({ changes }, one, other) => precedes(one, other)
-  || (one.options.key === other.options.key && one.tab === other.tab && changes.indexOf(one) < changes.indexOf(other));
+export const isBefore = ({ changes }, one, other) =>
+  precedes(one, other) ||
+  (one.options.key === other.options.key && one.tab === other.tab && changes.indexOf(one) < changes.indexOf(other));
 
 /** @type {(world: FetchWorld, write: Write) => void} */
 export const noteStored = ({ clock }, write) => {

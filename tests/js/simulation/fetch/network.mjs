@@ -37,7 +37,11 @@ export const serverOf = (world) => {
   const server = new Server(world);
   return {
     reply(attempt) {
-      const { chance, settings: { lateRate, wait, storageStep }, isCalm } = world;
+      const {
+        chance,
+        settings: { lateRate, wait, storageStep },
+        isCalm,
+      } = world;
       const reply = server.reply(attempt);
       // Plain `fetch` has no time limit, but the browser gives up in the end.
       if (reply === "silence" && attempt.change.isUnstored) return "network error";

@@ -7,7 +7,10 @@ import { atSomeStep } from "./steps.mjs";
 /** @import { FetchWorld } from "./world.mjs" */
 
 /** With these details, the network may still deliver the request. */
-const ABORTED = Object.assign(new Error("The user has left."), { name: "AbortError", details: { reason: "cancelled" } });
+const ABORTED = Object.assign(new Error("The user has left."), {
+  name: "AbortError",
+  details: { reason: "cancelled" },
+});
 
 /** @type {(world: FetchWorld, app: App, signal?: AbortSignal) => Promise<void>} */
 export const save = async (world, app, signal) => {
@@ -25,7 +28,9 @@ export const save = async (world, app, signal) => {
   });
 
   const headers = { accept: "application/json", authorization: "caller" };
-  const { value, error } = await app.call(`fetch(${name}, key ${key}, ${bytes} bytes)`, () => offline.fetch(url, { method, body, headers, signal }));
+  const { value, error } = await app.call(`fetch(${name}, key ${key}, ${bytes} bytes)`, () =>
+    offline.fetch(url, { method, body, headers, signal }),
+  );
   if (!value && !error) return;
   write.settledAt = clock.now;
   write.result = error ? "rejected" : tab.api.isQueued(value) ? "queued" : "answered";
@@ -42,12 +47,17 @@ export const press = async (world, app, verb, filter) => {
   const { clock, changes, cancels, openCalls } = world;
   const call = { beganAt: clock.now, endedAt: Infinity };
   const note = (write) => {
-    const isMatch = filter.messageId ? write.messageId === filter.messageId : write.options.key === (filter.key ?? write.options.key);
+    const isMatch = filter.messageId
+      ? write.messageId === filter.messageId
+      : write.options.key === (filter.key ?? write.options.key);
     if (isMatch) write[verb === "cancel" ? "cancels" : "retries"].push(call);
   };
   changes.forEach(note);
   openCalls.add(note);
-  const calling = app.call(`${verb}(${filter.messageId ? world.changeWith(filter.messageId).name : JSON.stringify(filter)})`, () => app.offline[verb](filter));
+  const calling = app.call(
+    `${verb}(${filter.messageId ? world.changeWith(filter.messageId).name : JSON.stringify(filter)})`,
+    () => app.offline[verb](filter),
+  );
   const { value, error } = await (verb === "retry" ? during(world, "hurrying", app.tab, calling) : calling);
   openCalls.delete(note);
   Object.assign(call, { endedAt: clock.now, count: error ? 0 : value });
@@ -57,7 +67,12 @@ export const press = async (world, app, verb, filter) => {
 /** @type {(world: FetchWorld, app: App) => Promise<number | undefined>} */
 export const flush = async (world, app) => {
   const began = world.clock.now;
-  const { value } = await during(world, "hurrying", app.tab, app.call("flush", () => app.offline.flush()));
+  const { value } = await during(
+    world,
+    "hurrying",
+    app.tab,
+    app.call("flush", () => app.offline.flush()),
+  );
   if (value !== undefined) await checkFlush(world, app, began, value);
   return value;
 };
@@ -69,11 +84,13 @@ const pressing = (verb) => (world, app) => {
 };
 
 /** @type {(act: (world: FetchWorld, app: App) => unknown) => (world: FetchWorld, app: App) => Promise<unknown>} Any tab acts at a step of a save. */
-const racing = (act) => (world, app) => Promise.all([atSomeStep(world, async () => act(world, await world.someApp())), save(world, app)]);
+const racing = (act) => (world, app) =>
+  Promise.all([atSomeStep(world, async () => act(world, await world.someApp())), save(world, app)]);
 
 /** @type {Record<string, (world: FetchWorld, app: App) => Promise<unknown>>} */
 export const ACTIONS = {
-  burst: (world, app) => Promise.all([app, app, world.chance.pick(world.activeApps())].map((each) => save(world, each))),
+  burst: (world, app) =>
+    Promise.all([app, app, world.chance.pick(world.activeApps())].map((each) => save(world, each))),
   cancel: pressing("cancel"),
   retry: pressing("retry"),
   flush,
@@ -83,6 +100,9 @@ export const ACTIONS = {
 
   abort(world, app) {
     const controller = new AbortController();
-    return Promise.all([atSomeStep(world, () => app.tab.after(0, () => controller.abort(ABORTED))), save(world, app, controller.signal)]);
+    return Promise.all([
+      atSomeStep(world, () => app.tab.after(0, () => controller.abort(ABORTED))),
+      save(world, app, controller.signal),
+    ]);
   },
 };

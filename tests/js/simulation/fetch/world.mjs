@@ -20,7 +20,10 @@ function settingsOf({ pick, odds }) {
   const some = (table, share) => Object.keys(table).filter(() => odds(share));
   const tabs = pick([1, 2, 2, 3]);
   return {
-    faults: [...some(FAULTS, pick([0.05, 0.2])), pick(["a tab dies", "a tab dies", "a tab freezes", "a tab freezes, and the clock jumps"])],
+    faults: [
+      ...some(FAULTS, pick([0.05, 0.2])),
+      pick(["a tab dies", "a tab dies", "a tab freezes", "a tab freezes, and the clock jumps"]),
+    ],
     actions: some(ACTIONS, 0.5),
     mishaps: [...some(MISHAPS, 0.2), pick(["lost answer", "Retry-After"])],
     mishapRate: pick([0.2, 0.4, 0.7]),
@@ -65,7 +68,7 @@ export class FetchWorld extends BaseWorld {
 
     const app = this.activeApps().find(({ getsEngine }) => getsEngine);
     for (const verb of ["retry", "cancel"]) {
-      if (!await settle(this)) return;
+      if (!(await settle(this))) return;
       for (const { messageId } of app.rows) await press(this, app, verb, { messageId });
     }
     if (await settle(this)) checkEnd(this, await flush(this, await this.someApp()));

@@ -24,18 +24,28 @@ globalThis.ApplicationDatabase = class {
   /** All messages share one lane, so they must be handled in the order of the records' keys, whichever context staged them. */
   async change(bodies, { aborts }) {
     const changed = this.#transact("readwrite", async (records, outbox) => {
-      for (const body of bodies) await Promise.all([resultOf(records.add(body)), globalThis.PocketBroker.stage(outbox, "work", body, { key: "staged" })]);
+      for (const body of bodies)
+        await Promise.all([
+          resultOf(records.add(body)),
+          globalThis.PocketBroker.stage(outbox, "work", body, { key: "staged" }),
+        ]);
       // Relays wait for this transaction, which gives kills a chance to fall between the commit of a batch and its delete.
-      for (const end = performance.now() + Math.random() * 100; performance.now() < end;) await resultOf(outbox.count());
+      for (const end = performance.now() + Math.random() * 100; performance.now() < end; )
+        await resultOf(outbox.count());
       if (aborts) outbox.transaction.abort();
     });
-    const timeout = new Promise((_, reject) => { setTimeout(reject, APPLICATION_TIMEOUT, new DOMException("no answer", "TimeoutError")); });
+    const timeout = new Promise((_, reject) => {
+      setTimeout(reject, APPLICATION_TIMEOUT, new DOMException("no answer", "TimeoutError"));
+    });
     try {
       await Promise.race([changed, timeout]);
     } catch (error) {
       if (!(error instanceof DOMException)) throw error;
       // The transaction may have committed. The driver accepts this code only after a kill of the network process.
-      throw Object.assign(new Error(`the application's database: ${error.name}: ${error.message}`), { code: "StorageLost", details: { outcome: "unknown" } });
+      throw Object.assign(new Error(`the application's database: ${error.name}: ${error.message}`), {
+        code: "StorageLost",
+        details: { outcome: "unknown" },
+      });
     }
   }
 

@@ -5,7 +5,9 @@ import { openOutbox, stage } from "pocket-broker/outbox";
 import type { Shop } from "../shop";
 
 const dexie = new Dexie("app") as Dexie & { outbox: Table<unknown, number> };
-interface Schema extends DBSchema { outbox: { key: number; value: unknown } }
+interface Schema extends DBSchema {
+  outbox: { key: number; value: unknown };
+}
 declare const plain: IDBObjectStore;
 
 export const ids: string[] = await Promise.all([

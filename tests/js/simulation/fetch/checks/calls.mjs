@@ -14,10 +14,16 @@ const FLUSH_TIMEOUT = 10_000;
 /** @type {(world: FetchWorld, app: App, write: Write, response?: Response) => void} */
 export const checkResult = (world, app, write, response) => {
   const { result, attempts, madeAt, settledAt, isUnstored } = write;
-  const violate = (rule) => world.violate(rule, `${describe(write)} is ${result} after ${Math.round(settledAt - madeAt)} ms`);
+  const violate = (rule) =>
+    world.violate(rule, `${describe(write)} is ${result} after ${Math.round(settledAt - madeAt)} ms`);
   if (isUnstored) return void (result === "queued" && violate("call: queued but not stored"));
-  if (result === "answered" && (response.bodyUsed || !attempts.some((one) => isFinal(one) && one.answer.status === response.status))) violate("call: wrong answer");
-  if (settledAt > madeAt + world.settings.wait + BRIEFLY && wasFree(world, app.tab, madeAt)) violate("call: longer than wait");
+  if (
+    result === "answered" &&
+    (response.bodyUsed || !attempts.some((one) => isFinal(one) && one.answer.status === response.status))
+  )
+    violate("call: wrong answer");
+  if (settledAt > madeAt + world.settings.wait + BRIEFLY && wasFree(world, app.tab, madeAt))
+    violate("call: longer than wait");
   checkList(world, app);
 };
 
@@ -27,13 +33,18 @@ export const checkFlush = async (world, { tab }, began, count) => {
   const earlier = changes.filter((write) => write.storedAt < began || (write.tab === tab && write.madeAt < began));
   const owed = earlier.filter(isOwed);
   if (count < owed.length) violate("flush: too few", `it gives ${count}, with ${owed.map(describe)}`);
-  if (clock.now > began + FLUSH_TIMEOUT + BRIEFLY && wasFree(world, tab, began)) violate("flush: slow", `it took ${Math.round(clock.now - began)} ms`);
+  if (clock.now > began + FLUSH_TIMEOUT + BRIEFLY && wasFree(world, tab, began))
+    violate("flush: slow", `it took ${Math.round(clock.now - began)} ms`);
   if (count > 0) return;
   for (const write of earlier) write.isFlushed = true;
   const database = await resultOf(storage.factory.open(DATABASES.entry));
   const transaction = database.transaction(["requests", "unrelayed"]);
-  const [records, bodies] = await Promise.all(["requests", "unrelayed"].map((name) => resultOf(transaction.objectStore(name).getAll())));
+  const [records, bodies] = await Promise.all(
+    ["requests", "unrelayed"].map((name) => resultOf(transaction.objectStore(name).getAll())),
+  );
   database.close();
-  const left = earlier.filter(({ url, body }) => records.some(({ request }) => request.url === url) || bodies.includes(body));
+  const left = earlier.filter(
+    ({ url, body }) => records.some(({ request }) => request.url === url) || bodies.includes(body),
+  );
   if (left.length > 0) violate("flush: still stored", `it gives 0, with ${left.map(describe)}`);
 };

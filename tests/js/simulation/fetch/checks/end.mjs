@@ -8,18 +8,27 @@ import { BRIEFLY, isOwed } from "../ledger.mjs";
 /** @type {(world: FetchWorld) => Promise<boolean>} Waits, without a call, until all tabs list only failed requests. Returns false if that takes too long. */
 export const settle = async (world) => {
   const { clock, changes, settings, activeApps, violate } = world;
-  const transfer = changes.filter(isOwed).reduce((sum, { bytes }) => sum + bytes / settings.bytesPerMs + settings.roundTrip, 0);
+  const transfer = changes
+    .filter(isOwed)
+    .reduce((sum, { bytes }) => sum + bytes / settings.bytesPerMs + settings.roundTrip, 0);
   const deadline = startOf(world) + SOON + transfer;
   // Without the engine, there is no value while a large request is failed.
-  const isSettled = ({ rows, getsEngine }) => (rows === undefined ? !getsEngine
-    : rows.every(({ state }) => state === "failed") && changes.filter(isOwed).every(({ url }) => rows.some(({ body }) => body.url === url)));
+  const isSettled = ({ rows, getsEngine }) =>
+    rows === undefined
+      ? !getsEngine
+      : rows.every(({ state }) => state === "failed") &&
+        changes.filter(isOwed).every(({ url }) => rows.some(({ body }) => body.url === url));
   // An attempt that another tab has taken over is no longer listed, but `flush` counts it.
-  const isSending = () => changes.some(({ attempts }) => attempts.some(({ endedAt = Infinity }) => endedAt > clock.now - BRIEFLY));
+  const isSending = () =>
+    changes.some(({ attempts }) => attempts.some(({ endedAt = Infinity }) => endedAt > clock.now - BRIEFLY));
   // The request of a tab that has died may be unlisted until its `wait` is over.
   await clock.sleep(Math.max(BRIEFLY, ...changes.map(({ madeAt }) => madeAt + settings.wait + BRIEFLY - clock.now)));
   while (isSending() || !activeApps().every(isSettled)) {
     if (clock.now > deadline) {
-      violate("soon: late or lost", `${activeApps().find((app) => !isSettled(app))?.tab.name ?? "an attempt"} is not done. Owed: ${changes.filter(isOwed).map(describe)}`);
+      violate(
+        "soon: late or lost",
+        `${activeApps().find((app) => !isSettled(app))?.tab.name ?? "an attempt"} is not done. Owed: ${changes.filter(isOwed).map(describe)}`,
+      );
       return false;
     }
     await clock.sleep(1_000);
@@ -29,14 +38,19 @@ export const settle = async (world) => {
 
 /** @type {(world: FetchWorld, flushed: number | undefined) => void} */
 export const checkEnd = ({ changes, cancels, activeApps, violate }, flushed) => {
-  if (flushed !== 0 || activeApps().some(({ rows }) => rows?.length !== 0)) violate("soon: not empty", `the last flush gives ${flushed}`);
+  if (flushed !== 0 || activeApps().some(({ rows }) => rows?.length !== 0))
+    violate("soon: not empty", `the last flush gives ${flushed}`);
   const dropped = changes.filter(({ result, applied }) => result === "queued" && applied === 0);
   const counted = cancels.reduce((sum, { count = Infinity }) => sum + count, 0);
-  if (dropped.length > counted) violate("once: lost", `${dropped.map(describe)} never arrived, but cancel counted ${counted}`);
+  if (dropped.length > counted)
+    violate("once: lost", `${dropped.map(describe)} never arrived, but cancel counted ${counted}`);
   for (const call of cancels) {
     const matching = changes.filter((write) => write.cancels.includes(call));
-    const stopped = matching.filter(({ attempts, result, settledAt }) => (result === "queued" || settledAt >= call.beganAt)
-      && attempts.every(({ beganAt }) => beganAt <= call.endedAt));
-    if (call.count > stopped.length) violate("cancel: counted but sent", `it counted ${call.count} of ${matching.map(describe)}`);
+    const stopped = matching.filter(
+      ({ attempts, result, settledAt }) =>
+        (result === "queued" || settledAt >= call.beganAt) && attempts.every(({ beganAt }) => beganAt <= call.endedAt),
+    );
+    if (call.count > stopped.length)
+      violate("cancel: counted but sent", `it counted ${call.count} of ${matching.map(describe)}`);
   }
 };

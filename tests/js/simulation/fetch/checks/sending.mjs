@@ -14,21 +14,30 @@ const isExclusive = (world, attempt) => {
   const { end, tab, beganAt, change } = attempt;
   if (end !== undefined || change.isUnstored) return false;
   const since = isDirect(attempt) ? change.madeAt : beganAt - BRIEFLY;
-  return !hasJumped(world, since) && (wasFree(world, tab, since) || (isDirect(attempt) && world.clock.now < since + TIMEOUT));
+  return (
+    !hasJumped(world, since) && (wasFree(world, tab, since) || (isDirect(attempt) && world.clock.now < since + TIMEOUT))
+  );
 };
 
 /** @type {(world: FetchWorld, attempt: Attempt, sender: Attempt["tab"]) => boolean} Whether its `Retry-After` binds the sender now. */
 const isPausing = (world, { answer, endedAt, tab }, sender) => {
-  if (![429, 503].includes(answer?.status) || !(world.clock.now < endedAt + 1_000 * answer.retryAfter - 1)) return false;
+  if (![429, 503].includes(answer?.status) || !(world.clock.now < endedAt + 1_000 * answer.retryAfter - 1))
+    return false;
   const isStored = tab.closedAt > endedAt + BRIEFLY && !hadBadStorage(world, endedAt);
-  return (sender === tab || isStored) && wasFree(world, tab, endedAt) && !was(world, "hurrying", endedAt) && !hasJumped(world, endedAt);
+  return (
+    (sender === tab || isStored) &&
+    wasFree(world, tab, endedAt) &&
+    !was(world, "hurrying", endedAt) &&
+    !hasJumped(world, endedAt)
+  );
 };
 
 /** @type {(world: FetchWorld, attempt: Attempt) => void} */
 export const checkSending = (world, attempt) => {
   const { change: write, tab, init } = attempt;
   const { attempts, result, isUnstored } = write;
-  const violate = (rule, other) => world.violate(rule, `${tab.name} sends ${describe(write)}${other ? `, with ${describe(other)}` : ""}`);
+  const violate = (rule, other) =>
+    world.violate(rule, `${tab.name} sends ${describe(write)}${other ? `, with ${describe(other)}` : ""}`);
   if (!isUnstored) noteStored(world, write);
   else if (!hadBadStorage(world, write.madeAt) && wasFree(world, tab, write.madeAt)) violate("call: not stored");
 
@@ -41,8 +50,11 @@ export const checkSending = (world, attempt) => {
 
   for (const other of world.changes.filter(({ options }) => options.key === write.options.key)) {
     const running = other.attempts.find((each) => isExclusive(world, each));
-    if (running) violate(other === write && isDirect(running) ? "direct: another sender" : "order: two at a time", other);
-    if (isBefore(world, other, write) && isOwed(other) && !mayHaveFailed(world, other)) violate("order: too early", other);
-    if (isBefore(world, write, other) && other.attempts.length > 0 && !mayHaveFailed(world, write)) violate("order: too late", other);
+    if (running)
+      violate(other === write && isDirect(running) ? "direct: another sender" : "order: two at a time", other);
+    if (isBefore(world, other, write) && isOwed(other) && !mayHaveFailed(world, other))
+      violate("order: too early", other);
+    if (isBefore(world, write, other) && other.attempts.length > 0 && !mayHaveFailed(world, write))
+      violate("order: too late", other);
   }
 };

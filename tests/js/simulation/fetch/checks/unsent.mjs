@@ -16,21 +16,24 @@ export const checkList = (world, { tab, rows }) => {
   for (const write of world.changes) {
     const violate = (rule) => world.violate(rule, `${describe(write)} in ${tab.name}`);
     const [row, second] = rows.filter(({ body }) => body.url === write.url);
-    const isKnown = write.result === "queued" && (write.tab === tab || (write.settledAt < since && wasFree(world, tab, since)));
+    const isKnown =
+      write.result === "queued" && (write.tab === tab || (write.settledAt < since && wasFree(world, tab, since)));
     if (row === undefined && isKnown && isOwed(write)) violate("unsent: too few");
     if (row === undefined) continue;
     noteStored(world, write);
     write.messageId ??= row.messageId;
     if (second !== undefined) violate("unsent: listed twice");
-    if (row.messageId !== write.messageId || row.key !== write.options.key || row.body.headers.authorization) violate("unsent: wrong row");
+    if (row.messageId !== write.messageId || row.key !== write.options.key || row.body.headers.authorization)
+      violate("unsent: wrong row");
     if (row.state === "failed" && !mayHaveFailed(world, write)) violate("soon: failed without cause");
   }
 };
 
 /** @type {(app: App, row: object) => boolean} */
-const saysWhy = ({ hasEngine, rows }, { state, running, blockedBy, lastError }) => (hasEngine === false && state !== "failed"
-  ? /engine can't load/.test(lastError)
-  : Boolean(running || lastError || rows.some(({ messageId }) => messageId === blockedBy)));
+const saysWhy = ({ hasEngine, rows }, { state, running, blockedBy, lastError }) =>
+  hasEngine === false && state !== "failed"
+    ? /engine can't load/.test(lastError)
+    : Boolean(running || lastError || rows.some(({ messageId }) => messageId === blockedBy));
 
 /** @type {(world: FetchWorld, app: App) => void} */
 export const watchUnsent = (world, app) => {
@@ -38,19 +41,29 @@ export const watchUnsent = (world, app) => {
   const { tab } = app;
   app.offline.unsent.subscribe((rows) => {
     if (tab.isClosed) return;
-    log(`${tab.name} lists: ${rows?.map((row) => `${changeAt(row.body.url).name} ${show(row).slice(0, 120)}`).join("; ") ?? "no value"}`);
+    log(
+      `${tab.name} lists: ${rows?.map((row) => `${changeAt(row.body.url).name} ${show(row).slice(0, 120)}`).join("; ") ?? "no value"}`,
+    );
     checkList(world, app);
   });
   let silentSince = new Map();
   const look = () => {
     checkList(world, app);
     // The entry says this of any row without another reason, so it counts only if a tab was busy or frozen.
-    const hasFreeReader = !app.rows?.some(({ running }) => running) && world.apps.every((other) => wasFree(world, other.tab, clock.now - STANDSTILL));
+    const hasFreeReader =
+      !app.rows?.some(({ running }) => running) &&
+      world.apps.every((other) => wasFree(world, other.tab, clock.now - STANDSTILL));
     const isSilent = (row) => !saysWhy(app, row) || (hasFreeReader && /waits for a tab/.test(row.lastError));
     const silent = app.rows?.filter(isSilent).map(({ body }) => changeAt(body.url)) ?? [];
-    silentSince = new Map(silent.filter(({ attempts }) => attempts.every(({ end }) => end)).map((write) => [write, silentSince.get(write) ?? clock.now]));
+    silentSince = new Map(
+      silent
+        .filter(({ attempts }) => attempts.every(({ end }) => end))
+        .map((write) => [write, silentSince.get(write) ?? clock.now]),
+    );
     const limit = clock.now - STANDSTILL;
-    for (const [write, since] of silentSince) if (since < limit && wasFree(world, tab, limit)) violate("silence: no reason", `${describe(write)} in ${tab.name}`);
+    for (const [write, since] of silentSince)
+      if (since < limit && wasFree(world, tab, limit))
+        violate("silence: no reason", `${describe(write)} in ${tab.name}`);
     tab.after(1_000, look);
   };
   look();
