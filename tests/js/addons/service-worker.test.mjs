@@ -19,7 +19,7 @@ import { ROOT } from "../support/paths.mjs";
 
 const TIMEOUT = 120_000;
 const FIXTURES = join(ROOT, "tests/js/fixtures");
-const WASM = "/pocket_broker_bg.wasm?0.1.0";
+const WASM = "/pocket_broker_bg.wasm?0.2.0";
 
 const folder = await mkdtemp(join(tmpdir(), "pocket-broker-worker-"));
 /** Sees each message before it is accepted. */
