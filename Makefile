@@ -1,14 +1,15 @@
 # Every step of the project. Each installs what it lacks (.ci/tools) and takes no time over what is there. `make help` lists them.
 
-SHELL := /bin/bash
-.SHELLFLAGS := -euo pipefail -c
+# Not in .SHELLFLAGS, which macOS's make 3.81 ignores.
+SHELL := /bin/bash -euo pipefail
 MAKEFLAGS += --no-builtin-rules --no-print-directory
 .DELETE_ON_ERROR:
 .DEFAULT_GOAL := help
 .PHONY: help demo test test-all build git-package lint-rust lint-js test-native test-browser test-js test-faults test-packaging test-integrations publish-check site docs test-site torture simulate simulate-rust simulate-js bench bench-gates bench-growth bench-uploads lint size clean
 
-CARGO_BIN := $(or $(CARGO_HOME),$(HOME)/.cargo)/bin
-export PATH := $(CARGO_BIN):$(PATH)
+# .ci/tools puts wasm-bindgen into a folder of its own, because the user's other projects may need another version of it.
+CARGO_DIR := $(or $(CARGO_HOME),$(HOME)/.cargo)
+export PATH := $(CARGO_DIR)/pocket-broker/bin:$(CARGO_DIR)/bin:$(PATH)
 
 # Desktops set BROWSER to the program that opens links: only `make … BROWSER=…` counts here.
 ifneq ($(origin BROWSER),command line)
@@ -37,13 +38,13 @@ WASM_OPT := pkg/node_modules/.bin/wasm-opt $(WASM_FEATURES:%=--enable-%)
 # The low kilobyte is the far end of the stack, so no pointer wraps around to it. The second -Oz saves 3 KiB after gzip.
 WASM_PASSES := -Oz -Oz --low-memory-unused --one-caller-inline-max-function-size 20 --skip-pass=merge-similar-functions --skip-pass=local-cse
 # Panic locations of dependencies are absolute paths, which would publish the builder's home directory.
-REMAP = --remap-path-prefix=$(CARGO_BIN:/bin=)=cargo --remap-path-prefix=$(shell PATH="$(PATH)" rustc --print sysroot 2>/dev/null)=rust
+REMAP = --remap-path-prefix=$(CARGO_DIR)=cargo --remap-path-prefix=$(shell PATH="$(PATH)" rustc --print sysroot 2>/dev/null)=rust
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-demo: build ## build and serve the demo pages (PORT=8080; PORT=0 picks a free one; ONCE=1 checks the first two in headless Chromium and exits)
-	@.ci/tools npm-js $(if $(ONCE),chromium)
+demo: build ## build and serve the demo pages (PORT=8080; PORT=0 picks a free one; ONCE=1 checks the first two in a headless browser and exits)
+	@.ci/tools npm-js $(if $(ONCE),browser)
 	@PORT="$(PORT)" ONCE="$(ONCE)" node tests/js/support/demo.mjs
 
 .PHONY: inspections
@@ -86,9 +87,6 @@ $(DIST): $(WASM) $(MANIFEST) $(TS_SOURCES)
 	touch $@
 
 # npm runs this when it installs from git (package.json). The result has the layout of the published package.
-# wasm-bindgen goes into a folder of its own, because the user's projects may need another version of it.
-git-package: export CARGO_INSTALL_ROOT := $(CARGO_BIN:/bin=)/pocket-broker
-git-package: export PATH := $(CARGO_BIN:/bin=)/pocket-broker/bin:$(PATH)
 git-package: build
 	rm -rf dist wasm
 	cp -R pkg/dist pkg/wasm pkg/LICENSE-THIRD-PARTY .
@@ -126,24 +124,24 @@ fuzz: ## cargo-fuzz on rows, envelopes and verbs, TIME=60 seconds each (ONLY=row
 
 test-browser: ## the conformance suite in BROWSER=chromium|firefox|webkit (QUICK=1, CONTEXT=window and FILTER=text narrow it down)
 	$(if $(filter-out chromium firefox webkit,$(BROWSER)),$(error BROWSER is chromium, firefox or webkit))
-	@.ci/tools node wasm-target wasm-bindgen $(or $(BROWSER),chromium)
+	@.ci/tools node wasm-target wasm-bindgen $(or $(BROWSER),chromium)-driver
 	node .ci/browser.mjs $(or $(BROWSER),chromium) $(CONTEXT)
 
-test-js: build ## the packed package in Chromium, Firefox and WebKit, or in BROWSER (QUICK=1, FILES=name and SHARD=1/3 narrow it down)
+test-js: build ## the packed package in those of Chromium, Firefox and WebKit that are installed, or in BROWSER (QUICK=1, FILES=name and SHARD=1/3 narrow it down)
 	$(if $(filter-out chromium firefox webkit,$(BROWSER)),$(error BROWSER is chromium, firefox or webkit))
-	@.ci/tools npm-js nats $(or $(BROWSER:firefox=firefox-alone),chromium firefox-alone webkit)
-	node tests/js/support/run.mjs $(or $(BROWSER),chromium firefox webkit)
+	@.ci/tools npm-js $(or $(BROWSER),browser) --optional nats $(if $(BROWSER),,chromium firefox webkit)
+	node tests/js/support/run.mjs $(BROWSER)
 
 torture: build ## kill renderers and browsers under load, then audit: KILLS=200 times in each browser, or in BROWSER
 	$(if $(filter-out chromium firefox webkit,$(BROWSER)),$(error BROWSER is chromium, firefox or webkit))
-	@.ci/tools npm-js wasm-target wasm-bindgen $(or $(BROWSER:firefox=firefox-alone),chromium firefox-alone webkit)
+	@.ci/tools npm-js wasm-target wasm-bindgen $(or $(BROWSER),chromium firefox webkit)
 	cargo build --profile optimized --example audit --target $(WASM32)
 	wasm-bindgen --target web --no-typescript --out-dir target/audit $(TARGET)/$(WASM32)/optimized/examples/audit.wasm
 	node --test-reporter=spec tests/js/torture/run.mjs $(or $(KILLS),200) $(or $(BROWSER),chromium firefox webkit)
 
 test-faults: build ## the whole fault matrix in BROWSER=chromium|firefox|webkit (SCENARIO=pattern and FAULT=text narrow it down)
 	$(if $(filter-out chromium firefox webkit,$(BROWSER)),$(error BROWSER is chromium, firefox or webkit))
-	@.ci/tools npm-js $(or $(BROWSER:firefox=firefox-alone),chromium)
+	@.ci/tools npm-js $(or $(BROWSER),chromium)
 	WHOLE=1 BROWSER=$(BROWSER) node --test --test-reporter=spec tests/js/resilience/fault-matrix.test.mjs
 
 NODE_TEST := node --test --test-concurrency=1 --test-timeout=600000 --test-reporter=spec --test-reporter-destination=stdout \
@@ -201,32 +199,32 @@ test-site: site ## the built documentation in Chromium: axe-core in light and da
 	node --test --test-reporter=spec site/site.test.mjs
 
 bench: build ## speed, as ratios to Dexie, to bare IndexedDB or to less of the same
-	@.ci/tools npm-js chromium firefox-alone
+	@.ci/tools npm-js chromium firefox
 	node bench/run.mjs --json $(TARGET)/bench.json
 
 # Lines that take seconds.
 GATED := fetch-first-bytes handle-keys-8 handle-unordered-8 retention depth dispatch next-of-many growth-messages growth-delayed growth-retained
 bench-gates: build ## the quick lines of the bench that guard against a slowdown: each fails under its floor
-	@.ci/tools npm-js chromium firefox-alone
+	@.ci/tools npm-js chromium firefox
 	node bench/run.mjs --quick $(GATED:%=--line %)
 
 bench-uploads: build ## the peak memory of staging, relaying and sending files of 150 MB and 1.5 GB
-	@.ci/tools npm-js chromium firefox-alone
+	@.ci/tools npm-js chromium firefox
 	node bench/upload-memory.mjs
 
 .PHONY: bench-rust
 bench-rust: build ## a Rust handler beside a JavaScript one
-	@.ci/tools npm-js wasm-target wasm-bindgen chromium firefox-alone
+	@.ci/tools npm-js wasm-target wasm-bindgen chromium firefox
 	cargo build --locked --package bench-rust --profile npm --target $(WASM32)
 	wasm-bindgen --target web --no-typescript --out-dir bench/rust/dist $(TARGET)/$(WASM32)/npm/bench_rust.wasm
 	node bench/run.mjs $(addprefix --line rust-,one-key keys keys-8 unordered-8)
 
 GROWTH := due-of-many next-of-many open-with-many growth-messages growth-delayed growth-retained growth-conversations
 bench-growth: build ## the lines about growth with 1 000 000 of each kind, for a night
-	@.ci/tools npm-js chromium firefox-alone
+	@.ci/tools npm-js chromium firefox
 	node bench/run.mjs --largest 1000000 $(GROWTH:%=--line %) --json $(TARGET)/bench-growth.json
 
-lint: lint-rust lint-js lint-python ## lint-rust, lint-js and lint-python, warnings denied
+lint: lint-rust lint-js lint-python lint-workflows ## all lints, warnings denied
 
 # In a folder of its own, so that it does not wait for Cargo's lock while the tests compile.
 lint-rust: export CARGO_TARGET_DIR := $(TARGET)/lint
@@ -240,10 +238,10 @@ lint-rust: ## formatting, clippy and rustdoc, native and wasm32
 	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps
 	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --target $(WASM32)
 
-lint-js: build ## Biome, and TypeScript's types and doc comments
+lint-js: build ## Biome's linter and formatter, and TypeScript's types and doc comments
 	@.ci/tools npm-js
 	node --test --test-reporter=spec .ci/lint-ignore.test.mjs
-	tests/js/node_modules/.bin/biome lint --error-on-warnings
+	tests/js/node_modules/.bin/biome check --error-on-warnings
 	npm --prefix pkg run --silent check
 	node --test --test-reporter=spec tests/js/types/compile.mjs
 	node .ci/docs.mjs
@@ -253,6 +251,17 @@ lint-python: ## Ruff on all Python files, and mypy on the example's server
 	@.ci/tools python
 	target/python/bin/ruff check --no-cache
 	cd examples/inspections/server && "$(CURDIR)/target/python/bin/mypy" --cache-dir "$(CURDIR)/target/mypy" .
+
+.PHONY: lint-workflows format
+lint-workflows: ## actionlint on the workflows for GitHub Actions
+	@.ci/tools actionlint
+	actionlint .github/workflows/*.yml
+
+format: ## rewrite the Rust and JavaScript files as the lints want them
+	@.ci/tools rustfmt-clippy npm-js
+	cargo fmt --all
+	cargo fmt --manifest-path tests/fuzz/Cargo.toml
+	tests/js/node_modules/.bin/biome format --write
 
 size: build ## what a page downloads: the outbox entry and the engine, with gzip and Brotli, against their limits
 	@node .ci/size.mjs

@@ -8,12 +8,13 @@ import { test } from "node:test";
 import { ROOT } from "./support/paths.mjs";
 import { shardOf, suitesFor } from "./support/suites.mjs";
 
-/** Each part fails if FAIL names it, kills the run if KILL does, and changes a file if EDIT does. */
+/** Each part fails if FAIL names it, kills the run if KILL does, changes a file if EDIT does, and leaves a test out if OMIT does. */
 const PARTS = `
 PARTS=(one two three)
 run_part() {
-    [ "\${KILL-}" != "$1" ] || kill -KILL $$ $BASHPID
+    [ "\${KILL-}" != "$1" ] || kill -KILL $$ "$(exec sh -c 'echo $PPID')"
     [ "\${EDIT-}" != "$1" ] || echo edited >source.txt
+    [ "\${OMIT-}" != "$1" ] || check omit echo "left out: a test"
     check "$1" test "\${FAIL-}" != "$1"
 }
 `;
@@ -68,6 +69,12 @@ test("a named part runs alone even if it has passed, and a failure removes its r
   assert.deepEqual(outcome(run({}, "three")), [0, ["three"]]);
   assert.deepEqual(outcome(run({ FAIL: "two" }, "two")), [1, ["two"]]);
   assert.deepEqual(outcome(run()), [0, ["one", "two"]]);
+});
+
+test("a part that leaves a test out fails, and names the test", (t) => {
+  const { status, stdout } = repository(t).run({ OMIT: "two" });
+  assert.equal(status, 1);
+  assert.match(stdout, /left out: a test\n0 passed, 1 failed.*one +passed.*two +FAILED/s);
 });
 
 test("an unknown part runs nothing, and the error lists the parts", (t) => {

@@ -1,6 +1,7 @@
 // Chromium and Firefox by puppeteer, and WebKitGTK (webkit.mjs), driven from Node. The browsers are the system's own: `make` installs
 // them, npm never does.
 import puppeteer from "puppeteer-core";
+import { requireProgram } from "./programs.mjs";
 import { launchWebKit } from "./webkit.mjs";
 
 // Node 20 can spin for ever while it frees its handles after the last test. An explicit exit, after all other listeners, skips that.
@@ -13,9 +14,9 @@ export const PROTOCOL_TIMEOUT = 300_000;
 const BROWSERS = {
   chromium: {
     browser: "chrome",
-    executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",
     args: [
-      "--no-sandbox", // Root in a container has no user namespaces. Only our own pages are opened.
+      // Chromium refuses to start as root with its sandbox.
+      ...(process.getuid?.() === 0 ? ["--no-sandbox"] : []),
       "--disable-gpu",
       "--disable-dev-shm-usage",
       "--disable-quic",
@@ -25,7 +26,7 @@ const BROWSERS = {
       "--disable-sync",
     ],
   },
-  firefox: { browser: "firefox", executablePath: process.env.FIREFOX ?? "/usr/bin/firefox-esr", args: [] },
+  firefox: { browser: "firefox", args: [] },
 };
 
 /** Under automation Firefox walks the stack at every promise, and at each start it launches spare processes. Both only cost time. */
@@ -45,10 +46,12 @@ export async function launch(name, { args = [], webkit, ...options } = {}) {
   if (!NAMES.includes(name)) throw new Error(`unknown browser ${name}: one of ${NAMES.join(", ")}`);
   const known = BROWSERS[name];
   if (known === undefined && args.length + Object.keys(options).length > 0) throw new Error(`${name} takes no options but its own`);
+  const executablePath = requireProgram(name);
   for (let attempt = 1; ; attempt += 1) {
     try {
       if (known === undefined) return await launchWebKit(webkit);
       return await puppeteer.launch({
+        executablePath,
         headless: true,
         timeout: START_LIMIT,
         protocolTimeout: PROTOCOL_TIMEOUT,
@@ -58,6 +61,8 @@ export async function launch(name, { args = [], webkit, ...options } = {}) {
         args: [...known.args, ...args],
       });
     } catch (error) {
+      // A container, and Ubuntu for a downloaded Chrome, forbid what the sandbox needs. The tests open only their own pages.
+      if (/No usable sandbox|Failed to move to new namespace/.test(error.message)) args = [...args, "--no-sandbox"];
       // On a busy machine a browser now and then hangs while it starts.
       if (attempt === STARTS) throw new Error(`${name} did not start: ${error.message}`, { cause: error });
     }

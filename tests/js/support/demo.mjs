@@ -1,10 +1,11 @@
-// Serves the demo pages and their server sides. PORT picks the port (0: a free one). With ONCE=1 it tries the first two pages in headless
-// Chromium and exits: 0 if an order placed offline arrived, the conversation ran, and nothing was wrong with either page.
+// Serves the demo pages and their server sides. PORT picks the port (0: a free one). With ONCE=1 it tries the first two pages in a headless
+// browser and exits: 0 if an order placed offline arrived, the conversation ran, and nothing was wrong with either page.
 import { handleBench } from "../../../bench/server.mjs";
 import { flip, lists, order } from "../demo/form-driver.mjs";
 import { formServer } from "../demo/form-server.mjs";
 import { launch, openPage } from "./browsers.mjs";
 import { orderServer } from "./orders.mjs";
+import { mainBrowser } from "./programs.mjs";
 import { serve } from "./server.mjs";
 
 const DEFAULT_PORT = 8080;
@@ -34,7 +35,7 @@ async function listen() {
 
 /** Uses the form, follows the link to the conversation, and resolves with what went wrong. */
 async function watch(server) {
-  const browser = await launch("chromium");
+  const browser = await launch(mainBrowser());
   try {
     const page = await openPage(browser, server.url, { allow: ["/form/orders"] });
     await flip(page, "online");

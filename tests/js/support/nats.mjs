@@ -1,15 +1,14 @@
 // nats-server with JetStream and websocket on this machine alone, and its client as one module for pages. The server is the system's own: `make` installs it.
 import { execFile, execFileSync, spawn } from "node:child_process";
-import { existsSync } from "node:fs";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { promisify } from "node:util";
 import { ROOT } from "./paths.mjs";
+import { requireProgram } from "./programs.mjs";
 
-const DEBIANS = "/usr/sbin/nats-server";
-export const PROGRAM = process.env.NATS_SERVER ?? (existsSync(DEBIANS) ? DEBIANS : "nats-server");
+export const PROGRAM = requireProgram("nats");
 const START_LIMIT = 30_000;
 
 /**
@@ -72,7 +71,7 @@ function listening(server) {
     let port;
     const fail = (why) => failed(new Error(`${PROGRAM} ${why}:\n${said.join("\n")}`));
     const timer = setTimeout(() => fail(`did not start within ${START_LIMIT} ms`), START_LIMIT);
-    server.once("error", (error) => fail(`did not start (${error.message}); \`.ci/tools nats\` installs it`));
+    server.once("error", (error) => fail(`did not start (${error.message})`));
     server.once("exit", (code) => fail(`ended with ${code}`));
     // Its log is read to the end: it would wait for a reader.
     createInterface({ input: server.stderr }).on("line", (line) => {

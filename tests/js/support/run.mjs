@@ -1,6 +1,6 @@
 // Runs tests/js/**/*.test.mjs against the packed package, once per browser: node tests/js/support/run.mjs chromium firefox
 // Each test file finds the browser's name in BROWSER. FILES=name picks test files by a part of their name, and QUICK=1 the quick suite.
-// SHARD=1/3 runs every third file, from the first.
+// SHARD=1/3 runs every third file, from the first. Without arguments it uses the installed browsers, and names what it left out.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { rm } from "node:fs/promises";
@@ -9,13 +9,14 @@ import { text } from "node:stream/consumers";
 import { NAMES } from "./browsers.mjs";
 import { pack } from "./packed.mjs";
 import { ROOT } from "./paths.mjs";
+import { findProgram } from "./programs.mjs";
 import { scratchRoot } from "./scratch.mjs";
 import { SharedBrowser } from "./shared-browser.mjs";
-import { shardOf, suitesFor } from "./suites.mjs";
+import { runnableOf, shardOf, suitesFor } from "./suites.mjs";
 
-const browsers = process.argv.slice(2);
-if (browsers.length === 0 || browsers.some((name) => !NAMES.includes(name))) {
-  console.error(`usage: node tests/js/support/run.mjs ${NAMES.join("|")}…`);
+const named = process.argv.slice(2);
+if (named.some((name) => !NAMES.includes(name))) {
+  console.error(`usage: node tests/js/support/run.mjs [${NAMES.join("|")}]…`);
   process.exit(2);
 }
 const folder = join(ROOT, "tests/js");
@@ -44,9 +45,13 @@ async function run(suite, name, packed, shared) {
 }
 
 let suites;
+let omissions;
 let packed;
 try {
-  suites = shardOf(suitesFor(browsers, process.env.FILES ?? ""), process.env.SHARD || "1/1").map((suite) => ({ ...suite, passed: 0, failed: 0 }));
+  const wanted = suitesFor(named.length > 0 ? named : NAMES, process.env.FILES ?? "");
+  const { runnable, omitted } = runnableOf(shardOf(wanted, process.env.SHARD || "1/1"), findProgram);
+  suites = runnable.map((suite) => ({ ...suite, passed: 0, failed: 0 }));
+  omissions = omitted;
   packed = await pack();
 } catch (error) {
   console.error(error.stderr || error.message);
@@ -66,5 +71,6 @@ try {
 } finally {
   await rm(packed.folder, { recursive: true, force: true });
 }
+for (const omission of omissions) console.log(`left out: ${omission}`);
 for (const { name, passed, failed } of suites) console.log(`js ${name}: ${passed} passed, ${failed} failed`);
 process.exit(suites.every(({ failed }) => failed === 0) ? 0 : 1);

@@ -1,8 +1,9 @@
 // Which test file runs in which browser. Files are named without their folder and ".test.mjs". A file that no list names runs in every
-// browser in `make test-all`, and in Chromium in `make test`.
+// browser in `make test-all`, and in the main browser in `make test`. That is Chromium, or Firefox if only that is installed.
 import { readdirSync } from "node:fs";
 import { basename, join } from "node:path";
 import { ROOT } from "./paths.mjs";
+import { mainBrowser } from "./programs.mjs";
 import { isQuick } from "./quick.mjs";
 
 /** The files that run in Chromium and Firefox but not in WebKit. */
@@ -24,19 +25,18 @@ const NOT_IN_WEBKIT = [
   "tabs-page",
 ];
 
-/** Only there can a driver hide or freeze a page, send a `sync` event, or switch the colour scheme. Other libraries are compared there, too, and what needs no browser runs once. */
+/** Only there can a driver hide or freeze a page, send a `sync` event, or switch the colour scheme. Other libraries are compared there, too. */
 const IN_CHROMIUM_ALONE = [
   "accessibility",
   "bench-page",
   "comparison",
   "fetch-sync",
   "live-list-requests",
-  "maintainer-links",
-  "repository",
-  "shipped",
-  "test-all",
   "throttling",
 ];
+
+/** These need no browser, so they run once. */
+const WITHOUT_BROWSER = ["maintainer-links", "programs", "repository", "shipped", "test-all"];
 
 /**
  * Files about groups and who holds them: they run again, in every browser, in pages without Web Locks, as on plain http. (The others hold no
@@ -67,7 +67,7 @@ const WITHOUT_LOCKS = [
   "waiting",
 ];
 
-/** What the quick suite leaves out in Chromium. */
+/** What the quick suite leaves out in the main browser. */
 export const SLOW = [
   // Long runs over features that other files test.
   "backlog",
@@ -127,11 +127,14 @@ export const SLOW = [
   "tabs-page",
 ];
 
-/** What the quick suite runs in Firefox and WebKit: storage, locks, Blobs and the page lifecycle differ between engines. */
+/** What the quick suite runs in the other browsers: storage, locks, Blobs and the page lifecycle differ between engines. */
 const ENGINE_SPECIFIC = ["blobs", "closing-tab", "lifecycle", "stage"];
 
-/** What the quick suite runs without Web Locks, in Chromium. */
+/** What the quick suite runs without Web Locks, in the main browser. */
 const QUICK_WITHOUT_LOCKS = ["transaction"];
+
+/** The files that start nats-server. */
+const WITH_NATS = ["docs-nats", "nats", "nats-conversations", "nats-full", "nats-limits", "nats-server", "zones"];
 
 const LISTS = "tests/js/support/suites.mjs";
 const SUFFIX = ".test.mjs";
@@ -156,14 +159,18 @@ for (const path of TEST_FILES) {
 }
 const all = [...pathByName.keys()].sort();
 
+const main = mainBrowser();
+
 function runsIn(browser, name) {
-  if (browser === "chromium") return !(isQuick && SLOW.includes(name));
-  if (isQuick) return ENGINE_SPECIFIC.includes(name);
-  return !IN_CHROMIUM_ALONE.includes(name) && !(browser === "webkit" && NOT_IN_WEBKIT.includes(name));
+  if (isQuick && SLOW.includes(name)) return false;
+  if (IN_CHROMIUM_ALONE.includes(name)) return browser === "chromium";
+  if (isQuick && browser !== main) return ENGINE_SPECIFIC.includes(name);
+  if (WITHOUT_BROWSER.includes(name)) return browser === main;
+  return !(browser === "webkit" && NOT_IN_WEBKIT.includes(name));
 }
 
 const runsWithoutLocks = (browser, name) =>
-  isQuick ? browser === "chromium" && QUICK_WITHOUT_LOCKS.includes(name) : WITHOUT_LOCKS.includes(name);
+  isQuick ? browser === main && QUICK_WITHOUT_LOCKS.includes(name) : WITHOUT_LOCKS.includes(name);
 
 /**
  * The suites to run, without empty ones. Throws if there is none, or if a list above names a file that does not exist.
@@ -172,7 +179,16 @@ const runsWithoutLocks = (browser, name) =>
  * @returns {{name: string, browser: string, locks: "" | "none", files: string[]}[]} `files` are paths from tests/js
  */
 export function suitesFor(browsers, filter) {
-  const lost = [NOT_IN_WEBKIT, IN_CHROMIUM_ALONE, WITHOUT_LOCKS, SLOW, ENGINE_SPECIFIC, QUICK_WITHOUT_LOCKS]
+  const lost = [
+    NOT_IN_WEBKIT,
+    IN_CHROMIUM_ALONE,
+    WITHOUT_BROWSER,
+    WITHOUT_LOCKS,
+    WITH_NATS,
+    SLOW,
+    ENGINE_SPECIFIC,
+    QUICK_WITHOUT_LOCKS,
+  ]
     .flat()
     .filter((name) => !all.includes(name));
   if (lost.length > 0)
@@ -218,4 +234,28 @@ export function shardOf(suites, shard) {
     .filter(({ files }) => files.length > 0);
   if (shares.length === 0) throw new Error(`No test file is in the share ${shard}.`);
   return shares;
+}
+
+/**
+ * Splits suites into what this machine can run and a line for each thing that it can't. Throws if it can run nothing.
+ * @param {(program: string) => unknown} isInstalled
+ * @returns {{runnable: ReturnType<typeof suitesFor>, omitted: string[]}}
+ */
+export function runnableOf(suites, isInstalled) {
+  const missing = new Map();
+  const canRun = (browser, path) => {
+    const name = basename(path, SUFFIX);
+    const program = [browser, ...(WITH_NATS.includes(name) ? ["nats"] : [])].find((each) => !isInstalled(each));
+    if (program) missing.set(program, (missing.get(program) ?? new Set()).add(name));
+    return !program;
+  };
+  const runnable = suites
+    .map((suite) => ({ ...suite, files: suite.files.filter((path) => canRun(suite.browser, path)) }))
+    .filter(({ files }) => files.length > 0);
+  if (runnable.length === 0)
+    throw new Error(`No test can run, because these are not installed: ${[...missing.keys()].join(", ")}.`);
+  const omitted = [...missing].map(
+    ([program, names]) => `tests/js with ${program}, which is not installed: ${[...names].join(", ")}`,
+  );
+  return { runnable, omitted };
 }

@@ -12,9 +12,9 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as pause } from "node:timers/promises";
 import { keyboard, mouse } from "./webkit-input.mjs";
+import { requireProgram } from "./programs.mjs";
 import { WEBKIT_SETTINGS } from "./webkit-settings.mjs";
 
-const MINIBROWSER = process.env.MINIBROWSER ?? "/usr/lib/x86_64-linux-gnu/webkit2gtk-4.1/MiniBrowser";
 const START_LIMIT = 60_000;
 const SCRIPT_LIMIT = 240_000; // Less than what `fetch` waits for an answer.
 
@@ -109,7 +109,7 @@ const environment = (display, folder) => ({
  */
 export async function startUndriven(profile, args) {
   const display = await startDisplay();
-  const { child } = start(MINIBROWSER, args, { env: environment(display, profile), stdio: "ignore" });
+  const { child } = start(requireProgram("webkit"), args, { env: environment(display, profile), stdio: "ignore" });
   child.once("exit", () => [child.pid, display.child.pid].forEach(endGroup));
   return child;
 }
@@ -138,7 +138,7 @@ export async function launchWebKit({ settings, visible = false } = {}) {
     children.push(display.child);
     const driver = await startDriver({ ...environment(display, folder), ...settings });
     children.push(driver.child);
-    const options = { binary: MINIBROWSER, args: ["--automation"] };
+    const options = { binary: requireProgram("webkit"), args: ["--automation"] };
     const session = command(driver.base, "POST", "/session", {
       capabilities: { alwaysMatch: { "webkitgtk:browserOptions": options, timeouts: { script: SCRIPT_LIMIT, pageLoad: START_LIMIT } } },
     });
