@@ -19,7 +19,9 @@ import { ROOT } from "../support/paths.mjs";
 
 const TIMEOUT = 120_000;
 const FIXTURES = join(ROOT, "tests/js/fixtures");
-const WASM = "/pocket_broker_bg.wasm?0.2.0";
+const { version } = JSON.parse(await readFile(join(ROOT, "package.json"), "utf8"));
+const WASM = `/pocket_broker_bg.wasm?${version}`;
+const CLASSIC = `/pocket-broker/classic.js?${version}`;
 
 const folder = await mkdtemp(join(tmpdir(), "pocket-broker-worker-"));
 /** Sees each message before it is accepted. */
@@ -49,7 +51,7 @@ async function offer(database, type, more = "") {
   const alias = Object.fromEntries(Object.entries(packages).map(([name, file]) => [name, join(packageDirectory, "dist", file)]));
   scripts.set("/sw.js", type === "module" ? await bundle(`${await fixture("sync-module.js")}${more}`, { alias }) : ours(`${await fixture("sync-classic.js")}${more}`));
   scripts.set("/page.js", await bundle(await fixture("sync-page.js"), { external: Object.keys(packages) }));
-  scripts.set("/pocket-broker/classic.js", await readFile(join(packageDirectory, "dist/classic.js"), "utf8"));
+  scripts.set(CLASSIC, await readFile(join(packageDirectory, "dist/classic.js"), "utf8"));
   scripts.set(WASM, { type: "application/wasm", body: await readFile(join(packageDirectory, "wasm/pocket_broker_bg.wasm")) });
 }
 
@@ -300,7 +302,7 @@ withWorker("whatever else wakes a worker, it transmits and drains by hand: in br
 test("a classic worker finds the wasm beside its own script, unless it is told where it is", { timeout: TIMEOUT }, async () => {
   await offer("shop", "classic");
   scripts.set("/below/sw.js", `
-    importScripts("/pocket-broker/classic.js");
+    importScripts("${CLASSIC}");
     addEventListener("message", ({ data, ports: [port] }) => {
       PocketBroker.openBroker(data.name, data.options).then(async (broker) => { await broker.close(); port.postMessage(broker.instanceId); }, (error) => port.postMessage(error.message));
     });`);
