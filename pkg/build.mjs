@@ -49,7 +49,9 @@ const trapGuard = {
       if (!glue.includes(from)) throw new Error(`${path} no longer contains "${from}". Adapt trapGuard in build.mjs.`);
       glue = glue.replaceAll(from, to);
     }
-    return { contents: `import * as trap from "../src/wasm/trap.js";\n${glue}` };
+    // Their names hold hashes, by which src/wasm/load.ts recognises the wasm of another build.
+    const closures = [...new Set(glue.match(/(?<=wasm\.)wasm_bindgen\w+/g))];
+    return { contents: `import * as trap from "../src/wasm/trap.js";\n${glue}\nexport const closureExports = ${JSON.stringify(closures)};` };
   }),
 };
 

@@ -56,16 +56,16 @@ jobs:
       - uses: actions/setup-node@v6
         with:
           node-version: 24
-          # Makes npm read NODE_AUTH_TOKEN.
-          registry-url: https://registry.npmjs.org
       - name: Publish to npm, unless it has this version
         env:
-          NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
+          NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
         run: |
           version=${GITHUB_REF_NAME#v}
           if [ "$(npm view "pocket-broker@$version" version 2>/dev/null)" = "$version" ]; then
             echo "::notice::npm already has pocket-broker $version."
           else
+            registry=$(npm config get registry)
+            npm config set "${registry#https:}:_authToken" "$NPM_TOKEN"
             npm publish "./pocket-broker-$version.tgz" --provenance --access public
           fi
 
