@@ -228,15 +228,18 @@ lint: lint-rust lint-js lint-python lint-workflows ## all lints, warnings denied
 
 # In a folder of its own, so that it does not wait for Cargo's lock while the tests compile.
 lint-rust: export CARGO_TARGET_DIR := $(TARGET)/lint
-lint-rust: ## formatting, clippy and rustdoc, native and wasm32
+lint-rust: ## formatting, clippy and rustdoc, native and wasm32 (QUICK=1: no rustdoc, and most conformance tests only natively)
 	@.ci/tools rustfmt-clippy wasm-target
 	cargo fmt --all --check
 	cargo clippy --all-targets -- -D warnings
 	cargo fmt --manifest-path tests/fuzz/Cargo.toml --check
 	cargo clippy --manifest-path tests/fuzz/Cargo.toml --config profile.dev.debug=false --no-default-features -- -D warnings
-	cargo clippy --workspace --lib --examples --test client --test window --test dedicated_worker --target $(WASM32) -- -D warnings
+	cargo clippy --workspace --lib --examples --test client --test dedicated_worker --target $(WASM32) -- -D warnings
+ifeq ($(QUICK),0)
+	cargo clippy --workspace --test window --target $(WASM32) -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps
 	RUSTDOCFLAGS="-D warnings" cargo doc --no-deps --target $(WASM32)
+endif
 
 lint-js: build ## Biome's linter and formatter, and TypeScript's types and doc comments
 	@.ci/tools npm-js

@@ -7,14 +7,14 @@ macro_rules! mount {
     ($($name:ident,)+) => {
         mount_on! { $($name,)+ => {
             #[cfg(any(not(target_arch = "wasm32"), any_context))]
-            async_test! { async fn memory() { on(Bench::memory()).await; }}
+            mounted! { memory, Bench::memory() }
 
             // As on plain http, where an origin has no locks. In browsers the package's tests do that.
             #[cfg(not(target_arch = "wasm32"))]
-            async_test! { async fn leases() { on(Bench::memory().with_leases()).await; }}
+            mounted! { leases, Bench::memory().with_leases() }
 
             #[cfg(target_arch = "wasm32")]
-            async_test! { async fn indexed_db() { on(Bench::indexed_db()).await; }}
+            mounted! { indexed_db, Bench::indexed_db() }
         }}
     };
 }
@@ -24,10 +24,10 @@ macro_rules! mount_with_locks {
     ($($name:ident,)+) => {
         mount_on! { $($name,)+ => {
             #[cfg(any(not(target_arch = "wasm32"), any_context))]
-            async_test! { async fn memory() { on(Bench::memory()).await; }}
+            mounted! { memory, Bench::memory() }
 
             #[cfg(target_arch = "wasm32")]
-            async_test! { async fn indexed_db() { on(Bench::indexed_db()).await; }}
+            mounted! { indexed_db, Bench::indexed_db() }
         }}
     };
 }
@@ -37,10 +37,10 @@ macro_rules! mount_with_leases {
     ($($name:ident,)+) => {
         mount_on! { $($name,)+ => {
             #[cfg(any(not(target_arch = "wasm32"), any_context))]
-            async_test! { async fn memory() { on(Bench::memory().with_leases()).await; }}
+            mounted! { memory, Bench::memory().with_leases() }
 
             #[cfg(target_arch = "wasm32")]
-            async_test! { async fn indexed_db() { on(Bench::indexed_db().with_leases()).await; }}
+            mounted! { indexed_db, Bench::indexed_db().with_leases() }
         }}
     };
 }
@@ -51,15 +51,28 @@ macro_rules! mount_on {
     };
     (@one $name:ident { $($mounted:tt)+ }) => {
         mod $name {
-            use crate::conformance::support::{Bench, async_test, shop::Shop};
+            use crate::conformance::support::{Bench, shop::ShopTest};
 
-            async fn on(bench: Bench) {
-                let shop = Shop::open(bench).await;
-                super::$name(&shop).await;
-                shop.close().await;
-            }
+            const TEST: ShopTest = |shop| Box::pin(super::$name(shop));
 
             $($mounted)+
+        }
+    };
+}
+
+/// Runs `TEST` on one kind of store. All tests pass one type of future, so that the executor is compiled once and not for each of them.
+macro_rules! mounted {
+    ($name:ident, $bench:expr) => {
+        #[cfg(not(target_arch = "wasm32"))]
+        #[test]
+        fn $name() {
+            crate::conformance::support::host::block_on(crate::conformance::support::shop::run(|| $bench, TEST));
+        }
+
+        #[cfg(target_arch = "wasm32")]
+        #[wasm_bindgen_test::wasm_bindgen_test]
+        async fn $name() {
+            crate::conformance::support::shop::run(|| $bench, TEST).await;
         }
     };
 }

@@ -25,7 +25,7 @@ use self::model::{End, Queue, World};
 use self::seen::Handles;
 use self::transactions::Open;
 use super::support::Bench;
-use super::support::chance::Chance;
+use super::support::chance::{Chance, rounds};
 use super::support::host::block_on;
 use super::support::shop::Shop;
 
@@ -37,7 +37,7 @@ fn any_sequence_of_verbs_gives_the_same_results_as_the_model() {
     let number = |name: &str| std::env::var(name).ok().and_then(|number| number.parse::<u64>().ok());
     let seed = number("SEED");
     let first = seed.or(number("FROM")).unwrap_or(1);
-    let seeds = first..first + seed.map_or_else(|| number("SEEDS").unwrap_or(SEEDS), |_| 1);
+    let seeds = first..first + seed.map_or_else(|| number("SEEDS").unwrap_or(rounds(SEEDS)), |_| 1);
     for number in seeds {
         // Every other time the second context has no locks, and only the commit keeps the two apart.
         let sees_locks = number.is_multiple_of(2);

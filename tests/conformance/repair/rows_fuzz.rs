@@ -7,7 +7,7 @@ use pocket_broker::body::{Body, Value};
 use pocket_broker::store::{Mode, Range, StoreName};
 use pocket_broker::{BeginDialog, Broker, Delay, EnqueueOptions, Extent, RowFilter};
 
-use super::super::support::chance::Chance;
+use super::super::support::chance::{Chance, rounds};
 use super::super::support::host::block_on;
 use super::super::support::remote::{Far, deliver};
 use super::super::support::shop::{Shop, archived, dialog_of, keyed, to_kitchen, top_of};
@@ -164,7 +164,7 @@ fn a_counter_at_the_top_of_its_range_does_not_overflow() {
 #[test]
 fn damaged_records_cause_no_panic() {
     let number = |name| std::env::var(name).ok().map(|number| number.parse::<u64>().expect("it is a number"));
-    for seed in number("SEED").map_or(1..=number("SEEDS").unwrap_or(200), |seed| seed..=seed) {
+    for seed in number("SEED").map_or(1..=number("SEEDS").unwrap_or(rounds(200)), |seed| seed..=seed) {
         let outcome = std::panic::catch_unwind(|| block_on(run(&mut Chance::new(seed))));
         assert!(outcome.is_ok(), "It was SEED={seed}");
     }

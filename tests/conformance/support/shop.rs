@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
+use futures_util::future::LocalBoxFuture;
 use pocket_broker::body::{Body, Value};
 use pocket_broker::clock::RealTime;
 use pocket_broker::conversation::State;
@@ -560,4 +561,16 @@ pub(crate) async fn send(
 /// Begins a transaction.
 pub(crate) fn begin(shop: &Shop) -> Rc<Transaction> {
     shop.broker.begin().expect("the broker is open")
+}
+
+/// A test that `mount!` runs on each kind of store.
+pub(crate) type ShopTest = for<'a> fn(&'a Shop) -> LocalBoxFuture<'a, ()>;
+
+/// Runs a test in a new shop, which is audited when it closes.
+pub(crate) fn run(bench: fn() -> Bench, test: ShopTest) -> LocalBoxFuture<'static, ()> {
+    Box::pin(async move {
+        let shop = Shop::open(bench()).await;
+        test(&shop).await;
+        shop.close().await;
+    })
 }

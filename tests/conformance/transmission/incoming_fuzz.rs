@@ -8,7 +8,7 @@ use pocket_broker::message::system;
 use pocket_broker::{DeliverContext, Delivery, GivenBody, GivenEnvelope, ReceiveOptions};
 
 use super::super::support::Bench;
-use super::super::support::chance::Chance;
+use super::super::support::chance::{Chance, rounds};
 use super::super::support::host::block_on;
 use super::super::support::remote::{FAR, Far, STRANGER};
 use super::super::support::shop::{Shop, keyed, with_error};
@@ -182,7 +182,9 @@ pub(crate) async fn run(chance: &mut Chance, seen: &mut [usize; 4]) {
 fn fuzzed_envelopes_keep_the_database_sound_and_refused_ones_change_nothing() {
     let seeds = match std::env::var("SEED") {
         Ok(seed) => vec![seed.parse().expect("SEED is a number")],
-        Err(_) => (1..=std::env::var("SEEDS").map_or(60, |seeds| seeds.parse().expect("SEEDS is a number"))).collect(),
+        Err(_) => {
+            (1..=std::env::var("SEEDS").map_or(rounds(60), |seeds| seeds.parse().expect("SEEDS is a number"))).collect()
+        }
     };
     let (mut seen, count) = ([0; 4], seeds.len());
     for seed in seeds {

@@ -8,6 +8,7 @@ use pocket_broker::error::ErrorCode;
 use pocket_broker::store::StoreName;
 use pocket_broker::{Destination, EndOptions, EndResult, EndpointFilter, ReceiveOptions, RowFilter};
 
+use super::super::support::chance::rounds;
 use super::super::support::shop::{
     Shop, archived, begin, dialog_of, keyed, named, receive, refused, short, show_all, top_of, with_error,
 };
@@ -66,9 +67,7 @@ async fn d24_a_lane_is_deleted_when_its_last_row_is_consumed(shop: &Shop) {
 }
 
 async fn d24_many_keys_leave_no_records_once_their_messages_are_received(shop: &Shop) {
-    // Every key costs several commits, in each of twelve browser contexts.
-    let usual = if cfg!(target_arch = "wasm32") { 300 } else { 3_000 };
-    let keys = std::env::var("KEYS").map_or(usual, |keys| keys.parse::<u32>().expect("KEYS is a number"));
+    let keys = std::env::var("KEYS").map_or(rounds(3_000), |keys| keys.parse::<u64>().expect("KEYS is a number"));
     for round in 0..keys.next_multiple_of(3) {
         shop.enqueue_key("kitchen", &format!("key {round}"), "m").await;
         if round % 3 == 2 {
