@@ -5,8 +5,8 @@
 //! - Calls become a `Verb` or a `View` and share `Broker::call`, `Transaction::call` and `Broker::see`.
 //! - Methods take `&self` and return promises that own what they need, so calls may overlap and an object may be freed
 //!   at any time. No `RefCell` borrow lives across an await.
-//! - Options, definitions and results cross through serde (`web::convert`). A type named `Raw…` has the shape of the
-//!   interface of that name in `pkg/src/wasm/raw.ts`.
+//! - Options, definitions and results cross through serde (`web::convert`). `tests/boundary.rs` generates their
+//!   TypeScript types. The signatures of the methods are written by hand in `pkg/src/wasm/raw.ts`.
 //! - The package validates and clones bodies. They cross as `JsValue` and are never converted to Rust values.
 //! - The garbage collector can't see a cycle through wasm memory, so `pkg/src/wasm/release.ts` frees a `RawBroker` when it
 //!   has closed and a `RawTransaction` when it has ended.

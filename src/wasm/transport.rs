@@ -120,7 +120,7 @@ struct RawAnswer {
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct RawSendResult {
-    status: Status,
+    status: SendStatus,
     up_to: Option<u64>,
     from_broker: Option<Rc<str>>,
     reply: Option<Opaque>,
@@ -140,7 +140,7 @@ struct RawSendResult {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "lowercase")]
-enum Status {
+enum SendStatus {
     Acknowledged,
     Accepted,
     Retry,
@@ -153,12 +153,12 @@ impl TryFrom<RawSendResult> for SendResult {
     fn try_from(raw: RawSendResult) -> Result<Self> {
         let RawSendResult { up_to, from_broker, after, reason, code, description, ends, .. } = raw;
         Ok(match raw.status {
-            Status::Acknowledged => {
+            SendStatus::Acknowledged => {
                 Self::Acknowledged { up_to, from_broker, reply: raw.reply.map(|raw| reply(&raw.0)).transpose()? }
             }
-            Status::Accepted => Self::Accepted(raw.retry_after),
-            Status::Retry => Self::Retry { after, reason },
-            Status::Refused => Self::Refused(Refusal {
+            SendStatus::Accepted => Self::Accepted(raw.retry_after),
+            SendStatus::Retry => Self::Retry { after, reason },
+            SendStatus::Refused => Self::Refused(Refusal {
                 code,
                 description,
                 ends,

@@ -27,7 +27,7 @@ export function normalise(value: unknown): Normalised {
     messageTypes: named((validation, path, name): RawValidation => {
       return validationLetter(validation, path, (schema) => validators.set(name, schema));
     }),
-    contracts: named(named((sentBy, path): string => oneOf(sentBy, path, ["initiator", "target", "any"]))),
+    contracts: named(named((sentBy, path) => oneOf(sentBy, path, ["initiator", "target", "any"] as const))),
     queues: named((queue, path, name) => queueOptions(queue, path, (schema) => validators.set(bodyKey(name), schema))),
     services: named(serviceOptions),
     priorities: named(priorityRule),
