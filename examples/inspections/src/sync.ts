@@ -18,29 +18,26 @@ export async function save(db: UserDatabase, entry: Entry, request: Request): Pr
 export async function startSync(db: UserDatabase, show: (pending?: PendingMessage[]) => void) {
   const broker = await openBroker(`changes of ${db.user}`, { definitions: { queues: { changes: {} } } });
   broker.relay({ database: db.name, store: "outbox" });
-  broker.activate(
-    "changes",
-    replay({
-      progress: true,
-      headers() {
-        if (!isSignedIn(db.user)) throw new RetryLater(undefined, "Signed out.");
-        return { Accept: "application/json", "X-CSRFToken": csrfToken(), "Expected-User": db.user };
-      },
-      async request(request, { key }) {
-        const entry = await db.entries.get(String(key));
-        if (!entry) return "done"; // It was discarded, and the relay has not run the cancel yet.
-        const parent = entry.parent ? await db.entries.get(entry.parent) : undefined;
-        return parent && new Request(request.url.replace(":parent", String(parent.serverId)), request);
-      },
-      async onResponse(response, { key }) {
-        if (response.status === 201) await db.entries.update(String(key), { serverId: (await response.json()).id });
-        if (response.status !== 403) return;
-        markExpired(db.user);
-        return "retry"; // By default, a 403 fails after an hour.
-      },
-    }),
-    { maxReaders: 4, recoverability: { finally: "hold" } },
-  );
+  const send = replay({
+    progress: true,
+    headers() {
+      if (!isSignedIn(db.user)) throw new RetryLater(undefined, "Signed out.");
+      return { Accept: "application/json", "X-CSRFToken": csrfToken(), "Expected-User": db.user };
+    },
+    async request(request, { key }) {
+      const entry = await db.entries.get(String(key));
+      if (!entry) return "done"; // It was discarded, and the relay has not run the cancel yet.
+      const parent = entry.parent ? await db.entries.get(entry.parent) : undefined;
+      return parent && new Request(request.url.replace(":parent", String(parent.serverId)), request);
+    },
+    async onResponse(response, { key }) {
+      if (response.status === 201) await db.entries.update(String(key), { serverId: (await response.json()).id });
+      if (response.status !== 403) return;
+      markExpired(db.user);
+      return "retry"; // By default, a 403 fails after an hour.
+    },
+  });
+  broker.activate("changes", send, { maxReaders: 4, recoverability: { finally: "hold" } });
   watch(broker, (views) => views.pending("changes").toArray()).subscribe((pending) => {
     // The record after a discarded one is put on hold. It only waited for its turn, so it can go.
     const held = pending?.filter(({ lastError }) => lastError?.startsWith("DependencyCancelled")) ?? [];

@@ -1,4 +1,4 @@
-import type { Broker, Live, PendingMessage } from "pocket-broker";
+import type { Broker, Live, Message, PendingMessage } from "pocket-broker";
 import type { StoredRequest } from "pocket-broker/http";
 import { stage } from "pocket-broker/outbox";
 import { emptyNote, type Note, type NotesDatabase, type ServerNote } from "./database";
@@ -37,27 +37,22 @@ export function stateOf(note: Note, pending?: PendingMessage): State {
 export async function startSync(db: NotesDatabase, fetch: typeof window.fetch): Promise<Sync> {
   const { openBroker, watch } = await import("pocket-broker");
   const { replay } = await import("pocket-broker/http");
+  // Once the server has assigned an id, the stored POST goes out as a PUT to that id.
+  async function withServerId(request: Request, { key }: Message): Promise<Request> {
+    const note = await db.notes.get(String(key));
+    if (!note?.serverId) return request;
+    const url = `${request.url}/${note.serverId}?base=${note.version}`;
+    return new Request(url, { method: "PUT", headers, body: await request.text() });
+  }
+  async function storeAnswer(response: Response, { key }: Message): Promise<"done" | undefined> {
+    if (!response.ok && response.status !== 412) return;
+    const copy: ServerNote = await response.json();
+    const confirmed = { confirmedEdit: copy.edit, version: copy.version, conflict: undefined };
+    await db.notes.update(String(key), { serverId: copy.id, ...(response.ok ? confirmed : { conflict: copy }) });
+    return "done";
+  }
   const broker = await openBroker(`changes of ${db.account}`, { definitions });
   broker.relay({ database: db.name, store: "outbox" });
-  broker.activate(
-    "changes",
-    replay({
-      fetch,
-      // Once the server has assigned an id, the stored POST goes out as a PUT to that id.
-      async request(request, { key }) {
-        const note = await db.notes.get(String(key));
-        if (!note?.serverId) return request;
-        const url = `${request.url}/${note.serverId}?base=${note.version}`;
-        return new Request(url, { method: "PUT", headers, body: await request.text() });
-      },
-      async onResponse(response, { key }) {
-        if (!response.ok && response.status !== 412) return;
-        const copy: ServerNote = await response.json();
-        const confirmed = { confirmedEdit: copy.edit, version: copy.version, conflict: undefined };
-        await db.notes.update(String(key), { serverId: copy.id, ...(response.ok ? confirmed : { conflict: copy }) });
-        return "done";
-      },
-    }),
-  );
+  broker.activate("changes", replay({ fetch, request: withServerId, onResponse: storeAnswer }));
   return { broker, pending: watch(broker, (views) => views.pending("changes").toArray()) };
 }
