@@ -44,6 +44,15 @@ test("webdriver.json leaves it to each driver to find its browser", () => {
   for (const [name, { binary }] of Object.entries(readJson("webdriver.json"))) assert.equal(binary, undefined, name);
 });
 
+/** Whether a call in `node` registers a test with this in its title, and that `make test` always skips. */
+function isSkipped(node, title) {
+  const [first, ...others] = ts.isCallExpression(node) ? node.arguments : [];
+  const skips = (argument) =>
+    ts.isObjectLiteralExpression(argument) && argument.getText().includes("skip: onlyInTestAll");
+  if (others.some(skips) && first.getText().includes(title)) return true;
+  return ts.forEachChild(node, (child) => isSkipped(child, title)) ?? false;
+}
+
 test("the docs mark a cited test with † exactly if `make test` leaves it out", () => {
   const citations = [
     ...(read("docs/guarantees.md") + read("docs/security.md")).matchAll(
@@ -53,9 +62,7 @@ test("the docs mark a cited test with † exactly if `make test` leaves it out",
   const isLeftOut = (title, file) =>
     file.includes("/torture/") ||
     SLOW.some((name) => file.endsWith(`/${name}.test.mjs`)) ||
-    read(file)
-      .split("\n")
-      .some((line) => line.includes(title) && line.includes("onlyInTestAll"));
+    isSkipped(ts.createSourceFile(file, read(file), ts.ScriptTarget.Latest, true), title);
   assert.ok(citations.length > 0);
   const wrong = citations
     .filter(([, title, file, mark]) => isLeftOut(title, file) !== Boolean(mark))

@@ -64,7 +64,7 @@ async function afterHotUpdates(t, { framework, component, handler = "outbox.js",
   await page.evaluate(() => {
     globalThis.isFirstLoad = true;
   });
-  await edit(join(folder, component), ">Send<", ">Post<");
+  await edit(join(folder, component), />\s*Send\s*</, ">Post<");
   await shows(page, "Post", "button");
   assert.ok(await page.evaluate(() => globalThis.isFirstLoad), "a component is updated without a reload");
   for (const version of [2, 3]) {

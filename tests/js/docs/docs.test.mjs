@@ -73,7 +73,7 @@ function unproven(page) {
   const citations = (text) => [...text.matchAll(/\[“?([^[\]]+?)”?\]\(\.\.\/(tests\/.+?)\)/g)];
   const titles = (file) => (file.endsWith(".rs")
     ? [...read(file).matchAll(/(?<!#\[ignore.*\s+)^(?:async_test! \{ )?(?:async )?fn (\w+)\(/gm)].map(([, name]) => name.replaceAll("_", " "))
-    : [...read(file).matchAll(/^(?:\w+|(?: +|for .*)(?:test|(?:in|on|with)[A-Z]\w+))\((["'`])(.+?)(?<!\\)\1,/gm)].map(([, , title]) => title));
+    : [...read(file).matchAll(/^(?:\w+|(?: +|for .*)(?:test|(?:in|on|with)[A-Z]\w+))\(\s*(["'`])(.+?)(?<!\\)\1,/gm)].map(([, , title]) => title));
   const rows = [...page.matchAll(/\| Test \|\n.+\n((?:\|.+\n)+)/g)].flatMap(([, table]) => table.trim().split("\n"));
   assert.ok(rows.length > 0);
   return [

@@ -109,8 +109,8 @@ forBothSenders(
 forReplay(
   "cookies go to another origin only if the stored request says so",
   async (h, _, t) => {
-    // biome-ignore lint/suspicious/noDocumentCookie: WebKit has no Cookie Store API.
     const setCookie = (cookie) => {
+      // biome-ignore lint/suspicious/noDocumentCookie: WebKit has no Cookie Store API.
       document.cookie = `${cookie}; path=/`;
     };
     setCookie("session=1");
