@@ -3,13 +3,12 @@
 // Messages for that destination stay untouched, except for one probe at a time, so an outage costs no write per message. To reach the
 // others, the queue is read once, its groups are listed by destination, and they are received by name.
 import { Attempt, type Earlier } from "../client/attempt.js";
-import { Backoffs, jitter, LONGEST_WAIT, type Backoff } from "../client/backoff.js";
+import { Backoffs, type Backoff } from "../client/backoff.js";
 import { openRaw, type Core } from "../client/core.js";
-import { outageText } from "../client/wait-reasons.js";
-import { EVERYWHERE, NOWHERE } from "../util/attempts.js";
+import { EVERYWHERE } from "../util/attempts.js";
 import { safely } from "../util/errors.js";
 import type { Notice, RawAssessment, RawFailure } from "../wasm/raw.js";
-import { isOffline } from "../util/retry-later.js";
+import { BacklogHealth } from "./backlog-health.js";
 import { transition, UNLISTED, type BacklogEvent, type Listed } from "./backlog-state.js";
 import { Destinations } from "./destinations.js";
 import { GroupIndex, isReceivable, type Groups } from "./group-index.js";
@@ -37,8 +36,7 @@ export class Backlog {
   readonly #queue: string;
   readonly #views: Pick<Views, "select">;
   readonly #tellPool: (event: PoolEvent) => void;
-  /** One for the whole activation: messages that failed together are then woken by one storage transaction. */
-  readonly #jitter = jitter();
+  readonly #health: BacklogHealth;
   readonly #destinations = new Destinations();
   #state = UNLISTED;
 
@@ -52,6 +50,7 @@ export class Backlog {
       recovered: (handles) => this.#resume(handles),
       resumed: () => tellPool({ type: "recheck" }),
     });
+    this.#health = new BacklogHealth(core, queue, this.backoffs);
   }
 
   /** Whether some messages must be passed over. */
@@ -140,54 +139,19 @@ export class Backlog {
   /** A message is done. */
   succeed(attempt: Attempt, message: Message): void {
     this.#learn(attempt, message, undefined);
-    this.#noteUp(attempt, message);
+    this.#health.noteUp(attempt, message);
   }
 
   #learn(attempt: Attempt, message: Message, failedAt: string | undefined): void {
     if (this.#destinations.note(attempt, message, failedAt)) this.#dispatch({ type: "outdated" });
   }
 
-  /** The handler has dealt with a message, so neither it nor a server that has answered is down. */
-  #noteUp(attempt: Attempt, message: Message): void {
-    this.backoffs.succeed(EVERYWHERE, message.messageId);
-    for (const destination of attempt.outages) {
-      const isUp =
-        destination === EVERYWHERE ||
-        (destination === attempt.destinations.get(message.messageId) &&
-          attempt.results.get(message.messageId)?.health === "up");
-      if (!isUp) continue;
-      this.backoffs.announceUp(destination);
-      // If this fails, the next attempt tries again.
-      safely(() =>
-        openRaw(this.#core)
-          .endOutage(this.#queue, destination)
-          .catch(() => {}),
-      );
-    }
-  }
-
   /** The handler has failed. Returns the failure to store. `isLasting`: the activation will be there to end long waits when a probe succeeds. */
   fail(attempt: Attempt, message: Message, failure: RawFailure, isLasting: boolean): RawFailure & RawAssessment {
-    // A handler that names a time means this message, unless the device is offline.
-    const meansAll =
-      attempt.results.size === 0 && failure.kind === "later" && (failure.after === undefined || isOffline());
-    if (meansAll) attempt.fail(EVERYWHERE, message.messageId, { isDeferral: true });
-    else this.#noteUp(attempt, message);
-    const destination = meansAll ? EVERYWHERE : (attempt.destinations.get(message.messageId) ?? NOWHERE);
+    const destination = this.#health.noteFailure(attempt, message, failure);
     this.#learn(attempt, message, destination);
-    const backoff = this.backoffs.all.get(destination);
-    const isOutage = backoff?.isDown && attempt.results.get(message.messageId)?.health !== "unknown";
-    const cause = failure.kind === "later" ? ` One of them reports: ${failure.message}` : "";
-    const isOldest = backoff?.mayAwaitEarlier && this.#groups.get(destination)?.oldest === message.conversationGroupId;
-    return {
-      // The back-off decides when a probe's message is tried again. A short wait of its own would only cost storage transactions.
-      ...(isLasting &&
-        !isOldest &&
-        (backoff?.probes ?? 0) > 0 && { after: Math.round(LONGEST_WAIT * (1 - this.#jitter)) }),
-      ...failure,
-      ...(isOutage && { outage: { destination, reason: outageText(destination) + cause } }),
-      jitter: this.#jitter,
-    };
+    const oldest = this.#groups.get(destination)?.oldest;
+    return this.#health.assess(attempt, message, failure, { destination, isLasting, oldest });
   }
 
   /** A message was postponed, or the batch that it is the first of. They wait in these conversations. */
