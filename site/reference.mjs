@@ -44,11 +44,15 @@ export async function writeTypeDoc() {
   if (typedoc.logger.hasErrors() || typedoc.logger.hasWarnings()) throw new Error("TypeDoc reported the problems above.");
 }
 
-/** A page of rustdoc's without what axe objects to: links inside a toggle, toggles without a name, code that only a mouse can scroll. */
+/**
+ * A page of rustdoc's without what axe objects to: links inside a toggle, toggles without a name, code that only a mouse can scroll,
+ * and terms without a definition.
+ */
 const accessible = (html) => html
   .replace("</head>", '<link rel="stylesheet" href="/rust/contrast.css">$&')
   .replace(/(<details class="toggle[^>]*>)<summary>(.*?)<\/summary>/gs, '$2$1<summary class="hideme"><span>Show details</span></summary>')
   .replace(/<summary class="hideme"><span>([^<]*)/g, '<summary class="hideme" aria-label="$1"><span>$1')
+  .replace(/<dl class="item-table reexports">.*?<\/dl>/gs, (list) => list.replace(/(<\/?)dl\b/g, "$1ul").replace(/(<\/?)dt\b/g, "$1li"))
   .replaceAll("<pre ", '<pre tabindex="0" ');
 
 /** Copies what `cargo doc` has written. */
