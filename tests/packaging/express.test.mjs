@@ -1,7 +1,7 @@
-// The README's form against Express with its usual habits: sessions, a CSRF token and a redirect after each POST.
+// A form that is sent with `replay`, against Express with its usual habits: sessions, a CSRF token and a redirect after each POST.
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { copyFile, readFile, writeFile } from "node:fs/promises";
+import { copyFile, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { csrfSync } from "csrf-sync";
@@ -9,17 +9,13 @@ import express from "express";
 import session from "express-session";
 import { ROOT } from "../js/support/paths.mjs";
 import { open } from "./support/browser.mjs";
+import { edit } from "./support/note-app.mjs";
 import { project, run, VITE } from "./support/project.mjs";
 
-/** Builds examples/offline-form. `edit` changes its main.ts, which also gives the test its broker and listens to failures. */
-async function build(edit = (source) => source) {
-  const folder = await project("../../examples/offline-form");
-  await copyFile(join(ROOT, "tests/js/fixtures/replay-forms.js"), join(folder, "src/replay-forms.js"));
-  const main = join(folder, "src/main.ts");
-  await writeFile(
-    main,
-    `${edit(await readFile(main, "utf8"))}\nbroker.addEventListener("message-failed", () => {});\nObject.assign(globalThis, { broker, toStoredRequest });\n`,
-  );
+/** Builds fixtures/replay-form, after `prepare` has changed its copy. */
+async function build(prepare) {
+  const folder = await project("fixtures/replay-form");
+  await prepare?.(folder);
   await run(folder, `"${VITE[8]}" build`);
   return join(folder, "dist");
 }
@@ -135,9 +131,11 @@ test("a submission made while the engine loads is stored, not sent by the browse
 });
 
 test("with the options of docs/replay.md, a submission waits for the next sign-in and then goes through", async (t) => {
-  const dist = await build(
-    (source) => `import { sendForms } from "./replay-forms.js";\n${source.replace("replay())", "sendForms)")}`,
-  );
+  const dist = await build(async (folder) => {
+    await copyFile(join(ROOT, "tests/js/fixtures/replay-forms.js"), join(folder, "replay-forms.js"));
+    await edit(join(folder, "main.js"), "replay())", "sendForms)");
+    await edit(join(folder, "main.js"), /^import/m, 'import { sendForms } from "./replay-forms.js";\n$&');
+  });
   const { page, saved, signIn, expire } = await serveApp(t, dist);
   await submit(page, "one");
   await emptied(page);
