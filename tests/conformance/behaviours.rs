@@ -85,8 +85,10 @@ fn tests_in(file: &Path) -> Vec<Test> {
     let test_at = |index: usize| {
         let is_preamble = |line: &&str| line.starts_with("//") || line.starts_with("#[") || *line == "async_test! {";
         let above: Vec<&str> = lines[..index].iter().rev().copied().take_while(is_preamble).collect();
-        let (name, runs) =
-            if is_script { script_test(lines[index])? } else { rust_test(lines[index], &above, &mounted)? };
+        // The formatter puts the title and the options of a long call on lines of their own.
+        let call: String =
+            lines[index..].iter().copied().take(if lines[index].ends_with('(') { 3 } else { 1 }).collect();
+        let (name, runs) = if is_script { script_test(&call)? } else { rust_test(lines[index], &above, &mounted)? };
         let words =
             above.iter().chain([&name]).flat_map(|text| text.split(|letter: char| !letter.is_ascii_alphanumeric()));
         Some(Test { place: format!("{path}:{}", index + 1), ids: words.filter_map(id).collect(), runs })
