@@ -1,9 +1,14 @@
-/** The databases that the released build 60f9f05 wrote: a broker, its outbox and an application's. fixtures/schemas/write-2-released.mjs says what is in them. */
+/**
+ * The databases that the released builds 60f9f05 and 37ee04b wrote: a broker, its outbox and an application's.
+ * write-2-released.mjs and write-3-released.mjs in fixtures/schemas say what is in them.
+ */
 import { readFileSync } from "node:fs";
 import { gunzipSync } from "node:zlib";
 import { inPage } from "../fixtures/harness.mjs";
 
-const SAVED = JSON.parse(gunzipSync(readFileSync(new URL("../fixtures/schemas/2-released.json.gz", import.meta.url))));
+/** @type {(format: number) => unknown} */
+const savedIn = (format) =>
+  JSON.parse(gunzipSync(readFileSync(new URL(`../fixtures/schemas/${format}-released.json.gz`, import.meta.url))));
 
 /** Runs in the page. Restores the databases, and opens the broker so many hours after they were written. */
 async function setUp(h, pb, { saved, hours }) {
@@ -54,7 +59,7 @@ async function setUp(h, pb, { saved, hours }) {
 
 function withReleasedData(title, body, hours = 0.25) {
   inPage(title, `async (h, pb, given) => (${body})(h, await (${setUp})(h, pb, given))`, {
-    argument: { saved: SAVED, hours },
+    argument: { saved: savedIn(2), hours },
   });
 }
 
@@ -188,3 +193,131 @@ withReleasedData(
     h.equal(await t.broker.pending("requests").toArray(), []);
   },
 );
+
+/** @type {(h: object, t: object) => Promise<object>} Runs in the page. Adds the helpers for the data of 37ee04b. */
+async function setUpFormat3(h, t) {
+  const { fakeServer } = await import("/fixtures/http-senders.mjs");
+  const { START } = await import("/fixtures/notes.mjs");
+  const { replay } = await import("pocket-broker/http");
+  /** Checks that a body is whole, and gives its name. */
+  async function nameOf({ file, text }) {
+    h.equal(
+      [await file.text(), file.type, file.lastModified, text === file.name.padEnd(66_000)],
+      [file.name, "image/png", START, true],
+    );
+    return file.name;
+  }
+  const namesOf = async (rows) => (await Promise.all(rows.map(({ body }) => nameOf(body.body ?? body)))).sort();
+  async function handleFiles(queue = "files") {
+    const handled = [];
+    await t.broker.drain(queue, (messages) => void handled.push(...messages.filter(({ body }) => body)));
+    return namesOf(handled);
+  }
+  /** Starts to send. `sent` gives the paths of the requests since its last call. */
+  function send(answer) {
+    const server = fakeServer(answer);
+    t.broker.activate("requests", replay({ fetch: server.fetch, maxServerFailures: 2 }));
+    const pathOf = ({ url }) => new URL(url).pathname.slice(1);
+    let count = 0;
+    function sent() {
+      const paths = server.requests.slice(count).map(pathOf);
+      count = server.requests.length;
+      return paths.sort();
+    }
+    return { sent, requestTo: (path) => server.requests.find((request) => pathOf(request) === path) };
+  }
+  return { ...t, nameOf, namesOf, handleFiles, send };
+}
+
+/** @type {(title: string, body: Function) => void} */
+function withFormat3(title, body) {
+  const helpers = `await (${setUpFormat3})(h, await (${setUp})(h, pb, given))`;
+  inPage(`${title} (37ee04b)`, `async (h, pb, given) => (${body})(h, ${helpers}, pb)`, {
+    argument: { saved: savedIn(3), hours: 0 },
+  });
+}
+
+withFormat3("messages and outcomes are listed as the released build listed them, also live", async (h, t, pb) => {
+  for (const [view, queues] of Object.entries(t.listed)) {
+    for (const [queue, rows] of Object.entries(queues)) {
+      const live = pb.watch(t.broker, (views) => views[view](queue).toArray());
+      h.afterwards(live.subscribe(() => {}));
+      for (const today of [await t.broker[view](queue).toArray(), await h.until(() => live.getSnapshot())]) {
+        h.equal(today.length, rows.length);
+        for (const [index, row] of rows.entries()) {
+          // Rows have more fields now. The tab that ran a request is gone, and a ready row's `lastError` is not stored.
+          const fields = Object.keys(row).filter(
+            (field) => field !== "running" && (field !== "lastError" || row.state !== "ready"),
+          );
+          const released = (from) => Object.fromEntries(fields.map((field) => [field, from[field]]));
+          h.equal(released(today[index]), released(row), `${view} of ${queue}, ${row.key}`);
+        }
+      }
+    }
+  }
+});
+
+withFormat3("files and large bodies stay whole when they arrive, expire, fail and are retried", async (h, t) => {
+  await t.relayOnce(t.broker);
+  h.equal((await t.broker.pending("files", { key: "staged" }).first()).messageId, t.staged);
+  h.equal(await t.nameOf((await t.broker.outcomes("files", { key: "done" }).first()).result), "result");
+  await t.advanceTo(2);
+  h.equal(await t.handleFiles(), ["delayed", "ready", "retrying"]);
+  h.equal(await t.namesOf(await t.broker.failed({ failedQueue: "files" }).toArray()), ["expiring", "failed"]);
+  h.equal(await t.broker.retryNow("files"), 3);
+  await t.broker.drain(
+    "files",
+    () => {
+      throw new Error("broken");
+    },
+    { recoverability: { immediateRetries: 0, delayedRetries: 0 } },
+  );
+  h.equal(await t.broker.retryNow("files"), 3);
+  h.equal(await t.handleFiles(), ["delayed dependent", "dependent", "expiring", "failed", "held", "staged"]);
+  h.equal(await t.broker.pending("files").toArray(), []);
+  const retained = await t.namesOf(await t.broker.select("files", { status: 0 }).toArray());
+  h.equal(new Set(retained).size, 10);
+});
+
+withFormat3("a conversation's files arrive whole, and those in the archive can be read", async (h, t) => {
+  h.equal(await t.namesOf((await t.broker.archive().toArray()).filter(({ body }) => body)), ["archived"]);
+  await t.advanceTo(1);
+  h.equal(await t.handleFiles("talk"), ["archived", "sent", "sent later", "timer"]);
+});
+
+withFormat3(
+  "requests are sent once, whole and with their keys, and not before their server's pause ends",
+  async (h, t) => {
+    const written = Object.fromEntries(t.listed.pending.requests.map((row) => [row.key, row]));
+    const down = [1, 2, 3, 4, 5].map((number) => `down-${number}`);
+    const { sent, requestTo } = t.send(() => 200);
+    await t.advanceTo(0.5, -1);
+    h.equal(sent(), ["attempted", "broken", ...down, "forbidden", "running", "video"]);
+    await t.advanceTo(0.75, -1);
+    h.equal(sent(), ["behind-pause", "paused"]);
+    await t.advanceTo(1);
+    h.equal(sent(), ["behind-cancelled"]);
+    await t.broker.retryNow("requests");
+    await t.advanceTo(2);
+    h.equal([sent(), await t.broker.pending("requests").toArray()], [["form", "refused"], []]);
+
+    for (const [path, { messageId, headers }] of Object.entries(written)) {
+      h.equal(requestTo(path).key, path === "refused" ? headers.HttpRetryKey : (t.sentKeys[path] ?? messageId), path);
+    }
+    const [video, form] = [requestTo("video"), requestTo("form")];
+    h.equal([video.headers.get("Content-Type"), video.body === "video".padEnd(2 ** 20)], ["video/mp4", true]);
+    const photo = (await new Response(form.body, { headers: form.headers }).formData()).get("photo");
+    h.equal([photo.name, photo.type, await photo.text()], ["photo.png", "image/png", "pixels"]);
+  },
+);
+
+withFormat3("a request's server failures and its hour of refusals go on counting", async (h, t) => {
+  const stateOf = async (key) => (await t.broker.pending("requests", { key }).first()).state;
+  await t.advanceTo(0.9);
+  const { sent } = t.send(({ body }) => ({ broken: 500, forbidden: 403 })[body] ?? 200);
+  await t.advanceTo(1, -1);
+  h.equal([sent().filter((path) => path === "broken").length, await stateOf("broken")], [1, "failed"]);
+  h.equal(await stateOf("forbidden"), "retrying");
+  await t.advanceTo(1.1);
+  h.equal(await stateOf("forbidden"), "failed");
+});
